@@ -1,9 +1,9 @@
-//! Saves the last assignments on disk: a node that starts with no manager in reach keeps its tasks
-//! and its data plane. Data of secrets is not among them: it is never on this node's disk.
+//! Saves the last assignments on disk, so that a node that starts without a reachable manager keeps
+//! its tasks and its data plane. Secret data is never written to this node's disk.
 //!
-//! The file is a journal: eight bytes of magic, a snapshot, and a delta for each change. When the
-//! deltas are longer than the snapshot, a new file replaces it. A crash or power failure leaves the
-//! state before or after a change. The figures behind this are in `docs/internals/agents.md`.
+//! The file is a journal: eight bytes of magic, a snapshot, and one delta per change. When the
+//! deltas outgrow the snapshot, it is compacted into a new file. A crash or power failure leaves
+//! the state before or after a change. See `docs/internals/agents.md` for measurements.
 
 mod journal;
 mod released;
@@ -28,7 +28,7 @@ use weft_proto::wire;
 
 const PLAIN: [u8; 8] = *b"weft-as3";
 const SEALED: [u8; 8] = *b"weft-as4";
-/// Bytes of deltas that are always worth less than a new file: some hundred changes.
+/// Size of deltas, in bytes, below which the file is never compacted: a few hundred changes.
 const DELTAS: usize = 64 << 10;
 
 /// The last assignments of one node. One process uses them at a time, through clones of one value.
@@ -39,19 +39,19 @@ pub struct Db {
     writer: Arc<Mutex<Option<Writer>>>,
 }
 
-/// The file that this process has begun, and appends to.
+/// The journal file that this process created and appends to.
 #[derive(Debug)]
 struct Writer {
     file: File,
-    /// What the file says.
+    /// The state stored in the file.
     saved: Arc<Desired>,
-    /// The end of the file, which the next frame refers to.
+    /// The last bytes of the file, to which the next frame is chained.
     context: Vec<u8>,
     /// Bytes left for deltas.
     room: usize,
 }
 
-/// The assignments could not be kept or read.
+/// Errors of saving or loading the assignments.
 #[derive(Debug, thiserror::Error)]
 pub enum DbError {
     /// The file could not be read.
@@ -59,28 +59,28 @@ pub enum DbError {
     Read {
         /// The file.
         path: PathBuf,
-        /// Cause.
+        /// The underlying error.
         #[source]
         source: io::Error,
     },
-    /// The file is not what was written.
-    #[error("the last assignments in {} are damaged; they come anew from a manager", path.display())]
+    /// The file is corrupt.
+    #[error("the last assignments in {} are damaged; a manager will resend them", path.display())]
     Damaged {
         /// The file.
         path: PathBuf,
     },
-    /// The file is sealed, and its key is not here now.
+    /// The file is encrypted, and its key is not available.
     #[error("the last assignments in {} are sealed, and their key is locked", path.display())]
     Sealed {
         /// The file.
         path: PathBuf,
     },
-    /// The file is whole, and this version cannot read it.
-    #[error("the last assignments in {} cannot be understood; they come anew from a manager", path.display())]
+    /// The file is intact, but this version cannot decode it.
+    #[error("cannot decode the last assignments in {}; a manager will resend them", path.display())]
     Content {
         /// The file.
         path: PathBuf,
-        /// Cause.
+        /// The underlying error.
         #[source]
         source: ConvertError,
     },
@@ -89,7 +89,7 @@ pub enum DbError {
     Write {
         /// The file.
         path: PathBuf,
-        /// Cause.
+        /// The underlying error.
         #[source]
         source: io::Error,
     },
@@ -98,7 +98,7 @@ pub enum DbError {
     Remove {
         /// The directory.
         path: PathBuf,
-        /// Cause.
+        /// The underlying error.
         #[source]
         source: io::Error,
     },
@@ -110,7 +110,7 @@ impl Db {
         Db { dir: state_dir.join("agent"), key: None, writer: Arc::default() }
     }
 
-    /// Seals what it writes with `key`.
+    /// Encrypts what it writes with `key`.
     #[must_use]
     pub fn sealed_with(self, key: Option<LocalKey>) -> Self {
         let writer = Arc::default();
@@ -121,7 +121,7 @@ impl Db {
         self.dir.join("assignments.pb")
     }
 
-    /// Loads the assignments saved last; `None` if there are none. Blocks on the disk.
+    /// Loads the assignments saved last; `None` if there are none. Blocks on disk I/O.
     pub fn load(&self) -> Result<Option<Desired>, DbError> {
         let path = self.file();
         let bytes = match fs::read(&path) {
@@ -154,10 +154,10 @@ impl Db {
         Ok(Some(desired))
     }
 
-    /// Saves `desired` in place of what was there; after an error either may be there. Blocks on
-    /// the disk.
+    /// Replaces the saved state with `desired`. After an error, either state may be on disk. Blocks
+    /// on disk I/O.
     pub fn save(&self, desired: Arc<Desired>) -> Result<(), DbError> {
-        // After an error the writer is gone, and the next call begins a new file.
+        // An error drops the writer, so that the next call starts a new file.
         let mut writer = self.writer.lock();
         let appended = match writer.take() {
             Some(writer) => self.append(writer, &desired),
@@ -172,7 +172,7 @@ impl Db {
         Ok(())
     }
 
-    /// Appends what has changed; `None` if a new file is due.
+    /// Appends a delta. Returns `None` if the file needs compaction.
     fn append(&self, mut writer: Writer, desired: &Arc<Desired>) -> io::Result<Option<Writer>> {
         let message = encode(desired.delta_since(&writer.saved));
         let frame = journal::frame(self.key.as_ref(), &writer.context, &message)?;
@@ -191,7 +191,7 @@ impl Db {
 
     /// Replaces the file with a new one.
     fn begin(&self, desired: Arc<Desired>) -> io::Result<Writer> {
-        // For the owner's eyes only: environments of tasks may hold passwords.
+        // Owner-only: task environments may contain passwords.
         DirBuilder::new().recursive(true).mode(0o700).create(&self.dir)?;
         let key = self.key.as_ref();
         let magic = if key.is_some() { SEALED } else { PLAIN };
@@ -206,7 +206,7 @@ impl Db {
         })
     }
 
-    /// Removes everything, for a node that leaves.
+    /// Removes all files when the node leaves its cluster.
     pub fn remove(&self) -> Result<(), DbError> {
         *self.writer.lock() = None;
         match fs::remove_dir_all(&self.dir) {
@@ -246,12 +246,13 @@ fn read(bytes: &[u8], key: Option<&LocalKey>) -> Option<Vec<Vec<u8>>> {
                 messages.push(message);
                 at = end;
             }
-            // The snapshot was whole before the file had its name.
+            // The snapshot is complete before the file is renamed into place, so it cannot be torn.
             Next::End | Next::Torn if messages.is_empty() => return None,
             Next::End => return Some(messages),
             Next::Torn => {
                 warn!(
-                    "the last change of the assignments was not written completely: the state before it is loaded"
+                    "the last update of the assignments was only partially written; loading the \
+                     previous state"
                 );
                 return Some(messages);
             }

@@ -46,7 +46,7 @@ pub fn describe(hostname: String, version: &str) -> NodeDescription {
     }
 }
 
-/// Lists the node's present IPv4 addresses with their networks, without loopback.
+/// Lists the node's current IPv4 addresses with their networks, without loopback.
 pub fn ipv4_nets() -> Vec<Ipv4Net> {
     let mut found: Vec<_> =
         getifaddrs().into_iter().flatten().filter_map(|address| net(&address)).collect();
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn only_addresses_that_others_can_use_are_told() {
+    fn only_globally_usable_addresses_are_reported() {
         let text = "fe80000000000000f80000fffe000001 02 40 20 80     eth0\n\
                     fd784ae5347b0000000000000aff01fe 05 80 00 80    weft0\n\
                     20010db8000000000000000000000007 02 40 00 80     eth0\n\

@@ -19,7 +19,7 @@ use weft_routes::{Action, Route};
 pub struct Desired {
     /// The revision of the cluster's state.
     pub revision: u64,
-    /// Tasks assigned to this node, including ended ones that the cluster still keeps.
+    /// Tasks assigned to this node, including terminated ones that the cluster still retains.
     pub tasks: BTreeMap<TaskId, Task>,
     /// Networks of these tasks.
     pub networks: BTreeMap<NetworkId, NetworkRecord>,
@@ -35,8 +35,8 @@ pub struct Desired {
     pub secrets_and_configs: BTreeMap<(SecretOrConfigId, u64), SecretOrConfigRecord>,
     /// Settings of this node's HTTP router; `None`: it has none.
     pub http_router: Option<HttpRouterRecord>,
-    /// Services with HTTP routes, if this node routes requests. Shared, since there may be thousands, and each
-    /// state is a copy of the one before.
+    /// Services with HTTP routes, if this node routes requests. Shared, since there may be
+    /// thousands, and every update clones the state.
     pub http_services: BTreeMap<ServiceId, Arc<HttpServiceRecord>>,
     /// Addresses of the managers.
     pub managers: Vec<SocketAddr>,
@@ -91,10 +91,10 @@ impl Desired {
     }
 
     /// Compares what networks, load balancing and DNS depend on: everything but the revision, the
-    /// managers, the contents of secrets and configs, and how far tasks are.
+    /// managers, the contents of secrets and configs, and the status of tasks.
     pub fn has_same_networks(&self, other: &Desired) -> bool {
         let same = |(one, other): (&Task, &Task)| {
-            // Ports of the node itself are open while their task runs.
+            // Host-mode ports are open only while their task runs.
             let status = if one.spec.host_ports.is_empty() { &one.status } else { &other.status };
             let other = Task { meta: one.meta, status: status.clone(), ..other.clone() };
             *one == other
@@ -110,7 +110,7 @@ impl Desired {
             && self.http_slices() == other.http_slices()
     }
 
-    /// Returns the blocks of addresses with tasks that HTTP requests go to: one for each node.
+    /// Returns the address blocks (one per node) that contain backends of HTTP routes.
     fn http_slices(&self) -> BTreeSet<[u8; 3]> {
         let backends = self.http_services.values().flat_map(|service| &service.backends);
         let slice = |[a, b, c, _]: [u8; 4]| [a, b, c];
@@ -173,7 +173,7 @@ impl Desired {
         self.secrets_and_configs.get(&(file.secret_or_config, file.version))
     }
 
-    /// Returns the cluster's login at the registry of an image, if a manager has sent one.
+    /// Returns the cluster's credentials for the registry of an image, if a manager has sent one.
     pub fn registry_login(&self, image: &ImageRef) -> Option<&Data> {
         let name = image.login_secret()?;
         self.secrets_and_configs
@@ -221,7 +221,7 @@ impl Desired {
             Assignment::HttpService(service) => {
                 self.http_services.insert(service.service, Arc::new(service));
             }
-            // Keys are never stored here, where they would be saved: see `keys`.
+            // Keys are not stored here, because this state is saved to disk. See `keys`.
             Assignment::Tunnel(_) | Assignment::Epochs(_) => {}
         }
     }
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn deltas_add_up_and_a_snapshot_begins_anew() {
+    fn deltas_accumulate_and_a_snapshot_replaces_everything() {
         let one = Desired::default().after(step(1, true, vec![network(1)]));
         let two = one.after(step(2, false, vec![network(2)]));
         assert_eq!((two.revision, two.networks.len()), (2, 2));
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_of_it_leads_back_to_it() {
+    fn a_snapshot_round_trips() {
         let desired = Desired::default().after(step(1, true, vec![network(1), network(2)]));
         assert_eq!(Desired::default().after(desired.to_snapshot()), desired);
     }
@@ -346,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn a_task_that_moves_on_changes_no_network_unless_it_has_a_port_on_the_node() {
+    fn a_task_status_change_affects_networks_only_with_host_ports() {
         let same = |change: fn(&mut Task), ports: Vec<HostPort>| {
             let mut before = task(1);
             before.spec = TaskSpec { host_ports: ports, ..TaskSpec::of(["true"]) }.into();

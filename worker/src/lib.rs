@@ -1,5 +1,29 @@
-//! Implements a worker node: the agent, and the reconcilers that turn its assignments into kernel
-//! state.
+//! Implements a worker node: the agent, and the reconcilers that turn its assignments into running
+//! tasks and kernel state. Processes and containers are run by the `weft_runtime` crate.
+//!
+//! Assignments flow from the managers to the kernel, and task statuses flow back:
+//!
+//! - [`agent`]: holds the session with a manager, and publishes the [`desired`] state.
+//! - [`reconciler`]: reconciles tasks and networks with that state, and reports what it has
+//!   [`observed`].
+//! - [`task`]: the lifecycle of one task: launch configuration, state machine and health checks.
+//! - [`network`]: the data plane: overlay networks, virtual IPs, DNS, routing mesh and encryption.
+//! - [`http_router`]: supervises the HTTP router process.
+//! - [`volumes`]: reports the node's volumes, and deletes removed ones.
+//!
+//! State of the node:
+//!
+//! - [`db`]: the last assignments on disk, for a start without managers.
+//! - [`keys`]: WireGuard keys.
+//! - [`describe`]: the node's resources, platform and addresses.
+//!
+//! Diagnostics:
+//!
+//! - [`health`]: the `/healthz`, `/readyz` and `/metrics` endpoints.
+//! - [`metrics`]: the metrics of the agent, the tasks and the networks.
+//! - [`trace`]: traces a connection through the kernel, for `weft explain`.
+//!
+//! [`run`] wires these together for any data plane, and [`node`] does so for the kernel's.
 #![forbid(unsafe_code)]
 
 pub mod agent;

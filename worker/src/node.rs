@@ -1,7 +1,8 @@
-//! Runs the worker of a real node, whose data plane is its kernel's.
+//! Runs the worker of a real node, with the kernel as its data plane.
 //!
-//! The worker's parts are generic over the data plane, and the body of an async function is compiled
-//! by whoever polls it. Here both are compiled once, instead of in each program that runs a worker.
+//! The worker's parts are generic over the data plane, and the body of an async function is
+//! compiled in the crate that polls it. Here both are compiled once, instead of in each binary that
+//! runs a worker.
 
 use crate::http_router;
 use crate::network::dataplane::{DataPlane, DataPlaneConfig};
@@ -29,10 +30,10 @@ pub struct NodeDataPlane {
 /// The data plane could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// The routing mesh could not.
+    /// The routing mesh could not be opened.
     #[error("cannot start the routing mesh")]
     Ingress(#[source] ingress::OpenError),
-    /// The networks could not.
+    /// The networks could not be opened.
     #[error("cannot start the data plane")]
     DataPlane(#[source] dataplane::OpenError),
 }
@@ -40,7 +41,7 @@ pub enum OpenError {
 /// Opens the data plane with its routing mesh, and changes nothing yet.
 ///
 /// # Errors
-/// One of the two cannot use its directories or the kernel.
+/// Fails if either cannot use its directories or the kernel.
 #[boxed]
 pub async fn open_data_plane(config: DataPlaneConfig) -> Result<NodeDataPlane, OpenError> {
     let ingress = Ingress::open(IngressConfig {
@@ -71,7 +72,7 @@ pub async fn open_data_plane(config: DataPlaneConfig) -> Result<NodeDataPlane, O
 /// Runs a worker as [`run`] does.
 ///
 /// # Errors
-/// A part of the worker ended without being asked to.
+/// Fails if a component of the worker exits unexpectedly.
 #[boxed]
 pub async fn run_node(
     config: WorkerConfig,

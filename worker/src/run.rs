@@ -1,4 +1,4 @@
-//! Composes the worker: builds its parts, connects them by channels, and shuts them down.
+//! Composes the worker: builds its components, connects them with channels, and shuts them down.
 
 use crate::agent::{
     Agent, CertificateValidity, Dial, Hello, Managers, Membership, Outbox, Renewal, keep_outbox,
@@ -77,25 +77,25 @@ pub struct WorkerConfig {
     pub ipv4_only: watch::Receiver<bool>,
     /// Whether this node runs container images.
     pub containers: watch::Receiver<ImageSupport>,
-    /// Questions about images that the node would remove.
+    /// Queries whether unused images may be removed.
     pub images: ImageLink,
     /// Follows the node's DNS resolvers.
     pub resolvers: NodeResolvers,
-    /// Path of this program; tasks see it as `weft`.
+    /// Path of this binary; tasks see it as `weft`.
     pub program: Option<PathBuf>,
     /// Address of the health server; `None` disables it.
     pub health_addr: Option<SocketAddr>,
     /// Address of the metrics, which may be the same; `None` disables them.
     pub metrics_addr: Option<SocketAddr>,
-    /// The parts of the daemon that have metrics.
+    /// Registry of the daemon's metrics collectors.
     pub metrics: Registry,
-    /// Other nodes, and whether they answer.
+    /// Reachability of other nodes.
     pub peers: watch::Receiver<PeerHealth>,
     /// Receives the node's membership, as managers report it.
     pub membership: watch::Sender<Membership>,
     /// Requests a new certificate now: the node's role has changed.
     pub renew: Arc<Notify>,
-    /// Ends all tasks before the machine stops.
+    /// Stops all tasks before the machine shuts down.
     pub machine_stop: MachineStop,
     /// Provides the time.
     pub clock: Arc<dyn Clock>,
@@ -103,14 +103,14 @@ pub struct WorkerConfig {
     pub seed: u64,
 }
 
-/// Reasons for a worker to end without being asked to.
+/// Reasons why a worker exits unexpectedly.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
-    /// A part of it ended.
-    #[error("the worker's {0} ended by itself")]
+    /// A component exited.
+    #[error("the worker's {0} exited unexpectedly")]
     Ended(&'static str),
-    /// A part of it panicked.
-    #[error("a part of the worker broke")]
+    /// A component panicked.
+    #[error("a component of the worker panicked")]
     Broke(#[source] JoinError),
 }
 
@@ -123,7 +123,7 @@ pub async fn run(
     http_router: Option<CompanionConfig>,
     shutdown: CancellationToken,
 ) -> Result<(), RunError> {
-    // Ends all parts when this function returns, for whatever reason.
+    // Stops all components when this function returns, for whatever reason.
     let end = shutdown.child_token();
     let _guard = end.clone().drop_guard();
 
@@ -164,7 +164,7 @@ pub async fn run(
             Health { applied: applied_rx.clone(), membership: config.membership.subscribe() };
         let page = metrics.then(|| page.clone());
         let served = health::serve(addr, health, page, end.clone());
-        spawn(&mut parts, "health page", served);
+        spawn(&mut parts, "health server", served);
     }
     let volumes = VolumeLink::default();
     let keeper = VolumeKeeper {
@@ -174,7 +174,7 @@ pub async fn run(
         desired: desired_rx.clone(),
         link: volumes.clone(),
     };
-    spawn(&mut parts, "account of volumes", keeper.run(end.clone()));
+    spawn(&mut parts, "volume sync", keeper.run(end.clone()));
     let channels = AgentChannels { desired, outbox: outbox_rx, applied: applied_rx };
     // Without an agent the desired state never changes; its channels must stay open.
     let idle_channels = match &config.credentials {
@@ -190,7 +190,7 @@ pub async fn run(
     };
     let machine_stop = config.machine_stop.clone();
     let ended = machine_stop.watch(Arc::clone(&runtime), desired_rx.clone(), end.clone());
-    spawn(&mut parts, "watch of the machine's stop", ended);
+    spawn(&mut parts, "machine shutdown watcher", ended);
     let reconciler = Reconciler::new(ReconcilerConfig {
         desired: desired_rx.clone(),
         node: NodeFacts {
@@ -216,8 +216,8 @@ pub async fn run(
     let resolvers = config.resolvers.follow(end.clone());
     let saver = persist_assignments(db, desired_rx.clone(), saved, end.clone());
     let keeper = keep_outbox(reports_rx, desired_rx, outbox);
-    spawn(&mut parts, "watch of resolvers", resolvers);
-    spawn(&mut parts, "record of assignments", saver);
+    spawn(&mut parts, "resolv.conf watcher", resolvers);
+    spawn(&mut parts, "assignment writer", saver);
     spawn(&mut parts, "outbox", keeper);
 
     let reconciled = reconciler.run(end.clone());
@@ -226,10 +226,10 @@ pub async fn run(
         ended = parts.join_next() => Err(match ended {
             Some(Ok(name)) => RunError::Ended(name),
             Some(Err(error)) => RunError::Broke(error),
-            None => RunError::Ended("last part"),
+            None => RunError::Ended("last component"),
         }),
     };
-    // After a shutdown request the parts end by themselves, in any order.
+    // After a shutdown request, the components exit in any order.
     let asked = shutdown.is_cancelled();
     end.cancel();
     while parts.join_next().await.is_some() {}
@@ -275,8 +275,8 @@ fn register_metrics(
     ]
 }
 
-/// Starts the HTTP router, if there shall be one. It reports in `applied` what it and the kernel have
-/// reached; the kernel's part goes to the returned sender.
+/// Starts the HTTP router, if one is configured. It publishes in `applied` the revision that both
+/// it and the kernel have applied. Returns the sender for the kernel's revision.
 fn route_http(
     parts: &mut JoinSet<&'static str>,
     router: Option<CompanionConfig>,

@@ -108,7 +108,7 @@ async fn a_node_without_managers_runs_its_last_assignments_and_keeps_them_when_i
 }
 
 #[tokio::test]
-async fn a_worker_without_credentials_runs_its_last_assignments_and_speaks_to_nobody() {
+async fn a_worker_without_credentials_runs_its_last_assignments_and_connects_to_no_manager() {
     let dir = tempfile::tempdir().unwrap();
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let mut config = config(dir.path(), &root(), vec![listener.local_addr().unwrap()]);
@@ -149,7 +149,7 @@ async fn a_task_assigned_over_a_secured_session_runs_and_its_state_comes_back() 
 }
 
 #[tokio::test]
-async fn a_manager_of_another_cluster_is_not_believed() {
+async fn a_manager_of_another_cluster_is_not_trusted() {
     let dir = tempfile::tempdir().unwrap();
     let other = Root::create(ClusterId::from_entropy(2), SystemClock.now()).unwrap();
     let manager = live(&other, Role::Manager, NodeId::from_entropy(99));

@@ -5,7 +5,7 @@ use crate::layers::{ANY, Layer, layer};
 
 const NO_LINUX: &[&str] = &["weft_kernel", "rtnetlink", "nix"];
 const NO_CLUSTER: &[&str] = &["tonic", "weft_pki"];
-/// Knows neither the managers nor how tasks are run.
+/// For modules that depend on neither the managers nor the task runtime.
 const NO_CLUSTER_OR_RUNTIME: &[&str] = &["tonic", "weft_pki", "weft_runtime"];
 
 pub(crate) const WORKER: &[Layer] = &[
@@ -20,7 +20,7 @@ pub(crate) const WORKER: &[Layer] = &[
         &["desired", "observed", "network", "network::dataplane", "network::dns", "task"],
         NO_CLUSTER,
     ),
-    // One pass over everything that connects tasks. The ingress plugs itself in from below.
+    // Reconciles everything that connects tasks. The ingress is injected through a trait.
     layer(
         "network::dataplane",
         &[
@@ -35,7 +35,7 @@ pub(crate) const WORKER: &[Layer] = &[
     ),
     layer("network::drift", &["network::rules"], NO_CLUSTER_OR_RUNTIME),
     layer("network::peers", &["desired"], NO_CLUSTER_OR_RUNTIME),
-    // Its process runs among the supervisors of tasks, so it needs the runtime.
+    // Its process runs alongside the task supervisors, so it needs the runtime.
     layer("network::encryption", &["desired", "keys", "network", "network::rules"], NO_CLUSTER),
     layer(
         "network::ingress",

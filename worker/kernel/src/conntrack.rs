@@ -1,5 +1,5 @@
-//! Deletes conntrack entries. A UDP flow stays with the backend that was drawn for its first packet
-//! until its entry is deleted. So does an unanswered connection: each retry goes to the same
+//! Deletes conntrack entries. A UDP flow sticks to the backend chosen for its first packet until
+//! its entry is deleted. So does an unanswered connection attempt: each retry goes to the same
 //! backend.
 
 use crate::netns::{Netns, NetnsError};
@@ -22,7 +22,7 @@ const REPLY: u16 = 2;
 const STATUS: u16 = 3;
 const IDENTIFIER: u16 = 12;
 const ZONE: u16 = 18;
-/// Filter of a listing (Linux 5.8; an older kernel ignores it and lists everything).
+/// Dump filter (Linux 5.8; older kernels ignore it and dump everything).
 const FILTER: u16 = 25;
 /// Status bits that must match (Linux 6.0; an older kernel ignores them).
 const STATUS_MASK: u16 = 26;
@@ -30,11 +30,11 @@ const STATUS_MASK: u16 = 26;
 const FILTER_ORIGINAL: u16 = 1;
 /// Filter by protocol number.
 const BY_PROTOCOL: u32 = 1 << 3;
-/// Protocol part of a tuple, and the number in it.
+/// The protocol attribute of a tuple, and the protocol number nested in it.
 const TUPLE_PROTOCOL: u16 = 2;
 const PROTOCOL_NUMBER: u16 = 1;
 
-/// Address families: a listing is filtered within one.
+/// Address families. A dump filter applies to one family only.
 const FAMILIES: [u8; 2] = [2, 10];
 /// Lists the flows of all address families.
 const ANY_FAMILY: u8 = 0;
@@ -47,14 +47,14 @@ const SEEN_REPLY: u32 = 1 << 1;
 pub enum FlowKind {
     /// UDP flows.
     Datagrams,
-    /// TCP connections that were not answered yet.
+    /// TCP connections that have seen no reply yet.
     Unanswered,
-    /// SCTP associations that were not answered yet.
+    /// SCTP associations that have seen no reply yet.
     UnansweredSctp,
 }
 
 impl FlowKind {
-    /// The protocol's number.
+    /// Returns the IP protocol number.
     fn protocol(self) -> u8 {
         match self {
             Self::Datagrams => 17,
@@ -71,7 +71,7 @@ impl FlowKind {
 /// Tracked flow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Flow {
-    /// The protocol's number.
+    /// IP protocol number.
     pub protocol: u8,
     /// Address that the client sends to.
     pub destination: IpAddr,
@@ -86,7 +86,7 @@ pub struct Flow {
 }
 
 impl Flow {
-    /// Returns true for a TCP connection or SCTP association that was answered.
+    /// Returns true for a TCP connection or SCTP association that has seen a reply.
     fn is_established(&self) -> bool {
         let connections = [FlowKind::Unanswered, FlowKind::UnansweredSctp];
         let of_connection = connections.iter().any(|kind| kind.protocol() == self.protocol);
@@ -98,41 +98,41 @@ impl Flow {
 #[derive(Debug, thiserror::Error)]
 pub enum ConntrackError {
     /// The namespace cannot be entered.
-    #[error("cannot enter the namespace whose flows are to be forgotten")]
+    #[error("cannot enter the network namespace to delete conntrack entries")]
     Namespace(#[source] NetnsError),
-    /// No netfilter socket.
+    /// The netfilter socket cannot be opened.
     #[error("cannot open a netfilter socket")]
     Open(#[source] io::Error),
-    /// A request could not be sent, or its answer not read.
-    #[error("cannot talk to connection tracking")]
+    /// A request could not be sent, or its response not read.
+    #[error("cannot communicate with conntrack")]
     Talk(#[source] io::Error),
-    /// The kernel refused.
-    #[error("connection tracking refused to list or forget flows")]
+    /// The kernel rejected the request.
+    #[error("conntrack failed to list or delete entries")]
     Refused(#[source] Errno),
 }
 
-/// Deletes the flows of `netns` of this kind that `which` selects, and returns their number. The
-/// next packet of such a flow is treated like a first one. The kernel filters by kind, since a busy
-/// host has hundreds of thousands of flows.
+/// Deletes the flows of this kind in `netns` that `which` selects, and returns how many. The next
+/// packet of a deleted flow starts a new one. The kernel filters by kind, since a busy host has
+/// hundreds of thousands of flows.
 ///
 /// # Errors
-/// When the kernel cannot be asked, or refuses.
+/// Fails if the request cannot be sent or the kernel rejects it.
 pub fn delete_flows(
     netns: &Netns,
     kind: FlowKind,
     which: impl Fn(&Flow) -> bool + Send,
 ) -> Result<usize, ConntrackError> {
-    // A kernel without filters lists others as well.
+    // Kernels without dump filters return other kinds too.
     let which = |flow: &Flow| kind.has(flow) && which(flow);
     delete(netns, &FAMILIES, |wire| filter(wire, kind), which)
 }
 
-/// Deletes the flows of `netns` that `which` selects, but for established connections. Each listing
-/// walks the flows of all namespaces, so for a namespace with few flows one that is not filtered
-/// is cheaper than one for each kind.
+/// Deletes the flows in `netns` that `which` selects, except established connections. Every dump
+/// walks the flows of all namespaces, so in a namespace with few flows one unfiltered dump is
+/// cheaper than one per kind.
 ///
 /// # Errors
-/// When the kernel cannot be asked, or refuses.
+/// Fails if the request cannot be sent or the kernel rejects it.
 pub fn delete_unconnected_flows(
     netns: &Netns,
     which: impl Fn(&Flow) -> bool + Send,
@@ -208,7 +208,7 @@ fn name(wire: &mut Wire, kind: u16, value: &[u8]) {
     }
 }
 
-/// Sends one request and hands its answers to `each`, up to the one that ends it.
+/// Sends one request and passes each response to `each` until the final message.
 fn ask(
     socket: &Socket,
     kind: u16,

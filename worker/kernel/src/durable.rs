@@ -12,7 +12,7 @@ use std::{fs, io};
 /// a time.
 ///
 /// # Errors
-/// The disk refuses. The old content is still there, unless only the last step failed.
+/// Fails on an I/O error. The old content is intact unless only the last step failed.
 pub fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let (file, fresh) = write_new(path, bytes)?;
     file.sync_all()?;
@@ -20,11 +20,11 @@ pub fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     sync_parent(path)
 }
 
-/// Like [`replace`], for a file that does not exist yet: the disk then syncs its journal once instead
-/// of twice. After a power failure before the return the file may be there and empty.
+/// Like [`replace`], for a file that does not exist yet, which takes one journal sync instead of
+/// two. A power failure during the call may leave an empty file.
 ///
 /// # Errors
-/// The disk refuses.
+/// Fails on an I/O error.
 pub fn create(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let (file, fresh) = write_new(path, bytes)?;
     fs::rename(&fresh, path)?;
@@ -32,11 +32,11 @@ pub fn create(path: &Path, bytes: &[u8]) -> io::Result<()> {
     sync_parent(path)
 }
 
-/// Like [`replace`], for what means nothing after a power failure: readers see all of it or nothing,
-/// and the disk is not waited for.
+/// Like [`replace`], but without fsync, for data that need not survive a power failure. Readers
+/// still never see a partial file.
 ///
 /// # Errors
-/// The disk refuses.
+/// Fails on an I/O error.
 pub fn replace_volatile(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let (_, fresh) = write_new(path, bytes)?;
     fs::rename(&fresh, path)
@@ -51,7 +51,7 @@ fn write_new(path: &Path, bytes: &[u8]) -> io::Result<(File, PathBuf)> {
     Ok((file, fresh.into()))
 }
 
-/// Syncs the directory of a file, since it contains the name.
+/// Syncs the parent directory, which makes the file's name durable.
 fn sync_parent(path: &Path) -> io::Result<()> {
     path.parent().map_or(Ok(()), |dir| File::open(dir)?.sync_all())
 }
@@ -62,7 +62,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     #[test]
-    fn the_new_content_takes_the_place_of_the_old_and_nothing_else_is_left() {
+    fn replace_overwrites_the_content_and_leaves_no_temporary_file() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("record.json");
         // Left by a write that a power failure interrupted.

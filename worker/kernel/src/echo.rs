@@ -1,6 +1,6 @@
-//! Sends and receives ICMP echo messages (ping, RFC 792). The other host's kernel replies, not a
-//! program: a reply tells that the host runs and that the path is open in both directions, however
-//! busy it is.
+//! Sends and receives ICMP echo messages (ping, RFC 792). Replies come from the remote kernel, not
+//! from a process, so a reply shows that the host is up and the path works in both directions, even
+//! under load.
 
 use crate::netns::{Netns, NetnsError};
 use nix::errno::Errno;
@@ -24,9 +24,9 @@ const ROOM: usize = 512;
 #[derive(Debug, thiserror::Error)]
 pub enum EchoError {
     /// The namespace cannot be entered.
-    #[error("cannot enter the namespace to ask for echoes in")]
+    #[error("cannot enter the network namespace to send ICMP echo requests")]
     Namespace(#[source] NetnsError),
-    /// The kernel gives no raw socket.
+    /// The raw socket cannot be opened.
     #[error("cannot open a raw socket for ICMP: the daemon needs CAP_NET_RAW")]
     Open(#[source] Errno),
 }
@@ -48,11 +48,11 @@ pub struct EchoSocket {
 }
 
 impl EchoSocket {
-    /// Opens a socket in `netns`. `identifier` tells replies to this socket from those to other
-    /// programs.
+    /// Opens a socket in `netns`. `identifier` distinguishes replies to this socket from replies to
+    /// other programs.
     ///
     /// # Errors
-    /// When the namespace cannot be entered, or without the right to raw sockets.
+    /// Fails if the namespace cannot be entered or raw sockets are not permitted.
     pub fn open(netns: &Netns, identifier: u16) -> Result<Self, EchoError> {
         let open = || {
             socket(
@@ -69,17 +69,17 @@ impl EchoSocket {
     /// Sends an echo request with a sequence number and a payload.
     ///
     /// # Errors
-    /// When nothing was sent: there is no route, or the buffer is full.
+    /// Fails if nothing was sent: there is no route, or the buffer is full.
     pub fn send_request(&self, whom: Ipv4Addr, number: u16, words: &[u8]) -> Result<(), Errno> {
         let message = request(self.identifier, number, words);
         let to = SockaddrIn::from(SocketAddrV4::new(whom, 0));
         sendto(self.socket.as_raw_fd(), &message, &to, MsgFlags::empty()).map(drop)
     }
 
-    /// Returns the next waiting message and its sender; `None` without one.
+    /// Returns the next pending message and its sender, if any.
     ///
     /// # Errors
-    /// When the socket is of no use any more.
+    /// Fails if the socket is no longer usable.
     pub fn receive(&self) -> Result<Option<(Ipv4Addr, Echo)>, Errno> {
         let mut packet = [0; ROOM];
         loop {
@@ -158,7 +158,7 @@ mod tests {
     use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
     #[test]
-    fn the_kernel_answers_a_question_and_whoever_listens_hears_it() {
+    fn the_kernel_replies_to_a_request_and_other_sockets_see_the_request() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("ns");
         let netns = Netns::create(&path).unwrap();
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_way_nothing_counts_as_asked() {
+    fn sending_without_a_route_fails() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("ns");
         let netns = Netns::create(&path).unwrap();

@@ -1,6 +1,15 @@
-//! Safe bindings to the Linux kernel's networking: network namespaces, links, addresses, routes,
-//! neighbours, forwarding entries, connection tracking, listening sockets, nftables, IPVS, WireGuard, ICMP echo,
-//! sysctls and sysfs. Knows Linux and nothing about clusters.
+//! Provides safe bindings to the Linux kernel, mostly its networking. Independent of clusters.
+//!
+//! - [`netns`]: network namespaces.
+//! - [`netlink`]: links, addresses, routes, rules, neighbours and forwarding entries.
+//! - [`nft`], [`conntrack`]: nftables and connection tracking.
+//! - [`ipvs`]: the kernel's layer-4 load balancer.
+//! - [`wireguard`]: keys and peers of kernel WireGuard devices.
+//! - [`monitor`]: notifications about network changes.
+//! - [`echo`]: ICMP echo (ping).
+//! - [`tcp_listeners`]: listening TCP sockets.
+//! - [`sysctl`], [`sysfs`]: network settings.
+//! - [`durable`]: atomic, crash-safe file writes.
 #![forbid(unsafe_code)]
 
 pub mod conntrack;

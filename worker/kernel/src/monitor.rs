@@ -25,24 +25,24 @@ use tokio::io::unix::AsyncFd;
 
 use crate::netlink::{Mac, read_ip, read_mac};
 
-/// Multicast groups of route netlink (`enum rtnetlink_groups`): links, neighbours; addresses, routes
-/// and rules of IPv4 and of IPv6.
+/// rtnetlink multicast groups (`enum rtnetlink_groups`): links, neighbours; addresses, routes and
+/// rules of IPv4 and of IPv6.
 const ROUTE_GROUPS: [u32; 8] = [1, 3, 5, 7, 8, 9, 11, 19];
 
 /// The group of nftables (`NFNLGRP_NFTABLES`), and its number among netfilter's subsystems.
 const NFT_GROUP: u32 = 7;
 const NFT_SUBSYSTEM: u16 = 10;
 
-/// Socket buffer in bytes: some thousand events.
+/// Receive buffer size in bytes, enough for a few thousand events.
 const ROOM: usize = 1 << 20;
 
-/// More than the kernel puts into one datagram of events.
+/// Upper bound on the size of one datagram of events.
 const DATAGRAM: usize = 64 << 10;
 
 /// Kernel object that can be added or removed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum KernelObject {
-    /// A link, by its name; one that is down is gone.
+    /// A link, by name. A link that is down counts as removed.
     Link(String),
     /// A table of nftables.
     Table(String),
@@ -104,10 +104,10 @@ pub enum KernelEvent {
 #[derive(Debug, thiserror::Error)]
 pub enum MonitorError {
     /// The namespace cannot be entered.
-    #[error("cannot enter the namespace whose changes are to be told")]
+    #[error("cannot enter the network namespace to monitor it")]
     Namespace(#[source] NetnsError),
-    /// The kernel refused the subscription.
-    #[error("cannot subscribe to the kernel's notices")]
+    /// The kernel rejected the subscription.
+    #[error("cannot subscribe to netlink notifications")]
     Subscribe(#[source] io::Error),
 }
 
@@ -122,13 +122,13 @@ impl Monitor {
     /// Subscribes to all changes in `netns` from now on. Needs a runtime.
     ///
     /// # Errors
-    /// When the namespace cannot be entered, or the kernel refuses.
+    /// Fails if the namespace cannot be entered, or the kernel rejects the request.
     pub fn open(netns: &Netns) -> Result<Self, MonitorError> {
         let subscribe = |protocol, groups: &[u32]| -> io::Result<Socket> {
             let mut socket = Socket::new(protocol)?;
             socket.bind_auto()?;
             socket.set_non_blocking(true)?;
-            // Without the right to exceed the system's limit, the limit has to do.
+            // If we may not exceed the system limit, that limit applies.
             let _ = setsockopt(&socket, RcvBufForce, &ROOM);
             for group in groups {
                 socket.add_membership(*group)?;
@@ -168,7 +168,7 @@ impl Monitor {
 
 #[expect(
     deprecated,
-    reason = "what takes its place is unsafe; a socket owns its descriptor, so it is sound here"
+    reason = "the replacement is unsafe; the socket owns its descriptor, so this is sound"
 )]
 fn register(socket: Socket) -> io::Result<AsyncFd<Socket>> {
     AsyncFd::with_interest(socket, Interest::READABLE)
@@ -178,7 +178,7 @@ fn register(socket: Socket) -> io::Result<AsyncFd<Socket>> {
 async fn waits(socket: &AsyncFd<Socket>) {
     loop {
         let Ok(mut ready) = socket.readable().await else {
-            // The runtime ends.
+            // The runtime is shutting down.
             return std::future::pending().await;
         };
         // The event may have been read meanwhile, so check with `poll`. Reading, even without
@@ -223,7 +223,7 @@ fn messages(mut rest: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-#[expect(clippy::wildcard_enum_match_arm, reason = "only what was subscribed to")]
+#[expect(clippy::wildcard_enum_match_arm, reason = "only subscribed message types arrive")]
 fn route(message: &[u8]) -> Option<KernelEvent> {
     use RouteNetlinkMessage as Message;
     let message = NetlinkMessage::<Message>::deserialize(message).ok()?;
@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_comes_and_goes_is_told_at_once_and_by_name() {
+    async fn additions_and_removals_are_reported_immediately_and_by_name() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("ns");
         let netns = Netns::create(&path).unwrap();
@@ -402,7 +402,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_reads_too_slowly_is_told_that_something_is_missing() {
+    async fn a_slow_reader_is_notified_of_lost_events() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("ns");
         let netns = Netns::create(&path).unwrap();

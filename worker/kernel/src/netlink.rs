@@ -40,7 +40,8 @@ pub use route::{Family, PROTOCOL_OURS, Route, RouteFilter, RouteKind, TABLE_LOCA
 pub use route_lookup::RouteLookup;
 pub use rule::Rule;
 
-/// A netlink connection into one namespace. Clones share the connection, which ends with the last.
+/// A netlink connection to one namespace. Clones share the connection, which closes when the last
+/// one is dropped.
 #[derive(Clone, Debug)]
 pub struct Netlink {
     handle: Handle,
@@ -59,11 +60,12 @@ impl Drop for Driver {
 }
 
 impl Netlink {
-    /// Connects to `netns`: the socket is made inside by a throw-away thread and served by the
-    /// runtime that calls this.
+    /// Connects to `netns`. A temporary thread opens the socket inside the namespace, and the
+    /// caller's runtime drives it.
     ///
     /// # Errors
-    /// Outside a runtime, when the namespace cannot be entered, or without a netlink socket.
+    /// Fails outside a runtime, if the namespace cannot be entered, or if the socket cannot be
+    /// opened.
     pub fn open(netns: &Netns) -> Result<Self, NetlinkError> {
         let failed = |cause| NetlinkError {
             operation: Operation::Connect,
@@ -72,8 +74,8 @@ impl Netlink {
         };
         let runtime =
             tokio::runtime::Handle::try_current().map_err(|_| failed(Cause::NoRuntime))?;
-        // Strict checking lets the kernel filter dumps by link and table, so that looking at one
-        // device does not copy the entries of all.
+        // Strict checking lets the kernel filter dumps by link and table, so that reading one
+        // device does not copy the entries of all devices.
         let (mut connection, handle, _) = netns
             .run_in(|| {
                 let _inside = runtime.enter();
@@ -81,7 +83,7 @@ impl Netlink {
             })
             .map_err(|cause| failed(Cause::Namespace(cause)))?
             .map_err(|cause| failed(Cause::Kernel(cause)))?;
-        // The end of a listing may be what says that it was interrupted.
+        // The "interrupted" flag may be set only on the final message of a dump.
         connection.set_forward_done(true);
         let driver = Arc::new(Driver(runtime.spawn(connection).abort_handle()));
         Ok(Self { handle, netns: netns.clone(), _driver: driver })
@@ -90,7 +92,7 @@ impl Netlink {
     /// Connects to the namespace of the process.
     ///
     /// # Errors
-    /// As [`Netlink::open`].
+    /// Same as [`Netlink::open`].
     pub fn current() -> Result<Self, NetlinkError> {
         let netns = Netns::current().map_err(|cause| NetlinkError {
             operation: Operation::Connect,

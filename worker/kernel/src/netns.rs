@@ -1,13 +1,13 @@
-//! Creates, opens and deletes network namespaces, which a bind mount at a chosen path keeps alive.
+//! Creates, opens and deletes network namespaces, which are kept alive by a bind mount.
 //!
-//! Nothing here forks: work inside a namespace runs on a temporary thread that enters it and ends,
-//! so no thread of the runtime ever stays in another namespace, whatever fails on the way.
+//! Nothing here forks. Work inside a namespace runs on a temporary thread that enters it and exits,
+//! so no failure can leave a runtime thread in another namespace.
 //!
-//! The parent directory must exist, be on a file system that is mounted writable, and survive as
-//! long as the namespaces should (normally below `/run`). Shared mount propagation is not required.
-//! Without it, a mount namespace made by a *copy* (a container, a unit with its own mounts) while
-//! ours was mounted keeps its own reference, and a namespace deleted here lives until that copy is
-//! gone. Where `/` is shared, as systemd sets it up, the unmount propagates and this does not
+//! The parent directory must exist, be on a writable file system, and last as long as the
+//! namespaces should (normally below `/run`). Shared mount propagation is not required. Without it,
+//! however, a mount namespace that was *copied* (for a container, or a unit with private mounts)
+//! while ours was mounted keeps its own reference, and a namespace deleted here lives until that
+//! copy is gone. If `/` is shared, as under systemd, the unmount propagates and this does not
 //! happen.
 
 mod error;
@@ -65,7 +65,7 @@ impl Netns {
     /// Opens the namespace of the process (of its first thread, which never enters another one).
     ///
     /// # Errors
-    /// When `/proc` is not mounted or not readable.
+    /// Fails if `/proc` is not mounted or not readable.
     pub fn current() -> Result<Self, NetnsError> {
         let path = Path::new("/proc/self/ns/net");
         let file = File::open(path).map_err(|cause| open_failed(path, cause))?;
@@ -76,8 +76,8 @@ impl Netns {
     /// must exist. A plain file left at `path` by a crash is reused.
     ///
     /// # Errors
-    /// [`NetnsError::Exists`] when a namespace is mounted there already; otherwise what the kernel
-    /// refused. Nothing is left behind on failure.
+    /// Returns [`NetnsError::Exists`] if a namespace is already mounted there, or the kernel's
+    /// error. Nothing is left behind on failure.
     pub fn create(path: impl AsRef<Path>) -> Result<Self, NetnsError> {
         let path = path.as_ref();
         if Self::exists(path) {
@@ -93,15 +93,15 @@ impl Netns {
             .and_then(|made| made)
             .and_then(|()| Self::open(path))
             .inspect_err(|_| {
-                // The first error tells more than a failed clean-up could.
+                // The original error is more useful than a cleanup error.
                 let _ = Self::delete(path);
             })
     }
 
-    /// [`Netns::open`] where a namespace is mounted at `path`, [`Netns::create`] where none is.
+    /// Opens the namespace mounted at `path`, or creates it if there is none.
     ///
     /// # Errors
-    /// As [`Netns::create`] and [`Netns::open`].
+    /// Same as [`Netns::create`] and [`Netns::open`].
     pub fn ensure(path: impl AsRef<Path>) -> Result<Self, NetnsError> {
         let path = path.as_ref();
         if Self::exists(path) { Self::open(path) } else { Self::create(path) }
@@ -110,7 +110,8 @@ impl Netns {
     /// Opens the namespace mounted at `path`; `/proc/<pid>/ns/net` works too.
     ///
     /// # Errors
-    /// [`NetnsError::NotANamespace`] when something else is there, [`NetnsError::Open`] when nothing is.
+    /// Returns [`NetnsError::NotANamespace`] if the path is not a namespace, and
+    /// [`NetnsError::Open`] if it does not exist.
     pub fn open(path: impl AsRef<Path>) -> Result<Self, NetnsError> {
         let path = path.as_ref();
         let file = File::open(path).map_err(|cause| open_failed(path, cause))?;
@@ -121,11 +122,11 @@ impl Netns {
         Ok(Self { location: NetnsLocation::Path(path.into()), handle: Arc::new(file.into()) })
     }
 
-    /// Unmounts and removes `path`. Idempotent. The namespace itself ends when its last process,
-    /// socket and handle are gone.
+    /// Unmounts and removes `path`. Idempotent. The namespace itself is destroyed when its last
+    /// process, socket and handle are gone.
     ///
     /// # Errors
-    /// When the mount or the file cannot be removed.
+    /// Fails if the mount or the file cannot be removed.
     pub fn delete(path: impl AsRef<Path>) -> Result<(), NetnsError> {
         let path = path.as_ref();
         let failed = |cause: io::Error| NetnsError::Delete { path: path.into(), cause };
@@ -133,7 +134,7 @@ impl Netns {
         // mounted at one path, so remove all of them.
         while Self::exists(path) {
             match umount2(path, MntFlags::MNT_DETACH) {
-                // Another process was faster.
+                // Another process unmounted it first.
                 Ok(()) | Err(Errno::EINVAL | Errno::ENOENT) => {}
                 Err(cause) => return Err(failed(cause.into())),
             }
@@ -154,7 +155,7 @@ impl Netns {
     /// none.
     ///
     /// # Errors
-    /// When the directory cannot be read.
+    /// Fails if the directory cannot be read.
     pub fn list(dir: impl AsRef<Path>) -> Result<Vec<PathBuf>, NetnsError> {
         let dir = dir.as_ref();
         let failed = |cause| NetnsError::List { dir: dir.into(), cause };
@@ -173,12 +174,13 @@ impl Netns {
         Ok(found)
     }
 
-    /// Runs `work` inside the namespace on a thread of its own and waits for it. Sockets made there
-    /// stay in the namespace for life and may be used from anywhere. Blocks the caller for as long
-    /// as `work` takes, so keep it short in async code. A panic in `work` continues in the caller.
+    /// Runs `work` inside the namespace on a dedicated thread and waits for it. Sockets created
+    /// there belong to the namespace permanently and may be used from any thread. Blocks the caller
+    /// until `work` returns, so keep it short in async code. A panic in `work` is propagated to the
+    /// caller.
     ///
     /// # Errors
-    /// When the thread cannot start or the kernel refuses the entry.
+    /// Fails if the thread cannot start or cannot enter the namespace.
     pub fn run_in<T: Send>(&self, work: impl FnOnce() -> T + Send) -> Result<T, NetnsError> {
         on_own_thread(|| {
             setns(self, CloneFlags::CLONE_NEWNET)
@@ -196,7 +198,7 @@ impl Netns {
     /// Returns the identity of the namespace behind this handle.
     ///
     /// # Errors
-    /// When the kernel refuses to describe the handle.
+    /// Fails if the handle cannot be inspected.
     pub fn id(&self) -> Result<NetnsId, NetnsError> {
         let stat = fstat(self)
             .map_err(|cause| NetnsError::Identify { location: self.location.clone(), cause })?;

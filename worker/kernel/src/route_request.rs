@@ -1,4 +1,4 @@
-//! Sends one request to rtnetlink and waits for its answer, without a runtime.
+//! Sends one request to rtnetlink and waits for its response, without a runtime.
 
 use netlink_packet_core::{NLM_F_ACK, NLM_F_REQUEST, NetlinkMessage, NetlinkPayload};
 use netlink_packet_route::RouteNetlinkMessage;
@@ -6,7 +6,8 @@ use netlink_sys::protocols::NETLINK_ROUTE;
 use netlink_sys::{Socket, SocketAddr};
 use std::io;
 
-/// Sends a request in the namespace of the calling thread, and blocks until the kernel has done it.
+/// Sends a request in the namespace of the calling thread, and blocks until the kernel acknowledges
+/// it.
 pub(crate) fn send(request: RouteNetlinkMessage) -> io::Result<()> {
     let mut request = NetlinkMessage::from(request);
     request.header.flags = NLM_F_REQUEST | NLM_F_ACK;

@@ -8,9 +8,9 @@ use crate::netns::{Netns, NetnsError, NetnsLocation};
 
 /// Error of a sysctl: one variant per operation.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "the message of each variant says what it is and names its fields")]
+#[allow(missing_docs, reason = "each variant is described by its error message")]
 pub enum SysctlError {
-    #[error("`{key}` is no network sysctl: write it with slashes, as net/ipv4/ip_forward")]
+    #[error("`{key}` is not a network sysctl: use slashes, e.g. net/ipv4/ip_forward")]
     BadKey { key: String },
     #[error("failed to read sysctl {key} in {location}")]
     Read {
@@ -27,7 +27,7 @@ pub enum SysctlError {
         #[source]
         cause: io::Error,
     },
-    #[error("failed to reach sysctl {key}")]
+    #[error("failed to access sysctl {key}")]
     Enter {
         key: String,
         #[source]
@@ -44,7 +44,7 @@ pub fn has_ipv6() -> bool {
 /// `net/`, with slashes because interface names may contain dots.
 ///
 /// # Errors
-/// When the key is malformed, unknown to this kernel, or not readable.
+/// Fails if the key is malformed, unknown to this kernel, or not readable.
 pub fn get(netns: &Netns, key: &str) -> Result<String, SysctlError> {
     let path = file_of(key)?;
     netns
@@ -62,7 +62,7 @@ pub fn get(netns: &Netns, key: &str) -> Result<String, SysctlError> {
 /// not written again: some files (forwarding) act on every write.
 ///
 /// # Errors
-/// As [`get`], and when the kernel refuses the value.
+/// Same as [`get`]; also fails if the kernel rejects the value.
 pub fn set(netns: &Netns, key: &str, value: &str) -> Result<bool, SysctlError> {
     let path = file_of(key)?;
     netns
@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_outside_the_network_tree_is_refused() {
+    fn a_key_outside_the_network_tree_is_rejected() {
         for key in ["kernel/hostname", "/net/ipv4/ip_forward", "net/../kernel/hostname", "net.ipv4"]
         {
             assert!(matches!(file_of(key), Err(SysctlError::BadKey { .. })), "{key}");

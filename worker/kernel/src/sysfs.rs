@@ -13,9 +13,9 @@ use crate::netns::{Netns, NetnsError, NetnsLocation};
 
 /// Error while writing a setting.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "the message of each variant says what it is and names its fields")]
+#[allow(missing_docs, reason = "each variant is described by its error message")]
 pub enum SysfsError {
-    #[error("failed to reach the settings of link {link}")]
+    #[error("failed to access the settings of link {link}")]
     Enter {
         link: IfName,
         #[source]
@@ -35,8 +35,8 @@ pub enum SysfsError {
 /// Writes `/sys/class/net/<link>/<attribute>` of a link in `netns`.
 ///
 /// # Errors
-/// When there is no such link, this kernel does not know the attribute, or refuses the value; and where
-/// nothing may be mounted, as in some containers.
+/// Fails if the link or the attribute does not exist, if the kernel rejects the value, or if
+/// mounting is not permitted, as in some containers.
 pub fn set(
     netns: &Netns,
     link: &IfName,
@@ -75,7 +75,7 @@ mod tests {
     use crate::netlink::Netlink;
 
     #[tokio::test]
-    async fn a_setting_is_that_of_the_namespaces_own_link() {
+    async fn a_setting_applies_to_the_link_in_the_given_namespace() {
         let dir = tempfile::tempdir().unwrap();
         let netns = Netns::ensure(dir.path().join("settings")).unwrap();
         let lo = IfName::new("lo").unwrap();

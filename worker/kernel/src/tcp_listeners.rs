@@ -1,7 +1,7 @@
 //! Lists the sockets that accept TCP connections in a network namespace, as `ss -tln` does.
 //!
-//! `/proc/net/tcp` has them too. But to write it, the kernel goes through the connections of the whole machine,
-//! which takes milliseconds.
+//! `/proc/net/tcp` lists them too, but to generate it the kernel walks every connection on the
+//! machine, which takes milliseconds.
 
 use crate::netns::Netns;
 use crate::nft::wire;
@@ -12,8 +12,8 @@ use nix::libc::{AF_INET, AF_INET6};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-/// The request for sockets (`SOCK_DIAG_BY_FAMILY`), its number for TCP, and the state of a socket that listens
-/// as a bit (`TCPF_LISTEN`).
+/// The socket dump request (`SOCK_DIAG_BY_FAMILY`), the TCP protocol number, and the state bit of
+/// listening sockets (`TCPF_LISTEN`).
 const BY_FAMILY: u16 = 20;
 const TCP: u8 = 6;
 const LISTENING: u32 = 1 << 10;
@@ -23,7 +23,7 @@ const REQUEST: u8 = 16 + 56;
 /// Returns the addresses that accept connections. Blocks for as long as the kernel works on it.
 ///
 /// # Errors
-/// When the namespace cannot be entered, or the kernel cannot list sockets.
+/// Fails if the namespace cannot be entered, or the kernel cannot list sockets.
 pub fn list(netns: &Netns) -> io::Result<Vec<SocketAddr>> {
     let list = || {
         let mut socket = Socket::new(NETLINK_SOCK_DIAG)?;
@@ -48,12 +48,12 @@ fn request(seq: u32, family: u8) -> Vec<u8> {
     request.extend([0; 4]);
     request.extend([family, TCP, 0, 0]);
     request.extend(LISTENING.to_ne_bytes());
-    // Of any address.
+    // A zeroed socket ID matches any address.
     request.resize(REQUEST.into(), 0);
     request
 }
 
-/// Receives a list up to its end.
+/// Receives a complete dump.
 fn receive(socket: &Socket, seq: u32, found: &mut Vec<SocketAddr>) -> io::Result<()> {
     loop {
         let (answer, _) = socket.recv_from_full()?;
@@ -92,7 +92,7 @@ mod tests {
 
     #[test]
     fn sockets_that_listen_are_listed_and_connections_are_not() {
-        // Entering a namespace takes root, as all of this crate does.
+        // Entering a namespace requires root, like the rest of this crate.
         let Ok(netns) = Netns::current() else { return };
         let listeners = ["127.0.0.1:0", "[::1]:0"].map(|addr| TcpListener::bind(addr).unwrap());
         let addrs = listeners.each_ref().map(|listener| listener.local_addr().unwrap());

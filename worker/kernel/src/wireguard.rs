@@ -12,7 +12,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// Bytes of a key.
+/// Length of a key in bytes.
 pub const KEY_LEN: usize = 32;
 
 /// Generic netlink's control family, which resolves the names of all others (`GENL_ID_CTRL`).
@@ -40,7 +40,7 @@ const ALLOWED_FAMILY: u16 = 1;
 const ALLOWED_ADDRESS: u16 = 2;
 const ALLOWED_PREFIX: u16 = 3;
 
-/// Peers in one message: well below the 64 KiB of an attribute.
+/// Maximum number of peers per message, well below the 64 KiB limit of an attribute.
 const PEERS_AT_ONCE: usize = 100;
 
 /// Attempts to list peers while they keep changing.
@@ -52,16 +52,16 @@ pub enum WireguardError {
     /// The namespace cannot be entered.
     #[error("cannot enter the namespace of the WireGuard device")]
     Namespace(#[source] NetnsError),
-    /// No generic netlink socket.
+    /// The generic netlink socket cannot be opened.
     #[error("cannot open a generic netlink socket")]
     Open(#[source] io::Error),
     /// The kernel has no WireGuard, neither built in nor as a module.
     #[error("this kernel has no WireGuard")]
     Missing,
-    /// A request could not be sent, or its answer not read.
-    #[error("cannot talk to the kernel's WireGuard")]
+    /// A request could not be sent, or its response not read.
+    #[error("cannot communicate with kernel WireGuard")]
     Talk(#[source] io::Error),
-    /// The kernel refused.
+    /// The kernel rejected the request.
     #[error("the kernel refused to read or change WireGuard device {link}")]
     Refused {
         /// Name of the device.
@@ -72,7 +72,7 @@ pub enum WireguardError {
     },
 }
 
-/// Wanted configuration of a peer. There is none without a pre-shared key.
+/// Desired configuration of a peer. A pre-shared key is mandatory.
 #[derive(Clone, Copy)]
 pub struct Peer<'a> {
     /// Public key that identifies the peer.
@@ -118,7 +118,7 @@ impl Wireguard {
     /// Connects to the kernel's WireGuard, which may have to load its module.
     ///
     /// # Errors
-    /// [`WireguardError::Missing`] when there is none.
+    /// Returns [`WireguardError::Missing`] if the kernel has no WireGuard.
     pub fn open_in(netns: &Netns) -> Result<Self, WireguardError> {
         let open = || {
             let mut socket = Socket::new(NETLINK_GENERIC)?;
@@ -142,7 +142,7 @@ impl Wireguard {
     /// Sets a device's private key and listen port.
     ///
     /// # Errors
-    /// When there is no such device, or the port is taken.
+    /// Fails if there is no such device, or the port is taken.
     pub fn set_device(
         &mut self,
         link: &IfName,
@@ -158,7 +158,7 @@ impl Wireguard {
     /// Adds or changes peers. Sessions continue.
     ///
     /// # Errors
-    /// When there is no such device.
+    /// Fails if there is no such device.
     pub fn set_peers(&mut self, link: &IfName, peers: &[Peer<'_>]) -> Result<(), WireguardError> {
         for some in peers.chunks(PEERS_AT_ONCE) {
             self.change(link, |wire| {
@@ -175,7 +175,7 @@ impl Wireguard {
     /// Removes peers. Idempotent.
     ///
     /// # Errors
-    /// When there is no such device.
+    /// Fails if there is no such device.
     pub fn remove_peers(
         &mut self,
         link: &IfName,
@@ -199,10 +199,10 @@ impl Wireguard {
     /// Lists the peers of a device.
     ///
     /// # Errors
-    /// When there is no such device.
+    /// Fails if there is no such device.
     pub fn peers(&mut self, link: &IfName) -> Result<Vec<PeerState>, WireguardError> {
-        // Without the rest of a listing that was interrupted, peers would be set up again, which
-        // drops packets in flight.
+        // Peers missing from an interrupted dump would be set up again, which drops packets in
+        // flight.
         for _ in 0..LIST_TRIES {
             if let Some(whole) = self.list_peers(link)? {
                 return Ok(whole);
@@ -266,8 +266,8 @@ impl Wireguard {
     }
 }
 
-/// Sends one request and hands its answers to `each`, up to the one that ends it; returns the
-/// refusal, if it was one.
+/// Sends one request and passes each response to `each` until the final message. Returns the errno
+/// if the kernel rejected the request.
 fn talk(
     socket: &Socket,
     kind: u16,
@@ -278,8 +278,8 @@ fn talk(
     mut each: impl FnMut(Message<'_>),
 ) -> io::Result<Option<Errno>> {
     let mut request = Wire::default();
-    // A generic header has the command where netfilter's has the family; the kernel does not look
-    // at the version behind it.
+    // A generic netlink header has the command where netfilter's has the family. The kernel ignores
+    // the version that follows.
     let header = Header { kind, flags: wire::REQUEST | flags, seq, family: command, resource: 0 };
     request.message(header, body);
     socket.send(&request.finish().map_err(io::Error::other)?, 0)?;
@@ -289,7 +289,7 @@ fn talk(
             if message.kind == wire::KIND_DONE || message.kind == wire::KIND_ERROR {
                 let code = message.code().unwrap_or(0);
                 if message.kind == wire::KIND_DONE {
-                    // It may be what says that the listing was interrupted.
+                    // The "interrupted" flag may be set only on this final message.
                     each(message);
                 }
                 return Ok((code != 0).then(|| Errno::from_raw(code.saturating_neg())));
@@ -361,7 +361,7 @@ fn read_peer(peer: Attributes<'_>) -> Option<PeerState> {
     })
 }
 
-/// Reads a `struct __kernel_timespec`; the kernel says 0 for never.
+/// Reads a `struct __kernel_timespec`; 0 means never.
 fn time(bytes: &[u8]) -> Option<SystemTime> {
     let seconds = i64::from_ne_bytes(bytes.get(..8)?.try_into().ok()?);
     let since = u64::try_from(seconds).ok().filter(|since| *since > 0)?;
@@ -389,7 +389,7 @@ mod tests {
         assert_eq!((v6[8], v6[23]), (0x20, 7));
     }
 
-    /// The peer that the kernel would read.
+    /// Encodes a peer and decodes it as the kernel would.
     fn written(address: Option<IpAddr>) -> Option<PeerState> {
         let mut wire = Wire::default();
         let header = Header { kind: 99, flags: 0, seq: 1, family: SET_DEVICE, resource: 0 };
@@ -417,7 +417,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_is_written_is_read_back_and_its_address_is_left_alone_unless_told() {
+    fn a_peer_round_trips_and_its_address_is_optional() {
         let address = IpAddr::from([169, 254, 0, 9]);
         let known = |addresses| {
             Some(PeerState { public_key: [1; KEY_LEN], addresses, last_handshake: None })

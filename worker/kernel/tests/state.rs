@@ -29,7 +29,7 @@ async fn wired(bed: &Bed) -> (Netlink, Device) {
 }
 
 #[tokio::test]
-async fn a_namespace_is_made_found_entered_and_removed() {
+async fn a_namespace_is_created_listed_entered_and_removed() {
     let bed = Bed::new();
     let path = bed.path("one");
     assert!(!Netns::exists(&path));
@@ -69,13 +69,13 @@ fn a_panic_inside_a_namespace_reaches_the_caller_outside() {
 }
 
 #[test]
-fn a_netlink_connection_needs_a_runtime_and_says_so() {
+fn a_netlink_connection_without_a_runtime_is_an_error() {
     let error = Netlink::current().unwrap_err();
     assert!(error.source().unwrap().to_string().contains("async runtime"), "{error:?}");
 }
 
 #[tokio::test]
-async fn routes_read_back_as_they_were_written_and_go_once() {
+async fn routes_round_trip_and_deletion_is_idempotent() {
     let bed = Bed::new();
     let (netlink, device) = wired(&bed).await;
     let routes = [
@@ -118,7 +118,7 @@ async fn routes_read_back_as_they_were_written_and_go_once() {
 }
 
 #[tokio::test]
-async fn rules_read_back_as_they_were_written_and_go_once() {
+async fn rules_round_trip_and_deletion_is_idempotent() {
     let bed = Bed::new();
     let netlink = bed.netlink("one");
     let mark = |family| Rule {
@@ -240,7 +240,7 @@ async fn a_sysctl_is_set_in_its_namespace_only() {
 }
 
 #[tokio::test]
-async fn a_change_of_a_link_is_told() {
+async fn a_link_change_is_reported() {
     let bed = Bed::new();
     let mut monitor = Monitor::open(&bed.netns("one")).unwrap();
     let (_, device) = wired(&bed).await;

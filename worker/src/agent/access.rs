@@ -1,7 +1,8 @@
-//! Serves people who reach into this node's tasks (`weft exec`, `weft forward`, `weft cp`).
+//! Serves user access to this node's tasks (`weft exec`, `weft forward`, `weft cp`).
 //!
-//! A manager asks for a stream on the agent's session. The agent opens it on another connection, which
-//! the session never waits for, and which outlives the session when that moves.
+//! A manager requests a stream over the agent's session. The agent opens it on a separate
+//! connection, which never blocks the session and survives when the session moves to another
+//! manager.
 
 mod drive;
 
@@ -32,12 +33,12 @@ use weft_runtime::{AccessError, FilesOrder, OpenProgram, Runtime, connect_to_por
 const MAX_OPEN: usize = 256;
 /// Attempts to open a stream on a connection that may be closed already.
 const ATTEMPTS: u32 = 3;
-/// Timeout for a manager to say what a stream is for.
+/// Timeout for a manager to send the start message of a stream.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for a manager to close a stream that has ended.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// All open streams of this node. They end when it is dropped.
+/// All open streams of this node. Dropping it closes them.
 pub(super) struct AccessStreams {
     runtime: Arc<dyn Runtime>,
     dial: Dial,
@@ -69,7 +70,7 @@ impl AccessStreams {
         let mut open = self.open.lock();
         while open.try_join_next().is_some() {}
         if open.is_empty() {
-            // Managers come and go.
+            // Drop connections to earlier managers.
             self.channels.lock().retain(|known, _| *known == addr);
         }
         let mut channels = self.channels.lock();
@@ -78,13 +79,13 @@ impl AccessStreams {
         let places = Arc::clone(&self.places);
         open.spawn(async move {
             if let Err(status) = serve(channel, request.id, &*runtime, &places).await {
-                debug!(manager = %addr, why = status.message(), "a stream into a task ended");
+                debug!(manager = %addr, why = status.message(), "task access stream closed");
             }
         });
     }
 }
 
-/// Serves one stream to its end.
+/// Serves one stream until it closes.
 async fn serve(
     channel: Channel,
     request: u64,
@@ -94,7 +95,7 @@ async fn serve(
     let (up, mut down) = answer(channel, request).await?;
     let start = timeout(START_TIMEOUT, start(&mut down))
         .await
-        .map_err(|_| Status::deadline_exceeded("nothing was asked for"))??;
+        .map_err(|_| Status::deadline_exceeded("no start message was received"))??;
     let ending = match places.try_acquire() {
         Err(_) => {
             let full =
@@ -110,7 +111,7 @@ async fn serve(
         return Ok(());
     };
     let ended = Kind::Ended(wire::AccessEnded { code, message });
-    // An error means that the person has left.
+    // An error means that the client has disconnected.
     let _ = up.send(ended.into()).await;
     drop(up);
     // The manager closes the stream once it has everything.
@@ -119,7 +120,7 @@ async fn serve(
     Ok(())
 }
 
-/// Answers a request with a stream.
+/// Opens the stream for a request.
 async fn answer(
     channel: Channel,
     request: u64,
@@ -128,11 +129,11 @@ async fn answer(
     let mut attempt = 1;
     loop {
         let (up, queue) = mpsc::channel(FRAMES);
-        // There is room for it.
+        // The channel has free capacity.
         let _ = up.try_send(Kind::Request(request).into());
         match client.access(ReceiverStream::new(queue)).await {
             Ok(answer) => return Ok((up, answer.into_inner())),
-            // The manager was just closing the connection, as it does with old ones.
+            // The manager was closing the connection, as it does with old ones.
             Err(status) if status.code() == Code::Cancelled && attempt < ATTEMPTS => attempt += 1,
             Err(status) => return Err(status),
         }
@@ -144,10 +145,10 @@ async fn start(down: &mut Streaming<AccessFrame>) -> Result<wire::AccessStart, S
     if let Some(Kind::Start(start)) = first {
         return Ok(start);
     }
-    Err(Status::cancelled("nobody waits for this stream any more"))
+    Err(Status::cancelled("the client no longer waits for this stream"))
 }
 
-/// Opens what is asked for in a task.
+/// Opens the requested command, transfer or connection in a task.
 async fn open(runtime: &dyn Runtime, start: wire::AccessStart) -> Result<OpenProgram, AccessError> {
     let task: TaskId = start.target.parse().map_err(AccessError::new)?;
     let order = AccessOrder::try_from(start).map_err(AccessError::new)?;
@@ -155,7 +156,7 @@ async fn open(runtime: &dyn Runtime, start: wire::AccessStart) -> Result<OpenPro
         AccessOrder::Exec(order) => return access_of(runtime, task)?.exec(task, &order).await,
         AccessOrder::Connect { port, .. } => return connect_to_port(runtime, task, port).await,
         AccessOrder::Forward(_) => {
-            return Err(AccessError::new("a forwarding is not for agents"));
+            return Err(AccessError::new("agents do not handle this forwarding request"));
         }
         AccessOrder::ReadFiles { path, prefix } => FilesOrder::Read { path, prefix },
         AccessOrder::WriteFiles { path, source, owners } => {

@@ -127,7 +127,7 @@ impl ManagerSession {
                 drop(message);
             }
         };
-        timeout(CEILING, end).await.expect("a farewell in time");
+        timeout(CEILING, end).await.expect("a graceful close in time");
     }
 
     pub(crate) async fn say(&self, kind: Down) {

@@ -20,20 +20,20 @@ use weft_runtime::{LogLine, LogLines, LogQuery, LogStream, Runtime, RuntimeError
 const MAX_SUBSCRIPTIONS: usize = 64;
 /// Maximum number of log lines in one message.
 const MAX_LINES: usize = 100;
-/// Size in bytes from which a message gets no further lines. With one more line of a mebibyte it stays
-/// below gRPC's limit of 4 MiB.
+/// A message that has reached this size in bytes gets no more lines. Even with one more line of 1
+/// MiB it stays below gRPC's limit of 4 MiB.
 const MESSAGE_BYTES: usize = 1 << 20;
 
-/// Maximum number of messages that a manager lets a subscription send at once.
+/// Maximum credit of a subscription, in messages.
 const MAX_CREDIT: usize = 1024;
-/// Maximum time that a line waits for earlier ones of other tasks: of a log that is followed, whose
-/// reader wants it soon, and of a stored one, for a slow disk.
+/// How long a line is held back for earlier lines of other tasks: briefly when following, to keep
+/// latency low, and longer for stored logs, to allow for a slow disk.
 const LIVE: Duration = Duration::from_millis(50);
 const STORED: Duration = Duration::from_secs(10);
 
 type LogOutput = stream::BoxStream<'static, wire::LogLine>;
 
-/// The log subscriptions of one session; they end with it.
+/// The log subscriptions of one session. They are cancelled when it closes.
 #[derive(Debug)]
 pub(super) struct LogSubscriptions {
     node: NodeId,
@@ -46,7 +46,7 @@ pub(super) struct LogSubscriptions {
 #[derive(Debug)]
 struct Subscription {
     handle: AbortHandle,
-    /// Messages that may still be sent.
+    /// Remaining credit, in messages.
     window: Arc<Semaphore>,
 }
 
@@ -86,7 +86,7 @@ impl LogSubscriptions {
         };
         let window = Arc::new(Semaphore::new(window));
         let handle = if self.subscriptions.len() >= MAX_SUBSCRIPTIONS {
-            warn!(subscription, "refused to send logs: too many are being sent already");
+            warn!(subscription, "log request rejected: too many subscriptions");
             self.running.spawn(async move {
                 // The session is over if this fails.
                 let _ = up.send(chunk(subscription, Vec::new(), true)).await;
@@ -145,7 +145,7 @@ fn query(request: &wire::LogRequest) -> LogQuery {
     }
 }
 
-/// Streams the lines of all these tasks in the order of time.
+/// Streams the lines of these tasks, merged by timestamp.
 async fn read(
     runtime: Arc<dyn Runtime>,
     sources: Vec<Source>,
@@ -156,7 +156,7 @@ async fn read(
     for source in sources {
         let wanted = match until_ms {
             0 => query,
-            // The last lines of all are not the last ones before that time.
+            // With an end time, the tail is taken after filtering by time.
             _ => LogQuery { tail: Tail::All, ..query },
         };
         match runtime.logs(source.task, wanted).await {
@@ -175,7 +175,7 @@ async fn read(
     in_order(all, if query.follow { LIVE } else { STORED })
 }
 
-/// Limits a task's output to what it wrote until a time, and of that to the last lines.
+/// Keeps the lines written up to `until_ms`, then applies `tail` to them.
 fn before(until_ms: i64, tail: Tail, lines: LogOutput) -> LogOutput {
     let lines = lines.take_while(move |line| ready(line.at_ms <= until_ms));
     let Tail::Last(count) = tail else {
@@ -194,7 +194,7 @@ fn before(until_ms: i64, tail: Tail, lines: LogOutput) -> LogOutput {
         .boxed()
 }
 
-/// Sends the lines, as fast as the manager's reader takes them.
+/// Sends the lines as fast as the manager grants credit.
 async fn send(
     lines: impl Future<Output = LogOutput>,
     subscription: u64,
@@ -204,7 +204,7 @@ async fn send(
     let mut batches = lines.await.ready_chunks(MAX_LINES);
     while let Some(lines) = batches.next().await {
         for lines in messages(lines) {
-            // It is never closed.
+            // The semaphore is never closed.
             if let Ok(permit) = window.acquire().await {
                 permit.forget();
             }
@@ -218,7 +218,7 @@ async fn send(
     let _ = up.send(chunk(subscription, Vec::new(), true)).await;
 }
 
-/// Distributes lines over messages that are not too large.
+/// Splits lines into messages of limited size.
 fn messages(lines: Vec<wire::LogLine>) -> Vec<Vec<wire::LogLine>> {
     let (mut messages, mut message, mut size) = (Vec::new(), Vec::new(), 0);
     for line in lines {
@@ -256,7 +256,7 @@ impl Source {
         }
     }
 
-    /// Tells the user why the log ends here.
+    /// Builds a line that tells the user why the log stops here.
     fn note(&self, error: &RuntimeError) -> wire::LogLine {
         warn!(task = %self.task, %error, "output ends here");
         wire::LogLine {

@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn agents_begin_with_different_managers_and_try_each_before_any_again() {
+    fn agents_start_with_random_managers_and_try_each_before_repeating() {
         let mut firsts = BTreeSet::new();
         for seed in 0..50 {
             let mut rng = rng(seed);
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_managers_own_agent_begins_with_itself() {
+    fn the_agent_on_a_manager_tries_its_own_manager_first() {
         let mut managers = Managers::new(vec![addr(1), addr(2)], Some(addr(2)));
         assert_eq!(managers.next(&mut rng(0)), Some(addr(2)));
     }
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn pauses_grow_to_three_seconds_and_begin_anew_after_a_session() {
+    fn backoff_grows_to_three_seconds_and_resets_after_a_session() {
         let mut rng = rng(0);
         let mut managers = Managers::new(vec![addr(1)], None);
         assert!(managers.failed(&mut rng) <= BACKOFF_MIN);

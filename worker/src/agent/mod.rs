@@ -1,7 +1,7 @@
-//! Connects the node to the managers: assignments come down, task statuses go up.
+//! Connects the node to the managers: receives assignments and reports task statuses.
 //!
-//! [`Agent`] holds one session at a time with any manager and fails over to another one when it
-//! ends. Beside it run [`persist_assignments`], which writes the assignments to disk,
+//! [`Agent`] holds one session at a time with any manager, and fails over to another one when it
+//! closes. Alongside it run [`persist_assignments`], which writes the assignments to disk,
 //! [`keep_outbox`], which holds status reports until the cluster has recorded them, and
 //! [`Renewal`], which renews the node's certificate.
 

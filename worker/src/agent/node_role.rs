@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_newest_standing_counts_and_a_removal_is_for_good() {
+    fn the_newest_assignment_wins_and_removal_is_permanent() {
         let standing = |version, raft_id| NodeAssignment {
             version,
             role: Role::Manager,

@@ -12,7 +12,7 @@ use weft_proto::object::TaskStatus;
 pub type Outbox = BTreeMap<TaskId, TaskStatus>;
 
 /// Keeps status reports until the cluster acknowledges them: until a task's assignment shows the
-/// reported state or a later one. Ends when either of its inputs closes.
+/// reported state or a later one. Returns when either of its inputs closes.
 pub async fn keep_outbox(
     mut reports: mpsc::Receiver<TaskReport>,
     mut desired: watch::Receiver<Arc<Desired>>,
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn a_later_state_replaces_an_earlier_one_and_never_the_other_way() {
+    fn a_later_state_replaces_an_earlier_one_but_not_vice_versa() {
         let outbox = watch::Sender::new(Outbox::new());
         for state in [TaskState::Preparing, TaskState::Running, TaskState::Starting] {
             let report = TaskReport { task: task_id(1), status: status(state) };

@@ -10,16 +10,16 @@ use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
 
 /// Changes within this period are written together: an fsync takes milliseconds, and after a lost
-/// write the cluster only sends the assignments again.
+/// write the cluster simply resends the assignments.
 const DEBOUNCE: Duration = Duration::from_millis(100);
 /// Delay before a failed write is retried.
 const RETRY: Duration = Duration::from_secs(2);
-/// Minimum interval between writes that only change the revision. The revision moves with every
-/// change in the cluster, and the disk is often the one that a manager's Raft log waits for.
+/// Minimum interval between writes that only change the revision. The revision advances with every
+/// change in the cluster, and the disk is often shared with a manager's Raft log.
 const REVISION_ALONE: Duration = Duration::from_secs(30);
 
-/// Saves every change of `desired` until `shutdown`, and once more then. `saved` is what the disk
-/// already has; with revision 0 if there is nothing.
+/// Saves every change of `desired`, and a last time at `shutdown`. `saved` is the state already on
+/// disk, with revision 0 if there is none.
 pub async fn persist_assignments(
     db: Db,
     mut desired: watch::Receiver<Arc<Desired>>,
@@ -95,7 +95,7 @@ mod tests {
     use crate::fixture::{desired, task};
 
     #[tokio::test]
-    async fn the_last_change_is_on_disk_after_an_orderly_end() {
+    async fn the_last_change_is_saved_on_graceful_shutdown() {
         let dir = tempfile::tempdir().unwrap();
         let db = Db::new(dir.path());
         let (sender, receiver) = watch::channel(Arc::default());
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_revision_that_changes_nothing_here_is_not_worth_a_write() {
+    async fn a_change_of_the_revision_alone_is_not_written_immediately() {
         let dir = tempfile::tempdir().unwrap();
         let db = Db::new(dir.path());
         let first = Arc::new(desired(1, [task(1)]));

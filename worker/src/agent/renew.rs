@@ -29,7 +29,7 @@ const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// Timeout of a renewal request to one manager, connecting included; the CA only signs and commits
 /// nothing. At most a quarter of the certificate's lifetime.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// Jitter when all nodes are told to renew at once. At most a sixteenth of the certificate's
+/// Jitter when all nodes must renew at the same time. At most a sixteenth of the certificate's
 /// lifetime.
 const RENEWAL_JITTER: Duration = Duration::from_secs(3);
 /// Backoff after all managers failed; doubled up to `RETRY_MAX`. At least a quarter of the
@@ -68,27 +68,27 @@ impl fmt::Debug for Renewal {
 /// Reasons for a failed renewal.
 #[derive(Debug, thiserror::Error)]
 enum RenewError {
-    #[error("cannot make a key")]
+    #[error("cannot generate a key")]
     Key(#[source] KeyError),
-    #[error("cannot make a certificate request")]
+    #[error("cannot create a certificate request")]
     Request(#[source] RequestError),
     #[error("no manager is known")]
     NoManager,
     #[error("manager {addr}: {reason}")]
     Call { addr: SocketAddr, reason: String },
-    #[error("the manager's answer is not a valid certificate chain")]
+    #[error("the manager's response is not a valid certificate chain")]
     Chain(#[source] ChainError),
-    #[error("the manager's certificate does not fit")]
+    #[error("the certificate issued by the manager is not usable")]
     Credentials(#[source] CredentialsError),
     #[error("the manager's certificate is for another node")]
     OtherNode,
-    #[error("the manager's roots cannot be used")]
+    #[error("the root certificates from the manager are not usable")]
     Trust(#[source] TrustBundleError),
-    #[error("the new certificate cannot be kept")]
+    #[error("cannot store the new certificate")]
     Keep(#[source] KeystoreError),
     #[error("the new certificate cannot be used")]
     Swap(#[source] CredentialsError),
-    #[error("the disk's thread ended")]
+    #[error("the thread that stores the certificate failed")]
     Thread(#[source] tokio::task::JoinError),
 }
 
@@ -137,7 +137,7 @@ impl Renewal {
                     Err(CLOCK_CHECK_INTERVAL)
                 }
                 RenewalAction::UpdateTrust(fresh) => Ok(self.keep(*fresh).await.map(|()| {
-                    info!(trust = ?self.live.current().trust().fingerprints(), "other roots are trusted");
+                    info!(trust = ?self.live.current().trust().fingerprints(), "trusted root certificates changed");
                 })),
                 RenewalAction::Now => Ok(self.renew_unless(&shutdown, &mut rng).await.map(|()| {
                     asked = false;
@@ -151,7 +151,7 @@ impl Renewal {
                 }
                 Ok(Err(error)) => {
                     let causes: Vec<_> = sources(&error).map(ToString::to_string).collect();
-                    warn!(%error, ?causes, "the certificate is not renewed yet");
+                    warn!(%error, ?causes, "certificate renewal failed; retrying");
                     let pause = RETRY_MIN.min(lifetime / 20) * 2_u32.pow(failures.min(10));
                     failures = failures.saturating_add(1);
                     RETRY_MAX.min(pause).mul_f64(rng.random_range(0.5..1.0))
@@ -206,7 +206,8 @@ impl Renewal {
     }
 
     async fn keep(&self, fresh: Credentials) -> Result<(), RenewError> {
-        // Stored before it is used: what the cluster sees must survive a crash.
+        // Store it before using it, so that a certificate that the cluster has seen survives a
+        // crash.
         let (keystore, kept) = (self.keystore.clone(), fresh.clone());
         tokio::task::spawn_blocking(move || keystore.store(&kept))
             .await
@@ -234,7 +235,7 @@ impl Renewal {
             let reason = match timeout(limit, client.renew(request)).await {
                 Ok(Ok(response)) => return Ok(response.into_inner()),
                 Ok(Err(status)) => status_message(&status),
-                Err(_) => format!("no answer within {limit:?}"),
+                Err(_) => format!("no response within {limit:?}"),
             };
             last = RenewError::Call { addr, reason };
         }

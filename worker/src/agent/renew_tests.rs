@@ -68,7 +68,7 @@ async fn nobody() -> SocketAddr {
 }
 
 #[tokio::test]
-async fn an_ageing_certificate_is_renewed_kept_and_used_although_a_manager_is_down() {
+async fn an_expiring_certificate_is_renewed_stored_and_used_while_a_manager_is_down() {
     let now = SystemClock.now();
     let root = Root::create(ClusterId::from_entropy(1), now - DAY).unwrap();
     let old = credentials(&root, now - DAY * 4 / 5);
@@ -110,7 +110,7 @@ async fn an_ageing_certificate_is_renewed_kept_and_used_although_a_manager_is_do
 }
 
 #[tokio::test]
-async fn a_fresh_certificate_is_renewed_at_once_when_that_is_asked_for() {
+async fn a_fresh_certificate_is_renewed_on_request() {
     let now = SystemClock.now();
     let root = Root::create(ClusterId::from_entropy(1), now - DAY).unwrap();
     let fresh = credentials(&root, now);

@@ -1,4 +1,4 @@
-//! Checks the revision of assignments, so that a stale manager cannot set this node's state back
+//! Checks the revision of assignments, so that a stale manager cannot roll back this node's state
 //! (fencing). Pure.
 
 use crate::desired::Desired;
@@ -11,7 +11,7 @@ pub enum RevisionCheck {
     Accept,
     /// It is older than the known state: ignore it.
     Stale,
-    /// The manager is behind the known state. State never goes back, so use another manager.
+    /// The manager is behind the known state. State must never regress, so use another manager.
     ManagerBehind,
     /// It is a delta without a snapshot in this session: only a new session helps.
     NoSnapshot,
@@ -36,7 +36,7 @@ mod tests {
     use crate::fixture::desired;
 
     #[test]
-    fn state_never_goes_back() {
+    fn state_never_regresses() {
         let present = desired(5, []);
         let check_revision = |revision, snapshot, begun| {
             let step = Assignments {

@@ -31,11 +31,10 @@ use weft_runtime::engine::{ImageAnswer, ImageQuestion};
 
 /// Timeout for a manager's welcome, connecting included.
 const WELCOME_TIMEOUT: Duration = Duration::from_secs(3);
-/// Timeout for a manager that has answered heartbeats before, or three heartbeat periods if that is
-/// longer. For one that never answered any, only the connection's keepalive applies, which takes 4
-/// s.
+/// Timeout for a manager that has responded to heartbeats before, or three heartbeat periods if
+/// that is longer. If it never has, only the connection's keepalive applies, which takes 4 s.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(3);
-/// Timeout for a new manager to catch up with the state of the present session.
+/// Timeout for a new manager to catch up with the state of the current session.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for a manager to notice that the agent has closed the session.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -63,19 +62,19 @@ pub(super) enum SessionEnd {
     Removed(String),
     #[error("the manager ended the session")]
     Closed,
-    #[error("no welcome within {WELCOME_TIMEOUT:?}")]
+    #[error("no welcome message within {WELCOME_TIMEOUT:?}")]
     NoWelcome,
-    #[error("the manager said nothing for {0:?}")]
+    #[error("the manager did not respond for {0:?}")]
     Silent(Duration),
-    #[error("the manager takes no messages")]
+    #[error("the manager is not reading messages")]
     Stalled,
     #[error("the manager lags behind: it is at revision {theirs}, this node knows {ours}")]
     Behind { theirs: u64, ours: u64 },
-    #[error("the manager did not come up to what this node knows within {CATCH_UP_TIMEOUT:?}")]
+    #[error("the manager did not catch up with this node's revision within {CATCH_UP_TIMEOUT:?}")]
     Late,
-    #[error("this node holds its session with another manager now")]
+    #[error("the session moved to another manager")]
     Left,
-    #[error("the manager sent a change before any snapshot")]
+    #[error("the manager sent a delta before the snapshot")]
     OutOfOrder,
     #[error("the manager sent something this version does not understand: {0}")]
     Garbled(#[from] ConvertError),
@@ -97,7 +96,8 @@ pub(super) struct Session<'a> {
     pub(super) synced: bool,
     /// Manager addresses learned in this session.
     pub(super) named: Vec<SocketAddr>,
-    /// True once the manager has answered heartbeats: only then does its silence mean something.
+    /// True once the manager has responded to a heartbeat. Only then does the response timeout
+    /// apply.
     answers: bool,
     sent: Outbox,
     /// Set while the session is to take over from another one and has not caught up yet.
@@ -107,7 +107,7 @@ pub(super) struct Session<'a> {
     held: u64,
 }
 
-/// Lets the agent end a session, and a session ask for a handover.
+/// Lets the agent close a session, and a session request a handover.
 #[derive(Clone, Debug)]
 pub(super) struct SessionControl {
     /// Cancelled when another session has taken over.
@@ -118,8 +118,8 @@ pub(super) struct SessionControl {
     pub(super) access: Arc<AccessStreams>,
 }
 
-/// A session that starts beside the present one. The present one stays authoritative until the new
-/// one has caught up, because state never goes back.
+/// A session that starts alongside the current one. The current one stays authoritative until the
+/// new one has caught up, because state must never regress.
 #[derive(Debug)]
 pub(super) struct Successor {
     known: Option<Desired>,
@@ -184,9 +184,10 @@ impl<'a> Session<'a> {
             timeout(WELCOME_TIMEOUT, begin).await.map_err(|_| SessionEnd::NoWelcome)??;
         self.named = addresses(&welcome.manager_addrs);
         let period = heartbeat_period(&welcome);
-        info!(manager = %addr, ?period, "session with this manager");
+        info!(manager = %addr, ?period, "session with manager established");
         let _open = self.agent.sessions.open();
-        // It says what is to be deleted, unless that is nothing. What another one said may be outdated.
+        // The manager sends pending volume removals only if there are any, and those of an earlier
+        // manager may be outdated.
         let removals = &self.agent.volumes.removals;
         removals.send_if_modified(|known| known.take().is_some());
 
@@ -200,7 +201,7 @@ impl<'a> Session<'a> {
         let mut ipv4_only = agent.ipv4_only.clone();
         let mut containers = agent.containers.clone();
         let mut image_questions = agent.images.question.subscribe();
-        // Another manager may have left the last one unanswered.
+        // The previous manager may not have responded to the last query.
         image_questions.mark_changed();
         outbox.mark_changed();
         let mut beat = tokio::time::interval(period);
@@ -331,7 +332,7 @@ impl<'a> Session<'a> {
                         policies.send_if_modified(|known| learn(known, policy));
                     }
                     Err(error) => {
-                        warn!(%error, "a manager's word on certificates is not understood")
+                        warn!(%error, "invalid certificate policy from the manager")
                     }
                 }
                 Ok(())
@@ -384,7 +385,7 @@ impl<'a> Session<'a> {
             return Ok(());
         }
         self.synced = true;
-        // Keys first: whoever acts on the assignments needs them.
+        // Publish keys first: consumers of the assignments need them.
         if keys != **self.agent.keys.borrow() {
             self.agent.keys.send_replace(Arc::new(keys));
         }
@@ -404,12 +405,12 @@ impl<'a> Session<'a> {
             }
             RevisionCheck::NoSnapshot => Err(SessionEnd::OutOfOrder),
             RevisionCheck::Stale => {
-                warn!(theirs = step.revision, ours = present.revision, "ignored an old change");
+                warn!(theirs = step.revision, ours = present.revision, "ignored a stale delta");
                 Ok(())
             }
             RevisionCheck::Accept => {
                 self.synced = true;
-                // Keys first: whoever acts on the assignments needs them.
+                // Publish keys first: consumers of the assignments need them.
                 let known = Arc::clone(&self.agent.keys.borrow());
                 if let Some(next) = known.after(&step) {
                     self.agent.keys.send_replace(Arc::new(next));
@@ -417,7 +418,7 @@ impl<'a> Session<'a> {
                 let delta = !step.snapshot;
                 let next = present.after(step);
                 if next == *present {
-                    // An empty delta answers a heartbeat. One with a new revision does not: it is
+                    // An empty delta is a heartbeat response. One with a new revision is not: it is
                     // only sent while the cluster's state changes.
                     self.answers |= delta;
                 } else {
@@ -489,7 +490,7 @@ async fn welcome(down: &mut Streaming<wire::ManagerMessage>) -> Result<wire::Wel
     }
 }
 
-/// Sends the latest question about images, if there was one.
+/// Sends the latest query about unused images, if any.
 async fn ask_about_images(
     up: &mpsc::Sender<wire::AgentMessage>,
     questions: &mut watch::Receiver<ImageQuestion>,

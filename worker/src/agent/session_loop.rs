@@ -29,23 +29,23 @@ use weft_proto::{NodeId, wire};
 use weft_runtime::Runtime;
 use weft_runtime::engine::{ImageLink, ImageSupport};
 
-/// Minimum duration of a session that counts as working. One that ends sooner is a failed attempt,
-/// so that a manager whose every session breaks at once is not tried ten times a second.
+/// Minimum duration of a successful session. A shorter one counts as a failed attempt, so that a
+/// manager whose sessions all fail immediately is not retried ten times a second.
 const STEADY_SESSION: Duration = Duration::from_secs(1);
 
 /// Upper limit of the period over which a manager spreads moves: it may be about to stop.
 const MOVE_WITHIN: Duration = Duration::from_secs(10);
 
-/// A session is reopened on a new connection after this fraction of the certificate's remaining
-/// validity, or somewhat earlier: before the certificates expire that the present connection was
-/// authenticated with. After a timely renewal at least a quarter of the lifetime is left.
+/// A session is reopened on a new connection after at most this fraction of the certificate's
+/// remaining validity, so before the certificates that authenticated the current connection expire.
+/// After a timely renewal at least a quarter of the lifetime is left.
 const REOPEN_FRACTION: u32 = 4;
 /// Minimum time between reopening sessions, also after a failed attempt: what an agent reports in a
 /// session must be committed before the next one begins, even on a busy machine. Only certificates
 /// that live for seconds, as in tests, come near it.
 const REOPEN_PAUSE: Duration = Duration::from_secs(3);
 
-/// Opens channels to managers: `weft_pki::channel` with the node's credentials, or a test's own.
+/// Opens channels to managers: `weft_pki::channel` with the node's credentials, or a test double.
 pub type Dial = Arc<dyn Fn(SocketAddr) -> Channel + Send + Sync>;
 
 /// Returns the remaining validity of the node's certificate; zero when it has expired.
@@ -62,8 +62,8 @@ pub struct Hello {
     pub data_addr: IpAddr,
     /// The node's WireGuard public key.
     pub tunnel_key: TunnelKey,
-    /// Random number of this agent's start, never 0. Distinguishes it from another machine with the
-    /// same identity.
+    /// Random nonzero number, new at every start. Distinguishes this agent from another machine
+    /// with the same identity.
     pub instance: u64,
 }
 
@@ -89,9 +89,9 @@ pub struct Agent {
     pub ipv4_only: watch::Receiver<bool>,
     /// Whether this node runs container images.
     pub containers: watch::Receiver<ImageSupport>,
-    /// Questions about images that the node would remove.
+    /// Queries whether unused images may be removed.
     pub images: ImageLink,
-    /// The node's volumes, and what the managers want to be deleted.
+    /// The node's volumes, and the removals that managers request.
     pub volumes: VolumeLink,
     /// The node's membership, as managers report it.
     pub membership: watch::Sender<Membership>,
@@ -149,7 +149,7 @@ impl Agent {
             // The same failure of the same manager is logged once.
             let reason = ended.to_string();
             if told.get(&addr) == Some(&reason) && !synced {
-                debug!(manager = %addr, %reason, "still no session with this manager");
+                debug!(manager = %addr, %reason, "still cannot connect to this manager");
             } else {
                 warn!(manager = %addr, %reason, "no session with this manager; trying the next");
                 told.insert(addr, reason);
@@ -166,7 +166,7 @@ impl Agent {
         }
     }
 
-    /// Runs a session, and those that it is handed over to, until one ends by itself.
+    /// Runs a session and its successors until one closes without a handover.
     async fn hold(
         &self,
         mut addr: SocketAddr,
@@ -213,7 +213,7 @@ impl Agent {
                 // The next session is already being opened; the known state stays.
                 _ = &mut present => {}
                 past = &mut next => {
-                    warn!(manager = %to, reason = %past.ended, "did not take the session over");
+                    warn!(manager = %to, reason = %past.ended, "session handover failed");
                     continue;
                 }
                 Ok(()) = took => {
@@ -225,9 +225,9 @@ impl Agent {
                 }
             }
             if to == addr {
-                debug!(manager = %to, "the session was opened anew");
+                debug!(manager = %to, "session reopened");
             } else {
-                info!(from = %addr, %to, "the session moved, as was asked for");
+                info!(from = %addr, %to, "session moved as requested");
             }
             (present, leave, addr) = (next, next_leave, to);
             reopen_at = self.reopen_at(rng);

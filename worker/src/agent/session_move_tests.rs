@@ -1,4 +1,4 @@
-//! Sessions that go on with another manager, or with new certificates.
+//! Tests sessions that continue with another manager or with new certificates.
 
 use super::*;
 
@@ -7,7 +7,7 @@ fn move_to(manager: &FakeManager) -> Down {
 }
 
 #[tokio::test]
-async fn asked_to_move_it_opens_the_new_session_before_it_ends_the_old_one() {
+async fn a_move_opens_the_new_session_before_closing_the_old_one() {
     let mut one = FakeManager::start().await;
     let mut two = FakeManager::start().await;
     let mut node = Node::start(Some(one.addr), vec![one.addr, two.addr]);
@@ -61,7 +61,7 @@ async fn a_move_that_fails_leaves_the_session_where_it_is() {
 }
 
 #[tokio::test]
-async fn a_session_is_opened_anew_with_the_same_manager_before_its_certificates_run_out() {
+async fn a_session_is_reopened_with_the_same_manager_before_its_certificates_expire() {
     let mut manager = FakeManager::start().await;
     let certificate_validity = Duration::from_secs(4);
     let mut node = Node::start_for(Some(manager.addr), vec![manager.addr], certificate_validity);
@@ -78,7 +78,7 @@ async fn a_session_is_opened_anew_with_the_same_manager_before_its_certificates_
         old.farewell().await;
         old = new;
     }
-    // A failed handover leaves the present session as it is, and is retried.
+    // A failed handover leaves the current session as it is, and is retried.
     let refused = manager.session().await;
     refused.refuse(tonic::Status::unavailable("busy")).await;
     old.delta(7, [task(2)]).await;
@@ -91,7 +91,7 @@ async fn a_session_is_opened_anew_with_the_same_manager_before_its_certificates_
 }
 
 #[tokio::test]
-async fn a_session_that_takes_over_brings_the_keys_that_it_was_told() {
+async fn keys_received_during_a_handover_are_kept() {
     let mut one = FakeManager::start().await;
     let mut two = FakeManager::start().await;
     let mut node = Node::start(Some(one.addr), vec![one.addr, two.addr]);
@@ -115,7 +115,7 @@ async fn a_session_that_takes_over_brings_the_keys_that_it_was_told() {
     let mut new = two.session().await;
     new.welcome().await;
     new.say(tell(9, true, 1)).await;
-    // Sent while the session does not count yet, and not repeated by a later delta.
+    // Sent before the new session is authoritative, and not repeated by a later delta.
     new.say(tell(9, false, 2)).await;
     new.delta(12, [task(1)]).await;
     node.reaches(12).await;

@@ -154,7 +154,7 @@ impl Node {
 }
 
 #[tokio::test]
-async fn a_snapshot_and_deltas_become_what_is_desired() {
+async fn snapshot_and_deltas_update_the_desired_state() {
     let mut manager = FakeManager::start().await;
     let mut node = Node::start(None, vec![manager.addr]);
     let mut session = manager.session().await;
@@ -219,7 +219,7 @@ async fn keys_are_held_acknowledged_in_every_session_and_never_saved() {
 }
 
 #[tokio::test]
-async fn the_applied_revision_goes_up_at_once_and_with_every_heartbeat() {
+async fn the_applied_revision_is_reported_immediately_and_with_every_heartbeat() {
     let mut manager = FakeManager::start().await;
     let node = Node::start(None, vec![manager.addr]);
     let mut session = manager.session().await;
@@ -238,7 +238,7 @@ async fn the_applied_revision_goes_up_at_once_and_with_every_heartbeat() {
 }
 
 #[tokio::test]
-async fn a_report_says_what_time_it_is_here() {
+async fn a_report_includes_the_local_time() {
     let mut manager = FakeManager::start().await;
     let mut node = Node::start(None, vec![manager.addr]);
     let mut session = manager.session().await;
@@ -256,7 +256,7 @@ async fn a_report_says_what_time_it_is_here() {
 }
 
 #[tokio::test]
-async fn it_moves_to_another_manager_when_its_own_dies_and_says_everything_again() {
+async fn the_agent_fails_over_and_resends_its_reports() {
     let mut one = FakeManager::start().await;
     let mut two = FakeManager::start().await;
     let mut node = Node::start(Some(one.addr), vec![one.addr, two.addr]);
@@ -279,7 +279,7 @@ async fn it_moves_to_another_manager_when_its_own_dies_and_says_everything_again
 }
 
 #[tokio::test]
-async fn it_leaves_a_manager_that_stops_answering() {
+async fn the_agent_leaves_an_unresponsive_manager() {
     let mut one = FakeManager::start().await;
     let mut two = FakeManager::start().await;
     let mut node = Node::start(Some(one.addr), vec![one.addr, two.addr]);
@@ -295,7 +295,7 @@ async fn it_leaves_a_manager_that_stops_answering() {
 }
 
 #[tokio::test]
-async fn a_manager_with_nothing_to_say_is_kept() {
+async fn an_idle_manager_is_kept() {
     let mut one = FakeManager::start().await;
     let mut two = FakeManager::start().await;
     let mut node = Node::start(Some(one.addr), vec![one.addr, two.addr]);
@@ -311,7 +311,7 @@ async fn a_manager_with_nothing_to_say_is_kept() {
 }
 
 #[tokio::test]
-async fn an_older_snapshot_is_refused_and_another_manager_asked() {
+async fn an_older_snapshot_is_rejected_and_another_manager_is_tried() {
     let mut one = FakeManager::start().await;
     let mut two = FakeManager::start().await;
     let mut node = Node::start(Some(one.addr), vec![one.addr, two.addr]);
@@ -332,7 +332,7 @@ async fn an_older_snapshot_is_refused_and_another_manager_asked() {
 }
 
 #[tokio::test]
-async fn what_it_is_to_be_is_passed_on_and_so_is_its_removal_but_no_other_refusal() {
+async fn role_and_removal_are_published_but_other_rejections_are_not() {
     let mut manager = FakeManager::start().await;
     let node = Node::start(None, vec![manager.addr]);
     let mut membership = node.membership.subscribe();
@@ -360,7 +360,7 @@ async fn what_it_is_to_be_is_passed_on_and_so_is_its_removal_but_no_other_refusa
 }
 
 #[tokio::test]
-async fn it_never_gives_up() {
+async fn the_agent_retries_forever() {
     let mut manager = FakeManager::start().await;
     let gone = FakeManager::start().await.addr;
     let mut node = Node::start(Some(gone), vec![gone, manager.addr]);
@@ -373,7 +373,7 @@ async fn it_never_gives_up() {
 }
 
 #[tokio::test]
-async fn it_learns_managers_from_a_manager() {
+async fn the_agent_learns_manager_addresses_from_a_manager() {
     let mut one = FakeManager::start().await;
     let mut two = FakeManager::start().await;
     let mut node = Node::start(None, vec![one.addr]);
@@ -388,7 +388,7 @@ async fn it_learns_managers_from_a_manager() {
 }
 
 #[tokio::test]
-async fn output_of_a_task_is_sent_to_whom_asked() {
+async fn task_logs_are_sent_to_the_subscriber() {
     let mut manager = FakeManager::start().await;
     let mut node = Node::start(None, vec![manager.addr]);
     let launch = TaskLaunch::new(task_id(1), vec!["true".to_owned()]);
@@ -427,7 +427,7 @@ async fn output_of_a_task_is_sent_to_whom_asked() {
 }
 
 #[tokio::test]
-async fn output_is_sent_in_the_order_of_time_as_fast_as_it_is_read() {
+async fn logs_are_ordered_by_time_and_flow_controlled() {
     let mut manager = FakeManager::start().await;
     let mut node = Node::start(None, vec![manager.addr]);
     for n in [1, 2] {
@@ -464,7 +464,7 @@ async fn output_is_sent_in_the_order_of_time_as_fast_as_it_is_read() {
     session.say(request(7, 0, 0)).await;
     let first: Vec<i64> = times(&session.logs().await);
     assert_eq!(first, (3..103).collect::<Vec<_>>());
-    // The rest waits until somebody reads it, and holds up no other request.
+    // The rest waits for credit, and does not block other requests.
     session.say(request(8, 50, 2)).await;
     let last: Vec<i64> = times(&session.logs().await);
     assert_eq!(last, [47, 48, 49, 50]);
@@ -477,7 +477,7 @@ async fn output_is_sent_in_the_order_of_time_as_fast_as_it_is_read() {
 }
 
 #[tokio::test]
-async fn a_connection_is_followed_for_the_manager_that_asks() {
+async fn a_connection_is_traced_on_request() {
     let mut manager = FakeManager::start().await;
     let mut node = Node::start(None, vec![manager.addr]);
     let mut session = manager.session().await;
@@ -512,7 +512,7 @@ async fn a_connection_is_followed_for_the_manager_that_asks() {
 }
 
 #[tokio::test]
-async fn a_manager_says_which_images_have_to_stay() {
+async fn the_manager_reports_which_images_to_keep() {
     let mut manager = FakeManager::start().await;
     let node = Node::start(None, vec![manager.addr]);
     let images = ["old:1", "web:1"].map(str::to_owned);

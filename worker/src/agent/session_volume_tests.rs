@@ -1,7 +1,7 @@
 use super::*;
 
 #[tokio::test]
-async fn no_volume_is_deleted_because_an_earlier_manager_wanted_it() {
+async fn volume_removals_from_an_earlier_manager_are_discarded() {
     let mut manager = FakeManager::start().await;
     let node = Node::start(None, vec![manager.addr]);
     let mut removals = node.volumes.removals.subscribe();

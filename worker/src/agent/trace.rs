@@ -32,14 +32,14 @@ pub struct NodeSnapshot {
 #[async_trait]
 pub trait Tracer: Send + Sync + fmt::Debug {
     /// Traces the path from a task to a name or address. Takes a few seconds if the target does not
-    /// answer.
+    /// respond.
     async fn trace(&self, order: &ConnectionQuery, known: &NodeSnapshot) -> Trace;
 
     /// Traces the path from a published port to its tasks. Takes as long.
     async fn trace_port(&self, order: &PortQuery, known: &NodeSnapshot) -> PortTrace;
 }
 
-/// The running traces of one session; they end with it.
+/// The running traces of one session. They are cancelled when it closes.
 #[derive(Debug)]
 pub(super) struct RunningTraces {
     tracer: Arc<dyn Tracer>,
@@ -58,8 +58,8 @@ impl RunningTraces {
         let id = request.id;
         let question = match TraceQuery::try_from(request) {
             Ok(question) if self.running.len() < AT_ONCE => question,
-            Ok(_) => return warn!("followed no connection: too many are being followed already"),
-            Err(error) => return warn!(%error, "followed no connection"),
+            Ok(_) => return warn!("trace request rejected: too many traces are running"),
+            Err(error) => return warn!(%error, "invalid trace request"),
         };
         let known = NodeSnapshot {
             desired: Arc::clone(&agent.desired.borrow()),

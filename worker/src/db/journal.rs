@@ -1,5 +1,5 @@
-//! Encodes and decodes a journal: a snapshot followed by deltas, each in a frame with a checksum
-//! or sealed.
+//! Encodes and decodes a journal: a snapshot followed by deltas, each in a frame with a checksum or
+//! sealed.
 //!
 //! ```text
 //! frame    length of the body (u32, little endian), CRC-32C of these four bytes, body
@@ -7,7 +7,7 @@
 //! sealed   message, encrypted and authenticated with the context
 //! ```
 //!
-//! The context is the end of the frame before, so that no frame can be lost, moved or repeated
+//! The context is the tail of the previous frame, so that no frame can be lost, moved or repeated
 //! unnoticed.
 
 use std::io;
@@ -15,24 +15,24 @@ use weft_pki::LocalKey;
 
 const CHECKSUM: usize = 4;
 const HEADER: usize = 4 + CHECKSUM;
-/// As long as the shortest frame. A sealed one ends with its authentication tag, a plain one with
-/// its checksum.
+/// Length of the context, equal to the shortest frame. A sealed frame ends with its authentication
+/// tag, a plain one with its checksum.
 const CONTEXT: usize = HEADER + CHECKSUM;
 
-/// What comes next in a journal.
+/// The result of decoding the next frame.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Next {
-    /// A message, and where its frame ends.
+    /// A message, and the offset of the end of its frame.
     Message(Vec<u8>, usize),
     /// The end of the journal.
     End,
-    /// A frame that a crash interrupted. What was written before it is whole.
+    /// A frame that was cut short by a crash. Earlier frames are intact.
     Torn,
-    /// Bytes that were not written like this.
+    /// Corrupt data.
     Damaged,
 }
 
-/// Returns the context for a frame that is written behind `journal`.
+/// Returns the context for a frame that is appended to `journal`.
 pub(super) fn context(journal: &[u8]) -> &[u8] {
     &journal[journal.len().saturating_sub(CONTEXT)..]
 }
@@ -67,7 +67,7 @@ pub(super) fn next(key: Option<&LocalKey>, journal: &[u8], at: usize) -> Next {
     let message = rest.get(..length).and_then(|body| open(key, context(before), body));
     match message {
         Some(message) => Next::Message(message, at + HEADER + length),
-        // Frames are written one after the other, each when the one before is on disk.
+        // Only the last frame can be torn: each is written after the previous one is on disk.
         None if length >= rest.len() => Next::Torn,
         None => Next::Damaged,
     }

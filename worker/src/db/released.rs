@@ -1,6 +1,6 @@
-//! Reads the file of the first release, which had one snapshot and was replaced at each change:
-//! eight bytes of magic, CRC-32C of the rest (little endian), message. All of it may be sealed,
-//! behind a magic of its own.
+//! Reads the file format of the first release, a single snapshot that was replaced on every change:
+//! eight bytes of magic, a CRC-32C of the rest (little endian), and the message. The whole file may
+//! be sealed, with a different magic.
 
 use weft_pki::LocalKey;
 

@@ -11,14 +11,14 @@ fn save(db: &Db, desired: &Desired) {
     db.save(Arc::new(desired.clone())).unwrap();
 }
 
-/// Puts a new file in place: ext4 syncs one that is truncated and written again, and that takes
-/// milliseconds.
+/// Writes a new file instead of overwriting: ext4 syncs a file that is truncated and rewritten,
+/// which takes milliseconds.
 fn put(db: &Db, bytes: impl AsRef<[u8]>) {
     fs::remove_file(db.file()).unwrap();
     fs::write(db.file(), bytes).unwrap();
 }
 
-/// A plain one and a sealed one.
+/// Returns a plain and a sealed database.
 fn both(dir: &Path) -> [Db; 2] {
     let sealed = Db::new(&dir.join("sealed")).sealed_with(LocalKey::random().ok());
     [Db::new(&dir.join("plain")), sealed]
@@ -43,7 +43,7 @@ fn what_was_saved_last_is_loaded() {
 }
 
 #[test]
-fn routes_are_served_again_before_a_manager_is_there() {
+fn http_routes_are_restored_without_a_manager() {
     let dir = tempfile::tempdir().unwrap();
     for db in both(dir.path()) {
         save(&db, &routed(1, "a.test"));
@@ -66,7 +66,7 @@ fn a_file_of_many_changes_stays_small() {
 }
 
 #[test]
-fn a_change_writes_what_changed_however_much_is_known() {
+fn a_change_writes_only_a_delta() {
     let dir = tempfile::tempdir().unwrap();
     let db = Db::new(dir.path());
     let mut now = desired(1, (1..=1_000).map(task));
@@ -82,7 +82,7 @@ fn a_change_writes_what_changed_however_much_is_known() {
 }
 
 #[test]
-fn what_was_sealed_opens_with_its_key_only_and_a_plain_file_is_read_as_it_is() {
+fn a_sealed_file_needs_its_key_and_a_plain_file_does_not() {
     let dir = tempfile::tempdir().unwrap();
     let plain = Db::new(dir.path());
     save(&plain, &desired(1, [task(1)]));
@@ -117,14 +117,14 @@ fn a_crash_at_any_byte_leaves_the_state_before_or_after_a_change() {
             for end in from..to {
                 put(&db, &whole[..end]);
                 assert_eq!(db.load().unwrap().as_ref(), Some(state), "cut at {end}");
-                // The length came to the disk, and the data did not.
+                // The file length reached the disk, but the data did not.
                 let mut blank = whole[..end].to_vec();
                 blank[from..].fill(0);
                 put(&db, &blank);
                 assert_eq!(db.load().unwrap().as_ref(), Some(state), "blank to {end}");
             }
         }
-        // The snapshot has its name only when it is whole.
+        // The file is renamed into place only once its snapshot is complete.
         for end in 0..files[0].len() {
             put(&db, &whole[..end]);
             assert!(matches!(db.load(), Err(DbError::Damaged { .. })), "{end}");
@@ -133,7 +133,7 @@ fn a_crash_at_any_byte_leaves_the_state_before_or_after_a_change() {
 }
 
 #[test]
-fn a_byte_changed_anywhere_is_noticed_and_the_next_save_mends_it() {
+fn any_corrupt_byte_is_detected_and_the_next_save_repairs_the_file() {
     let dir = tempfile::tempdir().unwrap();
     for db in both(dir.path()) {
         let (states, files) = three(&db);
@@ -158,7 +158,7 @@ fn a_byte_changed_anywhere_is_noticed_and_the_next_save_mends_it() {
 }
 
 #[test]
-fn a_change_that_is_missing_or_there_twice_is_noticed() {
+fn a_missing_or_duplicate_frame_is_detected() {
     let dir = tempfile::tempdir().unwrap();
     for db in both(dir.path()) {
         let (_, [one, two, three]) = three(&db);
@@ -188,7 +188,7 @@ fn after_a_full_disk_everything_is_saved_again() {
 }
 
 #[test]
-fn the_file_of_a_release_is_read_and_then_replaced() {
+fn the_legacy_format_is_read_and_then_replaced() {
     let dir = tempfile::tempdir().unwrap();
     let state = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/released/v1/worker.tar.gz");
     let mut tar = Command::new("tar");
@@ -207,7 +207,7 @@ fn the_file_of_a_release_is_read_and_then_replaced() {
 }
 
 #[test]
-fn the_plain_file_of_a_release_is_read_too_and_damage_to_it_is_noticed() {
+fn the_plain_legacy_format_is_read_and_corruption_is_detected() {
     let dir = tempfile::tempdir().unwrap();
     let db = Db::new(dir.path());
     save(&db, &desired(1, []));
@@ -227,7 +227,7 @@ fn the_plain_file_of_a_release_is_read_too_and_damage_to_it_is_noticed() {
 }
 
 #[test]
-fn the_data_of_secrets_is_on_no_disk_and_that_of_configs_comes_back() {
+fn configs_are_saved_and_secrets_are_not() {
     let record = |n: u128, kind, data: &str| SecretOrConfigRecord {
         kind,
         id: SecretOrConfigId::from_entropy(n),

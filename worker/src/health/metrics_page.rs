@@ -1,4 +1,4 @@
-//! Shares one page of metrics between those who ask for it at the same time.
+//! Caches the metrics page, so that concurrent scrapes share it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,14 +6,14 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 use weft_proto::metrics::Registry;
 
-/// Age up to which a page is served again: anybody who reaches the port can ask, and a page costs
-/// some milliseconds.
+/// Maximum age of the cached page. Any client that reaches the port can request it, and rendering
+/// takes a few milliseconds.
 const MAX_AGE: Duration = Duration::from_secs(1);
 
-/// Time for a part of the page; Prometheus waits for 10 s by default.
+/// Timeout for one section of the page; Prometheus waits for 10 s by default.
 const PART_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The page of metrics, for any number of callers.
+/// The cached metrics page.
 #[derive(Clone, Debug)]
 pub struct MetricsPage {
     registry: Registry,
@@ -21,7 +21,7 @@ pub struct MetricsPage {
 }
 
 impl MetricsPage {
-    /// Makes the page from the parts in `registry`.
+    /// Renders the page from the collectors in `registry`.
     pub fn new(registry: Registry) -> Self {
         Self { registry, latest: Arc::default() }
     }

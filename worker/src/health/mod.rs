@@ -1,12 +1,12 @@
-//! Serves liveness and readiness of this node over HTTP, for load balancers outside the cluster, and
-//! its metrics.
+//! Serves this node's liveness, readiness and metrics over HTTP, for external load balancers and
+//! monitoring.
 //!
-//! `/healthz` answers as long as the daemon runs. `/readyz` answers 200 while the node can take
+//! `/healthz` responds as long as the daemon runs. `/readyz` returns 200 while the node can take
 //! traffic: its data plane is programmed, and it is neither drained nor removed. Managers need not
-//! be reachable: a node without them keeps carrying traffic.
+//! be reachable, since a node keeps carrying traffic without them.
 //!
-//! `/metrics` has the metrics for Prometheus. Whoever reaches the port may read them, so they contain
-//! names and numbers, and never secrets, environments, commands or addresses of clients.
+//! `/metrics` serves Prometheus metrics without authentication, so they contain only names and
+//! numbers, never secrets, environments, commands or client addresses.
 
 mod metrics_page;
 mod server;
@@ -30,8 +30,8 @@ pub struct Health {
     pub membership: watch::Receiver<Membership>,
 }
 
-/// Returns where to listen, and whether metrics are served there: on the address of the health checks,
-/// on one of their own, or not at all.
+/// Returns the addresses to listen on, and whether each serves metrics. Metrics share the health
+/// address, have their own, or are disabled.
 pub fn listeners(
     health: Option<SocketAddr>,
     metrics: Option<SocketAddr>,
@@ -43,7 +43,7 @@ pub fn listeners(
         .chain(alone.map(|addr| (addr, true)))
 }
 
-/// Reasons for a node to be not ready.
+/// Reasons why a node is not ready.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unready {
     /// The data plane is not programmed yet.
@@ -61,7 +61,7 @@ impl Health {
     /// Checks the readiness of this node for traffic.
     ///
     /// # Errors
-    /// The node is not ready, for the returned reason.
+    /// Fails if the node is not ready, for the returned reason.
     pub fn ready(&self) -> Result<(), Unready> {
         match &*self.membership.borrow() {
             Membership::Removed(_) => return Err(Unready::Removed),

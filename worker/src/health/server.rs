@@ -27,7 +27,7 @@ const CONNECTION_MAX_AGE: Duration = Duration::from_secs(300);
 /// out.
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
-/// What is served.
+/// The served endpoints.
 #[derive(Clone, Debug)]
 pub(super) struct Pages {
     pub(super) health: Health,
@@ -45,7 +45,7 @@ pub async fn serve(
     let pages = Pages { health, metrics };
     let work = async {
         let listener = bind(addr).await;
-        info!(%addr, "{} are answered here", pages.names());
+        info!(%addr, "serving {}", pages.names());
         accept(&listener, &pages).await;
     };
     stop.run_until_cancelled(work).await;
@@ -56,13 +56,13 @@ async fn bind(addr: SocketAddr) -> TcpListener {
     loop {
         match TcpListener::bind(addr).await {
             Ok(listener) => return listener,
-            Err(error) if said => tracing::debug!(%addr, %error, "still no place for /healthz"),
+            Err(error) if said => tracing::debug!(%addr, %error, "still cannot listen for /healthz"),
             Err(error) => {
                 said = true;
                 warn!(
                     %addr, %error,
-                    "/healthz and /readyz cannot be answered; give them another place with \
-                     \"weft daemon --health-addr\", or turn them off with \"--health-addr off\""
+                    "cannot serve /healthz and /readyz; choose another address with \"weft daemon \
+                     --health-addr\", or disable them with \"--health-addr off\""
                 );
             }
         }
@@ -70,7 +70,7 @@ async fn bind(addr: SocketAddr) -> TcpListener {
     }
 }
 
-/// Accepts connections for as long as it is polled. Open ones end with it.
+/// Accepts connections for as long as it is polled. Dropping it closes open ones.
 async fn accept(listener: &TcpListener, pages: &Pages) {
     let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     let mut open = tokio::task::JoinSet::new();
@@ -78,7 +78,7 @@ async fn accept(listener: &TcpListener, pages: &Pages) {
         while open.try_join_next().is_some() {}
         match listener.accept().await {
             Ok((stream, _)) => {
-                // Over the limit the connection is closed at once: a load balancer retries.
+                // Over the limit the connection is closed immediately: a load balancer retries.
                 let Ok(place) = Arc::clone(&places).try_acquire_owned() else {
                     continue;
                 };
@@ -91,7 +91,7 @@ async fn accept(listener: &TcpListener, pages: &Pages) {
                 });
             }
             Err(error) => {
-                warn!(%error, "a caller of /healthz cannot be taken");
+                warn!(%error, "cannot accept a /healthz connection");
                 sleep(RETRY_INTERVAL).await;
             }
         }
@@ -109,7 +109,7 @@ async fn serve_connection(stream: TcpStream, pages: Pages) {
         .serve_connection(TokioIo::new(stream), answer)
         .await;
     if let Err(error) = served {
-        tracing::debug!(%error, "a caller of /healthz was not understood");
+        tracing::debug!(%error, "invalid /healthz request");
     }
 }
 
@@ -144,7 +144,7 @@ fn response(status: StatusCode, text: String) -> Response<String> {
     let mut page = Response::new(text);
     *page.status_mut() = status;
     let headers = page.headers_mut();
-    // The version is that of Prometheus' text format; others do not look at it.
+    // The version of the Prometheus text format; other clients ignore it.
     let text = http::HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
     headers.insert(CONTENT_TYPE, text);
     headers.insert(CACHE_CONTROL, http::HeaderValue::from_static("no-store"));

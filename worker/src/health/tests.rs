@@ -24,13 +24,13 @@ async fn get(path: &str, pages: &Pages) -> (StatusCode, String) {
     (page.status(), page.into_body())
 }
 
-/// What a node without metrics serves.
+/// Returns the endpoints of a node without metrics.
 fn pages(drained: bool) -> Pages {
     Pages { health: health(7, member(drained)), metrics: None }
 }
 
 #[test]
-fn a_node_is_ready_when_its_networks_are_programmed_and_nobody_drains_it() {
+fn a_node_is_ready_when_its_networks_are_programmed_and_it_is_not_drained() {
     let ready = |applied, membership| health(applied, membership).ready();
     assert_eq!(ready(7, member(false)), Ok(()));
     assert_eq!(ready(7, Membership::Unknown), Ok(()), "no manager is needed");
@@ -41,7 +41,7 @@ fn a_node_is_ready_when_its_networks_are_programmed_and_nobody_drains_it() {
 }
 
 #[tokio::test]
-async fn pages_say_what_a_balancer_and_a_person_want_to_know() {
+async fn endpoints_return_a_status_code_and_a_reason() {
     let (fit, drained) = (pages(false), pages(true));
     let ready = (StatusCode::OK, "ready\n".to_owned());
     assert_eq!(get("/readyz", &fit).await, ready);
@@ -59,7 +59,7 @@ async fn pages_say_what_a_balancer_and_a_person_want_to_know() {
     assert_eq!(refused.headers()["allow"], "GET, HEAD");
 }
 
-/// Counts how often its page is made.
+/// Counts how often it is rendered.
 #[derive(Default)]
 struct Part(Counter);
 
@@ -73,7 +73,7 @@ impl Source for Part {
 }
 
 #[tokio::test]
-async fn metrics_are_made_once_for_all_who_ask_at_the_same_time() {
+async fn concurrent_scrapes_share_one_page() {
     let registry = Registry::default();
     let _part = registry.add("test", Arc::new(Part::default()));
     let pages = Pages { metrics: Some(MetricsPage::new(registry)), ..pages(false) };
@@ -85,7 +85,7 @@ async fn metrics_are_made_once_for_all_who_ask_at_the_same_time() {
 }
 
 #[test]
-fn metrics_are_with_the_health_checks_or_on_their_own_or_nowhere() {
+fn metrics_share_the_health_address_or_have_their_own_or_are_disabled() {
     let addr = |port| SocketAddr::from(([127, 0, 0, 1], port));
     let found = |health, metrics| listeners(health, metrics).collect::<Vec<_>>();
     let (one, two) = (Some(addr(1)), Some(addr(2)));
@@ -105,7 +105,7 @@ async fn ask(addr: SocketAddr, request: &[u8]) -> String {
 }
 
 #[tokio::test]
-async fn it_is_answered_over_the_network_once_the_port_is_free() {
+async fn the_server_starts_once_the_port_is_free() {
     let taken = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = taken.local_addr().unwrap();
     let stop = CancellationToken::new();

@@ -1,4 +1,5 @@
-//! Combines what the kernel and the router have reached into what the node reports.
+//! Combines the revisions applied by the kernel and by the HTTP router into the one that the node
+//! reports.
 
 use super::progress::{Progress, Reached};
 use crate::desired::Desired;
@@ -7,8 +8,8 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
-/// Passes on in `applied` what the kernel has reached, as far as the router has, too. A node without
-/// routes waits for nobody. Ends when one of its inputs closes.
+/// Publishes in `applied` the revision that both the kernel and the router have applied. A node
+/// without routes does not wait for a router. Returns when one of its inputs closes.
 pub(super) async fn combine(
     mut kernel: watch::Receiver<u64>,
     desired: watch::Receiver<Arc<Desired>>,
@@ -17,7 +18,8 @@ pub(super) async fn combine(
 ) {
     let mut without = false;
     loop {
-        // In this order: the desired state is at least as new as what the kernel has reached.
+        // Read in this order, so that the desired state is at least as new as the kernel's
+        // revision.
         let by_kernel = *kernel.borrow_and_update();
         let needed = desired.borrow().http_ports().is_some();
         let (reached, again_at) = match &*progress.borrow_and_update() {
@@ -32,8 +34,8 @@ pub(super) async fn combine(
         };
         if std::mem::replace(&mut without, needed && reached == Reached::Any) != without {
             match without {
-                true => warn!("the HTTP router does not answer: this node goes on without it"),
-                false if needed => info!("the HTTP router answers again"),
+                true => warn!("the HTTP router is not responding; continuing without it"),
+                false if needed => info!("the HTTP router is responding again"),
                 false => {}
             }
         }
@@ -55,7 +57,7 @@ pub(super) async fn combine(
     }
 }
 
-/// Returns the revision to report after `told`. It never goes back because of the router.
+/// Returns the revision to report after `told`. The router never makes it decrease.
 fn next(told: u64, by_kernel: u64, reached: Reached) -> u64 {
     match reached {
         Reached::Any => by_kernel,
@@ -68,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_node_reports_what_both_have_reached() {
+    fn the_node_reports_the_revision_that_both_have_applied() {
         let upto = Reached::Revision;
         assert_eq!(next(0, 7, Reached::Any), 7);
         assert_eq!(next(5, 7, upto(6)), 6);

@@ -6,7 +6,7 @@ use weft_proto::SecretOrConfigId;
 use weft_proto::assignment::{Assignment, Assignments, SecretOrConfigRecord};
 
 /// Returns what changed for the router between two states: settings, routes, and the secrets that
-/// these name. The router gets no other secrets.
+/// they reference. The router gets no other secrets.
 pub(super) fn delta(earlier: &Desired, now: &Desired) -> Assignments {
     let mut delta = Assignments {
         revision: now.revision,

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
-/// Errors of the router's process. It is started again after each of them.
+/// Errors of the router process. It is restarted after each of them.
 #[derive(Debug, thiserror::Error)]
 pub enum RouterError {
     /// The process cannot be started.
@@ -15,13 +15,13 @@ pub enum RouterError {
         #[source]
         source: io::Error,
     },
-    /// The process ended.
-    #[error("the HTTP router ended: {0}")]
+    /// The process exited.
+    #[error("the HTTP router exited: {0}")]
     Ended(String),
-    /// The process runs, and does not do its work.
+    /// The process is running but unresponsive.
     #[error("the HTTP router {0}")]
     Stuck(&'static str),
-    /// The connection to the process broke, or carried something else than reports.
-    #[error("the HTTP router cannot be told its routes")]
+    /// The connection to the process failed, or carried an invalid report.
+    #[error("cannot send routes to the HTTP router")]
     Link(#[source] io::Error),
 }

@@ -1,4 +1,4 @@
-//! Exchanges messages with the router's process: protobuf, each with its length before it.
+//! Exchanges length-prefixed protobuf messages with the router process.
 
 use bytes::{Buf, BytesMut};
 use prost::Message;
@@ -9,9 +9,9 @@ use weft_proto::assignment::Assignments;
 use weft_proto::wire;
 use zeroize::Zeroizing;
 
-/// Largest report in bytes: some hundred thousand problems.
+/// Maximum size of a report in bytes, enough for several hundred thousand problems.
 const REPORT_MAX: usize = 64 << 20;
-/// Most bytes that a length takes.
+/// Maximum size of the length prefix (a varint) in bytes.
 const LENGTH_MAX: usize = 10;
 
 /// The reports of the process.
@@ -39,7 +39,7 @@ impl Reports {
     }
 }
 
-/// Takes a report out of what was read; `None` if it is not complete.
+/// Decodes the next report from the buffer; `None` if it is incomplete.
 fn take(buffer: &mut BytesMut) -> io::Result<Option<wire::RouterReport>> {
     let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, error);
     let mut rest = &buffer[..];
@@ -62,7 +62,7 @@ fn take(buffer: &mut BytesMut) -> io::Result<Option<wire::RouterReport>> {
 
 /// Sends a snapshot or delta.
 pub(super) async fn send(to: &mut OwnedWriteHalf, step: &Assignments) -> io::Result<()> {
-    // Private keys pass through it.
+    // The buffer contains private keys.
     let message = wire::Assignments::from(step).encode_length_delimited_to_vec();
     to.write_all(&Zeroizing::new(message)).await
 }
@@ -72,9 +72,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reports_are_read_whole_however_they_arrive() {
+    fn reports_are_reassembled_from_any_chunking() {
         let report = |revision| wire::RouterReport { revision, ..wire::RouterReport::default() };
-        // An empty one has no byte but its length.
+        // An empty report consists of its length prefix only.
         let sent = [report(300), report(0), report(7)];
         let bytes: Vec<u8> =
             sent.iter().flat_map(Message::encode_length_delimited_to_vec).collect();
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_report_is_an_error() {
+    fn an_invalid_report_is_an_error() {
         let take = |bytes: &[u8]| take(&mut BytesMut::from(bytes));
         assert!(take(&[0xff; 10]).is_err(), "no length");
         assert!(take(&[0xff, 0xff, 0xff, 0x7f]).is_err(), "too long");

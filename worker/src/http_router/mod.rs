@@ -1,14 +1,12 @@
-//! Runs the process that routes HTTP requests on this node, and tells it the routes.
+//! Supervises the process that routes HTTP requests on this node, and sends it the routes.
 //!
-//! The process, `weft http-router DIRECTORY`, outlives the daemon as the supervisors of tasks do. It
-//! listens on `control.sock` in its directory. The daemon sends it [`wire::Assignments`]: a snapshot,
-//! then deltas, each with its length before it. It answers with [`wire::RouterReport`]. A process of
-//! another version is replaced by a new one, which takes its sockets over.
+//! The process, `weft http-router DIRECTORY`, outlives the daemon, like the task supervisors. It
+//! listens on `control.sock` in its directory. The daemon sends it length-prefixed
+//! [`Assignments`](weft_proto::wire::Assignments): a snapshot, then deltas. It responds with a
+//! [`RouterReport`](weft_proto::wire::RouterReport). A process of another version is replaced by a
+//! new one, which inherits its sockets.
 //!
-//! What the node reports as applied is what both its kernel and its router have reached.
-//!
-//! [`wire::Assignments`]: weft_proto::wire::Assignments
-//! [`wire::RouterReport`]: weft_proto::wire::RouterReport
+//! The node reports a revision as applied once both its kernel and its router have applied it.
 
 mod applied;
 mod assignments;
@@ -40,10 +38,10 @@ use tracing::warn;
 use weft_proto::error_chain::error_chain;
 use weft_runtime::companion::CompanionConfig;
 
-/// Pause before a router that ended is started again, doubled for each time that it does not last.
+/// Backoff before an exited router is restarted; doubled each time it exits early.
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(10);
-/// A router that ran for this long was not broken from the start.
+/// A router that ran for this long resets the backoff.
 const STEADY: Duration = Duration::from_secs(30);
 
 /// Returns the directory of the process below the daemon's runtime directory.
@@ -51,8 +49,8 @@ pub fn dir_below(run_dir: &Path) -> PathBuf {
     run_dir.join("http-router")
 }
 
-/// Runs the router while this node has routes to serve, until `shutdown`; the process goes on then.
-/// Passes on in `applied` what the `kernel` has reached, as soon as the router has, too.
+/// Runs the router while this node has routes to serve, until `shutdown`; the process then keeps
+/// running. Forwards the revision of `kernel` to `applied` once the router has applied it too.
 pub fn run(
     config: CompanionConfig,
     desired: watch::Receiver<Arc<Desired>>,
@@ -63,7 +61,7 @@ pub fn run(
 ) -> impl Future<Output = ()> + Send {
     let progress = watch::Sender::new(None);
     let combined = applied::combine(kernel, desired.clone(), progress.subscribe(), applied);
-    // Now, before a manager can have said anything.
+    // Read it now, before a manager can send an update.
     let loaded = Arc::clone(&desired.borrow());
     let keeper = Keeper { desired, peers, loaded, process: RouterProcess::new(config), progress };
     async move {
@@ -77,10 +75,10 @@ pub fn run(
     }
 }
 
-/// Keeps the process in step with what the node has to do.
+/// Keeps the router process in sync with the desired state.
 struct Keeper {
     desired: watch::Receiver<Arc<Desired>>,
-    /// Tasks on nodes that do not answer get no new requests.
+    /// Tasks on unresponsive nodes get no new requests.
     peers: watch::Receiver<PeerHealth>,
     /// The state at the start, as it was on disk.
     loaded: Arc<Desired>,
@@ -92,7 +90,7 @@ struct Keeper {
 impl Keeper {
     async fn work(mut self) {
         let mut failures = 0;
-        // An earlier daemon may have left a process that nobody needs any more.
+        // An earlier daemon may have left a process that is no longer needed.
         let mut looked = false;
         loop {
             let known = self.desired.borrow_and_update().revision > 0;

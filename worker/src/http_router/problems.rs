@@ -1,5 +1,5 @@
-//! Reports what keeps the router from serving routes: once in the log, and for `weft doctor` while it
-//! lasts.
+//! Reports problems that prevent the router from serving routes: once in the log, and to `weft
+//! doctor` while they last.
 
 use super::dir_below;
 use crate::desired::Desired;
@@ -11,7 +11,7 @@ use weft_proto::finding::Finding;
 use weft_proto::spec::Protocol;
 use weft_proto::wire;
 
-/// File with the present problems in the directory of the process, one in a line.
+/// File in the router's directory that lists the current problems, one per line.
 const FILE: &str = "problems";
 
 /// The problems that were reported and still exist.
@@ -26,7 +26,7 @@ impl Problems {
         Self { file: dir.join(FILE), known: BTreeSet::new() }
     }
 
-    /// Takes note of a report of the router.
+    /// Updates the problems from a router report.
     pub(super) fn update(&mut self, report: &wire::RouterReport, desired: &Desired) {
         let now = problems(report, desired);
         if now == self.known {
@@ -36,16 +36,16 @@ impl Problems {
             warn!("{problem}");
         }
         for problem in self.known.difference(&now) {
-            info!("no longer true: {problem}");
+            info!("resolved: {problem}");
         }
         self.known = now;
         let lines: String = self.known.iter().map(|line| format!("{line}\n")).collect();
         if let Err(error) = fs::write(&self.file, lines) {
-            warn!(%error, "weft doctor will not know of problems with HTTP routes");
+            warn!(%error, "cannot save HTTP route problems for weft doctor");
         }
     }
 
-    /// Forgets all of them, since the router has ended.
+    /// Clears all problems after the router has exited.
     pub(super) fn forget(self) {
         match fs::remove_file(&self.file) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
@@ -56,7 +56,7 @@ impl Problems {
     }
 }
 
-/// Lists what keeps routes from being served on this node.
+/// Lists the problems that prevent routes from being served on this node.
 fn problems(report: &wire::RouterReport, desired: &Desired) -> BTreeSet<String> {
     let ports = report.ports.iter().filter_map(|state| {
         let port = u16::try_from(state.port).ok()?;
@@ -78,7 +78,7 @@ fn problems(report: &wire::RouterReport, desired: &Desired) -> BTreeSet<String> 
     ports.chain(routes).collect()
 }
 
-/// Returns what keeps this node from serving HTTP routes; `None` if nothing does.
+/// Returns a finding if this node cannot serve all HTTP routes.
 pub fn finding(run_dir: &Path) -> Option<Finding> {
     let file = dir_below(run_dir).join(FILE);
     let known = fs::read_to_string(file).ok()?;
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn doctor_knows_of_a_problem_while_it_lasts() {
+    fn doctor_reports_a_problem_while_it_lasts() {
         let run_dir = tempfile::tempdir().unwrap();
         let dir = dir_below(run_dir.path());
         fs::create_dir(&dir).unwrap();
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn a_published_port_is_not_the_routers() {
+    fn a_published_port_takes_precedence_over_the_router() {
         let mut desired = desired(1, []);
         let published = PublishedRecord {
             protocol: Protocol::Tcp,

@@ -1,4 +1,4 @@
-//! Starts, finds and ends the process of the router.
+//! Starts, finds and stops the router process.
 
 use super::RouterError;
 use futures::future::join_all;
@@ -17,21 +17,22 @@ use weft_runtime::pidfd::Process;
 
 /// Name of the subcommand.
 const COMMAND: &str = "http-router";
-/// How its allocator is set up: a thread keeps up to 200 freed objects of each size, not 20. Each request frees
-/// many, and with 64 at once a twentieth of the router's instructions gave them back and fetched them again.
+/// Allocator settings of the router: each thread caches up to 200 freed objects per size class
+/// instead of 20. Every request frees many, and with 64 concurrent requests 5% of the router's
+/// instructions went into flushing and refilling that cache.
 pub const ENVIRONMENT: [(&str, &str); 1] = [("_RJEM_MALLOC_CONF", "tcache_nslots_small_min:200")];
-/// Its socket, in the directory of the process.
+/// The control socket, in the directory of the process.
 const SOCKET: &str = "control.sock";
 
 /// Interval and maximum number of checks whether a new process is ready.
 const READY_PAUSE: Duration = Duration::from_millis(5);
 const READY_ATTEMPTS: u32 = 2000;
-/// Time for a process to end after SIGTERM, and again after SIGKILL.
+/// Timeout for a process to exit after SIGTERM, and again after SIGKILL.
 const END_TIMEOUT: Duration = Duration::from_secs(3);
-/// Time for the exit status of a process that has closed its connection.
+/// Timeout for the exit status of a process that has closed its connection.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The process, as far as this daemon started it.
+/// The router process. Holds the child handle if this daemon started it.
 #[derive(Debug)]
 pub(super) struct RouterProcess {
     config: CompanionConfig,
@@ -56,7 +57,7 @@ impl RouterProcess {
         &self.config.dir
     }
 
-    /// Connects to the process that runs, if one does.
+    /// Connects to the running process, if any.
     pub(super) async fn connect(&self) -> Option<Link> {
         let stream = UnixStream::connect(self.config.dir.join(SOCKET)).await.ok()?;
         let pid = stream.peer_cred().ok()?.pid()?;
@@ -65,7 +66,7 @@ impl RouterProcess {
         Some(Link { stream, process, pid })
     }
 
-    /// Returns true if a process runs the same program file as this daemon.
+    /// Returns true if a process runs the same binary as this daemon.
     pub(super) fn is_current(&self, link: &Link) -> bool {
         let file = |path: &Path| {
             let meta = fs::metadata(path).ok()?;
@@ -75,7 +76,7 @@ impl RouterProcess {
         theirs.is_some() && theirs == file(&self.config.program)
     }
 
-    /// Starts a process. If another one runs, the new one takes its sockets over.
+    /// Starts a process. If another one is running, the new one inherits its sockets.
     pub(super) async fn start(&mut self) -> Result<Link, RouterError> {
         let pid = self
             .spawn()
@@ -91,10 +92,10 @@ impl RouterProcess {
             sleep(READY_PAUSE).await;
         }
         if let Some(mut child) = self.child.take() {
-            // An error means that it has just ended.
+            // An error means that it has just exited.
             let _ = child.start_kill();
         }
-        Err(RouterError::Stuck("does not get ready"))
+        Err(RouterError::Stuck("did not become ready"))
     }
 
     fn spawn(&mut self) -> io::Result<u32> {
@@ -104,7 +105,7 @@ impl RouterProcess {
         Ok(pid)
     }
 
-    /// Says why the process has ended.
+    /// Returns why the process exited.
     pub(super) async fn ended(&mut self) -> RouterError {
         let status = match self.child.take() {
             Some(mut child) => {
@@ -116,13 +117,13 @@ impl RouterProcess {
         RouterError::Ended(match (status, said.as_str()) {
             (Some(status), "") => status.to_string(),
             (Some(status), said) => format!("{status}: {said}"),
-            (None, "") => "it left no word".to_owned(),
+            (None, "") => "no error output".to_owned(),
             (None, said) => said.to_owned(),
         })
     }
 }
 
-/// Ends a process, and returns when it has ended.
+/// Stops a process and waits for it to exit.
 pub(super) async fn end(process: &Process) -> io::Result<()> {
     for signal in [Signal::TERM, Signal::KILL] {
         let ended = process.try_clone()?.ended();
@@ -133,8 +134,8 @@ pub(super) async fn end(process: &Process) -> io::Result<()> {
     Ok(())
 }
 
-/// Ends the process, with earlier ones that still have open requests, and removes its files: for a node that
-/// leaves its cluster. Returns what could not be done.
+/// Stops the process and any predecessors that are still draining requests, and removes its files.
+/// Used when the node leaves its cluster. Returns the errors.
 pub async fn clear(config: CompanionConfig) -> Vec<String> {
     let dir = config.dir;
     let ended = match all(&dir) {
@@ -155,10 +156,10 @@ pub async fn clear(config: CompanionConfig) -> Vec<String> {
     problems
 }
 
-/// Finds all processes that have a directory. The sockets there lead to the newest one only.
+/// Finds all router processes of a directory. Its sockets only reach the newest one.
 fn all(dir: &Path) -> io::Result<Vec<Process>> {
     let dir = dir.as_os_str().as_bytes();
-    // Each word has a zero behind it.
+    // Each argument is NUL-terminated.
     let command = [NAME.as_bytes(), COMMAND.as_bytes(), dir, b""].join(&0);
     let is_router = |pid: u32| {
         let found = fs::read(format!("/proc/{pid}/cmdline"));
@@ -170,7 +171,7 @@ fn all(dir: &Path) -> io::Result<Vec<Process>> {
         let Some(pid) = pid.filter(|pid| is_router(*pid)) else {
             continue;
         };
-        // Once more: the number may have passed to another process in between.
+        // Check again: the PID may have been reused in between.
         processes.extend(Process::open(pid)?.filter(|_| is_router(pid)));
     }
     Ok(processes)
@@ -183,11 +184,11 @@ mod tests {
     use weft_kernel::netns::Netns;
 
     #[tokio::test]
-    async fn a_node_that_leaves_ends_every_router_of_its_own_and_no_other() {
+    async fn clear_stops_all_routers_of_this_node_and_no_others() {
         let temporary = tempfile::tempdir().unwrap();
         let [ours, others] = ["ours", "others"].map(|name| temporary.path().join(name));
         fs::create_dir(&ours).unwrap();
-        // A shell that runs the file of this name, until it is ended, or its input is closed.
+        // A shell runs this file as a script, until it is killed or its input is closed.
         fs::write(temporary.path().join(COMMAND), "read line").unwrap();
         let start = |dir: &Path| {
             let mut command = Command::new("sh");

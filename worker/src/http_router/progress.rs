@@ -1,28 +1,29 @@
-//! Tracks how far the router is, and how long the node waits for it. Pure.
+//! Tracks the revision that the router has applied, and how long the node waits for it. Pure.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Time for the router to answer, or to come back, before the node goes on without it.
+/// Timeout for the router to respond or restart, after which the node continues without it.
 const ANSWER: Duration = Duration::from_secs(2);
-/// The same for the first start: a new route starts routers on all nodes at once, which may be busy.
+/// The same for the first start: a new route starts routers on all nodes simultaneously, and they
+/// may be busy.
 const START: Duration = Duration::from_secs(5);
-/// Time for requests to tasks that are gone. The router itself gives them three seconds.
+/// Timeout for draining requests to removed tasks. The router itself allows them three seconds.
 pub(super) const DRAIN: Duration = Duration::from_secs(4);
-/// A router that has not answered for this long is replaced.
+/// A router that has not responded for this long is replaced.
 const HUNG: Duration = Duration::from_secs(30);
 
-/// How far the router is.
+/// The router's progress through revisions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Progress {
-    /// The newest revision that was looked at.
+    /// The newest revision that was processed.
     seen: u64,
-    /// The router works by this revision.
+    /// The revision that the router has applied.
     routes_by: u64,
-    /// Changes that it has not answered, or that some request is still open from before.
+    /// Changes that are unacknowledged, or whose earlier requests are still draining.
     open: VecDeque<Change>,
-    /// While there is no router: the node waits for it until then.
+    /// While no router is running, the deadline until which the node waits for one.
     away_until: Option<Instant>,
 }
 
@@ -32,41 +33,42 @@ struct Change {
     sent: Instant,
 }
 
-/// What the node may report, as far as its router is concerned.
+/// The highest revision that the router allows the node to report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Reached {
-    /// This revision, and no later one.
+    /// At most this revision.
     Revision(u64),
-    /// Any: the router is not waited for.
+    /// Any revision: the node does not wait for the router.
     Any,
 }
 
 impl Progress {
-    /// A router that is to be started.
+    /// Creates the state for a router that is about to start.
     pub(super) fn begin(now: Instant) -> Self {
         Self { seen: 0, routes_by: 0, open: VecDeque::new(), away_until: Some(now + START) }
     }
 
-    /// An adopted router was told of this revision, or of a later one, before it was saved.
+    /// Records an adopted router. It received this revision, or a later one, before that was saved.
     pub(super) fn adopt(&mut self, revision: u64) {
         self.seen = revision;
         self.away_until = None;
     }
 
-    /// The router ended. A new one knows of no earlier task.
+    /// Records that the router exited. Its successor has no requests to earlier tasks.
     pub(super) fn lose(&mut self, now: Instant) {
         self.open.clear();
         self.routes_by = 0;
         self.away_until.get_or_insert(now + ANSWER);
     }
 
-    /// A state was looked at; `sent`: it changes something for the router, which was told.
+    /// Records a processed revision. `sent` is when a change was sent to the router, if there was
+    /// one.
     pub(super) fn see(&mut self, revision: u64, sent: Option<Instant>) {
         self.seen = revision;
         self.open.extend(sent.map(|sent| Change { revision, sent }));
     }
 
-    /// The router answered.
+    /// Records a report of the router.
     pub(super) fn answer(&mut self, routes_by: u64, drained: u64) {
         self.routes_by = routes_by;
         if self.open.iter().any(|change| change.revision <= routes_by) {
@@ -75,12 +77,12 @@ impl Progress {
         self.open.retain(|change| change.revision > drained);
     }
 
-    /// Returns true if the router has answered everything, and no request is open from before.
+    /// Returns true if the router has acknowledged all changes and drained all earlier requests.
     pub(super) fn is_settled(&self) -> bool {
         self.away_until.is_none() && self.open.is_empty()
     }
 
-    /// Returns what the node may report.
+    /// Returns the revision that the node may report.
     pub(super) fn reached(&self, now: Instant) -> Reached {
         if self.patience_ends().is_some_and(|at| at <= now) {
             return Reached::Any;
@@ -117,7 +119,7 @@ impl Progress {
 mod tests {
     use super::*;
 
-    /// A router that has answered revision 5.
+    /// Returns a router that has acknowledged revision 5.
     fn at_work(now: Instant) -> Progress {
         let mut progress = Progress::begin(now);
         progress.see(5, Some(now));
@@ -126,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn the_node_waits_for_the_first_answer_but_not_for_ever() {
+    fn the_node_waits_for_the_first_report_with_a_timeout() {
         let now = Instant::now();
         let mut progress = Progress::begin(now);
         assert_eq!(progress.reached(now), Reached::Revision(0));
@@ -140,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn revisions_that_change_no_route_need_no_answer() {
+    fn revisions_without_route_changes_need_no_acknowledgment() {
         let now = Instant::now();
         let mut progress = at_work(now);
         progress.see(9, None);
@@ -154,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn open_requests_to_a_task_hold_the_node_back_longer_than_silence_does() {
+    fn draining_has_a_longer_timeout_than_acknowledgment() {
         let now = Instant::now();
         let mut progress = at_work(now);
         progress.see(6, Some(now));
@@ -167,19 +169,19 @@ mod tests {
     }
 
     #[test]
-    fn a_router_that_ends_again_and_again_is_not_waited_for_anew() {
+    fn repeated_crashes_do_not_extend_the_wait() {
         let now = Instant::now();
         let mut progress = at_work(now);
         progress.lose(now);
         assert_eq!(progress.reached(now), Reached::Revision(0));
-        // It started, was told everything, and ended without an answer.
+        // It started, received the snapshot, and exited without a report.
         progress.see(6, Some(now + ANSWER));
         progress.lose(now + ANSWER);
         assert_eq!(progress.reached(now + ANSWER), Reached::Any);
     }
 
     #[test]
-    fn only_one_that_says_nothing_counts_as_hung() {
+    fn only_an_unresponsive_router_counts_as_hung() {
         let now = Instant::now();
         let mut progress = at_work(now);
         progress.see(6, Some(now));

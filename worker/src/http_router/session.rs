@@ -1,4 +1,4 @@
-//! Follows one process of the router, from its start or adoption to its end.
+//! Supervises one router process, from its start or adoption until it exits.
 
 use super::assignments::delta;
 use super::link::{Reports, send};
@@ -24,10 +24,10 @@ type Desires = watch::Receiver<Arc<Desired>>;
 type Progresses = watch::Sender<Option<Progress>>;
 
 impl Keeper {
-    /// Has a process follow the desired state until the node has nothing to route, and ends it then.
+    /// Keeps a process in sync with the desired state until the node has no routes, then stops it.
     ///
     /// # Errors
-    /// There is no process any more, and the node needs one.
+    /// Fails if the process is lost while the node needs one.
     pub(super) async fn session(&mut self) -> Result<(), RouterError> {
         self.progress.send_if_modified(|progress| {
             let new = progress.is_none();
@@ -38,7 +38,7 @@ impl Keeper {
             Some(link) => self.adopt(link).await?,
             None => {
                 let link = self.process.start().await?;
-                info!("the HTTP router runs");
+                info!("HTTP router started");
                 link
             }
         };
@@ -47,35 +47,35 @@ impl Keeper {
         let outcome = tokio::select! {
             told = tell(self.desired.clone(), self.peers.clone(), &self.progress, write) => told,
             ended = listen(Reports::new(read), &self.desired, &self.progress, &mut problems) => Err(ended),
-            () = hang(self.progress.subscribe()) => Err(RouterError::Stuck("has not answered for too long")),
+            () = hang(self.progress.subscribe()) => Err(RouterError::Stuck("has not responded for too long")),
         };
         problems.forget();
         let needed = self.desired.borrow().http_ports().is_some();
         let outcome = match outcome {
-            // Without a port to listen on, it ends by itself.
+            // It exits when it has no port to listen on.
             Err(RouterError::Link(error)) if !needed && is_closed(&error) => Ok(()),
             outcome => outcome,
         };
         let outcome = match outcome {
             Ok(()) => {
-                // Nobody waits for it any more, however long it takes to end.
+                // The node no longer waits for it, however long it takes to exit.
                 self.progress.send_replace(None);
-                info!("this node has no HTTP routes: its router ends");
+                info!("this node has no HTTP routes; stopping its router");
                 Ok(())
             }
             Err(RouterError::Link(error)) if is_closed(&error) => Err(self.process.ended().await),
             Err(error) => Err(error),
         };
         if let Err(error) = process::end(&link.process).await {
-            warn!(%error, "the HTTP router cannot be ended");
+            warn!(%error, "cannot stop the HTTP router");
         }
         outcome
     }
 
     /// Adopts a process that an earlier daemon started, or replaces it if it is of another version.
     async fn adopt(&mut self, link: Link) -> Result<Link, RouterError> {
-        // It knows what was on no disk yet, and certificates that never are. So it works by that until a
-        // manager has said more.
+        // It may have state that was not saved yet, and certificates, which are never saved. So it
+        // keeps its state until a manager sends an update.
         let watched = link.process.try_clone().map_err(RouterError::Link)?;
         let revision = self.loaded.revision;
         self.progress.send_modify(|progress| {
@@ -92,7 +92,7 @@ impl Keeper {
             return Err(self.process.ended().await);
         }
         if self.process.is_current(&link) {
-            info!("the HTTP router runs since before this daemon");
+            info!("adopted the running HTTP router");
             return Ok(link);
         }
         match self.process.start().await {
@@ -103,7 +103,8 @@ impl Keeper {
             Err(error) => {
                 warn!(
                     reason = error_chain(&error),
-                    "the earlier version of the HTTP router goes on: the new one did not start"
+                    "the new version of the HTTP router did not start; the previous one keeps \
+                     running"
                 );
                 Ok(link)
             }
@@ -111,7 +112,7 @@ impl Keeper {
     }
 }
 
-/// Returns when the desired state is another one than at the start.
+/// Waits until the desired state differs from the one loaded at startup.
 async fn known(mut desired: Desires, loaded: &Arc<Desired>) {
     let known = |now: &Arc<Desired>| !Arc::ptr_eq(now, loaded);
     if desired.wait_for(known).await.is_err() {
@@ -119,8 +120,8 @@ async fn known(mut desired: Desires, loaded: &Arc<Desired>) {
     }
 }
 
-/// Tells the process the desired state, and each change. Returns when there is nothing to route and the
-/// last requests have ended.
+/// Sends the desired state and every change to the process. Returns when there are no routes and
+/// the last requests have finished.
 async fn tell(
     mut desired: Desires,
     mut peers: watch::Receiver<PeerHealth>,
@@ -156,12 +157,12 @@ async fn tell(
         if now.http_ports().is_none() {
             let mut progress = progress.subscribe();
             let settled = |now: &Option<Progress>| now.as_ref().is_none_or(Progress::is_settled);
-            // Requests that take longer are cut off, as those to a task that ends.
+            // Requests that take longer are aborted, like those to a stopping task.
             drop(timeout(DRAIN, progress.wait_for(settled)).await);
             return Ok(());
         }
         told = Some(now);
-        // Both end with the daemon.
+        // Both channels close when the daemon stops.
         tokio::select! {
             changed = desired.changed() => if changed.is_err() { pending().await },
             changed = peers.changed() => if changed.is_err() { pending().await },
@@ -173,7 +174,7 @@ fn silent(peers: &PeerHealth) -> BTreeSet<NodeId> {
     peers.iter().filter(|(_, state)| !state.answers).map(|(node, _)| *node).collect()
 }
 
-/// Takes note of what the process reports, until it ends.
+/// Handles the reports of the process until it exits.
 async fn listen(
     mut reports: Reports,
     desired: &Desires,
@@ -196,7 +197,7 @@ async fn listen(
     }
 }
 
-/// Returns when the process has not answered for too long.
+/// Returns when the process has been unresponsive for too long.
 async fn hang(mut progress: watch::Receiver<Option<Progress>>) {
     loop {
         let hangs_at = progress.borrow_and_update().as_ref().and_then(Progress::hangs_at);
@@ -213,7 +214,7 @@ async fn hang(mut progress: watch::Receiver<Option<Progress>>) {
     }
 }
 
-/// Returns true if the process closed the connection, which it does when it ends.
+/// Returns true if the process closed the connection, which it does when it exits.
 fn is_closed(error: &io::Error) -> bool {
     use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
     matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof)

@@ -1,6 +1,6 @@
-//! Here the test itself is the router: it listens on the socket, so it is adopted as one of the same
-//! version. It must neither close the connection nor lose its last route while the node runs: the node
-//! would end the process, which is the test's own.
+//! In these tests the test process acts as the router: it listens on the socket, so it is adopted
+//! as a router of the same version. It must not close the connection or lose its last route while
+//! the node runs, or the node would kill the test process.
 
 use super::*;
 use crate::fixture::{desired, routed, task};
@@ -29,7 +29,7 @@ fn secret() -> SecretOrConfigRecord {
     }
 }
 
-/// Names the secret in the routes; its data is apart.
+/// References the secret in the routes, without adding its data.
 fn with_secret(mut state: Desired) -> Desired {
     let (id, version) = (secret().id, secret().version);
     let name = "cert".to_owned();
@@ -44,7 +44,7 @@ struct Node {
     _peers: watch::Sender<PeerHealth>,
     kernel: watch::Sender<u64>,
     applied: watch::Receiver<u64>,
-    /// Only with routes.
+    /// Present only if there are routes.
     socket: Option<UnixListener>,
     stop: CancellationToken,
     running: JoinHandle<()>,
@@ -136,7 +136,7 @@ async fn a_node_without_routes_waits_for_no_router() {
 }
 
 #[tokio::test]
-async fn the_router_gets_changes_only_and_holds_back_what_it_has_not_drained() {
+async fn the_router_receives_deltas_and_draining_delays_the_applied_revision() {
     let mut node = Node::start(routed(3, "a.test"));
     let mut router = node.link().await;
     node.want(routed(4, "a.test"));
@@ -162,7 +162,7 @@ async fn the_router_gets_changes_only_and_holds_back_what_it_has_not_drained() {
 }
 
 #[tokio::test]
-async fn an_adopted_router_keeps_what_it_knows_until_a_manager_says_more() {
+async fn an_adopted_router_keeps_its_state_until_a_manager_sends_an_update() {
     let saved = with_secret(routed(4, "a.test"));
     let mut node = Node::start(saved.clone());
     node.kernel.send_replace(4);
@@ -174,7 +174,7 @@ async fn an_adopted_router_keeps_what_it_knows_until_a_manager_says_more() {
     complete.revision = 5;
     let record = secret();
     complete.secrets_and_configs.insert((record.id, record.version), record.clone());
-    // Of a task, and none of the router's business.
+    // A task's secret, which the router must not receive.
     let other = SecretOrConfigRecord { version: 9, ..record.clone() };
     complete.secrets_and_configs.insert((other.id, other.version), other);
     node.want(complete);

@@ -41,10 +41,10 @@ pub enum OwnKeyError {
 
 /// Loads the key pair of the node whose state is in `state_dir`, or generates it. A key that is
 /// damaged, or that other users could read, is replaced; the other nodes learn the new one. Blocks
-/// on the disk.
+/// on disk I/O.
 ///
 /// # Errors
-/// The disk refuses, or no random numbers are available.
+/// Fails on an I/O error, or if no randomness is available.
 pub fn own_key(state_dir: &Path) -> Result<TunnelSecret, OwnKeyError> {
     let dir = state_dir.join("agent");
     let path = dir.join(FILE);
@@ -69,14 +69,14 @@ fn load(path: &Path) -> Result<Option<TunnelSecret>, OwnKeyError> {
         Err(source) => return Err(failed(source)),
     };
     if mode & 0o077 != 0 {
-        warn!(file = %path.display(), mode = format!("{mode:o}"), "others could read this key: a new one takes its place");
+        warn!(file = %path.display(), mode = format!("{mode:o}"), "this key was readable by other users; generating a new one");
         return Ok(None);
     }
     let bytes = Zeroizing::new(fs::read(path).map_err(failed)?);
     match TunnelSecret::from_bytes(&bytes) {
         Ok(key) => Ok(Some(key)),
         Err(error) => {
-            warn!(file = %path.display(), %error, "a new key takes the place of a damaged one");
+            warn!(file = %path.display(), %error, "this key is damaged; generating a new one");
             Ok(None)
         }
     }
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_is_damaged_or_was_open_to_others_is_replaced() {
+    fn a_damaged_or_world_readable_key_is_replaced() {
         let dir = tempfile::tempdir().unwrap();
         let first = own_key(dir.path()).unwrap();
         let path = dir.path().join("agent").join(FILE);

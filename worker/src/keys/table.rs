@@ -17,7 +17,7 @@ pub struct KeyTable {
 
 impl KeyTable {
     /// Applies a snapshot or delta from a manager; `None` if it changes no key. All of it takes
-    /// effect at once: a key may become active in the message that brings it.
+    /// effect atomically: a key may become active in the message that brings it.
     pub fn after(&self, step: &Assignments) -> Option<KeyTable> {
         let mut next = if step.snapshot {
             KeyTable::default()
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_told_any_more_is_forgotten() {
+    fn keys_that_are_no_longer_assigned_are_removed() {
         let first = vec![epochs(1, 1), tunnel(2, &[1]), tunnel(3, &[1])];
         let table = KeyTable::default().after(&step(true, first, vec![])).unwrap();
         let gone = step(false, vec![], vec![AssignmentKey::Tunnel(peer(3))]);

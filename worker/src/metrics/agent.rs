@@ -28,7 +28,7 @@ pub struct AgentMetrics {
     pub counts: RoundCounts,
     /// Number of repairs of network configuration that other programs deleted.
     pub repairs: watch::Receiver<u64>,
-    /// Other nodes, and whether they answer.
+    /// Reachability of other nodes.
     pub peers: watch::Receiver<PeerHealth>,
     /// The certificate in use; `None` on a locked manager.
     pub certificate: Option<watch::Receiver<NodeCertificate>>,
@@ -63,7 +63,7 @@ impl AgentMetrics {
             page.single(
                 Gauge,
                 "weft_certificate_expiry_timestamp_seconds",
-                "End of the validity of this node's certificate.",
+                "Expiry time of this node's certificate.",
                 Duration::from_millis(u64::try_from(until).unwrap_or_default()),
             );
         }
@@ -79,7 +79,7 @@ impl AgentMetrics {
             "Sessions with managers that were opened.",
             self.sessions.ever(),
         );
-        // In this order, so that the second is never ahead of the first.
+        // Read in this order, so that the applied revision is never ahead of the known one.
         let applied = *self.applied.borrow();
         page.single(
             Gauge,
@@ -90,7 +90,7 @@ impl AgentMetrics {
         page.single(
             Gauge,
             "weft_agent_applied_revision",
-            "Revision of the cluster's state that its networks have reached.",
+            "Revision of the cluster's state that is applied to this node's networks.",
             applied,
         );
         page.histograms(
@@ -107,7 +107,8 @@ impl AgentMetrics {
         let mut peers = page.family(
             Gauge,
             "weft_peer_up",
-            "Whether another node with tasks for this one answers; if not, it gets no new connections.",
+            "Whether a peer node with backends for this one is reachable; if not, it gets no new \
+             connections.",
         );
         for (node, peer) in &*self.peers.borrow() {
             let labels = [("peer", peer.hostname.as_str()), ("peer_id", node.as_str())];
@@ -123,7 +124,7 @@ mod tests {
     use crate::network::peers::PeerState;
 
     #[tokio::test]
-    async fn an_agent_tells_how_far_it_is_and_who_does_not_answer() {
+    async fn agent_metrics_include_revisions_and_unreachable_peers() {
         let sessions = OpenCount::default();
         drop(sessions.open());
         let _open = sessions.open();

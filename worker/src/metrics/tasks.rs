@@ -1,4 +1,4 @@
-//! Writes what the tasks of this node use, how they are, and how they ended.
+//! Writes the metrics of this node's tasks: resource usage, state, and terminations.
 
 use crate::desired::Desired;
 use crate::reconciler::RoundCounts;
@@ -15,8 +15,8 @@ use weft_proto::task_state::TaskState;
 use weft_runtime::Runtime;
 use weft_runtime::cgroup::Usage;
 
-/// Above this number of services and final states, those of services that have left the node are
-/// forgotten.
+/// Maximum number of (service, final state) series. Above it, those of services that have left the
+/// node are evicted.
 const ENDS_MAX: usize = 1_000;
 
 /// Metrics of the node's tasks.
@@ -52,8 +52,7 @@ impl Source for TaskMetrics {
     }
 }
 
-/// Chooses one task for each name: while a task is replaced, two have the same, and the newer one
-/// counts.
+/// Selects one task per name. During a replacement two tasks share a name, and the newer one wins.
 fn named(desired: &Desired) -> BTreeMap<String, &Task> {
     let rank = |task: &Task| (task.is_wanted(), task.meta.created_at, task.id);
     let mut named: BTreeMap<String, &Task> = BTreeMap::new();
@@ -100,13 +99,13 @@ fn write(
     write(
         Kind::Counter,
         "weft_task_cpu_seconds_total",
-        "Processor time of the task.",
+        "CPU time of the task.",
         &|_, used| Some(used.cpu?.as_secs_f64()),
     );
     write(
         Kind::Gauge,
         "weft_task_memory_bytes",
-        "Memory of the task, without files that are only cached.",
+        "Memory usage of the task, excluding the page cache.",
         &|_, used| Some(real(used.memory_bytes?)),
     );
     write(
@@ -118,7 +117,7 @@ fn write(
     write(
         Kind::Gauge,
         "weft_task_cpu_limit_cores",
-        "Processor limit of the task, if it has one.",
+        "CPU limit of the task, if it has one.",
         &|task, _| limit(task.spec.limits.nano_cpus).map(|nanos| real(nanos) / 1e9),
     );
     let mut ended = page.family(
@@ -138,8 +137,8 @@ fn limit(value: u64) -> Option<u64> {
     (value > 0).then_some(value)
 }
 
-/// Prometheus counts in such numbers, too.
-#[expect(clippy::cast_precision_loss, reason = "a byte in eight thousand terabytes")]
+/// Converts to a float, the sample type of Prometheus.
+#[expect(clippy::cast_precision_loss, reason = "precision is only lost above 8 PiB")]
 fn real(number: u64) -> f64 {
     number as f64
 }
@@ -152,7 +151,7 @@ mod tests {
     use weft_proto::task_state::DesiredState;
 
     #[test]
-    fn a_task_is_told_with_what_it_uses_and_one_that_was_replaced_is_not() {
+    fn usage_is_reported_for_current_tasks_but_not_for_replaced_ones() {
         let mut old = task(1);
         old.desired = DesiredState::Shutdown;
         old.status = status(TaskState::Running);
@@ -178,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn tasks_that_have_ended_are_only_counted() {
+    fn terminated_tasks_are_only_counted() {
         let mut failed = task(1);
         failed.status = status(TaskState::Failed);
         let page = write(&desired(1, [failed]), &BTreeMap::new(), &BTreeMap::new());

@@ -18,8 +18,7 @@ use weft_proto::error_chain::error_chain;
 use weft_proto::metrics::{Kind, Page, Source};
 use weft_proto::time::Clock;
 
-/// Networks that are read at the same time: each has a namespace of its own, which takes a thread to
-/// enter.
+/// Number of networks read concurrently. Entering the namespace of each takes a thread.
 const AT_ONCE: usize = 8;
 
 /// Name of the routing mesh among the networks, as in Swarm.
@@ -60,9 +59,9 @@ impl TrafficMetrics {
             let places = &places;
             async move {
                 let read = overlay::traffic(places, id).await;
-                // It may just be made, or removed.
+                // The network may be in the middle of creation or removal.
                 let read = read.map_err(|error| {
-                    debug!(name, error = error_chain(&error), "no traffic of a network is known");
+                    debug!(name, error = error_chain(&error), "cannot read the traffic counters of a network");
                 });
                 Some((name, read.ok()??))
             }
@@ -82,7 +81,7 @@ impl TrafficMetrics {
         let peers = match tunnel_peers(&self.run_dir).await {
             Ok(peers) => peers,
             Err(error) => {
-                return debug!(error = error_chain(&error), "no tunnels are known");
+                return debug!(error = error_chain(&error), "cannot read the tunnel peers");
             }
         };
         let nodes: BTreeMap<_, _> = desired

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 /// Difference between two sets of entries. Removals are applied first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Diff<K, V> {
-    /// Keys of entries that are not wanted any more.
+    /// Keys of entries that are not wanted anymore.
     pub removed: Vec<K>,
     /// Entries to set, replacing others of the same key.
     pub changed: Vec<(K, V)>,

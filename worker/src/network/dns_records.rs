@@ -9,9 +9,9 @@ use std::net::IpAddr;
 use weft_proto::NetworkId;
 use weft_proto::assignment::NetworkRecord;
 
-/// Returns the names of a network. A name of a service or task belongs to it alone: an alias or a
-/// host name that is equal to one leads nowhere. Services may share an alias, and tasks a host
-/// name; then it stands for all of them.
+/// Returns the names of a network. Service and task names take precedence: an alias or host name
+/// that collides with one is ignored. Services may share an alias and tasks a host name, which then
+/// resolves to all of them.
 pub(in crate::network) fn network_names(
     desired: &Desired,
     network: &NetworkRecord,
@@ -46,10 +46,10 @@ pub(in crate::network) fn network_names(
     names.of_network(network.name.as_str())
 }
 
-/// Leaves out a name that is invalid in DNS; the others stay.
+/// Skips a name that is invalid in DNS, and keeps the others.
 fn kept<T>(added: Result<T, InvalidName>) {
     if let Err(error) = added {
-        tracing::warn!(%error, "left a name out");
+        tracing::warn!(%error, "skipped an invalid DNS name");
     }
 }
 
@@ -67,9 +67,9 @@ fn add_service(
     Ok(())
 }
 
-/// Returns the names of the tasks on a network, each with the host name, if it is another one, and
-/// the addresses. While a task replaces another in its slot, the name belongs to the one that takes
-/// connections, if one does.
+/// Returns the names of the tasks on a network, each with its addresses and its host name if that
+/// differs. While a task replaces another in its slot, the name goes to the one that is ready, if
+/// any.
 fn task_names<'a>(
     desired: &'a Desired,
     network: &NetworkRecord,
@@ -100,7 +100,7 @@ mod tests {
     use hickory_proto::op::Query;
     use hickory_proto::rr::{Name, RecordType};
 
-    /// Returns what a task on these networks, in this order, is answered: addresses or names.
+    /// Resolves a name for a task on these networks, in this order. Returns addresses or names.
     fn asked(cluster: &Cluster, networks: &[u8], name: &str, kind: RecordType) -> Vec<String> {
         let desired = &cluster.desired;
         let mut views = ServiceViews::new(desired, &desired.networks);
@@ -127,7 +127,8 @@ mod tests {
         asked(cluster, networks, name, RecordType::A)
     }
 
-    /// A shop with a database on a network of its own (1), and one of others on a shared one (2).
+    /// A shop with its database on a private network (1), and an unrelated database on a shared one
+    /// (2).
     fn two_databases() -> Cluster {
         let mut cluster = Cluster::of(&[
             ("app.1", 1, &[(1, "10.5.1.2"), (2, "10.5.2.2")]),
@@ -143,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn an_alias_on_a_shared_network_never_takes_the_place_of_the_one_on_a_private_network() {
+    fn an_alias_on_a_shared_network_never_shadows_one_on_a_private_network() {
         let cluster = two_databases();
         assert_eq!(addresses(&cluster, &[1, 2], "db"), ["10.5.1.100"]);
         assert_eq!(addresses(&cluster, &[2, 1], "db"), ["10.5.2.101"]);
@@ -163,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn the_name_of_a_network_behind_a_name_chooses_the_network() {
+    fn a_network_suffix_selects_the_network() {
         let cluster = two_databases();
         assert_eq!(addresses(&cluster, &[1, 2], "db.net2"), ["10.5.2.101"]);
         assert_eq!(addresses(&cluster, &[1, 2], "DB.Net2"), ["10.5.2.101"]);
@@ -172,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_leads_back_to_a_name_that_leads_to_it() {
+    fn reverse_and_forward_lookups_agree() {
         let cluster = two_databases();
         for (address, name) in [("3.1.5.10", "mine.1."), ("3.2.5.10", "mine.1.net2.")] {
             let reverse = format!("{address}.in-addr.arpa");
@@ -199,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_name_is_found_by_its_peers_and_takes_no_other_name_away() {
+    fn a_host_name_resolves_for_peers_and_shadows_no_other_name() {
         let mut cluster = two_databases();
         cluster.endpoint("other.1").hostname = Some("Kafka-1.example".to_owned());
         assert_eq!(addresses(&cluster, &[1, 2], "kafka-1.example"), ["10.5.2.4"]);

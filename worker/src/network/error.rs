@@ -20,7 +20,7 @@ pub enum NetworkError {
         #[source]
         cause: BadName,
     },
-    /// A namespace could not be made, opened or deleted.
+    /// A namespace could not be created, opened or deleted.
     #[error("failed to prepare the namespace of {of}")]
     Namespace {
         /// Owner of the namespace.
@@ -39,7 +39,7 @@ pub enum NetworkError {
         cause: Box<NetlinkError>,
     },
     /// A link got no carrier.
-    #[error("the link of {of} does not come into operation")]
+    #[error("the link of {of} has no carrier")]
     NoCarrier {
         /// Network or task that was being connected.
         of: String,
@@ -63,7 +63,7 @@ pub enum NetworkError {
         cause: ConntrackError,
     },
     /// A sysctl could not be set.
-    #[error("failed to adjust the namespace of {of}")]
+    #[error("failed to configure the namespace of {of}")]
     Sysctl {
         /// Owner of the namespace.
         of: String,
@@ -71,7 +71,7 @@ pub enum NetworkError {
         #[source]
         cause: SysctlError,
     },
-    /// The resolver's sockets could not be made.
+    /// The resolver's sockets could not be created.
     #[error("failed to open the resolver of {of}")]
     ResolverSockets {
         /// Owner of the resolver.
@@ -106,7 +106,7 @@ pub enum NetworkError {
         /// The cause.
         why: String,
     },
-    /// A network the task attaches to is not there.
+    /// A network that the task attaches to is not set up.
     #[error("network {network} is not ready on this node")]
     NoOverlay {
         /// Identifier of the network.

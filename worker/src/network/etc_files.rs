@@ -7,7 +7,7 @@ use std::fmt::Write;
 use std::net::{IpAddr, Ipv4Addr};
 use weft_proto::TaskId;
 
-/// Address of a host's own name where it has no other, as in Debian.
+/// Loopback address for the host's own name if it has no other, as in Debian.
 const OWN_LOOPBACK: Ipv4Addr = Ipv4Addr::new(127, 0, 1, 1);
 
 /// Contents of a task's files below `/etc`.
@@ -30,7 +30,7 @@ pub fn task_files(
     let task = desired.tasks.get(&task)?;
     let options = &task.spec.options;
     if options.host_network {
-        // The node's own hosts file holds, unless it has to be extended.
+        // The node's own hosts file is used, unless entries must be added.
         let hosts =
             if options.extra_hosts.is_empty() { String::new() } else { hosts_file(hostname, &[]) };
         return Some(TaskFiles {
@@ -72,7 +72,7 @@ pub fn hosts_file(hostname: &str, own: &[IpAddr]) -> String {
          ff02::1\tip6-allnodes\n\
          ff02::2\tip6-allrouters\n",
     );
-    // A label in a template may hold anything; in this file it would be several names or lines.
+    // A label in a template may contain anything, and could inject names or lines into this file.
     if hostname.contains(char::is_whitespace) || hostname.contains('#') {
         return text;
     }
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_task_in_its_nodes_network_asks_the_resolvers_of_the_node() {
+    fn a_task_on_the_host_network_uses_the_resolvers_of_the_node() {
         let node = ResolvConf {
             nameservers: vec!["192.0.2.1:53".parse().unwrap()],
             search: vec!["example.org".to_owned()],
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn the_search_domains_are_only_for_tasks_that_may_ask_outside() {
+    fn only_tasks_with_external_access_get_search_domains() {
         let node = ResolvConf { search: vec!["example.org".to_owned()], ..ResolvConf::default() };
         let mut cluster = Cluster::of(&[("web.1", 1, &[(1, "10.5.1.2")])]);
         let task = cluster.task("web.1");

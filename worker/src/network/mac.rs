@@ -6,8 +6,8 @@ use weft_kernel::netlink::Mac;
 /// Derives the Ethernet address of the endpoint with this IP address on an overlay network. It is
 /// computed, so every node knows it without ARP or a lookup.
 ///
-/// The first byte marks the address as locally administered, the second tells the IP family. Of an
-/// IPv6 address the last 32 bits are used, in which the addresses of one subnet differ. Pure.
+/// The first byte marks the address as locally administered, the second encodes the IP family. Of
+/// an IPv6 address the last 32 bits are used, in which the addresses of one subnet differ. Pure.
 pub fn mac_of(ip: IpAddr) -> Mac {
     match ip {
         IpAddr::V4(ip) => {

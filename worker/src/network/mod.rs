@@ -1,12 +1,25 @@
-//! Connects this node's tasks to overlay networks (VXLAN).
+//! Implements the node's data plane: everything that connects tasks to each other and to the
+//! outside.
 //!
-//! - [`node_networks`] (pure): computes what this node's networks and tasks need from
-//!   [`Desired`](crate::desired::Desired).
-//! - [`overlay`]: one namespace per network, with a bridge, the VXLAN device and the anti-spoofing
-//!   rules.
+//! [`dataplane`] is the entry point. Each of its rounds computes the networks that the
+//! [`Desired`](crate::desired::Desired) state requires ([`node_networks`], pure), and applies them:
+//!
+//! - [`encryption`]: the WireGuard tunnel between nodes.
+//! - [`overlay`]: one namespace per network, with a bridge, a VXLAN device and anti-spoofing rules.
 //! - [`task`]: one namespace per task, with its links, its virtual IPs and its DNS resolver.
+//! - [`ingress`]: the routing mesh for published ports, and the tasks' outbound traffic.
 //!
-//! Their nftables tables are synchronized by [`rules`](crate::network::rules).
+//! Between rounds:
+//!
+//! - [`dns`]: serves the tasks' DNS queries (service discovery).
+//! - [`dns_standby`]: the process that serves them while the daemon is down.
+//! - [`peers`]: probes other nodes, and ejects unresponsive ones from load balancing.
+//! - [`drift`]: detects configuration that other programs deleted, and triggers its repair.
+//!
+//! Shared building blocks:
+//!
+//! - [`rules`]: synchronizes nftables tables, and assigns load balancing slots.
+//! - [`diff`]: computes the difference between installed and desired entries.
 
 pub mod dataplane;
 pub mod diff;

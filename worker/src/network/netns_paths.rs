@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use weft_proto::{NetworkId, TaskId};
 
 /// Paths of the mounted namespaces. Names contain whole identifiers, so that a restarted daemon
-/// recognises them.
+/// recognizes them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NetnsPaths {
     dir: PathBuf,
@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_path_says_whose_namespace_it_is() {
+    fn a_path_identifies_its_task_or_network() {
         let paths = NetnsPaths::below(Path::new("/run/weft"));
         let (task, network) = (TaskId::from_entropy(7), NetworkId::from_entropy(7));
         assert_eq!(NetnsPaths::task_at(&paths.task(task)), Some(task));

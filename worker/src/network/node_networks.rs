@@ -117,16 +117,16 @@ pub struct TaskNet {
     pub links: Vec<TaskLink>,
     /// Services that it can reach on its networks.
     pub services: ServiceView,
-    /// True if it may resolve names outside the cluster: unless all its networks are internal.
+    /// True if it may resolve names outside the cluster, i.e. unless all its networks are internal.
     pub asks_outside: bool,
-    /// Resolvers to ask for these names; none: those of the node.
+    /// Upstream resolvers for these names; if empty, those of the node.
     pub dns_servers: Vec<IpAddr>,
 }
 
 /// Services that a task can reach. Tasks on the same networks share the view.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ServiceView {
-    /// Virtual IPs, each with the backends that take new connections.
+    /// Virtual IPs, each with the backends that accept new connections.
     pub vips: Arc<Vips>,
     /// Names that it can resolve.
     pub names: Arc<DnsTable>,
@@ -147,22 +147,22 @@ pub enum NotReady {
     /// The allocator gave it no address.
     #[error("the task has no address on network {0} yet")]
     Address(NetworkId),
-    /// No manager described the network.
+    /// No manager has sent the network.
     #[error("network {0} is not known on this node yet")]
     Network(NetworkId),
     /// An address outside its network.
     #[error("address {1} is not part of network {0}")]
     Foreign(NetworkId, IpAddr),
-    /// The network is encrypted and this node cannot encrypt. It then carries no traffic of the
-    /// network, rather than in clear text.
+    /// The network is encrypted and this node cannot encrypt. It then drops the network's traffic
+    /// instead of sending it in clear text.
     #[error("network {0} is encrypted, and this node cannot encrypt: {1}")]
     Encrypted(NetworkId, String),
 }
 
 /// Computes the needs of `tasks` on `networks`, given the endpoints and services of `desired`.
 ///
-/// Tasks and networks are handed in apart from `desired`, because a task that is still stopping
-/// needs its network even when the cluster has forgotten both.
+/// Tasks and networks are passed separately from `desired`, because a task that is still stopping
+/// needs its network even when the cluster has deleted both.
 pub fn node_networks(
     here: &LocalNode,
     tasks: &BTreeMap<TaskId, Task>,
@@ -233,7 +233,7 @@ fn overlay(
         vni: network.vni,
         encrypted: network.encrypted,
         local: tunnel.map_or(here.data_addr, |tunnel| tunnel.local),
-        // Nobody else uses the default port in the tunnel.
+        // The default port is always free inside the tunnel.
         port: tunnel.map_or(here.port, |_| VXLAN_PORT),
         mtu: tunnel.map_or(here.mtu, |tunnel| tunnel.mtu),
         ports: BTreeMap::new(),
@@ -332,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn a_network_is_here_when_a_task_of_it_is_and_knows_who_is_elsewhere() {
+    fn an_overlay_exists_for_local_tasks_and_lists_remote_endpoints() {
         let wanted = wanted_of(&cluster());
         let elsewhere = Remote { mac: mac_of(ip("10.5.1.4")), node: data_addr(2) };
         let ids: Vec<_> = wanted.overlays.keys().copied().collect();
@@ -365,7 +365,7 @@ mod tests {
     }
 
     #[test]
-    fn a_task_may_ask_resolvers_of_its_own() {
+    fn a_task_can_have_custom_resolvers() {
         let mut cluster = cluster();
         let task = cluster.task("web.1");
         let own = vec![ip("192.0.2.53")];
@@ -376,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn a_task_that_cannot_be_connected_yet_says_why_and_stops_no_other() {
+    fn a_task_that_is_not_ready_has_a_reason_and_blocks_no_other() {
         let mut cluster = cluster();
         let lost = cluster.task("ask.1");
         let task = cluster.desired.tasks.get_mut(&lost).unwrap();
@@ -402,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn an_encrypted_network_has_its_way_and_its_sizes_from_the_tunnel_and_others_not() {
+    fn only_encrypted_networks_use_the_tunnel_addresses_and_mtu() {
         let mut cluster = cluster();
         let record = cluster.desired.networks.get_mut(&network(1)).unwrap();
         record.encrypted = true;
@@ -463,7 +463,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_outside_its_network_is_refused() {
+    fn an_address_outside_its_network_is_rejected() {
         let mut cluster = cluster();
         let task = cluster.task("web.1");
         let stray = cluster.desired.tasks.get_mut(&task).unwrap();

@@ -21,7 +21,7 @@ pub type Elements = BTreeMap<Vec<Value>, Vec<Value>>;
 /// Elements of all sets and maps of a table.
 pub type Contents = BTreeMap<String, Elements>;
 
-/// A table: chains and rules that stay as they are, and sets whose elements come and go.
+/// A table with fixed chains and rules, and sets whose elements change.
 #[derive(Clone, Debug)]
 pub struct Ruleset {
     /// Its name.
@@ -76,9 +76,9 @@ impl Ruleset {
         self.chains.push(chain);
     }
 
-    /// Names of the chains of a table that was made from an equal ruleset. The last one is empty:
-    /// its name carries a fingerprint of the rules, which differs for another version of this
-    /// program or another node number.
+    /// Returns the chain names of a table created from an equal ruleset. The last chain is empty:
+    /// its name carries a fingerprint of the rules, which differs between versions of Weft and
+    /// between node numbers.
     pub fn expected_chains(&self) -> impl Iterator<Item = String> {
         self.chains.iter().map(|chain| chain.name.clone()).chain([self.fingerprint()])
     }
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn retained_elements_stay_though_nobody_wants_them() {
+    fn retained_elements_are_not_removed() {
         let (old, mut new) = (ports(&[(1, 1), (2, 2), (3, 3)]), ports(&[(3, 3)]));
         new.retain(BTreeSet::from([Value::Port(1)]));
         let batch = new.diff(&old.contents);
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_with_other_rules_is_told_by_a_chain_but_not_one_with_other_elements() {
+    fn the_fingerprint_depends_on_rules_but_not_on_elements() {
         let (one, mut other) = (ports(&[(1, 1)]), ports(&[(2, 2)]));
         assert!(one.expected_chains().eq(other.expected_chains()));
         other.chain(Chain::regular("c"), [vec![Expr::accept()]]);

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use weft_proto::assignment::{EndpointRecord, NetworkRecord, ServiceRecord};
 use weft_proto::{NetworkId, NodeId, ServiceId, TaskId};
 
-/// Addresses of each service's tasks that take new connections, sorted.
+/// Addresses of each service's tasks that accept new connections, sorted.
 pub(super) type Ready = BTreeMap<(NetworkId, ServiceId), BTreeSet<IpAddr>>;
 
 /// Computes and caches service views.

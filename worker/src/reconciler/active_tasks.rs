@@ -7,7 +7,7 @@ use weft_proto::task_state::{DesiredState, TaskState};
 use weft_runtime::TaskObservation;
 
 /// Returns the tasks that run, are about to, or are still stopping. A network is only removed when
-/// no task uses it any more.
+/// no task uses it anymore.
 pub(super) fn active_tasks(
     desired: &Desired,
     seen: &BTreeMap<TaskId, TaskObservation>,
@@ -34,7 +34,7 @@ mod tests {
     use weft_runtime::{Exit, ExitReason};
 
     #[test]
-    fn wanted_and_living_tasks_need_networks_and_ended_ones_do_not() {
+    fn desired_and_running_tasks_need_networks_and_terminated_ones_do_not() {
         let mut unwanted = task(2);
         unwanted.desired = DesiredState::Shutdown;
         let mut failed = task(3);

@@ -1,4 +1,4 @@
-//! Ends this node's tasks in order before its machine stops.
+//! Stops this node's tasks gracefully before the machine shuts down.
 
 use crate::desired::Desired;
 use crate::task::stop_policy;
@@ -11,15 +11,15 @@ use tracing::warn;
 use weft_proto::task_state::DesiredState;
 use weft_runtime::Runtime;
 
-/// Time for killed tasks to end, after the longest grace period. One that takes longer hangs on a
-/// device, and must not keep the machine from stopping.
+/// Timeout for killed tasks to exit, after the longest grace period. A task that takes longer is
+/// stuck on a device, and must not block the shutdown.
 const KILL_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Time for the cluster to record that the tasks have ended. Without that, their replacements wait
-/// until this node counts as down.
+/// Timeout for the cluster to record that the tasks have stopped. Otherwise their replacements wait
+/// until this node is marked down.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Asks a worker to end its tasks, and tells when it has. Clones share it.
+/// Requests that a worker stop its tasks, and signals completion. Clones share the state.
 #[derive(Clone, Debug, Default)]
 pub struct MachineStop {
     asked: CancellationToken,
@@ -27,23 +27,24 @@ pub struct MachineStop {
 }
 
 impl MachineStop {
-    /// Ends all tasks within their grace periods, and starts no others. The worker must be running.
+    /// Stops all tasks within their grace periods, and starts no new ones. The worker must be
+    /// running.
     pub async fn end_tasks(&self) {
         self.asked.cancel();
         self.done.cancelled().await;
     }
 
-    /// Resolves when the tasks are to end.
+    /// Waits until a stop is requested.
     pub(crate) async fn asked(&self) {
         self.asked.cancelled().await;
     }
 
-    /// Reports whether the tasks are to end.
+    /// Returns true if a stop was requested.
     pub(crate) fn is_asked(&self) -> bool {
         self.asked.is_cancelled()
     }
 
-    /// Tells when the tasks have ended. Runs until `end`.
+    /// Signals when all tasks have stopped. Runs until `end` is cancelled.
     pub(crate) async fn watch(
         self,
         runtime: Arc<dyn Runtime>,
@@ -62,7 +63,7 @@ impl MachineStop {
             };
             let limit = longest_grace(&desired.borrow()) + KILL_TIMEOUT;
             if timeout(limit, exited).await.is_err() {
-                warn!(waited = ?limit, "some tasks have not ended; the machine stops all the same");
+                warn!(waited = ?limit, "some tasks have not stopped; shutting down anyway");
             }
             let recorded =
                 |now: &Arc<Desired>| now.tasks.values().all(|task| task.status.state.is_terminal());
@@ -78,8 +79,8 @@ fn longest_grace(desired: &Desired) -> Duration {
     desired.tasks.values().map(|task| stop_policy(task).grace).max().unwrap_or_default()
 }
 
-/// Returns the state that a stopping machine works towards: the same without running tasks. Nobody
-/// can be told in time to send elsewhere, so none waits for that.
+/// Returns the desired state during machine shutdown: the same, with no task running. There is no
+/// time to redirect traffic, so no task waits for connection draining.
 pub(crate) fn without_tasks(desired: &Desired) -> Desired {
     let mut desired = desired.clone();
     for task in desired.tasks.values_mut() {

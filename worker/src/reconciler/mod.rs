@@ -46,20 +46,20 @@ const SIGTERM: i32 = 15;
 const NODES_NETNS: &str = "/proc/self/ns/net";
 
 /// Time that a task waits for a network that cannot be configured, before it fails and the cluster
-/// may reschedule it: several retries, so that a transient error is no failure.
+/// may reschedule it: several retries, so that a transient error is not a failure.
 pub const NETWORK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Maximum time that a task to be stopped waits for the cluster to confirm that no node sends to it
-/// any more (connection draining). Usually that takes a fraction of a second; an unresponsive node
+/// anymore (connection draining). Usually that takes a fraction of a second; an unresponsive node
 /// counts as down after five.
 pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// Time for a task without a health check to listen on its published ports, before it counts as
-/// running all the same: as long as slow programs need on small machines.
+/// Timeout for a task without a health check to listen on its published ports, after which it
+/// counts as running anyway. Long enough for slow programs on small machines.
 pub const LISTEN_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Time after which networks are configured again for any reason to look at the tasks: what the node
-/// is not told of, such as its own new addresses, is noticed then.
+/// After this time, any round reconfigures the networks. This picks up changes that cause no
+/// notification, such as new addresses of the node.
 const SETTLED_FOR: Duration = Duration::from_secs(5);
 
 /// The configuration of a reconciler.
@@ -79,9 +79,9 @@ pub struct ReconcilerConfig<N> {
     pub reports: mpsc::Sender<TaskReport>,
     /// The revision applied to the node's networks.
     pub applied: watch::Sender<u64>,
-    /// Ends all tasks before the machine stops.
+    /// Stops all tasks before the machine shuts down.
     pub machine_stop: MachineStop,
-    /// Counts rounds, and tasks that end.
+    /// Counts rounds and terminated tasks.
     pub counts: RoundCounts,
     /// Provides timestamps for reports.
     pub clock: Arc<dyn Clock>,
@@ -108,7 +108,7 @@ pub struct Reconciler<N> {
     settled: Option<SettledNetworks>,
 }
 
-/// Networks without a problem, and what they were configured for.
+/// Successfully configured networks, and the state they were configured for.
 #[derive(Debug)]
 struct SettledNetworks {
     desired: Arc<Desired>,
@@ -123,11 +123,11 @@ struct TaskRecord {
     reported: TaskState,
     stop: StopPolicy,
     network_failing_since: Option<Instant>,
-    /// Time since the task is to be stopped.
+    /// When the task was first due to stop.
     stopping_since: Option<Instant>,
     /// True once it was reported that the task waits for a secret or config.
     waits_for_file: bool,
-    /// True once it was reported that the task waits for the one before it in its slot.
+    /// True once it was reported that the task waits for its predecessor in its slot.
     waits_for_volumes: bool,
     /// True once it was reported that the task is slow to listen on its ports.
     slow_reported: bool,
@@ -191,7 +191,7 @@ impl<N: Network> Reconciler<N> {
         }
         let seen = self.config.runtime.observe();
         self.update_records(desired, &seen);
-        // Others wait for what has happened, and configuring networks may take long.
+        // Report state changes first, since configuring networks may be slow.
         self.advance_all(desired, &seen, None).await;
         let reported = |task| self.tasks.get(&task).map(|record| record.reported);
         let busy: BTreeSet<_> = self.controller.busy().collect();
@@ -255,8 +255,8 @@ impl<N: Network> Reconciler<N> {
         }
     }
 
-    /// Configures the networks, unless only the states of tasks have changed since the last time. Each
-    /// task goes through several while it starts, and each comes back from the managers.
+    /// Configures the networks, unless only task states have changed since the last time. A
+    /// starting task goes through several states, and the managers echo each of them.
     async fn configure_networks(
         &mut self,
         desired: &Arc<Desired>,
@@ -418,7 +418,7 @@ impl<N: Network> Reconciler<N> {
                         Err(problem) => {
                             let now = self.config.clock.timestamp();
                             let status = rejected(problem, record.reported, now);
-                            info!(task = %task.id, name = %task.name(), error = %status.error, "task refused");
+                            info!(task = %task.id, name = %task.name(), error = %status.error, "task rejected");
                             record.reported = status.state;
                             let task = task.id;
                             reports.push(TaskReport { task, status });
@@ -436,7 +436,8 @@ impl<N: Network> Reconciler<N> {
                     if drains && !task.released && !self.controller.is_busy(task.id) {
                         warn!(
                             task = %task.id, name = %task.name(), waited = ?self.config.drain_timeout,
-                            "stopped although some node may still send to it: not all said that they do not"
+                            "stopping the task although not all nodes confirmed that they no \
+                             longer send to it"
                         );
                     }
                     self.controller.begin(task.id, Job::Stop(record.stop));
@@ -489,13 +490,14 @@ fn has_passed(since: Option<Instant>, timeout: Duration) -> bool {
     since.is_some_and(|since| since.elapsed() >= timeout)
 }
 
-/// True for a task that shares the network of its node.
+/// Returns true if a task uses the host network.
 fn has_nodes_network(desired: &Desired, task: TaskId) -> bool {
     let task = desired.tasks.get(&task);
     task.is_some_and(|task| task.spec.options.host_network)
 }
 
-/// Adds what depends on the state of the cluster: names, and the login for the task's image.
+/// Adds what depends on the cluster's state: name resolution files, and the registry credentials
+/// for the task's image.
 fn complete(launch: &mut TaskLaunch, task: &Task, desired: &Desired, node: &ResolvConf) {
     if let Some(files) = task_files(desired, task.id, &launch.hostname, node) {
         (launch.hosts, launch.resolv_conf) = (files.hosts, files.resolv_conf);
@@ -508,8 +510,8 @@ fn complete(launch: &mut TaskLaunch, task: &Task, desired: &Desired, node: &Reso
     }
 }
 
-/// Reports how far the pull of a task's image is, or what its start waits for, since it may take minutes.
-/// `told`: what was reported before.
+/// Reports the progress of an image pull, or what else the start waits for, since it may take
+/// minutes. `told` holds the previous reports.
 fn progress_report(
     told: &mut BTreeMap<TaskId, String>,
     task: TaskId,
@@ -523,7 +525,7 @@ fn progress_report(
     Some(TaskReport { task, status })
 }
 
-/// Reports what a task waits for, unless that was `told` before.
+/// Reports what a task waits for, unless `told` shows that it was already reported.
 fn once(told: &mut bool, task: &Task, status: TaskStatus) -> Option<TaskReport> {
     if std::mem::replace(told, true) {
         return None;
@@ -532,16 +534,16 @@ fn once(told: &mut bool, task: &Task, status: TaskStatus) -> Option<TaskReport> 
     Some(TaskReport { task: task.id, status })
 }
 
-/// Builds the status of a task that waits for the one before it.
+/// Builds the status of a task that waits for its predecessor.
 fn waits_for_task(reported: TaskState, other: &str, clock: &dyn Clock) -> TaskStatus {
-    let message = format!("waits until {other} has ended: both use its volumes");
+    let message = format!("waiting for {other} to stop: both use its volumes");
     waits(reported, message, clock)
 }
 
 /// Builds the status of a task that waits for a secret or config, which only managers have.
 fn waits_for_file(reported: TaskState, what: &str, clock: &dyn Clock) -> TaskStatus {
     let message =
-        format!("waits for {what}: this node keeps no secrets on disk, a manager sends them");
+        format!("waiting for {what}: this node keeps no secrets on disk, a manager sends them");
     waits(reported, message, clock)
 }
 

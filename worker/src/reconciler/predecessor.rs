@@ -1,7 +1,9 @@
-//! Finds the task that a new one must wait for, so that no volume of a slot has two writers. Pure.
+//! Finds the task that a new one must wait for, so that a slot's volumes never have two writers.
+//! Pure.
 //!
-//! Managers start no task while the one before it is stopping. But they may have given that one up: its node
-//! was cut off, and is back now, with the task still running.
+//! Managers do not start a task while its predecessor is stopping. But they may have given up on
+//! the predecessor because its node was partitioned, and that node may now be back with the task
+//! still running.
 
 use crate::desired::Desired;
 use std::collections::BTreeMap;
@@ -10,8 +12,9 @@ use weft_proto::object::Task;
 use weft_proto::task_state::DesiredState;
 use weft_runtime::TaskObservation;
 
-/// Returns the name of a task that is to end, still runs, and had the slot of `task` before. One that is not
-/// known any more may have been that. `seen`: the tasks of the runtime, asked for only if needed.
+/// Returns the name of a task that should stop, is still running, and previously had the slot of
+/// `task`. A task that is no longer known is assumed to have had it. `seen` lists the runtime's
+/// tasks, and is called only if needed.
 pub(super) fn find(
     task: &Task,
     desired: &Desired,
@@ -27,7 +30,7 @@ pub(super) fn find(
             Some(other) => {
                 let same = (other.service, other.slot) == (task.service, task.slot);
                 (same && other.desired != DesiredState::Running)
-                    .then(|| format!("{} of before", other.name()))
+                    .then(|| format!("the previous {}", other.name()))
             }
         },
     )
@@ -40,7 +43,7 @@ mod tests {
     use weft_proto::spec::{Image, TaskSpec};
 
     #[test]
-    fn a_task_with_volumes_waits_for_the_one_that_had_its_slot() {
+    fn a_task_with_volumes_waits_for_its_predecessor() {
         let with_image = |n, slot| {
             let mut task = fixture::task(n);
             task.slot = slot;

@@ -16,16 +16,16 @@ pub(super) struct Problems {
 }
 
 impl Problems {
-    /// Replaces the problems by those of the present round, logs the changes, and returns the
+    /// Replaces the problems by those of the current round, logs the changes, and returns the
     /// backoff before the next round; `None` without problems.
     pub(super) fn update(&mut self, now: BTreeSet<String>) -> Option<Duration> {
         for problem in now.difference(&self.known) {
-            warn!(%problem, "this node is not yet what it should be; trying again");
+            warn!(%problem, "this node has not reached its desired state; retrying");
         }
         for problem in self.known.difference(&now) {
             info!(%problem, "solved");
         }
-        // A different problem resets the backoff: what solves it may happen soon.
+        // A different problem resets the backoff, since it may clear up soon.
         self.rounds = if now == self.known { self.rounds.saturating_add(1) } else { 0 };
         self.known = now;
         (!self.known.is_empty())
@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_grow_while_nothing_changes_and_begin_anew_when_something_does() {
+    fn backoff_grows_while_problems_persist_and_resets_when_they_change() {
         let mut problems = Problems::default();
         let one = BTreeSet::from(["a".to_owned()]);
         let two = BTreeSet::from(["a".to_owned(), "b".to_owned()]);

@@ -1,10 +1,10 @@
-//! Counts the reconciler's rounds and the ends of tasks, for metrics.
+//! Counts the reconciler's rounds and terminated tasks, for metrics.
 
 use std::time::Duration;
 use weft_proto::metrics::{Counts, Histogram};
 use weft_proto::task_state::TaskState;
 
-/// Bounds for counting rounds: from one that finds nothing to do, to one that configures hundreds of
+/// Histogram buckets for round durations, from a no-op round to one that configures hundreds of
 /// tasks.
 const ROUND_TIMES: &[Duration] = &[
     Duration::from_millis(1),
@@ -21,7 +21,7 @@ const ROUND_TIMES: &[Duration] = &[
 pub struct RoundCounts {
     /// Durations of rounds.
     pub rounds: Histogram,
-    /// Tasks that have ended here, by service and final state.
+    /// Terminated tasks, by service and final state.
     pub ends: Counts<(String, TaskState)>,
 }
 

@@ -21,7 +21,7 @@ struct NetworkState {
     active: BTreeSet<TaskId>,
     cleared: bool,
     rounds: usize,
-    /// Rounds end only when this is cancelled.
+    /// If set, rounds block until it is cancelled.
     slow: Option<CancellationToken>,
 }
 
@@ -174,7 +174,7 @@ fn with(mut task: Task, state: TaskState, desired: DesiredState) -> Task {
 }
 
 #[tokio::test]
-async fn a_task_is_run_and_its_end_reported() {
+async fn a_task_is_run_and_its_exit_is_reported() {
     let mut world = World::start();
     world.want(5, [task(1)]);
     world.told(1, TaskState::Accepted).await;
@@ -189,7 +189,7 @@ async fn a_task_is_run_and_its_end_reported() {
 }
 
 #[tokio::test]
-async fn what_has_happened_is_reported_before_networks_are_configured() {
+async fn state_changes_are_reported_before_networks_are_configured() {
     let mut world = World::start();
     world.want(1, [task(1)]);
     world.told(1, TaskState::Running).await;
@@ -202,7 +202,7 @@ async fn what_has_happened_is_reported_before_networks_are_configured() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn networks_are_left_alone_while_tasks_only_move_on() {
+async fn networks_are_not_reconfigured_for_task_state_changes() {
     let mut world = World::start();
     world.want(1, [task(1)]);
     world.told(1, TaskState::Running).await;
@@ -219,7 +219,7 @@ async fn networks_are_left_alone_while_tasks_only_move_on() {
 }
 
 #[tokio::test]
-async fn an_unwanted_task_is_stopped_and_removed_only_when_the_cluster_forgot_it() {
+async fn an_unwanted_task_is_stopped_and_removed_only_after_the_cluster_deletes_it() {
     let mut world = World::start();
     world.want(1, [task(1)]);
     world.told(1, TaskState::Running).await;
@@ -234,7 +234,7 @@ async fn an_unwanted_task_is_stopped_and_removed_only_when_the_cluster_forgot_it
 }
 
 #[tokio::test]
-async fn a_task_with_a_broken_network_does_not_hold_the_others() {
+async fn a_task_with_a_broken_network_does_not_block_the_others() {
     let mut world = World::start();
     let broken = BTreeMap::from([(task_id(1), "no bridge".to_owned())]);
     world.network.0.lock().broken = broken;
@@ -247,7 +247,7 @@ async fn a_task_with_a_broken_network_does_not_hold_the_others() {
 }
 
 #[tokio::test]
-async fn a_slow_stop_keeps_its_network_and_does_not_hold_other_tasks() {
+async fn a_slow_stop_keeps_its_network_and_does_not_block_other_tasks() {
     let mut world = World::start_with(Arc::new(SlowStops::default()));
     world.want(1, [task(1)]);
     world.told(1, TaskState::Running).await;
@@ -273,7 +273,7 @@ async fn a_network_that_heals_in_time_lets_the_task_run() {
 }
 
 #[tokio::test]
-async fn a_start_that_fails_is_told_with_its_reason() {
+async fn a_failed_start_is_reported_with_its_reason() {
     let mut world = World::start();
     let source = weft_runtime::InvalidLaunch::NoCommand;
     let task_1 = task_id(1);
@@ -303,7 +303,7 @@ fn no_signal() -> RuntimeError {
 }
 
 #[tokio::test]
-async fn a_task_that_does_not_end_keeps_nobody_waiting_for_this_nodes_networks() {
+async fn a_task_that_does_not_stop_does_not_delay_the_applied_revision() {
     let mut world = World::start();
     world.want(1, [task(1)]);
     world.told(1, TaskState::Running).await;
@@ -321,7 +321,7 @@ async fn a_task_that_does_not_end_keeps_nobody_waiting_for_this_nodes_networks()
 }
 
 #[tokio::test]
-async fn nothing_is_touched_until_somebody_said_what_is_wanted() {
+async fn nothing_changes_until_the_desired_state_is_known() {
     let world = World::start();
     world.want(1, [task(1)]);
     world.until(|w| !w.runtime.observe().is_empty()).await;
@@ -418,7 +418,7 @@ fn serving(n: u32) -> Task {
 }
 
 #[tokio::test]
-async fn a_task_that_callers_are_sent_to_runs_once_it_listens() {
+async fn a_task_with_published_ports_runs_once_it_listens() {
     let mut world = World::start();
     world.want(1, [serving(1)]);
     let starting = world.told(1, TaskState::Starting).await;
@@ -429,7 +429,7 @@ async fn a_task_that_callers_are_sent_to_runs_once_it_listens() {
 }
 
 #[tokio::test]
-async fn one_that_never_listens_runs_all_the_same_after_a_while_and_says_so() {
+async fn a_task_that_never_listens_runs_after_a_timeout_with_a_message() {
     let mut world = World::start();
     world.runtime.open(task_id(1), (Protocol::Udp, 80));
     world.want(1, [serving(1)]);
@@ -438,7 +438,7 @@ async fn one_that_never_listens_runs_all_the_same_after_a_while_and_says_so() {
 }
 
 #[tokio::test]
-async fn a_task_waits_for_its_secrets_and_says_so_and_starts_with_them() {
+async fn a_task_reports_waiting_for_its_secrets_and_then_starts() {
     let mut world = World::start();
     let record = secret();
     let mut wanted = desired(1, [using(&record)]);
@@ -461,7 +461,7 @@ async fn a_task_waits_for_its_secrets_and_says_so_and_starts_with_them() {
 }
 
 #[tokio::test]
-async fn a_task_whose_files_cannot_be_made_is_rejected() {
+async fn a_task_whose_files_cannot_be_built_is_rejected() {
     let mut world = World::start();
     let record = SecretOrConfigRecord {
         template: true,
@@ -502,7 +502,7 @@ fn using(record: &SecretOrConfigRecord) -> Task {
 }
 
 #[tokio::test]
-async fn a_machine_that_stops_ends_its_tasks_and_starts_no_others() {
+async fn machine_shutdown_stops_tasks_and_starts_no_others() {
     let mut world = World::start();
     world.want(1, [task(1)]);
     world.told(1, TaskState::Running).await;

@@ -18,7 +18,8 @@ pub(super) fn container(task: &Task, image: &Image, node: &NodeFacts) -> ImageLa
         *value = task.expand(value, node.id, &node.hostname);
     }
     ImageLaunch {
-        // As in Swarm mode: the slot for people, the task because a slot has many.
+        // As in Swarm mode: the slot for readability, and the task ID because a slot has many tasks
+        // over time.
         name: format!("{}.{}", task.name(), task.id),
         image: image.clone(),
         working_dir: spec.working_dir.clone(),

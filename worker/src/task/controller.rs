@@ -90,7 +90,7 @@ impl Controller {
         if waits || held {
             return;
         }
-        info!(%task, ?verb, "task job begins");
+        info!(%task, ?verb, "task job started");
         self.busy.insert(task, verb);
         let runtime = Arc::clone(&self.runtime);
         let handle = self.jobs.spawn(run_job(runtime, task, job));
@@ -194,7 +194,7 @@ async fn run_job(runtime: Arc<dyn Runtime>, task: TaskId, job: Job) -> Result<()
         Job::Start(launch) => start(&*runtime, *launch).await,
         Job::Stop(policy) => runtime.stop(task, policy).await.map(drop),
         Job::Remove(policy) => match runtime.stop(task, policy).await {
-            // A removal has stronger means against a task that does not end.
+            // Removal has stronger means to deal with a task that does not exit.
             Ok(_) | Err(RuntimeError::UnknownTask(_) | RuntimeError::Unkillable { .. }) => {
                 runtime.remove(task).await
             }

@@ -9,7 +9,7 @@ use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 use weft_runtime::{Exit, ExitReason};
 
-/// The task exited by itself.
+/// Builds the status of a task that exited on its own.
 pub(super) fn ended(exit: &Exit, limits: &Resources) -> TaskStatus {
     if exit.reason == ExitReason::Rebooted {
         return lost(exit.at.into());
@@ -27,12 +27,13 @@ pub(super) fn ended(exit: &Exit, limits: &Resources) -> TaskStatus {
     TaskStatus { exit_code: exit.shell_code(), ..failed(error, exit.at.into()) }
 }
 
-/// The task was stopped because its health checks failed; its exit code does not matter.
+/// Builds the status of a task that was stopped after failed health checks. Its exit code is
+/// irrelevant.
 pub(super) fn unhealthy(why: &str, exit: &Exit) -> TaskStatus {
     failed(why.to_owned(), exit.at.into())
 }
 
-/// The task was stopped as desired; its exit code is no failure.
+/// Builds the status of a task that was stopped as desired. Its exit code is not a failure.
 pub(super) fn shut_down(exit: &Exit) -> TaskStatus {
     TaskStatus {
         state: TaskState::Shutdown,
@@ -43,7 +44,7 @@ pub(super) fn shut_down(exit: &Exit) -> TaskStatus {
     }
 }
 
-/// The task was cancelled before it started.
+/// Builds the status of a task that was cancelled before it started.
 pub(super) fn never_started(now: Timestamp) -> TaskStatus {
     TaskStatus {
         state: TaskState::Shutdown,
@@ -54,8 +55,8 @@ pub(super) fn never_started(now: Timestamp) -> TaskStatus {
     }
 }
 
-/// The task ran when its node was restarted. That is no failure of its own, so it counts as orphaned:
-/// its restart waits for no delay and uses no attempt.
+/// Builds the status of a task that was running when its node rebooted. This is not the task's
+/// fault, so it counts as orphaned: its restart has no delay and uses no attempt.
 pub(super) fn lost(at: Timestamp) -> TaskStatus {
     TaskStatus {
         state: TaskState::Orphaned,
@@ -63,23 +64,23 @@ pub(super) fn lost(at: Timestamp) -> TaskStatus {
     }
 }
 
-/// The task's network cannot be configured.
+/// Builds the status of a task whose network cannot be configured.
 pub(super) fn no_network(reason: &str, now: Timestamp) -> TaskStatus {
     failed(format!("network: {reason}"), now)
 }
 
-/// The task could not be started, now or ever.
+/// Builds the status of a task that failed to start, transiently or permanently.
 pub(super) fn start_failed(failure: &JobFailure, view: &TaskView<'_>) -> TaskStatus {
     let mut status = failed(failure.error.clone(), view.now);
-    // Only a task that has not begun to start can be rejected: there is no transition from
-    // Starting.
+    // A task can only be rejected before Starting: there is no such transition from Starting.
     if failure.permanent && view.reported <= TaskState::Preparing {
         status.state = TaskState::Rejected;
     }
     status
 }
 
-/// The task's spec can never be fulfilled on this node. `reported`: its last reported state.
+/// Builds the status of a task whose spec can never run on this node. `reported` is its last
+/// reported state.
 pub fn rejected(error: String, reported: TaskState, now: Timestamp) -> TaskStatus {
     let mut status = failed(error, now);
     if reported <= TaskState::Preparing {
@@ -142,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn an_end_says_why_in_words() {
+    fn an_exit_is_described_in_the_error_message() {
         let cases = [
             (exit(ExitReason::Code(1), false), 0, "exit code 1", Some(1)),
             (exit(ExitReason::Signal(9), false), 0, "killed by SIGKILL", Some(137)),

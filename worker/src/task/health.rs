@@ -17,10 +17,10 @@ pub enum TaskHealth {
     Starting,
     /// No health check is configured, and the task does not listen on these published ports yet.
     NotListening(String),
-    /// The same for longer than most programs need: users are told what it waits for.
+    /// Like `NotListening`, for longer than most programs need. The ports are reported to the user.
     SlowToListen(String),
     /// No health check is configured, and the task did not listen on these published ports in time.
-    /// It counts as running all the same, since some programs open a port only now and then.
+    /// It counts as running anyway, since some programs open a port only occasionally.
     NeverListened(String),
     /// A health check succeeded, and not too many have failed since.
     Healthy,
@@ -32,7 +32,7 @@ pub enum TaskHealth {
 #[derive(Debug)]
 pub(super) struct HealthState {
     check: HealthCheck,
-    /// Failures before this time do not count: it is an interval after the last one that did.
+    /// Failures before this time do not count. It is one interval after the last counted failure.
     counts_at: Instant,
     failures: u32,
     next: Instant,
@@ -54,7 +54,7 @@ impl HealthState {
         }
     }
 
-    /// Returns the present health.
+    /// Returns the current health.
     pub(super) fn health(&self) -> &TaskHealth {
         &self.health
     }
@@ -149,19 +149,19 @@ mod tests {
     }
 
     #[test]
-    fn a_task_is_healthy_as_soon_as_a_check_says_so() {
+    fn a_task_is_healthy_after_the_first_successful_check() {
         assert_eq!(play(0, false, |at| at >= 7, 100), [(7, TaskHealth::Healthy)]);
         assert_eq!(play(60, false, |_| true, 100), [(0, TaskHealth::Healthy)]);
     }
 
     #[test]
-    fn one_that_never_is_has_its_retries_an_interval_apart() {
+    fn a_task_that_is_never_healthy_gets_its_retries_an_interval_apart() {
         assert_eq!(play(0, false, |_| false, 100), [(30, unhealthy())]);
         assert_eq!(play(60, false, |_| false, 100), [(80, unhealthy())]);
     }
 
     #[test]
-    fn one_that_was_is_unhealthy_after_failures_in_a_row_only() {
+    fn a_healthy_task_becomes_unhealthy_only_after_consecutive_failures() {
         let flaky = |at: u64| !(at / 10).is_multiple_of(3);
         assert_eq!(play(0, true, flaky, 500), []);
         let dies = |at: u64| at < 45;

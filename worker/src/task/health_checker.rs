@@ -1,4 +1,4 @@
-//! Schedules and runs the health checks of this node's tasks, each on its own.
+//! Schedules and runs the health checks of this node's tasks, independently of each other.
 
 use crate::task::health::{HealthState, TaskHealth};
 use std::collections::{BTreeMap, BTreeSet};

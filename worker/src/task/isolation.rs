@@ -9,13 +9,13 @@ use weft_proto::spec::{
 };
 use weft_runtime::{Bind, LaunchOptions, Origin, Tmpfs, Ulimit};
 
-/// Permissions of a tmpfs, unless the spec says otherwise: everybody may write, as in `/tmp`.
+/// Default mode of a tmpfs: world-writable, like `/tmp`.
 const TMPFS_MODE: u32 = 0o1777;
 
-/// Builds the mounts of a task, except for file systems in memory, which are among its options.
+/// Builds the mounts of a task, except tmpfs mounts, which are part of its options.
 ///
 /// # Errors
-/// A process cannot have a mount like this; the message says why.
+/// Returns the reason if a mount is not supported for a process.
 pub(super) fn mounts(task: &Task, node: &NodeFacts) -> Result<Vec<Bind>, String> {
     let mut binds = Vec::new();
     for mount in &task.spec.mounts {
@@ -88,7 +88,7 @@ fn volume(
 /// Builds the options of a launch.
 ///
 /// # Errors
-/// A process cannot have an option; the message says which.
+/// Fails if an option is not supported for a process; the message names it.
 pub(super) fn options(task: &Task) -> Result<LaunchOptions, String> {
     let options = &task.spec.options;
     if let Some(missing) = unsupported(options) {
@@ -124,7 +124,8 @@ pub(super) fn options(task: &Task) -> Result<LaunchOptions, String> {
     })
 }
 
-/// Names an option that only containers have. `no-new-privileges` holds for every process anyway.
+/// Returns the name of a set option that only containers support. `no-new-privileges` applies to
+/// every process anyway.
 fn unsupported(options: &ContainerOptions) -> Option<&'static str> {
     let security = |option: &String| !option.starts_with("no-new-privileges");
     [
@@ -199,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn what_only_containers_have_is_refused_by_name() {
+    fn container_only_options_are_rejected_by_name() {
         let mut task = task(1);
         task.spec.options.privileged = true;
         assert!(options(&task).unwrap_err().contains("--privileged"));

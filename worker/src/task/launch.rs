@@ -28,7 +28,7 @@ pub struct NodeFacts {
     pub hidden_dirs: Vec<PathBuf>,
     /// Directory of the node's volumes. May be hidden.
     pub volumes_dir: PathBuf,
-    /// Path of the daemon's own program, which tasks see as [`PROGRAM`].
+    /// Path of the daemon's binary, which tasks see as [`PROGRAM`].
     pub program: Option<PathBuf>,
 }
 
@@ -36,7 +36,7 @@ pub struct NodeFacts {
 /// and hosts file, which depend on its networks.
 ///
 /// # Errors
-/// The spec can never be fulfilled; the message says why.
+/// Returns the reason if the spec can never run.
 pub fn launch(
     task: &Task,
     netns: PathBuf,
@@ -44,7 +44,7 @@ pub fn launch(
     lookup: FileLookup<'_>,
 ) -> Result<TaskLaunch, String> {
     let spec = &task.spec;
-    // As with Docker: programs that watch a machine tell its name.
+    // As in Docker, so that monitoring agents report the machine's name.
     let hostname = if spec.options.host_network && spec.hostname.is_none() {
         node.hostname.clone()
     } else {
@@ -53,7 +53,7 @@ pub fn launch(
     let env = environment(task, node);
     let files = templates::build_files(task, node, &env, lookup)?;
     let image = spec.image.as_ref().map(|image| container::container(task, image, node));
-    // An image has its own programs, and its engine makes the mounts.
+    // An image brings its own binaries, and the container engine sets up its mounts.
     let (mounts, options) = match image {
         Some(_) => (Vec::new(), LaunchOptions::default()),
         None => {
@@ -103,7 +103,7 @@ pub fn stop_policy(task: &Task) -> StopPolicy {
 /// Builds the environment variables. Those of the service override defaults, but not the task's
 /// identity.
 fn environment(task: &Task, node: &NodeFacts) -> BTreeMap<String, String> {
-    // An image has its own.
+    // An image sets its own `PATH`.
     let path = task.spec.image.is_none().then_some(DEFAULT_PATH);
     let defaults = path.map(|path| ("PATH".to_owned(), path.to_owned()));
     let asked = task.spec.env.iter().map(|line| {
@@ -128,7 +128,7 @@ mod tests {
     use weft_proto::spec::{Image, TaskSpec};
 
     #[test]
-    fn a_task_knows_who_and_where_it_is() {
+    fn the_environment_identifies_the_task_and_its_node() {
         let mut task = task(1);
         task.spec.env = vec!["A=b=c".into(), "WEFT_TASK_NAME=other".into()];
         let launch = launch(&task, "/ns".into(), &node_facts(), &|_| None).unwrap();
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn a_task_in_its_nodes_network_has_the_name_of_the_node_too() {
+    fn a_task_on_the_host_network_has_the_hostname_of_the_node() {
         let mut task = task(1);
         task.spec.options.host_network = true;
         let launch = launch(&task, "/ns".into(), &node_facts(), &|_| None).unwrap();

@@ -1,9 +1,9 @@
 //! Checks the readiness of tasks without a health check: whether they listen on their published
 //! ports.
 //!
-//! A program needs a moment from its start until it accepts connections, and a client that is sent
-//! to it before that is refused. A health check says when it is ready; where there is none, the
-//! node checks for itself which ports are open.
+//! A program takes a moment after starting to accept connections, and clients that are sent to it
+//! earlier are refused. A health check signals readiness; without one, the node checks which ports
+//! are open.
 
 use crate::task::health::TaskHealth;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,14 +14,14 @@ use tokio::time::{Instant, sleep};
 use weft_proto::TaskId;
 use weft_runtime::{Port, Runtime};
 
-/// Interval of checks: a part of the time that the task has had, since most programs listen soon, and
-/// clients wait for the first of them.
+/// The poll interval is the task's age divided by this, since most programs listen soon and clients
+/// are waiting for the first backend.
 const POLL_PART: u32 = 4;
 const POLL_MIN: Duration = Duration::from_millis(10);
 const POLL_MAX: Duration = Duration::from_millis(160);
 
-/// Time after which users are told what a task waits for. Most programs listen sooner, and a report
-/// for each of them would only be work for the managers.
+/// Delay before reporting which ports a task waits for. Most programs listen sooner, and a report
+/// for each would only load the managers.
 const SLOW: Duration = Duration::from_secs(1);
 
 /// Tracks which tasks listen on their published ports. Dropping it cancels all checks.
@@ -103,7 +103,7 @@ impl PortReadiness {
     }
 }
 
-/// Wait for the ports of one task.
+/// A pending wait for the ports of one task.
 #[derive(Debug)]
 struct PortWait {
     begun: Instant,
@@ -116,7 +116,7 @@ impl PortWait {
         PortWait { begun: Instant::now(), timeout, closed }
     }
 
-    /// The same wait with another timeout, also counted from its beginning.
+    /// Continues the wait with a new timeout, measured from the same start.
     fn go_on(self, timeout: Duration) -> Self {
         PortWait { timeout, ..self }
     }
@@ -151,7 +151,7 @@ mod tests {
     use weft_runtime::fake::FakeRuntime;
 
     #[tokio::test(start_paused = true)]
-    async fn a_slow_task_says_which_ports_it_waits_for() {
+    async fn a_slow_task_reports_which_ports_it_waits_for() {
         let runtime = Arc::new(FakeRuntime::default());
         let mut readiness = PortReadiness::new(runtime.clone(), Duration::from_secs(30));
         let ports = [21, 40_000, 40_001].map(|port| (Protocol::Tcp, port));

@@ -29,11 +29,11 @@ pub struct TaskView<'a> {
     pub slow_reported: bool,
     /// True while a job runs for the task.
     pub busy: bool,
-    /// True while that job pulls the task's image, which can be stopped.
+    /// True while that job pulls the task's image, which can be interrupted.
     pub pulls: bool,
-    /// The reason why it could not be started, if so.
+    /// Why it failed to start, if it did.
     pub failure: Option<&'a JobFailure>,
-    /// The present time.
+    /// The current time.
     pub now: Timestamp,
 }
 
@@ -50,13 +50,13 @@ pub enum TaskStep {
     Report(TaskStatus),
 }
 
-/// Decides the next step for a task. A task that has ended, on this node or according to the
+/// Decides the next step for a task. A task that has terminated, on this node or according to the
 /// cluster, is never started again: a restart is a new task.
 pub fn next_step(view: &TaskView<'_>) -> TaskStep {
     if view.reported.is_terminal() {
         return match view.seen {
             Some(TaskObservation::Exited(_)) | None => TaskStep::Wait,
-            // The cluster gave it up while it still ran, or its start failed half-way.
+            // The cluster gave up on it while it was still running, or its start failed halfway.
             Some(
                 TaskObservation::Prepared
                 | TaskObservation::Starting
@@ -77,7 +77,7 @@ fn towards_shutdown(view: &TaskView<'_>) -> TaskStep {
         None if view.busy => TaskStep::Wait,
         None => TaskStep::Report(final_status::never_started(view.now)),
         Some(TaskObservation::Exited(exit)) => TaskStep::Report(final_status::shut_down(exit)),
-        // Connection draining: the cluster confirms when no node sends to it any more.
+        // Connection draining: the cluster confirms when no node sends to it anymore.
         Some(TaskObservation::Running { .. })
             if view.reported == TaskState::Running
                 && !view.task.released
@@ -189,14 +189,14 @@ fn ready(view: &TaskView<'_>) -> Result<PathBuf, TaskStep> {
     }
 }
 
-/// Says what a task waits for until it counts as running.
+/// Describes what a starting task is waiting for.
 fn starting(view: &TaskView<'_>) -> String {
     match view.health {
         _ if view.task.spec.health.is_some() => {
             "starts, and runs once its health check succeeds".to_owned()
         }
         TaskHealth::NotListening(ports) | TaskHealth::SlowToListen(ports) => {
-            format!("waits until it listens on port {ports}")
+            format!("waiting until it listens on port {ports}")
         }
         TaskHealth::Unchecked
         | TaskHealth::NeverListened(_)

@@ -94,7 +94,7 @@ impl World {
 }
 
 #[test]
-fn every_report_is_one_that_an_agent_may_make() {
+fn every_report_is_a_valid_transition_for_an_agent() {
     for state in TASK_STATES.into_iter().filter(|s| *s >= TaskState::Assigned) {
         for desired in DESIRED {
             for seen in all_seen() {
@@ -112,7 +112,7 @@ fn every_report_is_one_that_an_agent_may_make() {
 }
 
 #[test]
-fn an_ended_task_is_never_started_again() {
+fn a_terminated_task_is_never_started_again() {
     for state in TASK_STATES.into_iter().filter(|s| s.is_terminal()) {
         for desired in DESIRED {
             for seen in all_seen() {
@@ -182,7 +182,7 @@ fn a_broken_network_does_not_end_a_running_task() {
 }
 
 #[test]
-fn a_started_task_of_which_nothing_is_left_was_lost_in_a_reboot() {
+fn a_started_task_unknown_to_the_runtime_was_lost_in_a_reboot() {
     for state in [TaskState::Starting, TaskState::Running] {
         let world = World::new(state, DesiredState::Running, None);
         let TaskStep::Report(status) = world.next() else {
@@ -194,7 +194,7 @@ fn a_started_task_of_which_nothing_is_left_was_lost_in_a_reboot() {
 }
 
 #[test]
-fn nothing_is_concluded_from_absence_while_work_is_under_way() {
+fn a_missing_task_is_not_lost_while_a_job_is_running() {
     for desired in DESIRED {
         let mut world = World::new(TaskState::Starting, desired, None);
         world.busy = true;
@@ -211,7 +211,7 @@ fn a_task_prepared_by_an_earlier_daemon_is_started() {
 }
 
 #[test]
-fn running_is_told_once_with_the_time_of_the_start() {
+fn running_is_reported_once_with_the_start_time() {
     let (told, step) =
         World::new(TaskState::Assigned, DesiredState::Running, Some(running())).settle();
     assert_eq!(told, [TaskState::Accepted, TaskState::Running]);
@@ -228,7 +228,7 @@ fn a_task_whose_image_is_being_pulled_is_stopped_at_once() {
 }
 
 #[test]
-fn an_end_by_itself_is_complete_or_failed() {
+fn an_exit_is_complete_or_failed() {
     for (reason, state) in [
         (ExitReason::Code(0), TaskState::Complete),
         (ExitReason::Code(3), TaskState::Failed),
@@ -274,7 +274,7 @@ fn an_unhealthy_task_failed_whatever_code_it_ended_with() {
 }
 
 #[test]
-fn a_running_task_that_is_to_end_is_stopped_once_nobody_sends_to_it_or_the_wait_is_over() {
+fn a_running_task_is_stopped_after_draining_or_its_timeout() {
     for desired in [DesiredState::Shutdown, DesiredState::Remove] {
         let mut world = World::new(TaskState::Running, desired, Some(running()));
         world.drain_timed_out = false;
@@ -301,7 +301,7 @@ fn a_task_that_never_took_traffic_is_stopped_at_once() {
 }
 
 #[test]
-fn a_task_that_is_slow_to_listen_says_so_once() {
+fn a_task_that_is_slow_to_listen_is_reported_once() {
     let mut world = World::new(TaskState::Starting, DesiredState::Running, Some(running()));
     world.health = TaskHealth::SlowToListen("8000/tcp".to_owned());
     let TaskStep::Report(status) = world.next() else {

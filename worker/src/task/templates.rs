@@ -27,7 +27,7 @@ pub fn missing_file(task: &Task, lookup: FileLookup<'_>) -> Option<String> {
 /// Builds the files of a task from its secrets and configs.
 ///
 /// # Errors
-/// One can never be built; the message says why.
+/// Returns the reason if one can never be built.
 pub(super) fn build_files(
     task: &Task,
     node: &NodeFacts,
@@ -37,7 +37,7 @@ pub(super) fn build_files(
     let mut files = Vec::new();
     for file in &task.spec.files {
         let Some(record) = lookup(file) else {
-            return Err(format!("{} {} is not at hand", file.kind, file.name));
+            return Err(format!("{} {} is not available", file.kind, file.name));
         };
         let data = if record.template {
             expand_file(record, task, node, env, lookup)
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_filled_in_is_told_without_data() {
+    fn expansion_errors_do_not_leak_data() {
         let problem = found("{{config \"gone\"}}").unwrap_err();
         assert_eq!(problem, "config m2: the task has no config \"gone\"");
         let bomb = "{{config \"site.conf\"}}".repeat(2_000);
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_spec_is_filled_in_and_an_old_text_stays_as_it_is() {
+    fn a_spec_is_expanded_and_legacy_text_is_unchanged() {
         let node = node_facts();
         let filled = |template: &str| task(1).expand(template, node.id, &node.hostname);
         assert_eq!(filled("{{.Node.Hostname}}-{{.Task.Slot}}"), "host-1");
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_told_yet_is_named() {
+    fn a_missing_secret_or_config_is_named() {
         let secret = record(1, SecretOrConfigKind::Secret, "x", false);
         let mut task = task(1);
         task.spec.files = vec![file(&secret, "/run/secrets/pw")];

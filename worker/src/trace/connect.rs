@@ -8,15 +8,15 @@ use tokio::time::timeout;
 use weft_kernel::netns::Netns;
 use weft_proto::trace::ProbeResult;
 
-/// Connection timeout, enough for three attempts: the kernel repeats the first packet after one
-/// second, and after two more.
+/// Connection timeout, enough for three attempts: the kernel retransmits the SYN after one second,
+/// and after two more.
 const TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Port to test when none is given (discard, RFC 863). Hardly any program listens on it, but a
 /// refusal also shows that packets get there and back.
 const DISCARD: u16 = 9;
 
-/// Tests a TCP connection, and returns how it ended.
+/// Tests a TCP connection, and returns the result.
 pub(super) async fn test_connection(netns: &Netns, to: IpAddr, port: Option<u16>) -> ProbeResult {
     let to = SocketAddr::new(to, port.unwrap_or(DISCARD));
     match timeout(TIMEOUT, open(netns, to)).await {
@@ -38,7 +38,7 @@ async fn open(netns: &Netns, to: SocketAddr) -> io::Result<()> {
 }
 
 /// Classifies the error of a failed connection. Pure.
-#[expect(clippy::wildcard_enum_match_arm, reason = "whatever else went wrong did so on this node")]
+#[expect(clippy::wildcard_enum_match_arm, reason = "any other error is local to this node")]
 fn classify(error: &io::Error) -> ProbeResult {
     match error.kind() {
         io::ErrorKind::ConnectionRefused | io::ErrorKind::ConnectionReset => ProbeResult::Refuses,
@@ -54,7 +54,7 @@ mod tests {
     use std::net::Ipv4Addr;
 
     #[tokio::test]
-    async fn a_port_answers_refuses_or_cannot_be_sent_to() {
+    async fn a_port_is_open_refused_or_unreachable() {
         let dir = tempfile::tempdir().unwrap();
         let netns = Netns::create(dir.path().join("one")).unwrap();
         let listen = || std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();

@@ -1,9 +1,9 @@
 //! Traces the path of a connection through this node's kernel, to diagnose why it fails (`weft
 //! explain`).
 //!
-//! It asks the task's resolver, reads where the load balancer sends the connection, checks each
-//! part of the path, and tests whether the target answers. It changes nothing; test connections are
-//! made from where the real one would come from, and only to tasks.
+//! It queries the task's resolver, reads where the load balancer sends the connection, checks each
+//! part of the path, and tests whether the target responds. It changes nothing; test connections
+//! have the same origin as the real one, and only to tasks.
 
 mod connect;
 mod port;
@@ -80,7 +80,7 @@ impl Tracer for KernelTracer {
                     trace.balancers.push(found);
                 }
                 Err(error) => {
-                    warn!(%addr, error = error_chain(&error), "cannot read where it leads")
+                    warn!(%addr, error = error_chain(&error), "cannot read the backends of a virtual IP")
                 }
             }
         }
@@ -116,7 +116,7 @@ impl KernelTracer {
             return BTreeSet::new();
         }
         encryption::peers(&self.run_dir).await.unwrap_or_else(|error| {
-            warn!(error = error_chain(&error), "cannot read who is in the tunnel");
+            warn!(error = error_chain(&error), "cannot read the tunnel peers");
             BTreeSet::new()
         })
     }

@@ -41,7 +41,7 @@ impl KernelTracer {
         let host = match Netns::current() {
             Ok(host) => host,
             Err(error) => {
-                warn!(error = error_chain(&error), "cannot reach the host's namespace");
+                warn!(error = error_chain(&error), "cannot open the host's namespace");
                 return trace;
             }
         };
@@ -52,7 +52,7 @@ impl KernelTracer {
                 trace.to = lead.backends.into_iter().map(SocketAddr::V4).collect();
                 trace.dropped_by = lead.dropped_by;
             }
-            Err(error) => warn!(error = error_chain(&error), "cannot read where ports lead"),
+            Err(error) => warn!(error = error_chain(&error), "cannot read the backends of published ports"),
         }
         let port_targets = port_targets(&known.desired, self.me, order);
         let peers = self.peers(port_targets.iter().map(|task| &task.location)).await;
@@ -118,8 +118,8 @@ impl KernelTracer {
     }
 }
 
-/// Lists the tasks behind a port that accept connections; only this node's own unless clients
-/// connect to it. Pure.
+/// Lists the ready tasks behind a port: all of them on the node that the client connects to, and
+/// only local ones elsewhere. Pure.
 fn port_targets(desired: &Desired, me: NodeId, order: &PortQuery) -> Vec<PortTarget> {
     let meshed = desired
         .published
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn the_node_that_is_called_looks_at_all_tasks_and_others_at_their_own() {
+    fn the_entry_node_checks_all_tasks_and_other_nodes_only_their_own() {
         let here = ("10.255.1.10:80".to_owned(), Location::Local(task_id(1)));
         for (encrypted, location) in [
             (false, Location::Direct([192, 0, 2, 2].into())),
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_that_only_this_node_answers_leads_to_its_own_task() {
+    fn a_host_mode_port_targets_the_local_task() {
         let own = ("10.255.1.10:53".to_owned(), Location::Local(task_id(1)));
         assert_eq!(locations(&desired(true), Protocol::Udp, 5353, true), [own]);
         assert_eq!(locations(&desired(true), Protocol::Tcp, 5353, true), []);

@@ -24,7 +24,7 @@ pub(super) async fn resolve(netns: &Netns, name: &str) -> NameAnswer {
     match asked {
         Ok(Ok(answer)) => answer,
         Ok(Err(error)) => NameAnswer::Failed(error.to_string()),
-        Err(_) => NameAnswer::Failed(format!("no answer within {} s", TIMEOUT.as_secs())),
+        Err(_) => NameAnswer::Failed(format!("no response within {} s", TIMEOUT.as_secs())),
     }
 }
 
@@ -43,7 +43,7 @@ async fn query_both(netns: &Netns, name: &str) -> io::Result<NameAnswer> {
             // Many upstream resolvers fail for AAAA queries alone.
             Err(_) if !found.is_empty() => {}
             Err(ResponseCode::NXDomain) => return Ok(NameAnswer::NoSuchName),
-            Err(code) => return Ok(NameAnswer::Failed(format!("the resolver says: {code}"))),
+            Err(code) => return Ok(NameAnswer::Failed(format!("the resolver returned: {code}"))),
         }
     }
     Ok(if found.is_empty() { NameAnswer::NoAddress } else { NameAnswer::Found(found) })

@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn behind_a_virtual_address_are_the_tasks_that_take_connections_and_those_that_get_some() {
+    fn vip_targets_are_the_ready_tasks_and_those_still_balanced_to() {
         let mut cluster = cluster();
         cluster.endpoint("web.2").ready = false;
         cluster.endpoint("web.3").ready = false;

@@ -1,4 +1,4 @@
-//! Lists and deletes the volumes of programs, each of which is a directory.
+//! Lists and deletes the volumes of process tasks. Each volume is a directory.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -7,7 +7,7 @@ use std::{fs, io};
 use weft_proto::VolumeId;
 use weft_proto::spec::is_volume_name;
 
-/// Returns the names of all volumes in a directory. Without the directory there are none.
+/// Returns the names of all volumes in a directory. A missing directory has none.
 pub(super) fn list(dir: &Path) -> io::Result<BTreeSet<String>> {
     let entries = match fs::read_dir(dir) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(BTreeSet::new()),
@@ -16,7 +16,7 @@ pub(super) fn list(dir: &Path) -> io::Result<BTreeSet<String>> {
     let mut names = BTreeSet::new();
     for entry in entries {
         let name = entry?.file_name().to_string_lossy().into_owned();
-        // Others are being deleted.
+        // Other entries are volumes that are being deleted.
         if is_volume_name(&name) {
             names.insert(name);
         }
@@ -24,8 +24,8 @@ pub(super) fn list(dir: &Path) -> io::Result<BTreeSet<String>> {
     Ok(names)
 }
 
-/// Deletes a volume. It disappears at once, even if the node stops while its files are being deleted: the
-/// next call deletes the rest.
+/// Deletes a volume. It disappears atomically, even if the node stops while its files are being
+/// deleted: the next call deletes the rest.
 pub(super) fn remove(dir: &Path, id: VolumeId, name: &str) -> io::Result<()> {
     if !is_volume_name(name) {
         return Ok(());

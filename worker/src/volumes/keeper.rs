@@ -1,4 +1,4 @@
-//! Lists the node's volumes whenever its tasks change, and deletes what the managers name.
+//! Lists the node's volumes whenever its tasks change, and deletes those that the managers request.
 
 use crate::desired::Desired;
 use crate::volumes::{VolumeLink, VolumeRemovals, VolumeReport, directory};
@@ -14,24 +14,24 @@ use tracing::{info, warn};
 use weft_proto::NodeId;
 use weft_runtime::Runtime;
 
-/// Most volumes to report. The managers keep the list of every node in memory.
+/// Maximum number of reported volumes. The managers keep every node's list in memory.
 const MAX_VOLUMES: usize = 1_000;
-/// Length of the names that engines give to volumes without one, in hexadecimal digits. Nobody looks for
-/// them.
+/// Length of the hexadecimal names that container engines give to anonymous volumes. These are not
+/// reported.
 const ANONYMOUS: usize = 64;
-/// Shortest time between two lists: many tasks may start at once.
+/// Minimum interval between listings, since many tasks may start at the same time.
 const PAUSE: Duration = Duration::from_secs(1);
-/// Time until a volume that could not be deleted is tried again.
+/// Delay before a failed deletion is retried.
 const RETRY: Duration = Duration::from_secs(10);
 
-/// Keeps account of the node's volumes.
+/// Reports the node's volumes to the managers, and deletes removed ones.
 #[derive(Debug)]
 pub struct VolumeKeeper {
     /// The node's ID and host name, which names of volumes may contain.
     pub node: (NodeId, String),
-    /// Directory with the volumes of programs.
+    /// Directory with the volumes of process tasks.
     pub dir: PathBuf,
-    /// Has the volumes of containers.
+    /// Manages the volumes of containers.
     pub runtime: Arc<dyn Runtime>,
     /// The tasks of this node.
     pub desired: watch::Receiver<Arc<Desired>>,
@@ -62,7 +62,7 @@ impl VolumeKeeper {
         }
     }
 
-    /// Deletes and lists once. Returns false if something is left to be done.
+    /// Runs one round of deleting and listing. Returns false if it must be retried.
     pub(super) async fn round(&self, wanted: Option<&VolumeRemovals>) -> bool {
         let mut report = self.link.report.borrow().clone();
         let mut done = true;
@@ -89,7 +89,8 @@ impl VolumeKeeper {
                     Ok(()) => {
                         info!(volume = %id, name, "volume deleted");
                         report.removed.insert(id);
-                        // The next list may fail, and new tasks would follow a volume that is gone.
+                        // Remove it from the report now: the next listing may fail, and new tasks
+                        // would be scheduled for a volume that is gone.
                         if let Some(names) = &mut report.names {
                             names.remove(name);
                         }
@@ -131,14 +132,14 @@ impl VolumeKeeper {
         if names.len() > MAX_VOLUMES {
             warn!(
                 volumes = names.len(),
-                "more volumes than managers keep account of: the cluster does not know all of them"
+                "too many volumes to report: the cluster does not know all of them"
             );
         }
         Some(names.into_iter().take(MAX_VOLUMES).collect())
     }
 
-    /// Checks whether a task that has not ended here mounts a volume. One that is not known any more may
-    /// mount anything.
+    /// Checks whether a task that has not ended here mounts a volume. One that is not known anymore
+    /// may mount anything.
     fn is_used(&self, name: &str) -> bool {
         let desired = Arc::clone(&self.desired.borrow());
         let place = (self.node.0, self.node.1.as_str());

@@ -1,5 +1,5 @@
-//! Keeps account of the node's volumes: lists them for the managers, and deletes those that were removed from
-//! the cluster.
+//! Tracks the node's volumes: reports them to the managers, and deletes those that were removed
+//! from the cluster.
 
 mod directory;
 mod keeper;
@@ -15,20 +15,20 @@ use weft_proto::VolumeId;
 /// Volumes whose data the node has to delete, by ID, with their names.
 pub type VolumeRemovals = BTreeMap<VolumeId, String>;
 
-/// What the node tells the managers about its volumes.
+/// The volumes that the node reports to the managers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct VolumeReport {
     /// Names of the volumes on the node; `None` until they could be listed.
     pub names: Option<BTreeSet<String>>,
-    /// Volumes that it has deleted, until the managers do not name them any more.
+    /// Deleted volumes, until the managers stop requesting their removal.
     pub removed: BTreeSet<VolumeId>,
 }
 
 /// Connects the agent with the [`VolumeKeeper`].
 #[derive(Clone, Debug, Default)]
 pub struct VolumeLink {
-    /// What the managers want to be deleted; `None` until one has said it.
+    /// Removals requested by the managers; `None` until one has sent them.
     pub removals: watch::Sender<Option<VolumeRemovals>>,
-    /// What the node has.
+    /// The node's report.
     pub report: watch::Sender<VolumeReport>,
 }

@@ -24,7 +24,7 @@ fn id(bits: u128) -> VolumeId {
 }
 
 #[tokio::test]
-async fn a_removed_volume_goes_with_its_files_and_others_stay() {
+async fn a_removed_volume_is_deleted_with_its_files_and_others_stay() {
     let dir = tempfile::tempdir().unwrap();
     for name in ["db", "web"] {
         fs::create_dir_all(dir.path().join(name).join("data")).unwrap();
@@ -42,7 +42,7 @@ async fn a_removed_volume_goes_with_its_files_and_others_stay() {
     let left: Vec<_> = fs::read_dir(dir.path()).unwrap().collect();
     assert_eq!(left.len(), 1, "{left:?}");
 
-    // A new volume of this name is another one.
+    // A new volume with the same name is a different volume.
     fs::create_dir_all(dir.path().join("db/data")).unwrap();
     assert!(keeper.round(Some(&wanted)).await);
     assert!(dir.path().join("db").exists());
@@ -66,7 +66,7 @@ async fn a_deleted_volume_is_not_reported_although_the_next_list_fails() {
 }
 
 #[tokio::test]
-async fn what_a_running_task_mounts_is_deleted_after_its_end() {
+async fn a_mounted_volume_is_deleted_after_its_task_exits() {
     let dir = tempfile::tempdir().unwrap();
     fs::create_dir_all(dir.path().join("db/data")).unwrap();
     let mut user = task(1);

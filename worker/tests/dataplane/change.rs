@@ -1,4 +1,4 @@
-//! The world around changes: the underlay, the ingress, what others do to what is ours.
+//! Tests external changes: to the underlay, to the ingress, and to our objects by other programs.
 
 use crate::traffic::{PATIENCE, ask, connect, connect_within, oracle, serve};
 use crate::world::{World, ip, placed, vip_backend};
@@ -27,7 +27,7 @@ fn web_answers(world: &World) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nodes_may_meet_over_ipv6() {
+async fn the_underlay_can_be_ipv6() {
     let world = world("fd50::").await;
     web_answers(&world);
     let links = oracle(&world.netns("ask.1"), "ip", &["link", "show", "eth0"]);
@@ -35,7 +35,7 @@ async fn nodes_may_meet_over_ipv6() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_packet_size_follows_the_underlay() {
+async fn the_mtu_follows_the_underlay() {
     let mut world = world("192.168.50.").await;
     let size = |world: &World| oracle(&world.netns("ask.1"), "ip", &["link", "show", "eth0"]);
     assert!(size(&world).contains("mtu 1450"), "{}", size(&world));
@@ -45,8 +45,8 @@ async fn the_packet_size_follows_the_underlay() {
             oracle(&host, "ip", &["link", "set", "eth0", "mtu", mtu]);
         }
     };
-    // As when a tunnel between nodes comes up only after the daemon has: networks that are encrypted have no room
-    // for IPv6 there.
+    // As if a tunnel between the nodes came up after the daemon started: the MTU of encrypted
+    // networks is then too small for IPv6.
     assert!(!*world.ipv4_only[0].borrow());
     resize(&world, "1380");
     world.reconcile().await;
@@ -56,7 +56,7 @@ async fn the_packet_size_follows_the_underlay() {
     assert!(!*world.ipv4_only[0].borrow());
     assert!(size(&world).contains("mtu 8950"), "{}", size(&world));
     web_answers(&world);
-    // An address that is away for a moment says nothing about the packets.
+    // A temporarily missing address must not change the MTU.
     let host = world.host(1);
     let address = |verb| oracle(&host, "ip", &["addr", verb, "192.168.50.1/24", "dev", "eth0"]);
     address("del");
@@ -68,7 +68,7 @@ async fn the_packet_size_follows_the_underlay() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_others_take_away_is_made_again() {
+async fn deleted_objects_are_restored() {
     let mut world = world("192.168.50.").await;
     world.check_every(Duration::ZERO).await;
     world.reconcile().await;
@@ -90,7 +90,7 @@ async fn what_others_take_away_is_made_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_change_is_made_though_somebody_emptied_what_it_changes() {
+async fn a_change_is_applied_after_its_map_was_flushed() {
     let mut world = world("192.168.50.").await;
     let (program, words): (_, &[&str]) = match vip_backend() {
         VipBackend::Nftables => ("nft", &["flush", "map", "inet", "weft_task", "slots12_v4"]),
@@ -106,11 +106,11 @@ async fn a_change_is_made_though_somebody_emptied_what_it_changes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn virtual_addresses_come_back_though_nothing_else_changes() {
+async fn vips_are_restored_without_any_other_change() {
     let mut world = world("192.168.50.").await;
     world.check_every(Duration::from_secs(1)).await;
     world.reconcile().await;
-    // The kernel tells of rules that go, and not of what IPVS had.
+    // The kernel reports deleted nftables rules, but not deleted IPVS services.
     let (program, words): (_, &[&str]) = match vip_backend() {
         VipBackend::Nftables => ("nft", &["flush", "ruleset"]),
         VipBackend::Ipvs => ("ipvsadm", &["--clear"]),
@@ -126,7 +126,7 @@ async fn virtual_addresses_come_back_though_nothing_else_changes() {
     assert!(tokio::time::timeout(PATIENCE, back).await.is_ok());
 }
 
-/// Has a problem with one task, and remembers which it was told.
+/// An ingress that fails for one task, and records which tasks it was given.
 #[derive(Debug)]
 struct Picky {
     dislikes: TaskId,
@@ -150,7 +150,7 @@ impl IngressPlane for Picky {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_ingress_is_told_of_all_tasks_and_its_problems_are_the_tasks_problems() {
+async fn the_ingress_gets_all_tasks_and_its_errors_are_reported_per_task() {
     let tasks = vec![placed("ask.1", 1, &[(1, "10.5.1.2")]), placed("web.1", 1, &[])];
     let world = World::new(tasks, vec![]).await;
     let told = Arc::new(Mutex::new(Vec::new()));

@@ -1,4 +1,5 @@
-//! What others take away is made again at once, and what the daemon does itself is no reason to look.
+//! Tests that objects deleted by other programs are restored promptly, and that the daemon's own
+//! changes trigger no repair.
 
 use crate::traffic::{PATIENCE, ask, connect, oracle, serve};
 use crate::world::{World, ip, placed};
@@ -16,10 +17,10 @@ async fn world() -> World {
     world
 }
 
-/// Rounds of node 1 for as long as it sees reasons; how many there were.
+/// Runs rounds on node 1 while it requests them, and returns how many.
 async fn rounds_until_quiet(world: &mut World) -> usize {
     let mut rounds = 0;
-    // Whoever looks afterwards does so within a second.
+    // A recheck follows within a second.
     while tokio::time::timeout(Duration::from_secs(3), world.planes[0].changed()).await.is_ok() {
         world.reconcile_on(1).await;
         rounds += 1;
@@ -29,7 +30,7 @@ async fn rounds_until_quiet(world: &mut World) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whatever_somebody_takes_away_is_made_again_without_being_asked_for() {
+async fn deleted_objects_are_restored_automatically() {
     let mut world = world().await;
     let network = || world.network_netns(1, 1);
     let (network, task, tunnel) = (network(), world.netns("ask.1"), world.tunnel_netns(1));
@@ -62,7 +63,7 @@ async fn whatever_somebody_takes_away_is_made_again_without_being_asked_for() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_daemon_that_changes_much_repairs_nothing_and_comes_to_rest() {
+async fn the_daemons_own_changes_cause_no_repairs_and_settle() {
     let mut world = world().await;
     for _ in 0..5 {
         world.tasks.push(placed("web.2", 2, &[(1, "10.5.1.4")]));

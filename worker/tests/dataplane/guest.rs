@@ -1,5 +1,5 @@
-//! The same tests on other kernels: one that has IPVS and WireGuard built in, and a distribution's, which
-//! loads what it is asked for.
+//! Runs the same tests on other kernels: one with IPVS and WireGuard built in, and a distribution
+//! kernel that loads modules on demand.
 
 use crate::encryption::flow::SLOWER;
 use crate::world::BACKEND;
@@ -9,19 +9,18 @@ use std::time::Duration;
 use weft_rig::guest::GuestConfig;
 use weft_rig::{Rig, guest};
 
-/// How long all of them may take where starting a thread takes a hundred times as long.
+/// Timeout of the whole run in a guest, where starting a thread takes a hundred times as long.
 const CEILING: Duration = Duration::from_secs(600);
 
-/// What has to do with parts of a kernel: where each instruction is computed, everything would take
-/// too long.
+/// The tests that depend on kernel modules. Running all tests under emulation would take too long.
 const SMOKE: [&str; 4] =
-    ["vip::", "encryption::life::nodes_that_encrypt", "encryption::wire::", "lifetime::clearing"];
+    ["vip::", "encryption::lifecycle::nodes_with_different", "encryption::wire::", "lifecycle::clearing_leaves_no_namespace"];
 
 #[test]
-fn every_other_test_of_this_program_holds_in_a_guest() {
+fn all_other_tests_pass_in_a_guest() {
     let rig = rig("dataplane");
     let guest = rig.guest("n1", &GuestConfig::built(&init()).unwrap()).unwrap();
-    // All of it holds with nftables on this machine's own kernel.
+    // All tests already run with nftables on the host's kernel.
     for (backend, only) in [("ipvs", &[][..]), ("nftables", &["vip::"])] {
         let mut tests = tests(backend);
         tests.args(only);
@@ -33,7 +32,7 @@ fn every_other_test_of_this_program_holds_in_a_guest() {
 }
 
 #[test]
-fn the_kernel_of_a_distribution_does_as_well_with_the_modules_it_loads() {
+fn smoke_tests_pass_on_a_distribution_kernel_that_loads_modules() {
     let rig = rig("distribution");
     let parts = GuestConfig::of_distribution(&init()).unwrap();
     let guest = rig.guest("n1", &parts).unwrap();
@@ -45,7 +44,7 @@ fn the_kernel_of_a_distribution_does_as_well_with_the_modules_it_loads() {
     let mut modules = Command::new("cat");
     modules.arg("/proc/modules");
     let modules = guest.run(modules).unwrap().stdout;
-    // None of them was there when the machine started.
+    // None of them was loaded at boot.
     for module in ["ip_vs", "wireguard", "vxlan", "nf_tables"] {
         let loaded = modules.lines().any(|line| line.starts_with(module));
         assert!(loaded, "{module}:\n{modules}");
@@ -53,7 +52,7 @@ fn the_kernel_of_a_distribution_does_as_well_with_the_modules_it_loads() {
     rig.down().unwrap();
 }
 
-/// This program, without what starts guests.
+/// Returns a command that runs this test binary, except for the tests that start guests.
 fn tests(backend: &str) -> Command {
     let mut tests = Command::new(std::env::current_exe().unwrap());
     tests.args(["--test-threads=1", "--skip", "guest::"]);
@@ -70,7 +69,7 @@ fn init() -> PathBuf {
     built().join(guest::INIT)
 }
 
-/// Where this build's programs are.
+/// Returns the directory of this build's binaries.
 fn built() -> PathBuf {
     let me = std::env::current_exe().unwrap();
     me.ancestors().nth(2).unwrap().to_owned()

@@ -1,4 +1,4 @@
-//! Networks of both families: what holds for IPv4 holds for IPv6.
+//! Tests that IPv6 behaves like IPv4 on dual-stack networks.
 
 use crate::traffic::{PATIENCE, ask, connect, connect_within, dig, oracle, serve};
 use crate::vip;
@@ -14,7 +14,7 @@ use std::time::Duration;
 use weft_kernel::netns::Netns;
 use weft_kernel::sysctl;
 
-/// Long enough for a packet that would arrive.
+/// Long enough for a packet to arrive, if it is going to.
 const SHORT: Duration = Duration::from_millis(700);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -51,7 +51,7 @@ async fn an_encrypted_network_carries_both_families() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn names_have_addresses_of_both_families_and_both_lead_back() {
+async fn names_resolve_in_both_families_and_in_reverse() {
     let mut world = vip::world().await;
     let from = world.netns("ask.1");
     assert_eq!(dig(&from, &["web", "AAAA"]), ["fd05:1::65"]);
@@ -70,7 +70,7 @@ async fn names_have_addresses_of_both_families_and_both_lead_back() {
     assert!(!own.contains("inet6"), "{own}");
 }
 
-/// A task that lies, one beside it, and one on another node.
+/// Creates a spoofing task, one on the same node, and one on another node.
 async fn liars_world() -> World {
     let tasks = vec![
         placed("liar.1", 1, &[(1, "10.5.1.2")]),
@@ -88,7 +88,7 @@ async fn liars_world() -> World {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_task_sends_under_another_ipv6_address_arrives_nowhere() {
+async fn packets_with_a_spoofed_ipv6_source_are_dropped() {
     let world = liars_world().await;
     let liar = world.netns("liar.1");
     let bind = |at: &'static str| liar.run_in(move || UdpSocket::bind((at, 0))).unwrap();
@@ -98,7 +98,7 @@ async fn what_a_task_sends_under_another_ipv6_address_arrives_nowhere() {
         receiver.set_read_timeout(Some(SHORT)).unwrap();
         let truth = honest.local_addr().unwrap();
         let mut buffer = [0; 16];
-        // Who looks for a neighbour on a busy machine may lose what it had to say meanwhile.
+        // On a busy machine, packets may be lost during neighbour discovery.
         let mut hear = || {
             let heard = (0..30).find_map(|_| {
                 honest.send_to(b"true", at).unwrap();
@@ -106,12 +106,13 @@ async fn what_a_task_sends_under_another_ipv6_address_arrives_nowhere() {
             });
             assert_eq!(heard.unwrap().1, truth);
         };
-        // The first one also finds out where to send, so that the lie does not wait for that.
+        // The first packet also resolves the neighbour, so that the spoofed one is not delayed by
+        // that.
         for _ in 0..2 {
             hear();
             lying.send_to(b"false", at).unwrap();
         }
-        // The lies went first: whoever gets the truth has not got them.
+        // The spoofed packets were sent first: if the genuine one arrives, they were dropped.
         hear();
         receiver.set_nonblocking(true).unwrap();
         while let Ok((_, from)) = receiver.recv_from(&mut buffer) {
@@ -126,7 +127,7 @@ async fn a_task_cannot_take_an_ipv6_address_that_it_was_not_given() {
     let near = world.netns("near.1");
     let answer = ask(&mut connect(&near, ip("fd05:1::2")).unwrap());
     assert_eq!(answer, "liar.1 fd05:1::3");
-    // It would answer for this one, under that address or, as a proxy does, under its own.
+    // It tries to claim this address, either as its own or as a proxy.
     let liar = world.netns("liar.1");
     for key in ["forwarding", "proxy_ndp"] {
         let key = format!("net/ipv6/conf/all/{key}");
@@ -141,10 +142,11 @@ async fn a_task_cannot_take_an_ipv6_address_that_it_was_not_given() {
     }
 }
 
-/// "I am the router, for half an hour" (RFC 4861 s. 4.2); the kernel fills the checksum in.
+/// A router advertisement with a lifetime of 30 minutes (RFC 4861 s. 4.2). The kernel fills in the
+/// checksum.
 const ADVERTISEMENT: [u8; 16] = [134, 0, 0, 0, 64, 0, 7, 8, 0, 0, 0, 0, 0, 0, 0, 0];
 
-/// Says so to everybody on the link, from this address.
+/// Sends the advertisement from this address to all nodes on the link.
 fn advertise(from: &Netns, source: Ipv6Addr) {
     let told = from.run_in(|| {
         let raw = SockProtocol::IcmpV6;
@@ -165,12 +167,13 @@ fn advertise(from: &Netns, source: Ipv6Addr) {
 async fn a_task_cannot_make_itself_the_router_of_others() {
     let world = liars_world().await;
     let (liar, near) = (world.netns("liar.1"), world.netns("near.1"));
-    // As if tasks believed routers: only what the network lets through counts here.
+    // Make tasks accept router advertisements, so that only the network's filter is tested.
     sysctl::set(&near, "net/ipv6/conf/eth0/accept_ra", "2").unwrap();
     for _ in 0..3 {
         advertise(&liar, Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 1));
     }
-    // Sent later by the same way: when this is there, those are, or never will be.
+    // Sent later on the same path: once this arrives, the advertisements have arrived or were
+    // dropped.
     let bind = |netns: &Netns, at: &'static str| {
         let bound = netns.run_in(|| UdpSocket::bind(at)).unwrap().unwrap();
         bound.set_read_timeout(Some(PATIENCE)).unwrap();

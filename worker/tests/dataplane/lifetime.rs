@@ -1,4 +1,4 @@
-//! What stays over a restart of the daemon, and what is left at the end.
+//! Tests what survives a daemon restart, and that cleanup leaves nothing behind.
 
 use crate::traffic::{ask, connect, oracle, serve};
 use crate::world::{World, ip, placed};
@@ -24,7 +24,7 @@ async fn world() -> World {
     world
 }
 
-/// Everything the kernel says about a node's networks, counters left out.
+/// Dumps the kernel state of a node's networks, without counters.
 fn picture(world: &World) -> String {
     let mut all = String::new();
     let spaces = [
@@ -41,7 +41,7 @@ fn picture(world: &World) -> String {
         all += &oracle(netns, "bridge", &["fdb"]);
         let neighbours = oracle(netns, "ip", &["neigh", "show", "nud", "permanent"]);
         all += &neighbours;
-        // Handles would tell of anything that was made anew.
+        // Handles reveal anything that was recreated.
         all += &oracle(netns, "nft", &["-a", "list", "ruleset"]);
     }
     // The kernel notices a moment late that a bridge has a port.
@@ -51,7 +51,7 @@ fn picture(world: &World) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_restarted_daemon_takes_over_what_is_there_and_connections_go_on() {
+async fn a_restarted_daemon_adopts_the_state_and_connections_survive() {
     let mut world = world().await;
     let from = world.netns("ask.1");
     let mut open: Vec<_> = (0..8).map(|_| connect(&from, ip("10.5.1.101")).unwrap()).collect();
@@ -82,9 +82,9 @@ async fn a_restarted_daemon_takes_over_what_is_there_and_connections_go_on() {
     assert_eq!(crate::traffic::dig(&from, &["web"]), ["10.5.1.101"]);
 }
 
-/// A question that is refused fails at once; resolvers ask again when one gets lost.
+/// A refused query fails immediately, but resolvers retry a lost one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn questions_for_names_are_lost_and_not_refused_while_no_daemon_runs() {
+async fn dns_queries_are_dropped_instead_of_refused_while_no_daemon_runs() {
     let mut world = world().await;
     let from = world.netns("ask.1");
     drop(world.planes.remove(0));
@@ -133,19 +133,19 @@ async fn a_task_that_ended_leaves_nothing_and_its_last_network_goes_with_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_task_that_is_forgotten_while_it_stops_keeps_its_network() {
+async fn a_task_that_is_deleted_while_it_stops_keeps_its_network() {
     let mut world = world().await;
     let mut open = connect(&world.netns("web.2"), ip("10.5.1.3")).unwrap();
     let mut desired = world.desired(1);
     let active = world.active(1);
-    // One is forgotten altogether, another one keeps the network known.
+    // One task is deleted entirely; another one keeps the network assigned.
     desired.tasks.remove(&world.placed("web.2").id());
     desired.endpoints.retain(|_, endpoint| endpoint.name != "web.2");
     let round = world.planes[0].reconcile(&desired, &active).await;
     assert!(works(&round), "{round:?}");
     assert_eq!(ask(&mut open), "web.1 10.5.1.4");
 
-    // Also when the daemon that knew of it is gone.
+    // This also holds after a daemon restart.
     for (nth, forgotten) in [false, true].into_iter().enumerate() {
         if forgotten {
             desired = weft_worker::desired::Desired::default();
@@ -171,12 +171,12 @@ async fn clearing_leaves_no_namespace_and_no_link() {
     assert_eq!(links.lines().count(), 2, "only lo and the cable: {links}");
     assert_eq!(oracle(&host, "nft", &["list", "ruleset"]), "");
     assert!(!oracle(&host, "ss", &["-Hunl"]).contains(":4789"));
-    // The numbers on the wire are free again at once.
+    // The VNIs can be reused immediately.
     world.reconcile().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_trouble_of_one_task_is_not_that_of_others() {
+async fn an_error_of_one_task_does_not_affect_others() {
     let mut world = world().await;
     let mut desired = world.desired(1);
     let ask = world.placed("ask.1").id();

@@ -1,4 +1,4 @@
-//! The data plane with real packets, between two nodes made of namespaces.
+//! Tests the data plane with real packets between two nodes, each simulated by network namespaces.
 #![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
 
 mod change;

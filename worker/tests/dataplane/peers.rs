@@ -1,4 +1,4 @@
-//! Another node falls silent, and comes back.
+//! Tests a peer node that becomes unreachable and recovers.
 
 use crate::traffic::{PATIENCE, ask, connect, connect_within, dig, oracle, serve};
 use crate::world::{World, ip, placed};
@@ -28,7 +28,8 @@ async fn world() -> World {
     for name in ["web.1", "web.2", "far.1"] {
         serve(&world.netns(name), name);
     }
-    // Only who answered once can fall silent. This socket hears what node 1 does.
+    // Only a peer that has replied once can become unresponsive. This socket sees the replies to
+    // node 1's probes.
     let own = u16::try_from(std::process::id() & 0xffff).unwrap();
     let ear = EchoSocket::open(&world.tunnel_netns(1), own).unwrap();
     let begun = Instant::now();
@@ -39,7 +40,7 @@ async fn world() -> World {
     world
 }
 
-/// Rounds of node 1, each when the data plane asks for it, until its names are these.
+/// Runs rounds on node 1 whenever the data plane requests one, until DNS returns these tasks.
 async fn until_web_is(world: &mut World, tasks: &[&str]) {
     let from = world.netns("ask.1");
     while dig(&from, &["tasks.web"]) != tasks {
@@ -56,7 +57,7 @@ fn who_answers(world: &World) -> BTreeSet<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_silent_node_gets_no_new_connections_until_it_answers_and_keeps_open_ones() {
+async fn an_unresponsive_node_gets_no_new_connections_and_keeps_open_ones() {
     let mut world = world().await;
     let from = world.netns("ask.1");
     let both = BTreeSet::from(["web.1 10.5.1.2".to_owned(), "web.2 10.5.1.2".to_owned()]);
@@ -70,7 +71,7 @@ async fn a_silent_node_gets_no_new_connections_until_it_answers_and_keeps_open_o
 
     let cable = |state| oracle(&world.host(2), "ip", &["link", "set", "eth0", state]);
     cable("down");
-    // Half of them ask for a connection to the dead, before anybody knows.
+    // Half of these connections go to the dead node before its failure is detected.
     let early: Vec<_> = (0..8)
         .map(|_| {
             let from = from.clone();
@@ -106,7 +107,7 @@ async fn a_silent_node_gets_no_new_connections_until_it_answers_and_keeps_open_o
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_peer_that_somebody_takes_out_of_the_tunnel_is_put_there_again() {
+async fn a_peer_that_is_removed_from_the_tunnel_is_restored() {
     let mut world = world().await;
     let from = world.netns("ask.1");
     let far = |limit| connect_within(&from, ip("10.5.1.102"), limit).is_ok();

@@ -1,4 +1,4 @@
-//! Names, asked from inside tasks.
+//! Tests name resolution from inside tasks.
 
 use crate::traffic::{dig, oracle};
 use crate::world::{World, placed};
@@ -38,7 +38,7 @@ async fn a_task_finds_services_and_tasks_of_its_networks_and_learns_of_changes()
     assert_eq!(dig(&from, &["web"]), ["10.5.1.101"]);
 }
 
-/// What the header of an answer says: NOERROR, NXDOMAIN, SERVFAIL.
+/// Returns the response code: NOERROR, NXDOMAIN or SERVFAIL.
 fn status(world: &World, name: &str) -> String {
     let text = oracle(&world.netns("ask.1"), "dig", &["@127.0.0.11", "+tries=1", "+time=6", name]);
     let (_, rest) = text.split_once("status: ").unwrap();
@@ -46,12 +46,12 @@ fn status(world: &World, name: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_a_task_with_a_way_out_has_its_questions_passed_on() {
+async fn queries_are_forwarded_only_for_tasks_with_external_access() {
     let tasks = vec![placed("ask.1", 1, &[(1, "10.5.1.2")])];
     let mut world = World::new(tasks, vec![]).await;
     world.reconcile().await;
     assert_eq!(status(&world, "example.org"), "NXDOMAIN");
-    // These nodes have no resolver to pass it on to, which is another answer than "no such name".
+    // These nodes have no upstream resolver, which gives a different response code than NXDOMAIN.
     world.internal = false;
     world.reconcile().await;
     assert_eq!(status(&world, "example.org"), "SERVFAIL");

@@ -1,11 +1,11 @@
-//! Who must not reach whom.
+//! Tests isolation between networks, and anti-spoofing.
 
 use crate::traffic::{ask, connect, connect_within, oracle, serve};
 use crate::world::{World, ip, placed};
 use std::net::UdpSocket;
 use std::time::Duration;
 
-/// Long enough for a packet that would arrive.
+/// Long enough for a packet to arrive, if it is going to.
 const SHORT: Duration = Duration::from_millis(700);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -27,7 +27,7 @@ async fn two_networks_do_not_reach_each_other() {
     assert_eq!(ask(&mut connect(&both, ip("10.5.2.100")).unwrap()), "web.1 10.5.2.4");
     let from = world.netns("ask.1");
     assert_eq!(ask(&mut connect(&from, ip("10.5.1.4")).unwrap()), "both.1 10.5.1.2");
-    // Not even with a route of its own making, by way of a task on both.
+    // Not even with a manual route through a task that is on both.
     oracle(&from, "ip", &["route", "add", "10.5.2.0/24", "via", "10.5.1.4"]);
     for to in ["10.5.2.3", "10.5.2.5", "10.5.2.100"] {
         connect_within(&from, ip(to), SHORT).unwrap_err();
@@ -37,7 +37,7 @@ async fn two_networks_do_not_reach_each_other() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_task_sends_under_another_address_arrives_nowhere() {
+async fn packets_with_a_spoofed_source_are_dropped() {
     let tasks = vec![
         placed("liar.1", 1, &[(1, "10.5.1.2")]),
         placed("near.1", 1, &[(1, "10.5.1.3")]),
@@ -63,7 +63,7 @@ async fn what_a_task_sends_under_another_address_arrives_nowhere() {
             );
             lying.send_to(b"false", at).unwrap();
         }
-        // The lies went first: whoever gets the truth has not got them.
+        // The spoofed packets were sent first: if the genuine one arrives, they were dropped.
         honest.send_to(b"true", at).unwrap();
         let (_, from) = receiver.recv_from(&mut buffer).unwrap();
         assert_eq!(from, honest.local_addr().unwrap());

@@ -1,4 +1,4 @@
-//! Real connections between tasks, and programs of others as oracles.
+//! Test support: real connections between tasks, and external tools as references.
 
 use std::io::{Read, Write};
 use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream};
@@ -7,7 +7,7 @@ use std::time::Duration;
 use std::{io, thread};
 use weft_kernel::netns::Netns;
 
-/// Longer than any answer takes on a busy machine.
+/// Response timeout, generous enough for a busy machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(10);
 pub(crate) const PORT: u16 = 7000;
 
@@ -47,7 +47,7 @@ pub(crate) fn connect_within(netns: &Netns, to: IpAddr, limit: Duration) -> io::
     Ok(stream)
 }
 
-/// Who is at the other end, and whom it takes us for.
+/// Returns the server's name and the client address that it sees.
 pub(crate) fn ask(stream: &mut TcpStream) -> String {
     stream.write_all(b"?").unwrap();
     let mut answer = [0; 32];
@@ -62,7 +62,7 @@ pub(crate) fn oracle(netns: &Netns, program: &str, arguments: &[&str]) -> String
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// The sorted answers to a question, asked as a task asks.
+/// Resolves a name as a task does, and returns the sorted answers.
 pub(crate) fn dig(netns: &Netns, arguments: &[&str]) -> Vec<String> {
     let mut all = vec!["@127.0.0.11", "+short", "+tries=1", "+time=5"];
     all.extend(arguments);

@@ -1,4 +1,4 @@
-//! Virtual addresses across nodes.
+//! Tests virtual IPs across nodes.
 
 use crate::traffic::{PATIENCE, ask, connect, serve};
 use crate::world::{World, ip, placed};
@@ -8,7 +8,7 @@ use std::net::UdpSocket;
 use std::time::{Duration, Instant};
 use weft_proto::spec::VipScheduler;
 
-/// One task that asks on node 1, two that answer on node 2.
+/// Creates one client task on node 1 and two backends on node 2.
 pub(crate) async fn world() -> World {
     let tasks = vec![
         placed("ask.1", 1, &[(1, "10.5.1.2")]),
@@ -114,7 +114,7 @@ async fn an_address_without_backends_is_refused_at_once() {
     assert!(begun.elapsed() < Duration::from_secs(1));
 }
 
-/// A sender that never pauses is refused as by any host, and heard as soon as there is a backend.
+/// A continuous sender is refused as by any host, and gets through as soon as there is a backend.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn datagrams_to_an_address_without_backends_are_refused_until_it_has_one() {
     let mut world = world().await;
@@ -124,7 +124,7 @@ async fn datagrams_to_an_address_without_backends_are_refused_until_it_has_one()
         socket.set_read_timeout(Some(PATIENCE)).unwrap();
         socket
     };
-    // Its own port of that number is not the service's.
+    // The client's own port with the same number must not receive them.
     let _own = bind("ask.1", "0.0.0.0:7000");
     let (from, web) = (bind("ask.1", "0.0.0.0:0"), bind("web.1", "0.0.0.0:7000"));
     from.connect("10.5.1.101:7000").unwrap();
@@ -164,7 +164,7 @@ async fn an_ipv6_network_works_alike() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_caller_stays_with_one_backend_where_the_service_asks_for_that() {
+async fn source_hashing_keeps_a_caller_on_one_backend() {
     let mut world = world().await;
     world.scheduler = VipScheduler::Sh;
     world.reconcile().await;
@@ -175,7 +175,7 @@ async fn a_caller_stays_with_one_backend_where_the_service_asks_for_that() {
     let first = answers();
     assert_eq!(first.len(), 1, "{first:?}");
 
-    // Its own one goes: it stays with the other.
+    // When its backend is removed, it sticks to the other one.
     let gone = first.iter().any(|answer| answer.starts_with("web.1"));
     world.tasks[if gone { 1 } else { 2 }].ready = false;
     world.reconcile().await;
@@ -185,7 +185,7 @@ async fn a_caller_stays_with_one_backend_where_the_service_asks_for_that() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn connections_spread_where_the_one_with_the_fewest_is_asked_for() {
+async fn least_connections_spreads_connections() {
     let mut world = world().await;
     world.scheduler = VipScheduler::Lc;
     world.reconcile().await;

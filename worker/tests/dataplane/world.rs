@@ -1,5 +1,5 @@
-//! Two nodes in one process: a namespace each as their host, joined by a cable, and a data plane on
-//! each. What a manager would tell is made from a list of tasks.
+//! Test support: two nodes in one process, each with a host namespace and a data plane, connected
+//! by a veth pair. Assignments are generated from a list of tasks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -106,7 +106,7 @@ fn spec(networks: impl Iterator<Item = u8>) -> TaskSpec {
 /// A service on a network: name, network, virtual address.
 pub(crate) type Served = (&'static str, u8, Option<&'static str>);
 
-/// Names the backend that the tests of this program run with; nftables where it says nothing.
+/// Environment variable that selects the VIP backend of these tests; nftables by default.
 pub(crate) const BACKEND: &str = "WEFT_TEST_VIP_BACKEND";
 
 #[expect(
@@ -126,23 +126,23 @@ pub(crate) struct World {
     pub(crate) services: Vec<Served>,
     pub(crate) internal: bool,
     pub(crate) scheduler: VipScheduler,
-    /// Whether networks are.
+    /// Whether networks are encrypted.
     pub(crate) encrypted: bool,
-    /// What nodes encrypt with.
+    /// The WireGuard backend of each node.
     pub(crate) with: [Result<WireguardKind, String>; 2],
-    /// What nodes were told last of each other.
+    /// The keys last sent to each node.
     keys: [watch::Sender<Arc<KeyTable>>; 2],
-    /// How often node 1 and node 2 made something again.
+    /// Repair count of each node.
     pub(crate) repairs: [watch::Sender<u64>; 2],
-    /// Whether they have no room for IPv6 between them.
+    /// Whether each node's MTU is too small for IPv6.
     pub(crate) ipv4_only: [watch::Sender<bool>; 2],
-    /// How often nodes compare everything with the kernel.
+    /// Interval of full resyncs with the kernel.
     check_every: Duration,
     /// The subnet of each network.
     subnets: fn(u8) -> String,
-    /// Whether networks have IPv6 addresses beside their others.
+    /// Whether networks are dual-stack.
     pub(crate) ipv6: bool,
-    /// What the addresses of the underlay begin with.
+    /// Prefix of the underlay addresses.
     underlay: &'static str,
 }
 
@@ -174,7 +174,7 @@ impl World {
             ipv6: true,
         };
         world.lay_cable().await;
-        // As a daemon does: the kernel where it can.
+        // Like the daemon, prefer the kernel's WireGuard.
         let found = probe(WireguardChoice::Auto, world.dir.path()).await;
         world.with = [found.clone(), found];
         for node in [1, 2] {
@@ -198,13 +198,13 @@ impl World {
         self
     }
 
-    /// Both daemons start again, and encrypt with this.
+    /// Restarts both daemons with this WireGuard backend.
     pub(crate) async fn encrypt_with(&mut self, with: Result<WireguardKind, String>) {
         self.with = [with.clone(), with];
         self.restart().await;
     }
 
-    /// Both daemons start again, and compare everything with the kernel this often.
+    /// Restarts both daemons with this resync interval.
     pub(crate) async fn check_every(&mut self, every: Duration) {
         self.check_every = every;
         self.restart().await;
@@ -217,7 +217,7 @@ impl World {
         }
     }
 
-    /// Tells a node the keys that it shares with the other one.
+    /// Sends a node the keys that it shares with the other one.
     pub(crate) fn tell_keys(&self, node: usize, epochs: &[u64], active: u64) {
         let other = 3 - node;
         let key = |epoch: &u64| (*epoch, SecretKey::new([u8::try_from(*epoch).unwrap(); 32]));
@@ -234,7 +234,7 @@ impl World {
         self.keys[node - 1].send_replace(Arc::new(table));
     }
 
-    /// As when a node starts with no manager in reach.
+    /// Clears a node's keys, as if it started without a reachable manager.
     pub(crate) fn forget_keys(&self, node: usize) {
         self.keys[node - 1].send_replace(Arc::default());
     }
@@ -243,7 +243,7 @@ impl World {
         Netns::open(self.run_dir(node).join("netns/encryption")).unwrap()
     }
 
-    /// The process that encrypts on a node.
+    /// Connects to a node's userspace WireGuard process.
     pub(crate) fn encryptor(&self, node: usize) -> Client {
         Client::connect(&self.run_dir(node).join("encryption/control.sock")).unwrap()
     }
@@ -327,7 +327,7 @@ impl World {
         Netns::open(self.run_dir(node).join(file)).unwrap()
     }
 
-    /// What the manager tells a node.
+    /// Returns the assignments of a node.
     pub(crate) fn desired(&self, node: usize) -> Desired {
         let own: Vec<_> = self.tasks.iter().filter(|task| task.node == node).collect();
         let networks: BTreeSet<u8> =
@@ -422,13 +422,13 @@ impl Drop for World {
         for node in [1, 2] {
             let socket = self.run_dir(node).join("encryption/control.sock");
             if let Ok(client) = Client::connect(&socket) {
-                // What else could be done on the way out of a failed test?
+                // Best effort.
                 let _ = client.end();
             }
         }
         for dir in ["", "node1/netns", "node2/netns"] {
             for path in Netns::list(self.dir.path().join(dir)).unwrap_or_default() {
-                // What else could be done on the way out of a failed test?
+                // Best effort.
                 let _ = Netns::delete(path);
             }
         }

@@ -79,7 +79,7 @@ async fn a_task_reaches_the_outside_and_published_ports_over_ipv6_with_its_nodes
         let (_, answered) = ask(&b.netns, at, PATIENCE).unwrap();
         assert_eq!(answered.ip(), IpAddr::from(seen), "{at}");
     }
-    // Without a route the task gets an error at once, and falls back to IPv4.
+    // Without a route the task gets an error immediately, and falls back to IPv4.
     let nowhere: IpAddr = "2001:db8::1".parse().unwrap();
     let refused = call(&b.netns, to(nowhere, 80)).err().unwrap();
     assert_ne!(refused.kind(), ErrorKind::TimedOut, "{refused}");
@@ -125,7 +125,7 @@ async fn a_task_reaches_no_other_port_of_a_node_and_no_other_task_over_ipv6() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_task_that_lies_about_its_ipv6_address_is_not_heard() {
+async fn packets_with_a_spoofed_ipv6_source_are_dropped() {
     let mut world = World::new();
     let (one, two) = (world.task(B, &[]), world.task(B, &[]));
     world.settle().await;
@@ -142,7 +142,7 @@ async fn a_task_that_lies_about_its_ipv6_address_is_not_heard() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stranger_who_takes_a_node_for_an_ipv6_router_reaches_no_task() {
+async fn an_external_host_cannot_reach_tasks_by_routing_ipv6_through_a_node() {
     let (world, b, _) = published().await;
     let route = format!("route add {} via {}", weft_proto::ipv6::MESH, world.hosts[B].ip6);
     ip(&world.client, &route);
@@ -152,7 +152,7 @@ async fn a_stranger_who_takes_a_node_for_an_ipv6_router_reaches_no_task() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_host_that_begins_to_forward_goes_on_to_believe_its_routers() {
+async fn a_host_still_accepts_router_advertisements_once_it_forwards() {
     let (world, ..) = published().await;
     let host = &world.hosts[A].netns;
     let setting = |key: &str| weft_kernel::sysctl::get(host, &format!("net/ipv6/conf/{key}"));

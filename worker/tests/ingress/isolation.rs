@@ -150,7 +150,7 @@ async fn a_task_cannot_send_vxlan_to_another_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_task_that_lies_about_its_address_is_not_heard() {
+async fn packets_with_a_spoofed_source_are_dropped() {
     let mut world = World::new();
     let (one, two) = (world.task(B, &[]), world.task(B, &[]));
     world.settle().await;
@@ -170,7 +170,7 @@ fn listening(host: &Netns) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stranger_who_takes_a_node_for_a_router_reaches_no_task() {
+async fn an_external_host_cannot_reach_tasks_by_routing_through_a_node() {
     let mut world = World::new();
     let task = world.task(B, &[]);
     world.publish(Protocol::Tcp, 8080, &[&task]);

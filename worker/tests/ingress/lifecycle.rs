@@ -52,7 +52,7 @@ async fn clear_leaves_everything_as_it_was() {
         host.ingress.clear().await;
         assert!(!host.run_dir.join("netns/ingress").exists());
     }
-    // The rest ends with the task's namespace, and leads nowhere until then.
+    // The rest is destroyed with the task's namespace, and is inert until then.
     for task in &tasks {
         ip(&task.netns, "rule del priority 100");
         ip(&task.netns, "-6 rule del priority 100");
@@ -65,7 +65,7 @@ async fn clear_leaves_everything_as_it_was() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_round_without_news_changes_nothing() {
+async fn a_round_without_changes_changes_nothing() {
     let mut world = World::new();
     let task = world.task(B, &[]);
     world.publish(Protocol::Tcp, 8080, &[&task]);
@@ -82,14 +82,14 @@ async fn a_round_without_news_changes_nothing() {
     assert_eq!(before, everything(&world));
 }
 
-/// systemd's udev gives each link whose address the kernel drew another one, when it gets to it.
+/// systemd's udev asynchronously replaces every MAC address that the kernel generated.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn links_in_the_hosts_namespace_have_addresses_that_udev_leaves_alone() {
     let mut world = World::new();
     let task = world.task(A, &[]);
     world.publish(Protocol::Tcp, 8080, &[&task]);
     world.settle().await;
-    // 3: set by whoever made the link. Ours have an alias.
+    // Type 3 means set by the link's creator. Our links have an alias.
     let script = "mount -t sysfs none /mnt && cd /mnt/class/net && for link in *; do \
                   test -z \"$(cat $link/ifalias)\" || echo $link $(cat $link/addr_assign_type); done";
     let unshare = || {
@@ -101,7 +101,7 @@ async fn links_in_the_hosts_namespace_have_addresses_that_udev_leaves_alone() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_daemon_takes_over_what_is_there_and_connections_live_on() {
+async fn a_new_daemon_adopts_the_state_and_connections_survive() {
     let mut world = World::new();
     let (a, b) = (world.task(A, &[]), world.task(B, &[]));
     world.publish(Protocol::Tcp, 8080, &[&b]);
@@ -124,7 +124,7 @@ async fn a_new_daemon_takes_over_what_is_there_and_connections_live_on() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_others_broke_is_mended_once_it_is_noticed() {
+async fn drift_is_repaired_once_it_is_detected() {
     let mut world = World::new();
     let task = world.task(B, &[]);
     world.publish(Protocol::Tcp, 8080, &[&task]);
@@ -204,7 +204,7 @@ async fn a_node_may_get_another_number() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_a_number_tasks_are_told_why_they_have_to_wait() {
+async fn tasks_get_an_error_while_the_node_has_no_number() {
     let mut world = World::new();
     let task = world.task(B, &[]);
     let tasks = world.hosts[B].tasks.clone();
@@ -219,7 +219,7 @@ async fn without_a_number_tasks_are_told_why_they_have_to_wait() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_address_of_another_nodes_slice_is_refused_to_a_task_alone() {
+async fn an_address_from_another_nodes_slice_fails_only_that_task() {
     let mut world = World::new();
     let (wrong, right) = (world.task(B, &[]), world.task(B, &[]));
     let other = world.hosts[C].slice.at(10);

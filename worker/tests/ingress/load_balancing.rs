@@ -34,7 +34,7 @@ async fn connections_spread_over_all_tasks() {
     for (at, task) in tasks.iter().enumerate() {
         serve(&task.netns, 8000, &format!("task{at}"));
     }
-    // 300 rather than 100: with 100 fair draws one of five is below 10 of 100 in 3 of 100 runs.
+    // Use 300 connections: with 100, one of five backends would get fewer than 10 in 3% of runs.
     let shares: Vec<_> = callers(&world, 300).values().map(Vec::len).collect();
     assert_eq!(shares.len(), 5);
     assert!(shares.iter().all(|share| *share >= 30), "{shares:?}");
@@ -119,9 +119,9 @@ async fn a_udp_flow_of_a_removed_task_goes_to_another_with_its_next_packet() {
     assert_eq!(refused.kind(), ErrorKind::ConnectionRefused);
 }
 
-/// Senders that never pause, like those of syslog and statsd, keep their flow alive for ever.
+/// Senders that never pause, like those of syslog and statsd, keep their flow alive forever.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_udp_sender_older_than_the_port_is_heard_from_its_next_packet_on() {
+async fn a_udp_flow_older_than_the_port_is_delivered_from_its_next_packet() {
     let mut world = World::new();
     let (b, c) = (world.task(B, &[]), world.task(C, &[]));
     world.settle().await;
@@ -163,7 +163,7 @@ async fn a_udp_sender_older_than_the_port_is_heard_from_its_next_packet_on() {
         world.publish(Protocol::Udp, 8080, &[task]);
         world.settle().await;
         assert_eq!(answers(), [Ok(name); 4]);
-        // Whoever empties the rules hands the port back to the host for a moment.
+        // Flushing the rules briefly hands the port back to the host.
         oracle(&inside, "nft", "flush ruleset");
         let _ = answers();
         world.settle().await;
@@ -197,7 +197,8 @@ async fn a_port_without_tasks_is_refused_at_once_whatever_listens_on_the_host() 
         assert_eq!(refused.kind(), ErrorKind::ConnectionRefused, "{at}");
         assert!(begun.elapsed() < GIVE_UP, "{at}");
     }
-    // With a task it answers, although somebody listens; unpublished, the listener has it back.
+    // With a task, the port is served despite the host's listener. Once unpublished, the listener
+    // gets it back.
     world.publish(Protocol::Tcp, 8080, &[&b]);
     world.settle().await;
     serve(&b.netns, 8000, "b");

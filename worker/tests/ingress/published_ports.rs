@@ -78,7 +78,7 @@ async fn a_task_reaches_the_port_at_its_own_node_and_at_another() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_port_of_one_network_is_answered_there_and_left_to_others_elsewhere() {
+async fn a_restricted_port_is_served_in_its_network_and_free_elsewhere() {
     let mut world = World::new();
     let b = world.task(B, &[]);
     serve(&b.netns, 8000, "b");

@@ -175,7 +175,7 @@ impl World {
         self.desired.published.insert((protocol, port), record);
     }
 
-    /// Has every host serve an HTTP route on ports 80 and 443.
+    /// Makes every host serve an HTTP route on ports 80 and 443.
     pub(crate) fn route(&mut self) {
         self.desired.http_router = Some(HttpRouterRecord {
             port: 80,
@@ -206,7 +206,7 @@ impl World {
         }
     }
 
-    /// Reconciles every host after others changed its network, which the data plane notices.
+    /// Invalidates and reconciles every host, as the data plane does when it detects drift.
     pub(crate) async fn mend(&mut self) {
         for host in &mut self.hosts {
             host.ingress.invalidate();

@@ -1,4 +1,5 @@
-//! Reconciler, process runtime and data plane together: real processes in real namespaces.
+//! Tests the reconciler, the process runtime and the data plane together, with real processes and
+//! namespaces.
 #![forbid(unsafe_code)]
 #![expect(
     clippy::unwrap_used,
@@ -96,7 +97,7 @@ async fn open_network(run_dir: &Path) -> DataPlane<NoIngress> {
     DataPlane::open(config, NoIngress).await.unwrap()
 }
 
-/// Leaves nothing behind when the test fails half-way.
+/// Cleans up if the test fails halfway.
 struct Sweep {
     dir: TempDir,
     cgroup_base: String,
@@ -117,7 +118,7 @@ impl Drop for Sweep {
                 let _ = runtime.remove_base_cgroup();
             });
         };
-        // A thread of its own: the test's runtime cannot wait while it unwinds.
+        // Use a separate thread: the test's runtime cannot block while it unwinds.
         let swept = std::thread::scope(|scope| scope.spawn(sweep).join());
         if swept.is_err() {
             eprintln!("left behind: {} and control group {base}", dir.display());
@@ -167,7 +168,7 @@ impl Node {
         }));
     }
 
-    /// The next report of an end or of running.
+    /// Returns the next report of a running or terminated task.
     async fn told(&mut self) -> TaskStatus {
         let wait = async {
             loop {
@@ -205,7 +206,7 @@ impl Node {
         NetnsPaths::below(&self.run_dir).task(task)
     }
 
-    /// As the daemon does it: tasks stay.
+    /// Shuts down like the daemon, leaving tasks running.
     async fn end(self) -> (Arc<ProcessRuntime>, DataPlane<NoIngress>) {
         self.stop.cancel();
         (self.runtime, self.running.await.unwrap())

@@ -34,7 +34,7 @@ fn make(node: &Path) -> io::Result<()> {
     }
     let owner = Mode::S_IRUSR | Mode::S_IWUSR;
     match mknod(node, SFlag::S_IFCHR, owner, makedev(10, 200)) {
-        // Another process was faster.
+        // Another process created it first.
         Ok(()) | Err(Errno::EEXIST) => Ok(()),
         Err(errno) => Err(errno.into()),
     }
@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_that_is_made_twice_opens_as_a_device() {
+    fn creating_the_device_node_is_idempotent() {
         let dir = tempfile::tempdir_in("/dev").unwrap();
         let node = dir.path().join("net/tun");
         make(&node).unwrap();

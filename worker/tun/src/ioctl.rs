@@ -1,5 +1,5 @@
 //! Wraps the ioctls that turn a file of `/dev/net/tun` into a device (`linux/if_tun.h`).
-#![expect(unsafe_code, reason = "nix knows how to make ioctls, and not which of them are sound")]
+#![expect(unsafe_code, reason = "nix generates ioctl wrappers but cannot prove them sound")]
 
 use std::io;
 use std::os::fd::{AsRawFd, BorrowedFd};
@@ -13,7 +13,7 @@ mod raw {
     nix::ioctl_write_ptr_bad!(set_sndbuf, libc::TUNSETSNDBUF, libc::c_int);
 }
 
-/// Creates a device of plain IP packets, without a header before them, with a queue (NAPI).
+/// Creates a device for raw IP packets, without a packet information header, and with a NAPI queue.
 pub(crate) fn set_interface(file: BorrowedFd<'_>, name: &str) -> io::Result<()> {
     let mut request = libc::ifreq {
         ifr_name: zero_ended(name)?,

@@ -22,11 +22,12 @@ pub struct Tun {
 impl Tun {
     /// Creates device `name` in the network namespace of the calling thread.
     ///
-    /// The kernel takes packets as from a network card: from a queue of `room` bytes, metadata
-    /// included, merging consecutive packets of one TCP stream.
+    /// The kernel receives packets as from a NIC: from a queue of `room` bytes, metadata included,
+    /// merging consecutive packets of one TCP stream.
     ///
     /// # Errors
-    /// When the name is too long or taken, when the kernel has no TUN devices, or without the right.
+    /// Fails if the name is too long or taken, the kernel has no TUN support, or permission is
+    /// denied.
     pub fn create(name: &str, room: i32) -> io::Result<Tun> {
         let file = device_node::open()?;
         ioctl::set_interface(file.as_fd(), name)?;
@@ -45,8 +46,8 @@ impl Tun {
     /// Writes a packet, which the kernel receives.
     ///
     /// # Errors
-    /// [`io::ErrorKind::WouldBlock`] while the queue is full; others when the device is down or gone, or this
-    /// is no packet.
+    /// [`io::ErrorKind::WouldBlock`] while the queue is full; others when the device is down or
+    /// gone, or the packet is invalid.
     pub fn send(&self, packet: &[u8]) -> io::Result<()> {
         (&self.file).write(packet).map(|_all_of_it| ())
     }

@@ -8,7 +8,7 @@ use weft_kernel::netlink::{AddressOptions, IfName, Netlink};
 use weft_kernel::netns::Netns;
 use weft_tun::Tun;
 
-/// Queue size in bytes: some packets.
+/// Queue size in bytes: a few packets.
 const ROOM: i32 = 1 << 16;
 
 const OWN: [u8; 4] = [192, 0, 2, 1];
@@ -72,7 +72,7 @@ async fn the_kernel_answers_what_is_sent_to_it_once_the_device_is_up() {
 }
 
 #[test]
-fn a_name_that_no_device_can_have_is_refused() {
+fn an_invalid_name_is_rejected() {
     let refused = Tun::create("a-name-of-sixteen", ROOM).unwrap_err();
     assert_eq!(refused.kind(), ErrorKind::InvalidInput);
 }

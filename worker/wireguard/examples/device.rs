@@ -1,5 +1,5 @@
-//! Runs a WireGuard device by itself, for benchmarks: `device encryptor DIRECTORY`, with the
-//! configuration file and the socket that the daemon's process has.
+//! Runs a WireGuard device standalone, for benchmarks: `device encryptor DIRECTORY`, with the
+//! configuration file and the socket that the daemon's process uses.
 #![forbid(unsafe_code)]
 
 use std::error::Error;
@@ -14,7 +14,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let dir = std::env::args_os().nth(2).ok_or("which directory?")?;
     let dir = PathBuf::from(dir);
     let order: serde_json::Value = serde_json::from_slice(&std::fs::read(dir.join("order.json"))?)?;
-    let text = |key: &str| order[key].as_str().ok_or(format!("no {key} in the order"));
+    let text = |key: &str| order[key].as_str().ok_or(format!("no {key} in the configuration"));
     let listen: SocketAddr = text("listen")?.parse()?;
     let device = Device::start(&Netns::open(text("netns")?)?, "wg0", listen)?;
     let listener = UnixListener::bind(dir.join("control.sock"))?;

@@ -1,9 +1,9 @@
-//! Requests and answers of IPVS's generic netlink family, as `include/uapi/linux/ip_vs.h` lays them
-//! out. Pure.
+//! Encodes requests and decodes responses of the IPVS generic netlink family
+//! (`include/uapi/linux/ip_vs.h`). Pure.
 //!
-//! A generic netlink message begins with the command and a version in the four bytes where netfilter's
-//! have family and resource, so [`Wire`] writes both. Numbers are in the machine's order, ports and
-//! addresses in the network's.
+//! A generic netlink message has its command and version in the four bytes where a netfilter
+//! message has its family and resource, so [`Wire`] writes both. Numbers are in host byte order,
+//! ports and addresses in network byte order.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -56,7 +56,7 @@ const ADDRESS_FAMILY: u16 = 11;
 /// Rewriting of the destination (`IP_VS_CONN_F_MASQ`).
 const MASQUERADE: u32 = 0;
 
-/// The kernel's numbers of the families.
+/// Kernel address family numbers.
 const INET: u16 = 2;
 const INET6: u16 = 10;
 
@@ -147,13 +147,14 @@ fn write_address(addr: IpAddr, wire: &mut Wire) {
     };
     bytes.resize(16, 0);
     wire.bytes(ADDRESS, &bytes);
-    // Port 0: the packet keeps its own.
+    // Port 0 leaves the packet's port unchanged.
     wire.bytes(PORT, &0_u16.to_be_bytes());
     let family = family_number(Family::of(addr));
     wire.bytes(ADDRESS_FAMILY, &family.to_ne_bytes());
 }
 
-/// Reads a service from a listing; `None` for services that no mark selects, which are not ours.
+/// Reads a service from a dump. Returns `None` for services without a firewall mark, which are not
+/// ours.
 pub(super) fn read_service(message: Attributes<'_>) -> Option<Service> {
     let service = message.nested(SERVICE)?;
     let family = match short(service, FAMILY)? {
@@ -166,7 +167,7 @@ pub(super) fn read_service(message: Attributes<'_>) -> Option<Service> {
     Some(Service { key: ServiceKey { family, mark }, scheduler: Scheduler::named(&name) })
 }
 
-/// Reads a backend from a listing of a service of this family.
+/// Reads a backend from a dump of a service of this family.
 pub(super) fn read_backend(message: Attributes<'_>, family: Family) -> Option<Backend> {
     let backend = message.nested(BACKEND)?;
     let bytes = backend.get(ADDRESS)?;
@@ -182,7 +183,7 @@ pub(super) fn read_backend(message: Attributes<'_>, family: Family) -> Option<Ba
     })
 }
 
-/// Reads the timeouts from an answer.
+/// Reads the timeouts from a response.
 pub(super) fn read_timeouts(message: Attributes<'_>) -> Option<Timeouts> {
     let time = |kind| Some(Duration::from_secs(number(message, kind)?.into()));
     Some(Timeouts {
@@ -218,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read_back() {
+    fn encoding_round_trips() {
         for (family, to) in [(Family::V4, "10.5.0.2"), (Family::V6, "fd05::2")] {
             let to: IpAddr = to.parse().unwrap();
             let bytes = written(&Change::AddService(key(family), Scheduler::SourceHash));
@@ -245,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn a_service_that_no_mark_selects_is_not_read() {
+    fn services_without_a_mark_are_skipped() {
         let mut wire = Wire::default();
         wire.nest(SERVICE, |wire| {
             wire.bytes(FAMILY, &INET.to_ne_bytes());

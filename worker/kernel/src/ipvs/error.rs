@@ -9,17 +9,17 @@ use crate::netns::NetnsError;
 
 /// Error of IPVS: one variant per operation.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "the message of each variant says what it is and names its fields")]
+#[allow(missing_docs, reason = "each variant is described by its error message")]
 pub enum IpvsError {
-    #[error("cannot enter the namespace whose balancer is asked for")]
+    #[error("cannot enter the network namespace to configure IPVS")]
     Namespace(#[source] NetnsError),
     #[error("cannot open a generic netlink socket")]
     Open(#[source] io::Error),
     #[error("this kernel has no IPVS (module ip_vs): {0}")]
     Missing(#[source] Errno),
-    #[error("cannot talk to IPVS")]
+    #[error("cannot communicate with IPVS")]
     Talk(#[source] io::Error),
-    #[error("IPVS answered something that cannot be read: {0}")]
+    #[error("invalid response from IPVS: {0}")]
     Shape(&'static str),
     #[error("IPVS refused to list {what}")]
     List {

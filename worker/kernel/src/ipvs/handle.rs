@@ -12,8 +12,8 @@ use crate::netns::Netns;
 use crate::nft::wire;
 use crate::nft::wire::{Attributes, Header, Wire};
 
-/// Generic netlink's control family (`GENL_ID_CTRL`), and its request for the number of another
-/// family.
+/// Generic netlink's control family (`GENL_ID_CTRL`), and its command that resolves a family name
+/// to an ID.
 const CONTROL: u16 = 0x10;
 const GET_FAMILY: u8 = 3;
 const FAMILY_ID: u16 = 1;
@@ -22,7 +22,7 @@ const FAMILY_NAME: u16 = 2;
 /// IPVS of one network namespace. Calls block for as long as the kernel works on them.
 pub struct Ipvs {
     socket: Socket,
-    /// IPVS's number among the generic netlink families of this boot.
+    /// Generic netlink family ID of IPVS, assigned at runtime.
     kind: u16,
     seq: u32,
 }
@@ -34,10 +34,10 @@ impl std::fmt::Debug for Ipvs {
 }
 
 impl Ipvs {
-    /// Connects to IPVS of a namespace. A kernel that has it as a module loads it now.
+    /// Connects to IPVS in a namespace. This loads the kernel module if needed.
     ///
     /// # Errors
-    /// [`IpvsError::Missing`] when the kernel has none.
+    /// Returns [`IpvsError::Missing`] if the kernel has no IPVS.
     pub fn open(netns: &Netns) -> Result<Self, IpvsError> {
         let open = || {
             let mut socket = Socket::new(NETLINK_GENERIC)?;
@@ -54,7 +54,7 @@ impl Ipvs {
             |answer| number = answer.get(FAMILY_ID).and_then(|id| id.try_into().ok()),
         )?
         .map_err(IpvsError::Missing)?;
-        let number = number.ok_or(IpvsError::Shape("a family without a number"))?;
+        let number = number.ok_or(IpvsError::Shape("missing family ID"))?;
         ipvs.kind = u16::from_ne_bytes(number);
         Ok(ipvs)
     }
@@ -62,7 +62,7 @@ impl Ipvs {
     /// Lists all services that are selected by a mark.
     ///
     /// # Errors
-    /// When the kernel refuses.
+    /// Fails if the kernel rejects the request.
     pub fn services(&mut self) -> Result<Vec<Service>, IpvsError> {
         let mut found = Vec::new();
         let each = |answer: Attributes<'_>| found.extend(codec::read_service(answer));
@@ -74,7 +74,7 @@ impl Ipvs {
     /// Lists the backends of a service.
     ///
     /// # Errors
-    /// When the kernel refuses.
+    /// Fails if the kernel rejects the request.
     pub fn backends(&mut self, of: ServiceKey) -> Result<Vec<Backend>, IpvsError> {
         let mut found = Vec::new();
         self.talk(
@@ -90,7 +90,7 @@ impl Ipvs {
     /// Returns the idle timeouts.
     ///
     /// # Errors
-    /// When the kernel refuses.
+    /// Fails if the kernel rejects the request.
     pub fn timeouts(&mut self) -> Result<Timeouts, IpvsError> {
         let mut found = None;
         self.talk(
@@ -100,20 +100,20 @@ impl Ipvs {
             |answer| found = codec::read_timeouts(answer).or(found),
         )?
         .map_err(|source| IpvsError::List { what: "timeouts".to_owned(), source })?;
-        found.ok_or(IpvsError::Shape("a configuration without timeouts"))
+        found.ok_or(IpvsError::Shape("missing timeouts"))
     }
 
     /// Applies one change.
     ///
     /// # Errors
-    /// [`IpvsError::Refused`] names it.
+    /// Returns [`IpvsError::Refused`] if the kernel rejects it.
     pub fn apply(&mut self, change: &Change) -> Result<(), IpvsError> {
         self.talk(codec::command_of(change), 0, |wire| codec::write(change, wire), |_| {})?
             .map_err(|source| IpvsError::Refused { change: *change, source })
     }
 
-    /// Sends one request and passes its answers to `each`, up to the last one. The outer error
-    /// means that communication failed, the inner one that the kernel refused.
+    /// Sends one request and passes each response to `each` until the final message. The outer
+    /// error is a communication failure, the inner one a rejection by the kernel.
     fn talk(
         &mut self,
         command: u8,

@@ -1,6 +1,6 @@
 //! Configures IPVS, the kernel's layer-4 load balancer, in one network namespace: services that are
-//! selected by a firewall mark, and their backends. The small codec over generic netlink is our
-//! own, since no crate has one.
+//! selected by a firewall mark, and their backends. The small generic netlink codec is implemented
+//! here because no crate provides one.
 
 mod codec;
 mod error;
@@ -83,7 +83,7 @@ pub struct Service {
 pub struct Backend {
     /// Address of the backend.
     pub addr: IpAddr,
-    /// Relative weight; with 0 it takes no new connections and keeps those it has.
+    /// Relative weight. With weight 0 the backend gets no new connections but keeps existing ones.
     pub weight: u32,
     /// Number of its connections, including those that are closing.
     pub connections: u32,

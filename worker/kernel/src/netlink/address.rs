@@ -21,9 +21,9 @@ pub struct AddressOptions {
 /// An address as observed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Address {
-    /// The link that has it.
+    /// The link that the address is assigned to.
     pub link: LinkIndex,
-    /// The address and the length of its subnet.
+    /// The address and its prefix length.
     pub net: IpNet,
     /// True during duplicate address detection: the address is not usable yet.
     pub tentative: bool,
@@ -35,7 +35,7 @@ impl Netlink {
     /// Lists all addresses of the namespace, IPv4 and IPv6.
     ///
     /// # Errors
-    /// When the kernel refuses.
+    /// Fails if the kernel rejects the request.
     pub async fn addresses(&self) -> Result<Vec<Address>, NetlinkError> {
         let request = RouteNetlinkMessage::GetAddress(AddressMessage::default());
         let pick = |answer| {
@@ -51,7 +51,7 @@ impl Netlink {
     /// Returns the link that has `ip`; `None` if no link of this namespace does.
     ///
     /// # Errors
-    /// When the kernel refuses.
+    /// Fails if the kernel rejects the request.
     pub async fn owner_of(&self, ip: IpAddr) -> Result<Option<Link>, NetlinkError> {
         let addresses = self.addresses().await?;
         match addresses.iter().find(|address| address.net.addr() == ip) {
@@ -62,10 +62,10 @@ impl Netlink {
 }
 
 impl Device {
-    /// Adds an address, or sets the options of the one that is there.
+    /// Adds an address, or updates its options if it exists.
     ///
     /// # Errors
-    /// When the link is gone or the address is not one a link can have.
+    /// Fails if the link is gone or the address is invalid for a link.
     pub async fn add_address(
         &self,
         address: IpNet,
@@ -90,7 +90,7 @@ impl Device {
     /// Deletes an address. Idempotent.
     ///
     /// # Errors
-    /// When the kernel refuses.
+    /// Fails if the kernel rejects the request.
     pub async fn delete_address(&self, address: IpNet) -> Result<(), NetlinkError> {
         let handle = self.netlink().handle.address();
         let mut request = handle.add(self.index().0, address.addr(), address.prefix_len());
@@ -104,7 +104,7 @@ impl Device {
     /// Lists the addresses of this link.
     ///
     /// # Errors
-    /// When the kernel refuses.
+    /// Fails if the kernel rejects the request.
     pub async fn addresses(&self) -> Result<Vec<Address>, NetlinkError> {
         let all = self.netlink().addresses().await?;
         Ok(all.into_iter().filter(|address| address.link == self.index()).collect())

@@ -48,7 +48,7 @@ impl Device {
     /// Reads the link's current state.
     ///
     /// # Errors
-    /// With [`Cause::NoSuchLink`] when it is gone.
+    /// Fails with [`Cause::NoSuchLink`] if it is gone.
     pub async fn observe(&self) -> Result<Link, NetlinkError> {
         let link = self.netlink.link_by_index(self.index).await?;
         link.ok_or_else(|| {
@@ -60,7 +60,7 @@ impl Device {
     /// Sets the link up.
     ///
     /// # Errors
-    /// When the link is gone, or cannot start (as a VXLAN device whose port is taken).
+    /// Fails if the link is gone, or cannot come up (e.g. a VXLAN device whose port is in use).
     pub async fn set_up(&self) -> Result<(), NetlinkError> {
         self.change(|| Operation::SetUp { link: self.name.clone() }, LinkMessageBuilder::up).await
     }
@@ -68,7 +68,7 @@ impl Device {
     /// Sets the link down.
     ///
     /// # Errors
-    /// When the link is gone.
+    /// Fails if the link is gone.
     pub async fn set_down(&self) -> Result<(), NetlinkError> {
         self.change(|| Operation::SetDown { link: self.name.clone() }, LinkMessageBuilder::down)
             .await
@@ -77,7 +77,7 @@ impl Device {
     /// Sets the MTU in bytes.
     ///
     /// # Errors
-    /// When the link is gone or cannot carry that.
+    /// Fails if the link is gone or does not support this MTU.
     pub async fn set_mtu(&self, mtu: u32) -> Result<(), NetlinkError> {
         self.change(|| Operation::SetMtu { link: self.name.clone(), mtu }, |link| link.mtu(mtu))
             .await
@@ -86,7 +86,7 @@ impl Device {
     /// Sets the Ethernet address.
     ///
     /// # Errors
-    /// When the link is gone or refuses the address.
+    /// Fails if the link is gone or refuses the address.
     pub async fn set_mac(&self, mac: Mac) -> Result<(), NetlinkError> {
         self.change(
             || Operation::SetMac { link: self.name.clone(), mac },
@@ -98,7 +98,7 @@ impl Device {
     /// Marks the link as ours. The alias stays when the link moves to another namespace.
     ///
     /// # Errors
-    /// When the link is gone.
+    /// Fails if the link is gone.
     pub async fn mark_owned(&self, alias: &Alias) -> Result<(), NetlinkError> {
         self.change(
             || Operation::MarkOwned { link: self.name.clone() },
@@ -111,7 +111,7 @@ impl Device {
     /// another namespace.
     ///
     /// # Errors
-    /// When the link is gone or has no IPv6, as in a kernel without it, and below 1280 bytes.
+    /// Fails if the link is gone or has no IPv6 (no kernel support, or an MTU below 1280).
     pub async fn disable_address_generation(&self) -> Result<(), NetlinkError> {
         self.change(
             || Operation::DisableAddressGeneration { link: self.name.clone() },
@@ -123,7 +123,7 @@ impl Device {
     /// Makes the link a port of `bridge`.
     ///
     /// # Errors
-    /// When either is gone, or `bridge` takes no ports.
+    /// Fails if either is gone, or `bridge` cannot have ports.
     pub async fn set_master(&self, bridge: &Device) -> Result<(), NetlinkError> {
         self.change(
             || Operation::SetMaster { link: self.name.clone(), master: bridge.name.clone() },
@@ -135,7 +135,7 @@ impl Device {
     /// Detaches the link from its bridge.
     ///
     /// # Errors
-    /// When the link is gone.
+    /// Fails if the link is gone.
     pub async fn clear_master(&self) -> Result<(), NetlinkError> {
         self.change(
             || Operation::ClearMaster { link: self.name.clone() },
@@ -148,7 +148,7 @@ impl Device {
     /// down.
     ///
     /// # Errors
-    /// When the link is gone, up on an old kernel, or the name is taken.
+    /// Fails if the link is gone, up on an old kernel, or the name is taken.
     pub async fn rename(&self, to: IfName) -> Result<Device, NetlinkError> {
         self.change(
             || Operation::Rename { link: self.name.clone(), to: to.clone() },
@@ -159,10 +159,10 @@ impl Device {
     }
 
     /// Moves the link into the namespace of `to` and returns its handle there. The kernel sets it
-    /// down and forgets its addresses, routes, neighbours and bridge on the way.
+    /// down and clears its addresses, routes, neighbours and bridge membership.
     ///
     /// # Errors
-    /// When the link is gone, cannot move, or its name is taken there.
+    /// Fails if the link is gone, cannot move, or its name is taken there.
     pub async fn move_to(&self, to: &Netlink) -> Result<Device, NetlinkError> {
         self.change(
             || Operation::Move { link: self.name.clone(), to: to.netns().location().clone() },
@@ -174,11 +174,12 @@ impl Device {
 
     /// Deletes the link. Idempotent.
     ///
-    /// On a thread for it: the kernel waits within the call until nobody uses the link, up to a tenth of a second.
-    /// The threads of a manager would miss their heartbeats while they delete the links of many tasks.
+    /// Runs on a blocking thread because the kernel waits, for up to 100 ms, until the link is
+    /// unused. On runtime threads, deleting the links of many tasks would make a manager miss its
+    /// heartbeats.
     ///
     /// # Errors
-    /// When the link cannot be deleted (as `lo` and hardware).
+    /// Fails if the link cannot be deleted (e.g. `lo` or a physical device).
     pub async fn delete(&self) -> Result<(), NetlinkError> {
         let mut link = LinkMessage::default();
         link.header.index = self.index.0;
@@ -188,7 +189,7 @@ impl Device {
             Ok(Ok(Err(refusal))) if refusal.raw_os_error() == Some(ENODEV) => Ok(()),
             Ok(Ok(answer)) => answer.map_err(Cause::Kernel),
             Ok(Err(cause)) => Err(Cause::Namespace(cause)),
-            // The runtime ends.
+            // The runtime is shutting down.
             Err(_) => Err(Cause::Closed),
         };
         self.netlink.with_operation(|| Operation::DeleteLink { link: self.name.clone() }, answer)
@@ -209,7 +210,7 @@ impl Netlink {
     /// Deletes the link called `name`. Idempotent.
     ///
     /// # Errors
-    /// When the link cannot be deleted.
+    /// Fails if the link cannot be deleted.
     pub async fn delete_link(&self, name: &IfName) -> Result<(), NetlinkError> {
         match self.find_device(name).await? {
             Some(device) => device.delete().await,

@@ -1,4 +1,4 @@
-//! Creates links, or adopts existing ones: each `ensure_*` leaves the link as its spec says and
+//! Creates links, or adopts existing ones: each `ensure_*` makes the link match its spec and
 //! changes only what differs. New links are down, carry their alias, and get no automatic IPv6
 //! address.
 
@@ -13,7 +13,7 @@ use super::{
     Vni, VxlanState,
 };
 
-/// Hop limit of outer packets: they cross routers between nodes; Linux's own default for packets.
+/// TTL of outer packets, which may cross routers between nodes. This is the Linux default.
 const VXLAN_TTL: u8 = 64;
 
 /// Returns the bytes that VXLAN adds to an IP packet: the inner Ethernet header (14), the VXLAN
@@ -30,9 +30,9 @@ pub const fn vxlan_overhead(underlay: Family) -> u32 {
 /// Bridge to create: without multicast snooping, so that it needs no querier.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BridgeSpec {
-    /// Its name.
+    /// Interface name.
     pub name: IfName,
-    /// Alias that tells its purpose.
+    /// Alias that records the link's purpose.
     pub alias: Alias,
     /// MTU in bytes.
     pub mtu: u32,
@@ -41,9 +41,9 @@ pub struct BridgeSpec {
 /// VXLAN device to create: without learning, with an explicit source address and UDP checksums.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VxlanSpec {
-    /// Its name.
+    /// Interface name.
     pub name: IfName,
-    /// Alias that tells its purpose.
+    /// Alias that records the link's purpose.
     pub alias: Alias,
     /// The network identifier.
     pub vni: Vni,
@@ -53,20 +53,20 @@ pub struct VxlanSpec {
     pub port: u16,
     /// Largest inner packet in bytes.
     pub mtu: u32,
-    /// Ethernet address; the kernel draws one if absent.
+    /// MAC address; random if absent.
     pub mac: Option<Mac>,
 }
 
 /// End of a veth pair to create.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VethEnd {
-    /// Its name.
+    /// Interface name.
     pub name: IfName,
-    /// Alias that tells its purpose.
+    /// Alias that records the link's purpose.
     pub alias: Alias,
     /// MTU in bytes.
     pub mtu: u32,
-    /// Ethernet address; the kernel draws one if absent.
+    /// MAC address; random if absent.
     pub mac: Option<Mac>,
 }
 
@@ -74,7 +74,7 @@ impl Netlink {
     /// Creates or adopts a bridge.
     ///
     /// # Errors
-    /// A conflict when another kind of link has the name; otherwise what the kernel refused.
+    /// Returns a conflict if another kind of link has the name, or the kernel's error.
     pub async fn ensure_bridge(&self, spec: &BridgeSpec) -> Result<Device, NetlinkError> {
         let operation = || Operation::CreateBridge { link: spec.name.clone() };
         let found = match self.link(&spec.name).await? {
@@ -97,11 +97,12 @@ impl Netlink {
 
     /// Creates or adopts a VXLAN device inside the namespace of `into`. The UDP socket of its outer
     /// packets permanently belongs to the namespace of `self`: nothing in `into` can reach the
-    /// underlay by it.
+    /// underlay through it.
     ///
     /// # Errors
-    /// A conflict when the link there has another identifier, source or port: delete it first.
-    /// That an identifier is taken on this port in the underlay's namespace shows as `EEXIST`.
+    /// Returns a conflict if the existing link has a different VNI, source or port: delete it
+    /// first. Fails with `EEXIST` if the VNI is already in use on this port in the underlay's
+    /// namespace.
     pub async fn ensure_vxlan(
         &self,
         spec: &VxlanSpec,
@@ -131,7 +132,8 @@ impl Netlink {
     /// datagrams permanently belongs to the namespace of `self`.
     ///
     /// # Errors
-    /// A conflict when another kind of link has the name; `EOPNOTSUPP` on a kernel without WireGuard.
+    /// Returns a conflict if another kind of link has the name. Fails with `EOPNOTSUPP` on a kernel
+    /// without WireGuard.
     pub async fn ensure_wireguard(
         &self,
         name: &IfName,
@@ -156,10 +158,11 @@ impl Netlink {
         into.sync_link(&found, alias, mtu, None).await
     }
 
-    /// Adopts a link that another program made, as [`Netlink::ensure_bridge`] adopts one of ours.
+    /// Adopts a link that another program created, as [`Netlink::ensure_bridge`] adopts one of
+    /// ours.
     ///
     /// # Errors
-    /// When there is no such link.
+    /// Fails if there is no such link.
     pub async fn adopt_link(
         &self,
         name: &IfName,
@@ -174,7 +177,7 @@ impl Netlink {
     /// Returns this end and the other.
     ///
     /// # Errors
-    /// A conflict when one of the names belongs to a link that is not an end of this pair.
+    /// Returns a conflict if one of the names belongs to a link that is not an end of this pair.
     pub async fn ensure_veth(
         &self,
         here: &VethEnd,
@@ -218,7 +221,7 @@ impl Netlink {
         mac: Option<Mac>,
     ) -> Result<Device, NetlinkError> {
         let device = Device::new(self, link.name.clone(), link.index);
-        // The alias first: if the rest fails, the leftover is recognised.
+        // Set the alias first, so that the link is recognized as ours if a later step fails.
         if link.alias.as_deref() != Some(alias.as_str()) {
             device.mark_owned(alias).await?;
         }

@@ -1,5 +1,5 @@
-//! Lists kernel objects. The kernel marks a listing during which objects came or went, since it may
-//! lack some that were there all the time; such a listing is repeated.
+//! Dumps kernel objects. If objects are added or removed during a dump, it may miss unchanged ones.
+//! The kernel flags it as interrupted, and it is retried.
 
 use std::io;
 
@@ -12,12 +12,12 @@ use rtnetlink::packet_route::RouteNetlinkMessage;
 
 use super::{Cause, Netlink};
 
-/// Attempts before giving up on objects that keep changing. A listing takes microseconds, so only
-/// a host that never rests needs more than two.
+/// Maximum attempts while objects keep changing. A dump takes microseconds, so only a host under
+/// constant change needs more than two.
 const TRIES: u32 = 20;
 
 impl Netlink {
-    /// Lists what `request` asks for. `pick` takes the objects out of the answers.
+    /// Dumps the objects selected by `request`. `pick` extracts them from the responses.
     pub(super) async fn dump<T>(
         &self,
         request: RouteNetlinkMessage,
@@ -48,7 +48,7 @@ where
     Err(Cause::Restless { tries: TRIES })
 }
 
-/// Reads one listing; `None` if it was interrupted.
+/// Reads one dump; `None` if it was interrupted.
 async fn read<T>(
     answers: impl Stream<Item = NetlinkMessage<RouteNetlinkMessage>>,
     pick: impl Fn(RouteNetlinkMessage) -> Option<T>,
@@ -102,7 +102,7 @@ mod tests {
         answer
     }
 
-    /// Lists link numbers from a kernel that gives these listings one after another.
+    /// Dumps link indexes from a fake kernel that returns these dumps in order.
     fn list(listings: Vec<Vec<Answer>>) -> Result<Vec<u32>, Cause> {
         let mut listings = listings.into_iter();
         let pick = |message| {
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn a_listing_that_was_interrupted_is_repeated() {
+    fn an_interrupted_dump_is_retried() {
         let listings = vec![
             vec![link(1), interrupted(link(3)), done(0)],
             vec![link(1), interrupted(done(0))],
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_listing_that_never_comes_to_rest_is_an_error_and_so_is_half_of_one() {
+    fn an_always_interrupted_or_truncated_dump_is_an_error() {
         let restless = vec![vec![link(1), interrupted(done(0))]; 100];
         assert!(matches!(list(restless), Err(Cause::Restless { .. })));
         let failed = list(vec![vec![link(1), done(-nix::libc::ENOENT)]]);

@@ -22,7 +22,7 @@ pub struct NetlinkError {
 }
 
 impl NetlinkError {
-    /// Returns the kernel's error number, if the kernel refused.
+    /// Returns the errno if the kernel rejected the request.
     #[must_use]
     pub fn errno(&self) -> Option<i32> {
         match &self.cause {
@@ -37,7 +37,7 @@ impl NetlinkError {
         }
     }
 
-    /// Returns true if the link does not exist (any more).
+    /// Returns true if the link does not exist (anymore).
     #[must_use]
     pub fn is_missing_link(&self) -> bool {
         matches!(self.cause, Cause::NoSuchLink) || self.errno() == Some(nix::libc::ENODEV)
@@ -56,7 +56,7 @@ pub enum Cause {
     /// No link of that name or index.
     #[error("there is no such link")]
     NoSuchLink,
-    /// A link of that name is there, but something that is fixed at creation differs.
+    /// A link with that name exists, but differs in a property that is fixed at creation.
     #[error("a link of that name exists with another {what}: {found}")]
     Differs {
         /// Property that differs.
@@ -64,7 +64,7 @@ pub enum Cause {
         /// Value of the existing link.
         found: String,
     },
-    /// The kernel refused.
+    /// The kernel rejected the request.
     #[error("{0}")]
     Kernel(io::Error),
     /// The namespace could not be entered.
@@ -73,17 +73,17 @@ pub enum Cause {
     /// Called outside an async runtime.
     #[error("there is no async runtime to serve the netlink socket")]
     NoRuntime,
-    /// The connection's task has ended.
+    /// The task that drives the connection has exited.
     #[error("the netlink connection is closed")]
     Closed,
-    /// Objects came or went during each attempt to list them.
+    /// Every dump attempt was interrupted by changes.
     #[error("the objects changed during each of {tries} listings")]
     Restless {
         /// Number of attempts.
         tries: u32,
     },
-    /// An answer that makes no sense.
-    #[error("the kernel's answer was not understood: {0}")]
+    /// A malformed response.
+    #[error("invalid response from the kernel: {0}")]
     Protocol(String),
 }
 
@@ -101,7 +101,7 @@ impl From<rtnetlink::Error> for Cause {
 
 /// Netlink operation with its object.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[allow(missing_docs, reason = "each variant reads as its Display, which is below")]
+#[allow(missing_docs, reason = "each variant is described by its Display implementation below")]
 pub enum Operation {
     Connect,
     ListLinks,
@@ -159,7 +159,7 @@ impl fmt::Display for Operation {
             Self::SetMac { link, mac } => write!(f, "set the address of link {link} to {mac}"),
             Self::MarkOwned { link } => write!(f, "set the alias of link {link}"),
             Self::DisableAddressGeneration { link } => {
-                write!(f, "keep link {link} from making IPv6 addresses itself")
+                write!(f, "disable IPv6 address generation on link {link}")
             }
             Self::SetMaster { link, master } => write!(f, "attach link {link} to {master}"),
             Self::ClearMaster { link } => write!(f, "detach link {link}"),

@@ -20,7 +20,7 @@ pub enum FdbVia {
     Tunnel(IpAddr),
     /// The bridge sends frames out of this port; static entry.
     Port,
-    /// The bridge sends frames out of this port; learnt from traffic.
+    /// The bridge sends frames out of this port; learned from traffic.
     Learnt,
     /// Address of the port itself.
     Own,
@@ -40,7 +40,8 @@ impl Device {
     /// entry.
     ///
     /// # Errors
-    /// When the link is gone or no VXLAN device, or `to` is of another family than its `local`.
+    /// Fails if the link is gone or is not a VXLAN device, or if `to` and its `local` differ in
+    /// address family.
     pub async fn set_tunnel_entry(&self, mac: Mac, to: IpAddr) -> Result<(), NetlinkError> {
         let request = self.entry(mac).destination(to).flags(NeighbourFlags::Own);
         let answer = request.replace().execute().await;
@@ -51,7 +52,7 @@ impl Device {
     /// Deletes the tunnel entry for `mac`. Idempotent.
     ///
     /// # Errors
-    /// When the kernel refuses.
+    /// Fails if the kernel rejects the request.
     pub async fn delete_tunnel_entry(&self, mac: Mac) -> Result<(), NetlinkError> {
         self.delete_entry(mac, NeighbourFlags::Own).await
     }
@@ -60,7 +61,7 @@ impl Device {
     /// port learns.
     ///
     /// # Errors
-    /// When the link is gone or no port of a bridge.
+    /// Fails if the link is gone or is not a bridge port.
     pub async fn set_port_entry(&self, mac: Mac) -> Result<(), NetlinkError> {
         // `bridge fdb .. static`: an entry that does not age; "permanent" would mean the port's own.
         let request = self.entry(mac).state(NeighbourState::Noarp);
@@ -72,7 +73,7 @@ impl Device {
     /// Deletes the bridge's entry for `mac` at this port. Idempotent.
     ///
     /// # Errors
-    /// When the kernel refuses.
+    /// Fails if the kernel rejects the request.
     pub async fn delete_port_entry(&self, mac: Mac) -> Result<(), NetlinkError> {
         self.delete_entry(mac, NeighbourFlags::Controller).await
     }
@@ -81,7 +82,7 @@ impl Device {
     /// VXLAN device, its tunnel entries. Sorted.
     ///
     /// # Errors
-    /// When the kernel refuses.
+    /// Fails if the kernel rejects the request.
     pub async fn fdb(&self) -> Result<Vec<FdbEntry>, NetlinkError> {
         let mut request = NeighbourMessage::default();
         request.header.family = AddressFamily::Bridge;
@@ -129,7 +130,7 @@ fn read(message: &NeighbourMessage) -> Option<FdbEntry> {
     let via = if let Some(to) = tunnel {
         FdbVia::Tunnel(to)
     } else if message.header.flags.contains(NeighbourFlags::Own) {
-        // Multicast groups of the device, which nobody set.
+        // The device's own multicast groups, not configured entries.
         return None;
     } else if state == NeighbourState::Permanent {
         FdbVia::Own

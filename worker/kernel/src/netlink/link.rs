@@ -5,8 +5,8 @@ use std::net::IpAddr;
 
 use super::{Alias, IfName, Mac, PortFlags, Vni};
 
-/// Index of a link in its namespace. The kernel does not reuse an index soon, but it does not
-/// outlive the link.
+/// Index of a link in its namespace. It is valid only while the link exists, although the kernel
+/// does not reuse it soon.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct LinkIndex(pub u32);
 
@@ -34,7 +34,7 @@ pub enum LinkKind {
     Wireguard,
     /// A TUN or TAP device.
     Tun,
-    /// Any other kind, as the kernel calls it.
+    /// Any other kind, with the kernel's name for it.
     Other(String),
 }
 
@@ -70,15 +70,15 @@ pub struct VxlanState {
 pub enum OperState {
     /// Ready to carry traffic.
     Up,
-    /// The driver does not say; most virtual devices when up.
+    /// Not reported by the driver. Most virtual devices are in this state when up.
     Unknown,
-    /// The layer below is missing, as on a veth whose other end is down.
+    /// The lower layer is down, e.g. on a veth whose peer is down.
     LowerDown,
     /// Not ready for another reason.
     Down,
 }
 
-/// Traffic since the link was made.
+/// Traffic counters since the link was created.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
     /// Frames received.
@@ -89,9 +89,9 @@ pub struct Counters {
     pub rx_bytes: u64,
     /// Bytes sent.
     pub tx_bytes: u64,
-    /// Frames dropped on arrival.
+    /// Incoming frames dropped.
     pub rx_dropped: u64,
-    /// Frames dropped on departure.
+    /// Outgoing frames dropped.
     pub tx_dropped: u64,
     /// Damaged frames received.
     pub rx_errors: u64,
@@ -102,9 +102,9 @@ pub struct Counters {
 /// A link as observed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Link {
-    /// Its number in its namespace.
+    /// Interface index in its namespace.
     pub index: LinkIndex,
-    /// Its name.
+    /// Interface name.
     pub name: IfName,
     /// Type of the link.
     pub kind: LinkKind,
@@ -112,7 +112,7 @@ pub struct Link {
     pub mtu: u32,
     /// Ethernet address; absent on devices without one.
     pub mac: Option<Mac>,
-    /// Alias as the kernel has it, ours or not.
+    /// The raw alias, whether or not we set it.
     pub alias: Option<String>,
     /// True if it is set up administratively.
     pub up: bool,
@@ -120,15 +120,15 @@ pub struct Link {
     pub oper: OperState,
     /// The bridge it is a port of.
     pub master: Option<LinkIndex>,
-    /// The link below or at the other end; in another namespace if `peer_netns` is set.
+    /// The lower link or veth peer; in another namespace if `peer_netns` is set.
     pub peer: Option<LinkIndex>,
-    /// This namespace's number for the namespace of the peer, or of a VXLAN device's socket.
+    /// Local ID (nsid) of the namespace of the peer, or of a VXLAN device's socket.
     pub peer_netns: Option<i32>,
     /// True if the kernel adds automatic IPv6 addresses; `None` without IPv6.
     pub generates_addresses: Option<bool>,
     /// Port flags, if it is a port of a bridge.
     pub port: Option<PortFlags>,
-    /// Traffic so far.
+    /// Traffic counters.
     pub counters: Counters,
 }
 

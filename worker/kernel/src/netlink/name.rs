@@ -6,21 +6,22 @@ use std::str::FromStr;
 /// Invalid name, alias or number.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadName {
-    /// Refused by `dev_valid_name` of the kernel.
-    #[error("`{0}` is no interface name: 1 to 15 bytes without `/`, `:` or white space")]
+    /// Rejected by the kernel's `dev_valid_name`.
+    #[error("`{0}` is not a valid interface name: expected 1 to 15 bytes without `/`, `:` or \
+         whitespace")]
     Interface(String),
     /// Not six hexadecimal pairs.
-    #[error("`{0}` is no MAC address: expected six pairs as 02:00:0a:05:00:02")]
+    #[error("`{0}` is not a valid MAC address: expected six hex pairs, e.g. 02:00:0a:05:00:02")]
     Mac(String),
     /// Longer than the kernel stores.
     #[error("alias `{0}` is longer than 250 bytes or contains a control character")]
     Alias(String),
     /// More than 24 bits.
-    #[error("{0} is no VXLAN network identifier: it has 24 bits")]
+    #[error("{0} is not a valid VXLAN network identifier: it must fit in 24 bits")]
     Vni(u32),
 }
 
-/// The name of an interface: at most 15 bytes (`IFNAMSIZ` less its end), no `/`, `:`, white space.
+/// An interface name: at most 15 bytes (`IFNAMSIZ` minus the NUL), without `/`, `:` or whitespace.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct IfName(Box<str>);
 
@@ -28,10 +29,10 @@ impl IfName {
     /// Longest name in bytes.
     pub const MAX: usize = 15;
 
-    /// Checks `name` as the kernel will.
+    /// Validates `name` by the kernel's rules.
     ///
     /// # Errors
-    /// [`BadName::Interface`] with the name.
+    /// Returns [`BadName::Interface`] if it is invalid.
     pub fn new(name: impl AsRef<str>) -> Result<Self, BadName> {
         let name = name.as_ref();
         let fits = (1..=Self::MAX).contains(&name.len()) && name != "." && name != "..";
@@ -95,7 +96,7 @@ impl fmt::Display for Mac {
 }
 
 /// Alias that every link of ours carries: `weft:` and its purpose. It survives restarts and moves
-/// between namespaces, so that leftovers are recognised.
+/// between namespaces, so that leftovers are recognized.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Alias(Box<str>);
 
@@ -136,7 +137,7 @@ impl Vni {
     /// Checks that `id` has at most 24 bits.
     ///
     /// # Errors
-    /// [`BadName::Vni`] with the number.
+    /// Returns [`BadName::Vni`] otherwise.
     pub fn new(id: u32) -> Result<Self, BadName> {
         if id < 1 << 24 { Ok(Self(id)) } else { Err(BadName::Vni(id)) }
     }
@@ -159,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn interface_names_the_kernel_refuses_are_refused_here() {
+    fn interface_names_are_validated_like_the_kernel_does() {
         for bad in ["", ".", "..", "a/b", "a b", "a:b", "sixteen-bytes-xx"] {
             assert_eq!(IfName::new(bad), Err(BadName::Interface(bad.to_owned())));
         }
@@ -167,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mac_reads_back_as_it_prints() {
+    fn a_mac_round_trips_through_display() {
         let mac = Mac([2, 0, 10, 5, 0, 255]);
         assert_eq!(mac.to_string(), "02:00:0a:05:00:ff");
         assert_eq!("02:00:0a:05:00:ff".parse(), Ok(mac));
@@ -177,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_vni_of_25_bits_is_refused() {
+    fn a_vni_of_25_bits_is_rejected() {
         assert!(Vni::new(0xff_ffff).is_ok());
         assert_eq!(Vni::new(0x100_0000), Err(BadName::Vni(0x100_0000)));
     }

@@ -14,11 +14,11 @@ use super::{Device, Mac, NetlinkError, Operation, ignore_errnos};
 /// A neighbour as observed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Neighbour {
-    /// Its address.
+    /// IP address.
     pub ip: IpAddr,
-    /// Its Ethernet address; absent while it is being resolved.
+    /// MAC address; absent while it is being resolved.
     pub mac: Option<Mac>,
-    /// True if the entry is static rather than learnt.
+    /// True if the entry is static rather than learned.
     pub permanent: bool,
 }
 
@@ -26,7 +26,7 @@ impl Device {
     /// Sets a permanent neighbour, replacing another entry for `ip`.
     ///
     /// # Errors
-    /// When the link is gone.
+    /// Fails if the link is gone.
     pub async fn set_neighbour(&self, ip: IpAddr, mac: Mac) -> Result<(), NetlinkError> {
         let request = self.netlink().handle.neighbours().add(self.index().0, ip);
         let answer = request.link_layer_address(&mac.0).replace().execute().await;
@@ -37,7 +37,7 @@ impl Device {
     /// Deletes a neighbour. Idempotent.
     ///
     /// # Errors
-    /// When the kernel refuses.
+    /// Fails if the kernel rejects the request.
     pub async fn delete_neighbour(&self, ip: IpAddr) -> Result<(), NetlinkError> {
         let handle = self.netlink().handle.neighbours();
         let message = std::mem::take(handle.add(self.index().0, ip).message_mut());
@@ -50,7 +50,7 @@ impl Device {
     /// Lists the neighbours on this link, IPv4 and IPv6, without multicast addresses and the like.
     ///
     /// # Errors
-    /// When the kernel refuses.
+    /// Fails if the kernel rejects the request.
     pub async fn neighbours(&self) -> Result<Vec<Neighbour>, NetlinkError> {
         let operation = || Operation::ListNeighbours { link: self.name().clone() };
         let mut found = Vec::new();
@@ -89,7 +89,7 @@ fn read(message: &NeighbourMessage) -> Option<Neighbour> {
     Some(Neighbour { ip: ip?, mac, permanent })
 }
 
-/// Reads an address. Forwarding entries come without a family: there the length decides.
+/// Reads an address. FDB entries have no address family, so their length determines it.
 pub(crate) fn read_ip(address: &NeighbourAddress) -> Option<IpAddr> {
     if let NeighbourAddress::Inet(ip) = address {
         return Some(IpAddr::V4(*ip));

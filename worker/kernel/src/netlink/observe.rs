@@ -19,7 +19,7 @@ impl Netlink {
     /// Lists all links of the namespace, in the order of their indexes.
     ///
     /// # Errors
-    /// When the kernel refuses.
+    /// Fails if the kernel rejects the request.
     pub async fn links(&self) -> Result<Vec<Link>, NetlinkError> {
         let request = RouteNetlinkMessage::GetLink(LinkMessage::default());
         let pick = |answer| {
@@ -35,7 +35,7 @@ impl Netlink {
     /// Reads the link called `name`, or `None`.
     ///
     /// # Errors
-    /// When the kernel refuses.
+    /// Fails if the kernel rejects the request.
     pub async fn link(&self, name: &IfName) -> Result<Option<Link>, NetlinkError> {
         let answer = self.handle.link().get().match_name(name.as_str()).execute();
         self.one(|| Operation::ReadLink { link: name.clone() }, answer).await
@@ -44,7 +44,7 @@ impl Netlink {
     /// Reads the link with this index, or `None`.
     ///
     /// # Errors
-    /// When the kernel refuses.
+    /// Fails if the kernel rejects the request.
     pub async fn link_by_index(&self, index: LinkIndex) -> Result<Option<Link>, NetlinkError> {
         let answer = self.handle.link().get().match_index(index.0).execute();
         self.one(|| Operation::ReadLinkByIndex { index }, answer).await
@@ -53,7 +53,7 @@ impl Netlink {
     /// Returns a handle for changing the link called `name`, or `None`.
     ///
     /// # Errors
-    /// When the kernel refuses.
+    /// Fails if the kernel rejects the request.
     pub async fn find_device(&self, name: &IfName) -> Result<Option<Device>, NetlinkError> {
         let link = self.link(name).await?;
         Ok(link.map(|link| Device::new(self, name.clone(), link.index)))
@@ -62,7 +62,7 @@ impl Netlink {
     /// Returns a handle for changing the link called `name`.
     ///
     /// # Errors
-    /// With [`Cause::NoSuchLink`] when there is none.
+    /// Fails with [`Cause::NoSuchLink`] if there is none.
     pub async fn device(&self, name: &IfName) -> Result<Device, NetlinkError> {
         let found = self.find_device(name).await?;
         found.ok_or_else(|| {
@@ -110,7 +110,7 @@ fn read(message: LinkMessage) -> Link {
     link
 }
 
-#[expect(clippy::wildcard_enum_match_arm, reason = "the kernel reports far more than is of use")]
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other attributes are not needed")]
 fn read_attribute(link: &mut Link, attribute: LinkAttribute) {
     match attribute {
         LinkAttribute::IfName(name) => link.name = IfName::reported(name),
@@ -163,7 +163,7 @@ fn generates_addresses(family: &AfSpecUnspec) -> Option<bool> {
     })
 }
 
-#[expect(clippy::wildcard_enum_match_arm, reason = "only kinds we make or must tell apart")]
+#[expect(clippy::wildcard_enum_match_arm, reason = "only the kinds that we create or must distinguish")]
 fn read_infos(link: &mut Link, infos: Vec<LinkInfo>) {
     for info in infos {
         match info {
@@ -195,7 +195,7 @@ fn read_infos(link: &mut Link, infos: Vec<LinkInfo>) {
     }
 }
 
-#[expect(clippy::wildcard_enum_match_arm, reason = "only what is fixed at creation")]
+#[expect(clippy::wildcard_enum_match_arm, reason = "only the options that are fixed at creation")]
 fn read_vxlan(options: &[InfoVxlan]) -> Option<VxlanState> {
     let mut vni = None;
     let mut local = None;

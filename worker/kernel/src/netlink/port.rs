@@ -7,7 +7,7 @@ use super::{Device, NetlinkError, Operation};
 
 /// Flags of a bridge port.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[expect(clippy::struct_excessive_bools, reason = "the kernel's own independent switches")]
+#[expect(clippy::struct_excessive_bools, reason = "these are independent flags in the kernel")]
 pub struct PortFlags {
     /// Learn source addresses seen here.
     pub learning: bool,
@@ -23,7 +23,7 @@ pub struct PortFlags {
 }
 
 impl PortFlags {
-    /// Port to other nodes: nothing is flooded or learnt, and the bridge answers ARP.
+    /// Port to other nodes: nothing is flooded or learned, and the bridge answers ARP.
     pub const REMOTE: Self = Self {
         learning: false,
         flood: false,
@@ -41,7 +41,7 @@ impl PortFlags {
         neigh_suppress: false,
     };
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "only the flags that are ours to set")]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "only the flags that we set")]
     pub(super) fn read(reported: &[InfoBridgePort]) -> Self {
         let mut flags = Self::default();
         for flag in reported {
@@ -59,10 +59,10 @@ impl PortFlags {
 }
 
 impl Device {
-    /// Sets the flags of this bridge port, all at once.
+    /// Sets all flags of this bridge port.
     ///
     /// # Errors
-    /// When the link is gone or no port of a bridge.
+    /// Fails if the link is gone or is not a bridge port.
     pub async fn set_port_flags(&self, flags: PortFlags) -> Result<(), NetlinkError> {
         let message = LinkBridgePort::new(self.index().0)
             .learning(flags.learning)

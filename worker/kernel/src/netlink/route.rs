@@ -16,7 +16,7 @@ pub const TABLE_MAIN: u32 = 254;
 /// Table of the node's own addresses, looked up first.
 pub const TABLE_LOCAL: u32 = 255;
 
-/// Origin of our routes and rules (`proto 87`), by which leftovers are recognised. The number is
+/// Origin of our routes and rules (`proto 87`), by which leftovers are recognized. The number is
 /// free in iproute2's `rt_protos` and the kernel's `rtnetlink.h`.
 pub const PROTOCOL_OURS: u8 = 87;
 
@@ -59,13 +59,13 @@ pub struct Route {
     pub kind: RouteKind,
     /// The next hop, of the destination's family.
     pub gateway: Option<IpAddr>,
-    /// The link they leave by.
+    /// The outgoing link.
     pub link: Option<LinkIndex>,
     /// Treat the gateway as reachable on the link, whatever its address.
     pub onlink: bool,
     /// The source address of packets that have none yet.
     pub source: Option<IpAddr>,
-    /// The table it is in.
+    /// The routing table.
     pub table: u32,
     /// Priority: the lowest metric wins. `None` is the kernel's default (0 for IPv4, 1024 for
     /// IPv6).
@@ -175,17 +175,18 @@ pub struct RouteFilter {
     pub family: Option<Family>,
     /// Only this table.
     pub table: Option<u32>,
-    /// Only by this link.
+    /// Only routes through this link.
     pub link: Option<LinkIndex>,
     /// Include routes of other programs.
     pub foreign: bool,
 }
 
 impl Netlink {
-    /// Adds a route, replacing one with the same destination, table and metric, whoever made it.
+    /// Adds a route, replacing one with the same destination, table and metric, even if another
+    /// program added it.
     ///
     /// # Errors
-    /// When the link is gone or down, or the gateway cannot be reached by it.
+    /// Fails if the link is gone or down, or the gateway cannot be reached through it.
     pub async fn replace_route(&self, route: &Route) -> Result<(), NetlinkError> {
         let answer = self.handle.route().add(write(route)).replace().execute().await;
         self.with_operation(|| Operation::ReplaceRoute { route: Box::new(*route) }, answer)
@@ -194,17 +195,17 @@ impl Netlink {
     /// Deletes the route that matches `route` in every property, its origin included. Idempotent.
     ///
     /// # Errors
-    /// When the kernel refuses.
+    /// Fails if the kernel rejects the request.
     pub async fn delete_route(&self, route: &Route) -> Result<(), NetlinkError> {
         let answer = self.handle.route().del(write(route)).execute().await;
         let answer = ignore_errnos(answer, &[Errno::ESRCH, Errno::ENODEV]);
         self.with_operation(|| Operation::DeleteRoute { route: Box::new(*route) }, answer)
     }
 
-    /// Lists the routes that `filter` selects, without multipath routes, since we make none.
+    /// Lists the routes that `filter` selects, except multipath routes, which we never create.
     ///
     /// # Errors
-    /// When the kernel refuses.
+    /// Fails if the kernel rejects the request.
     pub async fn routes(&self, filter: &RouteFilter) -> Result<Vec<Route>, NetlinkError> {
         let families = filter.family.map_or(vec![Family::V4, Family::V6], |family| vec![family]);
         let mut found = Vec::new();

@@ -14,7 +14,7 @@ use super::{Family, LinkIndex, Netlink, NetlinkError, Operation, errno_of};
 pub struct RouteLookup {
     /// Source address of the packets.
     pub source: Option<IpAddr>,
-    /// Link that they leave by.
+    /// The outgoing link.
     pub link: Option<LinkIndex>,
     /// Next hop, unless the destination is on the link itself.
     pub gateway: Option<IpAddr>,
@@ -27,7 +27,7 @@ impl Netlink {
     /// Looks up the route to `to`; `None` without one.
     ///
     /// # Errors
-    /// When the kernel refuses to say.
+    /// Fails if the kernel rejects the request.
     pub async fn lookup_route(&self, to: IpAddr) -> Result<Option<RouteLookup>, NetlinkError> {
         let mut question = RouteMessage::default();
         question.header.address_family = family_of(Family::of(to));

@@ -29,7 +29,7 @@ pub(super) fn write(route: &Route) -> RouteMessage {
     let destination = RouteAttribute::Destination(route.destination.network().into());
     let attributes = [
         (route.destination.prefix_len() > 0).then_some(destination),
-        // Tables above 255 do not fit the header; the attribute holds all.
+        // Table IDs above 255 do not fit in the header; the attribute holds any ID.
         Some(RouteAttribute::Table(route.table)),
         route.gateway.map(|ip| RouteAttribute::Gateway(ip.into())),
         route.link.map(|link| RouteAttribute::Oif(link.0)),
@@ -41,7 +41,7 @@ pub(super) fn write(route: &Route) -> RouteMessage {
     message
 }
 
-/// Builds the request for a listing. Newer kernels filter by table and link.
+/// Builds the request for a dump. Newer kernels filter by table and link.
 pub(super) fn dump_request(family: Family, filter: &RouteFilter) -> RouteMessage {
     let mut message = RouteMessage::default();
     message.header.address_family = family_of(family);
@@ -68,7 +68,7 @@ fn scope_of(route: &Route) -> RouteScope {
     }
 }
 
-#[expect(clippy::wildcard_enum_match_arm, reason = "the kernel reports far more than is of use")]
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other attributes are not needed")]
 pub(super) fn read(message: &RouteMessage) -> Option<Route> {
     let header = &message.header;
     let (any, family) = match header.address_family {

@@ -17,7 +17,7 @@ pub struct Rule {
     /// Address family of the packets.
     pub family: Family,
     /// Order of the rules, lowest first; the main table's is 32766. Required, because it makes
-    /// adding a rule twice harmless.
+    /// adding a rule idempotent.
     pub priority: u32,
     /// Mark, and the mask of the bits that are compared.
     pub mark: Option<(u32, u32)>,
@@ -44,7 +44,7 @@ impl Netlink {
     /// Adds a rule. Idempotent.
     ///
     /// # Errors
-    /// When the kernel refuses.
+    /// Fails if the kernel rejects the request.
     pub async fn add_rule(&self, rule: &Rule) -> Result<(), NetlinkError> {
         let mut request = self.handle.rule().add();
         *request.message_mut() = write(rule);
@@ -55,7 +55,7 @@ impl Netlink {
     /// Deletes a rule. Idempotent.
     ///
     /// # Errors
-    /// When the kernel refuses.
+    /// Fails if the kernel rejects the request.
     pub async fn delete_rule(&self, rule: &Rule) -> Result<(), NetlinkError> {
         let answer = self.handle.rule().del(write(rule)).execute().await;
         let answer = ignore_errnos(answer, &[Errno::ENOENT]);
@@ -65,7 +65,7 @@ impl Netlink {
     /// Lists our rules of both families.
     ///
     /// # Errors
-    /// When the kernel refuses.
+    /// Fails if the kernel rejects the request.
     pub async fn rules(&self) -> Result<Vec<Rule>, NetlinkError> {
         let mut found = Vec::new();
         for family in [Family::V4, Family::V6] {

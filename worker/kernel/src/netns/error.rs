@@ -9,19 +9,19 @@ use super::NetnsLocation;
 
 /// Error of a network namespace: one variant per operation.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "the message of each variant says what it is and names its fields")]
+#[allow(missing_docs, reason = "each variant is described by its error message")]
 pub enum NetnsError {
     #[error("a network namespace is already mounted at {}", path.display())]
     Exists { path: PathBuf },
     #[error("{} is not a network namespace", path.display())]
     NotANamespace { path: PathBuf },
-    #[error("failed to make the mount point {} for a network namespace", path.display())]
+    #[error("failed to create the mount point {} for a network namespace", path.display())]
     PreparePath {
         path: PathBuf,
         #[source]
         cause: io::Error,
     },
-    #[error("failed to make a network namespace at {}", path.display())]
+    #[error("failed to create a network namespace at {}", path.display())]
     Create {
         path: PathBuf,
         #[source]

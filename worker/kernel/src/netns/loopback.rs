@@ -1,4 +1,5 @@
-//! Brings `lo` up with one synchronous netlink request, so that making a namespace needs no runtime.
+//! Brings `lo` up with one synchronous netlink request, so that creating a namespace needs no
+//! runtime.
 
 use crate::route_request;
 use netlink_packet_route::RouteNetlinkMessage;

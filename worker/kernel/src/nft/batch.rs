@@ -4,9 +4,9 @@ use super::expr::Expr;
 use super::object::{Chain, Element, Set, Table};
 use super::step::Step;
 
-/// Changes that the kernel applies in one transaction: all of them, or none.
+/// Changes that the kernel applies atomically in one transaction.
 ///
-/// Within the batch later steps see what earlier ones did.
+/// Later steps in a batch see the effects of earlier ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Batch {
     steps: Vec<Step>,
@@ -75,7 +75,7 @@ impl Batch {
         self.push(Step::FlushChain(table.clone(), chain.to_owned()))
     }
 
-    /// [`Step::AddRule`], without a comment.
+    /// Appends a [`Step::AddRule`] without a comment.
     pub fn add_rule(
         &mut self,
         table: &Table,

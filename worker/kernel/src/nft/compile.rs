@@ -138,7 +138,7 @@ impl<'a> Compiler<'a> {
             }),
             Load::Fib => self.emit("fib", |wire| {
                 wire.number(1, register);
-                wire.number(2, 3); // the address's type
+                wire.number(2, 3); // result: the address type
                 wire.number(3, 1 << 1); // of the destination
             }),
             Load::Number { random, modulus } => self.emit("numgen", |wire| {

@@ -1,8 +1,8 @@
-//! Adds the protocol checks that a field depends on before it is read, as nft does, so that the
-//! author of a rule need not write them.
+//! Adds the protocol checks that a field depends on before it is read, as nft does, so that rules
+//! need not spell them out.
 //!
-//! In a table that sees several protocols, the bytes of an IPv4 address are part of something else
-//! in an IPv6 packet.
+//! In a table that sees several protocols, the offset of an IPv4 address holds unrelated bytes in
+//! an IPv6 packet.
 
 use super::compile::{Compiler, FIRST};
 use super::field::{Field, Needs};

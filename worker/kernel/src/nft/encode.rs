@@ -35,9 +35,9 @@ const DELETE_ELEMENTS: u16 = 14;
 /// Elements per message. An attribute holds at most 64 KiB, and the widest element here (a key
 /// and data of 64 bytes each, with their headers) takes under 160 bytes.
 const ELEMENTS_PER_MESSAGE: usize = 400;
-/// Longest notes that the kernel keeps for an object, in bytes.
+/// Maximum size of an object's user data in the kernel, in bytes.
 const NOTES_MAX: usize = 256;
-/// Longest comment nft shows, without its end mark.
+/// Maximum length of a comment in nft, without the NUL terminator.
 const COMMENT_MAX: usize = 127;
 
 /// A batch ready to be sent.
@@ -48,7 +48,7 @@ pub(super) struct Encoded {
     pub(super) owners: Vec<usize>,
     /// Sequence number of the opening message; the others follow.
     pub(super) first_seq: u32,
-    /// Sequence number of the last message that changes something; only it is confirmed.
+    /// Sequence number of the last message with a change. Only this one is acknowledged.
     pub(super) last_seq: u32,
 }
 
@@ -118,9 +118,9 @@ impl Encoder {
         self.wire.message(Header { kind, flags, seq, family: 0, resource }, |_| {});
     }
 
-    /// Writes one message of the current step. Every message of the last step asks for
-    /// confirmation: the last of them then tells that the transaction took effect. Confirming
-    /// all would flood the socket when a batch has thousands.
+    /// Writes one message of the current step. The messages of the last step request an
+    /// acknowledgment, and the last of these shows that the transaction was committed.
+    /// Acknowledging every message would flood the socket in a batch of thousands.
     fn message(&mut self, kind: u16, flags: u16, table: &Table, body: impl FnOnce(&mut Wire)) {
         self.owners.push(self.step);
         let confirm = if self.step == self.last_step { wire::ACK } else { 0 };

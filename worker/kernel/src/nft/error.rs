@@ -6,65 +6,65 @@ use std::io;
 /// Error while changing or reading nftables.
 #[derive(Debug, thiserror::Error)]
 pub enum NftError {
-    /// No thread could be had to enter the namespace with.
+    /// The thread that enters the namespace cannot be spawned.
     #[error("cannot start the thread that enters the network namespace")]
     Thread {
-        /// The system's error.
+        /// The underlying I/O error.
         #[source]
         source: io::Error,
     },
-    /// The descriptor is no network namespace, or this process may not enter it.
+    /// The descriptor is not a network namespace, or this process may not enter it.
     #[error("cannot enter the network namespace")]
     Enter {
         /// The kernel's error.
         #[source]
         source: Errno,
     },
-    /// The kernel gave no netfilter socket (no nftables, no right).
+    /// The netfilter socket cannot be opened (no nftables support, or no permission).
     #[error("cannot open a netfilter socket")]
     Open {
         /// The kernel's error.
         #[source]
         source: io::Error,
     },
-    /// A step cannot be expressed; nothing was sent.
+    /// A step cannot be encoded; nothing was sent.
     #[error("step {step} ({object}) cannot be expressed: {reason}")]
     Impossible {
         /// Index of the step in the batch.
         step: usize,
-        /// The step, in nft's words.
+        /// The step in nft syntax.
         object: String,
-        /// Reason why it cannot be expressed.
+        /// Why it cannot be encoded.
         reason: String,
     },
     /// The batch did not reach the kernel; nothing changed.
     #[error("cannot send {bytes} bytes of nftables messages")]
     Send {
-        /// Size of what was to be sent.
+        /// Size of the batch in bytes.
         bytes: usize,
         /// The kernel's error.
         #[source]
         source: io::Error,
     },
-    /// The kernel's answer could not be read; the batch may or may not have taken effect.
-    #[error("cannot read the kernel's answer about nftables")]
+    /// The kernel's response could not be read; the batch may or may not have taken effect.
+    #[error("cannot read the nftables response from the kernel")]
     Receive {
         /// The kernel's error.
         #[source]
         source: Errno,
     },
-    /// The kernel refused a step; nothing of the batch changed anything.
+    /// The kernel rejected a step; nothing changed.
     #[error("the kernel refused step {step} ({object}); nothing was changed")]
     Refused {
-        /// Index of the first refused step in the batch.
+        /// Index of the first rejected step in the batch.
         step: usize,
-        /// The step, in nft's words.
+        /// The step in nft syntax.
         object: String,
         /// The kernel's error.
         #[source]
         source: Errno,
     },
-    /// The kernel refused the batch as a whole; nothing changed.
+    /// The kernel rejected the batch as a whole; nothing changed.
     #[error("the kernel refused the whole batch of {steps} steps")]
     RefusedAll {
         /// Number of steps.
@@ -73,13 +73,14 @@ pub enum NftError {
         #[source]
         source: Errno,
     },
-    /// The kernel neither confirmed nor refused; read the state again before going on.
+    /// The kernel neither acknowledged nor rejected the batch. Read the state again before
+    /// continuing.
     #[error("the kernel neither confirmed nor refused a batch of {steps} steps")]
     Unanswered {
         /// Number of steps.
         steps: usize,
     },
-    /// Something could not be listed.
+    /// A dump failed.
     #[error("cannot list {what}")]
     List {
         /// Objects that were to be listed.
@@ -96,14 +97,14 @@ pub enum NftError {
         /// Number of attempts.
         tries: u32,
     },
-    /// The kernel sent elements that do not fit the set's fields.
-    #[error("elements of {what} have another shape than expected")]
+    /// The kernel returned elements that do not match the set's fields.
+    #[error("elements of {what} do not have the expected fields")]
     Shape {
         /// The set.
         what: String,
     },
-    /// The background thread of the asynchronous form was lost.
-    #[error("the thread that changes nftables was lost")]
+    /// The blocking thread of the async variant panicked or was cancelled.
+    #[error("the nftables thread panicked or was cancelled")]
     Lost {
         /// The runtime's error.
         #[source]

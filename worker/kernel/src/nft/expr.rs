@@ -4,24 +4,24 @@ use super::field::Field;
 use super::value::Value;
 use std::net::IpAddr;
 
-/// One condition or action of a rule; they are tried in order, and a condition that does not
-/// hold ends the rule.
+/// One condition or action of a rule. They are evaluated in order, and the rule stops at the first
+/// condition that does not match.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Expr {
-    /// A field, masked when there is a mask, equals the bytes (or differs from them).
+    /// Compares a field, optionally masked, with `bytes`.
     Compare {
         /// Field that is compared.
         field: Field,
-        /// Bits that count; as wide as the field.
+        /// Bits to compare; as wide as the field.
         mask: Option<Vec<u8>>,
-        /// True: the rule goes on when they differ.
+        /// Inverts the match.
         differs: bool,
-        /// In the kernel's own order; shorter than the field: only its beginning counts.
+        /// In the field's byte order. If shorter than the field, only a prefix is compared.
         bytes: Vec<u8>,
     },
     /// At least one of these bits is set in the field.
     AnyBit {
-        /// A field of four bytes in the machine's order.
+        /// A field of four bytes in host byte order.
         field: Field,
         /// The bits.
         bits: u32,
@@ -30,16 +30,16 @@ pub enum Expr {
     OneOf {
         /// Field that is compared.
         field: Field,
-        /// An anonymous set is made of them.
+        /// The elements of the anonymous set.
         values: Vec<Value>,
     },
-    /// The fields together are (or are not) an element of the named set.
+    /// Matches if the concatenated fields are an element of the named set.
     InSet {
-        /// One per part of the set's key.
+        /// One field per part of the set's key.
         key: Vec<Field>,
         /// The set's name.
         set: String,
-        /// True: the rule goes on when they are no element.
+        /// Inverts the match.
         absent: bool,
     },
     /// Writes into the packet or its connection.
@@ -54,17 +54,17 @@ pub enum Expr {
     Dnat(Destination),
     /// Rewrites the destination to this host's own address, keeping the port when `None`.
     Redirect(Option<u16>),
-    /// Rewrites the source to the address of the interface the packet leaves by.
+    /// Rewrites the source to the address of the outgoing interface.
     Masquerade,
-    /// Drops the packet and tells the sender.
+    /// Drops the packet and notifies the sender.
     Reject(Reject),
     /// Counts packets and bytes.
     Counter,
     /// Keeps the packet out of connection tracking.
     Notrack,
-    /// Decides.
+    /// Issues a verdict.
     Verdict(Verdict),
-    /// Cannot be expressed; a batch with it is refused before anything is sent.
+    /// Cannot be encoded; a batch that contains it is rejected before anything is sent.
     Impossible(String),
 }
 
@@ -92,7 +92,7 @@ pub enum Source {
     Field(Field),
     /// Element of the named map for these fields.
     Map {
-        /// One per part of the map's key.
+        /// One field per part of the map's key.
         key: Vec<Field>,
         /// The map's name.
         map: String,
@@ -108,7 +108,7 @@ pub enum Destination {
     Map {
         /// True for IPv6.
         v6: bool,
-        /// One per part of the map's key.
+        /// One field per part of the map's key.
         key: Vec<Field>,
         /// The map's name.
         map: String,
@@ -126,24 +126,25 @@ pub enum Reject {
     IcmpHostUnreachable,
     /// `icmpv6 addr-unreachable`; applies to IPv6 only and checks that.
     Icmpv6AddressUnreachable,
-    /// `icmpx host-unreachable`: whichever of the two fits (families inet and bridge).
+    /// `icmpx host-unreachable`: ICMP or ICMPv6, depending on the packet (families inet and
+    /// bridge).
     HostUnreachable,
-    /// `icmpx port-unreachable`: what a host says that has nobody at that port.
+    /// `icmpx port-unreachable`: the usual response for a closed port.
     PortUnreachable,
 }
 
 /// Verdict of a rule.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Verdict {
-    /// Let the packet pass this hook's chain.
+    /// Accept the packet in this chain.
     Accept,
-    /// Drop it.
+    /// Drop the packet.
     Drop,
-    /// Back to the calling chain.
+    /// Return to the calling chain.
     Return,
-    /// To another chain, and back when it does not decide.
+    /// Jump to another chain, and return if it issues no verdict.
     Jump(String),
-    /// To another chain, not back.
+    /// Continue in another chain without returning.
     Goto(String),
 }
 
@@ -165,7 +166,7 @@ impl Expr {
         }
     }
 
-    /// `iifname "name"`; a `*` at the end stands for any rest.
+    /// `iifname "name"`; a trailing `*` is a wildcard.
     pub fn iifname(name: &str) -> Self {
         Self::ifname(Field::InputName, name, false)
     }
@@ -175,7 +176,7 @@ impl Expr {
         Self::ifname(Field::InputName, name, true)
     }
 
-    /// `oifname "name"`; a `*` at the end stands for any rest.
+    /// `oifname "name"`; a trailing `*` is a wildcard.
     pub fn oifname(name: &str) -> Self {
         Self::ifname(Field::OutputName, name, false)
     }
@@ -200,7 +201,7 @@ impl Expr {
     pub fn in_network(field: Field, network: IpAddr, prefix: u8) -> Self {
         let mut bytes = Value::from(network).encode();
         if usize::from(prefix) > bytes.len() * 8 {
-            return Self::Impossible(format!("{network}/{prefix} is no network"));
+            return Self::Impossible(format!("{network}/{prefix} is not a valid network"));
         }
         let mask: Vec<u8> = (0..bytes.len())
             .map(|at| match usize::from(prefix).saturating_sub(at * 8) {
@@ -239,7 +240,7 @@ impl Expr {
         Self::is(Field::L4Protocol, Value::UDP)
     }
 
-    /// `th dport port`; after [`tcp`](Self::tcp) or [`udp`](Self::udp) it is theirs.
+    /// `th dport port`; after [`tcp`](Self::tcp) or [`udp`](Self::udp), the port of that protocol.
     pub fn dport(port: u16) -> Self {
         Self::is(Field::DestinationPort, Value::Port(port))
     }

@@ -16,8 +16,8 @@ pub enum Base {
 
 /// Field of a packet or its connection; also one part of a set's key or data.
 ///
-/// Rules check by themselves that the header a field belongs to is there (an IPv6 packet never
-/// has an [`Ip4Source`](Self::Ip4Source)).
+/// Rules automatically check that the field's header is present (an IPv6 packet never has an
+/// [`Ip4Source`](Self::Ip4Source)).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Field {
     /// `ip saddr`
@@ -66,25 +66,25 @@ pub enum Field {
     CtStatus,
     /// `ct direction`: 0 original, 1 reply.
     CtDirection,
-    /// `fib daddr type`: what the routing table says the destination is.
+    /// `fib daddr type`: the address type of the destination according to the routing table.
     DestinationType,
-    /// `numgen random mod N`: drawn anew for every packet that reaches the rule.
+    /// `numgen random mod N`: a new random number for every packet that reaches the rule.
     Random(u32),
-    /// `numgen inc mod N`: the next number in turn for every packet that reaches the rule. One
-    /// counter for the whole rule, whatever the packet.
+    /// `numgen inc mod N`: incremented for every packet that reaches the rule. All packets share
+    /// the rule's one counter.
     Turn(u32),
     /// `jhash ip saddr mod N`: the same for all packets of one IPv4 client.
     ///
-    /// In a map's key it is stored as a random slot, because nft 1.0.6 crashes when it lists a
-    /// map whose key says `jhash`.
+    /// In a map's key it is stored as a random slot, because nft 1.0.6 crashes when it lists a map
+    /// whose key uses `jhash`.
     HashIp4Source(u32),
     /// `jhash ip6 saddr mod N`
     HashIp6Source(u32),
-    /// `@base,offset,length`: bytes without a name of their own, counted in bytes.
+    /// `@base,offset,length`: a raw payload expression, with offset and length in bytes.
     Raw {
-        /// The header the offset counts from.
+        /// The header that the offset is relative to.
         base: Base,
-        /// First byte.
+        /// Offset of the first byte.
         offset: u8,
         /// Number of bytes, at most 16.
         length: u8,
@@ -119,7 +119,7 @@ pub(super) enum Needs {
 pub(super) struct Listing {
     /// nft's datatype.
     pub(super) datatype: u32,
-    /// 1 for the machine's order, 2 for the network's.
+    /// 1 for host byte order, 2 for network byte order.
     pub(super) order: u32,
 }
 
@@ -161,7 +161,7 @@ impl Field {
         }
     }
 
-    /// Bytes, without padding.
+    /// Returns the width in bytes, without padding.
     pub(super) fn width(self) -> usize {
         match self {
             Self::Ip4Source | Self::Ip4Destination | Self::ArpSenderIp4 => 4,
@@ -230,7 +230,7 @@ impl Field {
         Listing { datatype, order }
     }
 
-    /// Reads a value of this field back; `None` when the kernel's bytes are too few.
+    /// Decodes a value of this field; `None` if `bytes` is too short.
     pub(super) fn decode(self, bytes: &[u8]) -> Option<Value> {
         let bytes = bytes.get(..self.width())?;
         let four = || <[u8; 4]>::try_from(bytes).ok();
@@ -253,7 +253,7 @@ impl Field {
     }
 }
 
-/// Bytes of a concatenation as the kernel counts them; a lone field is not padded.
+/// Returns the width of a concatenation in the kernel, in bytes. A single field is not padded.
 pub(super) fn width(fields: &[Field]) -> usize {
     match fields {
         [single] => single.width(),
@@ -261,7 +261,7 @@ pub(super) fn width(fields: &[Field]) -> usize {
     }
 }
 
-/// Reads the parts of a concatenation back.
+/// Decodes the parts of a concatenation.
 pub(super) fn split(fields: &[Field], mut bytes: &[u8]) -> Option<Vec<Value>> {
     let mut values = Vec::with_capacity(fields.len());
     for field in fields {

@@ -5,27 +5,27 @@ use super::error::NftError;
 use super::handle::Nft;
 use super::object::{Family, Policy, Table};
 
-/// Kernel's number of the forward hook, in the IP families.
+/// Kernel number of the forward hook, in the IP families.
 const FORWARD: [u8; 4] = 2_u32.to_be_bytes();
-/// Kernel's number of the policy accept.
+/// Kernel number of the policy accept.
 const ACCEPT: [u8; 4] = 1_u32.to_be_bytes();
 
 /// Base chain at the forward hook.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ForwardChain {
-    /// Its table.
+    /// The chain's table.
     pub table: Table,
-    /// Its name.
+    /// The chain's name.
     pub chain: String,
-    /// Policy for packets that no rule decided about.
+    /// Policy for packets without a verdict.
     pub policy: Policy,
 }
 
-/// Firewall that drops by rules, not by a policy.
+/// The table of firewalld, which drops with rules instead of a chain policy.
 const FIREWALLD: &str = "firewalld";
 
 impl ForwardChain {
-    /// Returns true if packets that no rule mentions are dropped.
+    /// Returns true if packets that match no rule are dropped.
     #[must_use]
     pub fn drops_by_default(&self) -> bool {
         self.policy == Policy::Drop || self.table.name == FIREWALLD
@@ -37,7 +37,7 @@ impl Nft {
     /// drops by default and whose table does not mention the link. Tables called `own` are ours.
     ///
     /// # Errors
-    /// When the kernel cannot be read.
+    /// Fails if the kernel cannot be read.
     pub fn foreign_dropping_chain(
         &mut self,
         own: &str,
@@ -55,7 +55,7 @@ impl Nft {
     /// Lists all chains at the forward hook, of any program.
     ///
     /// # Errors
-    /// When the kernel cannot be read.
+    /// Fails if the kernel cannot be read.
     pub fn forward_chains(&mut self) -> Result<Vec<ForwardChain>, NftError> {
         self.list(
             "chains of all tables",
@@ -89,7 +89,7 @@ impl Nft {
     /// Returns true if any rule of a table mentions an interface of this name.
     ///
     /// # Errors
-    /// When the kernel cannot be read.
+    /// Fails if the kernel cannot be read.
     pub fn mentions_interface(&mut self, table: &Table, interface: &str) -> Result<bool, NftError> {
         let found = self.list(
             &format!("rules of {table}"),

@@ -15,17 +15,17 @@ use std::thread;
 
 /// Netfilter's number among the netlink protocols.
 const NETLINK_NETFILTER: isize = 12;
-/// Room for answers, in bytes: some ten thousand refusals.
+/// Receive buffer size in bytes, enough for tens of thousands of error messages.
 const ANSWER_ROOM: usize = 8 << 20;
-/// More than the kernel puts into one datagram of a listing (32 KiB).
+/// Upper bound on the size of one datagram of a dump (the kernel uses 32 KiB).
 const DATAGRAM: usize = 64 << 10;
-/// Listings are tried this often before giving up on a ruleset that keeps changing.
+/// Maximum dump attempts while the ruleset keeps changing.
 const LIST_TRIES: u32 = 20;
 
 /// nftables of one network namespace.
 ///
-/// Calls block for as long as the kernel works on them: microseconds, or some tens of
-/// milliseconds for tens of thousands of elements.
+/// Calls block for as long as the kernel works on them: microseconds, or a few tens of milliseconds
+/// for tens of thousands of elements.
 pub struct Nft {
     socket: Socket,
     seq: u32,
@@ -43,17 +43,17 @@ impl Nft {
         let open = |source| NftError::Open { source };
         let mut socket = Socket::new(NETLINK_NETFILTER).map_err(open)?;
         socket.bind_auto().map_err(open)?;
-        // Error messages then do not repeat the refused message, which may be 64 KiB.
+        // Error messages then do not repeat the rejected message, which may be 64 KiB.
         socket.set_cap_ack(true).map_err(open)?;
-        // Without the right to exceed the system's limit, the limit has to do.
+        // If we may not exceed the system limit, that limit applies.
         let _ = setsockopt(&socket, RcvBufForce, &ANSWER_ROOM);
         Ok(Self { socket, seq: 1 })
     }
 
-    /// Connects to nftables of another namespace.
+    /// Connects to nftables in another namespace.
     ///
-    /// A thread enters the namespace, makes the socket and ends: a socket belongs for its life
-    /// to the namespace it was made in, and no other thread ever leaves its own.
+    /// A temporary thread enters the namespace and opens the socket. A socket permanently belongs
+    /// to the namespace it was created in, so no other thread has to switch.
     pub fn open_in(netns: BorrowedFd<'_>) -> Result<Self, NftError> {
         thread::scope(|scope| {
             let enter = || {
@@ -66,7 +66,7 @@ impl Nft {
                 .spawn_scoped(scope, enter)
                 .map_err(|source| NftError::Thread { source })?;
             thread.join().unwrap_or_else(|_| {
-                let source = std::io::Error::other("the thread ended without an answer");
+                let source = std::io::Error::other("the thread panicked");
                 Err(NftError::Thread { source })
             })
         })
@@ -75,8 +75,8 @@ impl Nft {
     /// Applies all changes of the batch, or none.
     ///
     /// # Errors
-    /// [`NftError::Refused`] names the first step the kernel did not accept. After every error
-    /// but [`NftError::Receive`] and [`NftError::Unanswered`] nothing has changed.
+    /// [`NftError::Refused`] names the first step the kernel did not accept. After any error except
+    /// [`NftError::Receive`] and [`NftError::Unanswered`] nothing has changed.
     pub fn commit(&mut self, batch: &Batch) -> Result<(), NftError> {
         let steps = batch.steps().len();
         let encoded = encode(batch, self.seq)?;
@@ -87,7 +87,7 @@ impl Nft {
         self.send(&encoded.bytes)?;
         let mut confirmed = false;
         let mut refused: Option<(u32, Errno)> = None;
-        // The kernel processes the batch during `send`, so all answers are there by now.
+        // The kernel processes the batch during `send`, so all responses are there by now.
         self.receive(MsgFlags::MSG_DONTWAIT, |message| {
             let offset = message.seq.wrapping_sub(encoded.first_seq);
             let of_this_batch = offset <= encoded.last_seq.wrapping_sub(encoded.first_seq);
@@ -116,7 +116,7 @@ impl Nft {
         }
     }
 
-    /// Requests a listing and passes every object to `each`; restarts if the ruleset changed
+    /// Requests a dump and passes every object to `each`; restarts if the ruleset changed
     /// meanwhile.
     pub(super) fn list<T>(
         &mut self,
@@ -165,8 +165,8 @@ impl Nft {
     }
 
     fn send(&self, bytes: &[u8]) -> Result<(), NftError> {
-        // A transaction is one datagram, whatever its size. Without the right to exceed the
-        // system's limit a large one fails below, with the size in the error.
+        // A transaction must be one datagram, whatever its size. If we may not exceed the system
+        // limit, a large one fails below, with its size in the error.
         let _ = setsockopt(&self.socket, SndBufForce, &(bytes.len() + DATAGRAM));
         match self.socket.send(bytes, 0) {
             Ok(_) => Ok(()),
@@ -174,7 +174,7 @@ impl Nft {
         }
     }
 
-    /// Reads until `each` has enough, or, when told not to wait, until nothing is left.
+    /// Reads until `each` returns false or, in non-blocking mode, until nothing is left.
     fn receive(
         &self,
         flags: MsgFlags,
@@ -193,8 +193,8 @@ impl Nft {
                 }
                 Err(Errno::EAGAIN) => return Ok(()),
                 Err(Errno::EINTR) => {}
-                // Some error messages were lost because there were so many; the others still tell
-                // enough. (Listings wait for space instead.)
+                // Some error messages overflowed the buffer; the remaining ones are enough. (Dumps
+                // wait for space instead.)
                 Err(Errno::ENOBUFS) if flags.contains(MsgFlags::MSG_DONTWAIT) => {}
                 Err(source) => return Err(NftError::Receive { source }),
             }

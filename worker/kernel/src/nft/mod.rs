@@ -4,14 +4,14 @@
 //! transaction, in a chosen network namespace. [`Nft`] keeps the socket for frequent changes, and
 //! reads back the installed state.
 //!
-//! The codec is our own, because it only has to express what the data plane needs: concatenated
-//! keys with random slots, maps to address and port, conntrack zones, and writes at a device's
-//! egress. Sets carry nft's own notes about their keys, so that `nft list ruleset` reads like
-//! handwritten rules.
+//! The codec is implemented here, since it only has to express what the data plane needs:
+//! concatenated keys with random slots, maps to address and port, conntrack zones, and writes at a
+//! device's egress. Sets carry the same user data about their keys that nft writes, so that `nft
+//! list ruleset` reads like handwritten rules.
 //!
 //! ```no_run
-//! use crate::nft::{Batch, Chain, Element, Expr, Family, Field, Hook, ChainType, Set, Table};
-//! use crate::nft::{Value, commit};
+//! use weft_kernel::nft::{Batch, Chain, ChainType, Element, Expr, Family, Field, Hook};
+//! use weft_kernel::nft::{Set, Table, Value, commit};
 //! use std::net::Ipv4Addr;
 //!
 //! let table = Table::new(Family::Ip, "w");
@@ -30,7 +30,7 @@
 //!         [Element::pair([vip.into(), Value::Number(0)], [task.into()])],
 //!     );
 //! commit(None, &batch)?;
-//! # Ok::<(), crate::nft::NftError>(())
+//! # Ok::<(), weft_kernel::nft::NftError>(())
 //! ```
 
 mod batch;
@@ -72,7 +72,7 @@ pub fn commit(netns: Option<BorrowedFd<'_>>, batch: &Batch) -> Result<(), NftErr
     }
 }
 
-/// [`commit`] on a thread where blocking is allowed.
+/// Runs [`commit`] on a blocking thread.
 pub async fn commit_async(netns: Option<OwnedFd>, batch: Batch) -> Result<(), NftError> {
     let work = move || commit(netns.as_ref().map(AsFd::as_fd), &batch);
     match tokio::task::spawn_blocking(work).await {

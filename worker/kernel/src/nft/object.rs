@@ -20,7 +20,7 @@ pub enum Family {
 }
 
 impl Family {
-    /// The kernel's number.
+    /// Returns the kernel's number for the family.
     pub(super) fn number(self) -> u8 {
         match self {
             Self::Inet => 1,
@@ -31,7 +31,7 @@ impl Family {
         }
     }
 
-    /// The family of this number; `None` for those we never make (ARP).
+    /// Returns the family with this number; `None` for families that we never use (ARP).
     pub(super) fn from_number(number: u8) -> Option<Self> {
         [Self::Inet, Self::Ip, Self::Netdev, Self::Bridge, Self::Ip6]
             .into_iter()
@@ -61,7 +61,7 @@ pub struct Table {
 }
 
 impl Table {
-    /// Names a table; nothing is made yet.
+    /// Identifies a table without creating it.
     pub fn new(family: Family, name: impl Into<String>) -> Self {
         Self { family, name: name.into() }
     }
@@ -97,22 +97,22 @@ pub enum Hook {
     Output,
     /// After routing.
     Postrouting,
-    /// Into the named device (family netdev); about a device that is not there see
+    /// Packets entering the named device (family netdev). For missing devices, see
     /// [`Egress`](Self::Egress).
     Ingress(String),
-    /// Out of the named device (family netdev; Linux 5.16 and later).
+    /// Packets leaving the named device (family netdev; Linux 5.16 and later).
     ///
-    /// Older kernels refuse a device that is not there and remove the chain with the device;
-    /// newer ones (seen with 6.18) keep the chain and attach it whenever the device appears.
+    /// Older kernels reject a missing device, and remove the chain together with its device; newer
+    /// ones (seen with 6.18) keep the chain and attach it whenever the device appears.
     Egress(String),
 }
 
-/// Policy of a base chain for packets that no rule decided about.
+/// Policy of a base chain for packets without a verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Policy {
-    /// Let them pass.
+    /// Accept the packet.
     Accept,
-    /// Drop them.
+    /// Drop the packet.
     Drop,
 }
 
@@ -123,9 +123,9 @@ pub struct HookSpec {
     pub chain_type: ChainType,
     /// Hook that calls it.
     pub hook: Hook,
-    /// Lower runs earlier: -300 before conntrack, -100 destination and 100 source rewriting.
+    /// Lower runs earlier: -300 is before conntrack, -100 is DNAT, 100 is SNAT.
     pub priority: i32,
-    /// Policy for undecided packets.
+    /// Policy for packets without a verdict.
     pub policy: Policy,
 }
 
@@ -139,18 +139,18 @@ pub struct Chain {
 }
 
 impl Chain {
-    /// A chain that others jump to.
+    /// Creates a regular chain, the target of a jump or goto.
     pub fn regular(name: impl Into<String>) -> Self {
         Self { name: name.into(), hook_spec: None }
     }
 
-    /// A chain the kernel calls, with policy accept.
+    /// Creates a base chain with policy accept.
     pub fn base(name: impl Into<String>, chain_type: ChainType, hook: Hook, priority: i32) -> Self {
         let hook_spec = HookSpec { chain_type, hook, priority, policy: Policy::Accept };
         Self { name: name.into(), hook_spec: Some(hook_spec) }
     }
 
-    /// The same chain with policy drop; a regular chain has no policy and stays as it is.
+    /// Sets the policy to drop. Has no effect on a regular chain, which has no policy.
     #[must_use]
     pub fn dropping(mut self) -> Self {
         if let Some(hook_spec) = &mut self.hook_spec {
@@ -167,7 +167,7 @@ pub struct Set {
     pub name: String,
     /// Parts of the key.
     pub key: Vec<Field>,
-    /// Parts of the data a key leads to.
+    /// Parts of a map's value.
     pub value: Option<Vec<Field>>,
 }
 

@@ -45,8 +45,8 @@ impl Nft {
     /// Lists all elements of a set or map, decoded by its fields, in no particular order.
     ///
     /// # Errors
-    /// [`NftError::List`] with ENOENT when it is not there, [`NftError::Shape`] when it is made
-    /// of other fields.
+    /// Returns [`NftError::List`] with ENOENT if it does not exist, and [`NftError::Shape`] if it
+    /// has different fields.
     pub fn elements(&mut self, table: &Table, set: &Set) -> Result<Vec<Element>, NftError> {
         let what = format!("{table} {}", set.name);
         let name = |wire: &mut super::wire::Wire| {

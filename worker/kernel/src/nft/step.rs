@@ -4,18 +4,18 @@ use super::expr::Expr;
 use super::object::{Chain, Element, Set, Table};
 use std::fmt;
 
-/// One change. Complete in itself, so that a plan can be compared, logged and tested.
+/// One change. Self-contained, so that a plan can be compared, logged and tested.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Makes a table, or leaves it as it is.
+    /// Creates a table if it does not exist.
     AddTable(Table),
-    /// Removes a table with everything in it; refused when it is not there.
+    /// Removes a table and its contents. Fails if it does not exist.
     DeleteTable(Table),
     /// Removes all rules of all chains of a table; chains, sets and elements stay.
     FlushTable(Table),
-    /// Makes a chain, or leaves it as it is (a base chain's policy is updated).
+    /// Creates a chain if it does not exist. Updates the policy of an existing base chain.
     AddChain(Table, Chain),
-    /// Removes a chain; refused when it is not empty, jumped to, or not there.
+    /// Removes a chain. Fails if it is not empty, is a jump target, or does not exist.
     DeleteChain(Table, String),
     /// Removes all rules of a chain.
     FlushChain(Table, String),
@@ -30,19 +30,19 @@ pub enum Step {
         /// Shown in listings; at most 127 bytes.
         comment: Option<String>,
     },
-    /// Makes a set or map, or leaves it as it is.
+    /// Creates a set or map if it does not exist.
     AddSet(Table, Set),
-    /// Removes a set or map; refused when a rule uses it or it is not there.
+    /// Removes a set or map. Fails if a rule uses it or it does not exist.
     DeleteSet(Table, String),
     /// Removes all elements of a set or map.
     FlushSet(Table, String),
-    /// Adds elements; one that is there with other data is refused, with equal data kept.
+    /// Adds elements. Fails if a key already exists with a different value.
     AddElements(Table, String, Vec<Element>),
-    /// Removes elements by their keys; one that is not there is refused.
+    /// Removes elements by key. Fails if one does not exist.
     DeleteElements(Table, String, Vec<Element>),
 }
 
-/// Reads like the nft command that would do the same.
+/// Formats the step as the equivalent nft command.
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -1,4 +1,4 @@
-//! The codec without a kernel.
+//! Tests the codec without a kernel.
 
 use super::encode::encode;
 use super::{
@@ -16,7 +16,7 @@ fn mask(expr: Expr) -> (Vec<u8>, Vec<u8>) {
 }
 
 #[test]
-fn networks_are_cut_at_their_prefix() {
+fn networks_are_masked_to_their_prefix() {
     let network = |prefix| {
         mask(Expr::in_network(Field::Ip4Source, Ipv4Addr::new(10, 255, 7, 9).into(), prefix))
     };
@@ -28,7 +28,7 @@ fn networks_are_cut_at_their_prefix() {
 }
 
 #[test]
-fn only_the_last_step_with_something_to_say_is_confirmed() {
+fn only_the_last_non_empty_step_is_acknowledged() {
     let mut batch = Batch::new();
     batch.add_table(&table()).delete_table(&table()).push(Step::AddElements(
         table(),
@@ -60,7 +60,7 @@ fn elements_of_the_widest_kind_fit_their_messages() {
 }
 
 #[test]
-fn what_exceeds_an_attribute_is_refused_with_its_step() {
+fn an_oversized_attribute_is_rejected_with_its_step() {
     let mut batch = Batch::new();
     batch.add_table(&table()).flush_set(&table(), &"x".repeat(70_000));
     let error = encode(&batch, 1).unwrap_err();
@@ -68,7 +68,7 @@ fn what_exceeds_an_attribute_is_refused_with_its_step() {
 }
 
 #[test]
-fn cut_off_answers_end_the_reading_without_harm() {
+fn truncated_responses_stop_parsing() {
     let mut batch = Batch::new();
     batch.add_table(&table()).add_set(&table(), &Set::new("vips", [Field::Ip4Destination]));
     let bytes = encode(&batch, 1).unwrap().bytes;
@@ -83,7 +83,7 @@ fn cut_off_answers_end_the_reading_without_harm() {
 }
 
 #[test]
-fn fields_read_back_what_values_wrote() {
+fn values_round_trip_through_fields() {
     let key = [
         (Field::InputName, Value::Ifname("p1".to_owned())),
         (Field::EtherSource, Value::Mac([2, 0, 0, 0, 0, 9])),
@@ -104,7 +104,7 @@ fn fields_read_back_what_values_wrote() {
 /// on a little-endian machine.
 #[test]
 #[cfg(target_endian = "little")]
-fn notes_are_those_of_the_nft_program() {
+fn set_user_data_matches_that_of_nft() {
     let notes = typeof_key::notes(
         &[Field::Ip4Destination, Field::Random(12)],
         Some(&[Field::Ip4Destination]),

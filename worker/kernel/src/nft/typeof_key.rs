@@ -1,9 +1,9 @@
-//! Writes the notes that nft keeps beside a set so that it can print `typeof ip daddr . numgen
+//! Encodes the user data that nft stores with a set in order to print `typeof ip daddr . numgen
 //! random mod 12`.
 //!
-//! The kernel stores them unread. Without them nft prints keys as bare integers, or crashes on
-//! some; with them `nft list ruleset` reads like handwritten rules. The notes are a tree of (kind,
-//! length, value), one byte each for the first two.
+//! The kernel treats it as opaque. Without it nft prints keys as bare integers, or crashes on some;
+//! with it `nft list ruleset` reads like handwritten rules. The format is nested TLV, with one byte
+//! each for type and length.
 
 use super::field::{Base, Field, Load};
 
@@ -13,7 +13,7 @@ const EXPR_CT: u32 = 12;
 const EXPR_CONCAT: u32 = 13;
 const EXPR_NUMGEN: u32 = 23;
 
-/// Notes for a set with this key, and this data when it is a map.
+/// Encodes the user data of a set with this key and, for a map, this value.
 pub(super) fn notes(key: &[Field], value: Option<&[Field]>) -> Vec<u8> {
     let mut notes = Vec::new();
     number(&mut notes, 0, order(key));
@@ -133,7 +133,7 @@ fn template(field: Field) -> Option<(u32, u32)> {
     })
 }
 
-/// The kernel's number of a base.
+/// The kernel number of a base.
 pub(super) fn base_number(base: Base) -> u32 {
     match base {
         Base::Link => 0,
@@ -153,7 +153,7 @@ fn number(into: &mut Vec<u8>, kind: u8, value: u32) {
     put(into, kind, &value.to_ne_bytes());
 }
 
-/// A part too long for its length byte is left out: the listing gets poorer, nothing else.
+/// Omits a part that is too long for its length byte. This only degrades the output of `nft list`.
 fn put(into: &mut Vec<u8>, kind: u8, value: &[u8]) {
     if let Ok(length) = u8::try_from(value.len()) {
         into.extend([kind, length]);

@@ -2,13 +2,13 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// Bytes an interface name takes in a comparison, its end mark included.
+/// Size of an interface name in a comparison, including the NUL terminator.
 pub(super) const IFNAME: usize = 16;
 
 /// One value: a part of a set element's key or data, or one side of a comparison.
 ///
-/// Its variant must be the one the [`Field`](super::Field) it meets is made of; the kernel
-/// refuses lengths that differ.
+/// The variant must match the type of the corresponding [`Field`](super::Field); the kernel rejects
+/// mismatched lengths.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Value {
     /// An IPv4 address.
@@ -23,9 +23,9 @@ pub enum Value {
     Byte(u8),
     /// A whole interface name, at most 15 bytes.
     Ifname(String),
-    /// A slot, mark or bit field: four bytes in the machine's order.
+    /// A slot, mark or bit field: four bytes in host byte order.
     Number(u32),
-    /// A conntrack zone: two bytes in the machine's order.
+    /// A conntrack zone: two bytes in host byte order.
     Zone(u16),
     /// Bytes without a type of their own, in network order (a VNI is three bytes).
     Bytes(Vec<u8>),
@@ -41,7 +41,7 @@ impl Value {
     /// SCTP's protocol number.
     pub const SCTP: Self = Self::Byte(132);
 
-    /// The value as the kernel's registers hold it, without padding.
+    /// Encodes the value for the kernel's registers, without padding.
     pub(super) fn encode(&self) -> Vec<u8> {
         match self {
             Self::Ip4(address) => address.octets().to_vec(),
@@ -60,8 +60,8 @@ impl Value {
         }
     }
 
-    /// Returns the reason why the value can never occur, so that a rule with it would silently
-    /// never match.
+    /// Returns why the value is invalid, if it is. A rule with such a value would silently never
+    /// match.
     pub(super) fn fault(&self) -> Option<String> {
         let Self::Ifname(name) = self else {
             return None;
@@ -92,8 +92,8 @@ impl From<Ipv6Addr> for Value {
     }
 }
 
-/// Joins values the way the kernel concatenates: each part begins at a multiple of four bytes.
-/// A lone value is not padded.
+/// Joins values the way the kernel concatenates: each part begins at a multiple of four bytes. A
+/// single value is not padded.
 pub(super) fn concatenate(values: &[Value]) -> Vec<u8> {
     if let [single] = values {
         return single.encode();

@@ -1,14 +1,14 @@
 //! Reads and writes netlink messages: headers and attributes.
 //!
-//! Our own, because the general netlink crates do not know nftables: a header is 16 bytes in native
-//! order, an attribute is a length, a kind and padding to four bytes, and nftables' integers inside
-//! attributes are big endian.
+//! Implemented here because the general netlink crates do not support nftables. A header is 16
+//! bytes in native order, an attribute is a length, a kind and padding to four bytes, and nftables'
+//! integers inside attributes are big endian.
 
 /// The message is a request.
 pub(crate) const REQUEST: u16 = 0x1;
-/// Confirm this message even when it succeeds.
+/// Acknowledge this message even on success.
 pub(crate) const ACK: u16 = 0x4;
-/// The listed objects changed during the listing.
+/// The listed objects changed during the dump.
 pub(crate) const DUMP_INTERRUPTED: u16 = 0x10;
 /// List all objects.
 pub(crate) const DUMP: u16 = 0x300;
@@ -16,9 +16,9 @@ pub(crate) const DUMP: u16 = 0x300;
 pub(crate) const CREATE: u16 = 0x400;
 /// Append the object.
 pub(crate) const APPEND: u16 = 0x800;
-/// An answer that carries an error number (zero: success).
+/// A response that carries an error number (zero: success).
 pub(crate) const KIND_ERROR: u16 = 2;
-/// The end of a listing.
+/// The end of a dump.
 pub(crate) const KIND_DONE: u16 = 3;
 
 const HEADER: usize = 16;
@@ -32,7 +32,7 @@ pub(crate) struct Header {
     pub(crate) flags: u16,
     pub(crate) seq: u32,
     pub(crate) family: u8,
-    /// Only the two ends of a batch use it: the subsystem the batch is for.
+    /// The target subsystem. Only used in the begin and end messages of a batch.
     pub(crate) resource: u16,
 }
 
@@ -52,13 +52,13 @@ impl Wire {
         }
     }
 
-    /// Records the first thing that cannot be expressed; `finish` then refuses. This keeps the
-    /// encoders free of error handling without ever sending a partial message.
+    /// Records the first encoding error, which `finish` returns. This keeps error handling out of
+    /// the encoders, and a partial message is never sent.
     pub(crate) fn fault(&mut self, why: String) {
         self.fault.get_or_insert(why);
     }
 
-    /// Returns true if something could not be expressed so far.
+    /// Returns true if an encoding error was recorded.
     pub(crate) fn faulty(&self) -> bool {
         self.fault.is_some()
     }
@@ -85,12 +85,12 @@ impl Wire {
         self.attribute(kind, |wire| wire.bytes.extend(value));
     }
 
-    /// Writes a number the way nftables wants it.
+    /// Writes a big-endian integer attribute, as nftables expects.
     pub(crate) fn number(&mut self, kind: u16, value: u32) {
         self.bytes(kind, &value.to_be_bytes());
     }
 
-    /// Writes a name, with its end mark.
+    /// Writes a NUL-terminated string attribute.
     pub(crate) fn text(&mut self, kind: u16, value: &str) {
         self.attribute(kind, |wire| {
             wire.bytes.extend(value.as_bytes());
@@ -98,12 +98,12 @@ impl Wire {
         });
     }
 
-    /// Writes bytes that are attributes already.
+    /// Writes already encoded attributes.
     pub(crate) fn raw(&mut self, attributes: &[u8]) {
         self.bytes.extend(attributes);
     }
 
-    /// Writes an attribute that holds attributes.
+    /// Writes a nested attribute.
     pub(crate) fn nest(&mut self, kind: u16, body: impl FnOnce(&mut Self)) {
         self.attribute(kind | NESTED, body);
     }
@@ -138,7 +138,7 @@ pub(crate) struct Message<'a> {
 }
 
 impl<'a> Message<'a> {
-    /// The error number an answer carries; zero for success, `None` when there is none.
+    /// Returns the error code of a response: zero for success, `None` if it has none.
     pub(crate) fn code(&self) -> Option<i32> {
         Some(i32::from_ne_bytes(array(self.payload, 0)?))
     }
@@ -174,19 +174,19 @@ pub(crate) fn attributes(bytes: &[u8]) -> Attributes<'_> {
 }
 
 impl<'a> Attributes<'a> {
-    /// The first attribute of this kind.
+    /// Returns the first attribute of this kind.
     pub(crate) fn get(mut self, kind: u16) -> Option<&'a [u8]> {
         self.find(|(found, _)| *found == kind).map(|(_, value)| value)
     }
 
-    /// A name, without its end mark.
+    /// Returns a string attribute without its NUL terminator.
     pub(crate) fn text(self, kind: u16) -> Option<String> {
         let value = self.get(kind)?;
         let end = value.iter().position(|byte| *byte == 0).unwrap_or(value.len());
         Some(String::from_utf8_lossy(value.get(..end)?).into_owned())
     }
 
-    /// The attributes inside one.
+    /// Returns the contents of a nested attribute.
     pub(crate) fn nested(self, kind: u16) -> Option<Attributes<'a>> {
         self.get(kind).map(attributes)
     }

@@ -12,7 +12,7 @@ use tempfile::TempDir;
 use weft_kernel::netlink::{Alias, IfName, Mac, Netlink, VethEnd};
 use weft_kernel::netns::Netns;
 
-/// Timeout of a condition on a busy machine.
+/// Timeout for a condition, generous enough for a busy machine.
 pub(crate) const CEILING: Duration = Duration::from_secs(10);
 
 pub(crate) struct Bed {

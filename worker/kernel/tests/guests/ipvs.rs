@@ -42,7 +42,7 @@ impl Place {
 
 impl Drop for Place {
     fn drop(&mut self) {
-        // A failed test can do no more than try.
+        // Best effort.
         let _ = Netns::delete(self.dir.path().join("ns"));
     }
 }
@@ -56,7 +56,7 @@ const V6: ServiceKey = ServiceKey { family: Family::V6, mark: 7 };
 
 #[test]
 #[ignore = "needs IPVS: every_ignored_test_of_this_program_holds_in_a_guest runs it"]
-fn ipvsadm_lists_what_was_made() {
+fn ipvsadm_lists_what_we_create() {
     let place = Place::new();
     let mut ipvs = Ipvs::open(&place.netns).unwrap();
     for change in [
@@ -96,7 +96,7 @@ fn ipvsadm_lists_what_was_made() {
 
 #[test]
 #[ignore = "needs IPVS: every_ignored_test_of_this_program_holds_in_a_guest runs it"]
-fn what_ipvsadm_made_is_listed() {
+fn we_list_what_ipvsadm_creates() {
     let place = Place::new();
     let mut ipvs = Ipvs::open(&place.netns).unwrap();
     assert_eq!(ipvs.services().unwrap(), []);

@@ -16,7 +16,7 @@ mod guest {
     const CEILING: Duration = Duration::from_secs(240);
 
     #[test]
-    fn every_ignored_test_of_this_program_holds_in_a_guest() {
+    fn ignored_tests_pass_in_a_guest() {
         let me = std::env::current_exe().unwrap();
         let built = me.ancestors().nth(2).unwrap();
         let rig = Rig::new("kernel", &built.join("weft")).unwrap();

@@ -10,7 +10,7 @@ use weft_kernel::nft::{Batch, Element, Value};
 const PATIENCE: Duration = Duration::from_secs(10);
 
 #[test]
-fn bridge_delivers_true_sources_and_drops_false_ones() {
+fn bridge_delivers_genuine_sources_and_drops_spoofed_ones() {
     let (network, one, two) = (Net::new(), Net::new(), Net::new());
     network.ip("link add br0 type bridge");
     network.ip("link set br0 up");

@@ -7,7 +7,7 @@ use weft_kernel::conntrack;
 use weft_kernel::netns::Netns;
 
 #[test]
-fn only_flows_of_the_protocol_are_looked_at_and_only_those_picked_are_forgotten() {
+fn only_selected_flows_of_the_protocol_are_deleted() {
     let net = Net::new();
     // The kernel only tracks connections where a rule asks for their state.
     net.load("table inet t {\nchain c {\ntype filter hook output priority 0\nct state new accept\n}\n}\n");
@@ -43,7 +43,7 @@ fn only_flows_of_the_protocol_are_looked_at_and_only_those_picked_are_forgotten(
 }
 
 #[test]
-fn a_connection_that_nobody_answered_is_forgotten_and_one_that_is_open_never() {
+fn unanswered_connections_are_deleted_and_established_ones_are_kept() {
     let net = Net::new();
     // Packets to one port are dropped.
     net.load(

@@ -62,7 +62,7 @@ fn egress_of_a_missing_device_is_refused_by_name_or_waits_for_it() {
 }
 
 #[test]
-fn what_could_never_match_is_refused_before_it_is_sent() {
+fn a_rule_that_can_never_match_is_rejected_before_sending() {
     let net = Net::new();
     let table = Table::new(Family::Ip, "w");
     for expr in [
@@ -82,7 +82,7 @@ fn what_could_never_match_is_refused_before_it_is_sent() {
 }
 
 #[test]
-fn handle_goes_on_working_after_a_refusal() {
+fn handle_keeps_working_after_a_rejected_batch() {
     let net = Net::new();
     let mut nft = net.nft();
     let table = nat_rulesets::vip_table();
@@ -151,7 +151,7 @@ fn tables_chains_sets_and_typed_elements_are_observed() {
 }
 
 #[test]
-fn listing_what_is_not_there_says_so() {
+fn listing_a_missing_object_reports_it() {
     let mut nft = Net::new().nft();
     let error = nft.elements(&nat_rulesets::vip_table(), &nat_rulesets::backends()).unwrap_err();
     assert_eq!(error.errno(), Some(Errno::ENOENT));

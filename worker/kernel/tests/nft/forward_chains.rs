@@ -4,7 +4,7 @@ use crate::net::Net;
 use weft_kernel::nft::{Family, Policy, Table};
 
 #[test]
-fn chains_that_judge_what_passes_through_are_found_with_their_policy_and_the_links_they_name() {
+fn forward_chains_are_found_with_their_policy_and_interfaces() {
     let net = Net::new();
     net.load(
         "table ip filter {

@@ -59,7 +59,7 @@ fn masquerade_hides_a_tasks_address_from_the_outside() {
 }
 
 #[test]
-fn egress_writes_the_mac_that_the_mark_stands_for() {
+fn egress_rewrites_the_mac_by_mark() {
     let (a, b) = (Net::new(), Net::new());
     a.veth("vxi", &b, "eth0");
     a.ip("addr add 10.5.0.1/24 dev vxi");

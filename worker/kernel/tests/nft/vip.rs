@@ -10,7 +10,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 use weft_kernel::nft::{Batch, Element, Family, Table, Value};
 
-/// Timeout of an answer on a busy machine.
+/// Response timeout, generous enough for a busy machine.
 const PATIENCE: Duration = Duration::from_secs(10);
 const PORT: u16 = 7000;
 

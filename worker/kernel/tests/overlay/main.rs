@@ -72,7 +72,7 @@ async fn tasks_reach_each_other(underlays: [&str; 2], mtu: u32) {
         tcp_passes(a, b, at);
     }
 
-    // The largest packet passes without fragmentation. One byte more is fragmented at once.
+    // The largest packet passes without fragmentation. One byte more is fragmented.
     let largest = usize::try_from(mtu).unwrap() - 28;
     udp_passes(a, b, |node| node.task4, largest);
     assert_eq!((fragments(a.task.netns()), fragments(a.host.netns())), (0, 0));
@@ -192,7 +192,7 @@ async fn applying_everything_twice_changes_nothing() {
 }
 
 #[tokio::test]
-async fn a_remote_endpoint_that_moves_is_replaced_and_one_that_goes_leaves_nothing() {
+async fn a_remote_endpoint_can_be_moved_and_removed() {
     let overlay = Overlay::new(["192.168.50.1", "192.168.50.2"], 1450).await;
     let [a, b] = &overlay.nodes;
     let vxlan = a.net.device(&name("vx7")).await.unwrap();

@@ -1,4 +1,4 @@
-//! Passes data between a program in a task and the frames of a person, with flow control in both
+//! Relays data between a process in a task and the client's frames, with flow control in both
 //! directions.
 
 use futures::{Stream, StreamExt};
@@ -15,7 +15,8 @@ use weft_runtime::{OpenProgram, ProgramEvent};
 
 type Input = Box<dyn AsyncWrite + Send + Unpin>;
 
-/// Runs a program until it ends, and returns how; `None` if the person left, which ends the program.
+/// Relays data until the process exits, and returns how it exited. Returns `None` if the client
+/// disconnected, which terminates the process.
 pub(super) async fn drive(
     open: OpenProgram,
     mut down: impl Stream<Item = Result<AccessFrame, Status>> + Unpin,
@@ -27,14 +28,15 @@ pub(super) async fn drive(
     };
     up.send(Kind::Begun(begun).into()).await.ok()?;
     let mut program = open.program;
-    // The person may send a window of chunks before the program has taken any.
+    // The client may send a full window of chunks before the process has read any.
     let (chunks, queue) = mpsc::channel(WINDOW as usize);
     let mut chunks = Some(chunks);
     let mut writing = pin!(write_input(open.input, queue, up.clone()));
     let (mut written, mut output_ended) = (false, false);
     let mut credit = SendCredit::default();
     while !(written && output_ended) {
-        // Every arm is cancel-safe. The program is not read while the person is behind, and so it waits.
+        // Every arm is cancel-safe. Output is not read while the client is out of credit, which
+        // blocks the process (backpressure).
         tokio::select! {
             () = &mut writing, if !written => written = true,
             event = program.next(), if credit.is_open() => {
@@ -55,7 +57,7 @@ pub(super) async fn drive(
                 Some(Kind::Data(chunk)) => {
                     let sent = chunks.as_ref().map(|chunks| chunks.try_send(chunk));
                     if let Some(Err(mpsc::error::TrySendError::Full(_))) = sent {
-                        // It ignores the window.
+                        // The client exceeded the window.
                         return None;
                     }
                 }
@@ -75,12 +77,12 @@ pub(super) async fn drive(
             },
         }
     }
-    // A connection whose both directions have ended.
+    // Both directions of the connection are closed.
     Some(Ending::default())
 }
 
-/// Writes chunks to the input of a program, and grants credit for more. A program that does not read any
-/// more gets the rest of it nowhere, so that the person is not kept waiting.
+/// Writes chunks to the input of a process, and grants credit for more. Once the process has closed
+/// its input, chunks are discarded so that the client does not block.
 async fn write_input(
     mut input: Option<Input>,
     mut queue: mpsc::Receiver<bytes::Bytes>,
@@ -94,12 +96,12 @@ async fn write_input(
             input = None;
         }
         if let Some(credit) = taken.add() {
-            // An error means that the person has left.
+            // An error means that the client has disconnected.
             let _ = up.send(Kind::Credit(credit).into()).await;
         }
     }
     if let Some(mut input) = input {
-        // It may have ended just now.
+        // The process may have just exited.
         let _ = input.shutdown().await;
     }
 }
@@ -115,7 +117,7 @@ mod tests {
     use weft_proto::access::FRAMES;
     use weft_runtime::Program;
 
-    /// Does these things, and then nothing.
+    /// Emits these events, then nothing more.
     struct Script(VecDeque<ProgramEvent>);
 
     #[async_trait]
@@ -135,7 +137,7 @@ mod tests {
         driven: tokio::task::JoinHandle<Option<Ending>>,
     }
 
-    /// A program whose pipe for input holds so many bytes.
+    /// Sets up a fake process whose input pipe holds `room` bytes.
     fn bed(room: usize, events: Vec<ProgramEvent>) -> Bed {
         let (say, down) = mpsc::channel(FRAMES);
         let (up, hear) = mpsc::channel(FRAMES);
@@ -154,7 +156,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_program_waits_for_its_reader_and_its_end_comes_after_all_output() {
+    async fn output_is_flow_controlled_and_the_exit_status_comes_last() {
         let ending = Ending { code: 3, message: String::new() };
         let count = WINDOW + 5;
         let mut events: Vec<_> = (0..count).map(output).collect();
@@ -176,7 +178,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn input_reaches_the_program_with_its_end_and_gives_credit() {
+    async fn input_and_eof_reach_the_process_and_grant_credit() {
         let mut bed = bed(1 << 20, Vec::new());
         for _ in 0..8 {
             bed.say.send(Ok(Kind::Data("ab".into()).into())).await.unwrap();
@@ -192,11 +194,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_sends_more_than_the_window_is_cut_off() {
+    async fn a_client_that_exceeds_the_window_is_disconnected() {
         let bed = bed(1, Vec::new());
         // One chunk is being written, and a window waits.
         for _ in 0..WINDOW + 2 {
-            // It may be cut off already.
+            // The client may already be disconnected.
             let _ = bed.say.send(Ok(Kind::Data("ab".into()).into())).await;
             tokio::task::yield_now().await;
         }
@@ -204,7 +206,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_connection_ends_when_both_directions_have() {
+    async fn a_connection_closes_when_both_directions_are_closed() {
         let mut bed = bed(1, vec![output(1), ProgramEvent::OutputEnd]);
         for _ in 0..2 {
             bed.hear.recv().await.unwrap();

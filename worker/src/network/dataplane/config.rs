@@ -13,8 +13,8 @@ use weft_kernel::netns::Netns;
 use weft_proto::NodeId;
 use weft_proto::object::VipBackend;
 
-/// Interval of full comparisons with the kernel: long enough to cost a node with many tasks little,
-/// short enough that no user has to step in.
+/// Interval of full resyncs with the kernel: long enough to be cheap on a node with many tasks,
+/// short enough that no user has to intervene.
 pub const CHECK_EVERY: Duration = Duration::from_secs(120);
 
 /// The configuration of the data plane.
@@ -34,24 +34,23 @@ pub struct DataPlaneConfig {
     pub host: Netns,
     /// The WireGuard configuration.
     pub encryption: EncryptionConfig,
-    /// Interval of full comparisons with the kernel: not every deleted object causes a
-    /// notification.
+    /// Interval of full resyncs with the kernel: not every deleted object causes a notification.
     pub check_every: Duration,
     /// Counts repairs of network configuration that other programs deleted.
     pub repairs: watch::Sender<u64>,
     /// Set to true when the MTU between nodes is too small for IPv6 on overlay networks.
     pub ipv4_only: watch::Sender<bool>,
-    /// Receives which other nodes answer.
+    /// Publishes the reachability of other nodes.
     pub peers: watch::Sender<PeerHealth>,
-    /// Receives what the tasks' resolvers answer with, as soon as they do.
+    /// Publishes the DNS data of the tasks' resolvers, once they are serving it.
     pub names: watch::Sender<NamesOfTasks>,
 }
 
-/// Reasons for the data plane to fail at start.
+/// Errors of opening the data plane.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     /// The directory for network namespaces cannot be created.
-    #[error("failed to make the directory {} for network namespaces", dir.display())]
+    #[error("failed to create the directory {} for network namespaces", dir.display())]
     Directory {
         /// The directory.
         dir: PathBuf,
@@ -59,8 +58,8 @@ pub enum OpenError {
         #[source]
         cause: io::Error,
     },
-    /// No netlink connection to the kernel.
-    #[error("failed to reach the node's own network")]
+    /// The netlink connection cannot be opened.
+    #[error("failed to access the node's own network")]
     Host {
         /// The underlying netlink error.
         #[source]

@@ -25,7 +25,7 @@ pub(super) struct TaskNetHandle {
     pub(super) resolver: Option<Resolver>,
     /// The configuration applied last; `None` after a partial failure, or when it may be stale.
     pub(super) applied: Option<TaskNet>,
-    /// True while removed backends wait for their last connections to end.
+    /// True while removed backends are draining connections.
     pub(super) draining: bool,
 }
 

@@ -1,4 +1,5 @@
-//! Decides how to answer a DNS packet, and encodes messages within the client's size limit. Pure.
+//! Decides how to respond to a DNS packet, and encodes messages within the client's size limit.
+//! Pure.
 
 use hickory_proto::ProtoError;
 use hickory_proto::op::{
@@ -9,14 +10,14 @@ use hickory_proto::serialize::binary::{BinDecodable, BinDecoder, BinEncoder};
 
 use super::table::{DnsTable, Outcome};
 
-/// Largest UDP answer to a client without EDNS, in bytes (RFC 1035 s.4.2.1).
+/// Maximum UDP response size for a client without EDNS, in bytes (RFC 1035 s.4.2.1).
 const PLAIN_UDP_LIMIT: u16 = 512;
 
-/// Largest UDP answer at all, in bytes, and the size we offer. More than the 1232 of the public
-/// internet, since the packet never leaves the task's loopback (MTU 65536).
+/// Maximum UDP response size in bytes, and the size we advertise. It exceeds the 1232 used on the
+/// public internet, since the packet never leaves the task's loopback (MTU 65536).
 const EDNS_UDP_LIMIT: u16 = 4096;
 
-/// Transport of a client, which limits the size of its answers.
+/// Transport of a client, which limits the size of responses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Transport {
     Udp,
@@ -26,14 +27,14 @@ pub(super) enum Transport {
 /// Decision about a packet.
 #[derive(Debug)]
 pub(super) enum Decision {
-    /// Not a query: silence, or two servers could answer each other for ever.
+    /// Not a query. Responding could make two servers loop forever.
     Ignore,
     Reply(Message),
-    /// A well-formed question for a name outside the cluster.
+    /// A well-formed query for a name outside the cluster.
     Forward(Message),
 }
 
-/// Decides one packet. Never panics, whatever the bytes.
+/// Decides how to handle one packet. Never panics on any input.
 pub(super) fn decide(
     packet: &[u8],
     table: &DnsTable,
@@ -41,7 +42,7 @@ pub(super) fn decide(
     rotation: usize,
 ) -> Decision {
     // Decode the header first: the codec allocates memory for as many questions as the header
-    // claims, up to 65,535, and most malformed packets end here.
+    // claims, up to 65,535, and most malformed packets are rejected here.
     let Ok(header) = Header::read(&mut BinDecoder::new(packet)) else {
         return Decision::Ignore;
     };
@@ -79,7 +80,7 @@ pub(super) fn decide(
             reply.additionals = answer.additionals;
             Decision::Reply(reply)
         }
-        // Negative answers carry no SOA record, so nobody caches them: a service created a moment
+        // Negative answers carry no SOA record, so they are not cached: a service created a moment
         // later is found by the next query.
         Outcome::NoData => {
             let mut reply = empty_reply(&request);
@@ -89,7 +90,7 @@ pub(super) fn decide(
         Outcome::NoSuchName => refuse(ResponseCode::NXDomain),
         Outcome::NotOurs if may_forward => Decision::Forward(request),
         // NXDOMAIN, not REFUSED: after the latter libc retries and then reports a temporary
-        // failure, but a task without access to the outside should get "no such name" at once.
+        // failure, but a task without access to the outside should get "no such name" immediately.
         Outcome::NotOurs => refuse(ResponseCode::NXDomain),
     }
 }
@@ -101,7 +102,7 @@ pub(super) fn failure(request: &Message, code: ResponseCode) -> Message {
     reply
 }
 
-/// Returns the largest answer that this client takes, in bytes.
+/// Returns the maximum response size for this client, in bytes.
 pub(super) fn size_limit(request: &Message, transport: Transport) -> u16 {
     match (transport, &request.edns) {
         (Transport::Tcp, _) => u16::MAX,
@@ -138,8 +139,8 @@ pub(super) fn encode(
     message.additionals.clear();
     message.authorities.clear();
     if answers < message.answers.len() {
-        // One record fewer than fit makes room for the EDNS record (11 bytes; the smallest
-        // answer has 12 before its data), which must not be lost.
+        // Dropping one more record makes room for the EDNS record (11 bytes; any answer record has
+        // at least 12), which must not be lost.
         message.answers.truncate(answers.saturating_sub(1));
         message.metadata.truncation = true;
     }
@@ -167,8 +168,7 @@ fn emit(message: &Message, limit: u16, out: &mut Vec<u8>) -> Result<(usize, bool
 fn empty_reply(request: &Message) -> Message {
     let mut reply = Message::response(request.metadata.id, request.metadata.op_code);
     reply.metadata = Metadata::response_from_request(&request.metadata);
-    // Set even where nothing is forwarded: without it dig warns, and some stub resolvers look
-    // elsewhere.
+    // Set even without forwarding: otherwise dig warns, and some stub resolvers try another server.
     reply.metadata.recursion_available = true;
     reply.queries.clone_from(&request.queries);
     if let Some(asked) = &request.edns {

@@ -11,9 +11,9 @@ use ipnet::IpNet;
 use super::DEFAULT_TTL_SECONDS;
 use super::table::{DnsTable, Entry, NetworkNames};
 
-/// Name that cannot be encoded in DNS. The rest of the table is unaffected; leave the name out.
+/// A name that cannot be encoded in DNS. Callers can skip it; the rest of the table is unaffected.
 #[derive(Debug, thiserror::Error)]
-#[error("{name:?} cannot be a DNS name (labels of 1 to 63 characters, 253 in all)")]
+#[error("{name:?} is not a valid DNS name (labels of 1 to 63 characters, 253 in total)")]
 pub struct InvalidName {
     name: String,
     #[source]
@@ -97,7 +97,7 @@ impl DnsTableBuilder {
         Ok(self)
     }
 
-    /// Answers PTR questions for each address with this name, after those given earlier.
+    /// Adds a PTR record with this name for each address, after any added earlier.
     pub fn reverse(&mut self, addresses: &[IpAddr], name: &str) -> Result<&mut Self, InvalidName> {
         let target = parse(name)?;
         for &address in addresses {
@@ -119,8 +119,8 @@ impl DnsTableBuilder {
         Ok(self)
     }
 
-    /// Never forwards reverse lookups inside this subnet: an address that is not in use does not
-    /// exist, and the outside need not learn of it.
+    /// Makes the resolver authoritative for reverse lookups in this subnet: unused addresses get
+    /// NXDOMAIN and are not leaked upstream.
     pub fn own_subnet(&mut self, subnet: IpNet) -> &mut Self {
         push_new(&mut self.table.own_subnets, subnet);
         self
@@ -134,8 +134,8 @@ impl DnsTableBuilder {
         self
     }
 
-    /// Returns the names as those of the network `network`. One that cannot be written in DNS is
-    /// left out.
+    /// Builds the names of the network called `network`. If that is not a valid DNS name, the
+    /// network stays unnamed.
     pub fn of_network(self, network: &str) -> NetworkNames {
         NetworkNames { network: parse(network).ok(), ..self.table }
     }
@@ -156,8 +156,8 @@ impl DnsTableBuilder {
 
 fn parse(name: &str) -> Result<Name, InvalidName> {
     let invalid = |source| InvalidName { name: name.to_owned(), source };
-    // A backslash starts an escape sequence in the presentation format: refuse it, rather than
-    // serve another name than the written one.
+    // A backslash starts an escape sequence in the presentation format. Reject it instead of
+    // serving a different name.
     if name.contains('\\') {
         return Err(invalid(None));
     }

@@ -18,21 +18,22 @@ use tokio::time::timeout;
 
 use super::resolv_conf::{DNS_PORT, ResolvConf};
 
-/// Time limits of a forwarded query.
+/// Timeouts of a forwarded query.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Patience {
-    /// Time after which a query is sent to the same resolver again, since one of its packets may be
-    /// lost. Doubles each time.
+    /// Delay before a query is resent to the same resolver, in case of packet loss. Doubles each
+    /// time.
     pub(super) resend: Duration,
-    /// Time after which the next resolver is asked as well. The earlier ones may still answer.
+    /// Delay before the next resolver is queried as well. Earlier ones may still respond.
     pub(super) turn: Duration,
-    /// Time limit of all attempts together.
+    /// Timeout of all attempts together.
     pub(super) total: Duration,
 }
 
 impl Patience {
-    /// On the node itself, libc waits 5 s for an answer, and 5 s more after it has asked again
-    /// (resolv.conf(5)). A task must not give up earlier, but be told before its libc does.
+    /// libc waits 5 s for a response, and 5 s more after retrying (resolv.conf(5)). A task should
+    /// get nearly as long as a process on the node, but must get our failure response before its
+    /// libc times out.
     const LIKE_LIBC: Self = Self {
         resend: Duration::from_secs(1),
         turn: Duration::from_secs(2),
@@ -58,26 +59,26 @@ pub struct Upstreams {
     patience: Patience,
 }
 
-/// Resolver that answered last and is asked first, as long as the node names the same ones: an
-/// administrator may have put another one first.
+/// The resolver that responded last. It is tried first until the node's list changes, since an
+/// administrator may have reordered it.
 #[derive(Clone, Debug, Default)]
 struct Preferred {
     among: Vec<SocketAddr>,
     first: usize,
 }
 
-/// Reason why a query was not answered.
+/// Errors of forwarding a query.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ForwardError {
     #[error("the node has no resolver to forward to")]
     NoUpstream,
-    #[error("no resolver of the node answered")]
+    #[error("none of the node's resolvers responded")]
     NoAnswer,
 }
 
 impl Upstreams {
-    /// Uses the resolvers that `node` names at the time of a query. Without any, every forwarded
-    /// query fails at once.
+    /// Uses the resolvers that `node` lists at the time of a query. Without any, every forwarded
+    /// query fails immediately.
     pub fn new(node: watch::Receiver<ResolvConf>) -> Self {
         Self::with_patience(node, Patience::LIKE_LIBC)
     }
@@ -89,23 +90,22 @@ impl Upstreams {
         Self::new(watch::Sender::new(conf).subscribe())
     }
 
-    /// Returns the resolvers that are asked now.
+    /// Returns the resolvers currently in use.
     pub fn servers(&self) -> Vec<IpAddr> {
         let node = self.node.borrow();
         node.nameservers.iter().map(SocketAddr::ip).collect()
     }
 
-    /// As [`Upstreams::new`], with other time limits.
+    /// Like [`Upstreams::new`], with custom timeouts.
     pub(super) fn with_patience(node: watch::Receiver<ResolvConf>, patience: Patience) -> Self {
         Self { node, preferred: Mutex::default(), patience }
     }
 
-    /// Asks the resolvers in turn, and takes the first answer, whichever of them it comes from. The
-    /// client's packet is passed on unchanged except for its id, so that unknown options and record
-    /// types survive. So is the answer.
+    /// Queries the resolvers in turn, and returns the first response from any of them. Query and
+    /// response are forwarded unchanged except for the ID, so that unknown options and record types
+    /// are preserved.
     ///
-    /// An answer by which the resolver reports its own failure is kept as a fallback while the
-    /// others are asked.
+    /// A failure response is kept as a fallback while the other resolvers are tried.
     pub(super) async fn ask(
         &self,
         packet: &[u8],
@@ -125,7 +125,7 @@ impl Upstreams {
                 if next.is_none() && asked.is_empty() {
                     return None;
                 }
-                // After the last one there is nobody else to turn to.
+                // The last resolver gets all the remaining time.
                 let patience = if next.is_some() { turn } else { total };
                 asked.extend(next.map(|(place, server)| async move {
                     let answer = exchange(server, packet, question, resend).await;
@@ -140,14 +140,14 @@ impl Upstreams {
                     Ok(Some((_, server, Err(error)))) => {
                         tracing::debug!(%server, %error, "resolver failed");
                     }
-                    Ok(None) | Err(_) => tracing::debug!("resolvers are silent"),
+                    Ok(None) | Err(_) => tracing::debug!("resolvers did not respond"),
                 }
             }
         };
         timeout(total, all_tries).await.ok().flatten().or(refusal).ok_or(ForwardError::NoAnswer)
     }
 
-    /// Returns the resolvers that the node names now, and the index of the one to ask first.
+    /// Returns the node's current resolvers, and the index of the one to try first.
     fn preferred(&self) -> Preferred {
         let node = self.node.borrow();
         let mut preferred = self.preferred.lock();
@@ -157,7 +157,7 @@ impl Upstreams {
         preferred.clone()
     }
 
-    /// Remembers the resolver that answered.
+    /// Remembers the resolver that responded.
     fn prefer(&self, asked: &[SocketAddr], place: usize) {
         let mut preferred = self.preferred.lock();
         if preferred.among == asked {
@@ -187,7 +187,7 @@ async fn exchange(
 }
 
 /// Exchanges one query over UDP, with a fresh socket for each attempt: the kernel picks a random
-/// source port, and a connected socket only takes packets from this resolver. An off-path forger
+/// source port, and a connected socket only takes packets from this resolver. An off-path attacker
 /// has to guess the port and the random id.
 async fn exchange_udp(
     server: SocketAddr,
@@ -220,7 +220,7 @@ async fn receive(
 ) -> io::Result<UpstreamAnswer> {
     loop {
         let length = socket.recv(buffer).await?;
-        // Anything else on this port is a forgery or a late answer; keep listening.
+        // Anything else on this port is spoofed or late; keep listening.
         if let Some(answer) = accept(&buffer[..length], id, question) {
             return Ok(answer);
         }
@@ -242,11 +242,11 @@ async fn exchange_tcp(
     let mut bytes = vec![0; usize::from(length)];
     stream.read_exact(&mut bytes).await?;
     accept(&bytes, id, question)
-        .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "answer to another question"))
+        .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "response does not match the query"))
 }
 
 /// Copies the packet with a random id. The client's id is not used, since a task could choose it to
-/// help a forger.
+/// make spoofing easier.
 fn with_fresh_id(packet: &[u8]) -> (u16, Vec<u8>) {
     let id: u16 = rand::random();
     let mut ours = packet.to_vec();
@@ -261,7 +261,7 @@ pub(super) fn set_id(packet: &mut [u8], id: u16) {
     }
 }
 
-/// Accepts only an answer to exactly our question with our id.
+/// Accepts a response only if its ID and question match the query.
 fn accept(bytes: &[u8], id: u16, question: &Query) -> Option<UpstreamAnswer> {
     let mut decoder = BinDecoder::new(bytes);
     let header = Header::read(&mut decoder).ok()?;

@@ -3,10 +3,11 @@
 //!
 //! - [`DnsTable`] (pure): names visible to one task, built with [`DnsTableBuilder`].
 //! - [`bind_in`]: binds sockets inside the task's network namespace.
-//! - [`DnsServer`]: answers on them from the agent's own threads; the table is swapped live.
-//! - [`Forwarding`], [`ResolvConf`]: upstream resolvers, and the policy for names outside.
-//! - [`NodeResolvers`]: follows the node's resolv.conf, which may change at any time.
-//! - [`TaskNames`]: what a resolver answers with, for the process that does so while the daemon is away.
+//! - [`DnsServer`]: serves them from the daemon's threads; the table is swapped live.
+//! - [`Forwarding`], [`ResolvConf`]: upstream resolvers, and the policy for external names.
+//! - [`NodeResolvers`]: watches the node's resolv.conf, which may change at any time.
+//! - [`TaskNames`]: a snapshot of a resolver's data, for the standby process that serves it while
+//!   the daemon is down.
 
 mod answer;
 mod builder;
@@ -40,12 +41,12 @@ pub const RESOLVER_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 11);
 
 /// Port that the sockets listen on, inside the task's namespace. Not 53: that would break every
 /// task that is itself a DNS server on 0.0.0.0:53. A rule in the namespace redirects 127.0.0.11:53
-/// here (UDP and TCP). It lies inside Linux's default range of ephemeral ports (32768-60999), which
-/// does no harm: it is bound before the task's first process starts, and the kernel hands out free
+/// here (UDP and TCP). It is in Linux's default range of ephemeral ports (32768-60999), which is
+/// harmless: it is bound before the task's first process starts, and the kernel hands out free
 /// ports only.
 pub const RESOLVER_PORT: u16 = 40053;
 
 /// Default TTL of answers, in seconds. The server is on the task's own loopback, so a cache saves
-/// little, while a dead task stays in a cached answer for this long. Not 0, which some caches take
-/// for "no limit".
+/// little, while a dead task stays in a cached answer for this long. Not 0, which some caches treat
+/// as "no limit".
 pub const DEFAULT_TTL_SECONDS: u32 = 1;

@@ -1,5 +1,5 @@
-//! Keeps what the resolvers of a node's tasks answer with in a file. Networks are in it once, however many
-//! tasks they have.
+//! Saves the DNS data of all tasks on the node to a file, for the standby resolver. Each network is
+//! stored once, however many tasks it has.
 
 use super::table::{DnsTable, NetworkNames};
 use serde::{Deserialize, Serialize};
@@ -15,22 +15,22 @@ use weft_proto::TaskId;
 
 const FILE: &str = "names.json";
 
-/// What one task's resolver answers with.
+/// The DNS data of one task's resolver.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TaskNames {
     /// Names of its networks.
     pub table: Arc<DnsTable>,
-    /// Who answers for other names.
+    /// Where other names are resolved.
     pub outside: Outside,
 }
 
 /// Names of all tasks of a node; `None` before its resolvers run.
 pub type NamesOfTasks = Option<Arc<BTreeMap<TaskId, TaskNames>>>;
 
-/// Who answers for names outside the cluster.
+/// Where names outside the cluster are resolved.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outside {
-    /// Nobody: the task is on internal networks only.
+    /// Nowhere: the task is on internal networks only.
     Nobody,
     /// The node's resolvers.
     Node,
@@ -47,15 +47,15 @@ struct Saved<N> {
 #[derive(Serialize, Deserialize)]
 struct SavedTask {
     task: TaskId,
-    /// Places in the list of networks.
+    /// Indexes into the list of networks.
     networks: Vec<usize>,
     outside: Outside,
 }
 
-/// Replaces the file in `dir`. Who reads it gets all of it.
+/// Atomically replaces the file in `dir`.
 ///
 /// # Errors
-/// It cannot be written.
+/// Fails if it cannot be written.
 pub fn save_names(dir: &Path, names: &BTreeMap<TaskId, TaskNames>) -> io::Result<()> {
     let mut networks: Vec<&NetworkNames> = Vec::new();
     let mut places = HashMap::new();
@@ -81,7 +81,7 @@ pub fn save_names(dir: &Path, names: &BTreeMap<TaskId, TaskNames>) -> io::Result
 /// Reads the file in `dir`.
 ///
 /// # Errors
-/// It is not there, or has something else in it.
+/// Fails if it is missing or invalid.
 pub fn load_names(dir: &Path) -> io::Result<BTreeMap<TaskId, TaskNames>> {
     let file = BufReader::new(File::open(dir.join(FILE))?);
     let saved: Saved<NetworkNames> = serde_json::from_reader(file)?;

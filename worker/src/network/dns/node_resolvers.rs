@@ -1,4 +1,4 @@
-//! Follows the node's `/etc/resolv.conf` while it changes.
+//! Watches the node's `/etc/resolv.conf` for changes.
 
 use std::io;
 use std::path::PathBuf;
@@ -12,11 +12,11 @@ use tracing::info;
 
 use super::resolv_conf::ResolvConf;
 
-/// Interval at which the file is polled. Users who change it try it right away.
+/// Poll interval. It is short because users test a change right away.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Number of polls after which a file without resolvers counts. Before that it is being rewritten,
-/// and the previous contents stay valid.
+/// Number of polls before a file without resolvers takes effect. Until then it is assumed to be
+/// mid-rewrite, and the previous contents stay in use.
 const EMPTY_POLLS: u32 = 3;
 
 /// Current contents of the node's resolv.conf. DHCP clients, VPNs and administrators change it at
@@ -28,8 +28,7 @@ pub struct NodeResolvers {
 }
 
 impl NodeResolvers {
-    /// Reads the file at `path`. If it cannot be read or names no resolver, that of this machine is
-    /// used.
+    /// Reads the file at `path`. Falls back to localhost if it cannot be read or lists no resolver.
     pub fn read(path: impl Into<PathBuf>) -> Self {
         let path = path.into();
         let conf = watch::Sender::new(parse(std::fs::read_to_string(&path)).or_local());
@@ -70,12 +69,12 @@ impl NodeResolvers {
     }
 }
 
-/// Parses the file with the interfaces that there are now. They may come later than the file.
+/// Parses the file against the current interfaces, which may appear after the file was written.
 fn parse(text: io::Result<String>) -> ResolvConf {
     let interface = |name: &str| if_nametoindex(name).ok();
     ResolvConf::parse(&text.unwrap_or_default(), &interface)
 }
 
 fn log(conf: &ResolvConf) {
-    info!(resolvers = ?conf.nameservers, search = ?conf.search, "outside names are asked of these");
+    info!(resolvers = ?conf.nameservers, search = ?conf.search, "forwarding external names to these resolvers");
 }

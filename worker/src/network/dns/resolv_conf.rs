@@ -11,10 +11,11 @@ pub(super) const DNS_PORT: u16 = 53;
 /// Relevant contents of a node's `/etc/resolv.conf`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ResolvConf {
-    /// Resolvers in order of preference. Loopback ones are usable, as questions are sent from the
-    /// node's own namespace: 127.0.0.11, too, which is Docker's where the node is a container.
+    /// Resolvers in order of preference. Loopback addresses work because queries are sent from the
+    /// node's own namespace. That includes 127.0.0.11, Docker's resolver if the node is itself a
+    /// container.
     pub nameservers: Vec<SocketAddr>,
-    /// Search domains, in order; the last `search` or `domain` line counts.
+    /// Search domains, in order; the last `search` or `domain` line wins.
     pub search: Vec<String>,
 }
 
@@ -25,7 +26,7 @@ impl ResolvConf {
         let mut conf = Self::default();
         for line in text.lines() {
             // A comment starts with either character (resolv.conf(5)), in the first column; libc
-            // also takes it to end a list of words.
+            // also treats it as the end of an argument list.
             let mut words =
                 line.split_whitespace().take_while(|word| !word.starts_with(['#', ';']));
             match words.next() {
@@ -42,8 +43,7 @@ impl ResolvConf {
         conf
     }
 
-    /// Returns the contents with the resolver of this machine if there is none: what libc asks then
-    /// (resolv.conf(5)).
+    /// Falls back to localhost if no resolver is listed, as libc does (resolv.conf(5)).
     #[must_use]
     pub fn or_local(mut self) -> Self {
         if self.nameservers.is_empty() {
@@ -55,9 +55,9 @@ impl ResolvConf {
 
 /// Writes a task's `/etc/resolv.conf`.
 ///
-/// `ndots:0` makes libc ask for every name as it is written before it appends a search domain, so
-/// `web` is one question, answered here. The node's search domains are kept, as with Docker, for
-/// tasks that may reach outside; for the others they could only add failing questions.
+/// `ndots:0` makes libc try every name as written before appending a search domain, so `web` takes
+/// one query, answered here. As in Docker, tasks with external access keep the node's search
+/// domains; for other tasks they would only add failing queries.
 pub fn task_resolv_conf(node: &ResolvConf, may_forward: bool) -> String {
     let mut text = format!("nameserver {RESOLVER_ADDRESS}\n");
     if may_forward && !node.search.is_empty() {
@@ -68,8 +68,8 @@ pub fn task_resolv_conf(node: &ResolvConf, may_forward: bool) -> String {
     text
 }
 
-/// Writes the `/etc/resolv.conf` of a task in its node's network: it asks the node's resolvers itself, or
-/// its own ones.
+/// Writes the `/etc/resolv.conf` of a task on the host network, which queries the node's resolvers,
+/// or its own, directly.
 pub fn host_resolv_conf(node: &ResolvConf, own: &[IpAddr]) -> String {
     let mut text = String::new();
     let nodes = node.nameservers.iter().filter(|_| own.is_empty()).map(|server| match server {
@@ -88,8 +88,8 @@ pub fn host_resolv_conf(node: &ResolvConf, own: &[IpAddr]) -> String {
     text
 }
 
-/// Parses an address, with a zone if there is one: the interface of a link-local resolver, which a
-/// router advertised, by name or by number (`fe80::1%eth0`, `fe80::1%2`).
+/// Parses an address with an optional zone, which is the interface name or index of a link-local
+/// resolver from a router advertisement (`fe80::1%eth0`, `fe80::1%2`).
 fn nameserver(word: &str, interface: &dyn Fn(&str) -> Option<u32>) -> Option<SocketAddr> {
     match word.split_once('%') {
         None => Some(SocketAddr::new(word.parse::<IpAddr>().ok()?, DNS_PORT)),
@@ -100,8 +100,8 @@ fn nameserver(word: &str, interface: &dyn Fn(&str) -> Option<u32>) -> Option<Soc
     }
 }
 
-/// Checks that text can be a domain, since it goes into a file that libc parses. The root, which
-/// systemd-resolved writes for "none", would only make libc ask for every missing name twice.
+/// Validates a search domain, since it goes into a file that libc parses. Rejects the root, which
+/// systemd-resolved writes for "none": it would only make libc query every missing name twice.
 fn is_domain(word: &str) -> bool {
     let fits = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     word != "." && word.bytes().all(fits)

@@ -1,4 +1,5 @@
-//! Runs one task's DNS server: sockets in the task's namespace, answers from the agent's threads.
+//! Runs one task's DNS server. Its sockets are in the task's namespace, and are served by the
+//! daemon's threads.
 
 use std::io;
 use std::sync::Arc;
@@ -18,20 +19,20 @@ use super::{answer, forward, tcp, udp};
 
 /// Concurrent forwarded queries of one task. Each holds a socket per resolver for up to 9.5 s, so
 /// the limit keeps one task from using up the agent's descriptors. Beyond it the answer is SERVFAIL
-/// at once.
+/// immediately.
 const MAX_CONCURRENT_FORWARDS: usize = 128;
 
 /// Error while starting a server.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// The UDP socket was not accepted by the runtime; was it made non-blocking?
+    /// The UDP socket cannot be registered with the runtime. It must be non-blocking.
     #[error("failed to register the resolver's udp socket with the runtime")]
     RegisterUdp {
         /// The cause.
         #[source]
         source: io::Error,
     },
-    /// The TCP socket was not accepted by the runtime; was it made non-blocking?
+    /// The TCP socket cannot be registered with the runtime. It must be non-blocking.
     #[error("failed to register the resolver's tcp socket with the runtime")]
     RegisterTcp {
         /// The cause.
@@ -51,7 +52,7 @@ struct View {
 #[derive(Debug)]
 pub struct DnsServer {
     handle: DnsHandle,
-    // Never joined: the loops end by being dropped.
+    // Never joined: dropping it aborts the loops.
     _loops: JoinSet<()>,
 }
 
@@ -91,14 +92,14 @@ impl DnsServer {
 }
 
 impl DnsHandle {
-    /// Replaces table and forwarding together. Every question is answered from the old pair or
-    /// from the new one; none waits and none is lost.
+    /// Atomically replaces the table and the forwarding policy. Every query sees either the old or
+    /// the new pair; none is blocked or lost.
     pub fn update(&self, table: Arc<DnsTable>, forwarding: Forwarding) {
         self.view.store(Arc::new(View { table, forwarding }));
     }
 }
 
-/// Answers packets, whichever socket they came from.
+/// Handles packets from both sockets.
 #[derive(Debug)]
 pub(super) struct Responder {
     view: Arc<ArcSwap<View>>,
@@ -111,9 +112,9 @@ pub(super) struct Responder {
 #[derive(Debug)]
 pub(super) enum Next {
     Nothing,
-    /// The answer is in the buffer that was handed in.
+    /// The response is in the output buffer.
     Send,
-    /// Call [`Responder::forward`], away from the loop.
+    /// Call [`Responder::forward`] without blocking the loop.
     Forward(Pending),
 }
 
@@ -125,7 +126,7 @@ pub(super) struct Pending {
 }
 
 impl Responder {
-    /// Answers `packet`. An answer known here is written to `out`.
+    /// Handles `packet`. A locally generated response is written to `out`.
     pub(super) fn respond(&self, packet: &[u8], transport: Transport, out: &mut Vec<u8>) -> Next {
         let view = self.view.load();
         let rotation = self.queries.fetch_add(1, Ordering::Relaxed);
@@ -154,7 +155,7 @@ impl Responder {
             (Forwarding::To(upstreams), Some(question), Ok(_permit)) => upstreams
                 .ask(packet, question)
                 .await
-                .inspect_err(|error| tracing::debug!(%error, "dns question failed"))
+                .inspect_err(|error| tracing::debug!(%error, "dns query failed"))
                 .ok(),
             _ => None,
         };
@@ -187,7 +188,7 @@ fn encoded(reply: &mut Message, transport: Transport, out: &mut Vec<u8>) -> Next
     match answer::encode_reply(reply, transport, out) {
         Ok(()) => Next::Send,
         Err(error) => {
-            tracing::warn!(%error, "dns answer could not be encoded");
+            tracing::warn!(%error, "cannot encode dns response");
             Next::Nothing
         }
     }

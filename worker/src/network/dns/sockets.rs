@@ -13,17 +13,17 @@ use rustix::net::{AddressFamily, SocketFlags, SocketType, socket_with};
 
 use super::{RESOLVER_ADDRESS, RESOLVER_PORT};
 
-/// Connections that wait to be accepted, as for a listener of the standard library.
+/// Listen backlog, the same as in the standard library.
 const BACKLOG: i32 = 128;
 
-/// A UDP and a TCP socket on the same address, non-blocking. They stay in the namespace they were
-/// made in, whichever thread uses them. Another pair may have the address at the same time: while one
-/// process takes over from another, each question reaches one of them.
+/// A non-blocking UDP and TCP socket on the same address. They stay in the namespace they were
+/// created in, whichever thread uses them. Another pair may be bound to the same address during a
+/// handover between processes; each query then reaches one of them.
 #[derive(Debug)]
 pub struct Sockets {
-    /// For nearly all questions.
+    /// Carries nearly all queries.
     pub udp: UdpSocket,
-    /// For answers too large for UDP.
+    /// Carries responses that are too large for UDP.
     pub tcp: TcpListener,
 }
 
@@ -37,7 +37,7 @@ pub enum BindError {
         #[source]
         source: io::Error,
     },
-    /// No thread to enter the namespace with.
+    /// The thread that enters the namespace cannot be spawned.
     #[error("failed to start the thread that enters the task's network namespace")]
     StartThread {
         /// The cause.
@@ -58,7 +58,7 @@ pub enum BindError {
         #[source]
         source: io::Error,
     },
-    /// Too early: see [`bind_in`].
+    /// Called too early: see [`bind_in`].
     #[error(
         "loopback is down in the task's network namespace; set it up before binding the resolver"
     )]
@@ -74,7 +74,7 @@ pub enum BindError {
         #[source]
         source: io::Error,
     },
-    /// The thread ended without an answer.
+    /// The thread panicked.
     #[error("the thread that enters the task's network namespace ended early")]
     ThreadLost,
 }
@@ -82,16 +82,15 @@ pub enum BindError {
 /// Binds [`RESOLVER_ADDRESS`]:[`RESOLVER_PORT`] inside the network namespace `netns` (an open
 /// `/proc/<pid>/ns/net` or `/run/netns/<name>`). Blocks for a few system calls.
 ///
-/// Loopback must be up there. In a namespace without any local route Linux takes every address
-/// for a broadcast one: the bind succeeds, but the socket has no source address for ever, its
-/// answers leave from 127.0.0.1, and connected clients do not take them.
+/// Loopback must be up there. In a namespace without any local route Linux treats every address as
+/// a broadcast address: the bind succeeds, but the socket never gets a source address, so responses
+/// come from 127.0.0.1 and connected clients drop them.
 pub fn bind_in(netns: impl AsFd) -> Result<Sockets, BindError> {
     let netns = netns
         .as_fd()
         .try_clone_to_owned()
         .map_err(|source| BindError::DuplicateNamespace { source })?;
-    // A dedicated thread, never one of a pool: no error can leave a shared thread in a task's
-    // namespace.
+    // Use a dedicated thread, so that no error can leave a pooled thread in a task's namespace.
     let thread = thread::Builder::new()
         .name("dns-bind".to_owned())
         .spawn(move || enter_and_bind(&netns))
@@ -133,7 +132,7 @@ fn bind_tcp(address: SocketAddr) -> io::Result<TcpListener> {
     Ok(TcpListener::from(socket))
 }
 
-/// Makes a non-blocking socket that shares its address with others like it.
+/// Creates a non-blocking socket with `SO_REUSEPORT`.
 fn bound(address: SocketAddr, kind: SocketType) -> io::Result<OwnedFd> {
     let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
     let socket = socket_with(AddressFamily::INET, kind, flags, None)?;

@@ -25,7 +25,7 @@ pub(super) struct Entry {
 /// Names of one network, shared by the tables of all tasks on it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NetworkNames {
-    /// Name of the network, which may be written behind each of its names; `None`: it has no name.
+    /// Name of the network, an optional suffix of each of its names; `None` if it has none.
     pub(super) network: Option<Name>,
     pub(super) names: HashMap<LowerName, Entry>,
     pub(super) reverse: HashMap<IpAddr, Vec<Name>>,
@@ -34,7 +34,7 @@ pub struct NetworkNames {
 }
 
 impl NetworkNames {
-    /// Looks up a name with the network's behind it, as in `db.backend`.
+    /// Looks up a name that is qualified with the network's name, such as `db.backend`.
     fn qualified(&self, name: &LowerName) -> Option<&Entry> {
         let network = self.network.as_ref()?;
         let labels = name.num_labels().checked_sub(network.num_labels())?;
@@ -50,8 +50,9 @@ impl NetworkNames {
 /// Names that one task can resolve, by network. Immutable: a change is a new table, swapped into
 /// the server as a whole, so that no query sees half an update.
 ///
-/// A name belongs to its network: where several have it, the first one answers, with what it has.
-/// The addresses of several are never mixed, or one team's program would call another's database.
+/// Names are scoped to their network: if several networks have a name, only the first one's records
+/// are returned. Addresses from different networks are never merged, or one team's application
+/// could connect to another's database.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DnsTable {
     networks: Vec<Arc<NetworkNames>>,
@@ -64,7 +65,7 @@ pub enum Outcome {
     Answer(Answer),
     /// The name is known, without records of that type: an empty success.
     NoData,
-    /// The name lies in a domain or subnet that belongs to the cluster, and does not exist.
+    /// The name is in a domain or subnet that belongs to the cluster, and does not exist.
     NoSuchName,
     /// The name is outside the cluster: forward it, if this task may.
     NotOurs,
@@ -73,9 +74,9 @@ pub enum Outcome {
 /// The records of a positive answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Answer {
-    /// Owner is the name as it was asked, upper and lower case kept (clients compare it).
+    /// The owner name is copied from the query with its case preserved, since clients compare it.
     pub records: Vec<Record>,
-    /// Addresses of the targets of SRV records, so that one question is enough.
+    /// Addresses of SRV targets, which save the client a second query.
     pub additionals: Vec<Record>,
 }
 
@@ -105,8 +106,8 @@ impl DnsTable {
         self.len() == 0
     }
 
-    /// Finds a name on the first network that has it. One with the name of a network behind it is
-    /// found there, unless it is the whole name of something else.
+    /// Finds a name on the first network that has it. A name qualified with a network is looked up
+    /// on that network, unless it matches another name exactly.
     fn find(&self, name: &LowerName) -> Option<(&NetworkNames, &Entry)> {
         let networks = || self.networks.iter().map(|of| &**of);
         networks()
@@ -146,15 +147,15 @@ impl DnsTable {
                 .collect();
             return Outcome::Answer(Answer { records, additionals: Vec::new() });
         }
-        // Loopback addresses belong to each machine; the node's resolver could only answer for
-        // itself.
+        // Loopback addresses are local to each host, so the node's resolver would give the wrong
+        // answer.
         let mut subnets = self.networks.iter().flat_map(|of| &of.own_subnets);
         let ours = address.is_loopback() || subnets.any(|subnet| subnet.contains(&address));
         if ours { Outcome::NoSuchName } else { Outcome::NotOurs }
     }
 
-    /// Returns the name by which this task finds something on a network: with the network's name
-    /// behind it, where another network takes precedence.
+    /// Returns the name under which this task resolves a name of `network`: qualified with the
+    /// network's name if another network shadows it.
     fn name_on(&self, network: &NetworkNames, name: &Name) -> Name {
         let hidden =
             self.find(&LowerName::new(name)).is_some_and(|(on, _)| !std::ptr::eq(on, network));
@@ -199,13 +200,13 @@ fn answer_from(
     Outcome::Answer(Answer { records, additionals })
 }
 
-/// Matches names that can only be of a cluster, so that asking for them outside would be of no use
-/// and tell of it:
+/// Matches names that can only exist in a cluster, so that forwarding them would be useless and
+/// leak information:
 ///
-/// - `tasks.<service>` with nothing behind it. Longer names (`tasks.example.com`) may be real.
-/// - Names that end with a number, such as `db.1`. No top-level domain does. Programs also ask for
-///   `<any name>.1` of their own accord: libc takes what follows the dot of the host name `web.1`
-///   for a search domain.
+/// - `tasks.<service>` without further labels. Longer names (`tasks.example.com`) may be real.
+/// - Names that end with a number, such as `db.1`. No top-level domain is numeric. Programs also
+///   query `<any name>.1` implicitly, because libc derives a search domain from the host name
+///   `web.1`.
 fn exists_nowhere(name: &LowerName) -> bool {
     let name: &Name = name;
     let is_number = |label: &[u8]| label.iter().all(u8::is_ascii_digit);

@@ -13,15 +13,15 @@ use tokio::time::{sleep, timeout};
 use super::answer::Transport;
 use super::server::{Next, Responder};
 
-/// Idle timeout of a connection that neither sends a whole query nor takes a whole answer. RFC 7766
-/// s.6.2.3 asks for a few seconds.
+/// Idle timeout of a connection that neither sends a complete query nor reads a complete response.
+/// RFC 7766 s.6.2.3 recommends a few seconds.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Concurrent connections of one task; TCP is only for answers too large for UDP. Connections
-/// beyond it are closed at once, so that a task cannot use up the agent's descriptors.
+/// beyond it are closed immediately, so that a task cannot use up the agent's descriptors.
 const MAX_CONNECTIONS: usize = 64;
 
-/// Pause after a failed accept (out of descriptors, mostly), so as not to spin.
+/// Delay after a failed accept (usually out of descriptors), to avoid a busy loop.
 const ERROR_PAUSE: Duration = Duration::from_millis(50);
 
 /// Serves until dropped.
@@ -59,7 +59,8 @@ async fn serve_connection(mut stream: TcpStream, responder: &Responder) -> io::R
                 responder.forward(pending, &query, Transport::Tcp, &mut out).await
             }
         };
-        // After a message that gets no answer, the rest of the stream is garbage too.
+        // After a message that gets no response, the rest of the stream is assumed to be invalid
+        // too.
         if !send {
             return Ok(());
         }
@@ -80,7 +81,7 @@ async fn receive(stream: &mut TcpStream, query: &mut Vec<u8>) -> io::Result<bool
     Ok(true)
 }
 
-/// Writes prefix and message at once: some clients take them for broken when they arrive
+/// Writes the length prefix and the message in one call: some clients fail if they arrive
 /// separately.
 async fn transmit(stream: &mut TcpStream, message: &[u8]) -> io::Result<()> {
     let length = u16::try_from(message.len()).map_err(io::Error::other)?;

@@ -1,5 +1,5 @@
-//! Serves DNS over UDP: known answers are sent from the loop itself, forwarded queries run beside
-//! it.
+//! Serves DNS over UDP. Local answers are sent from the receive loop; forwarded queries run
+//! concurrently.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -12,11 +12,11 @@ use tokio::time::sleep;
 use super::answer::Transport;
 use super::server::{Next, Pending, Responder};
 
-/// Largest accepted query, in bytes. Real ones have under 300; the kernel cuts a longer one, which
-/// is then refused as malformed.
+/// Largest accepted query, in bytes. Real ones have under 300; the kernel truncates a longer one,
+/// which is then rejected as malformed.
 const MAX_QUERY_BYTES: usize = 4096;
 
-/// Pause after an error of the socket, so that a lasting one does not eat a core.
+/// Delay after a socket error, so that a persistent one does not cause a busy loop.
 const ERROR_PAUSE: Duration = Duration::from_millis(50);
 
 /// Serves until dropped.
@@ -62,8 +62,8 @@ async fn forward(
 }
 
 async fn send(socket: &UdpSocket, bytes: &[u8], client: SocketAddr) {
-    // The client may be gone; it asks again if it is not.
+    // The client may be gone; otherwise it retries.
     if let Err(error) = socket.send_to(bytes, client).await {
-        tracing::debug!(%client, %error, "dns answer could not be sent");
+        tracing::debug!(%client, %error, "cannot send dns response");
     }
 }

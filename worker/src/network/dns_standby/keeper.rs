@@ -1,4 +1,4 @@
-//! The daemon's side: keeps the process and its file of names in step with the node's tasks.
+//! The daemon's side: supervises the standby process and keeps its DNS snapshot up to date.
 
 use super::{COMMAND, SOCKET};
 use crate::network::dns::{NamesOfTasks, TaskNames, save_names};
@@ -19,22 +19,22 @@ use tracing::warn;
 use weft_proto::TaskId;
 use weft_runtime::companion::CompanionConfig;
 
-/// Pause between two writes of the file, whose names are as old as this at most.
+/// Minimum interval between writes of the snapshot, and so its maximum staleness.
 const SAVE_PAUSE: Duration = Duration::from_secs(1);
-/// Pause before a process that ended is started again.
+/// Delay before an exited process is restarted.
 const RESTART_PAUSE: Duration = Duration::from_secs(5);
-/// Time for a process to end when it is asked to.
+/// Timeout for a process to exit on request.
 const END_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Keeps a process ready to answer, until `shutdown`; then it answers. `names` says what the resolvers of the
-/// tasks answer with, as soon as they do.
+/// Keeps a standby process ready until `shutdown`, when it takes over. `names` publishes the DNS
+/// data of the tasks' resolvers once they are running.
 pub async fn keep(
     config: CompanionConfig,
     mut names: watch::Receiver<NamesOfTasks>,
     shutdown: CancellationToken,
 ) {
     let work = async {
-        // Until then, the process of the last daemon answers.
+        // Until then, the previous daemon's standby process serves queries.
         if names.changed().await.is_err() {
             return;
         }
@@ -43,7 +43,7 @@ pub async fn keep(
         loop {
             let saved = names.borrow_and_update().clone().unwrap_or_default();
             if let Err(error) = ready(&config, &mut process, saved).await {
-                warn!(%error, "tasks could not look up names if this daemon ended now");
+                warn!(%error, "no DNS standby: tasks could not resolve names if this daemon stopped now");
             }
             sleep(SAVE_PAUSE).await;
             tokio::select! {
@@ -55,12 +55,12 @@ pub async fn keep(
     shutdown.run_until_cancelled(work).await;
 }
 
-/// A process that stands by.
+/// A standby process.
 #[derive(Debug)]
 struct Process {
     child: Child,
-    /// The other end of its input. Nobody else has it, so it is closed when this daemon ends, and the process
-    /// begins to answer.
+    /// The write end of its stdin. Only this daemon holds it, so it closes when the daemon exits,
+    /// and the process starts serving.
     _alive: Option<ChildStdin>,
 }
 
@@ -81,26 +81,27 @@ async fn ready(
     spawn_blocking(move || save_names(&dir, &saved)).await?
 }
 
-/// Returns when the process has ended.
+/// Waits for the process to exit.
 async fn ended(process: &mut Option<Process>) {
     let Some(running) = process else {
         return std::future::pending().await;
     };
     let status = running.child.wait().await;
-    warn!(?status, "the process that stands by for lookups has ended");
+    warn!(?status, "the DNS standby process exited");
     *process = None;
 }
 
-/// Ends the process that answered while no daemon did, if there is one.
+/// Stops the process that served queries while no daemon was running, if any.
 async fn end(dir: &Path) {
     let Ok(mut process) = UnixStream::connect(dir.join(SOCKET)).await else {
         return;
     };
-    // It says nothing, and its end is an error or the end of the stream.
+    // It sends nothing; its exit shows as an error or EOF.
     let _ = timeout(END_TIMEOUT, process.read_u8()).await;
 }
 
-/// Ends the process and removes its files: for a node that leaves its cluster. Returns what could not be done.
+/// Stops the process and removes its files when the node leaves its cluster. Returns the error, if
+/// any.
 pub async fn clear(dir: &Path) -> Option<String> {
     end(dir).await;
     match fs::remove_dir_all(dir) {

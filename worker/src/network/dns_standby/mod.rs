@@ -1,8 +1,9 @@
-//! Answers the lookups of tasks while their node's daemon is away.
+//! Serves the DNS queries of tasks while their node's daemon is down.
 //!
-//! The daemon answers them itself, and starts a process, `weft dns-standby DIRECTORY`, that waits for its
-//! end. Then the process binds the same addresses in the tasks' namespaces, and answers with the names that
-//! the daemon left in a file. The next daemon ends it, as soon as its own resolvers run.
+//! The daemon normally serves them itself, and starts a process, `weft dns-standby DIRECTORY`, that
+//! waits for it to exit. That process then binds the same addresses in the tasks' namespaces and
+//! serves the snapshot that the daemon left in a file. The next daemon stops it as soon as its own
+//! resolvers are running.
 
 mod keeper;
 mod process;
@@ -14,7 +15,7 @@ use std::path::{Path, PathBuf};
 
 /// Name of the subcommand.
 const COMMAND: &str = "dns-standby";
-/// Its socket, in its directory: a connection ends the process.
+/// The control socket, in the directory of the process. Connecting to it stops the process.
 const SOCKET: &str = "control.sock";
 
 /// Returns the directory of the process below the daemon's runtime directory.

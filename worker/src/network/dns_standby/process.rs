@@ -1,4 +1,4 @@
-//! The process that answers while the daemon is away.
+//! The standby process, which serves DNS while the daemon is down.
 
 use super::SOCKET;
 use crate::network::NetnsPaths;
@@ -23,17 +23,18 @@ use weft_proto::{TaskId, defaults};
 
 /// The node's own resolvers.
 const RESOLV_CONF: &str = "/etc/resolv.conf";
-/// A daemon that runs, and does not end this process, is of an older version and needs the addresses: how often
-/// it is looked for, and how many times it must be there.
+/// Poll interval for a running daemon, and the number of polls that must find it. A daemon that
+/// does not stop this process is an older version, and needs the addresses.
 const LOOK: Duration = Duration::from_secs(1);
 const LOOKS: u32 = 5;
 
-/// Runs `weft dns-standby DIRECTORY`: waits for the end of the daemon, and answers until another one does.
+/// Runs `weft dns-standby DIRECTORY`: waits for the daemon to exit, then serves DNS until another
+/// one takes over.
 ///
 /// # Errors
-/// The directory or the daemon's namespaces cannot be used.
+/// Fails if the directory or the daemon's namespaces cannot be used.
 pub fn run(dir: &Path) -> io::Result<()> {
-    // A terminal's signals are for the daemon.
+    // Detach from the terminal, whose signals are meant for the daemon.
     let _ = rustix::process::setsid();
     let runtime = Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
@@ -59,16 +60,16 @@ pub fn run(dir: &Path) -> io::Result<()> {
     })
 }
 
-/// Answers for all tasks whose names are known.
+/// Starts resolvers for all tasks in the snapshot.
 fn answer(dir: &Path, run_dir: &Path) -> io::Result<Vec<DnsServer>> {
-    // First all addresses: questions wait there.
+    // Bind all sockets first, so that queries are queued.
     let tasks: Vec<(TaskId, Sockets)> = Netns::list(NetnsPaths::below(run_dir).dir())
         .map_err(io::Error::other)?
         .iter()
         .filter_map(|path| {
             let task = NetnsPaths::task_at(path)?;
             let sockets = bind_in(Netns::open(path).ok()?)
-                .inspect_err(|error| warn!(%task, %error, "no lookups"));
+                .inspect_err(|error| warn!(%task, %error, "cannot serve DNS for this task"));
             Some((task, sockets.ok()?))
         })
         .collect();
@@ -90,7 +91,7 @@ fn answer(dir: &Path, run_dir: &Path) -> io::Result<Vec<DnsServer>> {
         .collect())
 }
 
-/// Returns when a daemon has run for some seconds.
+/// Returns once a daemon has been running for a few seconds.
 async fn older_daemon(socket: &Path) {
     let mut seen = 0;
     while seen < LOOKS {

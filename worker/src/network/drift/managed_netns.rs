@@ -11,15 +11,15 @@ use weft_proto::{NetworkId, TaskId};
 /// A network namespace that contains objects of Weft.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ManagedNetns {
-    /// The host's own, shared with all other programs.
+    /// The host's namespace, shared with all other programs.
     Host,
-    /// The routing mesh's.
+    /// The namespace of the routing mesh.
     Ingress,
-    /// The encrypted tunnel's.
+    /// The namespace of the encrypted tunnel.
     Encryption,
-    /// An overlay network's.
+    /// The namespace of an overlay network.
     Network(NetworkId),
-    /// A task's.
+    /// The namespace of a task.
     Task(TaskId),
 }
 

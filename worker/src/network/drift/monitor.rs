@@ -20,7 +20,7 @@ const NAMED: usize = 4;
 pub struct DriftMonitor {
     monitors: BTreeMap<ManagedNetns, NetnsMonitor>,
     tracker: RepairTracker,
-    /// Namespaces that the present round checks again.
+    /// Namespaces that the current round rechecks.
     looking: BTreeSet<ManagedNetns>,
     repairs: watch::Sender<u64>,
 }
@@ -62,8 +62,8 @@ impl DriftMonitor {
     }
 
     /// Ends a reconcile round, and monitors `managed` from now on. Notifications since
-    /// [`begin`](Self::begin) were caused by the round itself. `news`: the desired state differed
-    /// from that of the round before.
+    /// [`begin`](Self::begin) were caused by the round itself. `desired_changed` is true if the
+    /// desired state differed from that of the previous round.
     pub fn end(&mut self, managed: BTreeMap<ManagedNetns, Netns>, news: bool) {
         let now = Instant::now();
         for (netns, monitor) in &mut self.monitors {

@@ -9,16 +9,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use weft_kernel::monitor::{KernelEvent, KernelObject};
 
-/// Delay before a check. A program that deletes one object mostly deletes more, and a link
+/// Delay before a check. A program that deletes one object usually deletes more, and a link
 /// disappears a while after its addresses and routes: they are repaired together.
 const BATCH_DELAY: Duration = Duration::from_millis(150);
 
 /// Delay before a check for deletions by other programs during a round.
 const RECHECK_DELAY: Duration = Duration::from_secs(1);
 
-/// Number of repairs in one namespace that are made without backoff. Two repairs belong together
-/// when less than `BACKOFF_RESET` lies between them. After that another program keeps deleting the
-/// same objects: the delay doubles with each repair, up to `BACKOFF_MAX`.
+/// Number of consecutive repairs in one namespace without backoff. Repairs are consecutive if they
+/// are less than `BACKOFF_RESET` apart. Beyond this, another program is assumed to keep deleting
+/// the same objects, and the delay doubles with each repair, up to `BACKOFF_MAX`.
 const REPAIR_BURST: u32 = 5;
 const BACKOFF_RESET: Duration = Duration::from_secs(60);
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
@@ -77,7 +77,7 @@ impl RepairTracker {
             match notice {
                 KernelEvent::Removed(thing) if netns.concerns(&thing) => {
                     drift.missing.insert(thing);
-                    // Objects that keep disappearing by themselves must not keep the daemon busy.
+                    // Objects that keep disappearing on their own must not keep the daemon busy.
                     let rested = drift.nothing_found.map_or(now, |at| at + RECHECK_DELAY);
                     let next = (now + BATCH_DELAY.max(drift.backoff(now))).max(rested);
                     let at = drift.next_check.get_or_insert(next);
@@ -128,8 +128,8 @@ impl RepairTracker {
                 KernelEvent::Removed(thing) => _ = gone.insert(thing),
                 KernelEvent::Added(thing) => {
                     gone.remove(&thing);
-                    // Objects that the daemon deleted itself come back when they are wanted again:
-                    // no repair.
+                    // An object that the daemon deleted and later re-created on purpose is not a
+                    // repair.
                     let unconfirmed = drift
                         .unconfirmed
                         .take(&thing)
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_by_the_daemon_itself_are_no_repairs() {
+    fn changes_by_the_daemon_itself_are_not_repairs() {
         let (mut tracker, now) = (RepairTracker::default(), Instant::now());
         let replaced = [went("a"), came("a"), came("b")].concat();
         assert_eq!(tracker.record_own(NETNS, replaced, UNCHECKED, now), None);

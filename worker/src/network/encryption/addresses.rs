@@ -11,8 +11,8 @@ pub(super) const NETNS: &str = "encryption";
 pub(super) const WG0: &str = "wg0";
 
 /// The subnet of all tunnel addresses. They are only visible inside the tunnel's namespace, which
-/// contains nothing else, so they cannot collide with any other subnet. IPv4 link-local addresses
-/// show that, and IPv6 would cost every packet 20 more bytes.
+/// contains nothing else, so they cannot collide with any other subnet. The IPv4 link-local range
+/// reflects that, and IPv6 would cost every packet 20 more bytes.
 pub(super) const POOL: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(169, 254, 0, 0), 16);
 
 /// Returns a node's tunnel address, which is derived from its number.

@@ -40,7 +40,7 @@ impl FromStr for WireguardChoice {
 /// Tests the configured backend in a temporary network namespace below `run_dir`.
 ///
 /// # Errors
-/// No backend works; the message says why.
+/// Fails if no backend works; the message says why.
 #[boxed]
 pub async fn probe(choice: WireguardChoice, run_dir: &Path) -> Result<WireguardKind, String> {
     if choice == WireguardChoice::None {
@@ -49,7 +49,7 @@ pub async fn probe(choice: WireguardChoice, run_dir: &Path) -> Result<WireguardK
     let dir = run_dir.join("netns");
     let path = dir.join("probe");
     let netns = std::fs::create_dir_all(&dir)
-        .map_err(|error| format!("cannot make {}: {error}", dir.display()))
+        .map_err(|error| format!("cannot create {}: {error}", dir.display()))
         .and_then(|()| Netns::ensure(&path).map_err(|error| error_chain(&error)))?;
     let found = match choice {
         WireguardChoice::Only(WireguardKind::Kernel) => kernel(&netns).await,
@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn this_machine_can_encrypt_and_leaves_nothing_of_the_trial() {
+    async fn probing_finds_a_backend_and_cleans_up() {
         let dir = tempfile::tempdir().unwrap();
         let kind = probe(WireguardChoice::Auto, dir.path()).await;
         assert!(kind.is_ok(), "{kind:?}");
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn a_choice_is_one_of_four_words() {
+    fn the_four_choices_are_parsed() {
         assert_eq!("auto".parse(), Ok(WireguardChoice::Auto));
         assert!("boringtun".parse::<WireguardChoice>().is_err());
     }

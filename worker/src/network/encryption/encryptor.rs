@@ -1,8 +1,8 @@
 //! Implements the `encryptor` subcommand: the process that runs WireGuard in userspace where the
 //! kernel has none.
 //!
-//! It outlives the daemon, as the tunnel must, and gets its keys over a Unix socket: they are on no
-//! command line and no disk.
+//! It outlives the daemon, as the tunnel must, and gets its keys over a Unix socket: they never
+//! appear on a command line or on disk.
 
 use super::addresses::WG0;
 use nix::sys::signal::{SigSet, Signal};
@@ -36,7 +36,7 @@ pub(super) struct EncryptorConfig {
     pub(super) listen: SocketAddr,
     /// Path of the tunnel's network namespace.
     pub(super) netns: PathBuf,
-    /// Base cgroup of the process, which it shares with the supervisors of tasks.
+    /// Base cgroup of the process, which it shares with the task supervisors.
     pub(super) cgroup_base: Option<String>,
 }
 
@@ -61,7 +61,7 @@ fn run(dir: &Path) -> Result<(), Box<dyn Error>> {
     let lock = File::create(dir.join(LOCK))?;
     match lock.try_lock() {
         Ok(()) => {}
-        Err(TryLockError::WouldBlock) => return Err("another one is at work".into()),
+        Err(TryLockError::WouldBlock) => return Err("another instance is running".into()),
         Err(TryLockError::Error(error)) => return Err(error.into()),
     }
     let config: EncryptorConfig = serde_json::from_slice(&fs::read(dir.join(CONFIG))?)?;
@@ -90,8 +90,8 @@ fn run(dir: &Path) -> Result<(), Box<dyn Error>> {
 }
 
 /// Detaches from the daemon's session, ignores the signals of its terminal, and disables core dumps
-/// and tracing. SIGTERM ends it, so that a machine that stops need not wait; at other times the
-/// daemon starts it again.
+/// and tracing. SIGTERM still terminates it, so that it does not delay a machine shutdown; at other
+/// times the daemon restarts it.
 fn detach() -> Result<(), Box<dyn Error>> {
     nix::sys::prctl::set_dumpable(false)?;
     match nix::unistd::setsid() {

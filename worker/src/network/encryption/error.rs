@@ -34,7 +34,7 @@ pub enum EncryptionError {
     #[error("failed to set the packet filter of the tunnel")]
     Filter(#[source] NftError),
     /// The kernel's WireGuard refused the configuration.
-    #[error("failed to tell the kernel the keys of the tunnel")]
+    #[error("failed to configure the tunnel's keys in the kernel")]
     Kernel(#[from] WireguardError),
     /// The WireGuard process cannot be started.
     #[error("failed to start the tunnel's process in {}", dir.display())]
@@ -45,14 +45,14 @@ pub enum EncryptionError {
         #[source]
         source: io::Error,
     },
-    /// The WireGuard process exited at once.
-    #[error("the tunnel's process ended: {0}")]
+    /// The WireGuard process exited immediately.
+    #[error("the tunnel's process exited: {0}")]
     Ended(String),
     /// The WireGuard process cannot be controlled.
     #[error(transparent)]
     Control(#[from] ControlError),
     /// A background thread panicked or was cancelled.
-    #[error("telling the tunnel's process was interrupted")]
+    #[error("configuring the tunnel's process was interrupted")]
     Lost,
 }
 

@@ -1,14 +1,14 @@
 //! Encrypts overlay networks between nodes with WireGuard, in a network namespace of its own.
 //!
 //! That namespace contains `lo` and the WireGuard device and nothing else. The VXLAN devices of
-//! encrypted networks are created in it, so their outer packets have no other way out, and a packet
+//! encrypted networks are created in it, so their outer packets have no other route, and a packet
 //! that arrives at the node in clear text has no socket to reach, whatever happens to the host's
 //! own firewall rules. The tunnel's UDP socket stays in the host's namespace. A packet filter
 //! accepts from each peer only the networks that both nodes are members of.
 //!
 //! Peers are the nodes that share an encrypted network with this one, each with a pre-shared key of
-//! its own. The kernel encrypts where it can; otherwise a process of ours does, which outlives the
-//! daemon as the supervisors of tasks do.
+//! its own. The kernel encrypts where it can; otherwise a userspace process does, which outlives
+//! the daemon like the task supervisors.
 //!
 //! `addresses` and `plan` are pure; the rest applies them to the kernel.
 
@@ -59,10 +59,10 @@ pub struct EncryptionConfig {
     pub private_key: SecretKey,
     /// The keys shared with other nodes, as managers send them.
     pub keys: watch::Receiver<Arc<KeyTable>>,
-    /// The program that has the `encryptor` subcommand.
+    /// The binary that has the `encryptor` subcommand.
     pub program: PathBuf,
-    /// Base cgroup of that program, which it shares with the supervisors of tasks; `None` leaves it
-    /// in the daemon's cgroup.
+    /// Base cgroup of that process, which it shares with the task supervisors; `None` leaves it in
+    /// the daemon's cgroup.
     pub cgroup_base: Option<String>,
 }
 
@@ -98,7 +98,7 @@ pub struct Encryption {
     config: EncryptionConfig,
     node: LocalNode,
     tunnel: Option<TunnelNetns>,
-    /// Notified when the WireGuard process has ended.
+    /// Notified when the WireGuard process has exited.
     process_ended: Arc<Notify>,
 }
 
@@ -112,15 +112,15 @@ struct TunnelNetns {
     backend: Option<WireguardBackend>,
     /// The configuration applied last.
     applied: Option<DeviceSpec>,
-    /// What the device's address and route were made for.
+    /// The configuration that the device's address and route were set up for.
     connected: Option<Tunnels>,
     /// True when both may differ from the kernel's state.
     stale: bool,
 }
 
 impl TunnelNetns {
-    /// Returns true if the tunnel is as wanted, as far as anybody knows. Deleted links and the end of
-    /// the WireGuard process are noticed.
+    /// Returns true if the tunnel is believed to match the desired state. Deleted links and an exit
+    /// of the WireGuard process are detected.
     fn is_settled(&self, spec: &DeviceSpec, tunnels: &Tunnels) -> bool {
         let runs = match &self.backend {
             Some(WireguardBackend::Kernel(_)) => true,
@@ -148,7 +148,7 @@ impl Encryption {
     /// Checks that this node has a working WireGuard backend.
     ///
     /// # Errors
-    /// It has none; the message says why.
+    /// Returns the reason if it has none.
     pub fn supported(&self) -> Result<(), String> {
         self.config.with.as_ref().map(|_| ()).map_err(Clone::clone)
     }
@@ -157,7 +157,7 @@ impl Encryption {
     /// there is no tunnel.
     ///
     /// # Errors
-    /// The namespace cannot be created.
+    /// Fails if the namespace cannot be created.
     pub async fn namespace(&mut self) -> Result<Netlink, EncryptionError> {
         self.open().await?;
         let tunnel = self.tunnel.as_ref().ok_or(EncryptionError::Unprepared)?;
@@ -175,7 +175,7 @@ impl Encryption {
     /// about missing peers.
     ///
     /// # Errors
-    /// There is no tunnel; encrypted networks must not be connected then.
+    /// Fails if the tunnel cannot be set up. Encrypted networks must then not be connected.
     pub async fn reconcile(
         &mut self,
         desired: &Desired,
@@ -252,8 +252,8 @@ impl Encryption {
             } else {
                 tunnel.applied = None;
                 problems.push(format!(
-                    "no manager told the keys of the nodes with tunnel addresses {} yet: nothing is \
-                     sent to them",
+                    "no manager has sent keys for the nodes with tunnel addresses {} yet: nothing \
+                     is sent to them",
                     absent.join(", ")
                 ));
             }
@@ -270,7 +270,7 @@ impl Encryption {
     }
 
     /// Returns when the tunnel must be reconciled: keys have changed, or the WireGuard process has
-    /// ended.
+    /// exited.
     pub async fn changed(&mut self) {
         let keys_changed = async {
             // Without an agent the keys never change.
@@ -287,7 +287,7 @@ impl Encryption {
     /// Removes the tunnel and its namespace. Idempotent.
     ///
     /// # Errors
-    /// Something cannot be removed.
+    /// Fails if a part cannot be removed.
     pub async fn clear(&mut self) -> Result<(), EncryptionError> {
         let path = self.netns_path();
         let tunnel = self.tunnel.take();

@@ -20,7 +20,7 @@ pub struct TunnelPeer {
     handshake: Option<Handshake>,
 }
 
-/// The last handshake, as the backend tells it.
+/// The last handshake, as the backend reports it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Handshake {
     At(SystemTime),
@@ -41,7 +41,7 @@ impl TunnelPeer {
 /// tunnel.
 ///
 /// # Errors
-/// The peers cannot be read.
+/// Fails if the peers cannot be read.
 pub async fn peers(run_dir: &Path) -> Result<BTreeSet<IpAddr>, EncryptionError> {
     let peers = tunnel_peers(run_dir).await?;
     Ok(peers.into_iter().map(|peer| peer.address).collect())
@@ -50,7 +50,7 @@ pub async fn peers(run_dir: &Path) -> Result<BTreeSet<IpAddr>, EncryptionError> 
 /// Lists all peers of the tunnel below `run_dir`; empty without a tunnel.
 ///
 /// # Errors
-/// The peers cannot be read.
+/// Fails if the peers cannot be read.
 pub async fn tunnel_peers(run_dir: &Path) -> Result<Vec<TunnelPeer>, EncryptionError> {
     let path = run_dir.join("netns").join(NETNS);
     if !Netns::exists(&path) {

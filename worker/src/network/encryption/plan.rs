@@ -36,7 +36,7 @@ pub type SharedNetworks = BTreeMap<NodeId, BTreeSet<Vni>>;
 /// Plans the tunnel addresses and MTU, for an underlay at `data_addr`.
 ///
 /// # Errors
-/// This node has no number yet.
+/// Fails if this node has no number yet.
 pub fn tunnels(
     desired: &Desired,
     me: NodeId,
@@ -45,7 +45,7 @@ pub fn tunnels(
 ) -> Result<Tunnels, String> {
     let nodes: BTreeMap<_, _> =
         desired.peers.values().map(|peer| (peer.node, tunnel_address(peer.number))).collect();
-    let this = desired.peers.get(&me).ok_or("no manager told this node its number yet")?;
+    let this = desired.peers.get(&me).ok_or("no manager has sent this node's number yet")?;
     Ok(Tunnels {
         local: tunnel_address(this.number),
         port: this.data_ports.wireguard,
@@ -87,7 +87,7 @@ pub(super) fn spec(
     let mut problems = Vec::new();
     for node in shared.keys() {
         let Some(peer) = desired.peers.get(node) else {
-            problems.push(format!("no manager told the number of node {node} yet"));
+            problems.push(format!("no manager has sent the number of node {node} yet"));
             continue;
         };
         let address = IpAddr::V4(tunnel_address(peer.number));
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_without_a_key_in_use_is_left_as_it_is_and_never_spoken_to_without() {
+    fn a_peer_without_an_active_key_is_left_unchanged() {
         for keys in [KeyTable::default(), keys(&[2], &[1], 2)] {
             let (spec, _) = spec_of(&[1, 2], &keys, &[2]);
             assert_eq!(spec.peers, []);
@@ -181,13 +181,13 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_has_no_number_yet_is_told_of() {
+    fn a_node_without_a_number_is_reported() {
         let (spec, problems) = spec_of(&[1], &keys(&[2], &[1], 1), &[2]);
         assert_eq!((spec.peers.len(), problems.len()), (0, 1));
     }
 
     #[test]
-    fn the_tunnel_takes_its_part_of_the_underlays_packets() {
+    fn the_tunnel_mtu_subtracts_the_wireguard_overhead() {
         let of = |data_addr: &str| {
             let data_addr = data_addr.parse().unwrap();
             tunnels(&desired(&[1, 2]), node(1), 1500, data_addr).unwrap()

@@ -83,7 +83,7 @@ impl WireguardProcess {
         self.stop().await?;
         self.start(host, listen)?;
         self.connection = Some(self.wait_ready().await?);
-        info!(listen = %listen, "a process encrypts: this kernel does not");
+        info!(listen = %listen, "using userspace WireGuard");
         Ok(true)
     }
 
@@ -127,7 +127,7 @@ impl WireguardProcess {
                 connection.client.end()?;
             }
             if let Some(mut child) = child {
-                // It has ended or is about to; an error means that it was already reaped.
+                // It has exited or is about to; an error means that it was already reaped.
                 let _ = child.wait();
             }
             Ok(())
@@ -189,10 +189,10 @@ impl WireguardProcess {
             }
             tokio::time::sleep(READY_PAUSE).await;
         }
-        Err(EncryptionError::Ended("it does not get ready".to_owned()))
+        Err(EncryptionError::Ended("it did not become ready".to_owned()))
     }
 
-    /// Connects to a running process, and watches for its end.
+    /// Connects to a running process, and watches for its exit.
     async fn connect(&self) -> Result<Connection, EncryptionError> {
         let path = self.dir.join(SOCKET);
         let process_ended = Arc::clone(&self.process_ended);
@@ -202,12 +202,12 @@ impl WireguardProcess {
             let gone = Arc::new(AtomicBool::new(false));
             let set_gone = Arc::clone(&gone);
             let watch = move || {
-                // The reason for the end does not matter.
+                // The cause of the exit does not matter.
                 let _ = watched.wait_for_end();
                 set_gone.store(true, Ordering::Relaxed);
                 process_ended.notify_one();
             };
-            // Without this thread the next request notices the end.
+            // Without this thread, the next request detects the exit.
             let _ = thread::Builder::new().name("encryptor-end".to_owned()).spawn(watch);
             Ok(Connection { client, gone })
         };

@@ -22,8 +22,8 @@ use super::routes::derived_ipv6;
 /// Largest IP packet in bytes, for an underlay that is a loopback.
 const MAX_PACKET: u32 = 65535;
 
-/// Polls of a link's carrier, for three seconds in all: the kernel's link watcher reports up to one
-/// second late.
+/// Polls of a link's carrier, for three seconds in total: the kernel's link watcher reports up to
+/// one second late.
 const CARRIER_POLLS: u32 = 600;
 const CARRIER_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -92,13 +92,13 @@ pub(super) fn set_netns_sysctls(inner: &Netns) -> Result<(), SysctlError> {
 
 /// Enables forwarding on the host.
 ///
-/// The host must forward between `weft0` and every interface that clients come in by, and those may
-/// be any. Therefore forwarding is enabled globally, as every container engine does, and never
+/// The host must forward between `weft0` and every interface that clients arrive on, which may be
+/// any of them. Therefore forwarding is enabled globally, as every container engine does, and never
 /// disabled again, since other programs may rely on it by then. Our own rules filter what is
 /// forwarded to tasks.
 fn set_host_sysctls(host: &Netns) -> Result<(), SysctlError> {
     sysctl::set(host, "net/ipv4/ip_forward", "1")?;
-    // Callers on 127.0.0.1 leave through weft0 and get their replies there.
+    // Clients on 127.0.0.1 are routed through weft0 and get their replies there.
     sysctl::set(host, &format!("net/ipv4/conf/{WEFT0}/route_localnet"), "1")?;
     Ok(())
 }
@@ -180,8 +180,8 @@ async fn ensure_host_veth(
 ) -> Result<(Device, Device), MeshError> {
     let end = async |netlink: &Netlink, name: &str, mac| -> Result<VethEnd, MeshError> {
         let name = IfName::new(name)?;
-        // A link without an address at its creation gets another one from udev, at any time after
-        // that. One that exists keeps its address, since its neighbours know it.
+        // If a link is created without a MAC address, udev may replace it at any later time. An
+        // existing link keeps its address, since its neighbours know it.
         let found = netlink.link(&name).await?;
         Ok(VethEnd {
             name,
@@ -195,7 +195,7 @@ async fn ensure_host_veth(
     let there = end(inner, HOST0, their_mac).await?;
     match host.ensure_veth(&here, inner, &there).await {
         Err(error) if error.is_conflict() => {
-            // The other half went with an earlier ingress namespace.
+            // The other end was destroyed with an earlier ingress namespace.
             delete_own_link(host, &here.name).await?;
             delete_own_link(inner, &there.name).await?;
             Ok(host.ensure_veth(&here, inner, &there).await?)
@@ -228,7 +228,7 @@ async fn ensure_vxlan(
     }
 }
 
-/// Deletes a link, unless another program made it.
+/// Deletes a link, unless another program created it.
 pub(super) async fn delete_own_link(netlink: &Netlink, name: &IfName) -> Result<(), NetlinkError> {
     match netlink.link(name).await? {
         Some(link) if link.purpose().is_some() => netlink.delete_link(name).await,

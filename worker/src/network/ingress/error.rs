@@ -17,8 +17,8 @@ use super::mesh::NoMesh;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum OpenError {
-    /// The directory for namespaces is not there and cannot be made.
-    #[error("failed to make the directory {} for network namespaces", path.display())]
+    /// The directory for namespaces cannot be created.
+    #[error("failed to create the directory {} for network namespaces", path.display())]
     Directory {
         /// Path of the directory.
         path: PathBuf,
@@ -27,7 +27,7 @@ pub enum OpenError {
         cause: io::Error,
     },
     /// The host's namespace is not reachable.
-    #[error("failed to reach the host's network namespace")]
+    #[error("failed to open the host's network namespace")]
     Host {
         /// The cause.
         #[source]
@@ -42,29 +42,29 @@ pub enum OpenError {
     },
 }
 
-/// Error that ended a reconciliation of the mesh.
+/// Error that aborted a reconciliation of the mesh.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum MeshError {
     #[error("there is no routing mesh on this node yet")]
     NoMesh(#[source] NoMesh),
     #[error("no interface of this host has the data address {0}")]
     NoUnderlay(IpAddr),
-    #[error("interface {0} does not come into operation")]
+    #[error("interface {0} has no carrier")]
     NoCarrier(IfName),
     #[error("the ingress namespace cannot be used")]
     Namespace(#[source] NetnsError),
-    #[error("the mesh's interfaces are not as they should be")]
+    #[error("cannot configure the mesh's interfaces")]
     Links(#[from] NetlinkError),
-    #[error("a name of the mesh is none to the kernel")]
+    #[error("invalid interface name in the mesh")]
     Name(#[from] BadName),
-    #[error("the mesh's kernel settings are not as they should be")]
+    #[error("cannot configure the mesh's sysctls")]
     Setting(#[from] SysctlError),
-    #[error("flows of the host cannot be forgotten")]
+    #[error("cannot delete the host's conntrack entries")]
     Flows(#[source] ConntrackError),
-    #[error("the thread that forgets flows was lost")]
+    #[error("the thread that deletes conntrack entries failed")]
     Lost(#[source] JoinError),
-    #[error("the rules in the host's namespace are not as they should be")]
+    #[error("cannot apply the rules in the host's namespace")]
     HostRules(#[source] NftError),
-    #[error("the rules in the ingress namespace are not as they should be")]
+    #[error("cannot apply the rules in the ingress namespace")]
     NetnsRules(#[source] NftError),
 }

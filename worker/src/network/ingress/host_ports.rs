@@ -1,9 +1,9 @@
-//! Publishes ports in host mode: ports that only this node answers, for one of its own tasks.
+//! Publishes ports in host mode: on this node only, for one of its own tasks.
 //!
-//! The rules treat them as mesh ports with one backend at most, so the client's address is
-//! preserved and callers on the node itself reach them too. They take precedence over a port that
-//! every node answers. The store refuses to publish both at once, except for services rolled back
-//! to an earlier spec.
+//! The rules treat them as mesh ports with at most one backend, so the client's address is
+//! preserved and clients on the node itself reach them too. They take precedence over a port
+//! published on every node. The store rejects publishing a port in both modes, except for services
+//! rolled back to an earlier spec.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddrV4};
@@ -25,7 +25,7 @@ pub(super) struct HostPorts {
 }
 
 impl HostPorts {
-    /// Returns the tasks that cannot have a port because another program of the host listens there.
+    /// Returns the tasks whose host ports are already in use by another program.
     pub(super) fn conflicts(
         &mut self,
         desired: &Desired,
@@ -61,8 +61,8 @@ impl HostPorts {
 }
 
 impl Mesh {
-    /// Publishes the host ports of this node's own tasks, except those in `without`. A task that
-    /// does not take connections (yet, or any more) keeps its port: callers are refused at once.
+    /// Publishes the host ports of this node's own tasks, except those in `without`. A task that is
+    /// not ready keeps its port, and connections to it are refused immediately.
     pub(super) fn publish_host_ports(
         &mut self,
         desired: &Desired,
@@ -74,8 +74,7 @@ impl Mesh {
             .filter(|id| !without.contains_key(id))
             .filter_map(|id| desired.tasks.get(id))
             .collect();
-        // If two tasks have the same port, which should not happen, the one that takes connections
-        // wins.
+        // If two tasks have the same port, which should not happen, the one that is ready wins.
         own.sort_by_key(|task| takes_connections(task));
         for task in own {
             for port in &task.spec.host_ports {
@@ -130,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn the_node_answers_for_its_own_task_once_it_runs() {
+    fn a_host_port_gets_its_backend_once_the_task_runs() {
         let to = "10.255.1.11:80".parse().unwrap();
         let running = mesh(vec![with_port(1, TaskState::Running, 8080)], &[]);
         assert_eq!(running, [((Protocol::Tcp, 8080), vec![to])].into());

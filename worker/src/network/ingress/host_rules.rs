@@ -68,8 +68,8 @@ fn restrict_ports(rules: &mut Ruleset, mesh: &Mesh) {
     }
 }
 
-/// Returns early for calls to a restricted port at another address: whoever has the port there
-/// keeps it.
+/// Returns early for connections to a restricted port at any other address, so that other programs
+/// can use the port there.
 fn skip_other_addresses() -> [Vec<Expr>; 2] {
     let [protocol, port] = SERVICE;
     RESTRICTED.map(|(name, destination, v6)| {
@@ -90,8 +90,8 @@ fn dnat(rules: &mut Ruleset, mesh: &Mesh) {
         Set::new("published", SERVICE),
         ports.map(|service| (service_key(*service), Vec::new())),
     );
-    // Whatever looks at the maps takes a slot. Packets of the mesh itself come with the connections to some of
-    // the tasks, which would let others go without any.
+    // Every map lookup consumes a slot. Mesh packets accompany the connections to some of the
+    // tasks, so counting them could starve other tasks.
     let mut choices =
         vec![vec![Expr::not_in_set(SERVICE, "published"), Expr::Verdict(Verdict::Return)]];
     choices.extend(skip_other_addresses());
@@ -137,8 +137,8 @@ fn dnat(rules: &mut Ruleset, mesh: &Mesh) {
     rules.chain(Chain::regular("dn"), choices);
 }
 
-/// Leads what tasks send to the HTTP ports of any node to the router of this one, which serves the same
-/// routes. Other nodes may have something else on these ports, which is none of the tasks' business.
+/// Redirects what tasks send to the HTTP ports of any node to this node's router, which serves the
+/// same routes. Other nodes may run something else on these ports, which tasks must not reach.
 fn to_http_router(rules: &mut Ruleset, mesh: &Mesh) -> Vec<Vec<Expr>> {
     let mut ports = mesh.http().peekable();
     if ports.peek().is_none() {
@@ -180,7 +180,7 @@ fn masquerades(mesh: &Mesh) -> Vec<Vec<Expr>> {
 fn masquerades_of(source: Field, [loopback, pool, slice]: [IpNet; 3]) -> [Vec<Expr>; 3] {
     let from = |net: IpNet| Expr::in_network(source, net.network(), net.prefix_len());
     [
-        // Only loopback callers lose their address, which means nothing elsewhere.
+        // Only loopback clients are masqueraded, since their address is meaningless elsewhere.
         vec![from(loopback), Expr::oifname(WEFT0), Expr::Masquerade],
         // A task that calls a published port of its own node: without masquerading the reply would
         // not return through this node.
@@ -191,8 +191,8 @@ fn masquerades_of(source: Field, [loopback, pool, slice]: [IpNet; 3]) -> [Vec<Ex
 }
 
 /// Rejects packets to published ports without tasks; otherwise a program on the host that listens
-/// there would answer for the service. Also rejects what tasks send to the host itself, whatever
-/// its addresses, except for requests to its HTTP router.
+/// there would receive the service's traffic. Also rejects what tasks send to the host itself,
+/// whatever its addresses, except for requests to its HTTP router.
 fn reject(rules: &mut Ruleset, mesh: &Mesh) {
     let void = mesh
         .ports
@@ -245,8 +245,8 @@ fn reject(rules: &mut Ruleset, mesh: &Mesh) {
     );
 }
 
-/// Protects tasks' ports from the outside: the host forwards, so anybody who uses it as a router
-/// could reach them. Only connections through a published port pass.
+/// Protects tasks' ports from the outside: the host forwards, so any machine that uses it as a
+/// router could reach them. Only connections through a published port pass.
 fn protect_tasks(rules: &mut Ruleset) {
     rules.chain(
         Chain::regular("toward"),

@@ -27,7 +27,7 @@ pub(super) struct Mesh {
     pub(super) peers: BTreeMap<NodeNumber, Peer>,
     /// Published ports and their backends.
     pub(super) ports: BTreeMap<(Protocol, u16), Vec<SocketAddrV4>>,
-    /// Published ports that are only answered at addresses in one network.
+    /// Published ports that are restricted to the addresses in one network.
     pub(super) restricted: BTreeMap<(Protocol, u16), IpNet>,
     /// Ports of HTTP routes, if this node serves any.
     http: BTreeSet<u16>,
@@ -65,7 +65,7 @@ pub(super) struct TaskEndpoint {
     pub(super) egress: bool,
 }
 
-/// Reason for having no mesh on this node yet.
+/// Reasons why this node has no mesh yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum NoMesh {
     #[error("the cluster has not given this node a number in the routing mesh yet")]
@@ -100,7 +100,7 @@ impl Mesh {
                 .chain(ipv6.copied().map(IpAddr::V6))
                 .chain(ipv4.copied().map(IpAddr::V4))
         });
-        // Nobody publishes ports at addresses of the mesh, this node's own one included.
+        // Ports are never published on mesh addresses, including this node's own.
         let in_mesh = |addr: &IpAddr| match addr {
             IpAddr::V4(addr) => pool.contains(addr),
             IpAddr::V6(addr) => MESH.contains(addr),
@@ -181,7 +181,7 @@ impl Mesh {
             .filter(|port| !self.ports.contains_key(port))
     }
 
-    /// Returns the addresses at which this node answers restricted ports.
+    /// Returns the addresses at which this node serves restricted ports.
     pub(super) fn restricted_addresses(&self) -> impl Iterator<Item = ((Protocol, u16), IpAddr)> {
         self.restricted
             .iter()
@@ -219,7 +219,7 @@ impl Mesh {
             };
             let Some(offset) = self.offset_of(addr) else {
                 let slice = self.slice.net();
-                let problem = format!("its ingress address {addr} is none for tasks of {slice}");
+                let problem = format!("its ingress address {addr} is not a task address of {slice}");
                 problems.insert(task.id, problem);
                 continue;
             };
@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_none_of_its_own_peers_but_its_addresses_are_guarded() {
+    fn a_node_is_not_its_own_peer_but_its_addresses_are_protected() {
         let own = ["198.51.100.7", "10.255.1.254", "fd78:4ae5:347b::aff:1fe", "fd00::1"];
         let mesh = mesh(&desired(&[1, 2, 300]), &own).unwrap();
         let peers: Vec<_> = mesh.peers.keys().map(|number| number.get()).collect();
@@ -341,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn other_nodes_are_guarded_at_all_addresses_that_are_theirs_alone() {
+    fn other_nodes_are_protected_at_all_unambiguous_addresses() {
         let mut desired = desired(&[1, 2, 3]);
         for (n, peer) in (1..).zip(desired.peers.values_mut()) {
             let nat = Ipv4Addr::new(10, 0, 2, 15);

@@ -1,12 +1,12 @@
-//! Routing mesh (Swarm's ingress network) and tasks' egress: every node answers published ports and
-//! load balances them to tasks, which see the client's own address. Tasks reach the outside through
-//! masquerading.
+//! Routing mesh (Swarm's ingress network) and tasks' egress: every node accepts connections on
+//! published ports and load balances them to tasks, which see the client's own address. Tasks reach
+//! the outside through masquerading.
 //!
 //! Each node has one ingress namespace. It is connected to the host by a veth pair, to the ingress
 //! namespaces of other nodes by a routed VXLAN (inside the WireGuard tunnel if the mesh is
-//! encrypted), and to each task by a veth pair of its own. The node that a client calls rewrites
-//! the destination only. The node of the task remembers, by the source MAC of the frame, which node
-//! the connection came through, and sends the replies back there.
+//! encrypted), and to each task by a veth pair of its own. The node that a client connects to
+//! rewrites the destination only. The node of the task remembers, by the source MAC of the frame,
+//! which node the connection came through, and sends the replies back there.
 //!
 //! Pure functions compute the wanted state (`mesh`, `host_rules`, `netns_rules`, `routes`); the
 //! other modules apply the differences to the kernel.
@@ -88,7 +88,7 @@ pub struct Ingress {
     port_conflicts: PortConflicts,
     /// What the tracked flows were last checked against; `None` if they have to be checked.
     flow_targets: Option<FlowTargets>,
-    /// What devices and routes were made for; `None` when they may differ from that.
+    /// The topology that devices and routes were set up for; `None` if they may differ from it.
     wiring: Option<Wiring>,
     inner: Option<IngressNetns>,
 }
@@ -105,10 +105,10 @@ struct IngressNetns {
 
 impl Ingress {
     /// Prepares for the first [`reconcile`](IngressPlane::reconcile), which adopts what an earlier
-    /// daemon left and interrupts no connection. Changes no network by itself.
+    /// daemon left and interrupts no connection. Does not change the network.
     ///
     /// # Errors
-    /// When the run directory or the host's namespace cannot be used.
+    /// Fails if the run directory or the host's namespace cannot be used.
     pub fn open(config: IngressConfig) -> Result<Ingress, OpenError> {
         let path = netns_path(&config.run_dir);
         if let Some(dir) = path.parent() {
@@ -151,8 +151,8 @@ impl Ingress {
         let taken = self.host_ports.conflicts(desired, &active, self.host.netns(), &own);
         for (protocol, port) in self.port_conflicts.new_conflicts(&mesh, self.host.netns()) {
             warn!(
-                "{port}/{protocol} is published: another program of this node listens there, and gets no new \
-                 connections while it is"
+                "{port}/{protocol} is published: another program of this node listens there, and \
+                 gets no new connections while it stays published"
             );
         }
         mesh.publish_host_ports(desired, &active, &taken);
@@ -163,7 +163,7 @@ impl Ingress {
         problems.extend(taken);
         let inner = self.ensure_netns().await?;
         let (netlink, id) = (inner.netlink.clone(), inner.id);
-        // Filter rules before the rules and devices that let packets in.
+        // Install the filter before the rules and devices that let packets in.
         inner
             .rules
             .sync(netlink.netns(), netns_rules::rules(&mesh))
@@ -217,7 +217,7 @@ impl Ingress {
     }
 
     /// Drops conntrack entries from before the last change. Runs after the rules are in place, so
-    /// that the next packet picks a backend by the new ones. A failure only affects old flows.
+    /// that the next packet picks a backend from the new ones. A failure only affects old flows.
     async fn drop_stale_flows(&mut self, changed: TableChange, targets: FlowTargets) {
         let before = self.flow_targets.take();
         if before.is_some_and(|before| !before.leaves_stale_flows(changed, &targets)) {
@@ -227,7 +227,7 @@ impl Ingress {
         self.flow_targets = match stale_flows::drop_stale_flows(self.host.netns(), &targets).await {
             Ok(()) => Some(targets),
             Err(error) => {
-                warn!(problem = error_chain(&error), "old flows keep their tasks");
+                warn!(problem = error_chain(&error), "cannot delete stale flows; they keep their previous backends");
                 None
             }
         };
@@ -286,7 +286,7 @@ impl Ingress {
             let netns = Netns::open(&path).map_err(MeshError::Namespace)?;
             let inner = Netlink::open(&netns)?;
             // The kernel destroys a namespace asynchronously; the tasks' links and the VXLAN port
-            // of the host must be free before.
+            // of the host must be released first.
             for link in inner.links().await? {
                 devices::delete_own_link(&inner, &link.name).await?;
             }
@@ -306,7 +306,7 @@ impl IngressPlane for Ingress {
             Ok(problems) => problems,
             Err(error) => {
                 let problem = error_chain(&error);
-                warn!(%problem, "the routing mesh is not as it should be");
+                warn!(%problem, "cannot configure the routing mesh");
                 let of_mesh = |id: &&TaskId| {
                     let task = desired.tasks.get(id);
                     task.is_some_and(|task| task.ingress_addr.is_some())
@@ -327,7 +327,7 @@ impl IngressPlane for Ingress {
 
     async fn clear(&mut self) {
         for failure in self.remove().await {
-            warn!(problem = error_chain(&failure), "a part of the routing mesh is left");
+            warn!(problem = error_chain(&failure), "cannot remove a part of the routing mesh");
         }
     }
 }

@@ -50,7 +50,7 @@ pub(super) fn reply_rules(mesh: &Mesh) -> Ruleset {
 
 /// Marks each connection with the node that it came through, identified by the frame's source MAC.
 /// The node's number is also the conntrack zone: one client may use the same port towards three
-/// nodes that all lead to one task, and only the zone tells these connections apart.
+/// nodes that all lead to one task, and only the zone distinguishes these connections.
 fn mark_origin_node(rules: &mut Ruleset, mesh: &Mesh) {
     let ether = [Field::EtherSource];
     let key = |number| vec![Value::Mac(node_mac(number).0)];
@@ -154,8 +154,8 @@ fn forward(rules: &mut Ruleset, mesh: &Mesh) {
 const NODES: [(&str, Field, bool); 2] =
     [("nodes4", Field::Ip4Destination, false), ("nodes6", Field::Ip6Destination, true)];
 
-/// Filters the connections that tasks open. Refusals are sent back, so that callers do not wait for
-/// a timeout.
+/// Filters the connections that tasks open. Blocked ones are rejected instead of dropped, so that
+/// clients do not wait for a timeout.
 fn egress(rules: &mut Ruleset, mesh: &Mesh) {
     let refuse = || Expr::jump("refuse");
     rules.chain(

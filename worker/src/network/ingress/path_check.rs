@@ -112,7 +112,7 @@ async fn check(
     Ok(MeshPath { missing, mtu: host0.map_or(0, |link| link.mtu) })
 }
 
-/// Returns true if either way of routing replies is installed.
+/// Returns true if either method of routing replies is installed.
 async fn replies_return(netlink: &Netlink, mesh: &Mesh) -> Result<bool, MeshError> {
     let readdressed = installed(netlink.netns(), netns_rules::reply_rules(mesh)).await;
     if readdressed.map_err(MeshError::NetnsRules)?.is_some() {

@@ -31,8 +31,8 @@ impl PortConflicts {
     }
 }
 
-/// Returns true if a program of the host listens on a port at one of its `own` addresses, or at
-/// those in `address` only. A namespace that cannot be entered is reported elsewhere.
+/// Returns true if a program of the host listens on a port at one of its `own` addresses,
+/// restricted to `address` if given. A namespace that cannot be entered is reported elsewhere.
 pub(super) fn port_in_use<'own>(
     host: &Netns,
     own: impl IntoIterator<Item = &'own IpAddr>,
@@ -43,7 +43,7 @@ pub(super) fn port_in_use<'own>(
     let bind = |addr: IpAddr| match protocol {
         Protocol::Tcp => TcpListener::bind((addr, port)).map(drop),
         Protocol::Udp => UdpSocket::bind((addr, port)).map(drop),
-        // A kernel without SCTP fails with another error, and then nobody has the port.
+        // A kernel without SCTP fails with a different error; the port is then free.
         Protocol::Sctp => {
             let of = Domain::for_address((addr, 0).into());
             let socket = Socket::new(of, Type::STREAM, Some(socket2::Protocol::SCTP));

@@ -20,7 +20,7 @@ use super::names::{TABLE, WEFT0};
 /// Status of a published port.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PortStatus {
-    /// True if the rules that send ports to tasks are intact.
+    /// True if the rules that forward ports to tasks are intact.
     pub intact: bool,
     /// Backends that get new connections.
     pub backends: BTreeSet<SocketAddrV4>,
@@ -31,7 +31,7 @@ pub struct PortStatus {
 /// Reads the port's status in the host's namespace. Empty until this node is part of the mesh.
 ///
 /// # Errors
-/// When the kernel cannot be read.
+/// Fails if the kernel cannot be read.
 pub async fn port_status(
     host: &Netns,
     desired: &Desired,

@@ -1,5 +1,5 @@
 //! Routes replies of published ports back through the node that their connection came through. The
-//! client is outside, and no address in the packet tells that node; only the connection's mark
+//! client is outside, and no address in the packet identifies that node; only the connection's mark
 //! does.
 
 use ipnet::{IpNet, Ipv4Net};

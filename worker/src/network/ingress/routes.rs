@@ -21,7 +21,7 @@ pub(super) fn by_destination(routes: impl IntoIterator<Item = Route>) -> Routes 
     routes.into_iter().map(|route| ((route.table, route.destination), route)).collect()
 }
 
-/// Returns the host's routes: the whole pool lies behind the ingress namespace.
+/// Returns the host's routes: the whole pool is behind the ingress namespace.
 pub(super) fn host_routes(mesh: &Mesh, weft0: LinkIndex) -> Routes {
     let router = IpAddr::V4(mesh.slice.router());
     let to = |net: IpNet| Route { link: Some(weft0), ..Route::to(net) };
@@ -33,7 +33,7 @@ pub(super) fn host_routes(mesh: &Mesh, weft0: LinkIndex) -> Routes {
         ],
     );
     if mesh.has_ipv6() {
-        // Replies to callers on ::1 arrive through weft0, and the kernel looks for a loopback
+        // Replies to clients on ::1 arrive through weft0, and the kernel looks for a loopback
         // address on that link alone.
         let loopback = to(IpNet::from(IpAddr::V6(Ipv6Addr::LOCALHOST)))
             .kind(RouteKind::Local)

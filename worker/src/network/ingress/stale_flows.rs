@@ -1,7 +1,7 @@
-//! Drops conntrack entries that lead elsewhere than a new packet would. A UDP flow never ends, so it
-//! would stay with a removed task for as long as its client sends, or with the host itself if it is
-//! older than the published port. The same holds for connections that nobody answered yet: the
-//! client's next attempt then reaches a task that exists.
+//! Deletes conntrack entries that point to a different destination than a new packet would get. A
+//! UDP flow has no end, so it would stick to a removed task for as long as its client keeps
+//! sending, or to the host itself if it predates the published port. The same applies to unanswered
+//! connection attempts: the client's next retry then reaches a live task.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddrV4};
@@ -18,8 +18,8 @@ use crate::network::rules::TableChange;
 use super::error::MeshError;
 use super::mesh::{Mesh, addresses_in};
 
-/// Published ports, the addresses where this node answers them, and their backends: what tracked
-/// flows are checked against.
+/// What tracked flows are checked against: the published ports, the addresses where this node
+/// serves them, and their backends.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct FlowTargets {
     pool: Ipv4Net,
@@ -39,12 +39,12 @@ impl FlowTargets {
         }
     }
 
-    /// Returns true if flows that fit these targets may not fit the `next` ones, to which the rules
-    /// were `changed`. Most changes only add a task to others, which concerns no flow.
+    /// Returns true if flows that match these targets may be stale under `next`, given how the
+    /// rules `changed`. Most changes only add a backend to existing ones, which affects no flow.
     pub(super) fn leaves_stale_flows(&self, changed: TableChange, next: &FlowTargets) -> bool {
         match changed {
             TableChange::None => self != next,
-            // If elements are the same, somebody took them away meanwhile.
+            // If the targets are unchanged, another program deleted the elements in the meantime.
             TableChange::Elements => self == next || !self.only_gains_tasks(next),
             TableChange::Whole => true,
         }
@@ -65,7 +65,7 @@ impl FlowTargets {
 
     /// Returns true if a new packet from the flow's client would go elsewhere.
     fn is_stale(&self, protocol: Protocol, flow: &Flow) -> bool {
-        // Nobody publishes ports at addresses of the mesh.
+        // Ports are never published on mesh addresses.
         if self.in_pool(flow.destination).is_some() {
             return false;
         }
@@ -73,13 +73,13 @@ impl FlowTargets {
             .in_pool(flow.reply_source)
             .map(|addr| SocketAddrV4::new(addr, flow.reply_source_port));
         match self.backends((protocol, flow.destination_port), flow.destination) {
-            // Without a task the flow is older than the port, or from a time between two tasks.
+            // A flow without a task predates the port, or started while the port had no backend.
             Some(backends) => task.is_none_or(|task| !backends.contains(&task)),
             None => task.is_some(),
         }
     }
 
-    /// Returns the backends of a port, if this node answers it at `addr`.
+    /// Returns the backends of a port, if this node serves it at `addr`.
     fn backends(&self, port: (Protocol, u16), addr: IpAddr) -> Option<&[SocketAddrV4]> {
         let answered = match self.restricted.get(&port) {
             None => addr.is_loopback() || self.own.contains(&addr),
@@ -98,11 +98,12 @@ impl FlowTargets {
     }
 }
 
-/// Number of flows up to which one listing of all is cheaper than one for each kind: a listing walks the
-/// kernel's whole table, which has hundreds of thousands of places, however few flows there are.
+/// Up to this many flows, one unfiltered dump is cheaper than one per kind: every dump walks the
+/// kernel's whole hash table, which has hundreds of thousands of buckets however few flows there
+/// are.
 const FEW: usize = 10_000;
 
-/// Drops the host's stale flows. Their next packets are load balanced anew, or refused.
+/// Drops the host's stale flows. Their next packets are load balanced again, or refused.
 pub(super) async fn drop_stale_flows(host: &Netns, by: &FlowTargets) -> Result<(), MeshError> {
     let (host, by) = (host.clone(), by.clone());
     let work = move || {
@@ -156,7 +157,7 @@ mod tests {
         }
     }
 
-    /// A flow to port 514 that is answered from port 9000 of `answers`, or by the host itself.
+    /// Builds a flow to port 514 with replies from port 9000 of `answers`, or from the host itself.
     fn flow(to: &str, answers: Option<&str>) -> Flow {
         Flow {
             protocol: 17,
@@ -169,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flow_older_than_its_port_is_stale_wherever_the_port_is_answered() {
+    fn a_flow_older_than_its_port_is_stale_wherever_the_port_is_served() {
         let targets = targets(None, &["10.255.2.10:9000"]);
         let stale = |to| targets.is_stale(Protocol::Udp, &flow(to, None));
         assert!(["192.0.2.1", "fd00::1", "127.0.0.1", "::1"].iter().all(|to| stale(to)));
@@ -196,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn flows_are_looked_for_unless_a_port_only_gains_tasks() {
+    fn flows_are_checked_unless_a_port_only_gains_tasks() {
         let [none, one, two, other] = [
             &[][..],
             &["10.255.2.10:9000"],

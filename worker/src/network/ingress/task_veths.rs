@@ -18,7 +18,7 @@ use super::mesh::{Mesh, TaskEndpoint};
 use super::names::{EXT0, REPLY_PRIORITY, REPLY_TABLE, port_alias, port_macs, port_name};
 use super::routes::derived_ipv6;
 
-/// Parameters of a finished veth pair. A pair made with the same parameters is not checked again.
+/// Parameters of a fully configured veth pair. It is not checked again while they stay the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct AttachedVeth {
     task: TaskId,
@@ -168,9 +168,9 @@ async fn attach(
         theirs.set_neighbour(router, our_mac).await?;
         let outside = Route::to(any).via(router).by(&theirs).onlink();
         task.replace_route(&outside).await?;
-        // Replies leave by the interface that the call came in by, even if the subnet of one of the
-        // task's networks contains the caller's address: offices and hypervisors use the same
-        // private subnets.
+        // Replies leave through the interface that the request arrived on, even if one of the
+        // task's subnets contains the client's address: offices and hypervisors use the same
+        // private ranges.
         task.replace_route(&outside.table(REPLY_TABLE)).await?;
         task.add_rule(&reply_rule(addr)).await?;
     }
@@ -209,7 +209,7 @@ async fn ensure_veth(
 ) -> Result<(Device, Device), MeshError> {
     match inner.ensure_veth(here, task, there).await {
         Err(error) if error.is_conflict() => {
-            // One end is left of an earlier pair whose other namespace was recreated.
+            // One end is left over from an earlier pair whose other namespace was recreated.
             delete_own_link(inner, &here.name).await?;
             delete_own_link(task, &there.name).await?;
             Ok(inner.ensure_veth(here, task, there).await?)

@@ -1,5 +1,5 @@
-//! Remembers what the devices and routes of the mesh were made for. Most rounds only change where
-//! published ports lead, and leave them alone. Pure.
+//! Records the topology that the mesh's devices and routes were set up for. Most rounds only change
+//! the backends of published ports, and can skip them. Pure.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -16,13 +16,13 @@ pub(super) struct Wiring {
     inner: NetnsId,
     underlay: (NetnsId, IpAddr, u16, u32),
     tasks: BTreeMap<TaskId, NetnsId>,
-    /// Without published ports.
+    /// The mesh without its published ports.
     mesh: Mesh,
 }
 
 impl Wiring {
-    /// Returns what this mesh needs; `None` if a namespace cannot be identified, which then has to be
-    /// looked at in each round.
+    /// Returns the topology of this mesh; `None` if a namespace cannot be identified, which then
+    /// has to be checked in every round.
     pub(super) fn of(
         mesh: &Mesh,
         inner: NetnsId,

@@ -21,9 +21,9 @@ const CLAIMED: Field = Field::Raw { base: Base::Transport, offset: 8, length: 16
 
 /// Drops frames from tasks whose source is not the port's own address (IPv4, IPv6, ARP), and every
 /// other protocol. Frames from the VXLAN device pass. A neighbour advertisement may come from the
-/// own address and still claim another one, so the claimed address is checked as well.
+/// task's own address and still claim another one, so the claimed address is checked as well.
 ///
-/// Tasks in `keep` stay allowed if they are now, even if they are not wanted.
+/// Tasks in `keep` keep their existing entries, even if they are not in the desired state.
 pub(super) fn rules(overlay: &Overlay, keep: &BTreeSet<TaskId>) -> Result<Ruleset, BadName> {
     let mut rules = Ruleset::new(Table::new(Family::Bridge, "weft"));
     let claim = [Field::InputName, CLAIMED];

@@ -16,8 +16,8 @@ use weft_kernel::sysctl;
 use weft_kernel::sysctl::SysctlError;
 use weft_proto::{NetworkId, TaskId};
 
-/// Ethernet address of the bridge, the same on every node, since nobody talks to it. No address of
-/// a task is derived like it.
+/// MAC address of the bridge. It is the same on every node, since no traffic is addressed to it,
+/// and cannot collide with a task's derived address.
 const BRIDGE_MAC: Mac = Mac([2, 0xfe, 0, 0, 0, 1]);
 
 /// Devices of an overlay network on this node.
@@ -34,10 +34,11 @@ pub struct OverlayDevices {
 /// Creates or adopts the network's namespace, anti-spoofing rules and devices. Outer packets belong
 /// to the namespace of `host`, which is the tunnel's for an encrypted network. Forwarding entries
 /// are left to [`sync_forwarding`]. Tasks in `keep` may continue to send, even if no manager
-/// describes them any more.
+/// describes them anymore.
 ///
 /// # Errors
-/// When the kernel refuses; what was done stays, and the next call goes on from there.
+/// Fails if the kernel rejects a change. Earlier changes stay, and the next call resumes from
+/// there.
 pub async fn ensure(
     host: &Netlink,
     paths: &NetnsPaths,
@@ -125,7 +126,7 @@ async fn ensure_devices(
 }
 
 /// Synchronizes the forwarding and neighbour entries, and removes ports of departed tasks. Ports of
-/// tasks in `keep` stay, even if no manager describes them any more.
+/// tasks in `keep` stay, even if no manager describes them anymore.
 ///
 /// # Errors
 /// Returns the first change that the kernel refused; all others were applied.
@@ -162,7 +163,7 @@ async fn apply(devices: &OverlayDevices, step: Step) -> Result<(), NetlinkError>
 /// release its VNI before the replacement can use it.
 ///
 /// # Errors
-/// When the kernel refuses.
+/// Fails if the kernel rejects the request.
 pub async fn delete_tunnel(devices: &OverlayDevices) -> Result<(), NetworkError> {
     devices.tunnel.delete().await.map_err(|cause| NetworkError::Link {
         of: devices.netlink.netns().location().to_string(),
@@ -173,10 +174,10 @@ pub async fn delete_tunnel(devices: &OverlayDevices) -> Result<(), NetworkError>
 /// Removes a network from this node. Idempotent.
 ///
 /// # Errors
-/// When the kernel refuses; the next call goes on from there.
+/// Fails if the kernel rejects a change. The next call resumes from there.
 pub async fn remove(paths: &NetnsPaths, network: NetworkId) -> Result<(), NetworkError> {
     let of = || format!("network {network}");
-    // The namespace ends some time after its last user, but its VNI must be free now.
+    // The namespace is destroyed asynchronously, but its VNI must be released now.
     if let Some(netlink) = observe::open(paths, network)? {
         let failed = |cause| NetworkError::Link { of: of(), cause: Box::new(cause) };
         for link in netlink.links().await.map_err(failed)? {

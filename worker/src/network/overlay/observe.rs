@@ -1,4 +1,4 @@
-//! Reads the installed state of an overlay network, which an earlier daemon may have made.
+//! Reads the installed state of an overlay network, which an earlier daemon may have created.
 
 use super::apply::OverlayDevices;
 use super::{TUNNEL, alias};
@@ -53,7 +53,7 @@ async fn task_ports(netlink: &Netlink) -> Result<BTreeMap<IfName, TaskId>, Netli
 /// Opens the namespace of a network; `None` if it does not exist.
 ///
 /// # Errors
-/// When it cannot be opened.
+/// Fails if it cannot be opened.
 pub fn open(paths: &NetnsPaths, network: NetworkId) -> Result<Option<Netlink>, NetworkError> {
     let path = paths.network(network);
     if !Netns::exists(&path) {
@@ -69,7 +69,7 @@ pub fn open(paths: &NetnsPaths, network: NetworkId) -> Result<Option<Netlink>, N
 /// Lists the tasks that are attached to a network.
 ///
 /// # Errors
-/// When the kernel refuses to list them.
+/// Fails if the kernel rejects the request.
 pub async fn attached_tasks(netlink: &Netlink) -> Result<BTreeSet<TaskId>, NetlinkError> {
     Ok(task_ports(netlink).await?.into_values().collect())
 }
@@ -77,7 +77,7 @@ pub async fn attached_tasks(netlink: &Netlink) -> Result<BTreeSet<TaskId>, Netli
 /// Returns the traffic of a network with other nodes; `None` if it does not exist here.
 ///
 /// # Errors
-/// When it cannot be read.
+/// Fails if it cannot be read.
 pub async fn traffic(
     paths: &NetnsPaths,
     network: NetworkId,

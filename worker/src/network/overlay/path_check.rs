@@ -24,7 +24,7 @@ pub enum PathEnd {
 /// which packets need them.
 ///
 /// # Errors
-/// When the kernel cannot be read.
+/// Fails if the kernel cannot be read.
 pub async fn missing_pieces(
     paths: &NetnsPaths,
     network: NetworkId,

@@ -15,7 +15,7 @@ pub(super) enum Step {
     DeleteNeighbour(IpAddr),
     /// Stop forwarding frames for an address from the bridge to the VXLAN device.
     DeletePortEntry(Mac),
-    /// Forget the node that has an Ethernet address.
+    /// Remove the mapping from an Ethernet address to its node.
     DeleteTunnelEntry(Mac),
     /// Send frames for an Ethernet address to this node.
     SetTunnelEntry(Mac, IpAddr),
@@ -26,7 +26,7 @@ pub(super) enum Step {
 }
 
 /// Plans the changes. Removals come first, so that an address can move. The neighbour entry comes
-/// last, so that the path is complete before anybody resolves the address.
+/// last, so that the path is complete before the address can be resolved.
 pub(super) fn plan(known: &ForwardingState, wanted: &Overlay) -> Vec<Step> {
     let remotes = &wanted.remotes;
     let by_ip = remotes.iter().map(|(ip, remote)| (*ip, remote.mac));
@@ -51,7 +51,7 @@ pub(super) fn plan(known: &ForwardingState, wanted: &Overlay) -> Vec<Step> {
     removals.chain(additions).collect()
 }
 
-/// Returns the bridge ports of tasks that are not attached any more.
+/// Returns the bridge ports of tasks that are not attached anymore.
 pub(super) fn stale_ports(
     known: &ForwardingState,
     wanted: &Overlay,

@@ -23,7 +23,8 @@ pub fn backend_nodes(desired: &Desired) -> BTreeSet<NodeId> {
 }
 
 /// Returns `desired` without new connections to backends on `silent` nodes. A service, published
-/// port or route that would have no backend left keeps all of them: perhaps it is this node that is cut off.
+/// port or route that would have no backend left keeps all of them: this node may be the one that
+/// is partitioned.
 pub fn eject<'a>(desired: &'a Desired, silent: &BTreeSet<NodeId>) -> Cow<'a, Desired> {
     if silent.is_empty() {
         return Cow::Borrowed(desired);
@@ -172,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn silent_nodes_are_ejected_unless_no_other_backend_is_left() {
+    fn unresponsive_nodes_are_ejected_unless_no_other_backend_is_left() {
         let desired = desired(&[&[1, 2, 3], &[2], &[2, 3]]);
         let silent = BTreeSet::from([node(2), node(3)]);
         let ejected = eject(&desired, &silent);

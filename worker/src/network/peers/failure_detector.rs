@@ -1,14 +1,14 @@
 //! Detects unresponsive nodes from probes and their replies. Pure: sent probes, replies and time
 //! are passed in.
 //!
-//! Two things keep a busy machine from taking others for dead. Timeouts only count the time that
-//! this node was awake: the delay of a late tick is subtracted, since what delayed the tick delayed
-//! probes and replies as well. And a peer that was silent for a moment and came back gets a timeout
-//! of twice that moment from then on; but not for long where its tunnel had only just come up.
+//! Two mechanisms prevent false positives on a busy machine. Timeouts only count the time that this
+//! node was running: the delay of a late tick is subtracted, since whatever delayed the tick also
+//! delayed probes and replies. And a peer that stalled briefly and recovered gets a timeout of
+//! twice that stall from then on, although only for a short while if its tunnel had just come up.
 //!
-//! The rate of all probes together is limited. A node with many peers probes each of them less
-//! often, but so do all others, and probes carry the list of suspected peers (gossip): the first
-//! node that notices makes all others check.
+//! The total probe rate is limited. A node with many peers probes each of them less often, but so
+//! do all other nodes, and probes carry the list of suspected peers (gossip): the first node that
+//! notices makes all others check.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::Ipv4Addr;
@@ -30,11 +30,11 @@ const PROBES_PER_TICK: usize = 10;
 const MIN_UNANSWERED: usize = 3;
 const PROBE_TIMEOUT: Duration = Duration::from_millis(400);
 
-/// Longest silence that may have been a hiccup, and how long it is remembered.
+/// Longest outage that counts as a transient stall, and how long it is remembered.
 const HICCUP_MAX: Duration = Duration::from_secs(1);
 const HICCUP_MEMORY: Duration = Duration::from_secs(60);
 
-/// The same for a peer that has just come up: it must first show that it is slow by itself.
+/// The same for a peer that has just come up, whose stall may have been the tunnel's setup.
 const HICCUP_MEMORY_NEW_PEER: Duration = Duration::from_secs(2);
 
 /// Maximum number of suspected peers listed in one probe.
@@ -54,7 +54,7 @@ pub(super) struct Probe {
     pub(super) suspects: Vec<Ipv4Addr>,
 }
 
-/// The state of one peer. Durations only count the time that this node was awake.
+/// The state of one peer. Durations only count the time that this node was running.
 #[derive(Clone, Debug)]
 struct Peer {
     /// True once it has replied. A peer that never did may be unable to, and is never unresponsive.
@@ -68,9 +68,9 @@ struct Peer {
     last_sent: Option<Instant>,
     /// True when another node suspects this peer: it is probed first.
     urgent: bool,
-    /// Time of its first reply, or of the first one after a long silence.
+    /// Time of its first reply, or of the first one after a long outage.
     up_since: Duration,
-    /// Its longest hiccup, and until when that is remembered.
+    /// Its longest transient stall, and until when that is remembered.
     hiccup: Option<(Duration, Instant)>,
 }
 
@@ -79,7 +79,7 @@ struct Peer {
 pub(super) struct FailureDetector {
     peers: BTreeMap<Ipv4Addr, Peer>,
     last_tick: Instant,
-    /// Total time that this node was awake.
+    /// Total time that this node was running, excluding its own stalls.
     awake: Duration,
 }
 
@@ -176,7 +176,8 @@ impl FailureDetector {
     fn update_silent(&mut self, now: Instant) {
         let awake = self.awake;
         let known = || self.peers.values().filter(|peer| peer.answered);
-        // When no peer replies, more likely this node is cut off, or its tunnel is stuck.
+        // If no peer replies, it is more likely that this node is partitioned or its tunnel is
+        // stuck.
         let alone = known().count() > 1 && known().all(|peer| peer.age(awake) > RETRY_INTERVAL);
         let factor = if alone { 2 } else { 1 };
         for peer in self.peers.values_mut().filter(|peer| peer.answered) {
@@ -229,7 +230,7 @@ impl Peer {
         }
         let longer = |(known, until): (Duration, Instant)| silence >= known || now >= until;
         if silence > RETRY_INTERVAL && silence <= HICCUP_MAX && self.hiccup.is_none_or(longer) {
-            // Replies to the probes from before that arrive together.
+            // Replies to the probes sent before it came up arrive in a burst.
             let before = awake.saturating_sub(silence) < self.up_since;
             let memory = if before { HICCUP_MEMORY_NEW_PEER } else { HICCUP_MEMORY };
             self.hiccup = Some((silence, now + memory));

@@ -86,7 +86,7 @@ fn all_but(dead: Ipv4Addr) -> impl Fn(Ipv4Addr) -> Option<Duration> {
 }
 
 #[test]
-fn a_peer_that_falls_silent_is_seen_within_a_second_and_back_with_its_first_answer() {
+fn a_failed_peer_is_detected_within_a_second_and_recovers_with_its_first_reply() {
     let mut world = World::of(4);
     world.run(ms(2000), all);
     assert_eq!(world.silent(), NOBODY);
@@ -99,14 +99,14 @@ fn a_peer_that_falls_silent_is_seen_within_a_second_and_back_with_its_first_answ
 }
 
 #[test]
-fn a_peer_that_never_answered_is_not_silent() {
+fn a_peer_that_never_replied_is_not_unresponsive() {
     let mut world = World::of(2);
     world.run(ms(60_000), all_but(peer(2)));
     assert_eq!(world.silent(), NOBODY);
 }
 
 #[test]
-fn a_node_that_was_held_up_blames_nobody() {
+fn a_local_stall_marks_no_peer_as_unresponsive() {
     let mut world = World::of(3);
     world.run(ms(2000), all);
     // Suspended for a minute: the probes and replies of that moment are lost as well.
@@ -121,7 +121,7 @@ fn a_node_that_was_held_up_blames_nobody() {
 }
 
 #[test]
-fn who_hears_nobody_takes_twice_the_time_to_believe_it() {
+fn the_timeout_doubles_when_no_peer_replies() {
     let mut world = World::of(3);
     world.run(ms(2000), all);
     let everybody = [peer(1), peer(2), peer(3)];
@@ -136,14 +136,14 @@ fn a_peer_that_was_only_slow_is_given_more_time() {
     let slow = |of| Some(if of == peer(1) { ms(700) } else { ms(1) });
     world.run(ms(10_000), slow);
     assert_eq!(world.silent(), NOBODY, "after the first time");
-    // The longer timeout is not kept for ever.
+    // The longer timeout is not kept forever.
     world.run(HICCUP_MEMORY, all);
     let took = world.until_silent(&[peer(1)], all_but(peer(1)));
     assert!(took <= ms(700), "{took:?}");
 }
 
 #[test]
-fn a_peer_whose_tunnel_took_a_moment_to_begin_is_not_taken_for_a_slow_one() {
+fn a_slow_tunnel_setup_does_not_extend_the_timeout() {
     let (mut world, late) = (World::of(4), peer(3));
     // At first, and when it comes back after a long silence.
     for silence in [900, 10_000] {
@@ -178,7 +178,7 @@ fn hundreds_of_peers_cost_no_more_probes_and_a_suspected_one_is_probed_at_once()
     let asked: usize = world.asked.iter().sum();
     let seconds = (world.now - world.begun).as_secs();
     assert!(asked as u64 <= 200 * seconds + 200, "{asked} in {seconds} s");
-    // Each peer is probed about once in 1.25 s. Gossip triggers a probe at once.
+    // Each peer is probed about once in 1.25 s. Gossip triggers a probe immediately.
     let dead = peer(200);
     world.tick(Duration::ZERO, all_but(dead));
     world.detector.record_suspects(&[dead], world.now);
@@ -207,7 +207,7 @@ fn probes_list_the_suspected_peers_and_only_those() {
 
 proptest! {
     /// However ticks are delayed, a peer that replies in time is never unresponsive, and one that
-    /// does not is in the end.
+    /// does not eventually is.
     #[test]
     fn no_history_makes_a_live_peer_silent_or_a_dead_one_alive(
         history in prop::collection::vec((0_u64..200, 0_u64..300), 50..300),

@@ -5,15 +5,15 @@
 //! affects only this node's own load balancing: nothing is reported, and a service that would have
 //! no backend left keeps all of them.
 //!
-//! Probes are ICMP echo requests through the encrypted tunnel, which authenticates the replies.
-//! Kernels answer them, not daemons: so a busy or restarted daemon is not unresponsive, a dead
-//! machine is, and so is one whose tunnel is gone. Without a tunnel nobody is probed: anybody on
-//! the wire could answer for a dead node.
+//! Probes are ICMP echo requests through the encrypted tunnel, which authenticates the replies. The
+//! kernel replies to them, so a busy or restarting daemon does not make its node unresponsive, but
+//! a dead machine or a lost tunnel does. Without a tunnel there are no probes, since anyone on the
+//! network could spoof replies for a dead node.
 //!
 //! - `failure_detector` (pure): decides which peers to probe, and which are unresponsive.
 //! - `ejection` (pure): removes backends on unresponsive nodes from the desired state.
 //! - `prober`: the thread that sends the probes.
-//! - `peer_health`: who answers, for metrics.
+//! - `peer_health`: reachability of each peer, for metrics.
 
 mod ejection;
 mod failure_detector;

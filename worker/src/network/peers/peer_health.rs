@@ -1,4 +1,4 @@
-//! Tells whether the probed nodes answer.
+//! Describes whether the probed nodes are reachable.
 
 use std::collections::BTreeMap;
 use weft_proto::NodeId;
@@ -11,6 +11,6 @@ pub type PeerHealth = BTreeMap<NodeId, PeerState>;
 pub struct PeerState {
     /// Its host name.
     pub hostname: String,
-    /// False while it gets no new connections from here.
+    /// False while it is unresponsive, and gets no new connections from this node.
     pub answers: bool,
 }

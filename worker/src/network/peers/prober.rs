@@ -1,7 +1,7 @@
-//! Probes peer nodes with ICMP echo requests, on a thread of its own.
+//! Probes peer nodes with ICMP echo requests, on a dedicated thread.
 //!
-//! The thread has ordinary priority: no work of the daemon delays it, and what does, a busy
-//! machine, delays the tunnel as well, which is how the failure detector learns of it.
+//! The thread has ordinary priority: the daemon's own work does not delay it. A busy machine does,
+//! but that delays the tunnel as well, and the late ticks let the failure detector compensate.
 
 use super::failure_detector::{FailureDetector, TICK};
 use nix::errno::Errno;
@@ -34,7 +34,7 @@ pub struct Peer {
 /// Peers by tunnel address.
 type Peers = BTreeMap<Ipv4Addr, Peer>;
 
-/// Probes peers on a thread that ends when this is dropped.
+/// Probes peers on a thread that exits when this is dropped.
 #[derive(Debug)]
 pub struct Prober {
     thread: Option<ProberThread>,
@@ -44,7 +44,7 @@ pub struct Prober {
     failed: Option<String>,
 }
 
-/// Handle to the thread, which ends when this is dropped.
+/// Handle to the thread, which exits when this is dropped.
 #[derive(Debug)]
 struct ProberThread {
     netns: NetnsId,
@@ -66,7 +66,7 @@ impl Prober {
         if let Err(why) = self.try_set_peers(inside, peers) {
             self.stop();
             if self.failed.as_ref() != Some(&why) {
-                warn!(%why, "other nodes are not watched: only managers say who is down");
+                warn!(%why, "cannot probe other nodes; only managers detect node failures");
                 self.failed = Some(why);
             }
         }
@@ -83,7 +83,7 @@ impl Prober {
                 thread
                     .sender
                     .send(peers)
-                    .map_err(|_| "the thread that asks them has ended".to_owned())?;
+                    .map_err(|_| "the prober thread has exited".to_owned())?;
             }
             return Ok(());
         }
@@ -94,7 +94,7 @@ impl Prober {
         let silent = self.silent.clone();
         let work = move || {
             if let Err(error) = run(&socket, &targets, &silent) {
-                warn!(%error, "other nodes are not watched any more");
+                warn!(%error, "stopped probing other nodes");
                 silent.send_replace(Arc::default());
             }
         };
@@ -161,7 +161,7 @@ fn run(
         for probe in detector.tick(now) {
             let payload = encode_suspects(&probe.suspects);
             match socket.send_request(probe.to, probe.number, &payload) {
-                // The tunnel does not have the peer any more, so this node cannot reach it: the
+                // The tunnel does not have the peer anymore, so this node cannot reach it: the
                 // probe counts.
                 Ok(()) | Err(Errno::ENOKEY) => detector.record_sent(&probe, now),
                 Err(_) => {}
@@ -218,11 +218,12 @@ fn log_changes(peers: &Peers, before: &BTreeSet<Ipv4Addr>, now: &BTreeSet<Ipv4Ad
     for peer in now.difference(before).filter_map(|peer| peers.get(peer)) {
         warn!(
             node = %peer.node, hostname = peer.hostname,
-            "this node does not answer: its tasks get no new connections from here while others are there"
+            "peer node is unreachable: its tasks get no new connections from here while other \
+             backends exist"
         );
     }
     for peer in before.difference(now).filter_map(|peer| peers.get(peer)) {
-        info!(node = %peer.node, hostname = peer.hostname, "this node answers again");
+        info!(node = %peer.node, hostname = peer.hostname, "peer node is reachable again");
     }
 }
 
@@ -241,7 +242,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn suspected_peers_arrive_as_they_were_sent_and_other_pings_carry_none() {
+    fn suspects_round_trip_and_other_pings_carry_none() {
         let suspects = [Ipv4Addr::new(169, 254, 0, 7), Ipv4Addr::new(169, 254, 1, 0)];
         assert_eq!(decode_suspects(&encode_suspects(&suspects)), suspects);
         assert_eq!(decode_suspects(&encode_suspects(&[])), Vec::<Ipv4Addr>::new());

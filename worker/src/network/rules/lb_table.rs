@@ -9,8 +9,8 @@
 use crate::network::rules::maglev;
 use std::hash::Hash;
 
-/// Sizes of the slot maps. Their divisors are the numbers of backends that share exactly: 1 to 4, 6
-/// and 12 for the first size, 5 and 10 for the second, 7 and 8 for the last.
+/// Sizes of the slot maps. Their divisors are the backend counts that get exactly equal shares: 1
+/// to 4, 6 and 12 for the first size, 5 and 10 for the second, 7 and 8 for the last.
 pub const TABLE_SIZES: [u32; 3] = [12, 60, 840];
 
 /// Minimum number of slots per backend when there are more than eight. Shares need not be exactly
@@ -32,11 +32,11 @@ pub fn table_size(backends: usize) -> u32 {
 /// second, third or sixth slot of each.
 const STRIDES: u32 = 6;
 
-/// Largest number of backends that take strict turns. With more, a backend that comes or goes must leave most
-/// slots as they are: hundreds of callers change their maps then.
+/// Maximum number of backends in strict round-robin order. With more, adding or removing a backend
+/// must leave most slots unchanged, since hundreds of clients then update their maps.
 const FEW: usize = 12;
 
-/// Length of the part of a list of such backends that surely has all of them.
+/// Length of a prefix of such a list that is guaranteed to contain every backend.
 const CANDIDATES: usize = 16;
 
 /// Assigns every slot to a backend; empty without backends. `turn` selects the backends that get
@@ -51,7 +51,7 @@ pub fn assign_slots<B: Copy + Hash>(backends: &[B], turn: usize, of: u128) -> Ve
     }
 }
 
-/// Assigns the slots to the backend that has waited longest, each time.
+/// Assigns each slot to the least recently used backend.
 fn in_turn<B: Copy>(
     backends: &[B],
     size: u32,
@@ -59,7 +59,7 @@ fn in_turn<B: Copy>(
     mut draw: impl FnMut(usize) -> usize,
 ) -> impl Iterator<Item = (u32, B)> {
     let mut strides = shares(size, backends.len(), turn, &mut draw);
-    // When each backend was last chosen. At first, chance decides.
+    // When each backend was last chosen. The initial order is random.
     let mut last: Vec<u32> = (0..).take(backends.len()).collect();
     shuffle(&mut last, &mut draw);
     (0..size).filter_map(move |slot| {
@@ -72,7 +72,7 @@ fn in_turn<B: Copy>(
     })
 }
 
-/// Returns the backends that share the slots of each remainder modulo `STRIDES`, one for every slot.
+/// Returns the backends that share the slots of each remainder modulo `STRIDES`, one forevery slot.
 fn shares(
     size: u32,
     backends: usize,
@@ -93,7 +93,7 @@ fn shares(
     shares
 }
 
-/// Returns a generator of numbers below the one it is given.
+/// Returns a seeded generator of numbers below a given bound.
 fn generator(seed: u128) -> impl FnMut(usize) -> usize {
     let [low, high] = [seed, seed >> 64].map(|half| u64::try_from(half & u128::from(u64::MAX)));
     let mut state = low.unwrap_or_default() ^ splitmix64(high.unwrap_or_default());
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn the_turn_says_who_has_the_slots_that_are_left() {
+    fn the_turn_selects_which_backends_get_leftover_slots() {
         let most = |turn| {
             let shares = shares(11, turn);
             let most = *shares.values().max().unwrap();
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn callers_that_go_round_several_services_reach_every_backend_of_each() {
+    fn callers_that_cycle_through_services_reach_every_backend_of_each() {
         for (of, stride, offset) in (0..100).flat_map(|of| [(of, 2, 0), (of, 2, 1), (of, 3, 2)]) {
             let strided = |count| round(count, 0, of).into_iter().skip(offset).step_by(stride);
             for count in [2, 3, 5] {
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_daemon_that_starts_again_deals_the_same() {
+    fn the_assignment_is_deterministic() {
         assert_eq!(round(7, 3, 9), round(7, 3, 9));
         assert_ne!(round(7, 3, 9), round(7, 3, 10));
     }

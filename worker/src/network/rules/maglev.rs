@@ -1,9 +1,9 @@
-//! Maglev hashing: shares slots equally, and moves few of them when a backend comes or goes (Eisenbud et al.,
-//! "Maglev: A Fast and Reliable Software Network Load Balancer", NSDI 2016).
+//! Maglev hashing: shares slots equally, and moves few of them when a backend is added or removed
+//! (Eisenbud et al., "Maglev: A Fast and Reliable Software Network Load Balancer", NSDI 2016).
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-/// A backend, and the slots that it would like, one after another.
+/// A backend and its preference list of slots.
 struct Wishes<B> {
     hash: u64,
     backend: B,
@@ -11,10 +11,10 @@ struct Wishes<B> {
     stride: usize,
 }
 
-/// Assigns every slot to a backend. `seed` makes the order another one for each caller.
+/// Assigns every slot to a backend. `seed` gives each caller a different order.
 pub(super) fn assign_slots<B: Copy + Hash>(backends: &[B], size: u32, seed: u128) -> Vec<(u32, B)> {
     let size = size as usize;
-    // With these, a backend goes round all slots.
+    // A stride that is coprime to the size visits every slot.
     let strides: Vec<usize> = (1..size).filter(|stride| is_coprime(*stride, size)).collect();
     let mut all: Vec<Wishes<B>> = backends
         .iter()
@@ -30,7 +30,7 @@ pub(super) fn assign_slots<B: Copy + Hash>(backends: &[B], size: u32, seed: u128
             }
         })
         .collect();
-    // The first ones get what an uneven division leaves: others for each caller.
+    // The first backends get the leftover slots of an uneven division; they differ for each caller.
     all.sort_by_key(|wishes| wishes.hash);
     let mut slots: Vec<Option<B>> = vec![None; size];
     let mut free = size;
@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_backend_more_or_less_moves_few_slots() {
+    fn adding_or_removing_a_backend_moves_few_slots() {
         let slots = |of: std::ops::Range<u32>, without: u32| {
             let backends: Vec<u32> = of.filter(|backend| *backend != without).collect();
             assign_slots(&backends, 840, 7)

@@ -18,11 +18,11 @@ pub struct TableSync {
 /// What a synchronization did to the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TableChange {
-    /// It was as wanted.
+    /// It was already up to date.
     None,
-    /// Elements came or went.
+    /// Elements were added or removed.
     Elements,
-    /// It was made anew.
+    /// It was recreated.
     Whole,
 }
 
@@ -30,11 +30,11 @@ pub enum TableChange {
 const ROUNDS_PER_CHECK: u32 = 30;
 
 impl TableSync {
-    /// Applies the differences to `wanted` in one transaction.
-    /// An error clears the cache, so the next call reads the kernel's state again.
+    /// Applies the differences to `wanted` in one transaction. An error clears the cache, so the
+    /// next call reads the kernel's state again.
     ///
     /// # Errors
-    /// When the kernel cannot be read, or refuses.
+    /// Fails if the kernel cannot be read or rejects a change.
     pub async fn sync(&mut self, netns: &Netns, wanted: Ruleset) -> Result<TableChange, NftError> {
         let id = netns.id().ok();
         self.rounds = self.rounds.wrapping_add(1);
@@ -60,17 +60,17 @@ impl TableSync {
     }
 }
 
-/// Closes a socket whose changes are in force, without waiting: that takes until the kernel has freed
-/// what was deleted, ten times as long as the change.
+/// Closes a socket in the background after its changes are committed. Closing blocks until the
+/// kernel has freed the deleted objects, which takes ten times as long as the change.
 fn close(nft: Nft) {
     drop(tokio::task::spawn_blocking(move || drop(nft)));
 }
 
 /// Forces the next [`TableSync::sync`] to recreate the tables of this name, because another program
-/// removed a part of one. The rest of the table stays in force until then.
+/// removed a part of one. The rest of the table stays in effect until then.
 ///
 /// # Errors
-/// When the kernel cannot be read, or refuses.
+/// Fails if the kernel cannot be read or rejects a change.
 pub async fn invalidate(netns: &Netns, table: &str) -> Result<(), NftError> {
     let (netns, table) = (netns.clone(), table.to_owned());
     let work = move || {
@@ -124,7 +124,7 @@ fn sync_table(
 /// of both. Returns false, and changes nothing, if the table is not as `from` describes it.
 ///
 /// # Errors
-/// When the kernel cannot be read, or refuses.
+/// Fails if the kernel cannot be read or rejects a change.
 pub async fn replace_elements(netns: &Netns, from: Ruleset, to: Ruleset) -> Result<bool, NftError> {
     let netns = netns.clone();
     let work = move || {
@@ -151,11 +151,11 @@ fn replace_in_table(nft: &mut Nft, from: &Ruleset, to: &Ruleset) -> Result<bool,
     }
 }
 
-/// Reads the installed elements of a table; `None` if it is missing or was made from another
+/// Reads the installed elements of a table; `None` if it is missing or was created from another
 /// ruleset.
 ///
 /// # Errors
-/// When the kernel cannot be read.
+/// Fails if the kernel cannot be read.
 pub async fn installed(netns: &Netns, of: Ruleset) -> Result<Option<Contents>, NftError> {
     let netns = netns.clone();
     let work = move || {

@@ -20,15 +20,15 @@ use weft_kernel::{conntrack, sysctl};
 use weft_proto::object::VipBackend;
 use weft_proto::{NetworkId, TaskId};
 
-/// Polls of a link's carrier, for three seconds in all: the kernel's link watcher reports up to one
-/// second late.
+/// Polls of a link's carrier, for three seconds in total: the kernel's link watcher reports up to
+/// one second late.
 const CARRIER_POLLS: u32 = 600;
 const CARRIER_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Creates or adopts a task's namespace.
 ///
 /// # Errors
-/// When it cannot be made or set up.
+/// Fails if it cannot be created or set up.
 pub fn ensure_netns(paths: &NetnsPaths, task: TaskId) -> Result<Netns, NetworkError> {
     let of = || format!("task {task}");
     let netns = Netns::ensure(paths.task(task))
@@ -53,7 +53,7 @@ pub fn ensure_netns(paths: &NetnsPaths, task: TaskId) -> Result<Netns, NetworkEr
 /// known. Returns true if removed backends are still draining: then call again.
 ///
 /// # Errors
-/// When one of its networks is not there, or the kernel refuses.
+/// Fails if one of its networks is not there, or the kernel rejects the request.
 pub async fn attach(
     netns: &Netns,
     before: Option<&TaskNet>,
@@ -76,7 +76,7 @@ pub async fn attach(
     let failed = |cause| NetworkError::Link { of: of(), cause: Box::new(cause) };
     let same_links = before.is_some_and(|before| before.links == net.links);
     if same_links && backend == VipBackend::Nftables {
-        // Only services have changed, which happens with each task that starts or ends anywhere on
+        // Only services have changed, which happens with each task that starts or stops anywhere on
         // these networks. Links that another program touched are not in `before`.
         return Ok(draining);
     }
@@ -96,8 +96,8 @@ pub async fn attach(
     Ok(draining)
 }
 
-/// Synchronizes the rules. Elements applied before are not read again: with thousands of services
-/// in view, reading took as long as recreating them.
+/// Synchronizes the rules. Elements applied before are not read again: with thousands of visible
+/// services, reading took as long as recreating them.
 async fn sync_rules(
     netns: &Netns,
     before: Option<&TaskNet>,
@@ -117,11 +117,11 @@ async fn sync_rules(
     TableSync::default().sync(netns, rules).await.map(drop)
 }
 
-/// Drops conntrack entries that lead elsewhere than a new packet to a virtual IP would, so that the
-/// next packet is load balanced anew. Established connections are left to end by themselves.
+/// Deletes conntrack entries that point to a different backend than a new packet to a virtual IP
+/// could get, so that the next packet is load balanced again. Established connections are kept.
 ///
 /// # Errors
-/// When the kernel refuses.
+/// Fails if the kernel rejects the request.
 pub async fn drop_stale_flows(
     netns: &Netns,
     net: &TaskNet,
@@ -149,8 +149,8 @@ pub async fn drop_stale_flows(
         .map_err(|cause| NetworkError::Flows { of: of(), cause })
 }
 
-/// Returns true if flows from before may lead elsewhere than new ones: a backend takes no new
-/// connections any more, or an address has its first one. Pure.
+/// Returns true if existing flows may be stale: a backend no longer accepts new connections, or a
+/// virtual IP has gained its first backend. Pure.
 pub fn flows_may_be_stale(before: &TaskNet, now: &TaskNet) -> bool {
     let (before, now) = (&before.services.vips, &now.services.vips);
     let removed = before.iter().any(|(addr, vip)| {
@@ -201,7 +201,7 @@ async fn wait_for_carrier(device: &Device) -> Result<bool, NetlinkError> {
     Ok(false)
 }
 
-/// Creates or adopts the veth pair. Half a pair, or one that leads elsewhere, is recreated.
+/// Creates or adopts the veth pair. An incomplete or mismatched pair is recreated.
 async fn ensure_veth(
     devices: &OverlayDevices,
     inside: &Netlink,

@@ -14,15 +14,16 @@ pub struct Resolver {
     server: DnsServer,
     names: Arc<DnsTable>,
     asks_outside: bool,
-    /// Resolvers of the task's own, which never change; `None`: those of the node.
+    /// The task's custom upstream resolvers, which never change; `None` for those of the node.
     own: Option<Arc<Upstreams>>,
 }
 
 impl Resolver {
-    /// Binds its sockets in the task's namespace and starts to answer.
+    /// Binds its sockets in the task's namespace and starts serving.
     ///
     /// # Errors
-    /// When the sockets cannot be bound, for instance while an earlier resolver still ends.
+    /// Fails if the sockets cannot be bound, for instance while an earlier resolver is still
+    /// shutting down.
     pub fn start(
         netns: &Netns,
         net: &TaskNet,
@@ -59,7 +60,7 @@ impl Resolver {
         self.asks_outside = net.asks_outside;
     }
 
-    /// Returns what it answers with.
+    /// Returns a snapshot of its DNS data.
     pub fn names(&self) -> TaskNames {
         let outside = match &self.own {
             _ if !self.asks_outside => Outside::Nobody,

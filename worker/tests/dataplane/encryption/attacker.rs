@@ -1,4 +1,4 @@
-//! Somebody on the underlay who sends VXLAN packets, and a task that would notice.
+//! Test support: a host on the underlay that injects VXLAN packets, and a task that detects them.
 
 use crate::traffic::oracle;
 use crate::world::World;
@@ -10,13 +10,13 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 use weft_kernel::netns::Netns;
 
-/// Where the task listens for what nobody should be able to send.
+/// Port on which the task listens for injected packets.
 const PORT: u16 = 7200;
 
-/// What is waited for after the last packet, on a machine that may be busy.
+/// Wait after the last packet, generous enough for a busy machine.
 const SETTLED: Duration = Duration::from_millis(500);
 
-/// Packets that are sent in one go beside something else, and the pause after them.
+/// Size of a burst of background packets, and the pause after it.
 const BATCH: usize = 200;
 const PAUSE: Duration = Duration::from_millis(2);
 
@@ -47,10 +47,10 @@ pub(super) fn frame(vni: u32, from: [u8; 4], to: [u8; 4]) -> Vec<u8> {
     bytes
 }
 
-/// Takes the checksum of a recorded VXLAN packet's datagram away. Where it was recorded it is not there
-/// yet: the sender's kernel leaves it to a card, and a cable between namespaces has none.
+/// Clears the inner UDP checksum of a captured VXLAN packet. It was not computed yet at capture:
+/// the sender's kernel offloads it to the NIC, and a veth pair has none.
 pub(super) fn whole(mut packet: Vec<u8>) -> Vec<u8> {
-    // Behind the headers of VXLAN, Ethernet and IPv4, and six bytes of UDP's.
+    // After the VXLAN, Ethernet and IPv4 headers, and six bytes of the UDP header.
     let checksum = 8 + 14 + 20 + 6;
     packet[checksum..checksum + 2].fill(0);
     packet
@@ -64,7 +64,7 @@ fn checksum(header: &[u8]) -> [u8; 2] {
     (!u16::try_from(folded).unwrap()).to_be_bytes()
 }
 
-/// A task's ear.
+/// A UDP listener in a task.
 pub(super) struct Ear(UdpSocket);
 
 impl Ear {
@@ -75,14 +75,14 @@ impl Ear {
         Ear(socket)
     }
 
-    /// How many packets came.
+    /// Returns the number of packets received.
     pub(super) fn heard(&self) -> usize {
         let mut bytes = [0; 64];
         std::iter::from_fn(|| self.0.recv(&mut bytes).ok()).count()
     }
 }
 
-/// How many datagrams came to a task before it had an ear, as its kernel counts them.
+/// Returns the kernel's count of datagrams that reached a task while it had no listener.
 pub(super) fn missed(netns: &Netns) -> usize {
     thread::sleep(SETTLED);
     let counters = oracle(netns, "cat", &["/proc/net/snmp"]);
@@ -93,8 +93,8 @@ pub(super) fn missed(netns: &Netns) -> usize {
     missed.parse().unwrap()
 }
 
-/// Has a task say so many things to the ear of another one; with pauses, since what is said in one go
-/// may also be encrypted and sent in one.
+/// Sends `count` datagrams from a task to the listener of another one. Pauses between them, since a
+/// burst may be encrypted and sent as one batch.
 pub(super) fn speak(from: &Netns, to: IpAddr, count: usize) {
     let socket = outbox(from, None);
     for _ in 0..count {
@@ -108,33 +108,33 @@ fn outbox(from: &Netns, source: Option<IpAddr>) -> UdpSocket {
     from.run_in(|| UdpSocket::bind(bind)).unwrap().unwrap()
 }
 
-/// A packet, and where it is sent.
+/// A packet and its destination.
 struct Shot {
     from: Arc<UdpSocket>,
     to: SocketAddr,
     packet: Vec<u8>,
 }
 
-/// Packets that are sent again and again, by turns.
+/// Packets that are sent repeatedly, in turn.
 pub(super) struct Storm {
     netns: Netns,
     shots: Arc<Vec<Shot>>,
     sent: Arc<AtomicUsize>,
 }
 
-/// A storm that goes on by itself.
+/// A flood that runs in the background.
 pub(super) struct Blowing {
     end: Arc<AtomicBool>,
     thread: JoinHandle<usize>,
 }
 
 impl Storm {
-    /// Of nothing yet, out of a namespace.
+    /// Creates an empty flood that is sent from a namespace.
     pub(super) fn from(netns: &Netns) -> Storm {
         Storm { netns: netns.clone(), shots: Arc::default(), sent: Arc::default() }
     }
 
-    /// Adds packets. Not while it blows.
+    /// Adds packets. Must not be called while it is running.
     pub(super) fn add(&mut self, source: Option<IpAddr>, to: SocketAddr, packets: &[Vec<u8>]) {
         let from = Arc::new(outbox(&self.netns, source));
         let shots = packets.iter().map(|packet| Shot {
@@ -145,12 +145,12 @@ impl Storm {
         Arc::get_mut(&mut self.shots).unwrap().extend(shots);
     }
 
-    /// Sends so many.
+    /// Sends `count` packets.
     pub(super) fn send(&self, count: usize) {
         fire(&self.shots, &self.sent, count);
     }
 
-    /// Sends until it is told to end.
+    /// Sends in the background until stopped.
     pub(super) fn blow(&self) -> Blowing {
         let end = Arc::new(AtomicBool::new(false));
         let (shots, sent, ended) = (self.shots.clone(), self.sent.clone(), end.clone());
@@ -158,7 +158,7 @@ impl Storm {
             let before = sent.load(Ordering::Relaxed);
             while !ended.load(Ordering::Relaxed) {
                 fire(&shots, &sent, BATCH);
-                // What goes on meanwhile needs the processor too.
+                // Leave CPU time for the rest of the test.
                 thread::sleep(PAUSE);
             }
             sent.load(Ordering::Relaxed) - before
@@ -166,14 +166,14 @@ impl Storm {
         Blowing { end, thread }
     }
 
-    /// How many were sent in all.
+    /// Returns the total number of packets sent.
     pub(super) fn sent(&self) -> usize {
         self.sent.load(Ordering::Relaxed)
     }
 }
 
 impl Blowing {
-    /// How many were sent.
+    /// Stops the flood, and returns the number of packets sent.
     pub(super) fn end(self) -> usize {
         self.end.store(true, Ordering::Relaxed);
         self.thread.join().unwrap()
@@ -188,8 +188,8 @@ fn fire(shots: &[Shot], sent: &AtomicUsize, count: usize) {
     sent.fetch_add(count, Ordering::Relaxed);
 }
 
-/// Gives a node, as an attacker's machine would have it, the tunnel address of the peer and a way to
-/// that of its victim.
+/// Gives a node the peer's tunnel address and a route to the target's, as an attacker's machine
+/// would have.
 pub(super) fn pretend(world: &World) {
     let attacker = world.host(2);
     let run = |words: &[&str]| oracle(&attacker, "ip", words);

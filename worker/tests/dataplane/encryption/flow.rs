@@ -1,4 +1,4 @@
-//! Numbered datagrams from one task to another, and which of them were lost.
+//! Test support: sends numbered datagrams from one task to another, and records which were lost.
 
 use crate::traffic::PATIENCE;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
@@ -11,10 +11,11 @@ use weft_kernel::netns::Netns;
 
 const PORT: u16 = 7100;
 
-/// Between two datagrams: slow enough that no queue overflows on a busy machine.
+/// Interval between datagrams, long enough that no queue overflows on a busy machine.
 const PACE: Duration = Duration::from_millis(2);
 
-/// Names the milliseconds between two datagrams on a machine that has no time to encrypt so many.
+/// Environment variable that overrides the interval, in milliseconds, on machines that encrypt too
+/// slowly.
 pub(crate) const SLOWER: &str = "WEFT_TEST_PACE";
 
 #[expect(
@@ -33,7 +34,7 @@ pub(super) struct Flow {
     receiver: JoinHandle<Vec<u32>>,
 }
 
-/// What became of a flow.
+/// The result of a flow.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Outcome {
     pub(super) sent: u32,
@@ -41,7 +42,7 @@ pub(super) struct Outcome {
 }
 
 impl Flow {
-    /// Begins one; returns when the first datagram arrived.
+    /// Starts a flow, and returns once the first datagram has arrived.
     pub(super) fn begin(from: &Netns, to: &Netns, address: IpAddr) -> Flow {
         let any = SocketAddr::from(([0; 4], PORT));
         let inbox = to.run_in(|| UdpSocket::bind(any)).unwrap().unwrap();
@@ -66,7 +67,7 @@ impl Flow {
                 counted.store(number, Ordering::Relaxed);
                 thread::sleep(pace);
             }
-            // What tells the receiver that there is no more.
+            // The end marker for the receiver.
             outbox.send_to(&first, to).unwrap();
             number
         });
@@ -86,7 +87,8 @@ impl Flow {
         Flow { end, sent, sender, receiver }
     }
 
-    /// Returns when so many more were sent: how long that takes depends on the kernel's clock.
+    /// Waits until `more` further datagrams were sent. How long that takes depends on the kernel's
+    /// timer resolution.
     pub(super) async fn go_on(&self, more: u32) {
         let enough = self.sent.load(Ordering::Relaxed) + more;
         while self.sent.load(Ordering::Relaxed) < enough && !self.sender.is_finished() {

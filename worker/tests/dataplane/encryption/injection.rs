@@ -1,4 +1,4 @@
-//! Packets that nobody who is a member sent.
+//! Tests that packets from non-members do not enter an encrypted network.
 
 use super::attacker::{Ear, Storm, frame, missed, pretend, speak, whole};
 use super::record::Recorder;
@@ -7,19 +7,20 @@ use crate::traffic::{ask, connect, oracle, serve};
 use crate::world::{World, ip, placed};
 use std::net::SocketAddr;
 
-/// The identifier of network 1, and of network 2.
+/// The VNIs of networks 1 and 2.
 const ONE: u32 = 4097;
 const TWO: u32 = 4098;
 
 const COUNT: usize = 100;
 
-/// Packets that are sent in each state of a network's life; there are twelve of them.
+/// Packets sent in each of the twelve states of a network's lifecycle.
 const PER_STATE: usize = 10_000;
 
 const VXLAN: u16 = 4789;
 const WIREGUARD: u16 = 51840;
 
-/// What a member says to a task, as it goes over the cable to this port of the task's node.
+/// Captures a member's packets to a task, as they arrive on the wire at this port of the task's
+/// node.
 fn overheard(world: &World, ear: &Ear, port: u16) -> Vec<Vec<u8>> {
     let recorder = Recorder::on(&world.host(1));
     speak(&world.netns("web.1"), ip("10.5.1.2"), COUNT);
@@ -29,7 +30,7 @@ fn overheard(world: &World, ear: &Ear, port: u16) -> Vec<Vec<u8>> {
     packets
 }
 
-/// An attacker on the cable, and a task that would notice its packets.
+/// An attacker on the underlay, and a task that would detect its packets.
 struct Siege {
     world: World,
     storm: Storm,
@@ -37,13 +38,13 @@ struct Siege {
 }
 
 impl Siege {
-    /// Sends what one state is due: the task hears nothing of it.
+    /// Sends the packets for one state, and asserts that the task receives none.
     fn hold(&mut self, state: &str) {
         self.storm.send(PER_STATE);
         self.quiet(state);
     }
 
-    /// The same while `change` goes on, and until enough was sent.
+    /// The same while `change` runs, and until enough packets were sent.
     async fn during(&mut self, state: &str, change: impl AsyncFnOnce(&mut World)) {
         let blowing = self.storm.blow();
         change(&mut self.world).await;
@@ -52,7 +53,7 @@ impl Siege {
         self.quiet(state);
     }
 
-    /// The task gets an ear. Before it had one, nothing came either.
+    /// Starts the task's listener, and asserts that nothing arrived earlier.
     fn listen(&mut self, state: &str) {
         let task = self.world.netns("ask.1");
         assert_eq!(missed(&task), 0, "{state}");
@@ -64,7 +65,7 @@ impl Siege {
         assert_eq!(heard, 0, "{state}");
     }
 
-    /// Adds what a member says now to what is sent from here on.
+    /// Captures a member's current packets and replays them from now on.
     fn replay(&mut self) {
         let to = SocketAddr::new(self.world.data_addr(1), WIREGUARD);
         let ear = self.ear.as_ref().unwrap();
@@ -72,14 +73,14 @@ impl Siege {
         self.storm.add(None, to, &said);
     }
 
-    /// Members speak with each other all the same.
+    /// Asserts that members can still communicate.
     fn works(&self) {
         let mut stream = connect(&self.world.netns("ask.1"), ip("10.5.1.101")).unwrap();
         assert_eq!(ask(&mut stream), "web.1 10.5.1.2");
     }
 }
 
-/// The only other node leaves the network and joins it again, while tasks of this one do.
+/// The only other node leaves the network and joins it again, while tasks on this node do the same.
 async fn come_and_go(world: &mut World) {
     let all = world.tasks.clone();
     for _ in 0..3 {
@@ -104,7 +105,7 @@ async fn change_keys(world: &mut World) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn of_a_hundred_thousand_foreign_packets_none_enters_an_encrypted_network_at_any_time() {
     let forged = frame(ONE, [10, 5, 1, 3], [10, 5, 1, 2]);
-    // First that this test would notice: what is made up, and what a member said and is said again.
+    // First show that the test detects both forged and replayed packets.
     let world = clear().await;
     let send = |packets: &[Vec<u8>]| {
         let mut storm = Storm::from(&world.host(2));
@@ -125,8 +126,8 @@ async fn of_a_hundred_thousand_foreign_packets_none_enters_an_encrypted_network_
     let world = unmade("192.168.50.").await.encrypting();
     pretend(&world);
     let mut storm = Storm::from(&world.host(2));
-    // With every source and to every destination that could matter: the peer's own address, its
-    // tunnel address; the node's address, its tunnel address.
+    // Use every relevant source (the peer's underlay and tunnel addresses) and destination (the
+    // node's underlay and tunnel addresses).
     let tunnel = |n: u8| ip(&format!("169.254.0.{n}"));
     let frames: Vec<_> = [forged].into_iter().chain(said).collect();
     for source in [world.data_addr(2), tunnel(2)] {
@@ -141,7 +142,7 @@ async fn of_a_hundred_thousand_foreign_packets_none_enters_an_encrypted_network_
     siege.hold("before a handshake");
     serve(&siege.world.netns("web.1"), "web.1");
     siege.works();
-    // From here on also what a member says, encrypted as it is.
+    // From here on, also replay a member's encrypted packets.
     siege.replay();
     siege.hold("with tasks that speak");
     siege.during("while members come and go", come_and_go).await;
@@ -192,11 +193,11 @@ async fn a_peer_sends_into_the_networks_it_shares_and_no_others() {
     shared();
     foreign();
     assert_eq!((ask_ear.heard(), lone_ear.heard()), (COUNT, 0));
-    // It is the filter that keeps the peer out: without it, the frames arrive.
+    // Show that the filter is what blocks the peer: without it, the frames arrive.
     oracle(&world.tunnel_netns(1), "nft", &["flush", "ruleset"]);
     foreign();
     assert_eq!(lone_ear.heard(), COUNT);
-    // And it comes back.
+    // The filter is restored.
     world.reconcile().await;
     foreign();
     assert_eq!(lone_ear.heard(), 0);

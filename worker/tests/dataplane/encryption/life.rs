@@ -1,4 +1,4 @@
-//! What goes on while keys change, daemons come and go, and processes die.
+//! Tests that traffic continues during key rotation, daemon restarts and process crashes.
 
 use super::flow::Flow;
 use super::{encrypted, in_userspace, unmade};
@@ -60,7 +60,7 @@ async fn a_new_key_is_in_use_as_soon_as_both_nodes_know_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_daemon_that_starts_again_interrupts_nothing_also_when_nobody_tells_it_keys() {
+async fn a_daemon_restart_interrupts_nothing_even_without_keys() {
     let mut world = encrypted("192.168.50.").await;
     let flow = flow(&world);
     let mut stream = connect(&world.netns("ask.1"), ip("10.5.1.101")).unwrap();
@@ -90,12 +90,12 @@ async fn a_daemon_that_starts_again_interrupts_nothing_also_when_nobody_tells_it
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_process_that_dies_is_replaced_at_once_and_connections_go_on() {
+async fn a_crashed_process_is_replaced_immediately_and_connections_survive() {
     let mut world = in_userspace().await;
     let mut stream = connect(&world.netns("ask.1"), ip("10.5.1.101")).unwrap();
     let before = ask(&mut stream);
     world.encryptor(1).end().unwrap();
-    // What the daemon waits on tells it.
+    // The daemon is woken up by the exit.
     let patience = Duration::from_secs(10);
     let told = tokio::time::timeout(patience, world.planes[0].changed()).await;
     assert!(told.is_ok(), "nobody told the daemon");
@@ -104,7 +104,7 @@ async fn a_process_that_dies_is_replaced_at_once_and_connections_go_on() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_cannot_encrypt_refuses_the_task_and_says_why() {
+async fn a_node_that_cannot_encrypt_fails_the_task_with_a_reason() {
     let mut world = unmade("192.168.50.").await.encrypting();
     world.with[0] = Err("it has neither a module nor TUN devices".to_owned());
     let plane = world.open(1).await;
@@ -119,7 +119,7 @@ async fn a_node_that_cannot_encrypt_refuses_the_task_and_says_why() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_port_that_is_taken_is_a_reason_that_the_task_is_told() {
+async fn a_port_in_use_is_reported_as_the_error_of_the_task() {
     let mut world = unmade("192.168.50.").await.encrypting();
     let address = (world.data_addr(1), 51840);
     let taken = world.host(1).run_in(|| std::net::UdpSocket::bind(address)).unwrap().unwrap();
@@ -153,9 +153,9 @@ async fn the_tunnel_goes_with_the_last_encrypted_network_and_clearing_leaves_not
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nodes_that_encrypt_by_different_means_speak_with_each_other() {
+async fn nodes_with_different_wireguard_backends_interoperate() {
     let mut world = unmade("192.168.50.").await.encrypting();
-    // The other one with what this machine has: its kernel, where that can.
+    // The other node uses this machine's default: the kernel, if it supports WireGuard.
     world.with[1] = Ok(WireguardKind::Userspace);
     let plane = world.open(2).await;
     world.planes[1] = plane;

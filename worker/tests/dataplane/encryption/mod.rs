@@ -1,4 +1,4 @@
-//! Encrypted networks: what is on the wire, what is let in, and what goes on whatever happens.
+//! Tests encrypted networks: confidentiality, packet injection, and continuity of traffic.
 
 mod attacker;
 pub(crate) mod flow;
@@ -20,7 +20,7 @@ pub(super) async fn encrypted(underlay: &'static str) -> World {
     world
 }
 
-/// The same with our own process on both nodes, whatever the kernel can.
+/// The same with userspace WireGuard on both nodes, regardless of kernel support.
 pub(super) async fn in_userspace() -> World {
     let mut world = unmade("192.168.50.").await.encrypting();
     world.encrypt_with(Ok(WireguardKind::Userspace)).await;
@@ -29,7 +29,7 @@ pub(super) async fn in_userspace() -> World {
     world
 }
 
-/// The same before anything of it was made.
+/// The same before the first reconcile.
 pub(super) async fn unmade(underlay: &'static str) -> World {
     let tasks = vec![
         placed("ask.1", 1, &[(1, "10.5.1.2")]),
@@ -40,7 +40,7 @@ pub(super) async fn unmade(underlay: &'static str) -> World {
     World::over(underlay, tasks, services).await
 }
 
-/// The same in clear text: what tests of absence are checked against.
+/// The same in clear text, as the control for negative tests.
 pub(super) async fn clear() -> World {
     let mut world = unmade("192.168.50.").await;
     world.reconcile().await;

@@ -1,4 +1,4 @@
-//! What comes over a node's cable, to be sent again.
+//! Test support: captures the packets on a node's link for replay.
 
 use nix::sys::socket::{AddressFamily, MsgFlags, SockFlag, SockProtocol, SockType, recv, socket};
 use std::net::{IpAddr, SocketAddr};
@@ -10,7 +10,7 @@ const ETHERNET: usize = 14;
 const IP: usize = 20;
 const UDP: usize = 8;
 
-/// Sees every frame of a host from now on, as far as it is read in time.
+/// Captures every frame of a host, provided that it is read in time.
 pub(super) struct Recorder(OwnedFd);
 
 impl Recorder {
@@ -22,7 +22,7 @@ impl Recorder {
         Recorder(host.run_in(every).unwrap().unwrap())
     }
 
-    /// What was sent to this address and port by UDP over IPv4, without headers.
+    /// Returns the UDP payloads that were sent to this IPv4 address and port.
     pub(super) fn packets(&self, to: SocketAddr) -> Vec<Vec<u8>> {
         let mut frame = [0; 2048];
         let mut packets = Vec::new();

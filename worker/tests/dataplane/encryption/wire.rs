@@ -1,4 +1,4 @@
-//! What somebody on the cable sees.
+//! Tests what an observer of the underlay can see.
 
 use super::{clear, encrypted};
 use crate::traffic::{ask, connect, oracle};
@@ -12,10 +12,10 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 use weft_kernel::netns::Netns;
 
-/// What only tasks say to each other.
+/// A marker that only tasks send to each other.
 const CANARY: &[u8] = b"the canary of the encrypted network sings";
 
-/// Everything that goes over a node's cable, from now on.
+/// A running capture of a node's link.
 struct Tap {
     dir: TempDir,
     tcpdump: Child,
@@ -32,7 +32,7 @@ impl Tap {
             .stderr(Stdio::null());
         let tcpdump = host.run_in(|| command.spawn()).unwrap().unwrap();
         let tap = Tap { dir, tcpdump };
-        // It listens when it has written the head of its file.
+        // tcpdump is capturing once it has written the file header.
         let begun = Instant::now();
         while fs::metadata(tap.file()).map_or(0, |file| file.len()) == 0 {
             assert!(begun.elapsed() < Duration::from_secs(10), "no tcpdump");
@@ -45,7 +45,7 @@ impl Tap {
         self.dir.path().join("all.pcap")
     }
 
-    /// All that was seen, once the last of it was written.
+    /// Returns the whole capture, once it is flushed.
     fn seen(&mut self) -> Vec<u8> {
         let begun = Instant::now();
         let mut before = 0;
@@ -71,7 +71,7 @@ fn contains(bytes: &[u8], part: &[u8]) -> bool {
     bytes.windows(part.len()).any(|window| window == part)
 }
 
-/// The canary is said and heard.
+/// Sends the canary and reads it back.
 fn sing(stream: &mut TcpStream) {
     for _ in 0..20 {
         stream.write_all(CANARY).unwrap();
@@ -90,8 +90,8 @@ fn heard(stream: &mut TcpStream) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_that_tasks_say_is_readable_between_nodes() {
-    // First that this test would see it.
+async fn task_traffic_is_not_readable_between_nodes() {
+    // First show that the test would detect it.
     let world = clear().await;
     let mut tap = Tap::on(&world.host(1));
     let mut stream = connect(&world.netns("ask.1"), ip("10.5.1.101")).unwrap();
@@ -113,7 +113,7 @@ async fn nothing_that_tasks_say_is_readable_between_nodes() {
     let plane = world.open(1).await;
     world.planes[0] = plane;
     sing(&mut stream);
-    // Whatever the host's administrator does.
+    // This holds whatever the host's administrator does.
     for node in [1, 2] {
         oracle(&world.host(node), "nft", &["flush", "ruleset"]);
     }
@@ -130,7 +130,7 @@ async fn nothing_that_tasks_say_is_readable_between_nodes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_packet_is_as_large_as_the_tunnel_lets_it_be() {
+async fn the_mtu_is_limited_by_the_tunnel() {
     for (underlay, mtu) in [("192.168.50.", "mtu 1390"), ("fd50::", "mtu 1370")] {
         let world = encrypted(underlay).await;
         let link = oracle(&world.netns("ask.1"), "ip", &["link", "show", "eth0"]);

@@ -14,8 +14,8 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// Errors of the control socket.
 #[derive(Debug, thiserror::Error)]
 pub enum ControlError {
-    /// The process does not run, or does not answer.
-    #[error("the tunnel's process at {} does not answer", path.display())]
+    /// The process is not running or not responding.
+    #[error("the tunnel's process at {} is not responding", path.display())]
     Io {
         /// The control socket.
         path: PathBuf,
@@ -43,7 +43,7 @@ impl Client {
     /// Connects, and reads the greeting.
     ///
     /// # Errors
-    /// The process does not run or does not answer.
+    /// Fails if the process is not running or not responding.
     pub fn connect(path: &Path) -> Result<Client, ControlError> {
         let failed = |source| ControlError::Io { path: path.to_owned(), source };
         let mut stream = UnixStream::connect(path).map_err(failed)?;
@@ -68,7 +68,7 @@ impl Client {
     /// Sends the device's configuration, and returns its new status.
     ///
     /// # Errors
-    /// The process does not answer.
+    /// Fails if the process does not respond.
     pub fn configure(&mut self, spec: &DeviceSpec) -> Result<Status, ControlError> {
         self.ask(&Request::Configure(spec.clone()))
     }
@@ -76,21 +76,21 @@ impl Client {
     /// Returns the device's status.
     ///
     /// # Errors
-    /// The process does not answer.
+    /// Fails if the process does not respond.
     pub fn status(&mut self) -> Result<Status, ControlError> {
         self.ask(&Request::Status)
     }
 
-    /// Stops the process, and returns when it has ended.
+    /// Stops the process and waits for it to exit.
     ///
     /// # Errors
-    /// The process does not end.
+    /// Fails if the process does not exit.
     pub fn end(mut self) -> Result<(), ControlError> {
         let ended = frame::write(&mut self.stream, &Request::End)
             .and_then(|()| frame::read(&mut self.stream));
         match ended {
             Ok(None) => Ok(()),
-            // It ended before it received the request.
+            // It exited before it received the request.
             Err(error)
                 if matches!(
                     error.kind(),
@@ -104,10 +104,10 @@ impl Client {
         }
     }
 
-    /// Returns when the process has ended.
+    /// Waits for the process to exit.
     ///
     /// # Errors
-    /// The connection cannot be watched.
+    /// Fails if the connection cannot be watched.
     pub fn wait_for_end(mut self) -> io::Result<()> {
         self.stream.set_read_timeout(None)?;
         while frame::read(&mut self.stream)?.is_some() {}

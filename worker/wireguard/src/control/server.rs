@@ -6,11 +6,11 @@ use std::net::SocketAddr;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::{io, thread};
 
-/// Serves clients until one of them stops the device. Each has a thread of its own: one that hangs
-/// must not keep the next daemon out.
+/// Serves clients until one of them stops the device. Each has a thread of its own: a hung client
+/// must not block the next daemon.
 ///
 /// # Errors
-/// No more clients can connect.
+/// Fails if connections can no longer be accepted.
 pub fn serve(listener: &UnixListener, device: &Handle, listen: SocketAddr) -> io::Result<()> {
     let (ended, end) = std::sync::mpsc::channel::<io::Result<()>>();
     let (listener, device) = (listener.try_clone()?, device.clone());

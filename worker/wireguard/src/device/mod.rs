@@ -21,7 +21,7 @@ use weft_kernel::netns::{Netns, NetnsError};
 use weft_kernel::sysfs;
 use weft_tun::Tun;
 
-/// Length of the TUN device's queue in packets; a burst of one TCP connection is some hundred.
+/// Length of the TUN device's queue in packets; a burst of one TCP connection is a few hundred.
 const TUN_QUEUE: u32 = 4096;
 
 /// Size of the queue of decrypted packets to the kernel, in bytes.
@@ -41,7 +41,7 @@ pub enum DeviceError {
     Namespace(#[source] NetnsError),
     /// The TUN device cannot be created.
     #[error(
-        "cannot make TUN device {name}: the kernel needs CONFIG_TUN, and /dev/net/tun must be there"
+        "cannot create TUN device {name}: the kernel needs CONFIG_TUN, and /dev/net/tun must exist"
     )]
     Tun {
         /// The device's name.
@@ -67,7 +67,7 @@ pub enum DeviceError {
 /// The main function of a thread, which only returns after an error.
 type ThreadMain = fn(&Shared) -> io::Error;
 
-/// A running device. It ends with the process.
+/// A running device. It is removed when the process exits.
 pub struct Device {
     shared: Arc<Shared>,
     failures: mpsc::Receiver<io::Error>,
@@ -89,7 +89,7 @@ struct Shared {
 /// dropped.
 ///
 /// # Errors
-/// The namespace cannot be entered, or the kernel has no TUN devices.
+/// Fails if the namespace cannot be entered, or the kernel has no TUN devices.
 pub fn create_tun(netns: &Netns, name: &str) -> Result<Tun, DeviceError> {
     let tun = netns
         .run_in(|| Tun::create(name, KERNEL_QUEUE))
@@ -111,7 +111,7 @@ impl Device {
     /// `listen` in the namespace of the process.
     ///
     /// # Errors
-    /// A part of it cannot be created.
+    /// Fails if a part of it cannot be created.
     pub fn start(inside: &Netns, name: &str, listen: SocketAddr) -> Result<Device, DeviceError> {
         // A placeholder: without peers nothing is sent before the real key is configured.
         let nobody = Secret::new(rand::random());
@@ -145,7 +145,7 @@ impl Device {
 
     /// Blocks until a thread fails, such as after the TUN device was deleted.
     pub fn failed(&self) -> io::Error {
-        self.failures.recv().unwrap_or_else(|_| io::Error::other("all threads of the tunnel ended"))
+        self.failures.recv().unwrap_or_else(|_| io::Error::other("all threads of the tunnel exited"))
     }
 }
 
@@ -214,8 +214,8 @@ fn decrypt_loop(shared: &Shared) -> io::Error {
         });
         out.flush();
         match received {
-            // ICMP errors for datagrams that were sent earlier show up here too; they are no
-            // failure.
+            // ICMP errors for datagrams that were sent earlier show up here too; they are not
+            // failures.
             Ok(()) | Err(_) => {}
         }
     }

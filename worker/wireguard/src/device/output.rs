@@ -6,7 +6,7 @@ use crate::engine::Sink;
 use std::io;
 use std::net::SocketAddr;
 
-/// Batches datagrams for the UDP socket, and writes packets to the TUN device at once.
+/// Batches datagrams for the UDP socket, and writes packets to the TUN device immediately.
 pub(super) struct Output<'a> {
     shared: &'a Shared,
     batch: SendBatch,

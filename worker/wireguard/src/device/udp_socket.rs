@@ -9,7 +9,7 @@ use std::io::IoSliceMut;
 use std::net::{SocketAddr, UdpSocket};
 use std::os::fd::{AsFd, BorrowedFd};
 
-/// Size of the socket's send and receive buffers in bytes: some 20 ms at 1 Gbit/s.
+/// Size of the socket's send and receive buffers in bytes: about 20 ms at 1 Gbit/s.
 const KERNEL_BUFFER: usize = 4 << 20;
 
 /// Maximum size of a batch to send, in bytes, before the kernel splits it into datagrams (GSO).
@@ -61,7 +61,7 @@ impl UdpBatchSocket {
         }
     }
 
-    /// Receives the datagrams that are available, at most a few batches, and calls `each` for every
+    /// Receives the datagrams that are available, at most a few batches, and calls `each` forevery
     /// one.
     pub(super) fn receive(
         &self,

@@ -5,11 +5,11 @@
 //! pre-shared key that cannot be changed. So a peer has several of them, called sessions here: each
 //! handshake that the other side initiates gets a session of its own, and so does each key epoch
 //! that this side initiates. Packets are sent with the session that was confirmed last; older ones
-//! still receive until nothing arrives any more. So neither a new key nor a failed handshake ever
-//! interrupts traffic.
+//! still receive until they are idle. So neither a new key nor a failed handshake ever interrupts
+//! traffic.
 //!
 //! Both sides need not change epochs together: the responder answers a handshake with every key
-//! that it knows, and only the one that the initiator used fits.
+//! that it knows, and only the one that the initiator used succeeds.
 
 mod peer;
 mod session;
@@ -86,11 +86,11 @@ pub struct PeerStatus {
     pub endpoint: SocketAddr,
     /// Key epoch of the session used for sending; `None` without a session.
     pub epoch: Option<u64>,
-    /// Number of sessions, including handshakes in progress. Its name on the wire stays, for
-    /// processes of other versions.
+    /// Number of sessions, including handshakes in progress. Its serialized name is kept for
+    /// compatibility with other versions.
     #[serde(rename = "lines")]
     pub sessions: usize,
-    /// Time since the handshake of the session used for sending; older processes do not tell it.
+    /// Time since the handshake of the session used for sending; older processes do not report it.
     #[serde(default)]
     pub since_handshake: Option<Duration>,
 }
@@ -162,7 +162,7 @@ impl Engine {
     }
 
     /// Configures the peers. Sessions of those that stay continue; a new key epoch starts a
-    /// handshake at once where a session is in use.
+    /// handshake immediately where a session is in use.
     pub fn configure<S: Sink>(
         &self,
         spec: &DeviceSpec,

@@ -11,7 +11,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// After a change of the key epoch, the initiator of the present session has this long to start the
+/// After a change of the key epoch, the initiator of the current session has this long to start the
 /// next handshake before the other side does: one handshake attempt.
 const INITIATOR_HEAD_START: Duration = Duration::from_secs(5);
 
@@ -157,8 +157,8 @@ impl Peer {
         if confirmed {
             state.switch_to(index, now);
         }
-        // The kernel takes a packet through all its layers before it returns; the lock is not held
-        // meanwhile, so that others can send to this peer.
+        // The kernel processes the packet synchronously, so release the lock to let other threads
+        // send to this peer.
         drop(state);
         if let Some((packet, source)) = delivered {
             deliver(packet, source, address, cx.out, cx.counters);

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 /// times as long as an initiator waits for a response.
 const UNCONFIRMED_MAX_AGE: Duration = Duration::from_secs(15);
 
-/// A replaced session still receives until it has been silent for this long: the time after which
-/// the other side, hearing nothing, starts a new handshake.
+/// A replaced session keeps receiving until it has been idle for this long, the time after which a
+/// peer that receives nothing starts a new handshake.
 const SILENCE_MAX: Duration = Duration::from_secs(15);
 
 /// Maximum lifetime of a replaced session, from the protocol's constant of that name.
@@ -98,7 +98,7 @@ impl Session {
         let age = |since| now.saturating_duration_since(since);
         if self.confirmed.is_none() {
             return match self.role {
-                // Its key can start no new handshake.
+                // A key that is no longer configured cannot start a new handshake.
                 HandshakeRole::Initiator => !known || self.tunn.is_expired(),
                 HandshakeRole::Responder => age(self.born) > UNCONFIRMED_MAX_AGE,
             };

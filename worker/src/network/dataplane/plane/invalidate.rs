@@ -18,7 +18,7 @@ impl<I: IngressPlane> DataPlane<I> {
         self.encryption.invalidate();
     }
 
-    /// Marks as stale what deleted objects belong to.
+    /// Marks the owners of deleted objects as stale.
     pub(super) fn invalidate(&mut self, missing: &BTreeMap<ManagedNetns, BTreeSet<KernelObject>>) {
         for (netns, things) in missing {
             match netns {
@@ -29,8 +29,8 @@ impl<I: IngressPlane> DataPlane<I> {
                     // A new bridge has no ports, so every task must be connected to it again.
                     let bridge = KernelObject::Link(overlay::BRIDGE.to_owned());
                     let all = things.contains(&KernelObject::Unknown) || things.contains(&bridge);
-                    // One end of a veth pair is a task's. Only that task is concerned: each one that
-                    // ends deletes a link, and hundreds may share the network.
+                    // One end of each veth pair belongs to a task. Only that task is affected:
+                    // every task that exits deletes a link, and hundreds may share the network.
                     let concerned = |net: &TaskNet| {
                         let port = overlay::port_name(net.id);
                         let on = net.links.iter().any(|link| link.network == *id);

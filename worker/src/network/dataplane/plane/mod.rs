@@ -34,7 +34,7 @@ use weft_proto::{NetworkId, NodeId, TaskId};
 /// Minimum MTU for IPv6 in bytes (RFC 8200).
 const IPV6_MIN_MTU: u32 = 1280;
 
-/// Ethernet's MTU in bytes, assumed as long as the underlay's was never known.
+/// Ethernet's MTU in bytes, assumed until the underlay's MTU is known.
 const ETHERNET_MTU: u32 = 1500;
 
 /// Number of tasks configured concurrently. Each takes a thread while its rules change.
@@ -52,9 +52,9 @@ pub struct DataPlane<I> {
     encryption: Encryption,
     /// Detects unresponsive nodes.
     prober: Prober,
-    /// Receives which nodes answer.
+    /// Publishes the reachability of other nodes.
     peers: watch::Sender<PeerHealth>,
-    /// Receives what the resolvers answer with.
+    /// Publishes the DNS data of the tasks' resolvers.
     names: watch::Sender<NamesOfTasks>,
     /// Detects configuration that other programs deleted.
     drift: DriftMonitor,
@@ -66,9 +66,9 @@ pub struct DataPlane<I> {
     retained: RetainedTasks,
     overlays: BTreeMap<NetworkId, OverlayHandle>,
     tasks: BTreeMap<TaskId, TaskNetHandle>,
-    /// Interval of full comparisons with the kernel.
+    /// Interval of full resyncs with the kernel.
     check_every: Duration,
-    /// Time of the next one; `None` before the first round, which compares everything anyway.
+    /// Time of the next resync; `None` before the first round, which compares everything anyway.
     check_at: Option<Instant>,
     /// The arguments of the last round.
     last_request: Option<(Desired, BTreeSet<TaskId>)>,
@@ -78,7 +78,7 @@ impl<I: IngressPlane> DataPlane<I> {
     /// Opens the data plane, and changes nothing yet: the first round reconciles it.
     ///
     /// # Errors
-    /// Network namespaces or netlink are not available.
+    /// Fails if network namespaces or netlink are not available.
     pub async fn open(config: DataPlaneConfig, ingress: I) -> Result<Self, OpenError> {
         let places = NetnsPaths::below(&config.run_dir);
         let dir = places.dir().to_owned();
@@ -175,7 +175,7 @@ impl<I: IngressPlane> DataPlane<I> {
             &self.retained.networks,
             desired,
         );
-        // Tasks that no manager has described since the daemon started stay as they are, and so do
+        // Tasks that no manager has sent since the daemon started are left unchanged, and so are
         // their networks.
         let unknown: BTreeSet<TaskId> =
             active.iter().filter(|id| !wanted.tasks.contains_key(id)).copied().collect();
@@ -188,7 +188,7 @@ impl<I: IngressPlane> DataPlane<I> {
         self.fail_tasks_without_tunnel(&wanted, &secure, &mut tasks);
         match self.mesh_underlay(mesh, &tunnels, &secure).await {
             Ok(way) => self.publish(desired, &way, &mut tasks).await,
-            // No task starts without outbound connectivity.
+            // A task must not start without outbound connectivity.
             Err(problem) => {
                 tasks.values_mut().for_each(|task| *task = Err(problem.clone()));
                 problems.push(problem);
@@ -276,7 +276,7 @@ impl<I: IngressPlane> DataPlane<I> {
             let answer = if Netns::exists(&path) {
                 Ok(path)
             } else {
-                Err("no manager described this task yet".to_owned())
+                Err("no manager has sent this task yet".to_owned())
             };
             answers.insert(*id, answer);
         }
@@ -301,7 +301,7 @@ impl<I: IngressPlane> DataPlane<I> {
         Ok(())
     }
 
-    /// Says what the resolvers answer with, for whoever takes over from them.
+    /// Publishes the resolvers' DNS data for the standby resolver.
     fn publish_names(&self) {
         let names =
             self.tasks.iter().filter_map(|(id, held)| Some((*id, held.resolver.as_ref()?.names())));
@@ -319,7 +319,7 @@ impl<I: IngressPlane> DataPlane<I> {
         way: &MeshUnderlay,
         tasks: &mut BTreeMap<TaskId, Result<PathBuf, String>>,
     ) {
-        // Tasks with an error are included: it must not break what works.
+        // Include tasks with an error, so that it does not break what already works.
         let mut attached = BTreeMap::new();
         for id in tasks.keys() {
             let held = self.tasks.get(id).map(|held| held.netns.clone());

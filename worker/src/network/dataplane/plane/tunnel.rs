@@ -26,7 +26,7 @@ impl<I: IngressPlane> DataPlane<I> {
         problems: &mut Vec<String>,
     ) -> Result<Netlink, String> {
         if !mesh && !needs_encryption(wanted) {
-            return Err("no encrypted network is here".to_owned());
+            return Err("this node has no encrypted network".to_owned());
         }
         // Logged when the daemon starts, and reported for each task that needs it.
         self.encryption.supported()?;
@@ -54,8 +54,8 @@ impl<I: IngressPlane> DataPlane<I> {
         }
     }
 
-    /// Sets the peers to probe, and tells which of them are `silent`. Only the tunnel authenticates
-    /// replies; while there is none, the last result stands.
+    /// Sets the peers to probe, and publishes which of them are unresponsive (`silent`). Only the
+    /// tunnel authenticates replies, so without one the last result stands.
     pub(super) fn probe_peers(
         &mut self,
         nodes: BTreeSet<NodeId>,

@@ -39,7 +39,7 @@ async fn an_internal_task_forwards_nothing() {
 }
 
 #[tokio::test]
-async fn without_a_resolver_the_failure_comes_at_once() {
+async fn forwarding_without_a_resolver_fails_immediately() {
     let served = serve(table(), to(&[]));
     let before = Instant::now();
     assert!(served.dig("example.com A").await.contains("SERVFAIL"));
@@ -47,7 +47,7 @@ async fn without_a_resolver_the_failure_comes_at_once() {
 }
 
 #[tokio::test]
-async fn forged_answers_are_passed_over() {
+async fn spoofed_responses_are_ignored() {
     let upstream = FakeUpstream::start(Manner::ForgedFirst);
     let served = serve(table(), upstream.forwarding());
     assert_eq!(served.short("example.com A").await, [UPSTREAM_ANSWER]);
@@ -61,7 +61,7 @@ async fn a_truncated_answer_is_fetched_over_tcp() {
 }
 
 #[tokio::test]
-async fn an_answer_larger_than_the_client_takes_is_truncated() {
+async fn a_response_above_the_client_limit_is_truncated() {
     let upstream = FakeUpstream::start(Manner::Large);
     let served = serve(table(), upstream.forwarding());
     let text = served.dig("+noedns +ignore example.com A").await;
@@ -71,7 +71,7 @@ async fn an_answer_larger_than_the_client_takes_is_truncated() {
 }
 
 #[tokio::test]
-async fn the_next_resolver_is_asked_when_one_fails_or_is_silent_and_then_first() {
+async fn forwarding_fails_over_to_the_next_resolver_and_then_prefers_it() {
     let silent = FakeUpstream::start(Manner::Silent);
     let failing = FakeUpstream::start(Manner::ServFail);
     let good = FakeUpstream::start(Manner::Normal);
@@ -86,7 +86,7 @@ async fn the_next_resolver_is_asked_when_one_fails_or_is_silent_and_then_first()
 }
 
 #[tokio::test]
-async fn a_lost_question_is_asked_again_and_a_slow_resolver_heard_while_another_is_asked() {
+async fn a_lost_query_is_resent_and_a_slow_response_is_accepted_during_failover() {
     let late = FakeUpstream::start(Manner::Late);
     let served = serve(table(), late.forwarding());
     assert_eq!(served.short("a.example A").await, [UPSTREAM_ANSWER]);
@@ -105,7 +105,7 @@ async fn a_lost_question_is_asked_again_and_a_slow_resolver_heard_while_another_
 }
 
 #[tokio::test]
-async fn a_question_goes_to_the_resolvers_that_the_node_has_now() {
+async fn queries_go_to_the_current_resolvers_of_the_node() {
     let (before, after) =
         (FakeUpstream::start(Manner::Normal), FakeUpstream::start(Manner::Normal));
     let (node, seen) = watch::channel(conf(&[before.address]));
@@ -114,15 +114,15 @@ async fn a_question_goes_to_the_resolvers_that_the_node_has_now() {
     node.send_replace(conf(&[after.address]));
     assert_eq!(served.short("b.example A").await, [UPSTREAM_ANSWER]);
     assert_eq!((before.asked(), after.asked()), (1, 1));
-    // An administrator who puts another resolver first wants it asked, though the old one still
-    // answers.
+    // A resolver that an administrator puts first must be used, although the old one still
+    // responds.
     node.send_replace(conf(&[before.address, after.address]));
     assert_eq!(served.short("c.example A").await, [UPSTREAM_ANSWER]);
     assert_eq!((before.asked(), after.asked()), (2, 1));
 }
 
 #[tokio::test]
-async fn if_all_resolvers_fail_the_client_is_told_before_it_gives_up() {
+async fn if_all_resolvers_fail_the_client_gets_an_error_before_it_times_out() {
     let silent = FakeUpstream::start(Manner::Silent);
     let servers = [silent.address; 5];
     let served = serve(table(), to(&servers));
@@ -130,7 +130,7 @@ async fn if_all_resolvers_fail_the_client_is_told_before_it_gives_up() {
 }
 
 #[tokio::test]
-async fn a_silent_resolver_does_not_hold_up_known_names() {
+async fn an_unresponsive_resolver_does_not_delay_local_names() {
     let silent = FakeUpstream::start(Manner::Silent);
     let served = serve(table(), silent.forwarding());
     let (slow, fast) = tokio::join!(served.dig("a.example A"), async {

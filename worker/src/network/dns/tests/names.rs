@@ -6,7 +6,7 @@ use std::sync::Arc;
 use weft_proto::TaskId;
 
 #[test]
-fn names_are_read_as_they_were_written_and_networks_are_still_shared() {
+fn a_snapshot_round_trips_and_networks_stay_shared() {
     let dir = tempfile::tempdir().unwrap();
     let web = ["10.0.1.2".parse().unwrap(), "fd00::2".parse().unwrap()];
     let mut front = DnsTableBuilder::new();

@@ -12,7 +12,7 @@ use super::support::{dig, table};
 use crate::network::dns::{DnsServer, Forwarding, RESOLVER_ADDRESS, RESOLVER_PORT, bind_in};
 use rustix::net::sockopt::set_socket_reuseport;
 
-/// The redirect the network room puts into a task's namespace.
+/// The redirect rule that the data plane installs in a task's namespace.
 const REDIRECT: &str = "table ip dnstest {
   chain out {
     type nat hook output priority -100
@@ -40,7 +40,7 @@ impl Namespace {
         Self(made.join().unwrap())
     }
 
-    /// Runs `work` on a thread inside; sockets and child processes it makes belong there.
+    /// Runs `work` on a thread in the namespace, which its sockets and child processes inherit.
     fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
         let file = self.0.try_clone().unwrap();
         let inside = thread::spawn(move || {
@@ -103,7 +103,7 @@ fn a_namespace_whose_loopback_is_down_is_refused() {
 fn a_taken_address_is_an_error_that_names_it() {
     let namespace = Namespace::new();
     let held = bind_in(&namespace.0).unwrap();
-    // As any program would have it. Only resolvers share the address.
+    // Like an ordinary program's socket. Only resolvers share the address.
     set_socket_reuseport(&held.udp, false).unwrap();
     let error = bind_in(&namespace.0).unwrap_err();
     let text = "failed to bind the resolver's udp socket to 127.0.0.11:40053";
@@ -111,7 +111,7 @@ fn a_taken_address_is_an_error_that_names_it() {
 }
 
 #[test]
-fn what_is_no_namespace_is_refused_and_the_caller_stays_where_it_was() {
+fn a_non_namespace_is_rejected_and_the_caller_keeps_its_namespace() {
     let before = std::fs::read_link("/proc/thread-self/ns/net").unwrap();
     let file = File::open("/dev/null").unwrap();
     assert!(bind_in(&file).unwrap_err().to_string().contains("enter"));

@@ -17,7 +17,7 @@ fn replace(path: &Path, text: &str) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_resolv_conf_that_is_replaced_behind_a_link_is_seen_and_an_empty_one_only_if_it_stays() {
+async fn a_replaced_symlinked_resolv_conf_is_reloaded_and_an_empty_one_only_if_it_persists() {
     let dir = tempfile::tempdir().unwrap();
     let (link, file) = (dir.path().join("link"), dir.path().join("file"));
     symlink(&file, &link).unwrap();

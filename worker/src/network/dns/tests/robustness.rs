@@ -64,7 +64,7 @@ proptest! {
     }
 }
 
-/// One question over UDP; panics if the answer does not come.
+/// Sends one query over UDP; panics without a response.
 async fn ask(socket: &UdpSocket, server: SocketAddr, name: &str) -> Message {
     let query = packet(name, RecordType::A);
     socket.send_to(&query, server).await.unwrap();
@@ -100,7 +100,7 @@ async fn a_server_survives_garbage_on_both_sockets() {
 }
 
 #[tokio::test]
-async fn a_malformed_question_is_refused_under_its_id() {
+async fn a_malformed_query_is_rejected_with_its_id() {
     let served = serve(table(), Forwarding::Denied);
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let mut query = packet("web", RecordType::A);
@@ -113,7 +113,7 @@ async fn a_malformed_question_is_refused_under_its_id() {
 }
 
 #[test]
-fn anything_but_one_question_is_refused_unread() {
+fn a_query_without_exactly_one_question_is_rejected_unparsed() {
     for count in [[0, 0], [0, 2], [255, 255]] {
         let mut query = packet("web", RecordType::A);
         query[4..6].copy_from_slice(&count);
@@ -123,7 +123,7 @@ fn anything_but_one_question_is_refused_unread() {
 }
 
 #[tokio::test]
-async fn connections_beyond_the_bound_are_closed_and_free_again_later() {
+async fn connections_above_the_limit_are_closed_until_others_finish() {
     let served = serve(table(), Forwarding::Denied);
     let mut held = Vec::new();
     for _ in 0..64 {

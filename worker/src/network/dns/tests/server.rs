@@ -8,7 +8,7 @@ fn internal() -> Served {
 }
 
 #[tokio::test]
-async fn dig_sees_the_vip_the_tasks_the_alias_and_the_way_back() {
+async fn dig_resolves_the_vip_tasks_alias_and_reverse_name() {
     let served = internal();
     assert_eq!(served.short("web A").await, ["10.0.1.2"]);
     assert_eq!(served.short("WEB. A").await, ["10.0.1.2"]);
@@ -41,7 +41,7 @@ async fn a_known_name_of_another_type_is_an_empty_success() {
 }
 
 #[tokio::test]
-async fn an_internal_task_hears_at_once_that_a_foreign_name_does_not_exist() {
+async fn an_internal_task_gets_nxdomain_for_external_names_immediately() {
     let text = internal().dig("example.com A").await;
     assert!(text.contains("status: NXDOMAIN"), "{text}");
 }
@@ -68,7 +68,7 @@ async fn a_large_set_without_edns_is_truncated_and_whole_over_tcp() {
 }
 
 #[tokio::test]
-async fn odd_questions_are_refused_by_name() {
+async fn unsupported_queries_get_specific_error_codes() {
     let served = internal();
     for (args, status) in [
         ("web CH A", "REFUSED"),

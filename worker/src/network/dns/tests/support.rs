@@ -40,7 +40,7 @@ pub(super) fn packet(name: &str, kind: RecordType) -> Vec<u8> {
     message.to_vec().unwrap()
 }
 
-/// `web` with a VIP and five tasks, a sick service, an alias, a service of 100 tasks.
+/// `web` with a VIP and five tasks, an unhealthy service, an alias, a service of 100 tasks.
 pub(super) fn table() -> Arc<DnsTable> {
     let tasks: Vec<IpAddr> = (11..16).map(|n| Ipv4Addr::new(10, 0, 1, n).into()).collect();
     let crowd: Vec<IpAddr> = (0..100).map(|n| Ipv4Addr::new(10, 0, 2, n).into()).collect();
@@ -103,15 +103,16 @@ pub(super) fn dig(server: SocketAddr, args: &str) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// Behaviour of a fake upstream.
+/// Behavior of a fake upstream.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Manner {
     Normal,
     Silent,
-    /// Answers each datagram when the next one comes: it is slow, or the first one was lost.
+    /// Responds to each datagram only when the next one arrives, as if it were slow or the first
+    /// was lost.
     Late,
     ServFail,
-    /// A forged answer (wrong id), then one to another question, then the true one.
+    /// Sends a spoofed response (wrong ID), then one to another question, then the real one.
     ForgedFirst,
     /// Over UDP only the truncation bit; the answer over TCP.
     TruncatedOverUdp,
@@ -147,7 +148,7 @@ impl FakeUpstream {
     }
 }
 
-/// Returns the forwarding of a node with these resolvers, with time limits a tenth of the usual.
+/// Returns the forwarding of a node with these resolvers, with timeouts a tenth of the usual.
 pub(super) fn to(servers: &[SocketAddr]) -> Forwarding {
     let (_, node) = watch::channel(conf(servers));
     let patience = Patience {

@@ -35,7 +35,7 @@ fn the_answer_repeats_the_name_as_it_was_asked() {
 }
 
 #[test]
-fn tasks_of_a_service_are_all_its_healthy_tasks_in_turning_order() {
+fn tasks_name_returns_all_healthy_tasks_in_rotating_order() {
     let question = question("tasks.web", RecordType::A);
     let first: BTreeSet<IpAddr> = (0..5)
         .map(|rotation| {
@@ -78,7 +78,7 @@ fn dual_stack_services_answer_both_types() {
 }
 
 #[test]
-fn an_address_leads_back_to_its_name() {
+fn reverse_lookup_returns_the_name() {
     for (reverse, name) in [
         ("12.1.0.10.in-addr.arpa", "web.2."),
         ("2.1.0.10.in-addr.arpa", "web."),
@@ -93,7 +93,7 @@ fn an_address_leads_back_to_its_name() {
 }
 
 #[test]
-fn reverse_names_of_our_subnets_and_of_loopback_stay_here() {
+fn reverse_lookups_for_own_subnets_and_loopback_are_not_forwarded() {
     for name in ["9.9.0.10.in-addr.arpa", "11.0.0.127.in-addr.arpa"] {
         assert_eq!(resolve(name, RecordType::PTR), Outcome::NoSuchName, "{name}");
     }
@@ -131,7 +131,7 @@ fn a_name_given_twice_has_the_addresses_of_both_once() {
 }
 
 #[test]
-fn a_name_that_cannot_be_one_is_refused_and_leaves_the_rest() {
+fn an_invalid_name_is_rejected_without_affecting_the_rest() {
     let long = "x".repeat(64);
     let longer = ["a"; 130].join(".");
     let mut builder = DnsTable::builder();

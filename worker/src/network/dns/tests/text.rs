@@ -16,7 +16,7 @@ fn nameservers_keep_their_order() {
 }
 
 #[test]
-fn a_link_local_resolver_is_asked_on_its_interface() {
+fn a_link_local_resolver_keeps_its_zone() {
     let text = "nameserver fe80::1%eth0\nnameserver fe80::1%gone\nnameserver fe80::2%7\n";
     let eth0 = |name: &str| (name == "eth0").then_some(3);
     let conf = ResolvConf::parse(text, &eth0);
@@ -25,7 +25,7 @@ fn a_link_local_resolver_is_asked_on_its_interface() {
 }
 
 #[test]
-fn without_a_resolver_the_one_of_the_machine_is_asked() {
+fn localhost_is_the_default_resolver() {
     let conf = parsed("search example.org\n").or_local();
     assert_eq!(conf.nameservers, ["127.0.0.1:53".parse().unwrap()]);
     assert_eq!(conf.search, ["example.org"]);
@@ -34,7 +34,7 @@ fn without_a_resolver_the_one_of_the_machine_is_asked() {
 }
 
 #[test]
-fn lines_that_make_no_sense_are_skipped() {
+fn invalid_lines_are_skipped() {
     let text = ";nameserver 1.1.1.1\nnameserver\nnameserver no.address\nnameserver %2\n\
                 nameserver fe80::1%2\noptions edns0\n\u{0}\nsortlist x";
     assert_eq!(servers(text), ["[fe80::1%2]:53"]);
@@ -42,7 +42,7 @@ fn lines_that_make_no_sense_are_skipped() {
 }
 
 #[test]
-fn the_last_search_line_counts_and_holds_only_domains() {
+fn the_last_search_line_wins_and_invalid_domains_are_dropped() {
     let conf = parsed("domain a.example\nsearch b.example c.example ;x\n");
     assert_eq!(conf.search, ["b.example", "c.example"]);
     assert_eq!(parsed("search a$(x) ok.example").search, ["ok.example"]);
@@ -50,7 +50,7 @@ fn the_last_search_line_counts_and_holds_only_domains() {
 }
 
 #[test]
-fn a_task_asks_us_and_keeps_the_search_domains_if_it_may_reach_outside() {
+fn a_task_uses_our_resolver_and_keeps_search_domains_with_external_access() {
     let node = parsed("nameserver 192.0.2.1\nsearch a.example b.example");
     let open = "nameserver 127.0.0.11\nsearch a.example b.example\noptions ndots:0\n";
     assert_eq!(task_resolv_conf(&node, true), open);

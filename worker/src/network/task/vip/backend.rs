@@ -18,8 +18,8 @@ pub enum VipChoice {
 /// The kernel lacks the requested load balancer.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "this node was told to balance virtual addresses by IPVS, and cannot; load the module ip_vs, or \
-     start the daemon with --vip-backend auto"
+    "IPVS was selected for virtual IPs but is not available on this node; load the module ip_vs, \
+     or start the daemon with --vip-backend auto"
 )]
 pub struct NoBackend(#[source] IpvsError);
 
@@ -27,7 +27,7 @@ impl VipChoice {
     /// Probes the kernel and selects the load balancer. The kernel may load its IPVS module.
     ///
     /// # Errors
-    /// When what was asked for cannot be had.
+    /// Fails if the requested load balancer is not available.
     pub fn decide(self, netns: &Netns) -> Result<VipBackend, NoBackend> {
         match self {
             Self::Forced(VipBackend::Nftables) => Ok(VipBackend::Nftables),
@@ -52,7 +52,7 @@ impl FromStr for VipChoice {
         }
         VipBackend::from_name(text)
             .map(Self::Forced)
-            .ok_or_else(|| format!("{text:?} balances nothing: use auto, ipvs or nftables"))
+            .ok_or_else(|| format!("unknown load balancer {text:?}: use auto, ipvs or nftables"))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Reads where new connections to a virtual IP are balanced to, as a task's namespace has it now.
+//! Reads the current backends of a virtual IP from a task's namespace.
 
 use super::ipvs::STREAMS;
 use super::{ALL_VIPS, Caller, Vips, per_family, rules};
@@ -16,7 +16,7 @@ use weft_proto::trace::LoadBalancer;
 /// changed, or do not contain the address.
 ///
 /// # Errors
-/// When the kernel cannot be read.
+/// Fails if the kernel cannot be read.
 pub async fn balancer_status(
     netns: &Netns,
     by: VipBackend,
@@ -75,7 +75,7 @@ fn mark(found: &Contents, addr: IpAddr) -> Option<u32> {
     Some(*mark)
 }
 
-/// Returns the backends that take new connections; none if the service is missing.
+/// Returns the backends that accept new connections; none if the service is missing.
 async fn weighted_backends(netns: &Netns, addr: IpAddr, mark: u32) -> BTreeSet<IpAddr> {
     let netns = netns.clone();
     let key = ServiceKey { family: Family::of(addr), mark };

@@ -22,15 +22,15 @@ use weft_kernel::nft::{Chain, ChainType, Expr, Field, Hook, Set, Target, Value};
 use weft_kernel::sysctl;
 use weft_kernel::sysctl::SysctlError;
 
-/// Idle timeouts. Five days for TCP, as in connection tracking: the kernel's default of 900 s cuts
-/// off idle connections to databases.
+/// Idle timeouts. Five days for TCP, as in connection tracking: the kernel's default of 900 s would
+/// drop idle database connections.
 const TIMEOUTS: Timeouts = Timeouts {
     tcp: Duration::from_secs(432_000),
     tcp_fin: Duration::from_secs(120),
     udp: Duration::from_secs(300),
 };
 
-/// Chain priority before destination NAT, so that the address that the task asked for is marked.
+/// Chain priority before destination NAT, so that the original destination is marked.
 const MARKING: i32 = -150;
 
 /// Protocol numbers of ICMP and ICMPv6.
@@ -39,7 +39,7 @@ const ICMP: [u8; 2] = [1, 58];
 /// Error while configuring IPVS in a namespace.
 #[derive(Debug, thiserror::Error)]
 pub enum IpvsFault {
-    /// IPVS does not answer, or refuses.
+    /// An IPVS request failed.
     #[error(transparent)]
     Balancer(#[from] IpvsError),
     /// A sysctl cannot be set.
@@ -51,8 +51,8 @@ pub enum IpvsFault {
     /// The name of the loopback is invalid.
     #[error(transparent)]
     Name(#[from] BadName),
-    /// The thread that worked on it was lost.
-    #[error("the work was lost")]
+    /// The blocking thread panicked or was cancelled.
+    #[error("the IPVS thread panicked or was cancelled")]
     Lost(#[source] tokio::task::JoinError),
 }
 
@@ -134,7 +134,7 @@ fn contents(vips: &Vips) -> Contents {
 /// still draining: then call again.
 ///
 /// # Errors
-/// When the kernel refuses; what was done stays.
+/// Fails if the kernel rejects a change. Earlier changes stay.
 pub(in crate::network::task) async fn sync_services(
     netns: &Netns,
     vips: &Vips,
@@ -163,10 +163,10 @@ pub(in crate::network::task) async fn sync_services(
 
 /// Synchronizes local routes for the virtual IPs. Without them, a connection that is balanced to
 /// the calling task itself would leave its namespace. The routes carry the MTU of the network:
-/// otherwise the loopback's would be learnt, and large datagrams lost.
+/// otherwise the loopback's would be learned, and large datagrams lost.
 ///
 /// # Errors
-/// When the kernel refuses.
+/// Fails if the kernel rejects the request.
 pub(in crate::network::task) async fn sync_local_routes(
     inside: &Netlink,
     vips: &Vips,

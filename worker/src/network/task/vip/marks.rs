@@ -1,7 +1,7 @@
 //! Assigns firewall marks, which connect packets to a virtual IP with its IPVS service. Pure.
 //!
-//! Each address has two services: UDP flows leave a removed backend at once, connections stay until
-//! they end, and IPVS can do only one of both for a whole service.
+//! Each address has two services: UDP flows leave a removed backend immediately, while connections
+//! stay until they close, and an IPVS service supports only one of these behaviors.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -20,7 +20,7 @@ pub(super) enum Traffic {
 impl Traffic {
     pub(super) const ALL: [Self; 2] = [Self::Streams, Self::Datagrams];
 
-    /// Mark bit that tells the kinds apart, even for addresses that are not known any more.
+    /// Mark bit that tells the kinds apart, even for addresses that are not known anymore.
     const BIT: u32 = 1;
 
     /// Returns the kind of traffic of a mark.
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_keeps_its_marks_when_others_come_and_go() {
+    fn an_address_keeps_its_marks_when_others_are_added_or_removed() {
         let (one, two) = (ip("10.5.0.1"), ip("10.5.0.2"));
         let alone = keys([two].iter());
         let both = keys([one, two].iter());

@@ -1,8 +1,8 @@
 //! Load balances virtual IPs (VIPs) on the client side: in the calling task's own namespace. The
-//! backend sees the true client, and a removed backend keeps its open connections (connection
-//! draining).
+//! backend sees the real client address, and a removed backend keeps its open connections
+//! (connection draining).
 //!
-//! There are two implementations, and the same tests hold for both. [`nftables`] rewrites the
+//! There are two implementations, and the same tests cover both. [`nftables`] rewrites the
 //! destination by a map and needs nothing beyond what networks need anyway. [`ipvs`] uses the
 //! kernel's load balancer, if there is one, which offers more schedulers.
 
@@ -31,7 +31,7 @@ use weft_proto::spec::VipScheduler;
 pub struct Vip {
     /// Scheduler that picks a backend for a new connection.
     pub scheduler: VipScheduler,
-    /// Backends that take new connections.
+    /// Backends that accept new connections.
     pub backends: Vec<IpAddr>,
 }
 
@@ -92,8 +92,8 @@ fn per_family(what: &str, v6: bool) -> String {
 /// Set of all virtual IPs, with or without backends.
 const ALL_VIPS: &str = "vips";
 
-/// Where packets to an address without backends are refused, but for TCP. IPv6 has only one loopback
-/// address.
+/// Non-TCP packets to a virtual IP without backends are redirected to these addresses and rejected
+/// there. IPv6 has only one loopback address.
 const REFUSING: [IpAddr; 2] =
     [IpAddr::V4(Ipv4Addr::new(127, 0, 0, 12)), IpAddr::V6(Ipv6Addr::LOCALHOST)];
 
@@ -102,11 +102,11 @@ pub(super) fn was_refused(flow: &Flow) -> bool {
     REFUSING.contains(&flow.reply_source)
 }
 
-/// Redirects packets to addresses without backends to where they are refused; goes after the rules
-/// that rewrite the others. `unserved` selects addresses without backends.
+/// Redirects packets for virtual IPs without backends to where they are rejected. Must follow the
+/// DNAT rules of the others. `unserved` matches addresses without backends.
 ///
-/// A packet that is rejected on its way out fails the call that sends it with `EPERM`, which looks
-/// like a firewall or missing rights. TCP alone replaces that error.
+/// Rejecting a packet on output makes the sending call fail with `EPERM`, which looks like a
+/// firewall or permission problem. Only TCP replaces that error.
 fn redirect_unserved(unserved: impl Fn(bool) -> Vec<Expr>) -> impl Iterator<Item = Vec<Expr>> {
     [false, true].into_iter().map(move |v6| {
         let mut rule = unserved(v6);
@@ -151,7 +151,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_came_went_or_has_other_backends_is_changed() {
+    fn only_added_removed_or_changed_vips_differ() {
         let ip = |last: u8| IpAddr::from([10, 5, 0, last]);
         let vip = |backend: u8| Vip { backends: vec![ip(backend)], ..Vip::default() };
         let before = Vips::from([(ip(1), vip(11)), (ip(2), vip(12)), (ip(3), vip(13))]);

@@ -1,8 +1,8 @@
-//! Load balances virtual IPs with nftables: a map leads from (address, slot) to a backend, and each
-//! new connection draws a slot. The number of slots depends on the number of backends, so there are
+//! Load balances virtual IPs with nftables: a map translates (address, slot) to a backend, and each
+//! new connection picks a slot. The number of slots depends on the number of backends, so there are
 //! three maps that are tried in turn. Pure.
 //!
-//! Slots are drawn round-robin, which implements `rr`, and `wrr` too, since backends have equal
+//! Slots are picked round-robin, which implements `rr`, and `wrr` too, since backends have equal
 //! weights. `sh` gives all slots of a caller to one backend. Connections are not counted here: `lc`
 //! falls back to round-robin.
 
@@ -48,8 +48,8 @@ pub(super) fn redirect_to_resolver(rules: &mut Ruleset, others: Vec<Vec<Expr>>) 
         .into();
     out.extend(others);
     rules.chain(Chain::base("out", ChainType::Nat, Hook::Output, -100), out);
-    // While the daemon restarts, nobody answers. A question that is refused fails at once, and one that
-    // gets lost is asked again.
+    // While the daemon restarts, nothing may be listening. Drop the rejection: a refused query
+    // fails immediately, but a lost one is retried.
     let refusal = vec![
         Expr::is(Field::Ip4Source, RESOLVER_ADDRESS),
         Expr::is(Field::L4Protocol, Value::ICMP),
@@ -86,7 +86,7 @@ fn backends(addr: IpAddr, vip: &Vip, caller: Caller) -> Vec<IpAddr> {
     let all = same_family(addr, &vip.backends);
     match vip.scheduler {
         VipScheduler::Rr | VipScheduler::Wrr | VipScheduler::Lc => all.collect(),
-        // Rendezvous hashing: when a backend comes or goes, only its own callers move.
+        // Rendezvous hashing: when a backend is added or removed, only its own callers move.
         VipScheduler::Sh => {
             all.max_by_key(|to| rendezvous_weight(caller, *to)).into_iter().collect()
         }

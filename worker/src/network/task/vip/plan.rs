@@ -2,7 +2,7 @@
 //!
 //! A backend with open connections is drained, not deleted, since deletion would make them hang: it
 //! first gets weight 0, and is deleted once a later round finds it without connections. UDP flows
-//! move with their next packet, so backends of UDP services are deleted at once.
+//! move with their next packet, so backends of UDP services are deleted immediately.
 
 use super::marks::Traffic;
 use super::{Vips, marks, same_family};
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_as_wanted_is_left_alone() {
+    fn an_up_to_date_state_needs_no_changes() {
         let wanted = wanted_services(&vips(&[2, 3]));
         let plan = plan(&wanted, &applied(&wanted, 5));
         assert_eq!(plan.changes, []);
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_backend_keeps_its_streams_until_they_end_and_loses_its_datagrams_at_once() {
+    fn a_removed_backend_drains_streams_and_loses_datagrams_immediately() {
         let before = wanted_services(&vips(&[2, 3]));
         let now = wanted_services(&vips(&[3]));
         let first = plan(&now, &applied(&before, 1));
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn a_backend_without_connections_loses_its_weight_before_it_goes() {
+    fn an_idle_backend_gets_weight_zero_before_deletion() {
         let before = wanted_services(&vips(&[2, 3]));
         let now = wanted_services(&vips(&[3]));
         let plan = plan(&now, &applied(&before, 0));
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_service_goes_when_its_last_connection_has_ended() {
+    fn a_service_is_deleted_after_its_last_connection_closes() {
         let before = wanted_services(&vips(&[2]));
         let nobody = wanted_services(&vips(&[]));
         assert_eq!(nobody, WantedServices::new());

@@ -10,7 +10,7 @@ fn connected() -> World {
 }
 
 #[test]
-fn an_epoch_changes_under_traffic_without_a_lost_packet_whoever_hears_first() {
+fn an_epoch_changes_without_packet_loss_whichever_side_learns_of_it_first() {
     let mut world = connected();
     let mut sent = 1;
     for epoch in 2..40_u64 {
@@ -50,7 +50,7 @@ fn the_new_epoch_is_in_use_at_once_when_both_know_it() {
 }
 
 #[test]
-fn the_answer_fits_though_the_other_end_is_an_epoch_behind_or_ahead() {
+fn a_handshake_succeeds_when_the_peer_is_an_epoch_behind_or_ahead() {
     for (ours, theirs) in [((vec![1, 2], 2), (vec![1, 2], 1)), ((vec![1, 2], 1), (vec![1, 2], 2))] {
         let mut world = World::new();
         world.tell(0, &ours.0, ours.1);
@@ -64,7 +64,7 @@ fn the_answer_fits_though_the_other_end_is_an_epoch_behind_or_ahead() {
 }
 
 #[test]
-fn an_end_that_never_hears_of_a_new_epoch_is_spoken_to_in_the_old_one() {
+fn a_peer_that_never_learns_a_new_epoch_keeps_using_the_old_one() {
     let mut world = connected();
     // The other side is cut off from its managers; this one no longer has the old key configured.
     world.tell(0, &[1, 2], 2);
@@ -92,7 +92,7 @@ fn an_end_that_never_hears_of_a_new_epoch_is_spoken_to_in_the_old_one() {
 }
 
 #[test]
-fn what_is_replaced_is_forgotten_when_nothing_comes_by_it_any_more() {
+fn replaced_sessions_are_dropped_once_idle() {
     let mut world = connected();
     for epoch in 2..8 {
         for end in [0, 1] {
@@ -114,7 +114,7 @@ fn what_is_replaced_is_forgotten_when_nothing_comes_by_it_any_more() {
 }
 
 #[test]
-fn handshakes_that_come_to_nothing_cost_the_session_in_use_nothing() {
+fn failed_handshakes_do_not_affect_the_active_session() {
     let mut world = connected();
     // Each of these is answered and never confirmed: the responses are lost.
     for epoch in 2..60 {

@@ -12,7 +12,7 @@ fn connected() -> World {
 }
 
 #[test]
-fn everything_that_was_ever_sent_is_worth_nothing_when_it_comes_again() {
+fn replayed_datagrams_are_rejected() {
     let mut world = connected();
     for number in 1..20 {
         world.send(0, number);
@@ -45,7 +45,7 @@ fn a_packet_from_another_address_than_the_peers_is_dropped() {
 }
 
 #[test]
-fn a_datagram_that_was_changed_on_the_way_is_dropped() {
+fn a_modified_datagram_is_dropped() {
     let mut world = connected();
     world.send(0, 1);
     let datagram = world.wire.pop_front().unwrap();
@@ -64,7 +64,7 @@ fn a_datagram_that_was_changed_on_the_way_is_dropped() {
 }
 
 #[test]
-fn a_stranger_is_not_answered_and_leaves_nothing_behind() {
+fn an_unknown_peer_gets_no_response_and_creates_no_state() {
     let mut world = connected();
     let stranger = World::new();
     let mut spec = world.ends[0].told.clone();
@@ -84,7 +84,7 @@ fn a_stranger_is_not_answered_and_leaves_nothing_behind() {
 }
 
 #[test]
-fn who_knows_the_public_keys_but_not_the_shared_one_gets_no_session() {
+fn a_peer_without_the_preshared_key_gets_no_session() {
     let mut world = World::new();
     world.tell(0, &[3], 3);
     world.tell(1, &[1, 2], 2);

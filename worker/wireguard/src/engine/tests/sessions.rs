@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn the_first_packet_waits_for_the_handshake_and_no_word_of_it_is_on_the_wire() {
+fn the_first_packet_waits_for_the_handshake_and_is_never_sent_in_clear_text() {
     let mut world = World::new();
     world.tell(0, &[1], 1);
     world.tell(1, &[1], 1);
@@ -22,7 +22,7 @@ fn the_first_packet_waits_for_the_handshake_and_no_word_of_it_is_on_the_wire() {
 }
 
 #[test]
-fn both_ends_may_begin_at_once() {
+fn both_ends_may_initiate_simultaneously() {
     let mut world = World::new();
     world.tell(0, &[1], 1);
     world.tell(1, &[1], 1);
@@ -54,7 +54,7 @@ fn without_a_key_nothing_is_sent() {
 }
 
 #[test]
-fn a_peer_that_is_no_more_hears_and_says_nothing() {
+fn a_removed_peer_can_neither_send_nor_receive() {
     let mut world = World::new();
     world.tell(0, &[1], 1);
     world.tell(1, &[1], 1);
@@ -72,7 +72,7 @@ fn a_peer_that_is_no_more_hears_and_says_nothing() {
 }
 
 #[test]
-fn a_peer_that_is_kept_goes_on_though_nothing_is_told_of_it() {
+fn a_kept_peer_keeps_working_without_a_spec() {
     let mut world = World::new();
     world.tell(0, &[1], 1);
     world.tell(1, &[1], 1);
@@ -104,7 +104,7 @@ fn a_lost_handshake_is_tried_again_by_the_other_side_too() {
 }
 
 #[test]
-fn an_end_that_forgot_everything_is_spoken_to_again() {
+fn a_restarted_peer_gets_a_new_session() {
     let mut world = World::new();
     world.tell(0, &[1], 1);
     world.tell(1, &[1], 1);
@@ -139,7 +139,7 @@ impl Sink for Meanwhile<'_> {
 }
 
 #[test]
-fn a_peer_is_free_while_the_kernel_takes_what_goes_out_and_comes_in() {
+fn a_peer_is_not_locked_during_kernel_io() {
     let mut world = World::new();
     world.tell(0, &[1], 1);
     world.tell(1, &[1], 1);
