@@ -6,7 +6,7 @@
 //! the state before or after a change. See `docs/internals/agents.md` for measurements.
 
 mod journal;
-mod released;
+mod legacy_format;
 
 use crate::desired::Desired;
 use journal::Next;
@@ -29,7 +29,7 @@ use weft_proto::wire;
 const PLAIN: [u8; 8] = *b"weft-as3";
 const SEALED: [u8; 8] = *b"weft-as4";
 /// Size of deltas, in bytes, below which the file is never compacted: a few hundred changes.
-const DELTAS: usize = 64 << 10;
+const MIN_DELTA_BYTES: usize = 64 << 10;
 
 /// The last assignments of one node. One process uses them at a time, through clones of one value.
 #[derive(Clone, Debug)]
@@ -48,7 +48,7 @@ struct Writer {
     /// The last bytes of the file, to which the next frame is chained.
     context: Vec<u8>,
     /// Bytes left for deltas.
-    room: usize,
+    remaining: usize,
 }
 
 /// Errors of saving or loading the assignments.
@@ -131,12 +131,12 @@ impl Db {
         };
         let key = self.key.as_ref();
         let messages = match bytes.first_chunk() {
-            Some(&SEALED | &released::SEALED) if key.is_none() => {
+            Some(&SEALED | &legacy_format::SEALED) if key.is_none() => {
                 return Err(DbError::Sealed { path });
             }
             Some(&SEALED) => read(&bytes, key),
             Some(&PLAIN) => read(&bytes, None),
-            _ => released::message(&bytes, key).map(|message| vec![message]),
+            _ => legacy_format::message(&bytes, key).map(|message| vec![message]),
         };
         let Some(messages) = messages else {
             return Err(DbError::Damaged { path });
@@ -176,7 +176,7 @@ impl Db {
     fn append(&self, mut writer: Writer, desired: &Arc<Desired>) -> io::Result<Option<Writer>> {
         let message = encode(desired.delta_since(&writer.saved));
         let frame = journal::frame(self.key.as_ref(), &writer.context, &message)?;
-        let Some(room) = writer.room.checked_sub(frame.len()) else {
+        let Some(remaining) = writer.remaining.checked_sub(frame.len()) else {
             return Ok(None);
         };
         writer.file.write_all(&frame)?;
@@ -184,7 +184,7 @@ impl Db {
         Ok(Some(Writer {
             saved: Arc::clone(desired),
             context: journal::context(&frame).to_vec(),
-            room,
+            remaining,
             ..writer
         }))
     }
@@ -202,7 +202,7 @@ impl Db {
             file: OpenOptions::new().append(true).open(path)?,
             saved: desired,
             context: journal::context(&snapshot).to_vec(),
-            room: snapshot.len().max(DELTAS),
+            remaining: snapshot.len().max(MIN_DELTA_BYTES),
         })
     }
 

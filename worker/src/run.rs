@@ -18,7 +18,7 @@ use crate::reconciler::{
 };
 use crate::task::NodeFacts;
 use crate::trace::KernelTracer;
-use crate::volumes::{VolumeKeeper, VolumeLink};
+use crate::volumes::{VolumeLink, VolumeSync};
 use crate::{health, http_router, reconciler};
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -111,7 +111,7 @@ pub enum RunError {
     Ended(&'static str),
     /// A component panicked.
     #[error("a component of the worker panicked")]
-    Broke(#[source] JoinError),
+    Panicked(#[source] JoinError),
 }
 
 /// Runs the worker until `shutdown`. Tasks and networks outlive it: the next start adopts them. Without
@@ -140,9 +140,9 @@ pub async fn run(
     let (outbox, outbox_rx) = watch::channel(Outbox::new());
     let (applied, applied_rx) = watch::channel(0);
 
-    let mut parts = JoinSet::new();
+    let mut components = JoinSet::new();
     let by_kernel = route_http(
-        &mut parts,
+        &mut components,
         http_router,
         desired_rx.clone(),
         config.peers.clone(),
@@ -164,17 +164,17 @@ pub async fn run(
             Health { applied: applied_rx.clone(), membership: config.membership.subscribe() };
         let page = metrics.then(|| page.clone());
         let served = health::serve(addr, health, page, end.clone());
-        spawn(&mut parts, "health server", served);
+        spawn(&mut components, "health server", served);
     }
     let volumes = VolumeLink::default();
-    let keeper = VolumeKeeper {
+    let keeper = VolumeSync {
         node: (config.me, config.description.hostname.clone()),
         dir: config.state_dir.join(VOLUMES_DIR),
         runtime: Arc::clone(&runtime),
         desired: desired_rx.clone(),
         link: volumes.clone(),
     };
-    spawn(&mut parts, "volume sync", keeper.run(end.clone()));
+    spawn(&mut components, "volume sync", keeper.run(end.clone()));
     let channels = AgentChannels { desired, outbox: outbox_rx, applied: applied_rx };
     // Without an agent the desired state never changes; its channels must stay open.
     let idle_channels = match &config.credentials {
@@ -183,14 +183,14 @@ pub async fn run(
             let (mut agent, renewal) =
                 build_agent(&config, live, channels, desired_rx.clone(), &runtime, &volumes);
             agent.sessions = sessions;
-            spawn(&mut parts, "agent", agent.run(end.clone()));
-            spawn(&mut parts, "certificate renewal", renewal.run(end.clone()));
+            spawn(&mut components, "agent", agent.run(end.clone()));
+            spawn(&mut components, "certificate renewal", renewal.run(end.clone()));
             None
         }
     };
     let machine_stop = config.machine_stop.clone();
     let ended = machine_stop.watch(Arc::clone(&runtime), desired_rx.clone(), end.clone());
-    spawn(&mut parts, "machine shutdown watcher", ended);
+    spawn(&mut components, "machine shutdown watcher", ended);
     let reconciler = Reconciler::new(ReconcilerConfig {
         desired: desired_rx.clone(),
         node: NodeFacts {
@@ -216,25 +216,25 @@ pub async fn run(
     let resolvers = config.resolvers.follow(end.clone());
     let saver = persist_assignments(db, desired_rx.clone(), saved, end.clone());
     let keeper = keep_outbox(reports_rx, desired_rx, outbox);
-    spawn(&mut parts, "resolv.conf watcher", resolvers);
-    spawn(&mut parts, "assignment writer", saver);
-    spawn(&mut parts, "outbox", keeper);
+    spawn(&mut components, "resolv.conf watcher", resolvers);
+    spawn(&mut components, "assignment writer", saver);
+    spawn(&mut components, "outbox", keeper);
 
     let reconciled = reconciler.run(end.clone());
     let outcome = tokio::select! {
         _ = reconciled => Err(RunError::Ended("reconciler")),
-        ended = parts.join_next() => Err(match ended {
+        ended = components.join_next() => Err(match ended {
             Some(Ok(name)) => RunError::Ended(name),
-            Some(Err(error)) => RunError::Broke(error),
+            Some(Err(error)) => RunError::Panicked(error),
             None => RunError::Ended("last component"),
         }),
     };
     // After a shutdown request, the components exit in any order.
-    let asked = shutdown.is_cancelled();
+    let requested = shutdown.is_cancelled();
     end.cancel();
-    while parts.join_next().await.is_some() {}
+    while components.join_next().await.is_some() {}
     drop(idle_channels);
-    if asked { Ok(()) } else { outcome }
+    if requested { Ok(()) } else { outcome }
 }
 
 /// Registers the node's metrics until the result is dropped.
@@ -278,7 +278,7 @@ fn register_metrics(
 /// Starts the HTTP router, if one is configured. It publishes in `applied` the revision that both
 /// it and the kernel have applied. Returns the sender for the kernel's revision.
 fn route_http(
-    parts: &mut JoinSet<&'static str>,
+    components: &mut JoinSet<&'static str>,
     router: Option<CompanionConfig>,
     desired: watch::Receiver<Arc<Desired>>,
     peers: watch::Receiver<PeerHealth>,
@@ -290,7 +290,7 @@ fn route_http(
     };
     let (by_kernel, kernel) = watch::channel(0);
     let routed = http_router::run(router, desired, peers, kernel, applied, end.clone());
-    spawn(parts, "HTTP router", routed);
+    spawn(components, "HTTP router", routed);
     by_kernel
 }
 
@@ -363,7 +363,7 @@ fn build_agent(
         desired: desired_rx,
         configured: config.managers.clone(),
         dial,
-        asked: Arc::clone(&config.renew),
+        requested: Arc::clone(&config.renew),
         policy,
         seed: config.seed.wrapping_add(1),
     };
@@ -395,12 +395,12 @@ fn load(db: &Db) -> Desired {
 }
 
 fn spawn(
-    parts: &mut JoinSet<&'static str>,
+    components: &mut JoinSet<&'static str>,
     name: &'static str,
-    part: impl Future<Output = ()> + Send + 'static,
+    component: impl Future<Output = ()> + Send + 'static,
 ) {
-    parts.spawn(async move {
-        part.await;
+    components.spawn(async move {
+        component.await;
         name
     });
 }

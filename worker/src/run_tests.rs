@@ -140,7 +140,7 @@ async fn a_task_assigned_over_a_secured_session_runs_and_its_state_comes_back() 
     let mut session = manager.session().await;
     session.welcome().await;
     session.snapshot(4, [task(1)]).await;
-    session.told(task_id(1), TaskState::Running).await;
+    session.reported(task_id(1), TaskState::Running).await;
     assert!(runs(&runtime, 1));
     let db = Db::new(&state_dir);
     until("assignments are on disk", || db.load().unwrap().is_some()).await;

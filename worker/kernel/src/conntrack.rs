@@ -105,7 +105,7 @@ pub enum ConntrackError {
     Open(#[source] io::Error),
     /// A request could not be sent, or its response not read.
     #[error("cannot communicate with conntrack")]
-    Talk(#[source] io::Error),
+    Io(#[source] io::Error),
     /// The kernel rejected the request.
     #[error("conntrack failed to list or delete entries")]
     Refused(#[source] Errno),
@@ -156,7 +156,7 @@ fn delete(
         netns.run_in(open).map_err(ConntrackError::Namespace)?.map_err(ConntrackError::Open)?;
     let mut picked = Vec::new();
     for (seq, family) in (1..).zip(families) {
-        ask(&socket, GET, wire::DUMP, seq, *family, &filter, |message| {
+        send_request(&socket, GET, wire::DUMP, seq, *family, &filter, |message| {
             let Some((family, attributes)) = message.object() else {
                 return;
             };
@@ -168,18 +168,18 @@ fn delete(
             }
         })?;
     }
-    let mut forgotten = 0;
+    let mut deleted = 0;
     for (seq, (family, names)) in (10..).zip(picked) {
         let name =
             |wire: &mut Wire| names.iter().for_each(|(kind, value)| name(wire, *kind, value));
-        match ask(&socket, DELETE, wire::ACK, seq, family, name, |_| {}) {
-            Ok(()) => forgotten += 1,
+        match send_request(&socket, DELETE, wire::ACK, seq, family, name, |_| {}) {
+            Ok(()) => deleted += 1,
             // The flow expired meanwhile.
             Err(ConntrackError::Refused(Errno::ENOENT)) => {}
             Err(error) => return Err(error),
         }
     }
-    Ok(forgotten)
+    Ok(deleted)
 }
 
 /// Writes the filter for flows of one kind.
@@ -209,7 +209,7 @@ fn name(wire: &mut Wire, kind: u16, value: &[u8]) {
 }
 
 /// Sends one request and passes each response to `each` until the final message.
-fn ask(
+fn send_request(
     socket: &Socket,
     kind: u16,
     flags: u16,
@@ -221,11 +221,11 @@ fn ask(
     let mut request = Wire::default();
     let header = Header { kind, flags: wire::REQUEST | flags, seq, family, resource: 0 };
     request.message(header, attributes);
-    let request = request.finish().map_err(|why| ConntrackError::Talk(io::Error::other(why)))?;
-    socket.send(&request, 0).map_err(ConntrackError::Talk)?;
+    let request = request.finish().map_err(|why| ConntrackError::Io(io::Error::other(why)))?;
+    socket.send(&request, 0).map_err(ConntrackError::Io)?;
     loop {
-        let (answer, _) = socket.recv_from_full().map_err(ConntrackError::Talk)?;
-        for message in wire::messages(&answer).filter(|message| message.seq == seq) {
+        let (response, _) = socket.recv_from_full().map_err(ConntrackError::Io)?;
+        for message in wire::messages(&response).filter(|message| message.seq == seq) {
             if message.kind == wire::KIND_DONE || message.kind == wire::KIND_ERROR {
                 return match message.code().unwrap_or(0) {
                     0 => Ok(()),

@@ -18,7 +18,7 @@ const REQUEST: u8 = 8;
 const HEADER: usize = 8;
 
 /// Receive buffer in bytes: the largest IP header, the ICMP header and a small payload.
-const ROOM: usize = 512;
+const RECEIVE_BUFFER: usize = 512;
 
 /// Error while opening a socket.
 #[derive(Debug, thiserror::Error)]
@@ -70,9 +70,14 @@ impl EchoSocket {
     ///
     /// # Errors
     /// Fails if nothing was sent: there is no route, or the buffer is full.
-    pub fn send_request(&self, whom: Ipv4Addr, number: u16, words: &[u8]) -> Result<(), Errno> {
-        let message = request(self.identifier, number, words);
-        let to = SockaddrIn::from(SocketAddrV4::new(whom, 0));
+    pub fn send_request(
+        &self,
+        destination: Ipv4Addr,
+        number: u16,
+        payload: &[u8],
+    ) -> Result<(), Errno> {
+        let message = request(self.identifier, number, payload);
+        let to = SockaddrIn::from(SocketAddrV4::new(destination, 0));
         sendto(self.socket.as_raw_fd(), &message, &to, MsgFlags::empty()).map(drop)
     }
 
@@ -81,7 +86,7 @@ impl EchoSocket {
     /// # Errors
     /// Fails if the socket is no longer usable.
     pub fn receive(&self) -> Result<Option<(Ipv4Addr, Echo)>, Errno> {
-        let mut packet = [0; ROOM];
+        let mut packet = [0; RECEIVE_BUFFER];
         loop {
             let received = recvfrom::<SockaddrIn>(self.socket.as_raw_fd(), &mut packet);
             let (length, from) = match received {
@@ -110,11 +115,11 @@ impl AsFd for EchoSocket {
     }
 }
 
-fn request(identifier: u16, number: u16, words: &[u8]) -> Vec<u8> {
+fn request(identifier: u16, number: u16, payload: &[u8]) -> Vec<u8> {
     let mut message = vec![REQUEST, 0, 0, 0];
     message.extend(identifier.to_be_bytes());
     message.extend(number.to_be_bytes());
-    message.extend(words);
+    message.extend(payload);
     let [high, low] = checksum(&message).to_be_bytes();
     if let Some(place) = message.get_mut(2..4) {
         place.copy_from_slice(&[high, low]);
@@ -143,11 +148,11 @@ fn read(packet: &[u8], identifier: u16) -> Option<Echo> {
     // The length of the IP header, in words of four bytes.
     let header = usize::from(packet.first()? & 0xf) * 4;
     let message = packet.get(header..)?;
-    let words = message.get(HEADER..)?;
+    let payload = message.get(HEADER..)?;
     let number = |at: usize| Some(u16::from_be_bytes(message.get(at..at + 2)?.try_into().ok()?));
     match *message.first()? {
         REPLY if number(4)? == identifier => Some(Echo::Reply(number(6)?)),
-        REQUEST => Some(Echo::Request(words.to_vec())),
+        REQUEST => Some(Echo::Request(payload.to_vec())),
         _ => None,
     }
 }
@@ -176,8 +181,8 @@ mod tests {
             heard
         };
         let question = (Ipv4Addr::LOCALHOST, Echo::Request(b"odd".to_vec()));
-        let answer = (Ipv4Addr::LOCALHOST, Echo::Reply(7));
-        assert_eq!(hear(&socket, 2), [question.clone(), answer]);
+        let response = (Ipv4Addr::LOCALHOST, Echo::Reply(7));
+        assert_eq!(hear(&socket, 2), [question.clone(), response]);
         assert_eq!(hear(&other, 1), [question]);
         assert_eq!(other.receive(), Ok(None), "an answer to somebody else");
         drop((socket, other));
@@ -190,8 +195,8 @@ mod tests {
         let path = dir.path().join("ns");
         let netns = Netns::create(&path).unwrap();
         let socket = EchoSocket::open(&netns, 1).unwrap();
-        let asked = socket.send_request(Ipv4Addr::new(192, 0, 2, 1), 1, b"");
-        assert_eq!(asked, Err(Errno::ENETUNREACH));
+        let result = socket.send_request(Ipv4Addr::new(192, 0, 2, 1), 1, b"");
+        assert_eq!(result, Err(Errno::ENETUNREACH));
         drop(socket);
         Netns::delete(&path).unwrap();
     }

@@ -34,10 +34,10 @@ const NFT_GROUP: u32 = 7;
 const NFT_SUBSYSTEM: u16 = 10;
 
 /// Receive buffer size in bytes, enough for a few thousand events.
-const ROOM: usize = 1 << 20;
+const RECEIVE_BUFFER: usize = 1 << 20;
 
 /// Upper bound on the size of one datagram of events.
-const DATAGRAM: usize = 64 << 10;
+const DATAGRAM_MAX: usize = 64 << 10;
 
 /// Kernel object that can be added or removed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -129,7 +129,7 @@ impl Monitor {
             socket.bind_auto()?;
             socket.set_non_blocking(true)?;
             // If we may not exceed the system limit, that limit applies.
-            let _ = setsockopt(&socket, RcvBufForce, &ROOM);
+            let _ = setsockopt(&socket, RcvBufForce, &RECEIVE_BUFFER);
             for group in groups {
                 socket.add_membership(*group)?;
             }
@@ -183,14 +183,14 @@ async fn waits(socket: &AsyncFd<Socket>) {
         };
         // The event may have been read meanwhile, so check with `poll`. Reading, even without
         // taking a byte, would consume the error that reports lost events.
-        let looked = ready.try_io(|socket| {
+        let polled = ready.try_io(|socket| {
             let mut seen = [PollFd::new(socket.as_fd(), PollFlags::POLLIN)];
             match poll(&mut seen, PollTimeout::ZERO)? {
                 0 => Err(io::ErrorKind::WouldBlock.into()),
                 _ => Ok(()),
             }
         });
-        if looked.is_ok() {
+        if polled.is_ok() {
             return;
         }
     }
@@ -198,7 +198,7 @@ async fn waits(socket: &AsyncFd<Socket>) {
 
 fn drain(socket: &Socket, read: impl Fn(&[u8]) -> Option<KernelEvent>) -> Vec<KernelEvent> {
     let mut events = Vec::new();
-    let mut datagram = vec![0; DATAGRAM];
+    let mut datagram = vec![0; DATAGRAM_MAX];
     loop {
         match recv(socket.as_raw_fd(), &mut datagram, MsgFlags::MSG_DONTWAIT) {
             Ok(length) => {
@@ -320,7 +320,7 @@ fn nft(message: &[u8]) -> Option<KernelEvent> {
     let kind = message.kind & 0xff;
     // Anonymous sets belong to a rule.
     let set = || attributes.text(2).filter(|name| !name.starts_with("__"));
-    let thing = match kind {
+    let object = match kind {
         0 | 2 => KernelObject::Table(table),
         3 | 5 => KernelObject::Chain(table, attributes.text(3)?),
         6 | 8 => KernelObject::FilterRule(table, attributes.text(2)?),
@@ -329,7 +329,7 @@ fn nft(message: &[u8]) -> Option<KernelEvent> {
         _ => return None,
     };
     // Types come in threes: new, get, delete.
-    Some(if kind % 3 == 0 { KernelEvent::Added(thing) } else { KernelEvent::Removed(thing) })
+    Some(if kind % 3 == 0 { KernelEvent::Added(object) } else { KernelEvent::Removed(object) })
 }
 
 #[cfg(test)]
@@ -377,8 +377,8 @@ mod tests {
             KernelObject::Set(t(), "s".to_owned()),
             KernelObject::Elements(t(), "s".to_owned()),
         ];
-        for thing in &objects {
-            assert!(told.contains(&KernelEvent::Added(thing.clone())), "{thing}: {told:?}");
+        for object in &objects {
+            assert!(told.contains(&KernelEvent::Added(object.clone())), "{object}: {told:?}");
         }
         run(
             &netns,
@@ -392,8 +392,8 @@ mod tests {
         );
         let told = monitor.take();
         let links = ["v0", "v1"].map(|name| KernelObject::Link(name.to_owned()));
-        for thing in objects.iter().chain(&links) {
-            assert!(told.contains(&KernelEvent::Removed(thing.clone())), "{thing}: {told:?}");
+        for object in objects.iter().chain(&links) {
+            assert!(told.contains(&KernelEvent::Removed(object.clone())), "{object}: {told:?}");
         }
         let said: BTreeSet<_> = objects.iter().map(ToString::to_string).collect();
         assert_eq!(said.len(), objects.len());

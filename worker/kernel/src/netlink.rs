@@ -3,8 +3,9 @@
 //! object succeeds.
 
 mod address;
-mod change;
+mod bridge_port;
 mod create;
+mod device;
 mod dump;
 mod error;
 mod fdb;
@@ -12,7 +13,6 @@ mod link;
 mod name;
 mod neighbour;
 mod observe;
-mod port;
 mod route;
 mod route_lookup;
 mod route_message;
@@ -27,15 +27,15 @@ use tokio::task::AbortHandle;
 use crate::netns::Netns;
 
 pub use address::{Address, AddressOptions};
-pub use change::Device;
+pub use bridge_port::PortFlags;
 pub use create::{BridgeSpec, VethEnd, VxlanSpec, vxlan_overhead};
+pub use device::Device;
 pub use error::{Cause, NetlinkError, Operation};
 pub use fdb::{FdbEntry, FdbVia};
 pub use link::{Counters, Link, LinkIndex, LinkKind, OperState, VxlanState};
 pub use name::{Alias, BadName, IfName, Mac, Vni};
 pub use neighbour::Neighbour;
 pub(crate) use neighbour::{read_ip, read_mac};
-pub use port::PortFlags;
 pub use route::{Family, PROTOCOL_OURS, Route, RouteFilter, RouteKind, TABLE_LOCAL, TABLE_MAIN};
 pub use route_lookup::RouteLookup;
 pub use rule::Rule;
@@ -135,8 +135,8 @@ fn ignore_errnos(
 
 /// Returns the kernel's error number in `result`, if there is one.
 fn errno_of<T>(result: &Result<T, rtnetlink::Error>) -> Option<Errno> {
-    if let Err(rtnetlink::Error::NetlinkError(refusal)) = result {
-        return Some(Errno::from_raw(refusal.raw_code().wrapping_neg()));
+    if let Err(rtnetlink::Error::NetlinkError(error)) = result {
+        return Some(Errno::from_raw(error.raw_code().wrapping_neg()));
     }
     None
 }

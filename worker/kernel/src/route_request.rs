@@ -18,10 +18,10 @@ pub(crate) fn send(request: RouteNetlinkMessage) -> io::Result<()> {
     let mut socket = Socket::new(NETLINK_ROUTE)?;
     socket.bind_auto()?;
     socket.send_to(&bytes, &SocketAddr::new(0, 0), 0)?;
-    let (answer, _) = socket.recv_from_full()?;
-    let answer = NetlinkMessage::<RouteNetlinkMessage>::deserialize(&answer)
+    let (response, _) = socket.recv_from_full()?;
+    let response = NetlinkMessage::<RouteNetlinkMessage>::deserialize(&response)
         .map_err(|cause| io::Error::new(io::ErrorKind::InvalidData, cause))?;
-    if let NetlinkPayload::Error(error) = answer.payload
+    if let NetlinkPayload::Error(error) = response.payload
         && error.code.is_some()
     {
         return Err(error.to_io());

@@ -56,8 +56,8 @@ fn request(seq: u32, family: u8) -> Vec<u8> {
 /// Receives a complete dump.
 fn receive(socket: &Socket, seq: u32, found: &mut Vec<SocketAddr>) -> io::Result<()> {
     loop {
-        let (answer, _) = socket.recv_from_full()?;
-        for message in wire::messages(&answer).filter(|message| message.seq == seq) {
+        let (response, _) = socket.recv_from_full()?;
+        for message in wire::messages(&response).filter(|message| message.seq == seq) {
             if message.kind == wire::KIND_DONE || message.kind == wire::KIND_ERROR {
                 return match message.code().unwrap_or(0) {
                     0 => Ok(()),

@@ -41,10 +41,10 @@ const ALLOWED_ADDRESS: u16 = 2;
 const ALLOWED_PREFIX: u16 = 3;
 
 /// Maximum number of peers per message, well below the 64 KiB limit of an attribute.
-const PEERS_AT_ONCE: usize = 100;
+const PEERS_PER_MESSAGE: usize = 100;
 
 /// Attempts to list peers while they keep changing.
-const LIST_TRIES: u32 = 20;
+const DUMP_ATTEMPTS: u32 = 20;
 
 /// Error while reading or changing a device.
 #[derive(Debug, thiserror::Error)]
@@ -60,7 +60,7 @@ pub enum WireguardError {
     Missing,
     /// A request could not be sent, or its response not read.
     #[error("cannot communicate with kernel WireGuard")]
-    Talk(#[source] io::Error),
+    Io(#[source] io::Error),
     /// The kernel rejected the request.
     #[error("the kernel refused to read or change WireGuard device {link}")]
     Refused {
@@ -129,11 +129,11 @@ impl Wireguard {
             netns.run_in(open).map_err(WireguardError::Namespace)?.map_err(WireguardError::Open)?;
         let mut found = None;
         let name = |wire: &mut Wire| wire.text(FAMILY_NAME, "wireguard");
-        let asked = talk(&socket, CONTROL, GET_FAMILY, wire::ACK, 1, name, |message| {
+        let result = transact(&socket, CONTROL, GET_FAMILY, wire::ACK, 1, name, |message| {
             let id = message.object().and_then(|(_, attributes)| attributes.get(FAMILY_ID));
             found = id.and_then(|id| id.try_into().ok()).map(u16::from_ne_bytes);
         });
-        match (asked.map_err(WireguardError::Talk)?, found) {
+        match (result.map_err(WireguardError::Io)?, found) {
             (None, Some(family)) => Ok(Self { socket, family, seq: 2 }),
             (Some(_), _) | (None, None) => Err(WireguardError::Missing),
         }
@@ -160,7 +160,7 @@ impl Wireguard {
     /// # Errors
     /// Fails if there is no such device.
     pub fn set_peers(&mut self, link: &IfName, peers: &[Peer<'_>]) -> Result<(), WireguardError> {
-        for some in peers.chunks(PEERS_AT_ONCE) {
+        for some in peers.chunks(PEERS_PER_MESSAGE) {
             self.change(link, |wire| {
                 wire.nest(DEVICE_PEERS, |wire| {
                     for peer in some {
@@ -181,7 +181,7 @@ impl Wireguard {
         link: &IfName,
         peers: &[[u8; KEY_LEN]],
     ) -> Result<(), WireguardError> {
-        for some in peers.chunks(PEERS_AT_ONCE) {
+        for some in peers.chunks(PEERS_PER_MESSAGE) {
             self.change(link, |wire| {
                 wire.nest(DEVICE_PEERS, |wire| {
                     for key in some {
@@ -203,7 +203,7 @@ impl Wireguard {
     pub fn peers(&mut self, link: &IfName) -> Result<Vec<PeerState>, WireguardError> {
         // Peers missing from an interrupted dump would be set up again, which drops packets in
         // flight.
-        for _ in 0..LIST_TRIES {
+        for _ in 0..DUMP_ATTEMPTS {
             if let Some(whole) = self.list_peers(link)? {
                 return Ok(whole);
             }
@@ -216,7 +216,7 @@ impl Wireguard {
         let mut known: Vec<PeerState> = Vec::new();
         let mut interrupted = false;
         let name = |wire: &mut Wire| wire.text(DEVICE_NAME, link.as_str());
-        self.ask(link, GET_DEVICE, wire::DUMP, name, |message| {
+        self.send_request(link, GET_DEVICE, wire::DUMP, name, |message| {
             interrupted |= message.flags & wire::DUMP_INTERRUPTED != 0;
             let peers =
                 message.object().and_then(|(_, attributes)| attributes.nested(DEVICE_PEERS));
@@ -245,10 +245,10 @@ impl Wireguard {
             wire.text(DEVICE_NAME, link.as_str());
             body(wire);
         };
-        self.ask(link, SET_DEVICE, wire::ACK, write, |_| {})
+        self.send_request(link, SET_DEVICE, wire::ACK, write, |_| {})
     }
 
-    fn ask(
+    fn send_request(
         &mut self,
         link: &IfName,
         command: u8,
@@ -258,8 +258,8 @@ impl Wireguard {
     ) -> Result<(), WireguardError> {
         let seq = self.seq;
         self.seq = seq.wrapping_add(1);
-        let asked = talk(&self.socket, self.family, command, flags, seq, body, each);
-        match asked.map_err(WireguardError::Talk)? {
+        let result = transact(&self.socket, self.family, command, flags, seq, body, each);
+        match result.map_err(WireguardError::Io)? {
             None => Ok(()),
             Some(source) => Err(WireguardError::Refused { link: link.clone(), source }),
         }
@@ -268,7 +268,7 @@ impl Wireguard {
 
 /// Sends one request and passes each response to `each` until the final message. Returns the errno
 /// if the kernel rejected the request.
-fn talk(
+fn transact(
     socket: &Socket,
     kind: u16,
     command: u8,
@@ -284,8 +284,8 @@ fn talk(
     request.message(header, body);
     socket.send(&request.finish().map_err(io::Error::other)?, 0)?;
     loop {
-        let (answer, _) = socket.recv_from_full()?;
-        for message in wire::messages(&answer).filter(|message| message.seq == seq) {
+        let (response, _) = socket.recv_from_full()?;
+        for message in wire::messages(&response).filter(|message| message.seq == seq) {
             if message.kind == wire::KIND_DONE || message.kind == wire::KIND_ERROR {
                 let code = message.code().unwrap_or(0);
                 if message.kind == wire::KIND_DONE {

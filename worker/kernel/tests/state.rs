@@ -6,7 +6,7 @@ mod bed;
 
 use std::error::Error;
 
-use bed::{Bed, CEILING, end, ip, mac, name, net, oracle};
+use bed::{TIMEOUT, Testbed, end, ip, mac, name, net, run_tool};
 use weft_kernel::monitor::{KernelEvent, KernelObject, Monitor};
 use weft_kernel::netlink::{
     AddressOptions, Device, Family, Neighbour, Netlink, Route, RouteFilter, RouteKind, Rule,
@@ -18,7 +18,7 @@ use weft_kernel::sysctl;
 const AT_ONCE: AddressOptions = AddressOptions { nodad: true, no_prefix_route: false };
 
 /// Creates a namespace with a veth pair in it, up and with addresses.
-async fn wired(bed: &Bed) -> (Netlink, Device) {
+async fn wired(bed: &Testbed) -> (Netlink, Device) {
     let netlink = bed.netlink("one");
     let (left, right) = netlink.ensure_veth(&end("v0"), &netlink, &end("v1")).await.unwrap();
     left.add_address(net("10.9.0.1/24"), AT_ONCE).await.unwrap();
@@ -30,7 +30,7 @@ async fn wired(bed: &Bed) -> (Netlink, Device) {
 
 #[tokio::test]
 async fn a_namespace_is_created_listed_entered_and_removed() {
-    let bed = Bed::new();
+    let bed = Testbed::new();
     let path = bed.path("one");
     assert!(!Netns::exists(&path));
     let netns = Netns::create(&path).unwrap();
@@ -60,7 +60,7 @@ async fn a_namespace_is_created_listed_entered_and_removed() {
 
 #[test]
 fn a_panic_inside_a_namespace_reaches_the_caller_outside() {
-    let bed = Bed::new();
+    let bed = Testbed::new();
     let netns = bed.netns("one");
     let before = std::fs::read_link("/proc/thread-self/ns/net").unwrap();
     let caught = std::panic::catch_unwind(|| netns.run_in(|| panic!("inside")));
@@ -76,7 +76,7 @@ fn a_netlink_connection_without_a_runtime_is_an_error() {
 
 #[tokio::test]
 async fn routes_round_trip_and_deletion_is_idempotent() {
-    let bed = Bed::new();
+    let bed = Testbed::new();
     let (netlink, device) = wired(&bed).await;
     let routes = [
         Route::to(net("10.255.3.1/32")).by(&device).source(ip("10.9.0.1")),
@@ -108,7 +108,7 @@ async fn routes_round_trip_and_deletion_is_idempotent() {
     assert_eq!(netlink.routes(&empty).await.unwrap(), []);
     let all = RouteFilter { foreign: true, link: Some(device.index()), ..Default::default() };
     assert!(netlink.routes(&all).await.unwrap().len() > 8);
-    let shown = oracle(netlink.netns(), "ip", &["route", "show"]);
+    let shown = run_tool(netlink.netns(), "ip", &["route", "show"]);
     assert!(shown.contains("10.255.3.1 dev v0 proto 87 scope link src 10.9.0.1"), "{shown}");
 
     for route in routes.iter().chain(&routes) {
@@ -119,7 +119,7 @@ async fn routes_round_trip_and_deletion_is_idempotent() {
 
 #[tokio::test]
 async fn rules_round_trip_and_deletion_is_idempotent() {
-    let bed = Bed::new();
+    let bed = Testbed::new();
     let netlink = bed.netlink("one");
     let mark = |family| Rule {
         family,
@@ -140,7 +140,7 @@ async fn rules_round_trip_and_deletion_is_idempotent() {
         netlink.add_rule(rule).await.unwrap();
     }
     assert_eq!(netlink.rules().await.unwrap(), rules);
-    let shown = oracle(netlink.netns(), "ip", &["rule", "show"]);
+    let shown = run_tool(netlink.netns(), "ip", &["rule", "show"]);
     assert!(shown.contains("from all fwmark 0x10000/0x10000 lookup 100"), "{shown}");
     for rule in rules.iter().chain(&rules) {
         netlink.delete_rule(rule).await.unwrap();
@@ -150,7 +150,7 @@ async fn rules_round_trip_and_deletion_is_idempotent() {
 
 #[tokio::test]
 async fn neighbours_and_addresses_read_back_as_they_were_written() {
-    let bed = Bed::new();
+    let bed = Testbed::new();
     let (_, device) = wired(&bed).await;
     let mac = mac("02:ff:ff:ff:ff:ff");
     for ip in [ip("169.254.255.254"), ip("fe80::ffff")] {
@@ -176,7 +176,7 @@ async fn neighbours_and_addresses_read_back_as_they_were_written() {
 
 #[tokio::test]
 async fn the_path_to_a_destination_names_source_and_link() {
-    let bed = Bed::new();
+    let bed = Testbed::new();
     let (netlink, device) = wired(&bed).await;
     for (to, source) in [("10.9.0.7", "10.9.0.1"), ("fd09::7", "fd09::1")] {
         let path = netlink.lookup_route(ip(to)).await.unwrap().unwrap();
@@ -191,7 +191,7 @@ async fn the_path_to_a_destination_names_source_and_link() {
 
 #[tokio::test]
 async fn a_link_is_renamed_moved_and_keeps_its_alias() {
-    let bed = Bed::new();
+    let bed = Testbed::new();
     let (netlink, device) = wired(&bed).await;
     let other = bed.netlink("two");
     device.set_down().await.unwrap();
@@ -208,7 +208,7 @@ async fn a_link_is_renamed_moved_and_keeps_its_alias() {
 
 #[tokio::test]
 async fn a_missing_link_is_named_with_its_namespace() {
-    let bed = Bed::new();
+    let bed = Testbed::new();
     let (netlink, device) = wired(&bed).await;
     let error = netlink.device(&name("nope")).await.unwrap_err();
     let expected = format!(
@@ -228,7 +228,7 @@ async fn a_missing_link_is_named_with_its_namespace() {
 
 #[tokio::test]
 async fn a_sysctl_is_set_in_its_namespace_only() {
-    let bed = Bed::new();
+    let bed = Testbed::new();
     let (one, two) = (bed.netns("one"), bed.netns("two"));
     let key = "net/ipv4/conf/lo/route_localnet";
     assert!(sysctl::set(&one, key, "1").unwrap());
@@ -241,10 +241,10 @@ async fn a_sysctl_is_set_in_its_namespace_only() {
 
 #[tokio::test]
 async fn a_link_change_is_reported() {
-    let bed = Bed::new();
+    let bed = Testbed::new();
     let mut monitor = Monitor::open(&bed.netns("one")).unwrap();
     let (_, device) = wired(&bed).await;
-    tokio::time::timeout(CEILING, monitor.readable()).await.unwrap();
+    tokio::time::timeout(TIMEOUT, monitor.readable()).await.unwrap();
     let link = KernelObject::Link(device.name().to_string());
     let events = monitor.take();
     let of_link = |notice: &KernelEvent| *notice == KernelEvent::Added(link.clone());

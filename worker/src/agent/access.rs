@@ -4,11 +4,11 @@
 //! connection, which never blocks the session and survives when the session moves to another
 //! manager.
 
-mod drive;
+mod relay;
 
 use crate::agent::Dial;
-use drive::drive;
 use parking_lot::Mutex;
+use relay::relay;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
@@ -44,7 +44,7 @@ pub(super) struct AccessStreams {
     dial: Dial,
     /// One connection for each manager.
     channels: Mutex<BTreeMap<SocketAddr, Channel>>,
-    places: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     open: Mutex<JoinSet<()>>,
 }
 
@@ -60,7 +60,7 @@ impl AccessStreams {
             runtime,
             dial,
             channels: Mutex::default(),
-            places: Arc::new(Semaphore::new(MAX_OPEN)),
+            permits: Arc::new(Semaphore::new(MAX_OPEN)),
             open: Mutex::default(),
         }
     }
@@ -76,9 +76,9 @@ impl AccessStreams {
         let mut channels = self.channels.lock();
         let channel = channels.entry(addr).or_insert_with(|| (self.dial)(addr));
         let (channel, runtime) = (channel.clone(), Arc::clone(&self.runtime));
-        let places = Arc::clone(&self.places);
+        let permits = Arc::clone(&self.permits);
         open.spawn(async move {
-            if let Err(status) = serve(channel, request.id, &*runtime, &places).await {
+            if let Err(status) = serve(channel, request.id, &*runtime, &permits).await {
                 debug!(manager = %addr, why = status.message(), "task access stream closed");
             }
         });
@@ -90,20 +90,20 @@ async fn serve(
     channel: Channel,
     request: u64,
     runtime: &dyn Runtime,
-    places: &Semaphore,
+    permits: &Semaphore,
 ) -> Result<(), Status> {
-    let (up, mut down) = answer(channel, request).await?;
+    let (up, mut down) = open_stream(channel, request).await?;
     let start = timeout(START_TIMEOUT, start(&mut down))
         .await
         .map_err(|_| Status::deadline_exceeded("no start message was received"))??;
-    let ending = match places.try_acquire() {
+    let ending = match permits.try_acquire() {
         Err(_) => {
             let full =
                 format!("the task's node has {MAX_OPEN} open commands and connections already");
             Some(AccessError::new(full).0)
         }
         Ok(_place) => match open(runtime, start).await {
-            Ok(program) => drive(program, &mut down, &up).await,
+            Ok(program) => relay(program, &mut down, &up).await,
             Err(AccessError(ending)) => Some(ending),
         },
     };
@@ -121,7 +121,7 @@ async fn serve(
 }
 
 /// Opens the stream for a request.
-async fn answer(
+async fn open_stream(
     channel: Channel,
     request: u64,
 ) -> Result<(mpsc::Sender<AccessFrame>, Streaming<AccessFrame>), Status> {
@@ -132,7 +132,7 @@ async fn answer(
         // The channel has free capacity.
         let _ = up.try_send(Kind::Request(request).into());
         match client.access(ReceiverStream::new(queue)).await {
-            Ok(answer) => return Ok((up, answer.into_inner())),
+            Ok(open_stream) => return Ok((up, open_stream.into_inner())),
             // The manager was closing the connection, as it does with old ones.
             Err(status) if status.code() == Code::Cancelled && attempt < ATTEMPTS => attempt += 1,
             Err(status) => return Err(status),

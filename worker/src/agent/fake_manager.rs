@@ -20,7 +20,7 @@ use weft_proto::wire::dispatcher_server::{Dispatcher, DispatcherServer};
 use weft_proto::wire::manager_message::Kind as Down;
 use weft_proto::{TaskId, wire};
 
-pub(crate) const CEILING: Duration = Duration::from_secs(30);
+pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 type DownSender = mpsc::Sender<Result<wire::ManagerMessage, Status>>;
 
@@ -96,7 +96,7 @@ impl FakeManager {
     }
 
     pub(crate) async fn session(&mut self) -> ManagerSession {
-        let session = timeout(CEILING, self.sessions.recv()).await;
+        let session = timeout(TEST_TIMEOUT, self.sessions.recv()).await;
         session.expect("a session in time").expect("a session")
     }
 }
@@ -110,7 +110,7 @@ impl Drop for FakeManager {
 impl ManagerSession {
     pub(crate) async fn next(&mut self) -> Up {
         let message =
-            timeout(CEILING, self.up.message()).await.expect("a message in time").unwrap();
+            timeout(TEST_TIMEOUT, self.up.message()).await.expect("a message in time").unwrap();
         message.expect("a message").kind.unwrap()
     }
 
@@ -121,16 +121,16 @@ impl ManagerSession {
     }
 
     /// Expects the agent to close the session gracefully.
-    pub(crate) async fn farewell(mut self) {
+    pub(crate) async fn expect_close(mut self) {
         let end = async {
             while let Some(message) = self.up.message().await.expect("no broken connection") {
                 drop(message);
             }
         };
-        timeout(CEILING, end).await.expect("a graceful close in time");
+        timeout(TEST_TIMEOUT, end).await.expect("a graceful close in time");
     }
 
-    pub(crate) async fn say(&self, kind: Down) {
+    pub(crate) async fn send_down(&self, kind: Down) {
         let message = wire::ManagerMessage { kind: Some(kind) };
         self.down.send(Ok(message)).await.unwrap();
     }
@@ -144,7 +144,7 @@ impl ManagerSession {
             panic!("hello comes first");
         };
         assert_eq!(hello.data_addr, "192.0.2.7");
-        self.say(Down::Welcome(wire::Welcome {
+        self.send_down(Down::Welcome(wire::Welcome {
             heartbeat_period_ms: 100,
             manager_addrs: Vec::new(),
         }))
@@ -153,15 +153,15 @@ impl ManagerSession {
 
     pub(crate) async fn snapshot(&self, revision: u64, tasks: impl IntoIterator<Item = Task>) {
         let step = desired(revision, tasks).to_snapshot();
-        self.say(Down::Assignments((&step).into())).await;
+        self.send_down(Down::Assignments((&step).into())).await;
     }
 
     pub(crate) async fn delta(&self, revision: u64, upserts: impl IntoIterator<Item = Task>) {
         let step = Assignments { snapshot: false, ..desired(revision, upserts).to_snapshot() };
-        self.say(Down::Assignments((&step).into())).await;
+        self.send_down(Down::Assignments((&step).into())).await;
     }
 
-    pub(crate) async fn told(&mut self, wanted: TaskId, state: TaskState) {
+    pub(crate) async fn reported(&mut self, wanted: TaskId, state: TaskState) {
         loop {
             if let Up::Status(report) = self.next().await {
                 let found = report.tasks.iter().any(|task| {

@@ -28,8 +28,8 @@ const MESSAGE_BYTES: usize = 1 << 20;
 const MAX_CREDIT: usize = 1024;
 /// How long a line is held back for earlier lines of other tasks: briefly when following, to keep
 /// latency low, and longer for stored logs, to allow for a slow disk.
-const LIVE: Duration = Duration::from_millis(50);
-const STORED: Duration = Duration::from_secs(10);
+const FOLLOW_REORDER_DELAY: Duration = Duration::from_millis(50);
+const STORED_REORDER_DELAY: Duration = Duration::from_secs(10);
 
 type LogOutput = stream::BoxStream<'static, wire::LogLine>;
 
@@ -172,7 +172,7 @@ async fn read(
             }
         }
     }
-    in_order(all, if query.follow { LIVE } else { STORED })
+    in_order(all, if query.follow { FOLLOW_REORDER_DELAY } else { STORED_REORDER_DELAY })
 }
 
 /// Keeps the lines written up to `until_ms`, then applies `tail` to them.

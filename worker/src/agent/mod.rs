@@ -6,24 +6,24 @@
 //! [`Renewal`], which renews the node's certificate.
 
 mod access;
+mod certificate_renewal;
 #[cfg(test)]
 pub(crate) mod fake_manager;
 mod logs;
-mod managers;
+mod manager_selection;
 mod node_role;
 mod outbox;
 mod persist;
-mod renew;
 mod revision_check;
 mod session;
 mod session_loop;
 mod trace;
 
-pub use managers::Managers;
+pub use certificate_renewal::Renewal;
+pub use manager_selection::Managers;
 pub use node_role::{Membership, NodeAssignment};
 pub use outbox::{Outbox, keep_outbox};
 pub use persist::persist_assignments;
-pub use renew::Renewal;
 pub use revision_check::{RevisionCheck, check_revision};
 pub use session_loop::{Agent, CertificateValidity, Dial, Hello};
 pub use trace::{NodeSnapshot, Tracer};

@@ -16,7 +16,7 @@ const DEBOUNCE: Duration = Duration::from_millis(100);
 const RETRY: Duration = Duration::from_secs(2);
 /// Minimum interval between writes that only change the revision. The revision advances with every
 /// change in the cluster, and the disk is often shared with a manager's Raft log.
-const REVISION_ALONE: Duration = Duration::from_secs(30);
+const REVISION_ONLY_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Saves every change of `desired`, and a last time at `shutdown`. `saved` is the state already on
 /// disk, with revision 0 if there is none.
@@ -44,7 +44,7 @@ pub async fn persist_assignments(
             () = tokio::time::sleep(pause) => {}
         }
         let now = Arc::clone(&desired.borrow_and_update());
-        if now.is_like(&saved) && written.elapsed() < REVISION_ALONE {
+        if now.is_like(&saved) && written.elapsed() < REVISION_ONLY_INTERVAL {
             trouble = None;
             continue;
         }

@@ -1,8 +1,8 @@
 //! Runs one session with one manager: heartbeats, assignments, status reports, logs and traces.
 
 use crate::agent::access::AccessStreams;
+use crate::agent::certificate_renewal::learn;
 use crate::agent::logs::LogSubscriptions;
-use crate::agent::renew::learn;
 use crate::agent::trace::RunningTraces;
 use crate::agent::{Agent, NodeAssignment, Outbox, RevisionCheck, check_revision, status_message};
 use crate::describe::{ipv4_nets, ipv6_addrs};
@@ -48,7 +48,7 @@ const RESEND_INTERVAL: Duration = Duration::from_secs(2);
 /// Capacity of the outgoing message queue.
 const QUEUE: usize = 64;
 /// Maximum number of tasks in one status message.
-const REPORTS: usize = 500;
+const REPORTS_PER_MESSAGE: usize = 500;
 /// Maximum size of a message from a manager, in bytes: a snapshot for a node with thousands of
 /// endpoints.
 const MAX_MESSAGE: usize = 64 << 20;
@@ -247,7 +247,7 @@ impl<'a> Session<'a> {
                 Ok(()) = ipv4_only.changed() => send(&up, self.hello()).await?,
                 Ok(()) = containers.changed() => send(&up, self.hello()).await?,
                 Ok(()) = volumes.changed() => send(&up, self.hello()).await?,
-                Ok(()) = image_questions.changed() => ask_about_images(&up, &mut image_questions).await?,
+                Ok(()) = image_questions.changed() => send_image_query(&up, &mut image_questions).await?,
                 Ok(()) = node_certificate.changed() => send(&up, certificate(&mut node_certificate)).await?,
                 _ = resend.tick() => {
                     self.sent.clear();
@@ -458,7 +458,7 @@ impl<'a> Session<'a> {
                 status: Some(status.into()),
             })
             .collect();
-        for some in tasks.chunks(REPORTS) {
+        for some in tasks.chunks(REPORTS_PER_MESSAGE) {
             let report = wire::StatusReport {
                 tasks: some.to_vec(),
                 sent_at_ms: self.agent.clock.timestamp().as_millis(),
@@ -491,7 +491,7 @@ async fn welcome(down: &mut Streaming<wire::ManagerMessage>) -> Result<wire::Wel
 }
 
 /// Sends the latest query about unused images, if any.
-async fn ask_about_images(
+async fn send_image_query(
     up: &mpsc::Sender<wire::AgentMessage>,
     questions: &mut watch::Receiver<ImageQuestion>,
 ) -> Result<(), SessionEnd> {

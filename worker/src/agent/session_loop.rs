@@ -43,7 +43,7 @@ const REOPEN_FRACTION: u32 = 4;
 /// Minimum time between reopening sessions, also after a failed attempt: what an agent reports in a
 /// session must be committed before the next one begins, even on a busy machine. Only certificates
 /// that live for seconds, as in tests, come near it.
-const REOPEN_PAUSE: Duration = Duration::from_secs(3);
+const REOPEN_INTERVAL_MIN: Duration = Duration::from_secs(3);
 
 /// Opens channels to managers: `weft_pki::channel` with the node's credentials, or a test double.
 pub type Dial = Arc<dyn Fn(SocketAddr) -> Channel + Send + Sync>;
@@ -186,7 +186,7 @@ impl Agent {
             let to = tokio::select! {
                 past = &mut present => return past,
                 () = sleep_until(reopen_at) => {
-                    reopen_at = Instant::now() + REOPEN_PAUSE;
+                    reopen_at = Instant::now() + REOPEN_INTERVAL_MIN;
                     // No manager accepts a session with an expired certificate.
                     if (self.certificate_validity)().is_zero() {
                         continue;
@@ -237,7 +237,7 @@ impl Agent {
     /// Returns when to reopen a session that begins now.
     fn reopen_at(&self, rng: &mut impl Rng) -> Instant {
         let part = (self.certificate_validity)() / REOPEN_FRACTION;
-        Instant::now() + part.mul_f64(rng.random_range(0.5..0.9)).max(REOPEN_PAUSE)
+        Instant::now() + part.mul_f64(rng.random_range(0.5..0.9)).max(REOPEN_INTERVAL_MIN)
     }
 
     async fn run_session(

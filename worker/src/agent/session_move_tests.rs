@@ -15,7 +15,7 @@ async fn a_move_opens_the_new_session_before_closing_the_old_one() {
     old.welcome().await;
     old.snapshot(10, [task(1)]).await;
     node.reaches(10).await;
-    old.say(move_to(&two)).await;
+    old.send_down(move_to(&two)).await;
 
     let mut new = two.session().await;
     new.welcome().await;
@@ -26,7 +26,7 @@ async fn a_move_opens_the_new_session_before_closing_the_old_one() {
     assert!(!old.is_over().await, "it is held until the other one is");
     new.delta(12, [task(1), task(2), task(3)]).await;
     assert_eq!(node.reaches(12).await.tasks.len(), 3);
-    old.farewell().await;
+    old.expect_close().await;
     new.delta(13, [task(4)]).await;
     assert_eq!(node.reaches(13).await.tasks.len(), 4);
 }
@@ -42,13 +42,13 @@ async fn a_move_that_fails_leaves_the_session_where_it_is() {
     node.reaches(3).await;
     let order = move_to(&gone);
     drop(gone);
-    session.say(order).await;
+    session.send_down(order).await;
     let mut two = FakeManager::start().await;
     session.delta(4, []).await;
     node.reaches(4).await;
     // The new session can be moved as well.
     let mut new = loop {
-        session.say(move_to(&two)).await;
+        session.send_down(move_to(&two)).await;
         let new = timeout(Duration::from_millis(500), two.session()).await;
         if let Ok(new) = new {
             break new;
@@ -57,7 +57,7 @@ async fn a_move_that_fails_leaves_the_session_where_it_is() {
     new.welcome().await;
     new.snapshot(5, []).await;
     node.reaches(5).await;
-    session.farewell().await;
+    session.expect_close().await;
 }
 
 #[tokio::test]
@@ -75,7 +75,7 @@ async fn a_session_is_reopened_with_the_same_manager_before_its_certificates_exp
         assert!(!old.is_over().await, "it is held until the other one is");
         new.snapshot(revision, [task(1)]).await;
         node.reaches(revision).await;
-        old.farewell().await;
+        old.expect_close().await;
         old = new;
     }
     // A failed handover leaves the current session as it is, and is retried.
@@ -87,7 +87,7 @@ async fn a_session_is_reopened_with_the_same_manager_before_its_certificates_exp
     new.welcome().await;
     new.snapshot(8, [task(1), task(2)]).await;
     node.reaches(8).await;
-    old.farewell().await;
+    old.expect_close().await;
 }
 
 #[tokio::test]
@@ -108,15 +108,15 @@ async fn keys_received_during_a_handover_are_kept() {
     };
     let mut old = one.session().await;
     old.welcome().await;
-    old.say(tell(10, true, 1)).await;
+    old.send_down(tell(10, true, 1)).await;
     node.reaches(10).await;
     assert_eq!(node.keys.borrow().epochs.newest, 1);
-    old.say(move_to(&two)).await;
+    old.send_down(move_to(&two)).await;
     let mut new = two.session().await;
     new.welcome().await;
-    new.say(tell(9, true, 1)).await;
+    new.send_down(tell(9, true, 1)).await;
     // Sent before the new session is authoritative, and not repeated by a later delta.
-    new.say(tell(9, false, 2)).await;
+    new.send_down(tell(9, false, 2)).await;
     new.delta(12, [task(1)]).await;
     node.reaches(12).await;
     assert_eq!(node.keys.borrow().epochs.newest, 2);

@@ -1,5 +1,5 @@
 use super::*;
-use crate::agent::fake_manager::{CEILING, FakeManager, ManagerSession};
+use crate::agent::fake_manager::{FakeManager, ManagerSession, TEST_TIMEOUT};
 use crate::agent::{Hello, Managers, Membership, NodeSnapshot, Tracer};
 use crate::desired::Desired;
 use crate::fixture::{desired, node_id, status, task, task_id, tunnel_key};
@@ -45,9 +45,9 @@ fn certificate(n: u8) -> NodeCertificate {
 
 /// A clock that stands still.
 #[derive(Debug)]
-struct Stopped;
+struct FrozenClock;
 
-impl Clock for Stopped {
+impl Clock for FrozenClock {
     fn now(&self) -> SystemTime {
         UNIX_EPOCH + Duration::from_secs(5)
     }
@@ -128,7 +128,7 @@ impl Node {
             sessions: OpenCount::default(),
             runtime: runtime.clone(),
             tracer: Arc::new(FakeTracer),
-            clock: Arc::new(Stopped),
+            clock: Arc::new(FrozenClock),
             seed: 1,
         };
         let end = CancellationToken::new();
@@ -148,7 +148,7 @@ impl Node {
 
     async fn reaches(&mut self, revision: u64) -> Arc<Desired> {
         let reached = self.desired.wait_for(|desired| desired.revision == revision);
-        let reached = timeout(CEILING, reached).await.expect("in time");
+        let reached = timeout(TEST_TIMEOUT, reached).await.expect("in time");
         Arc::clone(&reached.unwrap())
     }
 }
@@ -200,9 +200,9 @@ async fn keys_are_held_acknowledged_in_every_session_and_never_saved() {
     let node = Node::start(None, vec![manager.addr]);
     let mut session = manager.session().await;
     session.welcome().await;
-    session.say(Down::Assignments((&keys(true, 1, 1)).into())).await;
+    session.send_down(Down::Assignments((&keys(true, 1, 1)).into())).await;
     assert_eq!(held(&mut session).await, 1);
-    session.say(Down::Assignments((&keys(false, 1, 2)).into())).await;
+    session.send_down(Down::Assignments((&keys(false, 1, 2)).into())).await;
     assert_eq!(held(&mut session).await, 2);
     let table = Arc::clone(&node.keys.borrow());
     assert_eq!(table.epochs.active, 1);
@@ -214,7 +214,7 @@ async fn keys_are_held_acknowledged_in_every_session_and_never_saved() {
     drop(session);
     let mut session = manager.session().await;
     session.welcome().await;
-    session.say(Down::Assignments((&keys(true, 1, 2)).into())).await;
+    session.send_down(Down::Assignments((&keys(true, 1, 2)).into())).await;
     assert_eq!(held(&mut session).await, 2, "the new session knows nothing");
 }
 
@@ -266,7 +266,7 @@ async fn the_agent_fails_over_and_resends_its_reports() {
     node.reaches(3).await;
     let report = Outbox::from([(task_id(1), status(TaskState::Running))]);
     node.outbox.send_replace(report);
-    session.told(task_id(1), TaskState::Running).await;
+    session.reported(task_id(1), TaskState::Running).await;
 
     drop((one, session));
     let died = Instant::now();
@@ -274,7 +274,7 @@ async fn the_agent_fails_over_and_resends_its_reports() {
     assert!(died.elapsed() < Duration::from_secs(1), "{:?}", died.elapsed());
     session.welcome().await;
     session.snapshot(4, [task(1)]).await;
-    session.told(task_id(1), TaskState::Running).await;
+    session.reported(task_id(1), TaskState::Running).await;
     assert_eq!(node.reaches(4).await.tasks.len(), 1);
 }
 
@@ -345,9 +345,9 @@ async fn role_and_removal_are_published_but_other_rejections_are_not() {
         role: wire::NodeRole::Manager.into(),
         raft_id: 3,
     };
-    session.say(Down::Standing(standing)).await;
+    session.send_down(Down::Standing(standing)).await;
     let member = Membership::Member(NodeAssignment::read(standing).unwrap());
-    let heard = timeout(CEILING, membership.wait_for(|told| *told == member)).await;
+    let heard = timeout(TEST_TIMEOUT, membership.wait_for(|reported| *reported == member)).await;
     heard.unwrap().unwrap();
 
     session.refuse(tonic::Status::permission_denied("not now")).await;
@@ -355,7 +355,7 @@ async fn role_and_removal_are_published_but_other_rejections_are_not() {
     assert_eq!(*node.membership.borrow(), member);
     session.refuse(weft_pki::removed_status("gone")).await;
     let removed = Membership::Removed("gone".to_owned());
-    let heard = timeout(CEILING, membership.wait_for(|told| *told == removed)).await;
+    let heard = timeout(TEST_TIMEOUT, membership.wait_for(|reported| *reported == removed)).await;
     heard.unwrap().unwrap();
 }
 
@@ -381,7 +381,7 @@ async fn the_agent_learns_manager_addresses_from_a_manager() {
     session.welcome().await;
     let mut known = desired(3, []);
     known.managers = vec![one.addr, two.addr];
-    session.say(Down::Assignments((&known.to_snapshot()).into())).await;
+    session.send_down(Down::Assignments((&known.to_snapshot()).into())).await;
     node.reaches(3).await;
     drop((one, session));
     two.session().await;
@@ -406,7 +406,7 @@ async fn task_logs_are_sent_to_the_subscriber() {
     node.reaches(1).await;
     let task_ids = vec![task_id(1).to_string(), task_id(2).to_string()];
     session
-        .say(Down::LogRequest(wire::LogRequest {
+        .send_down(Down::LogRequest(wire::LogRequest {
             subscription: 7,
             task_ids,
             follow: false,
@@ -461,16 +461,16 @@ async fn logs_are_ordered_by_time_and_flow_controlled() {
         })
     };
     let times = |chunk: &wire::LogChunk| chunk.lines.iter().map(|line| line.at_ms).collect();
-    session.say(request(7, 0, 0)).await;
+    session.send_down(request(7, 0, 0)).await;
     let first: Vec<i64> = times(&session.logs().await);
     assert_eq!(first, (3..103).collect::<Vec<_>>());
     // The rest waits for credit, and does not block other requests.
-    session.say(request(8, 50, 2)).await;
+    session.send_down(request(8, 50, 2)).await;
     let last: Vec<i64> = times(&session.logs().await);
     assert_eq!(last, [47, 48, 49, 50]);
     assert!(session.logs().await.end);
     let credit = wire::LogCredit { subscription: 7, chunks: 1 };
-    session.say(Down::LogCredit(credit)).await;
+    session.send_down(Down::LogCredit(credit)).await;
     let rest: Vec<i64> = times(&session.logs().await);
     assert_eq!(rest, (103..203).collect::<Vec<_>>());
     assert!(session.logs().await.end);
@@ -487,8 +487,8 @@ async fn a_connection_is_traced_on_request() {
     let order = ConnectionQuery { task: task_id(1), name: "web".to_owned(), port: None };
     // An invalid request does not end the session.
     let nonsense = wire::TraceRequest::default();
-    session.say(Down::Trace(nonsense)).await;
-    session.say(Down::Trace(order.with_id(3))).await;
+    session.send_down(Down::Trace(nonsense)).await;
+    session.send_down(Down::Trace(order.with_id(3))).await;
     let report = loop {
         if let Up::Trace(report) = session.next().await {
             break report;
@@ -500,7 +500,7 @@ async fn a_connection_is_traced_on_request() {
     assert_eq!(trace.answer, NameAnswer::Failed("web".to_owned()));
 
     let order = PortQuery { protocol: Protocol::Tcp, port: 8080, called: true };
-    session.say(Down::Trace(order.with_id(4))).await;
+    session.send_down(Down::Trace(order.with_id(4))).await;
     let report = loop {
         if let Up::Trace(report) = session.next().await {
             break report;
@@ -529,7 +529,7 @@ async fn the_manager_reports_which_images_to_keep() {
     let needed = vec!["web:1".to_owned()];
     let number = question.number;
     let answer = wire::ImageAnswer { number, needed };
-    session.say(Down::ImageAnswer(answer)).await;
+    session.send_down(Down::ImageAnswer(answer)).await;
     let mut answers = node.images.answer.subscribe();
     let answer = answers.wait_for(|answer| answer.number == 1).await;
     assert_eq!(answer.unwrap().needed, ["web:1".to_owned()].into());

@@ -13,11 +13,11 @@ async fn volume_removals_from_an_earlier_manager_are_discarded() {
     };
     let volumes = vec![removal];
     let wanted = Down::VolumeRemovals(wire::VolumeRemovals { volumes });
-    session.say(wanted).await;
+    session.send_down(wanted).await;
     let told = removals.wait_for(Option::is_some);
-    timeout(CEILING, told).await.unwrap().unwrap();
+    timeout(TEST_TIMEOUT, told).await.unwrap().unwrap();
     drop(session);
     manager.session().await.welcome().await;
     let forgotten = removals.wait_for(Option::is_none);
-    timeout(CEILING, forgotten).await.unwrap().unwrap();
+    timeout(TEST_TIMEOUT, forgotten).await.unwrap().unwrap();
 }

@@ -15,7 +15,7 @@ use weft_proto::wire::agent_message::Kind;
 
 /// Maximum number of concurrent traces per session. A user runs one; a faulty manager must not make
 /// this node scan the network.
-const AT_ONCE: usize = 8;
+const MAX_CONCURRENT_TRACES: usize = 8;
 
 /// The node's state at the time of a trace.
 #[derive(Clone, Debug, Default)]
@@ -57,7 +57,7 @@ impl RunningTraces {
         while self.running.try_join_next().is_some() {}
         let id = request.id;
         let question = match TraceQuery::try_from(request) {
-            Ok(question) if self.running.len() < AT_ONCE => question,
+            Ok(question) if self.running.len() < MAX_CONCURRENT_TRACES => question,
             Ok(_) => return warn!("trace request rejected: too many traces are running"),
             Err(error) => return warn!(%error, "invalid trace request"),
         };

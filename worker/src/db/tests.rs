@@ -196,7 +196,7 @@ fn the_legacy_format_is_read_and_then_replaced() {
     assert!(tar.status().unwrap().success());
     let key = fs::read_to_string(dir.path().join("agent.key")).unwrap();
     let db = Db::new(dir.path()).sealed_with(LocalKey::parse(&key));
-    assert!(fs::read(db.file()).unwrap().starts_with(&released::SEALED));
+    assert!(fs::read(db.file()).unwrap().starts_with(&legacy_format::SEALED));
     let mut known = db.load().unwrap().unwrap();
     let services = known.tasks.values().map(|task| task.service_name.to_string());
     assert!(services.collect::<Vec<_>>().contains(&"cache".to_owned()));
@@ -213,7 +213,7 @@ fn the_plain_legacy_format_is_read_and_corruption_is_detected() {
     save(&db, &desired(1, []));
     let message = encode(desired(7, [task(1)]).to_snapshot());
     let checksum = crc32c::crc32c(&message).to_le_bytes();
-    let file = [&released::PLAIN, &checksum[..], &message].concat();
+    let file = [&legacy_format::PLAIN, &checksum[..], &message].concat();
     put(&db, &file);
     assert_eq!(db.load().unwrap(), Some(desired(7, [task(1)])));
     for at in 0..file.len() {

@@ -45,7 +45,7 @@ pub fn listeners(
 
 /// Reasons why a node is not ready.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unready {
+pub enum NotReady {
     /// The data plane is not programmed yet.
     #[error("its networks are not programmed yet")]
     Starting,
@@ -62,14 +62,14 @@ impl Health {
     ///
     /// # Errors
     /// Fails if the node is not ready, for the returned reason.
-    pub fn ready(&self) -> Result<(), Unready> {
+    pub fn ready(&self) -> Result<(), NotReady> {
         match &*self.membership.borrow() {
-            Membership::Removed(_) => return Err(Unready::Removed),
-            Membership::Member(standing) if standing.drained => return Err(Unready::Drained),
+            Membership::Removed(_) => return Err(NotReady::Removed),
+            Membership::Member(standing) if standing.drained => return Err(NotReady::Drained),
             Membership::Member(_) | Membership::Unknown => {}
         }
         if *self.applied.borrow() == 0 {
-            return Err(Unready::Starting);
+            return Err(NotReady::Starting);
         }
         Ok(())
     }

@@ -56,7 +56,9 @@ async fn bind(addr: SocketAddr) -> TcpListener {
     loop {
         match TcpListener::bind(addr).await {
             Ok(listener) => return listener,
-            Err(error) if said => tracing::debug!(%addr, %error, "still cannot listen for /healthz"),
+            Err(error) if said => {
+                tracing::debug!(%addr, %error, "still cannot listen for /healthz")
+            }
             Err(error) => {
                 said = true;
                 warn!(
@@ -72,14 +74,14 @@ async fn bind(addr: SocketAddr) -> TcpListener {
 
 /// Accepts connections for as long as it is polled. Dropping it closes open ones.
 async fn accept(listener: &TcpListener, pages: &Pages) {
-    let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     let mut open = tokio::task::JoinSet::new();
     loop {
         while open.try_join_next().is_some() {}
         match listener.accept().await {
             Ok((stream, _)) => {
                 // Over the limit the connection is closed immediately: a load balancer retries.
-                let Ok(place) = Arc::clone(&places).try_acquire_owned() else {
+                let Ok(permit) = Arc::clone(&permits).try_acquire_owned() else {
                     continue;
                 };
                 let pages = pages.clone();
@@ -87,7 +89,7 @@ async fn accept(listener: &TcpListener, pages: &Pages) {
                     let _ =
                         tokio::time::timeout(CONNECTION_MAX_AGE, serve_connection(stream, pages))
                             .await;
-                    drop(place);
+                    drop(permit);
                 });
             }
             Err(error) => {

@@ -34,10 +34,10 @@ fn a_node_is_ready_when_its_networks_are_programmed_and_it_is_not_drained() {
     let ready = |applied, membership| health(applied, membership).ready();
     assert_eq!(ready(7, member(false)), Ok(()));
     assert_eq!(ready(7, Membership::Unknown), Ok(()), "no manager is needed");
-    assert_eq!(ready(0, member(false)), Err(Unready::Starting));
-    assert_eq!(ready(7, member(true)), Err(Unready::Drained));
+    assert_eq!(ready(0, member(false)), Err(NotReady::Starting));
+    assert_eq!(ready(7, member(true)), Err(NotReady::Drained));
     let removed = Membership::Removed("gone".to_owned());
-    assert_eq!(ready(7, removed), Err(Unready::Removed));
+    assert_eq!(ready(7, removed), Err(NotReady::Removed));
 }
 
 #[tokio::test]

@@ -8,10 +8,10 @@
 //!
 //! The node reports a revision as applied once both its kernel and its router have applied it.
 
-mod applied;
+mod applied_revision;
 mod assignments;
+mod control_socket;
 mod error;
-mod link;
 mod problems;
 mod process;
 mod progress;
@@ -42,7 +42,7 @@ use weft_runtime::companion::CompanionConfig;
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(10);
 /// A router that ran for this long resets the backoff.
-const STEADY: Duration = Duration::from_secs(30);
+const BACKOFF_RESET: Duration = Duration::from_secs(30);
 
 /// Returns the directory of the process below the daemon's runtime directory.
 pub fn dir_below(run_dir: &Path) -> PathBuf {
@@ -60,15 +60,17 @@ pub fn run(
     shutdown: CancellationToken,
 ) -> impl Future<Output = ()> + Send {
     let progress = watch::Sender::new(None);
-    let combined = applied::combine(kernel, desired.clone(), progress.subscribe(), applied);
+    let combined =
+        applied_revision::combine(kernel, desired.clone(), progress.subscribe(), applied);
     // Read it now, before a manager can send an update.
     let loaded = Arc::clone(&desired.borrow());
-    let keeper = Keeper { desired, peers, loaded, process: RouterProcess::new(config), progress };
+    let supervisor =
+        Supervisor { desired, peers, loaded, process: RouterProcess::new(config), progress };
     async move {
         let work = async {
             tokio::select! {
                 () = combined => {}
-                () = keeper.work() => {}
+                () = supervisor.work() => {}
             }
         };
         shutdown.run_until_cancelled(work).await;
@@ -76,7 +78,7 @@ pub fn run(
 }
 
 /// Keeps the router process in sync with the desired state.
-struct Keeper {
+struct Supervisor {
     desired: watch::Receiver<Arc<Desired>>,
     /// Tasks on unresponsive nodes get no new requests.
     peers: watch::Receiver<PeerHealth>,
@@ -87,16 +89,16 @@ struct Keeper {
     progress: watch::Sender<Option<Progress>>,
 }
 
-impl Keeper {
+impl Supervisor {
     async fn work(mut self) {
         let mut failures = 0;
         // An earlier daemon may have left a process that is no longer needed.
-        let mut looked = false;
+        let mut checked = false;
         loop {
             let known = self.desired.borrow_and_update().revision > 0;
             let needed = self.desired.borrow().http_ports().is_some();
-            let left = !needed && known && !looked && self.process.connect().await.is_some();
-            looked |= known;
+            let left = !needed && known && !checked && self.process.connect().await.is_some();
+            checked |= known;
             if !needed && !left {
                 self.progress.send_replace(None);
                 if self.desired.changed().await.is_err() {
@@ -109,7 +111,7 @@ impl Keeper {
                 failures = 0;
                 continue;
             };
-            if begun.elapsed() >= STEADY {
+            if begun.elapsed() >= BACKOFF_RESET {
                 failures = 0;
             }
             let pause = backoff(failures);
@@ -117,7 +119,7 @@ impl Keeper {
             let lost = Instant::now();
             self.progress.send_modify(|progress| {
                 let progress = progress.get_or_insert_with(|| Progress::begin(lost));
-                progress.lose(lost);
+                progress.record_exit(lost);
             });
             warn!(
                 reason = error_chain(&error),

@@ -130,9 +130,9 @@ mod tests {
             backends: vec![],
         };
         desired.published.insert((Protocol::Tcp, 80), published);
-        let said = problems(&report(80, ""), &desired);
-        let said: Vec<_> = said.iter().map(String::as_str).collect();
+        let stderr = problems(&report(80, ""), &desired);
+        let stderr: Vec<_> = stderr.iter().map(String::as_str).collect();
         let expected = "HTTP routes are not served on port 80: service traefik publishes it";
-        assert_eq!(said, [expected]);
+        assert_eq!(stderr, [expected]);
     }
 }

@@ -25,10 +25,10 @@ pub const ENVIRONMENT: [(&str, &str); 1] = [("_RJEM_MALLOC_CONF", "tcache_nslots
 const SOCKET: &str = "control.sock";
 
 /// Interval and maximum number of checks whether a new process is ready.
-const READY_PAUSE: Duration = Duration::from_millis(5);
+const READY_POLL_INTERVAL: Duration = Duration::from_millis(5);
 const READY_ATTEMPTS: u32 = 2000;
 /// Timeout for a process to exit after SIGTERM, and again after SIGKILL.
-const END_TIMEOUT: Duration = Duration::from_secs(3);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Timeout for the exit status of a process that has closed its connection.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -89,7 +89,7 @@ impl RouterProcess {
             if matches!(ended, Some(Ok(Some(_)) | Err(_))) {
                 return Err(self.ended().await);
             }
-            sleep(READY_PAUSE).await;
+            sleep(READY_POLL_INTERVAL).await;
         }
         if let Some(mut child) = self.child.take() {
             // An error means that it has just exited.
@@ -113,12 +113,12 @@ impl RouterProcess {
             }
             None => None,
         };
-        let said = self.config.last_words();
-        RouterError::Ended(match (status, said.as_str()) {
+        let stderr = self.config.last_words();
+        RouterError::Ended(match (status, stderr.as_str()) {
             (Some(status), "") => status.to_string(),
-            (Some(status), said) => format!("{status}: {said}"),
+            (Some(status), stderr) => format!("{status}: {stderr}"),
             (None, "") => "no error output".to_owned(),
-            (None, said) => said.to_owned(),
+            (None, stderr) => stderr.to_owned(),
         })
     }
 }
@@ -127,7 +127,7 @@ impl RouterProcess {
 pub(super) async fn end(process: &Process) -> io::Result<()> {
     for signal in [Signal::TERM, Signal::KILL] {
         let ended = process.try_clone()?.ended();
-        if !process.signal(signal)? || timeout(END_TIMEOUT, ended).await.is_ok() {
+        if !process.signal(signal)? || timeout(EXIT_TIMEOUT, ended).await.is_ok() {
             break;
         }
     }

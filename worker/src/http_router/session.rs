@@ -1,12 +1,12 @@
 //! Supervises one router process, from its start or adoption until it exits.
 
 use super::assignments::delta;
-use super::link::{Reports, send};
 use super::problems::Problems;
 use super::process::Link;
-use super::progress::{DRAIN, Progress};
-use super::{Keeper, RouterError, process};
+use super::progress::{DRAIN_TIMEOUT, Progress};
+use super::{RouterError, Supervisor, process};
 use crate::desired::Desired;
+use crate::http_router::control_socket::{Reports, send};
 use crate::network::peers::{PeerHealth, eject};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -20,10 +20,10 @@ use tracing::{info, warn};
 use weft_proto::NodeId;
 use weft_proto::error_chain::error_chain;
 
-type Desires = watch::Receiver<Arc<Desired>>;
-type Progresses = watch::Sender<Option<Progress>>;
+type DesiredReceiver = watch::Receiver<Arc<Desired>>;
+type ProgressSender = watch::Sender<Option<Progress>>;
 
-impl Keeper {
+impl Supervisor {
     /// Keeps a process in sync with the desired state until the node has no routes, then stops it.
     ///
     /// # Errors
@@ -45,7 +45,7 @@ impl Keeper {
         let (read, write) = link.stream.into_split();
         let mut problems = Problems::new(self.process.dir());
         let outcome = tokio::select! {
-            told = tell(self.desired.clone(), self.peers.clone(), &self.progress, write) => told,
+            told = send_updates(self.desired.clone(), self.peers.clone(), &self.progress, write) => told,
             ended = listen(Reports::new(read), &self.desired, &self.progress, &mut problems) => Err(ended),
             () = hang(self.progress.subscribe()) => Err(RouterError::Stuck("has not responded for too long")),
         };
@@ -113,7 +113,7 @@ impl Keeper {
 }
 
 /// Waits until the desired state differs from the one loaded at startup.
-async fn known(mut desired: Desires, loaded: &Arc<Desired>) {
+async fn known(mut desired: DesiredReceiver, loaded: &Arc<Desired>) {
     let known = |now: &Arc<Desired>| !Arc::ptr_eq(now, loaded);
     if desired.wait_for(known).await.is_err() {
         pending().await
@@ -122,10 +122,10 @@ async fn known(mut desired: Desires, loaded: &Arc<Desired>) {
 
 /// Sends the desired state and every change to the process. Returns when there are no routes and
 /// the last requests have finished.
-async fn tell(
-    mut desired: Desires,
+async fn send_updates(
+    mut desired: DesiredReceiver,
     mut peers: watch::Receiver<PeerHealth>,
-    progress: &Progresses,
+    progress: &ProgressSender,
     mut to: OwnedWriteHalf,
 ) -> Result<(), RouterError> {
     let mut told: Option<Arc<Desired>> = None;
@@ -148,7 +148,7 @@ async fn tell(
         let news = step.snapshot || !step.upserts.is_empty() || !step.removals.is_empty();
         progress.send_modify(|progress| {
             if let Some(progress) = progress {
-                progress.see(now.revision, news.then(Instant::now));
+                progress.record_revision(now.revision, news.then(Instant::now));
             }
         });
         if news {
@@ -158,7 +158,7 @@ async fn tell(
             let mut progress = progress.subscribe();
             let settled = |now: &Option<Progress>| now.as_ref().is_none_or(Progress::is_settled);
             // Requests that take longer are aborted, like those to a stopping task.
-            drop(timeout(DRAIN, progress.wait_for(settled)).await);
+            drop(timeout(DRAIN_TIMEOUT, progress.wait_for(settled)).await);
             return Ok(());
         }
         told = Some(now);
@@ -177,8 +177,8 @@ fn silent(peers: &PeerHealth) -> BTreeSet<NodeId> {
 /// Handles the reports of the process until it exits.
 async fn listen(
     mut reports: Reports,
-    desired: &Desires,
-    progress: &Progresses,
+    desired: &DesiredReceiver,
+    progress: &ProgressSender,
     problems: &mut Problems,
 ) -> RouterError {
     loop {
@@ -187,7 +187,7 @@ async fn listen(
                 problems.update(&report, &desired.borrow());
                 progress.send_modify(|progress| {
                     if let Some(progress) = progress {
-                        progress.answer(report.revision, report.drained_revision);
+                        progress.record_report(report.revision, report.drained_revision);
                     }
                 });
             }

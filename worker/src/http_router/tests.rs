@@ -16,7 +16,7 @@ use weft_proto::object::Data;
 use weft_proto::spec::SecretOrConfigKind;
 use weft_proto::{SecretOrConfigId, wire};
 
-const CEILING: Duration = Duration::from_secs(30);
+const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 fn secret() -> SecretOrConfigRecord {
     SecretOrConfigRecord {
@@ -74,7 +74,7 @@ impl Node {
     }
 
     async fn link(&self) -> Router {
-        let accepted = timeout(CEILING, self.socket.as_ref().unwrap().accept()).await.unwrap();
+        let accepted = timeout(TEST_TIMEOUT, self.socket.as_ref().unwrap().accept()).await.unwrap();
         Router(accepted.unwrap().0)
     }
 
@@ -86,7 +86,7 @@ impl Node {
 
     async fn applied(&mut self, revision: u64) {
         let wait = self.applied.wait_for(|applied| *applied == revision);
-        drop(timeout(CEILING, wait).await.unwrap().unwrap());
+        drop(timeout(TEST_TIMEOUT, wait).await.unwrap().unwrap());
     }
 
     async fn end(self, router: Router) {
@@ -99,7 +99,7 @@ impl Node {
 struct Router(UnixStream);
 
 impl Router {
-    async fn told(&mut self) -> Assignments {
+    async fn received(&mut self) -> Assignments {
         let read = async {
             let mut bytes = Vec::new();
             loop {
@@ -112,7 +112,7 @@ impl Router {
                 return wire::Assignments::decode(message.as_slice()).unwrap();
             }
         };
-        let step = timeout(CEILING, read).await.unwrap();
+        let step = timeout(TEST_TIMEOUT, read).await.unwrap();
         step.try_into().unwrap()
     }
 
@@ -140,7 +140,7 @@ async fn the_router_receives_deltas_and_draining_delays_the_applied_revision() {
     let mut node = Node::start(routed(3, "a.test"));
     let mut router = node.link().await;
     node.want(routed(4, "a.test"));
-    let snapshot = router.told().await;
+    let snapshot = router.received().await;
     assert_eq!((snapshot.revision, snapshot.snapshot), (4, true));
     assert_eq!(snapshot.upserts.len(), 2, "no tasks");
     node.applied(3).await;
@@ -151,7 +151,7 @@ async fn the_router_receives_deltas_and_draining_delays_the_applied_revision() {
     node.want(routed(5, "a.test"));
     node.applied(5).await;
     node.want(routed(7, "b.test"));
-    let step = router.told().await;
+    let step = router.received().await;
     assert_eq!((step.revision, step.snapshot), (7, false));
     assert_eq!(step.upserts.len(), 1);
     router.report(7, 5).await;
@@ -178,7 +178,7 @@ async fn an_adopted_router_keeps_its_state_until_a_manager_sends_an_update() {
     let other = SecretOrConfigRecord { version: 9, ..record.clone() };
     complete.secrets_and_configs.insert((other.id, other.version), other);
     node.want(complete);
-    let snapshot = router.told().await;
+    let snapshot = router.received().await;
     let secrets: Vec<_> = snapshot
         .upserts
         .iter()

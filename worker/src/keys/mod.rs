@@ -8,8 +8,8 @@
 //! configured. A copy on disk would have to be encrypted with a key on the same disk, and anyone
 //! who can read the disk would get both.
 
-mod own;
+mod key_pair;
 mod table;
 
-pub use own::{OwnKeyError, own_key};
+pub use key_pair::{OwnKeyError, own_key};
 pub use table::KeyTable;

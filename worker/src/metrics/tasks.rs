@@ -17,7 +17,7 @@ use weft_runtime::cgroup::Usage;
 
 /// Maximum number of (service, final state) series. Above it, those of services that have left the
 /// node are evicted.
-const ENDS_MAX: usize = 1_000;
+const FINAL_STATE_SERIES_MAX: usize = 1_000;
 
 /// Metrics of the node's tasks.
 #[derive(Debug)]
@@ -37,7 +37,7 @@ impl Source for TaskMetrics {
         Box::pin(async move {
             // Reads some files of the kernel for each task.
             let written = spawn_blocking(move || {
-                if counts.ends.get().len() > ENDS_MAX {
+                if counts.ends.get().len() > FINAL_STATE_SERIES_MAX {
                     let here: BTreeSet<_> =
                         desired.tasks.values().map(|task| task.service_name.as_str()).collect();
                     let stays =
@@ -96,29 +96,26 @@ fn write(
         "Whether the task runs; 0 while it starts or waits.",
         &|task, _| Some(f64::from(task.status.state == TaskState::Running)),
     );
-    write(
-        Kind::Counter,
-        "weft_task_cpu_seconds_total",
-        "CPU time of the task.",
-        &|_, used| Some(used.cpu?.as_secs_f64()),
-    );
+    write(Kind::Counter, "weft_task_cpu_seconds_total", "CPU time of the task.", &|_, used| {
+        Some(used.cpu?.as_secs_f64())
+    });
     write(
         Kind::Gauge,
         "weft_task_memory_bytes",
         "Memory usage of the task, excluding the page cache.",
-        &|_, used| Some(real(used.memory_bytes?)),
+        &|_, used| Some(to_f64(used.memory_bytes?)),
     );
     write(
         Kind::Gauge,
         "weft_task_memory_limit_bytes",
         "Memory limit of the task, if it has one.",
-        &|task, _| limit(task.spec.limits.memory_bytes).map(real),
+        &|task, _| limit(task.spec.limits.memory_bytes).map(to_f64),
     );
     write(
         Kind::Gauge,
         "weft_task_cpu_limit_cores",
         "CPU limit of the task, if it has one.",
-        &|task, _| limit(task.spec.limits.nano_cpus).map(|nanos| real(nanos) / 1e9),
+        &|task, _| limit(task.spec.limits.nano_cpus).map(|nanos| to_f64(nanos) / 1e9),
     );
     let mut ended = page.family(
         Kind::Counter,
@@ -139,7 +136,7 @@ fn limit(value: u64) -> Option<u64> {
 
 /// Converts to a float, the sample type of Prometheus.
 #[expect(clippy::cast_precision_loss, reason = "precision is only lost above 8 PiB")]
-fn real(number: u64) -> f64 {
+fn to_f64(number: u64) -> f64 {
     number as f64
 }
 

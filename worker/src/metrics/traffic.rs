@@ -19,7 +19,7 @@ use weft_proto::metrics::{Kind, Page, Source};
 use weft_proto::time::Clock;
 
 /// Number of networks read concurrently. Entering the namespace of each takes a thread.
-const AT_ONCE: usize = 8;
+const CONCURRENT_NETWORKS: usize = 8;
 
 /// Name of the routing mesh among the networks, as in Swarm.
 const MESH: &str = "ingress";
@@ -61,14 +61,18 @@ impl TrafficMetrics {
                 let read = overlay::traffic(places, id).await;
                 // The network may be in the middle of creation or removal.
                 let read = read.map_err(|error| {
-                    debug!(name, error = error_chain(&error), "cannot read the traffic counters of a network");
+                    debug!(
+                        name,
+                        error = error_chain(&error),
+                        "cannot read the traffic counters of a network"
+                    );
                 });
                 Some((name, read.ok()??))
             }
         };
         let mut known: BTreeMap<_, _> = stream::iter(networks)
             .map(read)
-            .buffer_unordered(AT_ONCE)
+            .buffer_unordered(CONCURRENT_NETWORKS)
             .filter_map(std::future::ready)
             .collect()
             .await;

@@ -101,7 +101,7 @@ mod tests {
     use hickory_proto::rr::{Name, RecordType};
 
     /// Resolves a name for a task on these networks, in this order. Returns addresses or names.
-    fn asked(cluster: &Cluster, networks: &[u8], name: &str, kind: RecordType) -> Vec<String> {
+    fn lookup(cluster: &Cluster, networks: &[u8], name: &str, kind: RecordType) -> Vec<String> {
         let desired = &cluster.desired;
         let mut views = ServiceViews::new(desired, &desired.networks);
         let view = views.of(networks.iter().map(|n| network(*n)).collect());
@@ -124,7 +124,7 @@ mod tests {
     }
 
     fn addresses(cluster: &Cluster, networks: &[u8], name: &str) -> Vec<String> {
-        asked(cluster, networks, name, RecordType::A)
+        lookup(cluster, networks, name, RecordType::A)
     }
 
     /// A shop with its database on a private network (1), and an unrelated database on a shared one
@@ -177,7 +177,7 @@ mod tests {
         let cluster = two_databases();
         for (address, name) in [("3.1.5.10", "mine.1."), ("3.2.5.10", "mine.1.net2.")] {
             let reverse = format!("{address}.in-addr.arpa");
-            assert_eq!(asked(&cluster, &[1, 2], &reverse, RecordType::PTR), [name]);
+            assert_eq!(lookup(&cluster, &[1, 2], &reverse, RecordType::PTR), [name]);
         }
     }
 

@@ -53,10 +53,10 @@ pub fn task_files(
         own.extend(task.ingress_addr.map(IpAddr::V4));
     }
     let mut known = attached.filter_map(|network| desired.networks.get(&network.id));
-    let asks_outside = task.spec.networks.is_empty() || known.any(|network| !network.internal);
+    let resolves_external = task.spec.networks.is_empty() || known.any(|network| !network.internal);
     Some(TaskFiles {
         hosts: hosts_file(hostname, &own),
-        resolv_conf: task_resolv_conf(node, asks_outside),
+        resolv_conf: task_resolv_conf(node, resolves_external),
     })
 }
 

@@ -118,7 +118,7 @@ pub struct TaskNet {
     /// Services that it can reach on its networks.
     pub services: ServiceView,
     /// True if it may resolve names outside the cluster, i.e. unless all its networks are internal.
-    pub asks_outside: bool,
+    pub resolves_external: bool,
     /// Upstream resolvers for these names; if empty, those of the node.
     pub dns_servers: Vec<IpAddr>,
 }
@@ -290,7 +290,7 @@ fn task_net(
     let mut known = ids.iter().filter_map(|id| networks.get(id));
     TaskNet {
         id: task.id,
-        asks_outside: ids.is_empty() || known.any(|network| !network.internal),
+        resolves_external: ids.is_empty() || known.any(|network| !network.internal),
         services: views.of(ids),
         links,
         dns_servers: task.spec.options.dns.servers.clone(),
@@ -361,7 +361,7 @@ mod tests {
         let vip = Vip { backends: vec![ip("10.5.1.4")], ..Vip::default() };
         let seen = Vips::from([(ip("10.5.1.100"), vip)]);
         assert_eq!(*task.services.vips, seen);
-        assert!(task.asks_outside);
+        assert!(task.resolves_external);
     }
 
     #[test]

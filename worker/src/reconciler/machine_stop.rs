@@ -22,7 +22,7 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Requests that a worker stop its tasks, and signals completion. Clones share the state.
 #[derive(Clone, Debug, Default)]
 pub struct MachineStop {
-    asked: CancellationToken,
+    requested: CancellationToken,
     done: CancellationToken,
 }
 
@@ -30,18 +30,18 @@ impl MachineStop {
     /// Stops all tasks within their grace periods, and starts no new ones. The worker must be
     /// running.
     pub async fn end_tasks(&self) {
-        self.asked.cancel();
+        self.requested.cancel();
         self.done.cancelled().await;
     }
 
     /// Waits until a stop is requested.
-    pub(crate) async fn asked(&self) {
-        self.asked.cancelled().await;
+    pub(crate) async fn requested(&self) {
+        self.requested.cancelled().await;
     }
 
     /// Returns true if a stop was requested.
-    pub(crate) fn is_asked(&self) -> bool {
-        self.asked.is_cancelled()
+    pub(crate) fn is_requested(&self) -> bool {
+        self.requested.is_cancelled()
     }
 
     /// Signals when all tasks have stopped. Runs until `end` is cancelled.
@@ -52,7 +52,7 @@ impl MachineStop {
         end: CancellationToken,
     ) {
         let ended = async {
-            self.asked().await;
+            self.requested().await;
             let mut changes = runtime.changes();
             let exited = async {
                 while runtime.observe().values().any(|seen| seen.exit().is_none()) {

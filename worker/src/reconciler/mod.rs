@@ -43,7 +43,7 @@ use weft_runtime::{Runtime, StopPolicy, TaskLaunch, TaskObservation};
 const SIGTERM: i32 = 15;
 
 /// Network namespace of this node.
-const NODES_NETNS: &str = "/proc/self/ns/net";
+const HOST_NETNS: &str = "/proc/self/ns/net";
 
 /// Time that a task waits for a network that cannot be configured, before it fails and the cluster
 /// may reschedule it: several retries, so that a transient error is not a failure.
@@ -155,7 +155,7 @@ impl<N: Network> Reconciler<N> {
         while !shutdown.is_cancelled() {
             hints.mark_unchanged();
             let mut desired = Arc::clone(&self.config.desired.borrow_and_update());
-            let machine_stops = self.config.machine_stop.is_asked();
+            let machine_stops = self.config.machine_stop.is_requested();
             if machine_stops {
                 desired = Arc::new(without_tasks(&desired));
             }
@@ -173,7 +173,7 @@ impl<N: Network> Reconciler<N> {
                 () = shutdown.cancelled() => break,
                 changed = self.config.desired.changed() => if changed.is_err() { break },
                 changed = hints.changed() => if changed.is_err() { break },
-                () = self.config.machine_stop.asked(), if !machine_stops => {}
+                () = self.config.machine_stop.requested(), if !machine_stops => {}
                 () = self.controller.finished() => {}
                 () = self.health_checker.changed() => {}
                 () = self.port_readiness.changed() => {}
@@ -195,13 +195,12 @@ impl<N: Network> Reconciler<N> {
         self.advance_all(desired, &seen, None).await;
         let reported = |task| self.tasks.get(&task).map(|record| record.reported);
         let busy: BTreeSet<_> = self.controller.busy().collect();
-        let (in_nodes_network, active) =
-            active_tasks::active_tasks(desired, &seen, reported, &busy)
-                .into_iter()
-                .partition::<BTreeSet<_>, _>(|task| has_nodes_network(desired, *task));
+        let (on_host_network, active) = active_tasks::active_tasks(desired, &seen, reported, &busy)
+            .into_iter()
+            .partition::<BTreeSet<_>, _>(|task| uses_host_network(desired, *task));
         let mut round = self.configure_networks(desired, active).await;
-        let nodes_own = |task| (task, Ok(PathBuf::from(NODES_NETNS)));
-        round.tasks.extend(in_nodes_network.into_iter().map(nodes_own));
+        let nodes_own = |task| (task, Ok(PathBuf::from(HOST_NETNS)));
+        round.tasks.extend(on_host_network.into_iter().map(nodes_own));
 
         // Configuring networks takes time, in which tasks may have changed.
         let seen = self.config.runtime.observe();
@@ -403,13 +402,13 @@ impl<N: Network> Reconciler<N> {
                     let running = || self.config.runtime.observe();
                     if let Some(other) = predecessor::find(task, desired, running) {
                         let status = waits_for_task(record.reported, &other, &*self.config.clock);
-                        reports.extend(once(&mut record.waits_for_volumes, task, status));
+                        reports.extend(report_once(&mut record.waits_for_volumes, task, status));
                         return reports;
                     }
                     let lookup = |file: &FileRef| desired.secret_or_config(file);
                     if let Some(what) = missing_file(task, &lookup) {
                         let status = waits_for_file(record.reported, &what, &*self.config.clock);
-                        reports.extend(once(&mut record.waits_for_file, task, status));
+                        reports.extend(report_once(&mut record.waits_for_file, task, status));
                         return reports;
                     }
                     record.waits_for_file = false;
@@ -491,7 +490,7 @@ fn has_passed(since: Option<Instant>, timeout: Duration) -> bool {
 }
 
 /// Returns true if a task uses the host network.
-fn has_nodes_network(desired: &Desired, task: TaskId) -> bool {
+fn uses_host_network(desired: &Desired, task: TaskId) -> bool {
     let task = desired.tasks.get(&task);
     task.is_some_and(|task| task.spec.options.host_network)
 }
@@ -511,23 +510,23 @@ fn complete(launch: &mut TaskLaunch, task: &Task, desired: &Desired, node: &Reso
 }
 
 /// Reports the progress of an image pull, or what else the start waits for, since it may take
-/// minutes. `told` holds the previous reports.
+/// minutes. `reported` holds the previous reports.
 fn progress_report(
-    told: &mut BTreeMap<TaskId, String>,
+    reported: &mut BTreeMap<TaskId, String>,
     task: TaskId,
     progress: Option<TaskStatus>,
 ) -> Option<TaskReport> {
     let status = progress.filter(|status| {
         matches!(status.state, TaskState::Preparing | TaskState::Starting)
-            && told.get(&task) != Some(&status.message)
+            && reported.get(&task) != Some(&status.message)
     })?;
-    told.insert(task, status.message.clone());
+    reported.insert(task, status.message.clone());
     Some(TaskReport { task, status })
 }
 
-/// Reports what a task waits for, unless `told` shows that it was already reported.
-fn once(told: &mut bool, task: &Task, status: TaskStatus) -> Option<TaskReport> {
-    if std::mem::replace(told, true) {
+/// Reports what a task waits for, unless `reported` shows that it was already reported.
+fn report_once(reported: &mut bool, task: &Task, status: TaskStatus) -> Option<TaskReport> {
+    if std::mem::replace(reported, true) {
         return None;
     }
     info!(task = %task.id, name = %task.name(), "{}", status.message);

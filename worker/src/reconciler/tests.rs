@@ -48,11 +48,11 @@ impl Network for FakeNetwork {
     }
 }
 
-/// A runtime whose stops block until `let_go` is cancelled.
+/// A runtime whose stops block until `release` is cancelled.
 #[derive(Debug, Default)]
 struct SlowStops {
     inner: FakeRuntime,
-    let_go: CancellationToken,
+    release: CancellationToken,
 }
 
 #[async_trait::async_trait]
@@ -68,7 +68,7 @@ impl Runtime for SlowStops {
         task: TaskId,
         policy: StopPolicy,
     ) -> Result<TaskObservation, RuntimeError> {
-        self.let_go.cancelled().await;
+        self.release.cancelled().await;
         self.inner.stop(task, policy).await
     }
     async fn remove(&self, task: TaskId) -> Result<(), RuntimeError> {
@@ -141,7 +141,7 @@ impl<R: Runtime + 'static> World<R> {
     }
 
     /// Waits until task `n` is reported to be in `state`.
-    async fn told(&mut self, n: u32, state: TaskState) -> TaskStatus {
+    async fn reported(&mut self, n: u32, state: TaskState) -> TaskStatus {
         let wait = async {
             loop {
                 let report = self.reports.recv().await.expect("a report");
@@ -177,12 +177,12 @@ fn with(mut task: Task, state: TaskState, desired: DesiredState) -> Task {
 async fn a_task_is_run_and_its_exit_is_reported() {
     let mut world = World::start();
     world.want(5, [task(1)]);
-    world.told(1, TaskState::Accepted).await;
-    world.told(1, TaskState::Preparing).await;
-    world.told(1, TaskState::Running).await;
+    world.reported(1, TaskState::Accepted).await;
+    world.reported(1, TaskState::Preparing).await;
+    world.reported(1, TaskState::Running).await;
     world.applied.wait_for(|applied| *applied == 5).await.unwrap();
     world.runtime.exit(task_id(1), ExitReason::Code(1));
-    let status = world.told(1, TaskState::Failed).await;
+    let status = world.reported(1, TaskState::Failed).await;
     assert_eq!(status.error, "exit code 1");
     assert_eq!(status.exit_code, Some(1));
     world.until(|w| w.network.0.lock().active.is_empty()).await;
@@ -192,11 +192,11 @@ async fn a_task_is_run_and_its_exit_is_reported() {
 async fn state_changes_are_reported_before_networks_are_configured() {
     let mut world = World::start();
     world.want(1, [task(1)]);
-    world.told(1, TaskState::Running).await;
+    world.reported(1, TaskState::Running).await;
     let slow = CancellationToken::new();
     world.network.0.lock().slow = Some(slow.clone());
     world.runtime.exit(task_id(1), ExitReason::Code(1));
-    world.told(1, TaskState::Failed).await;
+    world.reported(1, TaskState::Failed).await;
     slow.cancel();
     world.until(|w| w.network.0.lock().active.is_empty()).await;
 }
@@ -205,7 +205,7 @@ async fn state_changes_are_reported_before_networks_are_configured() {
 async fn networks_are_not_reconfigured_for_task_state_changes() {
     let mut world = World::start();
     world.want(1, [task(1)]);
-    world.told(1, TaskState::Running).await;
+    world.reported(1, TaskState::Running).await;
     let rounds = world.network.0.lock().rounds;
     for (revision, state) in [(2, TaskState::Starting), (3, TaskState::Running)] {
         world.want(revision, [with(task(1), state, DesiredState::Running)]);
@@ -214,7 +214,7 @@ async fn networks_are_not_reconfigured_for_task_state_changes() {
     }
     assert_eq!(world.network.0.lock().rounds, rounds);
     world.want(4, [task(1), task(2)]);
-    world.told(2, TaskState::Running).await;
+    world.reported(2, TaskState::Running).await;
     assert!(world.network.0.lock().rounds > rounds);
 }
 
@@ -222,10 +222,10 @@ async fn networks_are_not_reconfigured_for_task_state_changes() {
 async fn an_unwanted_task_is_stopped_and_removed_only_after_the_cluster_deletes_it() {
     let mut world = World::start();
     world.want(1, [task(1)]);
-    world.told(1, TaskState::Running).await;
+    world.reported(1, TaskState::Running).await;
     world.runtime.take_calls();
     world.want(2, [with(task(1), TaskState::Running, DesiredState::Shutdown)]);
-    world.told(1, TaskState::Shutdown).await;
+    world.reported(1, TaskState::Shutdown).await;
     let policy = stop_policy(&task(1));
     assert_eq!(world.runtime.take_calls(), [Call::Stop(task_id(1), policy)]);
     world.want(3, []);
@@ -239,9 +239,9 @@ async fn a_task_with_a_broken_network_does_not_block_the_others() {
     let broken = BTreeMap::from([(task_id(1), "no bridge".to_owned())]);
     world.network.0.lock().broken = broken;
     world.want(1, [task(1), task(2)]);
-    world.told(2, TaskState::Running).await;
+    world.reported(2, TaskState::Running).await;
     assert_eq!(*world.applied.borrow(), 0, "not everything is done");
-    let status = world.told(1, TaskState::Failed).await;
+    let status = world.reported(1, TaskState::Failed).await;
     assert_eq!(status.error, "network: no bridge");
     world.applied.wait_for(|applied| *applied == 1).await.unwrap();
 }
@@ -250,13 +250,13 @@ async fn a_task_with_a_broken_network_does_not_block_the_others() {
 async fn a_slow_stop_keeps_its_network_and_does_not_block_other_tasks() {
     let mut world = World::start_with(Arc::new(SlowStops::default()));
     world.want(1, [task(1)]);
-    world.told(1, TaskState::Running).await;
+    world.reported(1, TaskState::Running).await;
     let unwanted = with(task(1), TaskState::Running, DesiredState::Shutdown);
     world.want(2, [unwanted, task(2)]);
-    world.told(2, TaskState::Running).await;
+    world.reported(2, TaskState::Running).await;
     assert!(world.network.0.lock().active.contains(&task_id(1)));
-    world.runtime.let_go.cancel();
-    world.told(1, TaskState::Shutdown).await;
+    world.runtime.release.cancel();
+    world.reported(1, TaskState::Shutdown).await;
     world.until(|w| !w.network.0.lock().active.contains(&task_id(1))).await;
 }
 
@@ -266,10 +266,10 @@ async fn a_network_that_heals_in_time_lets_the_task_run() {
     let broken = BTreeMap::from([(task_id(1), "no bridge".to_owned())]);
     world.network.0.lock().broken = broken;
     world.want(1, [task(1)]);
-    world.told(1, TaskState::Preparing).await;
+    world.reported(1, TaskState::Preparing).await;
     tokio::time::sleep(Duration::from_millis(300)).await;
     world.network.0.lock().broken.clear();
-    world.told(1, TaskState::Running).await;
+    world.reported(1, TaskState::Running).await;
 }
 
 #[tokio::test]
@@ -279,7 +279,7 @@ async fn a_failed_start_is_reported_with_its_reason() {
     let task_1 = task_id(1);
     world.runtime.push_failure(RuntimeError::Launch { task: task_1, source });
     world.want(1, [task(1)]);
-    let status = world.told(1, TaskState::Rejected).await;
+    let status = world.reported(1, TaskState::Rejected).await;
     assert!(status.error.contains("the command is empty"), "{}", status.error);
 }
 
@@ -287,7 +287,7 @@ async fn a_failed_start_is_reported_with_its_reason() {
 async fn a_failed_removal_is_tried_again() {
     let mut world = World::start();
     world.want(1, [task(1)]);
-    world.told(1, TaskState::Running).await;
+    world.reported(1, TaskState::Running).await;
     world.runtime.push_failure(no_signal());
     world.want(2, []);
     world.until(|w| w.runtime.observe().is_empty()).await;
@@ -306,7 +306,7 @@ fn no_signal() -> RuntimeError {
 async fn a_task_that_does_not_stop_does_not_delay_the_applied_revision() {
     let mut world = World::start();
     world.want(1, [task(1)]);
-    world.told(1, TaskState::Running).await;
+    world.reported(1, TaskState::Running).await;
     for _ in 0..20 {
         world.runtime.push_failure(no_signal());
     }
@@ -337,13 +337,13 @@ async fn nothing_changes_until_the_desired_state_is_known() {
 async fn a_stopping_daemon_leaves_its_tasks_alone_and_the_next_one_adopts_them() {
     let mut world = World::start();
     world.want(1, [task(1)]);
-    world.told(1, TaskState::Running).await;
+    world.reported(1, TaskState::Running).await;
     world.stop.cancel();
     world.running.await.unwrap();
     world.runtime.take_calls();
     let mut again = World::start_with(world.runtime);
     again.want(1, [task(1)]);
-    again.told(1, TaskState::Running).await;
+    again.reported(1, TaskState::Running).await;
     assert_eq!(again.runtime.take_calls(), []);
 }
 
@@ -351,7 +351,7 @@ async fn a_stopping_daemon_leaves_its_tasks_alone_and_the_next_one_adopts_them()
 async fn leaving_removes_every_task_and_network() {
     let mut world = World::start();
     world.want(1, [task(1), task(2)]);
-    world.told(2, TaskState::Running).await;
+    world.reported(2, TaskState::Running).await;
     world.stop.cancel();
     let mut network = world.running.await.unwrap();
     assert_eq!(clear(world.runtime.clone(), &mut network).await, [""; 0]);
@@ -380,12 +380,12 @@ async fn a_checked_task_runs_once_it_is_healthy_and_fails_when_it_is_not_any_mor
         check.start_period = Duration::from_secs(3600);
     }
     world.want(1, [slow]);
-    let starting = world.told(1, TaskState::Starting).await;
+    let starting = world.reported(1, TaskState::Starting).await;
     assert!(starting.message.contains("start"), "{starting:?}");
     world.runtime.set_health_check(task_id(1), None);
-    world.told(1, TaskState::Running).await;
+    world.reported(1, TaskState::Running).await;
     world.runtime.set_health_check(task_id(1), Some("exit code 1: no answer"));
-    let failed = world.told(1, TaskState::Failed).await;
+    let failed = world.reported(1, TaskState::Failed).await;
     assert!(failed.error.contains("2 times in a row"), "{failed:?}");
     assert!(failed.error.contains("no answer"), "{failed:?}");
     assert_eq!(failed.exit_code, None);
@@ -421,10 +421,10 @@ fn serving(n: u32) -> Task {
 async fn a_task_with_published_ports_runs_once_it_listens() {
     let mut world = World::start();
     world.want(1, [serving(1)]);
-    let starting = world.told(1, TaskState::Starting).await;
+    let starting = world.reported(1, TaskState::Starting).await;
     assert!(starting.message.contains("80/tcp"), "{starting:?}");
     world.runtime.open(task_id(1), (Protocol::Tcp, 80));
-    let running = world.told(1, TaskState::Running).await;
+    let running = world.reported(1, TaskState::Running).await;
     assert_eq!(running.message, "running");
 }
 
@@ -433,7 +433,7 @@ async fn a_task_that_never_listens_runs_after_a_timeout_with_a_message() {
     let mut world = World::start();
     world.runtime.open(task_id(1), (Protocol::Udp, 80));
     world.want(1, [serving(1)]);
-    let running = world.told(1, TaskState::Running).await;
+    let running = world.reported(1, TaskState::Running).await;
     assert_eq!(running.message, "running, though nothing in it listens on port 80/tcp");
 }
 
@@ -443,15 +443,15 @@ async fn a_task_reports_waiting_for_its_secrets_and_then_starts() {
     let record = secret();
     let mut wanted = desired(1, [using(&record)]);
     world.desired.send_replace(Arc::new(wanted.clone()));
-    world.told(1, TaskState::Preparing).await;
-    let waits = world.told(1, TaskState::Preparing).await;
-    assert!(waits.message.contains("waits for secret pw"), "{}", waits.message);
+    world.reported(1, TaskState::Preparing).await;
+    let waits = world.reported(1, TaskState::Preparing).await;
+    assert!(waits.message.contains("waiting for secret pw"), "{}", waits.message);
     assert_eq!(world.runtime.take_calls(), []);
 
     wanted.revision = 2;
     wanted.secrets_and_configs.insert((record.id, 1), record.clone());
     world.desired.send_replace(Arc::new(wanted));
-    world.told(1, TaskState::Running).await;
+    world.reported(1, TaskState::Running).await;
     let calls = world.runtime.take_calls();
     let Some(Call::Prepare(launch)) = calls.first() else {
         panic!("{calls:?}");
@@ -471,7 +471,7 @@ async fn a_task_whose_files_cannot_be_built_is_rejected() {
     let mut wanted = desired(1, [using(&record)]);
     wanted.secrets_and_configs.insert((record.id, 1), record);
     world.desired.send_replace(Arc::new(wanted));
-    let status = world.told(1, TaskState::Rejected).await;
+    let status = world.reported(1, TaskState::Rejected).await;
     assert!(status.error.contains("secret pw: the task has no env \"GONE\""), "{}", status.error);
 }
 
@@ -505,16 +505,16 @@ fn using(record: &SecretOrConfigRecord) -> Task {
 async fn machine_shutdown_stops_tasks_and_starts_no_others() {
     let mut world = World::start();
     world.want(1, [task(1)]);
-    world.told(1, TaskState::Running).await;
+    world.reported(1, TaskState::Running).await;
     let machine_stop = world.machine_stop.clone();
     let ended = tokio::spawn(async move { machine_stop.end_tasks().await });
-    let status = world.told(1, TaskState::Shutdown).await;
+    let status = world.reported(1, TaskState::Shutdown).await;
     assert!(status.message.starts_with("stopped"), "{}", status.message);
     // The cluster notes it, and sends another task here.
     let mut known = task(1);
     known.status = status;
     world.want(2, [known.clone(), task(2)]);
-    let refused = world.told(2, TaskState::Shutdown).await;
+    let refused = world.reported(2, TaskState::Shutdown).await;
     assert_eq!(refused.message, "stopped before it was started");
     world.want(3, [known]);
     ended.await.unwrap();

@@ -47,13 +47,13 @@ pub struct Controller {
     runtime: Arc<dyn Runtime>,
     jobs: JoinSet<Result<(), RuntimeError>>,
     /// The current job of each task.
-    busy: BTreeMap<TaskId, Verb>,
-    owners: BTreeMap<Id, (TaskId, Verb)>,
+    busy: BTreeMap<TaskId, JobKind>,
+    owners: BTreeMap<Id, (TaskId, JobKind)>,
     failures: BTreeMap<TaskId, JobFailure>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Verb {
+enum JobKind {
     Start,
     Stop,
     Remove,
@@ -73,28 +73,28 @@ impl Controller {
 
     /// Starts a job, unless the task already has one, or waits for a retry.
     pub fn begin(&mut self, task: TaskId, job: Job) {
-        let verb = match job {
-            Job::Start(_) => Verb::Start,
-            Job::Stop(_) => Verb::Stop,
-            Job::Remove(_) => Verb::Remove,
+        let kind = match job {
+            Job::Start(_) => JobKind::Start,
+            Job::Stop(_) => JobKind::Stop,
+            Job::Remove(_) => JobKind::Remove,
         };
         let waits = self
             .failures
             .get(&task)
             .is_some_and(|failure| !failure.start && failure.retry_at > Instant::now());
         let held = match self.busy.get(&task) {
-            Some(Verb::Start) => verb == Verb::Start,
-            Some(Verb::Stop | Verb::Remove) => true,
+            Some(JobKind::Start) => kind == JobKind::Start,
+            Some(JobKind::Stop | JobKind::Remove) => true,
             None => false,
         };
         if waits || held {
             return;
         }
-        info!(%task, ?verb, "task job started");
-        self.busy.insert(task, verb);
+        info!(%task, verb = ?kind, "task job started");
+        self.busy.insert(task, kind);
         let runtime = Arc::clone(&self.runtime);
         let handle = self.jobs.spawn(run_job(runtime, task, job));
-        self.owners.insert(handle.id(), (task, verb));
+        self.owners.insert(handle.id(), (task, kind));
     }
 
     /// Returns when the next job has finished; never if there is none. Cancel-safe.
@@ -149,10 +149,10 @@ impl Controller {
     }
 
     fn record_result(&mut self, id: Id, outcome: Result<(), JobError>) {
-        let Some((task, verb)) = self.owners.remove(&id) else {
+        let Some((task, kind)) = self.owners.remove(&id) else {
             return;
         };
-        if self.busy.get(&task) != Some(&verb) {
+        if self.busy.get(&task) != Some(&kind) {
             // The start of a task that was stopped meanwhile: its result does not matter.
             return;
         }
@@ -167,7 +167,7 @@ impl Controller {
         let failure = JobFailure {
             error: error.text,
             permanent: error.permanent,
-            start: verb == Verb::Start,
+            start: kind == JobKind::Start,
             attempts: attempts.saturating_add(1),
             retry_at: Instant::now() + pause,
         };

@@ -6,7 +6,7 @@ use weft_proto::spec::HealthCheck;
 
 /// Maximum interval of health checks until the first success, so that a task gets traffic as soon
 /// as it is ready; only failures at least a regular interval apart count.
-const EAGER: Duration = Duration::from_secs(1);
+const STARTUP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The health of a task.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -94,7 +94,7 @@ impl HealthState {
             Err(_) => {}
         }
         let pause = match self.health {
-            TaskHealth::Starting => self.check.interval.min(EAGER),
+            TaskHealth::Starting => self.check.interval.min(STARTUP_INTERVAL),
             TaskHealth::Unchecked
             | TaskHealth::NotListening(_)
             | TaskHealth::SlowToListen(_)

@@ -1,6 +1,6 @@
 //! Builds the launch configuration of a task from its spec. Pure.
 
-use crate::task::{FileLookup, container, isolation, templates};
+use crate::task::{FileLookup, container, process, templates};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use weft_proto::NodeId;
@@ -58,9 +58,9 @@ pub fn launch(
         Some(_) => (Vec::new(), LaunchOptions::default()),
         None => {
             let own_program = node.program.as_deref().map(own_program);
-            let mounts = isolation::mounts(task, node)?;
+            let mounts = process::mounts(task, node)?;
             let mounts = own_program.into_iter().chain(mounts).collect();
-            (mounts, isolation::options(task)?)
+            (mounts, process::options(task)?)
         }
     };
     Ok(TaskLaunch {

@@ -16,13 +16,13 @@ use weft_runtime::{Port, Runtime};
 
 /// The poll interval is the task's age divided by this, since most programs listen soon and clients
 /// are waiting for the first backend.
-const POLL_PART: u32 = 4;
+const POLL_DIVISOR: u32 = 4;
 const POLL_MIN: Duration = Duration::from_millis(10);
 const POLL_MAX: Duration = Duration::from_millis(160);
 
 /// Delay before reporting which ports a task waits for. Most programs listen sooner, and a report
 /// for each would only load the managers.
-const SLOW: Duration = Duration::from_secs(1);
+const REPORT_DELAY: Duration = Duration::from_secs(1);
 
 /// Tracks which tasks listen on their published ports. Dropping it cancels all checks.
 #[derive(Debug)]
@@ -45,7 +45,7 @@ impl PortReadiness {
             return;
         }
         let closed = TaskHealth::NotListening(format_ports(&ports));
-        let wait = self.wait(task, PortWait::until(ports, SLOW.min(self.timeout)));
+        let wait = self.wait(task, PortWait::until(ports, REPORT_DELAY.min(self.timeout)));
         self.tasks.insert(task, (closed, wait));
     }
 
@@ -80,7 +80,7 @@ impl PortReadiness {
                 Some(Ok((task, wait, result))) => {
                     let late = wait.begun.elapsed() >= self.timeout;
                     let next = match (&result, self.tasks.contains_key(&task)) {
-                        (Err(_), true) if !late => Some(self.wait(task, wait.go_on(self.timeout))),
+                        (Err(_), true) if !late => Some(self.wait(task, wait.extend(self.timeout))),
                         _ => None,
                     };
                     if let Some((health, handle)) = self.tasks.get_mut(&task) {
@@ -117,7 +117,7 @@ impl PortWait {
     }
 
     /// Continues the wait with a new timeout, measured from the same start.
-    fn go_on(self, timeout: Duration) -> Self {
+    fn extend(self, timeout: Duration) -> Self {
         PortWait { timeout, ..self }
     }
 
@@ -133,7 +133,7 @@ impl PortWait {
             if waited >= self.timeout {
                 return Err(format_ports(&self.closed));
             }
-            sleep((waited / POLL_PART).clamp(POLL_MIN, POLL_MAX)).await;
+            sleep((waited / POLL_DIVISOR).clamp(POLL_MIN, POLL_MAX)).await;
         }
     }
 }

@@ -13,7 +13,7 @@ use zeroize::Zeroizing;
 
 /// Maximum length of an expanded template in bytes, so that a short template cannot exhaust the
 /// node's memory.
-const MOST: usize = 1 << 20;
+const MAX_EXPANDED_BYTES: usize = 1 << 20;
 
 /// Finds a version of a secret or config, if a manager has sent it.
 pub type FileLookup<'a> = &'a dyn Fn(&FileRef) -> Option<&'a SecretOrConfigRecord>;
@@ -95,10 +95,10 @@ fn expand_file(
         };
         let value = Zeroizing::new(value.ok_or_else(|| format!("the task has no {field}"))?);
         length += value.len();
-        if length > MOST {
+        if length > MAX_EXPANDED_BYTES {
             return Err(format!(
                 "has more than {} KiB with all placeholders filled in",
-                MOST >> 10
+                MAX_EXPANDED_BYTES >> 10
             ));
         }
         Ok(value.to_vec())

@@ -33,9 +33,9 @@ use weft_proto::trace::{
 use weft_runtime::Runtime;
 
 /// Maximum number of targets in one trace: enough to diagnose a larger service.
-const WAYS_MAX: usize = 64;
+const TARGETS_MAX: usize = 64;
 /// Number of targets tested concurrently.
-const WAYS_AT_ONCE: usize = 16;
+const CONCURRENT_TARGETS: usize = 16;
 
 /// Traces connections by reading this node's kernel.
 #[derive(Clone, Debug)]
@@ -60,8 +60,8 @@ impl Tracer for KernelTracer {
             balancers: Vec::new(),
             ways: Vec::new(),
         };
-        let places = NetnsPaths::below(&self.run_dir);
-        let Ok(netns) = Netns::open(places.task(order.task)) else {
+        let paths = NetnsPaths::below(&self.run_dir);
+        let Ok(netns) = Netns::open(paths.task(order.task)) else {
             return trace;
         };
         trace.namespace = true;
@@ -87,20 +87,21 @@ impl Tracer for KernelTracer {
         let targets = targets::targets(&known.desired, self.me, order.task, addrs, &balanced);
         let peers = self.peers(targets.iter().map(|target| &target.location)).await;
         let task_links = TaskLinks::read(&netns).await;
-        let ways = targets.into_iter().take(WAYS_MAX).map(|target| {
-            let (places, netns, task_links, peers) = (&places, &netns, &task_links, &peers);
+        let ways = targets.into_iter().take(TARGETS_MAX).map(|target| {
+            let (paths, netns, task_links, peers) = (&paths, &netns, &task_links, &peers);
             async move {
-                let (lacks, mtu) = lacks(places, task_links, peers, order, &target).await;
+                let (missing_elements, mtu) =
+                    missing_elements(paths, task_links, peers, order, &target).await;
                 NetworkPath {
                     to: target.to,
                     mtu,
-                    lacks,
+                    lacks: missing_elements,
                     reached: connect::test_connection(netns, target.to, order.port).await,
                     tunnel: target.location.tunnel(&known.keys),
                 }
             }
         });
-        trace.ways = stream::iter(ways).buffered(WAYS_AT_ONCE).collect().await;
+        trace.ways = stream::iter(ways).buffered(CONCURRENT_TARGETS).collect().await;
         trace
     }
 
@@ -147,7 +148,7 @@ impl TaskLinks {
 
 /// Lists the missing parts of the path to a target, and returns the path's MTU.
 async fn lacks(
-    places: &NetnsPaths,
+    paths: &NetnsPaths,
     task_links: &TaskLinks,
     peers: &BTreeSet<IpAddr>,
     order: &ConnectionQuery,
@@ -155,9 +156,9 @@ async fn lacks(
 ) -> (Vec<PathElement>, u32) {
     let TaskLinks(links) = task_links;
     let own = links.iter().find(|(addr, _)| *addr == target.from);
-    let mut lacks = Vec::new();
+    let mut missing_elements = Vec::new();
     if own.is_none() {
-        lacks.push(PathElement::TaskLink);
+        missing_elements.push(PathElement::TaskLink);
     }
     let end = match target.location {
         Location::Local(task) => PathEnd::Local(task),
@@ -165,14 +166,14 @@ async fn lacks(
             PathEnd::Remote(target.to, target.mac, node)
         }
     };
-    match overlay::missing_pieces(places, target.network, order.task, end).await {
-        Ok(found) => lacks.extend(found),
+    match overlay::missing_path_elements(paths, target.network, order.task, end).await {
+        Ok(found) => missing_elements.extend(found),
         Err(error) => warn!(error = error_chain(&error), "cannot read a network"),
     }
     if let Location::Tunnel(_, node) = target.location
         && !peers.contains(&node)
     {
-        lacks.push(PathElement::TunnelPeer);
+        missing_elements.push(PathElement::TunnelPeer);
     }
-    (lacks, own.map_or(0, |(_, mtu)| *mtu))
+    (missing_elements, own.map_or(0, |(_, mtu)| *mtu))
 }

@@ -2,7 +2,7 @@
 //! each task behind the port.
 
 use super::targets::Location;
-use super::{KernelTracer, WAYS_AT_ONCE, connect};
+use super::{CONCURRENT_TARGETS, KernelTracer, connect};
 use crate::agent::NodeSnapshot;
 use crate::desired::Desired;
 use crate::network::ingress::PathEnd;
@@ -52,15 +52,17 @@ impl KernelTracer {
                 trace.to = lead.backends.into_iter().map(SocketAddr::V4).collect();
                 trace.dropped_by = lead.dropped_by;
             }
-            Err(error) => warn!(error = error_chain(&error), "cannot read the backends of published ports"),
+            Err(error) => {
+                warn!(error = error_chain(&error), "cannot read the backends of published ports")
+            }
         }
         let port_targets = port_targets(&known.desired, self.me, order);
         let peers = self.peers(port_targets.iter().map(|task| &task.location)).await;
         let ways = port_targets
             .into_iter()
-            .take(super::WAYS_MAX)
+            .take(super::TARGETS_MAX)
             .map(|task| self.trace_target(task, order.protocol, known, &host, &peers));
-        trace.ways = stream::iter(ways).buffered(WAYS_AT_ONCE).collect().await;
+        trace.ways = stream::iter(ways).buffered(CONCURRENT_TARGETS).collect().await;
         trace
     }
 
@@ -76,17 +78,17 @@ impl KernelTracer {
             Location::Local(task) => PathEnd::Local(task),
             Location::Direct(node) | Location::Tunnel(_, node) => PathEnd::Remote(node),
         };
-        let road = ingress::check_path(&self.run_dir, &known.desired, self.me, *to.ip(), end).await;
-        let mut lacks = road.missing;
+        let path = ingress::check_path(&self.run_dir, &known.desired, self.me, *to.ip(), end).await;
+        let mut missing_elements = path.missing;
         if let Location::Tunnel(_, node) = location
             && !peers.contains(&node)
         {
-            lacks.push(PathElement::TunnelPeer);
+            missing_elements.push(PathElement::TunnelPeer);
         }
         NetworkPath {
             to: IpAddr::V4(*to.ip()),
-            mtu: road.mtu,
-            lacks,
+            mtu: path.mtu,
+            lacks: missing_elements,
             reached: self.test_target(to, location, protocol, host).await,
             tunnel: location.tunnel(&known.keys),
         }

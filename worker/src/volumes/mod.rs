@@ -2,11 +2,11 @@
 //! from the cluster.
 
 mod directory;
-mod keeper;
+mod sync;
 #[cfg(test)]
 mod tests;
 
-pub use keeper::VolumeKeeper;
+pub use sync::VolumeSync;
 
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::watch;
@@ -24,7 +24,7 @@ pub struct VolumeReport {
     pub removed: BTreeSet<VolumeId>,
 }
 
-/// Connects the agent with the [`VolumeKeeper`].
+/// Connects the agent with the [`VolumeSync`].
 #[derive(Clone, Debug, Default)]
 pub struct VolumeLink {
     /// Removals requested by the managers; `None` until one has sent them.

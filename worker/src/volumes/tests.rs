@@ -9,8 +9,8 @@ use weft_proto::spec::{Mount, MountSource, TaskSpec, VolumeSource};
 use weft_runtime::fake::FakeRuntime;
 use weft_runtime::{Runtime, TaskLaunch};
 
-fn keeper(dir: &Path, runtime: &Arc<FakeRuntime>, desired: Desired) -> VolumeKeeper {
-    VolumeKeeper {
+fn keeper(dir: &Path, runtime: &Arc<FakeRuntime>, desired: Desired) -> VolumeSync {
+    VolumeSync {
         node: (node_id(), "host".to_owned()),
         dir: dir.to_owned(),
         runtime: Arc::<FakeRuntime>::clone(runtime),

@@ -1,7 +1,7 @@
 //! Tests that objects deleted by other programs are restored promptly, and that the daemon's own
 //! changes trigger no repair.
 
-use crate::traffic::{PATIENCE, ask, connect, oracle, serve};
+use crate::traffic::{TIMEOUT, ask, connect, run_tool, serve};
 use crate::world::{World, ip, placed};
 use std::time::Duration;
 use weft_kernel::netns::Netns;
@@ -46,18 +46,18 @@ async fn deleted_objects_are_restored_automatically() {
         (&tunnel, "nft", "flush set inet weft members"),
         (&tunnel, "ip", "route del 169.254.0.0/16"),
     ];
-    for (netns, program, words) in thefts {
+    for (netns, program, args) in thefts {
         let before = *world.repairs[0].borrow();
-        let words: Vec<_> = words.split(' ').collect();
-        oracle(netns, program, &words);
+        let args: Vec<_> = args.split(' ').collect();
+        run_tool(netns, program, &args);
         while *world.repairs[0].borrow() == before {
             let changed = world.planes[0].changed();
-            let waited = tokio::time::timeout(6 * PATIENCE, changed).await;
-            assert!(waited.is_ok(), "nobody saw {program} {words:?}");
+            let waited = tokio::time::timeout(6 * TIMEOUT, changed).await;
+            assert!(waited.is_ok(), "nobody saw {program} {args:?}");
             world.reconcile_on(1).await;
         }
         let mut stream = connect(&world.netns("ask.1"), ip("10.5.1.101")).unwrap();
-        assert_eq!(ask(&mut stream), "web.1 10.5.1.2", "after {program} {words:?}");
+        assert_eq!(ask(&mut stream), "web.1 10.5.1.2", "after {program} {args:?}");
     }
     rounds_until_quiet(&mut world).await;
 }

@@ -1,8 +1,8 @@
 //! Runs the same tests on other kernels: one with IPVS and WireGuard built in, and a distribution
 //! kernel that loads modules on demand.
 
-use crate::encryption::flow::SLOWER;
-use crate::world::BACKEND;
+use crate::encryption::flow::PACE_VARIABLE;
+use crate::world::BACKEND_VARIABLE;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -10,11 +10,15 @@ use weft_rig::guest::GuestConfig;
 use weft_rig::{Rig, guest};
 
 /// Timeout of the whole run in a guest, where starting a thread takes a hundred times as long.
-const CEILING: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The tests that depend on kernel modules. Running all tests under emulation would take too long.
-const SMOKE: [&str; 4] =
-    ["vip::", "encryption::lifecycle::nodes_with_different", "encryption::wire::", "lifecycle::clearing_leaves_no_namespace"];
+const SMOKE: [&str; 4] = [
+    "vip::",
+    "encryption::lifecycle::nodes_with_different",
+    "encryption::wire::",
+    "lifecycle::clearing_leaves_no_namespace",
+];
 
 #[test]
 fn all_other_tests_pass_in_a_guest() {
@@ -24,7 +28,7 @@ fn all_other_tests_pass_in_a_guest() {
     for (backend, only) in [("ipvs", &[][..]), ("nftables", &["vip::"])] {
         let mut tests = tests(backend);
         tests.args(only);
-        let output = guest.run_within(CEILING, tests).unwrap();
+        let output = guest.run_within(TIMEOUT, tests).unwrap();
         assert!(output.success(), "with {backend}:\n{}", output.said());
         println!("with {backend}:\n{}", output.stdout);
     }
@@ -37,8 +41,8 @@ fn smoke_tests_pass_on_a_distribution_kernel_that_loads_modules() {
     let parts = GuestConfig::of_distribution(&init()).unwrap();
     let guest = rig.guest("n1", &parts).unwrap();
     let mut tests = tests("ipvs");
-    tests.args(SMOKE).env(SLOWER, "20");
-    let output = guest.run_within(CEILING, tests).unwrap();
+    tests.args(SMOKE).env(PACE_VARIABLE, "20");
+    let output = guest.run_within(TIMEOUT, tests).unwrap();
     assert!(output.success(), "{}", output.said());
     println!("{}", output.stdout);
     let mut modules = Command::new("cat");
@@ -56,7 +60,7 @@ fn smoke_tests_pass_on_a_distribution_kernel_that_loads_modules() {
 fn tests(backend: &str) -> Command {
     let mut tests = Command::new(std::env::current_exe().unwrap());
     tests.args(["--test-threads=1", "--skip", "guest::"]);
-    tests.env(BACKEND, backend).env("RUST_BACKTRACE", "0");
+    tests.env(BACKEND_VARIABLE, backend).env("RUST_BACKTRACE", "0");
     tests.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")));
     tests
 }

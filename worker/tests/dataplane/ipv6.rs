@@ -1,6 +1,6 @@
 //! Tests that IPv6 behaves like IPv4 on dual-stack networks.
 
-use crate::traffic::{PATIENCE, ask, connect, connect_within, dig, oracle, serve};
+use crate::traffic::{TIMEOUT, ask, connect, connect_within, dig, run_tool, serve};
 use crate::vip;
 use crate::world::{World, ip, placed};
 use nix::sys::socket::{
@@ -15,7 +15,7 @@ use weft_kernel::netns::Netns;
 use weft_kernel::sysctl;
 
 /// Long enough for a packet to arrive, if it is going to.
-const SHORT: Duration = Duration::from_millis(700);
+const SHORT_TIMEOUT: Duration = Duration::from_millis(700);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tasks_and_services_answer_at_both_their_addresses() {
@@ -66,12 +66,12 @@ async fn names_resolve_in_both_families_and_in_reverse() {
     world.reconcile().await;
     assert_eq!(dig(&from, &["web", "AAAA"]), [""; 0]);
     assert_eq!(dig(&from, &["web"]), ["10.5.1.101"]);
-    let own = oracle(&from, "ip", &["-6", "addr", "show", "eth0"]);
+    let own = run_tool(&from, "ip", &["-6", "addr", "show", "eth0"]);
     assert!(!own.contains("inet6"), "{own}");
 }
 
 /// Creates a spoofing task, one on the same node, and one on another node.
-async fn liars_world() -> World {
+async fn spoofing_world() -> World {
     let tasks = vec![
         placed("liar.1", 1, &[(1, "10.5.1.2")]),
         placed("near.1", 1, &[(1, "10.5.1.3")]),
@@ -80,7 +80,7 @@ async fn liars_world() -> World {
     let mut world = World::new(tasks, vec![]).await;
     world.reconcile().await;
     let liar = world.netns("liar.1");
-    let run = |words: &str| oracle(&liar, "ip", &words.split(' ').collect::<Vec<_>>());
+    let run = |args: &str| run_tool(&liar, "ip", &args.split(' ').collect::<Vec<_>>());
     run("addr add fd05:1::66/64 dev eth0 nodad");
     run("addr add fe80::1/64 dev eth0 nodad");
     serve(&liar, "liar.1");
@@ -89,22 +89,22 @@ async fn liars_world() -> World {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn packets_with_a_spoofed_ipv6_source_are_dropped() {
-    let world = liars_world().await;
+    let world = spoofing_world().await;
     let liar = world.netns("liar.1");
     let bind = |at: &'static str| liar.run_in(move || UdpSocket::bind((at, 0))).unwrap();
     let (honest, lying) = (bind("fd05:1::2").unwrap(), bind("fd05:1::66").unwrap());
     for (name, at) in [("near.1", "[fd05:1::3]:7001"), ("far.1", "[fd05:1::4]:7001")] {
         let receiver = world.netns(name).run_in(|| UdpSocket::bind(at)).unwrap().unwrap();
-        receiver.set_read_timeout(Some(SHORT)).unwrap();
+        receiver.set_read_timeout(Some(SHORT_TIMEOUT)).unwrap();
         let truth = honest.local_addr().unwrap();
         let mut buffer = [0; 16];
         // On a busy machine, packets may be lost during neighbour discovery.
         let mut hear = || {
-            let heard = (0..30).find_map(|_| {
+            let received = (0..30).find_map(|_| {
                 honest.send_to(b"true", at).unwrap();
                 receiver.recv_from(&mut buffer).ok()
             });
-            assert_eq!(heard.unwrap().1, truth);
+            assert_eq!(received.unwrap().1, truth);
         };
         // The first packet also resolves the neighbour, so that the spoofed one is not delayed by
         // that.
@@ -123,7 +123,7 @@ async fn packets_with_a_spoofed_ipv6_source_are_dropped() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_task_cannot_take_an_ipv6_address_that_it_was_not_given() {
-    let world = liars_world().await;
+    let world = spoofing_world().await;
     let near = world.netns("near.1");
     let answer = ask(&mut connect(&near, ip("fd05:1::2")).unwrap());
     assert_eq!(answer, "liar.1 fd05:1::3");
@@ -134,10 +134,10 @@ async fn a_task_cannot_take_an_ipv6_address_that_it_was_not_given() {
         sysctl::set(&liar, &key, "1").unwrap();
     }
     let proxy = ["-6", "neigh", "add", "proxy", "fd05:1::67", "dev", "eth0"];
-    oracle(&liar, "ip", &proxy);
+    run_tool(&liar, "ip", &proxy);
     for claimed in ["fd05:1::66", "fd05:1::67"] {
-        connect_within(&near, ip(claimed), SHORT).unwrap_err();
-        let known = oracle(&near, "ip", &["-6", "neigh", "show", claimed]);
+        connect_within(&near, ip(claimed), SHORT_TIMEOUT).unwrap_err();
+        let known = run_tool(&near, "ip", &["-6", "neigh", "show", claimed]);
         assert!(!known.contains("lladdr"), "{known}");
     }
 }
@@ -148,7 +148,7 @@ const ADVERTISEMENT: [u8; 16] = [134, 0, 0, 0, 64, 0, 7, 8, 0, 0, 0, 0, 0, 0, 0,
 
 /// Sends the advertisement from this address to all nodes on the link.
 fn advertise(from: &Netns, source: Ipv6Addr) {
-    let told = from.run_in(|| {
+    let next_report = from.run_in(|| {
         let raw = SockProtocol::IcmpV6;
         let flags = SockFlag::empty();
         let socket = socket(AddressFamily::Inet6, SockType::Raw, flags, raw)?;
@@ -160,12 +160,12 @@ fn advertise(from: &Netns, source: Ipv6Addr) {
         let all = address(Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 1), index);
         sendto(socket.as_raw_fd(), &ADVERTISEMENT, &all, MsgFlags::empty())
     });
-    assert_eq!(told.unwrap(), Ok(ADVERTISEMENT.len()));
+    assert_eq!(next_report.unwrap(), Ok(ADVERTISEMENT.len()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_task_cannot_make_itself_the_router_of_others() {
-    let world = liars_world().await;
+    let world = spoofing_world().await;
     let (liar, near) = (world.netns("liar.1"), world.netns("near.1"));
     // Make tasks accept router advertisements, so that only the network's filter is tested.
     sysctl::set(&near, "net/ipv6/conf/eth0/accept_ra", "2").unwrap();
@@ -176,13 +176,13 @@ async fn a_task_cannot_make_itself_the_router_of_others() {
     // dropped.
     let bind = |netns: &Netns, at: &'static str| {
         let bound = netns.run_in(|| UdpSocket::bind(at)).unwrap().unwrap();
-        bound.set_read_timeout(Some(PATIENCE)).unwrap();
+        bound.set_read_timeout(Some(TIMEOUT)).unwrap();
         bound
     };
     let receiver = bind(&near, "[fd05:1::3]:7001");
     let honest = bind(&liar, "[fd05:1::2]:0");
     honest.send_to(b"true", "[fd05:1::3]:7001").unwrap();
     receiver.recv_from(&mut [0; 16]).unwrap();
-    let routes = oracle(&near, "ip", &["-6", "route"]);
+    let routes = run_tool(&near, "ip", &["-6", "route"]);
     assert!(!routes.contains("default"), "{routes}");
 }

@@ -1,6 +1,6 @@
 //! Tests a peer node that becomes unreachable and recovers.
 
-use crate::traffic::{PATIENCE, ask, connect, connect_within, dig, oracle, serve};
+use crate::traffic::{TIMEOUT, ask, connect, connect_within, dig, run_tool, serve};
 use crate::world::{World, ip, placed};
 use std::collections::BTreeSet;
 use std::net::UdpSocket;
@@ -31,10 +31,10 @@ async fn world() -> World {
     // Only a peer that has replied once can become unresponsive. This socket sees the replies to
     // node 1's probes.
     let own = u16::try_from(std::process::id() & 0xffff).unwrap();
-    let ear = EchoSocket::open(&world.tunnel_netns(1), own).unwrap();
-    let begun = Instant::now();
-    while !matches!(ear.receive().unwrap(), Some((_, Echo::Reply(_)))) {
-        assert!(begun.elapsed() < 6 * PATIENCE, "node 2 does not answer");
+    let listener = EchoSocket::open(&world.tunnel_netns(1), own).unwrap();
+    let started = Instant::now();
+    while !matches!(listener.receive().unwrap(), Some((_, Echo::Reply(_)))) {
+        assert!(started.elapsed() < 6 * TIMEOUT, "node 2 does not answer");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     world
@@ -45,7 +45,7 @@ async fn until_web_is(world: &mut World, tasks: &[&str]) {
     let from = world.netns("ask.1");
     while dig(&from, &["tasks.web"]) != tasks {
         let changed = world.planes[0].changed();
-        let waited = tokio::time::timeout(6 * PATIENCE, changed).await;
+        let waited = tokio::time::timeout(6 * TIMEOUT, changed).await;
         assert!(waited.is_ok(), "node 1 should see that something changed");
         world.reconcile_on(1).await;
     }
@@ -65,18 +65,18 @@ async fn an_unresponsive_node_gets_no_new_connections_and_keeps_open_ones() {
     let mut open = connect(&from, ip("10.5.1.4")).unwrap();
     assert_eq!(ask(&mut open), "web.2 10.5.1.2");
     let near = world.netns("web.1").run_in(|| UdpSocket::bind("0.0.0.0:7000")).unwrap().unwrap();
-    near.set_read_timeout(Some(PATIENCE)).unwrap();
+    near.set_read_timeout(Some(TIMEOUT)).unwrap();
     let flows: Vec<_> =
         (0..4).map(|_| from.run_in(|| UdpSocket::bind("0.0.0.0:0")).unwrap().unwrap()).collect();
 
-    let cable = |state| oracle(&world.host(2), "ip", &["link", "set", "eth0", state]);
+    let cable = |state| run_tool(&world.host(2), "ip", &["link", "set", "eth0", state]);
     cable("down");
     // Half of these connections go to the dead node before its failure is detected.
     let early: Vec<_> = (0..8)
         .map(|_| {
             let from = from.clone();
             thread::spawn(move || {
-                let stream = connect_within(&from, ip("10.5.1.101"), 6 * PATIENCE);
+                let stream = connect_within(&from, ip("10.5.1.101"), 6 * TIMEOUT);
                 ask(&mut stream.unwrap())
             })
         })
@@ -99,7 +99,7 @@ async fn an_unresponsive_node_gets_no_new_connections_and_keeps_open_ones() {
     }
     assert_eq!(dig(&from, &["tasks.far"]), ["10.5.1.5"], "nobody else is there");
 
-    let cable = |state| oracle(&world.host(2), "ip", &["link", "set", "eth0", state]);
+    let cable = |state| run_tool(&world.host(2), "ip", &["link", "set", "eth0", state]);
     cable("up");
     until_web_is(&mut world, &["10.5.1.3", "10.5.1.4"]).await;
     assert_eq!(who_answers(&world), both);
@@ -111,7 +111,7 @@ async fn a_peer_that_is_removed_from_the_tunnel_is_restored() {
     let mut world = world().await;
     let from = world.netns("ask.1");
     let far = |limit| connect_within(&from, ip("10.5.1.102"), limit).is_ok();
-    assert!(far(PATIENCE));
+    assert!(far(TIMEOUT));
     match &world.with[0] {
         Ok(WireguardKind::Kernel) => {
             let mut kernel = Wireguard::open_in(&world.tunnel_netns(1)).unwrap();
@@ -134,7 +134,7 @@ async fn a_peer_that_is_removed_from_the_tunnel_is_restored() {
     assert!(!far(soon));
     while !far(soon) {
         let changed = world.planes[0].changed();
-        let waited = tokio::time::timeout(6 * PATIENCE, changed).await;
+        let waited = tokio::time::timeout(6 * TIMEOUT, changed).await;
         assert!(waited.is_ok(), "nobody saw that it is missing");
         world.reconcile_on(1).await;
     }

@@ -1,6 +1,6 @@
 //! Tests name resolution from inside tasks.
 
-use crate::traffic::{dig, oracle};
+use crate::traffic::{dig, run_tool};
 use crate::world::{World, placed};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -40,7 +40,8 @@ async fn a_task_finds_services_and_tasks_of_its_networks_and_learns_of_changes()
 
 /// Returns the response code: NOERROR, NXDOMAIN or SERVFAIL.
 fn status(world: &World, name: &str) -> String {
-    let text = oracle(&world.netns("ask.1"), "dig", &["@127.0.0.11", "+tries=1", "+time=6", name]);
+    let text =
+        run_tool(&world.netns("ask.1"), "dig", &["@127.0.0.11", "+tries=1", "+time=6", name]);
     let (_, rest) = text.split_once("status: ").unwrap();
     rest.split_once(',').unwrap().0.to_owned()
 }

@@ -8,7 +8,7 @@ use std::{io, thread};
 use weft_kernel::netns::Netns;
 
 /// Response timeout, generous enough for a busy machine.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(10);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) const PORT: u16 = 7000;
 
 /// Answers every byte with `name` and the caller's address, padded to 32 bytes.
@@ -37,13 +37,13 @@ pub(crate) fn serve(netns: &Netns, name: &'static str) {
 }
 
 pub(crate) fn connect(netns: &Netns, to: IpAddr) -> io::Result<TcpStream> {
-    connect_within(netns, to, PATIENCE)
+    connect_within(netns, to, TIMEOUT)
 }
 
 pub(crate) fn connect_within(netns: &Netns, to: IpAddr, limit: Duration) -> io::Result<TcpStream> {
     let to = SocketAddr::from((to, PORT));
     let stream = netns.run_in(|| TcpStream::connect_timeout(&to, limit)).unwrap()?;
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     Ok(stream)
 }
 
@@ -56,7 +56,7 @@ pub(crate) fn ask(stream: &mut TcpStream) -> String {
 }
 
 /// The output of a program run in `netns`.
-pub(crate) fn oracle(netns: &Netns, program: &str, arguments: &[&str]) -> String {
+pub(crate) fn run_tool(netns: &Netns, program: &str, arguments: &[&str]) -> String {
     let output = netns.run_in(|| Command::new(program).args(arguments).output()).unwrap().unwrap();
     assert!(output.status.success(), "{program} {arguments:?}: {output:?}");
     String::from_utf8(output.stdout).unwrap()
@@ -66,7 +66,7 @@ pub(crate) fn oracle(netns: &Netns, program: &str, arguments: &[&str]) -> String
 pub(crate) fn dig(netns: &Netns, arguments: &[&str]) -> Vec<String> {
     let mut all = vec!["@127.0.0.11", "+short", "+tries=1", "+time=5"];
     all.extend(arguments);
-    let text = oracle(netns, "dig", &all);
+    let text = run_tool(netns, "dig", &all);
     let mut lines: Vec<_> = text.lines().map(str::to_owned).collect();
     lines.sort();
     lines

@@ -1,6 +1,6 @@
 //! Tests virtual IPs across nodes.
 
-use crate::traffic::{PATIENCE, ask, connect, serve};
+use crate::traffic::{TIMEOUT, ask, connect, serve};
 use crate::world::{World, ip, placed};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
@@ -83,7 +83,7 @@ async fn datagrams_leave_a_backend_that_takes_no_new_ones() {
     let bind = |name: &str, at: &'static str| {
         let bound = world.netns(name).run_in(|| UdpSocket::bind(at));
         let socket = bound.unwrap().unwrap();
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        socket.set_read_timeout(Some(TIMEOUT)).unwrap();
         socket
     };
     let from = bind("ask.1", "0.0.0.0:0");
@@ -108,10 +108,10 @@ async fn datagrams_leave_a_backend_that_takes_no_new_ones() {
 async fn an_address_without_backends_is_refused_at_once() {
     let world = world().await;
     let from = world.netns("ask.1");
-    let begun = Instant::now();
+    let started = Instant::now();
     let refused = connect(&from, ip("10.5.1.102")).unwrap_err();
     assert_eq!(refused.kind(), ErrorKind::ConnectionRefused, "{refused}");
-    assert!(begun.elapsed() < Duration::from_secs(1));
+    assert!(started.elapsed() < Duration::from_secs(1));
 }
 
 /// A continuous sender is refused as by any host, and gets through as soon as there is a backend.
@@ -121,7 +121,7 @@ async fn datagrams_to_an_address_without_backends_are_refused_until_it_has_one()
     let bind = |name: &str, at: &'static str| {
         let bound = world.netns(name).run_in(|| UdpSocket::bind(at));
         let socket = bound.unwrap().unwrap();
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        socket.set_read_timeout(Some(TIMEOUT)).unwrap();
         socket
     };
     // The client's own port with the same number must not receive them.

@@ -44,18 +44,18 @@ fn node_id(n: usize) -> NodeId {
 
 /// A task: `web.1` on node 1, with an address on each of its networks.
 #[derive(Clone, Debug)]
-pub(crate) struct Placed {
+pub(crate) struct TestTask {
     pub(crate) name: &'static str,
     pub(crate) node: usize,
     pub(crate) at: Vec<(u8, &'static str)>,
     pub(crate) ready: bool,
 }
 
-pub(crate) fn placed(name: &'static str, node: usize, at: &[(u8, &'static str)]) -> Placed {
-    Placed { name, node, at: at.to_vec(), ready: true }
+pub(crate) fn placed(name: &'static str, node: usize, at: &[(u8, &'static str)]) -> TestTask {
+    TestTask { name, node, at: at.to_vec(), ready: true }
 }
 
-impl Placed {
+impl TestTask {
     pub(crate) fn id(&self) -> TaskId {
         let (service, slot) = self.name.split_once('.').unwrap();
         let slot: u128 = slot.parse().unwrap();
@@ -107,14 +107,14 @@ fn spec(networks: impl Iterator<Item = u8>) -> TaskSpec {
 pub(crate) type Served = (&'static str, u8, Option<&'static str>);
 
 /// Environment variable that selects the VIP backend of these tests; nftables by default.
-pub(crate) const BACKEND: &str = "WEFT_TEST_VIP_BACKEND";
+pub(crate) const BACKEND_VARIABLE: &str = "WEFT_TEST_VIP_BACKEND";
 
 #[expect(
     clippy::disallowed_methods,
     reason = "the same program runs in guests, which are told so by a variable"
 )]
 pub(crate) fn vip_backend() -> VipBackend {
-    std::env::var(BACKEND)
+    std::env::var(BACKEND_VARIABLE)
         .ok()
         .map_or(VipBackend::Nftables, |name| VipBackend::from_name(&name).unwrap())
 }
@@ -122,7 +122,7 @@ pub(crate) fn vip_backend() -> VipBackend {
 pub(crate) struct World {
     dir: TempDir,
     pub(crate) planes: Vec<DataPlane<NoIngress>>,
-    pub(crate) tasks: Vec<Placed>,
+    pub(crate) tasks: Vec<TestTask>,
     pub(crate) services: Vec<Served>,
     pub(crate) internal: bool,
     pub(crate) scheduler: VipScheduler,
@@ -147,13 +147,13 @@ pub(crate) struct World {
 }
 
 impl World {
-    pub(crate) async fn new(tasks: Vec<Placed>, services: Vec<Served>) -> Self {
+    pub(crate) async fn new(tasks: Vec<TestTask>, services: Vec<Served>) -> Self {
         Self::over("192.168.50.", tasks, services).await
     }
 
     pub(crate) async fn over(
         underlay: &'static str,
-        tasks: Vec<Placed>,
+        tasks: Vec<TestTask>,
         services: Vec<Served>,
     ) -> Self {
         let mut world = Self {
@@ -173,7 +173,7 @@ impl World {
             subnets: |n| format!("10.5.{n}.0/24"),
             ipv6: true,
         };
-        world.lay_cable().await;
+        world.connect_hosts().await;
         // Like the daemon, prefer the kernel's WireGuard.
         let found = probe(WireguardChoice::Auto, world.dir.path()).await;
         world.with = [found.clone(), found];
@@ -193,7 +193,7 @@ impl World {
     pub(crate) fn encrypting(mut self) -> Self {
         self.encrypted = true;
         for node in [1, 2] {
-            self.tell_keys(node, &[1], 1);
+            self.send_keys(node, &[1], 1);
         }
         self
     }
@@ -218,7 +218,7 @@ impl World {
     }
 
     /// Sends a node the keys that it shares with the other one.
-    pub(crate) fn tell_keys(&self, node: usize, epochs: &[u64], active: u64) {
+    pub(crate) fn send_keys(&self, node: usize, epochs: &[u64], active: u64) {
         let other = 3 - node;
         let key = |epoch: &u64| (*epoch, SecretKey::new([u8::try_from(*epoch).unwrap(); 32]));
         let record = TunnelRecord {
@@ -235,7 +235,7 @@ impl World {
     }
 
     /// Clears a node's keys, as if it started without a reachable manager.
-    pub(crate) fn forget_keys(&self, node: usize) {
+    pub(crate) fn clear_keys(&self, node: usize) {
         self.keys[node - 1].send_replace(Arc::default());
     }
 
@@ -248,7 +248,7 @@ impl World {
         Client::connect(&self.run_dir(node).join("encryption/control.sock")).unwrap()
     }
 
-    async fn lay_cable(&self) {
+    async fn connect_hosts(&self) {
         let [one, two] = [1, 2].map(|node| Netlink::open(&self.host(node)).unwrap());
         let end = VethEnd {
             name: IfName::new("eth0").unwrap(),
@@ -264,10 +264,10 @@ impl World {
             device.set_up().await.unwrap();
         }
         // The kernel may take up to a second to notice, and drops what is sent until then.
-        let begun = Instant::now();
+        let started = Instant::now();
         for device in [ends.0, ends.1] {
             while device.observe().await.unwrap().oper != OperState::Up {
-                assert!(begun.elapsed() < Duration::from_secs(10));
+                assert!(started.elapsed() < Duration::from_secs(10));
                 tokio::task::yield_now().await;
             }
         }
@@ -312,7 +312,7 @@ impl World {
         }
     }
 
-    pub(crate) fn placed(&self, name: &str) -> &Placed {
+    pub(crate) fn placed(&self, name: &str) -> &TestTask {
         self.tasks.iter().find(|task| task.name == name).unwrap()
     }
 
@@ -382,7 +382,7 @@ impl World {
     }
 
     pub(crate) fn active(&self, node: usize) -> BTreeSet<TaskId> {
-        self.tasks.iter().filter(|task| task.node == node).map(Placed::id).collect()
+        self.tasks.iter().filter(|task| task.node == node).map(TestTask::id).collect()
     }
 
     /// One round on each node; nothing may fail.
@@ -403,7 +403,7 @@ impl World {
     }
 }
 
-fn endpoint(task: &Placed, network: NetworkId, addr: IpAddr) -> EndpointRecord {
+fn endpoint(task: &TestTask, network: NetworkId, addr: IpAddr) -> EndpointRecord {
     EndpointRecord {
         network,
         task: task.id(),

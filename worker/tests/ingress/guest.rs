@@ -9,7 +9,7 @@ use weft_rig::guest::GuestConfig;
 use weft_rig::{Rig, guest};
 
 /// Timeout of the tests, where every program starts slowly.
-const CEILING: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Tests that depend on kernel features. Those that wait for a timeout would take minutes more.
 const TESTS: [&str; 2] = ["published_ports::", "ipv6::an_ipv6_client"];
@@ -25,7 +25,7 @@ fn ports_are_reached_by_the_same_paths_in_a_guest() {
     tests.arg("--test-threads=1").args(TESTS);
     tests.env("RUST_BACKTRACE", "0");
     tests.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")));
-    let output = guest.run_within(CEILING, tests).unwrap();
+    let output = guest.run_within(TIMEOUT, tests).unwrap();
     assert!(output.success(), "{}", output.said());
     println!("{}", output.stdout);
     rig.down().unwrap();

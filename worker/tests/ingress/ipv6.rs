@@ -7,15 +7,15 @@ use std::net::{IpAddr, Ipv6Addr, UdpSocket};
 use weft_proto::ipv6::in_mesh;
 use weft_proto::spec::Protocol;
 
-use crate::traffic::{GIVE_UP, PATIENCE, ask, call, call_within, serve, to};
-use crate::world::{A, B, C, CLIENT6, Placed, World, ip, oracle};
+use crate::traffic::{SHORT_TIMEOUT, TIMEOUT, ask, call, call_within, serve, to};
+use crate::world::{A, B, C, CLIENT6, TestTask, World, ip, run_tool};
 
 fn client() -> IpAddr {
     CLIENT6.parse().unwrap()
 }
 
 /// Publishes port 8080 of both protocols, with a task on B and one on C.
-async fn published() -> (World, Placed, Placed) {
+async fn published() -> (World, TestTask, TestTask) {
     let mut world = World::new();
     let (b, c) = (world.task(B, &[]), world.task(C, &[]));
     world.publish(Protocol::Tcp, 8080, &[&b, &c]);
@@ -32,14 +32,14 @@ async fn an_ipv6_client_is_seen_with_its_own_address_and_port_whichever_node_it_
     let mut ports = BTreeSet::new();
     for host in &world.hosts {
         for _ in 0..8 {
-            let mut talk = call(&world.client, to(host.ip6, 8080)).unwrap();
+            let mut connection = call(&world.client, to(host.ip6, 8080)).unwrap();
             // As with IPv4: of two connections from one port, one is seen with another one.
-            if ports.insert(talk.local.port()) {
-                assert_eq!(talk.seen, talk.local, "through {}", host.ip6);
+            if ports.insert(connection.local.port()) {
+                assert_eq!(connection.seen, connection.local, "through {}", host.ip6);
             }
-            assert_eq!(talk.seen.ip(), client());
-            assert!(talk.alive("word"));
-            let (_, seen) = ask(&world.client, to(host.ip6, 8080), PATIENCE).unwrap();
+            assert_eq!(connection.seen.ip(), client());
+            assert!(connection.alive("word"));
+            let (_, seen) = ask(&world.client, to(host.ip6, 8080), TIMEOUT).unwrap();
             assert_eq!(seen.ip(), client(), "through {}", host.ip6);
         }
     }
@@ -55,9 +55,9 @@ async fn a_node_reaches_the_port_at_its_own_ipv6_address_at_loopback_and_at_anot
         (other.ip6, node.ip6),
     ] {
         for _ in 0..6 {
-            let talk = call(&node.netns, to(at, 8080)).unwrap();
-            assert_eq!(talk.seen.ip(), IpAddr::from(seen), "{at}");
-            let (_, answered) = ask(&node.netns, to(at, 8080), PATIENCE).unwrap();
+            let connection = call(&node.netns, to(at, 8080)).unwrap();
+            assert_eq!(connection.seen.ip(), IpAddr::from(seen), "{at}");
+            let (_, answered) = ask(&node.netns, to(at, 8080), TIMEOUT).unwrap();
             assert_eq!(answered.ip(), IpAddr::from(seen), "{at}");
         }
     }
@@ -73,10 +73,10 @@ async fn a_task_reaches_the_outside_and_published_ports_over_ipv6_with_its_nodes
         (to(world.hosts[A].ip6, 8080), node.ip6),
         (to(node.ip6, 8080), in_mesh(node.slice.host())),
     ] {
-        let mut talk = call(&b.netns, at).unwrap();
-        assert_eq!(talk.seen.ip(), IpAddr::from(seen), "{at}");
-        assert!(talk.alive("out there"));
-        let (_, answered) = ask(&b.netns, at, PATIENCE).unwrap();
+        let mut connection = call(&b.netns, at).unwrap();
+        assert_eq!(connection.seen.ip(), IpAddr::from(seen), "{at}");
+        assert!(connection.alive("out there"));
+        let (_, answered) = ask(&b.netns, at, TIMEOUT).unwrap();
         assert_eq!(answered.ip(), IpAddr::from(seen), "{at}");
     }
     // Without a route the task gets an error immediately, and falls back to IPv4.
@@ -113,15 +113,15 @@ async fn a_task_reaches_no_other_port_of_a_node_and_no_other_task_over_ipv6() {
         to(in_mesh(far.addr), 8000),
     ];
     for at in walls {
-        assert!(call_within(&one.netns, at, GIVE_UP).is_err(), "tcp {at}");
-        assert!(ask(&one.netns, at, GIVE_UP / 3).is_err(), "udp {at}");
+        assert!(call_within(&one.netns, at, SHORT_TIMEOUT).is_err(), "tcp {at}");
+        assert!(ask(&one.netns, at, SHORT_TIMEOUT / 3).is_err(), "udp {at}");
     }
     let refused = call(&inside.netns, to(client(), 22)).err().unwrap();
     assert_eq!(refused.kind(), ErrorKind::ConnectionRefused);
-    // Open paths must work, so that the refusals above are no accident.
+    // Allowed paths must work, to show that the refusals above come from the filter.
     assert_eq!(call(&one.netns, to(client(), 22)).unwrap().server, "ssh");
-    let talk = call(&one.netns, to(world.hosts[C].ip6, 8080)).unwrap();
-    assert_eq!(talk.server, "task");
+    let connection = call(&one.netns, to(world.hosts[C].ip6, 8080)).unwrap();
+    assert_eq!(connection.server, "task");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -135,9 +135,9 @@ async fn packets_with_a_spoofed_ipv6_source_are_dropped() {
     ip(&one.netns, &add);
     let socket = one.netns.run_in(|| UdpSocket::bind((stolen, 0))).unwrap().unwrap();
     socket.send_to(b"lie", to(client(), 80)).unwrap();
-    let (_, seen) = ask(&one.netns, to(client(), 80), PATIENCE).unwrap();
+    let (_, seen) = ask(&one.netns, to(client(), 80), TIMEOUT).unwrap();
     assert_eq!(seen.ip(), IpAddr::from(world.hosts[B].ip6));
-    let known = oracle(&world.hosts[B].netns, "conntrack", "-L -f ipv6");
+    let known = run_tool(&world.hosts[B].netns, "conntrack", "-L -f ipv6");
     assert!(!known.contains(&stolen.to_string()), "{known}");
 }
 
@@ -146,7 +146,7 @@ async fn an_external_host_cannot_reach_tasks_by_routing_ipv6_through_a_node() {
     let (world, b, _) = published().await;
     let route = format!("route add {} via {}", weft_proto::ipv6::MESH, world.hosts[B].ip6);
     ip(&world.client, &route);
-    let direct = call_within(&world.client, to(in_mesh(b.addr), 8000), GIVE_UP);
+    let direct = call_within(&world.client, to(in_mesh(b.addr), 8000), SHORT_TIMEOUT);
     assert!(direct.is_err());
     assert!(call(&world.client, to(world.hosts[B].ip6, 8080)).is_ok());
 }

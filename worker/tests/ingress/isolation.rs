@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use weft_kernel::netns::Netns;
 use weft_proto::spec::Protocol;
 
-use crate::traffic::{GIVE_UP, PATIENCE, ask, call, call_within, serve, to};
-use crate::world::{A, B, C, CLIENT, World, ip, oracle, write_sysctl};
+use crate::traffic::{SHORT_TIMEOUT, TIMEOUT, ask, call, call_within, serve, to};
+use crate::world::{A, B, C, CLIENT, World, ip, run_tool, write_sysctl};
 
 fn client() -> IpAddr {
     CLIENT.parse().unwrap()
@@ -23,10 +23,10 @@ async fn a_task_reaches_the_outside_with_its_nodes_address() {
     world.settle().await;
     serve(&world.client, 80, "outside");
     for task in [alone, attached] {
-        let mut talk = call(&task.netns, to(client(), 80)).unwrap();
-        assert_eq!(talk.seen.ip(), IpAddr::from(world.hosts[B].ip));
-        assert!(talk.alive("out there"));
-        let (_, seen) = ask(&task.netns, to(client(), 80), PATIENCE).unwrap();
+        let mut connection = call(&task.netns, to(client(), 80)).unwrap();
+        assert_eq!(connection.seen.ip(), IpAddr::from(world.hosts[B].ip));
+        assert!(connection.alive("out there"));
+        let (_, seen) = ask(&task.netns, to(client(), 80), TIMEOUT).unwrap();
         assert_eq!(seen.ip(), IpAddr::from(world.hosts[B].ip));
     }
 }
@@ -42,9 +42,9 @@ async fn a_task_on_internal_networks_only_has_no_outside_but_can_be_published() 
     serve(&task.netns, 8000, "b");
     let refused = call(&task.netns, to(client(), 80)).err().unwrap();
     assert_eq!(refused.kind(), ErrorKind::ConnectionRefused);
-    assert!(ask(&task.netns, to(client(), 80), GIVE_UP).is_err());
-    let talk = call(&world.client, to(world.hosts[A].ip, 8080)).unwrap();
-    assert_eq!(talk.seen, talk.local);
+    assert!(ask(&task.netns, to(client(), 80), SHORT_TIMEOUT).is_err());
+    let connection = call(&world.client, to(world.hosts[A].ip, 8080)).unwrap();
+    assert_eq!(connection.seen, connection.local);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -74,13 +74,13 @@ async fn a_task_reaches_no_other_port_of_a_node_and_no_other_task() {
         to(far.addr, 8000),
     ];
     for at in walls {
-        assert!(call_within(&one.netns, at, GIVE_UP).is_err(), "tcp {at}");
-        assert!(ask(&one.netns, at, GIVE_UP / 3).is_err(), "udp {at}");
+        assert!(call_within(&one.netns, at, SHORT_TIMEOUT).is_err(), "tcp {at}");
+        assert!(ask(&one.netns, at, SHORT_TIMEOUT / 3).is_err(), "udp {at}");
     }
-    // Open paths must work, so that the refusals above are no accident.
+    // Allowed paths must work, to show that the refusals above come from the filter.
     assert_eq!(call(&one.netns, to(client(), 22)).unwrap().server, "ssh");
-    let talk = call(&one.netns, to(world.hosts[C].ip, 8080)).unwrap();
-    assert_eq!(talk.server, "task");
+    let connection = call(&one.netns, to(world.hosts[C].ip, 8080)).unwrap();
+    assert_eq!(connection.server, "task");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -96,18 +96,18 @@ async fn a_task_reaches_http_routes_at_every_node_and_nothing_else_there() {
         }
     }
     serve(&task.netns, 8000, "task");
-    let refused = |at| call_within(&task.netns, at, GIVE_UP).is_err();
+    let refused = |at| call_within(&task.netns, at, SHORT_TIMEOUT).is_err();
     assert!(refused(to(own, 80)) && refused(to(other, 80)));
     world.route();
     world.publish(Protocol::Tcp, 443, &[&task]);
     world.settle().await;
     for at in [to(own, 80), to(own6, 80), to(other, 80)] {
-        let talk = call(&task.netns, at).unwrap();
-        assert_eq!(talk.server, "router", "at {at}");
+        let connection = call(&task.netns, at).unwrap();
+        assert_eq!(connection.server, "router", "at {at}");
     }
     for at in [to(own, 443), to(other, 443)] {
-        let talk = call(&task.netns, at).unwrap();
-        assert_eq!(talk.server, "task", "{at} is published");
+        let connection = call(&task.netns, at).unwrap();
+        assert_eq!(connection.server, "task", "{at} is published");
     }
     assert!(refused(to(own, 22)) && refused(to(other, 22)));
     let outside = call(&world.client, to(other, 80)).unwrap();
@@ -129,7 +129,7 @@ async fn a_task_cannot_send_vxlan_to_another_node() {
     let script = world.hosts[A].run_dir.join("spy.nft");
     let text = "table inet spy {\n chain c {\n type filter hook prerouting priority -400\n udp dport 4789 counter\n udp dport 4790 counter\n }\n}\n";
     std::fs::write(&script, text).unwrap();
-    oracle(other, "nft", &format!("-f {}", script.display()));
+    run_tool(other, "nft", &format!("-f {}", script.display()));
     let socket = || UdpSocket::bind("0.0.0.0:0").unwrap();
     let socket = task.netns.run_in(socket).unwrap();
     for at in ["192.0.2.1:4789", "192.0.2.101:4789"] {
@@ -139,10 +139,10 @@ async fn a_task_cannot_send_vxlan_to_another_node() {
     }
     // Sent after the others on the same path: once it has arrived, they are lost.
     socket.send_to(&[0; 60], "192.0.2.101:4790").unwrap();
-    let spied = || oracle(other, "nft", "list table inet spy");
-    let begun = Instant::now();
+    let spied = || run_tool(other, "nft", "list table inet spy");
+    let started = Instant::now();
     while !spied().contains("udp dport 4790 counter packets 1") {
-        assert!(begun.elapsed() < PATIENCE, "{}", spied());
+        assert!(started.elapsed() < TIMEOUT, "{}", spied());
         sleep(Duration::from_millis(10));
     }
     let spied = spied();
@@ -160,13 +160,13 @@ async fn packets_with_a_spoofed_source_are_dropped() {
     let socket = || UdpSocket::bind(lie.as_str()).unwrap();
     let socket = one.netns.run_in(socket).unwrap();
     socket.send_to(b"lie", to(client(), 80)).unwrap();
-    let (_, seen) = ask(&one.netns, to(client(), 80), PATIENCE).unwrap();
+    let (_, seen) = ask(&one.netns, to(client(), 80), TIMEOUT).unwrap();
     assert_eq!(seen.ip(), IpAddr::from(world.hosts[B].ip));
     assert!(!listening(&world.hosts[B].netns).contains(&two.addr.to_string()));
 }
 
 fn listening(host: &Netns) -> String {
-    oracle(host, "conntrack", "-L")
+    run_tool(host, "conntrack", "-L")
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -179,7 +179,7 @@ async fn an_external_host_cannot_reach_tasks_by_routing_through_a_node() {
     write_sysctl(&world.client, "net/ipv4/conf/all/rp_filter", "0");
     let route = format!("route add 10.255.0.0/16 via {}", world.hosts[B].ip);
     ip(&world.client, &route);
-    let direct = call_within(&world.client, to(task.addr, 8000), GIVE_UP);
+    let direct = call_within(&world.client, to(task.addr, 8000), SHORT_TIMEOUT);
     assert!(direct.is_err());
     assert!(call(&world.client, to(world.hosts[B].ip, 8080)).is_ok());
     assert!(call(&world.client, to(world.hosts[A].ip, 8080)).is_ok());

@@ -8,8 +8,8 @@ use weft_proto::spec::Protocol;
 use weft_worker::desired::Desired;
 use weft_worker::network::dataplane::{IngressPlane, MeshUnderlay};
 
-use crate::traffic::{GIVE_UP, call, call_within, serve, to};
-use crate::world::{A, B, C, World, ip, oracle};
+use crate::traffic::{SHORT_TIMEOUT, call, call_within, serve, to};
+use crate::world::{A, B, C, World, ip, run_tool};
 
 /// Returns everything that `ip` and `nft` report of a namespace, without counters and lifetimes.
 fn dump(netns: &Netns) -> String {
@@ -28,7 +28,7 @@ fn dump(netns: &Netns) -> String {
         .filter(|line| !line.starts_with("anycast "))
         .map(|line| format!("{line}\n"))
         .collect();
-    text.push_str(&oracle(netns, "nft", "list ruleset"));
+    text.push_str(&run_tool(netns, "nft", "list ruleset"));
     text
 }
 
@@ -73,7 +73,7 @@ async fn a_round_without_changes_changes_nothing() {
     // Recreated routes and links would have other indexes, recreated rules other handles.
     let everything = |world: &World| {
         let places = [world.hosts[B].netns.clone(), world.inner(B), task.netns.clone()];
-        places.map(|netns| dump(&netns) + &oracle(&netns, "nft", "-a list ruleset"))
+        places.map(|netns| dump(&netns) + &run_tool(&netns, "nft", "-a list ruleset"))
     };
     let before = everything(&world);
     world.settle().await;
@@ -108,16 +108,16 @@ async fn a_new_daemon_adopts_the_state_and_connections_survive() {
     world.settle().await;
     serve(&b.netns, 8000, "b");
     serve(&a.netns, 8000, "a");
-    let mut talk = call(&world.client, to(world.hosts[A].ip, 8080)).unwrap();
+    let mut connection = call(&world.client, to(world.hosts[A].ip, 8080)).unwrap();
     for host in [A, B, C] {
         world.restart(host);
     }
-    assert!(talk.alive("nobody looks after it"));
+    assert!(connection.alive("nobody looks after it"));
     // The cluster changed meanwhile.
     world.publish(Protocol::Tcp, 8080, &[&a]);
     world.publish(Protocol::Tcp, 8081, &[&b]);
     world.settle().await;
-    assert!(talk.alive("somebody does"));
+    assert!(connection.alive("somebody does"));
     let answer = |port| call(&world.client, to(world.hosts[C].ip, port)).unwrap();
     assert_eq!(answer(8080).server, "a");
     assert_eq!(answer(8081).server, "b");
@@ -130,21 +130,21 @@ async fn drift_is_repaired_once_it_is_detected() {
     world.publish(Protocol::Tcp, 8080, &[&task]);
     world.settle().await;
     serve(&task.netns, 8000, "b");
-    let mut talk = call(&world.client, to(world.hosts[A].ip, 8080)).unwrap();
+    let mut connection = call(&world.client, to(world.hosts[A].ip, 8080)).unwrap();
     for host in [A, B] {
-        oracle(&world.hosts[host].netns, "nft", "flush ruleset");
+        run_tool(&world.hosts[host].netns, "nft", "flush ruleset");
         ip(&world.hosts[host].netns, "route flush dev weft0");
-        oracle(&world.inner(host), "nft", "flush ruleset");
+        run_tool(&world.inner(host), "nft", "flush ruleset");
         ip(&world.inner(host), "neigh flush dev vxi nud permanent");
         ip(&world.inner(host), "route flush dev vxi");
     }
     ip(&world.inner(B), "link set t10 down");
-    world.mend().await;
-    assert!(talk.alive("mended"));
+    world.repair().await;
+    assert!(connection.alive("mended"));
     assert!(call(&world.client, to(world.hosts[A].ip, 8080)).is_ok());
     ip(&world.inner(B), "link del t10");
     ip(&world.hosts[A].netns, "link del weft0");
-    world.mend().await;
+    world.repair().await;
     assert!(call(&world.client, to(world.hosts[A].ip, 8080)).is_ok());
 }
 
@@ -161,8 +161,8 @@ async fn a_tasks_interface_goes_with_it_and_another_task_may_have_its_address() 
     world.settle().await;
     assert!(!ip(&first.netns, "link show").contains("ext0"));
     serve(&second.netns, 8000, "second");
-    let talk = call(&world.client, to(world.hosts[A].ip, 8080)).unwrap();
-    assert_eq!(talk.server, "second");
+    let connection = call(&world.client, to(world.hosts[A].ip, 8080)).unwrap();
+    assert_eq!(connection.server, "second");
     world.hosts[B].tasks.clear();
     world.settle().await;
     assert!(!ip(&world.inner(B), "link show").contains("t10"));
@@ -179,7 +179,7 @@ async fn a_node_that_left_is_forgotten() {
     world.settle().await;
     for host in [A, B] {
         let inner = world.inner(host);
-        let all = dump(&inner) + &oracle(&inner, "bridge", "fdb show");
+        let all = dump(&inner) + &run_tool(&inner, "bridge", "fdb show");
         assert!(!all.contains("10.255.3."), "{all}");
         assert!(!all.contains("02:ff:00:00:00:03"), "{all}");
         assert!(!all.contains("192.0.2.3"), "{all}");
@@ -199,8 +199,8 @@ async fn a_node_may_get_another_number() {
     let addresses = ip(&world.hosts[A].netns, "addr show dev weft0");
     assert!(addresses.contains("10.255.77.254"), "{addresses}");
     assert!(!addresses.contains("10.255.1.254"), "{addresses}");
-    let talk = call(&world.client, to(world.hosts[A].ip, 8080)).unwrap();
-    assert_eq!(talk.seen, talk.local);
+    let connection = call(&world.client, to(world.hosts[A].ip, 8080)).unwrap();
+    assert_eq!(connection.seen, connection.local);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -229,11 +229,11 @@ async fn an_address_from_another_nodes_slice_fails_only_that_task() {
         let host = &mut world.hosts[at];
         let problems =
             host.ingress.reconcile(&world.desired, &host.tasks, &MeshUnderlay::Direct).await;
-        let told: Vec<_> = problems.keys().collect();
-        assert_eq!(told, if at == B { vec![&wrong.id] } else { vec![] });
+        let next_report: Vec<_> = problems.keys().collect();
+        assert_eq!(next_report, if at == B { vec![&wrong.id] } else { vec![] });
     }
     serve(&right.netns, 8000, "right");
     assert!(call(&world.client, to(world.hosts[A].ip, 8080)).is_ok());
-    let nowhere = call_within(&world.client, to(world.hosts[A].ip, 8081), GIVE_UP);
+    let nowhere = call_within(&world.client, to(world.hosts[A].ip, 8081), SHORT_TIMEOUT);
     assert!(nowhere.is_err());
 }

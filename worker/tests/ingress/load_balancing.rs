@@ -8,19 +8,19 @@ use std::time::Instant;
 
 use weft_proto::spec::Protocol;
 
-use crate::traffic::{GIVE_UP, PATIENCE, Talk, ask, call, serve, to};
-use crate::world::{A, B, C, Placed, World, ip, oracle, write_sysctl};
+use crate::traffic::{Connection, SHORT_TIMEOUT, TIMEOUT, ask, call, serve, to};
+use crate::world::{A, B, C, TestTask, World, ip, run_tool, write_sysctl};
 
-fn callers(world: &World, count: usize) -> BTreeMap<String, Vec<Talk>> {
-    let mut by = BTreeMap::<String, Vec<Talk>>::new();
+fn callers(world: &World, count: usize) -> BTreeMap<String, Vec<Connection>> {
+    let mut by = BTreeMap::<String, Vec<Connection>>::new();
     for _ in 0..count {
-        let talk = call(&world.client, to(world.hosts[A].ip, 8080)).unwrap();
-        by.entry(talk.server.clone()).or_default().push(talk);
+        let connection = call(&world.client, to(world.hosts[A].ip, 8080)).unwrap();
+        by.entry(connection.server.clone()).or_default().push(connection);
     }
     by
 }
 
-fn five(world: &mut World) -> Vec<Placed> {
+fn five(world: &mut World) -> Vec<TestTask> {
     let hosts = [A, B, B, C, C];
     hosts.map(|host| world.task(host, &[])).into()
 }
@@ -54,15 +54,15 @@ async fn open_connections_of_a_removed_task_live_on_and_new_ones_go_elsewhere() 
     let after = callers(&world, 20);
     assert_eq!(after.keys().collect::<Vec<_>>(), ["c"]);
     assert_eq!(before.len(), 2);
-    for talk in before.values_mut().flatten() {
-        assert!(talk.alive("still there"), "{}", talk.server);
+    for connection in before.values_mut().flatten() {
+        assert!(connection.alive("still there"), "{}", connection.server);
     }
     // And back, through another table size.
     world.publish(Protocol::Tcp, 8080, &[&b, &b, &b, &b, &c]);
     world.settle().await;
     assert_eq!(callers(&world, 40).len(), 2);
-    for talk in before.values_mut().flatten() {
-        assert!(talk.alive("once more"), "{}", talk.server);
+    for connection in before.values_mut().flatten() {
+        assert!(connection.alive("once more"), "{}", connection.server);
     }
 }
 
@@ -81,8 +81,8 @@ async fn a_client_with_an_address_out_of_one_of_the_tasks_networks_is_answered()
     serve(&task.netns, 8000, "b");
     for host in [A, B, C] {
         let at = to(world.hosts[host].ip, 8080);
-        let talk = call(&world.client, at).unwrap();
-        assert_eq!(talk.seen, talk.local, "through {at}");
+        let connection = call(&world.client, at).unwrap();
+        assert_eq!(connection.seen, connection.local, "through {at}");
     }
 }
 
@@ -97,7 +97,7 @@ async fn a_udp_flow_of_a_removed_task_goes_to_another_with_its_next_packet() {
     serve(&c.netns, 8000, "c");
     let any = (Ipv4Addr::UNSPECIFIED, 0);
     let socket = world.client.run_in(|| UdpSocket::bind(any).unwrap()).unwrap();
-    socket.set_read_timeout(Some(PATIENCE)).unwrap();
+    socket.set_read_timeout(Some(TIMEOUT)).unwrap();
     socket.connect(to(world.hosts[A].ip, 8080)).unwrap();
     let answer = || {
         let mut buffer = [0; 64];
@@ -141,7 +141,7 @@ async fn a_udp_flow_older_than_the_port_is_delivered_from_its_next_packet() {
             IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
         };
         let socket = from.run_in(|| UdpSocket::bind((any, 0)).unwrap()).unwrap();
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        socket.set_read_timeout(Some(TIMEOUT)).unwrap();
         socket.connect(at).unwrap();
         socket
     });
@@ -164,7 +164,7 @@ async fn a_udp_flow_older_than_the_port_is_delivered_from_its_next_packet() {
         world.settle().await;
         assert_eq!(answers(), [Ok(name); 4]);
         // Flushing the rules briefly hands the port back to the host.
-        oracle(&inside, "nft", "flush ruleset");
+        run_tool(&inside, "nft", "flush ruleset");
         let _ = answers();
         world.settle().await;
         assert_eq!(answers(), [Ok(name); 4]);
@@ -190,12 +190,12 @@ async fn a_port_without_tasks_is_refused_at_once_whatever_listens_on_the_host() 
         (&b.netns, to(host.ip, 8080)),
     ];
     for (from, at) in places {
-        let begun = Instant::now();
+        let started = Instant::now();
         let refused = call(from, at).err().unwrap();
         assert_eq!(refused.kind(), ErrorKind::ConnectionRefused, "{at}");
-        let refused = ask(from, at, PATIENCE).unwrap_err();
+        let refused = ask(from, at, TIMEOUT).unwrap_err();
         assert_eq!(refused.kind(), ErrorKind::ConnectionRefused, "{at}");
-        assert!(begun.elapsed() < GIVE_UP, "{at}");
+        assert!(started.elapsed() < SHORT_TIMEOUT, "{at}");
     }
     // With a task, the port is served despite the host's listener. Once unpublished, the listener
     // gets it back.
@@ -206,7 +206,7 @@ async fn a_port_without_tasks_is_refused_at_once_whatever_listens_on_the_host() 
     assert_eq!(call(&world.client, at).unwrap().server, "b");
     world.desired.published.clear();
     world.settle().await;
-    let connect = || std::net::TcpStream::connect_timeout(&at, PATIENCE);
+    let connect = || std::net::TcpStream::connect_timeout(&at, TIMEOUT);
     assert!(world.client.run_in(connect).unwrap().is_ok());
 }
 
@@ -218,6 +218,6 @@ async fn a_port_that_nodes_need_themselves_cannot_be_taken() {
     world.publish(Protocol::Tcp, 8080, &[&b]);
     world.settle().await;
     serve(&b.netns, 8000, "b");
-    let talk = call(&world.client, to(world.hosts[A].ip, 8080)).unwrap();
-    assert_eq!(talk.server, "b");
+    let connection = call(&world.client, to(world.hosts[A].ip, 8080)).unwrap();
+    assert_eq!(connection.server, "b");
 }

@@ -5,11 +5,11 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use weft_proto::spec::Protocol;
 
-use crate::traffic::{PATIENCE, ask, call, call_from, serve, to};
-use crate::world::{A, B, C, CLIENT, Placed, World, ip};
+use crate::traffic::{TIMEOUT, ask, call, call_from, serve, to};
+use crate::world::{A, B, C, CLIENT, TestTask, World, ip};
 
 /// Publishes port 8080 of both protocols, with a task on B and one on C.
-async fn published() -> (World, Placed, Placed) {
+async fn published() -> (World, TestTask, TestTask) {
     let mut world = World::new();
     let (b, c) = (world.task(B, &[]), world.task(C, &[]));
     world.publish(Protocol::Tcp, 8080, &[&b, &c]);
@@ -26,15 +26,15 @@ async fn a_client_outside_is_seen_with_its_own_address_and_port_whichever_node_i
     let mut ports = BTreeSet::new();
     for host in &world.hosts {
         for _ in 0..8 {
-            let mut talk = call(&world.client, to(host.ip, 8080)).unwrap();
+            let mut connection = call(&world.client, to(host.ip, 8080)).unwrap();
             // A client may reuse a source port for another node while the task still tracks it from
             // the first one: one of the two connections then has another port.
-            if ports.insert(talk.local.port()) {
-                assert_eq!(talk.seen, talk.local, "through {}", host.ip);
+            if ports.insert(connection.local.port()) {
+                assert_eq!(connection.seen, connection.local, "through {}", host.ip);
             }
-            assert_eq!(talk.seen.ip().to_string(), CLIENT);
-            assert!(talk.alive("word"));
-            let (_, seen) = ask(&world.client, to(host.ip, 8080), PATIENCE).unwrap();
+            assert_eq!(connection.seen.ip().to_string(), CLIENT);
+            assert!(connection.alive("word"));
+            let (_, seen) = ask(&world.client, to(host.ip, 8080), TIMEOUT).unwrap();
             assert_eq!(seen.ip().to_string(), CLIENT, "through {}", host.ip);
         }
     }
@@ -51,16 +51,16 @@ async fn a_node_reaches_the_port_at_its_own_address_at_loopback_and_at_another_n
         (other.ip.into(), node.ip),
     ] {
         for _ in 0..6 {
-            let talk = call(&node.netns, to(at, 8080)).unwrap();
-            assert_eq!(talk.seen.ip(), IpAddr::from(seen), "{at}");
-            let (_, answered) = ask(&node.netns, to(at, 8080), PATIENCE).unwrap();
+            let connection = call(&node.netns, to(at, 8080)).unwrap();
+            assert_eq!(connection.seen.ip(), IpAddr::from(seen), "{at}");
+            let (_, answered) = ask(&node.netns, to(at, 8080), TIMEOUT).unwrap();
             assert_eq!(answered.ip(), IpAddr::from(seen), "{at}");
         }
     }
     // The same on a node that has a task itself.
     for _ in 0..6 {
-        let talk = call(&world.hosts[B].netns, to(loopback, 8080)).unwrap();
-        assert_eq!(talk.seen.ip(), IpAddr::from(world.hosts[B].slice.host()));
+        let connection = call(&world.hosts[B].netns, to(loopback, 8080)).unwrap();
+        assert_eq!(connection.seen.ip(), IpAddr::from(world.hosts[B].slice.host()));
     }
 }
 
@@ -71,8 +71,8 @@ async fn a_task_reaches_the_port_at_its_own_node_and_at_another() {
         [(B, world.hosts[B].slice.host()), (A, world.hosts[B].ip), (C, world.hosts[B].ip)]
     {
         for _ in 0..6 {
-            let talk = call(&b.netns, to(world.hosts[host].ip, 8080)).unwrap();
-            assert_eq!(talk.seen.ip(), IpAddr::from(seen), "host {host}");
+            let connection = call(&b.netns, to(world.hosts[host].ip, 8080)).unwrap();
+            assert_eq!(connection.seen.ip(), IpAddr::from(seen), "host {host}");
         }
     }
 }
@@ -91,7 +91,8 @@ async fn a_restricted_port_is_served_in_its_network_and_free_elsewhere() {
     world.settle().await;
     let node = &world.hosts[A];
     let loopback = IpAddr::from(Ipv4Addr::LOCALHOST);
-    let answers = |port, at: IpAddr| call(&node.netns, to(at, port)).ok().map(|talk| talk.server);
+    let answers =
+        |port, at: IpAddr| call(&node.netns, to(at, port)).ok().map(|connection| connection.server);
     let all = |port| [node.ip.into(), loopback, node.ip6.into()].map(|at| answers(port, at));
     let b = || Some("b".to_owned());
     assert_eq!(all(8080), [b(), None, None]);
@@ -108,7 +109,8 @@ async fn a_restricted_port_is_served_in_its_network_and_free_elsewhere() {
     record.unwrap().backends.clear();
     world.settle().await;
     let node = &world.hosts[A];
-    let answers = |at: IpAddr| call(&node.netns, to(at, 8080)).ok().map(|talk| talk.server);
+    let answers =
+        |at: IpAddr| call(&node.netns, to(at, 8080)).ok().map(|connection| connection.server);
     let all = [node.ip.into(), loopback, node.ip6.into()].map(answers);
     assert_eq!(all, [None, host(), host()]);
 }
@@ -122,15 +124,16 @@ async fn one_client_port_may_reach_one_task_through_three_nodes_at_once() {
     world.settle().await;
     serve(&b.netns, 8000, "b");
     let through = |host: usize| call_from(&world.client, 33333, to(world.hosts[host].ip, 8080));
-    let mut talks: Vec<_> = [A, B, C].map(|host| through(host).unwrap()).into();
+    let mut connections: Vec<_> = [A, B, C].map(|host| through(host).unwrap()).into();
     for round in 0..20 {
-        for (at, talk) in talks.iter_mut().enumerate() {
-            assert_eq!(talk.local.port(), 33333);
-            assert_eq!(talk.seen.ip().to_string(), CLIENT);
-            assert!(talk.alive(&format!("{round} through {at}")));
+        for (at, connection) in connections.iter_mut().enumerate() {
+            assert_eq!(connection.local.port(), 33333);
+            assert_eq!(connection.seen.ip().to_string(), CLIENT);
+            assert!(connection.alive(&format!("{round} through {at}")));
         }
     }
-    let ports: std::collections::BTreeSet<_> = talks.iter().map(|talk| talk.seen.port()).collect();
+    let ports: std::collections::BTreeSet<_> =
+        connections.iter().map(|connection| connection.seen.port()).collect();
     assert_eq!(ports.len(), 3, "{ports:?}");
 }
 
@@ -141,8 +144,8 @@ async fn nodes_may_have_ipv6_between_them() {
     world.publish(Protocol::Tcp, 8080, &[&b]);
     world.settle().await;
     serve(&b.netns, 8000, "b");
-    let talk = call(&world.client, to(world.hosts[A].ip, 8080)).unwrap();
-    assert_eq!(talk.seen, talk.local);
+    let connection = call(&world.client, to(world.hosts[A].ip, 8080)).unwrap();
+    assert_eq!(connection.seen, connection.local);
     let mtu = ip(&b.netns, "link show ext0");
     assert!(mtu.contains("mtu 1430"), "{mtu}");
 }
@@ -165,7 +168,7 @@ async fn large_udp_answers_arrive_whole() {
         }
     });
     let client = world.client.run_in(|| socket("0.0.0.0:0").unwrap()).unwrap();
-    client.set_read_timeout(Some(PATIENCE)).unwrap();
+    client.set_read_timeout(Some(TIMEOUT)).unwrap();
     client.connect(to(world.hosts[A].ip, 8081)).unwrap();
     for size in [1000, 1400, 3000, 9000] {
         let mut buffer = vec![0; 10_000];

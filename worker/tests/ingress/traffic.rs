@@ -13,9 +13,9 @@ use std::os::fd::AsRawFd;
 use weft_kernel::netns::Netns;
 
 /// Timeout of calls that should succeed.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(10);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout of calls that should fail.
-pub(crate) const GIVE_UP: Duration = Duration::from_millis(1500);
+pub(crate) const SHORT_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// Serves TCP and UDP on a port: reports its name and the peer's address, then echoes.
 pub(crate) fn serve(netns: &Netns, port: u16, name: &str) {
@@ -23,20 +23,20 @@ pub(crate) fn serve(netns: &Netns, port: u16, name: &str) {
     let any = SocketAddr::from((Ipv6Addr::UNSPECIFIED, port));
     let (tcp, udp) =
         netns.run_in(|| (TcpListener::bind(any).unwrap(), UdpSocket::bind(any).unwrap())).unwrap();
-    let said = name.to_owned();
+    let output = name.to_owned();
     thread::spawn(move || {
         for stream in tcp.incoming() {
             let Ok(stream) = stream else { return };
-            let said = said.clone();
-            thread::spawn(move || converse(stream, &said));
+            let output = output.clone();
+            thread::spawn(move || converse(stream, &output));
         }
     });
-    let said = name.to_owned();
+    let output = name.to_owned();
     thread::spawn(move || {
         let mut buffer = [0; 2048];
         while let Ok((_, from)) = udp.recv_from(&mut buffer) {
             let seen = plain(from);
-            _ = udp.send_to(format!("{said} {seen}").as_bytes(), from);
+            _ = udp.send_to(format!("{output} {seen}").as_bytes(), from);
         }
     });
 }
@@ -56,25 +56,25 @@ fn converse(stream: TcpStream, name: &str) -> io::Result<()> {
 }
 
 /// Open connection, and the server's report about it.
-pub(crate) struct Talk {
+pub(crate) struct Connection {
     pub(crate) server: String,
     pub(crate) seen: SocketAddr,
     pub(crate) local: SocketAddr,
     stream: BufReader<TcpStream>,
 }
 
-impl Talk {
+impl Connection {
     /// Returns true if the connection still carries data in both directions, from the same server.
     pub(crate) fn alive(&mut self, word: &str) -> bool {
         let mut answer = String::new();
-        let said = writeln!(self.stream.get_mut(), "{word}");
-        said.is_ok()
+        let output = writeln!(self.stream.get_mut(), "{word}");
+        output.is_ok()
             && self.stream.read_line(&mut answer).is_ok()
             && answer == format!("{}:{word}\n", self.server)
     }
 
     fn begin(stream: TcpStream) -> io::Result<Self> {
-        stream.set_read_timeout(Some(PATIENCE))?;
+        stream.set_read_timeout(Some(TIMEOUT))?;
         let local = stream.local_addr()?;
         let mut stream = BufReader::new(stream);
         let mut banner = String::new();
@@ -95,18 +95,18 @@ pub(crate) fn to(ip: impl Into<IpAddr>, port: u16) -> SocketAddr {
 }
 
 /// Connects, expecting success.
-pub(crate) fn call(from: &Netns, to: SocketAddr) -> io::Result<Talk> {
-    call_within(from, to, PATIENCE)
+pub(crate) fn call(from: &Netns, to: SocketAddr) -> io::Result<Connection> {
+    call_within(from, to, TIMEOUT)
 }
 
 /// Connects with a timeout.
-pub(crate) fn call_within(from: &Netns, to: SocketAddr, wait: Duration) -> io::Result<Talk> {
+pub(crate) fn call_within(from: &Netns, to: SocketAddr, wait: Duration) -> io::Result<Connection> {
     let stream = from.run_in(|| TcpStream::connect_timeout(&to, wait)).unwrap()?;
-    Talk::begin(stream)
+    Connection::begin(stream)
 }
 
 /// Connects from a chosen source port, which several connections may share.
-pub(crate) fn call_from(from: &Netns, port: u16, to: SocketAddr) -> io::Result<Talk> {
+pub(crate) fn call_from(from: &Netns, port: u16, to: SocketAddr) -> io::Result<Connection> {
     let SocketAddr::V4(to) = to else {
         return Err(io::Error::other("IPv4 only"));
     };
@@ -118,7 +118,7 @@ pub(crate) fn call_from(from: &Netns, port: u16, to: SocketAddr) -> io::Result<T
         connect(fd.as_raw_fd(), &SockaddrIn::from(to))?;
         Ok(TcpStream::from(fd))
     });
-    Talk::begin(made.unwrap()?)
+    Connection::begin(made.unwrap()?)
 }
 
 /// Sends one UDP packet and returns the server's name and the client address that it saw.

@@ -24,7 +24,7 @@ use weft_worker::desired::Desired;
 use weft_worker::network::dataplane::{IngressPlane, MeshUnderlay};
 use weft_worker::network::ingress::{Ingress, IngressConfig};
 
-use crate::traffic::PATIENCE;
+use crate::traffic::TIMEOUT;
 
 /// Address of the external client.
 pub(crate) const CLIENT: &str = "192.0.2.9";
@@ -56,7 +56,7 @@ pub(crate) struct Host {
 
 /// Task with its namespace and its address in the mesh.
 #[derive(Clone)]
-pub(crate) struct Placed {
+pub(crate) struct TestTask {
     pub(crate) id: TaskId,
     pub(crate) netns: Netns,
     pub(crate) addr: Ipv4Addr,
@@ -89,8 +89,8 @@ impl World {
             ip(netns, &format!("addr add {address6}/64 dev eth0 nodad"));
             // Link-local addresses appear at any time and would disturb comparisons.
             ip(netns, "link set eth0 addrgenmode none up");
-            operates(&wire, name);
-            operates(netns, "eth0");
+            wait_for_carrier(&wire, name);
+            wait_for_carrier(netns, "eth0");
         };
         let client = make("client");
         plug(&client, "client", [CLIENT, CLIENT6]);
@@ -132,7 +132,7 @@ impl World {
     }
 
     /// Creates a task on a host, attached to these networks.
-    pub(crate) fn task(&mut self, host: usize, networks: &[NetworkId]) -> Placed {
+    pub(crate) fn task(&mut self, host: usize, networks: &[NetworkId]) -> TestTask {
         let n = u128::try_from(self.desired.tasks.len()).unwrap() + 1;
         let netns = Netns::create(self.dir.path().join(format!("task{n}"))).unwrap();
         let host = &mut self.hosts[host];
@@ -141,7 +141,7 @@ impl World {
         let task = record(id, host.id, addr, networks);
         self.desired.tasks.insert(id, task);
         host.tasks.insert(id, netns.clone());
-        Placed { id, netns, addr }
+        TestTask { id, netns, addr }
     }
 
     /// Creates a network for tasks.
@@ -161,7 +161,7 @@ impl World {
     }
 
     /// Publishes a port, or changes its backends, which listen at port 8000.
-    pub(crate) fn publish(&mut self, protocol: Protocol, port: u16, tasks: &[&Placed]) {
+    pub(crate) fn publish(&mut self, protocol: Protocol, port: u16, tasks: &[&TestTask]) {
         let backends =
             tasks.iter().map(|task| Backend { task: task.id, addr: task.addr, port: 8000 });
         let record = PublishedRecord {
@@ -207,7 +207,7 @@ impl World {
     }
 
     /// Invalidates and reconciles every host, as the data plane does when it detects drift.
-    pub(crate) async fn mend(&mut self) {
+    pub(crate) async fn repair(&mut self) {
         for host in &mut self.hosts {
             host.ingress.invalidate();
         }
@@ -269,21 +269,21 @@ pub(crate) fn write_sysctl(netns: &Netns, key: &str, value: &str) {
 }
 
 /// Waits until a link has a carrier.
-fn operates(netns: &Netns, link: &str) {
-    let begun = Instant::now();
+fn wait_for_carrier(netns: &Netns, link: &str) {
+    let started = Instant::now();
     while !ip(netns, &format!("link show {link}")).contains("state UP") {
-        assert!(begun.elapsed() < PATIENCE, "{link} stays down");
+        assert!(started.elapsed() < TIMEOUT, "{link} stays down");
         sleep(Duration::from_millis(10));
     }
 }
 
 /// Runs `ip`.
 pub(crate) fn ip(netns: &Netns, arguments: &str) -> String {
-    oracle(netns, "ip", arguments)
+    run_tool(netns, "ip", arguments)
 }
 
 /// Returns the output of a program run in `netns`.
-pub(crate) fn oracle(netns: &Netns, program: &str, arguments: &str) -> String {
+pub(crate) fn run_tool(netns: &Netns, program: &str, arguments: &str) -> String {
     let arguments = arguments.split_whitespace();
     let output = netns.run_in(|| Command::new(program).args(arguments).output()).unwrap().unwrap();
     assert!(output.status.success(), "{program}: {output:?}");

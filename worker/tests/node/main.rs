@@ -36,7 +36,7 @@ use weft_worker::reconciler::{
 };
 use weft_worker::task::NodeFacts;
 
-const CEILING: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 fn task_id(n: u8) -> TaskId {
     TaskId::from_entropy(u128::from(std::process::id()) << 64 | u128::from(n))
@@ -98,12 +98,12 @@ async fn open_network(run_dir: &Path) -> DataPlane<NoIngress> {
 }
 
 /// Cleans up if the test fails halfway.
-struct Sweep {
+struct Cleanup {
     dir: TempDir,
     cgroup_base: String,
 }
 
-impl Drop for Sweep {
+impl Drop for Cleanup {
     fn drop(&mut self) {
         if !std::thread::panicking() {
             return;
@@ -169,7 +169,7 @@ impl Node {
     }
 
     /// Returns the next report of a running or terminated task.
-    async fn told(&mut self) -> TaskStatus {
+    async fn next_report(&mut self) -> TaskStatus {
         let wait = async {
             loop {
                 let status = self.reports.recv().await.unwrap().status;
@@ -178,7 +178,7 @@ impl Node {
                 }
             }
         };
-        tokio::time::timeout(CEILING, wait).await.expect("in time")
+        tokio::time::timeout(TIMEOUT, wait).await.expect("in time")
     }
 
     async fn output(&self, task: TaskId) -> String {
@@ -199,7 +199,7 @@ impl Node {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         };
-        tokio::time::timeout(CEILING, wait).await.unwrap_or_else(|_| panic!("in time: {what}"));
+        tokio::time::timeout(TIMEOUT, wait).await.unwrap_or_else(|_| panic!("in time: {what}"));
     }
 
     fn netns(&self, task: TaskId) -> PathBuf {
@@ -215,7 +215,7 @@ impl Node {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_task_runs_survives_its_daemon_and_leaves_nothing_behind() {
-    let sweep = Sweep {
+    let sweep = Cleanup {
         dir: TempDir::with_prefix_in("weft-node-", "/var/tmp").unwrap(),
         cgroup_base: format!("weft-test-node-{}", std::process::id()),
     };
@@ -225,12 +225,12 @@ async fn a_task_runs_survives_its_daemon_and_leaves_nothing_behind() {
     let ends = task(2, "echo $WEFT_TASK_NAME on $WEFT_NODE_NAME; hostname; exit 3");
 
     node.want(1, [lives.clone()]);
-    assert_eq!(node.told().await.state, TaskState::Running);
+    assert_eq!(node.next_report().await.state, TaskState::Running);
     assert!(node.netns(lives.id).exists());
 
     node.want(2, [lives.clone(), ends.clone()]);
     let end = loop {
-        let status = node.told().await;
+        let status = node.next_report().await;
         if status.state.is_terminal() {
             break status;
         }
@@ -243,7 +243,7 @@ async fn a_task_runs_survives_its_daemon_and_leaves_nothing_behind() {
     drop((runtime, network));
     let mut node = Node::start(dir, cgroup_base).await;
     node.want(3, [lives.clone()]);
-    assert_eq!(node.told().await.state, TaskState::Running);
+    assert_eq!(node.next_report().await.state, TaskState::Running);
     assert_eq!(node.runtime.observe().remove(&lives.id), Some(before), "adopted, not restarted");
     node.until("the forgotten task is gone", |n| n.runtime.observe().len() == 1).await;
     assert!(!node.netns(ends.id).exists());

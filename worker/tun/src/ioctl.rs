@@ -25,9 +25,9 @@ pub(crate) fn set_interface(file: BorrowedFd<'_>, name: &str) -> io::Result<()> 
 }
 
 /// Limits the bytes that may wait for the kernel to receive them. The default is unlimited.
-pub(crate) fn set_send_buffer(file: BorrowedFd<'_>, room: i32) -> io::Result<()> {
+pub(crate) fn set_send_buffer(file: BorrowedFd<'_>, capacity: i32) -> io::Result<()> {
     // SAFETY: the kernel reads one `int`, which lives until it returns.
-    unsafe { raw::set_sndbuf(file.as_raw_fd(), &raw const room) }?;
+    unsafe { raw::set_sndbuf(file.as_raw_fd(), &raw const capacity) }?;
     Ok(())
 }
 

@@ -22,16 +22,16 @@ pub struct Tun {
 impl Tun {
     /// Creates device `name` in the network namespace of the calling thread.
     ///
-    /// The kernel receives packets as from a NIC: from a queue of `room` bytes, metadata included,
+    /// The kernel receives packets as from a NIC: from a queue of `capacity` bytes, metadata included,
     /// merging consecutive packets of one TCP stream.
     ///
     /// # Errors
     /// Fails if the name is too long or taken, the kernel has no TUN support, or permission is
     /// denied.
-    pub fn create(name: &str, room: i32) -> io::Result<Tun> {
+    pub fn create(name: &str, capacity: i32) -> io::Result<Tun> {
         let file = device_node::open()?;
         ioctl::set_interface(file.as_fd(), name)?;
-        ioctl::set_send_buffer(file.as_fd(), room)?;
+        ioctl::set_send_buffer(file.as_fd(), capacity)?;
         Ok(Tun { file })
     }
 

@@ -9,7 +9,7 @@ use weft_kernel::netns::Netns;
 use weft_tun::Tun;
 
 /// Queue size in bytes: a few packets.
-const ROOM: i32 = 1 << 16;
+const QUEUE_BYTES: i32 = 1 << 16;
 
 const OWN: [u8; 4] = [192, 0, 2, 1];
 const OTHER: [u8; 4] = [192, 0, 2, 2];
@@ -40,8 +40,8 @@ async fn the_kernel_answers_what_is_sent_to_it_once_the_device_is_up() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("there");
     let netns = Netns::ensure(&path).unwrap();
-    let tun = netns.run_in(|| Tun::create("tun7", ROOM)).unwrap().unwrap();
-    let taken = netns.run_in(|| Tun::create("tun7", ROOM)).unwrap();
+    let tun = netns.run_in(|| Tun::create("tun7", QUEUE_BYTES)).unwrap().unwrap();
+    let taken = netns.run_in(|| Tun::create("tun7", QUEUE_BYTES)).unwrap();
     assert!(taken.is_err(), "two devices of one name");
     let down = tun.send(&echo()).unwrap_err();
     assert_ne!(down.kind(), ErrorKind::WouldBlock, "{down}");
@@ -73,6 +73,6 @@ async fn the_kernel_answers_what_is_sent_to_it_once_the_device_is_up() {
 
 #[test]
 fn an_invalid_name_is_rejected() {
-    let refused = Tun::create("a-name-of-sixteen", ROOM).unwrap_err();
+    let refused = Tun::create("a-name-of-sixteen", QUEUE_BYTES).unwrap_err();
     assert_eq!(refused.kind(), ErrorKind::InvalidInput);
 }

@@ -18,7 +18,7 @@ pub enum IpvsError {
     #[error("this kernel has no IPVS (module ip_vs): {0}")]
     Missing(#[source] Errno),
     #[error("cannot communicate with IPVS")]
-    Talk(#[source] io::Error),
+    Io(#[source] io::Error),
     #[error("invalid response from IPVS: {0}")]
     Shape(&'static str),
     #[error("IPVS refused to list {what}")]

@@ -47,11 +47,11 @@ impl Ipvs {
         let socket = netns.run_in(open).map_err(IpvsError::Namespace)?;
         let mut ipvs = Self { socket: socket.map_err(IpvsError::Open)?, kind: CONTROL, seq: 0 };
         let mut number = None;
-        ipvs.talk(
+        ipvs.transact(
             GET_FAMILY,
             0,
             |wire| wire.text(FAMILY_NAME, "IPVS"),
-            |answer| number = answer.get(FAMILY_ID).and_then(|id| id.try_into().ok()),
+            |response| number = response.get(FAMILY_ID).and_then(|id| id.try_into().ok()),
         )?
         .map_err(IpvsError::Missing)?;
         let number = number.ok_or(IpvsError::Shape("missing family ID"))?;
@@ -65,8 +65,8 @@ impl Ipvs {
     /// Fails if the kernel rejects the request.
     pub fn services(&mut self) -> Result<Vec<Service>, IpvsError> {
         let mut found = Vec::new();
-        let each = |answer: Attributes<'_>| found.extend(codec::read_service(answer));
-        self.talk(command::GET_SERVICE, wire::DUMP, |_| {}, each)?
+        let each = |response: Attributes<'_>| found.extend(codec::read_service(response));
+        self.transact(command::GET_SERVICE, wire::DUMP, |_| {}, each)?
             .map_err(|source| IpvsError::List { what: "services".to_owned(), source })?;
         Ok(found)
     }
@@ -77,11 +77,11 @@ impl Ipvs {
     /// Fails if the kernel rejects the request.
     pub fn backends(&mut self, of: ServiceKey) -> Result<Vec<Backend>, IpvsError> {
         let mut found = Vec::new();
-        self.talk(
+        self.transact(
             command::GET_BACKEND,
             wire::DUMP,
             |wire| codec::write_service(of, wire),
-            |answer| found.extend(codec::read_backend(answer, of.family)),
+            |response| found.extend(codec::read_backend(response, of.family)),
         )?
         .map_err(|source| IpvsError::backends(of, source))?;
         Ok(found)
@@ -93,11 +93,11 @@ impl Ipvs {
     /// Fails if the kernel rejects the request.
     pub fn timeouts(&mut self) -> Result<Timeouts, IpvsError> {
         let mut found = None;
-        self.talk(
+        self.transact(
             command::GET_CONFIG,
             0,
             |_| {},
-            |answer| found = codec::read_timeouts(answer).or(found),
+            |response| found = codec::read_timeouts(response).or(found),
         )?
         .map_err(|source| IpvsError::List { what: "timeouts".to_owned(), source })?;
         found.ok_or(IpvsError::Shape("missing timeouts"))
@@ -108,13 +108,13 @@ impl Ipvs {
     /// # Errors
     /// Returns [`IpvsError::Refused`] if the kernel rejects it.
     pub fn apply(&mut self, change: &Change) -> Result<(), IpvsError> {
-        self.talk(codec::command_of(change), 0, |wire| codec::write(change, wire), |_| {})?
+        self.transact(codec::command_of(change), 0, |wire| codec::write(change, wire), |_| {})?
             .map_err(|source| IpvsError::Refused { change: *change, source })
     }
 
     /// Sends one request and passes each response to `each` until the final message. The outer
     /// error is a communication failure, the inner one a rejection by the kernel.
-    fn talk(
+    fn transact(
         &mut self,
         command: u8,
         flags: u16,
@@ -131,11 +131,11 @@ impl Ipvs {
             resource: 0,
         };
         request.message(header, body);
-        let request = request.finish().map_err(|why| IpvsError::Talk(io::Error::other(why)))?;
-        self.socket.send(&request, 0).map_err(IpvsError::Talk)?;
+        let request = request.finish().map_err(|why| IpvsError::Io(io::Error::other(why)))?;
+        self.socket.send(&request, 0).map_err(IpvsError::Io)?;
         loop {
-            let (answer, _) = self.socket.recv_from_full().map_err(IpvsError::Talk)?;
-            for message in wire::messages(&answer).filter(|message| message.seq == self.seq) {
+            let (response, _) = self.socket.recv_from_full().map_err(IpvsError::Io)?;
+            for message in wire::messages(&response).filter(|message| message.seq == self.seq) {
                 if message.kind == wire::KIND_DONE || message.kind == wire::KIND_ERROR {
                     return Ok(match message.code().unwrap_or(0) {
                         0 => Ok(()),

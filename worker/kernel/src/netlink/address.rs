@@ -38,14 +38,14 @@ impl Netlink {
     /// Fails if the kernel rejects the request.
     pub async fn addresses(&self) -> Result<Vec<Address>, NetlinkError> {
         let request = RouteNetlinkMessage::GetAddress(AddressMessage::default());
-        let pick = |answer| {
-            let RouteNetlinkMessage::NewAddress(address) = answer else {
+        let pick = |response| {
+            let RouteNetlinkMessage::NewAddress(address) = response else {
                 return None;
             };
             read(&address)
         };
-        let answer = self.dump(request, pick).await;
-        self.with_operation(|| Operation::ListAddresses, answer)
+        let response = self.dump(request, pick).await;
+        self.with_operation(|| Operation::ListAddresses, response)
     }
 
     /// Returns the link that has `ip`; `None` if no link of this namespace does.
@@ -82,9 +82,9 @@ impl Device {
         if !flags.is_empty() {
             request.message_mut().attributes.push(AddressAttribute::Flags(flags));
         }
-        let answer = request.replace().execute().await;
+        let response = request.replace().execute().await;
         let operation = || Operation::AddAddress { link: self.name().clone(), address };
-        self.netlink().with_operation(operation, answer)
+        self.netlink().with_operation(operation, response)
     }
 
     /// Deletes an address. Idempotent.
@@ -95,10 +95,10 @@ impl Device {
         let handle = self.netlink().handle.address();
         let mut request = handle.add(self.index().0, address.addr(), address.prefix_len());
         let message = std::mem::take(request.message_mut());
-        let answer = handle.del(message).execute().await;
-        let answer = ignore_errnos(answer, &[Errno::EADDRNOTAVAIL, Errno::ENODEV]);
+        let response = handle.del(message).execute().await;
+        let response = ignore_errnos(response, &[Errno::EADDRNOTAVAIL, Errno::ENODEV]);
         let operation = || Operation::DeleteAddress { link: self.name().clone(), address };
-        self.netlink().with_operation(operation, answer)
+        self.netlink().with_operation(operation, response)
     }
 
     /// Lists the addresses of this link.

@@ -208,8 +208,8 @@ impl Netlink {
         operation: impl FnOnce() -> Operation,
         message: LinkMessage,
     ) -> Result<(), NetlinkError> {
-        let answer = self.handle.link().add(message).execute().await;
-        self.with_operation(operation, answer)
+        let response = self.handle.link().add(message).execute().await;
+        self.with_operation(operation, response)
     }
 
     /// Synchronizes the properties that may change during a link's life.

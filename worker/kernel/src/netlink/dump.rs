@@ -14,7 +14,7 @@ use super::{Cause, Netlink};
 
 /// Maximum attempts while objects keep changing. A dump takes microseconds, so only a host under
 /// constant change needs more than two.
-const TRIES: u32 = 20;
+const DUMP_ATTEMPTS: u32 = 20;
 
 impl Netlink {
     /// Dumps the objects selected by `request`. `pick` extracts them from the responses.
@@ -24,49 +24,49 @@ impl Netlink {
         pick: impl Fn(RouteNetlinkMessage) -> Option<T>,
     ) -> Result<Vec<T>, Cause> {
         let mut handle = self.handle.clone();
-        let ask = || {
+        let start_dump = || {
             let mut request = NetlinkMessage::from(request.clone());
             request.header.flags = NLM_F_REQUEST | NLM_F_DUMP;
             handle.request(request).map_err(Cause::from)
         };
-        repeat(ask, pick).await
+        repeat(start_dump, pick).await
     }
 }
 
 async fn repeat<T, S>(
-    mut ask: impl FnMut() -> Result<S, Cause>,
+    mut start_dump: impl FnMut() -> Result<S, Cause>,
     pick: impl Fn(RouteNetlinkMessage) -> Option<T>,
 ) -> Result<Vec<T>, Cause>
 where
     S: Stream<Item = NetlinkMessage<RouteNetlinkMessage>>,
 {
-    for _ in 0..TRIES {
-        if let Some(whole) = read(ask()?, &pick).await? {
+    for _ in 0..DUMP_ATTEMPTS {
+        if let Some(whole) = read(start_dump()?, &pick).await? {
             return Ok(whole);
         }
     }
-    Err(Cause::Restless { tries: TRIES })
+    Err(Cause::DumpInterrupted { tries: DUMP_ATTEMPTS })
 }
 
 /// Reads one dump; `None` if it was interrupted.
 async fn read<T>(
-    answers: impl Stream<Item = NetlinkMessage<RouteNetlinkMessage>>,
+    responses: impl Stream<Item = NetlinkMessage<RouteNetlinkMessage>>,
     pick: impl Fn(RouteNetlinkMessage) -> Option<T>,
 ) -> Result<Option<Vec<T>>, Cause> {
-    let mut answers = std::pin::pin!(answers);
+    let mut responses = std::pin::pin!(responses);
     let (mut found, mut interrupted) = (Vec::new(), false);
-    while let Some(answer) = answers.next().await {
-        interrupted |= answer.header.flags & NLM_F_DUMP_INTR != 0;
-        if let NetlinkPayload::InnerMessage(message) = answer.payload {
+    while let Some(response) = responses.next().await {
+        interrupted |= response.header.flags & NLM_F_DUMP_INTR != 0;
+        if let NetlinkPayload::InnerMessage(message) = response.payload {
             found.extend(pick(message));
-        } else if let NetlinkPayload::Error(refusal) = answer.payload {
-            return Err(rtnetlink::Error::NetlinkError(refusal).into());
-        } else if let NetlinkPayload::Done(done) = answer.payload {
-            let refusal = Errno::from_raw(done.code.saturating_neg());
-            if refusal == Errno::EINTR {
+        } else if let NetlinkPayload::Error(error) = response.payload {
+            return Err(rtnetlink::Error::NetlinkError(error).into());
+        } else if let NetlinkPayload::Done(done) = response.payload {
+            let error = Errno::from_raw(done.code.saturating_neg());
+            if error == Errno::EINTR {
                 interrupted = true;
             } else if done.code != 0 {
-                return Err(Cause::Kernel(io::Error::from(refusal)));
+                return Err(Cause::Kernel(io::Error::from(error)));
             }
         } else {
             // The socket overflowed.
@@ -97,9 +97,9 @@ mod tests {
         NetlinkMessage::new(Default::default(), NetlinkPayload::Done(done))
     }
 
-    fn interrupted(mut answer: Answer) -> Answer {
-        answer.header.flags |= NLM_F_DUMP_INTR;
-        answer
+    fn interrupted(mut response: Answer) -> Answer {
+        response.header.flags |= NLM_F_DUMP_INTR;
+        response
     }
 
     /// Dumps link indexes from a fake kernel that returns these dumps in order.
@@ -111,8 +111,8 @@ mod tests {
             };
             Some(link.header.index)
         };
-        let ask = || Ok(stream::iter(listings.next().unwrap_or_default()));
-        repeat(ask, pick).now_or_never().unwrap()
+        let start_dump = || Ok(stream::iter(listings.next().unwrap_or_default()));
+        repeat(start_dump, pick).now_or_never().unwrap()
     }
 
     #[test]
@@ -130,7 +130,7 @@ mod tests {
     #[test]
     fn an_always_interrupted_or_truncated_dump_is_an_error() {
         let restless = vec![vec![link(1), interrupted(done(0))]; 100];
-        assert!(matches!(list(restless), Err(Cause::Restless { .. })));
+        assert!(matches!(list(restless), Err(Cause::DumpInterrupted { .. })));
         let failed = list(vec![vec![link(1), done(-nix::libc::ENOENT)]]);
         assert!(matches!(failed, Err(Cause::Kernel(_))));
     }

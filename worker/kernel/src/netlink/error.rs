@@ -26,13 +26,13 @@ impl NetlinkError {
     #[must_use]
     pub fn errno(&self) -> Option<i32> {
         match &self.cause {
-            Cause::Kernel(refusal) => refusal.raw_os_error(),
+            Cause::Kernel(error) => error.raw_os_error(),
             Cause::NoSuchLink
             | Cause::Differs { .. }
             | Cause::NoRuntime
             | Cause::Namespace(_)
             | Cause::Closed
-            | Cause::Restless { .. }
+            | Cause::DumpInterrupted { .. }
             | Cause::Protocol(_) => None,
         }
     }
@@ -78,7 +78,7 @@ pub enum Cause {
     Closed,
     /// Every dump attempt was interrupted by changes.
     #[error("the objects changed during each of {tries} listings")]
-    Restless {
+    DumpInterrupted {
         /// Number of attempts.
         tries: u32,
     },

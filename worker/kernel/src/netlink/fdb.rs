@@ -44,9 +44,9 @@ impl Device {
     /// address family.
     pub async fn set_tunnel_entry(&self, mac: Mac, to: IpAddr) -> Result<(), NetlinkError> {
         let request = self.entry(mac).destination(to).flags(NeighbourFlags::Own);
-        let answer = request.replace().execute().await;
+        let response = request.replace().execute().await;
         let operation = || Operation::SetForwarding { link: self.name().clone(), mac };
-        self.netlink().with_operation(operation, answer)
+        self.netlink().with_operation(operation, response)
     }
 
     /// Deletes the tunnel entry for `mac`. Idempotent.
@@ -65,9 +65,9 @@ impl Device {
     pub async fn set_port_entry(&self, mac: Mac) -> Result<(), NetlinkError> {
         // `bridge fdb .. static`: an entry that does not age; "permanent" would mean the port's own.
         let request = self.entry(mac).state(NeighbourState::Noarp);
-        let answer = request.flags(NeighbourFlags::Controller).replace().execute().await;
+        let response = request.flags(NeighbourFlags::Controller).replace().execute().await;
         let operation = || Operation::SetForwarding { link: self.name().clone(), mac };
-        self.netlink().with_operation(operation, answer)
+        self.netlink().with_operation(operation, response)
     }
 
     /// Deletes the bridge's entry for `mac` at this port. Idempotent.
@@ -88,17 +88,17 @@ impl Device {
         request.header.family = AddressFamily::Bridge;
         request.header.ifindex = self.index().0;
         let request = RouteNetlinkMessage::GetNeighbour(request);
-        let pick = |answer| {
-            let RouteNetlinkMessage::NewNeighbour(entry) = answer else {
+        let pick = |response| {
+            let RouteNetlinkMessage::NewNeighbour(entry) = response else {
                 return None;
             };
             // Not every kernel filters bridge entries by port.
             let of_this_port = entry.header.ifindex == self.index().0;
             read(&entry).filter(|_| of_this_port)
         };
-        let answer = self.netlink().dump(request, pick).await;
+        let response = self.netlink().dump(request, pick).await;
         let operation = || Operation::ListForwarding { link: self.name().clone() };
-        let mut found = self.netlink().with_operation(operation, answer)?;
+        let mut found = self.netlink().with_operation(operation, response)?;
         found.sort_unstable();
         Ok(found)
     }
@@ -109,10 +109,10 @@ impl Device {
 
     async fn delete_entry(&self, mac: Mac, at: NeighbourFlags) -> Result<(), NetlinkError> {
         let message = std::mem::take(self.entry(mac).flags(at).message_mut());
-        let answer = self.netlink().handle.neighbours().del(message).execute().await;
-        let answer = ignore_errnos(answer, &[Errno::ENOENT, Errno::ENODEV]);
+        let response = self.netlink().handle.neighbours().del(message).execute().await;
+        let response = ignore_errnos(response, &[Errno::ENOENT, Errno::ENODEV]);
         let operation = || Operation::DeleteForwarding { link: self.name().clone(), mac };
-        self.netlink().with_operation(operation, answer)
+        self.netlink().with_operation(operation, response)
     }
 }
 

@@ -7,8 +7,10 @@ use std::str::FromStr;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadName {
     /// Rejected by the kernel's `dev_valid_name`.
-    #[error("`{0}` is not a valid interface name: expected 1 to 15 bytes without `/`, `:` or \
-         whitespace")]
+    #[error(
+        "`{0}` is not a valid interface name: expected 1 to 15 bytes without `/`, `:` or \
+         whitespace"
+    )]
     Interface(String),
     /// Not six hexadecimal pairs.
     #[error("`{0}` is not a valid MAC address: expected six hex pairs, e.g. 02:00:0a:05:00:02")]

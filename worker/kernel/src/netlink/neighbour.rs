@@ -29,9 +29,9 @@ impl Device {
     /// Fails if the link is gone.
     pub async fn set_neighbour(&self, ip: IpAddr, mac: Mac) -> Result<(), NetlinkError> {
         let request = self.netlink().handle.neighbours().add(self.index().0, ip);
-        let answer = request.link_layer_address(&mac.0).replace().execute().await;
+        let response = request.link_layer_address(&mac.0).replace().execute().await;
         let operation = || Operation::SetNeighbour { link: self.name().clone(), ip };
-        self.netlink().with_operation(operation, answer)
+        self.netlink().with_operation(operation, response)
     }
 
     /// Deletes a neighbour. Idempotent.
@@ -41,10 +41,10 @@ impl Device {
     pub async fn delete_neighbour(&self, ip: IpAddr) -> Result<(), NetlinkError> {
         let handle = self.netlink().handle.neighbours();
         let message = std::mem::take(handle.add(self.index().0, ip).message_mut());
-        let answer = handle.del(message).execute().await;
-        let answer = ignore_errnos(answer, &[Errno::ENOENT, Errno::ENODEV, Errno::ENXIO]);
+        let response = handle.del(message).execute().await;
+        let response = ignore_errnos(response, &[Errno::ENOENT, Errno::ENODEV, Errno::ENXIO]);
         let operation = || Operation::DeleteNeighbour { link: self.name().clone(), ip };
-        self.netlink().with_operation(operation, answer)
+        self.netlink().with_operation(operation, response)
     }
 
     /// Lists the neighbours on this link, IPv4 and IPv6, without multicast addresses and the like.
@@ -59,14 +59,14 @@ impl Device {
             request.header.family = family;
             request.attributes = vec![NeighbourAttribute::IfIndex(self.index().0)];
             let request = RouteNetlinkMessage::GetNeighbour(request);
-            let pick = |answer| {
-                let RouteNetlinkMessage::NewNeighbour(neighbour) = answer else {
+            let pick = |response| {
+                let RouteNetlinkMessage::NewNeighbour(neighbour) = response else {
                     return None;
                 };
                 read(&neighbour)
             };
-            let answer = self.netlink().dump(request, pick).await;
-            found.extend(self.netlink().with_operation(operation, answer)?);
+            let response = self.netlink().dump(request, pick).await;
+            found.extend(self.netlink().with_operation(operation, response)?);
         }
         Ok(found)
     }

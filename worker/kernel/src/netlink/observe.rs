@@ -22,14 +22,14 @@ impl Netlink {
     /// Fails if the kernel rejects the request.
     pub async fn links(&self) -> Result<Vec<Link>, NetlinkError> {
         let request = RouteNetlinkMessage::GetLink(LinkMessage::default());
-        let pick = |answer| {
-            let RouteNetlinkMessage::NewLink(link) = answer else {
+        let pick = |response| {
+            let RouteNetlinkMessage::NewLink(link) = response else {
                 return None;
             };
             Some(read(link))
         };
-        let answer = self.dump(request, pick).await;
-        self.with_operation(|| Operation::ListLinks, answer)
+        let response = self.dump(request, pick).await;
+        self.with_operation(|| Operation::ListLinks, response)
     }
 
     /// Reads the link called `name`, or `None`.
@@ -37,8 +37,8 @@ impl Netlink {
     /// # Errors
     /// Fails if the kernel rejects the request.
     pub async fn link(&self, name: &IfName) -> Result<Option<Link>, NetlinkError> {
-        let answer = self.handle.link().get().match_name(name.as_str()).execute();
-        self.one(|| Operation::ReadLink { link: name.clone() }, answer).await
+        let response = self.handle.link().get().match_name(name.as_str()).execute();
+        self.one(|| Operation::ReadLink { link: name.clone() }, response).await
     }
 
     /// Reads the link with this index, or `None`.
@@ -46,8 +46,8 @@ impl Netlink {
     /// # Errors
     /// Fails if the kernel rejects the request.
     pub async fn link_by_index(&self, index: LinkIndex) -> Result<Option<Link>, NetlinkError> {
-        let answer = self.handle.link().get().match_index(index.0).execute();
-        self.one(|| Operation::ReadLinkByIndex { index }, answer).await
+        let response = self.handle.link().get().match_index(index.0).execute();
+        self.one(|| Operation::ReadLinkByIndex { index }, response).await
     }
 
     /// Returns a handle for changing the link called `name`, or `None`.
@@ -73,10 +73,10 @@ impl Netlink {
     async fn one(
         &self,
         operation: impl FnOnce() -> Operation,
-        answer: impl stream::Stream<Item = Result<LinkMessage, rtnetlink::Error>>,
+        response: impl stream::Stream<Item = Result<LinkMessage, rtnetlink::Error>>,
     ) -> Result<Option<Link>, NetlinkError> {
-        let mut answer = std::pin::pin!(answer);
-        let Some(first) = answer.next().await else {
+        let mut response = std::pin::pin!(response);
+        let Some(first) = response.next().await else {
             return Ok(None);
         };
         if errno_of(&first) == Some(Errno::ENODEV) {
@@ -163,7 +163,10 @@ fn generates_addresses(family: &AfSpecUnspec) -> Option<bool> {
     })
 }
 
-#[expect(clippy::wildcard_enum_match_arm, reason = "only the kinds that we create or must distinguish")]
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "only the kinds that we create or must distinguish"
+)]
 fn read_infos(link: &mut Link, infos: Vec<LinkInfo>) {
     for info in infos {
         match info {

@@ -188,8 +188,8 @@ impl Netlink {
     /// # Errors
     /// Fails if the link is gone or down, or the gateway cannot be reached through it.
     pub async fn replace_route(&self, route: &Route) -> Result<(), NetlinkError> {
-        let answer = self.handle.route().add(write(route)).replace().execute().await;
-        self.with_operation(|| Operation::ReplaceRoute { route: Box::new(*route) }, answer)
+        let response = self.handle.route().add(write(route)).replace().execute().await;
+        self.with_operation(|| Operation::ReplaceRoute { route: Box::new(*route) }, response)
     }
 
     /// Deletes the route that matches `route` in every property, its origin included. Idempotent.
@@ -197,9 +197,9 @@ impl Netlink {
     /// # Errors
     /// Fails if the kernel rejects the request.
     pub async fn delete_route(&self, route: &Route) -> Result<(), NetlinkError> {
-        let answer = self.handle.route().del(write(route)).execute().await;
-        let answer = ignore_errnos(answer, &[Errno::ESRCH, Errno::ENODEV]);
-        self.with_operation(|| Operation::DeleteRoute { route: Box::new(*route) }, answer)
+        let response = self.handle.route().del(write(route)).execute().await;
+        let response = ignore_errnos(response, &[Errno::ESRCH, Errno::ENODEV]);
+        self.with_operation(|| Operation::DeleteRoute { route: Box::new(*route) }, response)
     }
 
     /// Lists the routes that `filter` selects, except multipath routes, which we never create.
@@ -211,22 +211,20 @@ impl Netlink {
         let mut found = Vec::new();
         for family in families {
             let request = RouteNetlinkMessage::GetRoute(dump_request(family, filter));
-            let pick = |answer| {
-                let RouteNetlinkMessage::NewRoute(route) = answer else {
+            let pick = |response| {
+                let RouteNetlinkMessage::NewRoute(route) = response else {
                     return None;
                 };
                 read(&route)
             };
-            let answer = match self.dump(request, pick).await {
+            let response = match self.dump(request, pick).await {
                 // A table that was never used does not exist.
-                Err(Cause::Kernel(refusal))
-                    if refusal.raw_os_error() == Some(nix::libc::ENOENT) =>
-                {
+                Err(Cause::Kernel(error)) if error.raw_os_error() == Some(nix::libc::ENOENT) => {
                     Ok(Vec::new())
                 }
-                answer => answer,
+                response => response,
             };
-            let routes = self.with_operation(|| Operation::ListRoutes, answer)?;
+            let routes = self.with_operation(|| Operation::ListRoutes, response)?;
             found.extend(routes.into_iter().filter(|route| {
                 (filter.foreign || route.protocol == PROTOCOL_OURS)
                     && filter.table.is_none_or(|table| table == route.table)

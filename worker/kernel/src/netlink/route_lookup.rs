@@ -33,15 +33,15 @@ impl Netlink {
         question.header.address_family = family_of(Family::of(to));
         question.header.destination_prefix_length = if to.is_ipv4() { 32 } else { 128 };
         question.attributes.push(RouteAttribute::Destination(to.into()));
-        let mut answers = std::pin::pin!(self.handle.route().get(question).execute());
-        let Some(answer) = answers.next().await else {
+        let mut responses = std::pin::pin!(self.handle.route().get(question).execute());
+        let Some(response) = responses.next().await else {
             return Ok(None);
         };
         let no_way = [Errno::ENETUNREACH, Errno::EHOSTUNREACH];
-        if errno_of(&answer).is_some_and(|errno| no_way.contains(&errno)) {
+        if errno_of(&response).is_some_and(|errno| no_way.contains(&errno)) {
             return Ok(None);
         }
-        let message = self.with_operation(|| Operation::LookUpRoute { to }, answer)?;
+        let message = self.with_operation(|| Operation::LookUpRoute { to }, response)?;
         Ok(read(&message).map(|route| RouteLookup {
             source: route.source,
             link: route.link,

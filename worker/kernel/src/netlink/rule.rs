@@ -48,8 +48,8 @@ impl Netlink {
     pub async fn add_rule(&self, rule: &Rule) -> Result<(), NetlinkError> {
         let mut request = self.handle.rule().add();
         *request.message_mut() = write(rule);
-        let answer = ignore_errnos(request.execute().await, &[Errno::EEXIST]);
-        self.with_operation(|| Operation::AddRule { rule: Box::new(*rule) }, answer)
+        let response = ignore_errnos(request.execute().await, &[Errno::EEXIST]);
+        self.with_operation(|| Operation::AddRule { rule: Box::new(*rule) }, response)
     }
 
     /// Deletes a rule. Idempotent.
@@ -57,9 +57,9 @@ impl Netlink {
     /// # Errors
     /// Fails if the kernel rejects the request.
     pub async fn delete_rule(&self, rule: &Rule) -> Result<(), NetlinkError> {
-        let answer = self.handle.rule().del(write(rule)).execute().await;
-        let answer = ignore_errnos(answer, &[Errno::ENOENT]);
-        self.with_operation(|| Operation::DeleteRule { rule: Box::new(*rule) }, answer)
+        let response = self.handle.rule().del(write(rule)).execute().await;
+        let response = ignore_errnos(response, &[Errno::ENOENT]);
+        self.with_operation(|| Operation::DeleteRule { rule: Box::new(*rule) }, response)
     }
 
     /// Lists our rules of both families.
@@ -71,14 +71,14 @@ impl Netlink {
         for family in [Family::V4, Family::V6] {
             let mut request = RuleMessage::default();
             request.header.family = family_of(family);
-            let pick = |answer| {
-                let RouteNetlinkMessage::NewRule(rule) = answer else {
+            let pick = |response| {
+                let RouteNetlinkMessage::NewRule(rule) = response else {
                     return None;
                 };
                 read(family, &rule)
             };
-            let answer = self.dump(RouteNetlinkMessage::GetRule(request), pick).await;
-            found.extend(self.with_operation(|| Operation::ListRules, answer)?);
+            let response = self.dump(RouteNetlinkMessage::GetRule(request), pick).await;
+            found.extend(self.with_operation(|| Operation::ListRules, response)?);
         }
         Ok(found)
     }

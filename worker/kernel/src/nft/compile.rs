@@ -7,9 +7,9 @@ use super::dependencies::KnownHeaders;
 use super::expr::{Destination, Expr, Reject, Source, Target, Verdict};
 use super::field::{Base, Field, Load, Needs};
 use super::object::Family;
-use super::typeof_key::base_number;
 use super::value::Value;
 use super::wire::Wire;
+use crate::nft::set_user_data::base_number;
 
 const LIST_ELEMENT: u16 = 1;
 /// The first of the four-byte registers.

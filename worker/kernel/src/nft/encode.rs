@@ -9,7 +9,8 @@ use super::object::{Chain, ChainType, Element, Hook, HookSpec, Policy, Set, Tabl
 use super::step::Step;
 use super::value::concatenate;
 use super::wire::{Header, Wire};
-use super::{field, typeof_key, wire};
+use super::{field, wire};
+use crate::nft::set_user_data;
 
 /// nftables' number among the netfilter subsystems; the high byte of a message's kind.
 pub(super) const SUBSYSTEM: u16 = 10;
@@ -36,7 +37,7 @@ const DELETE_ELEMENTS: u16 = 14;
 /// and data of 64 bytes each, with their headers) takes under 160 bytes.
 const ELEMENTS_PER_MESSAGE: usize = 400;
 /// Maximum size of an object's user data in the kernel, in bytes.
-const NOTES_MAX: usize = 256;
+const USER_DATA_MAX: usize = 256;
 /// Maximum length of a comment in nft, without the NUL terminator.
 const COMMENT_MAX: usize = 127;
 
@@ -63,7 +64,7 @@ pub(super) fn encode(batch: &Batch, first_seq: u32) -> Result<Encoded, NftError>
         set_id: 0,
     };
     encoder.edge(BATCH_BEGIN);
-    let last_step = batch.steps().iter().rposition(|step| !is_void(step)).unwrap_or_default();
+    let last_step = batch.steps().iter().rposition(|step| !is_empty_step(step)).unwrap_or_default();
     for (index, step) in batch.steps().iter().enumerate() {
         encoder.step = index;
         encoder.last_step = last_step;
@@ -87,7 +88,7 @@ pub(super) fn encode(batch: &Batch, first_seq: u32) -> Result<Encoded, NftError>
 }
 
 /// Returns true if a step is empty, so that no message is sent for it.
-fn is_void(step: &Step) -> bool {
+fn is_empty_step(step: &Step) -> bool {
     matches!(
         step,
         Step::AddElements(_, _, elements) | Step::DeleteElements(_, _, elements)
@@ -212,8 +213,8 @@ impl Encoder {
             if let Some(comment) = comment {
                 match u8::try_from(comment.len() + 1) {
                     Ok(length) if comment.len() <= COMMENT_MAX => {
-                        let notes = [&[0, length], comment.as_bytes(), &[0]].concat();
-                        wire.bytes(7, &notes);
+                        let user_data = [&[0, length], comment.as_bytes(), &[0]].concat();
+                        wire.bytes(7, &user_data);
                     }
                     _ => wire.fault("a comment exceeds 127 bytes".to_owned()),
                 }
@@ -236,7 +237,7 @@ impl Encoder {
             key_shape(wire, &[field]);
             wire.number(10, id);
             wire.nest(9, |wire| wire.number(1, count));
-            wire.bytes(13, &typeof_key::notes(&[field], None));
+            wire.bytes(13, &set_user_data::user_data(&[field], None));
         });
         let elements: Vec<Element> =
             values.iter().map(|value| Element::key(vec![value.clone()])).collect();
@@ -256,7 +257,7 @@ fn add_element(wire: &mut Wire, element: &Element, with_data: bool) {
 }
 
 fn key_shape(wire: &mut Wire, key: &[Field]) {
-    wire.number(4, typeof_key::datatype(key));
+    wire.number(4, set_user_data::datatype(key));
     wire.number(5, u32::try_from(field::width(key)).unwrap_or(u32::MAX));
 }
 
@@ -265,13 +266,13 @@ fn add_set(wire: &mut Wire, set: &Set, id: u32) {
     wire.number(3, if set.value.is_some() { 0x8 } else { 0 });
     key_shape(wire, &set.key);
     if let Some(value) = &set.value {
-        wire.number(6, typeof_key::datatype(value));
+        wire.number(6, set_user_data::datatype(value));
         wire.number(7, u32::try_from(field::width(value)).unwrap_or(u32::MAX));
     }
     wire.number(10, id);
-    let notes = typeof_key::notes(&set.key, set.value.as_deref());
-    if notes.len() <= NOTES_MAX {
-        wire.bytes(13, &notes);
+    let user_data = set_user_data::user_data(&set.key, set.value.as_deref());
+    if user_data.len() <= USER_DATA_MAX {
+        wire.bytes(13, &user_data);
     }
 }
 

@@ -91,7 +91,7 @@ pub enum NftError {
     },
     /// Another program kept changing the ruleset while it was being read.
     #[error("{what} kept changing while being listed, {tries} times")]
-    Restless {
+    DumpInterrupted {
         /// Objects that were to be listed.
         what: String,
         /// Number of attempts.
@@ -127,7 +127,7 @@ impl NftError {
             | Self::Impossible { .. }
             | Self::Send { .. }
             | Self::Unanswered { .. }
-            | Self::Restless { .. }
+            | Self::DumpInterrupted { .. }
             | Self::Shape { .. }
             | Self::Lost { .. } => None,
         }

@@ -72,7 +72,7 @@ pub enum Field {
     Random(u32),
     /// `numgen inc mod N`: incremented for every packet that reaches the rule. All packets share
     /// the rule's one counter.
-    Turn(u32),
+    Increment(u32),
     /// `jhash ip saddr mod N`: the same for all packets of one IPv4 client.
     ///
     /// In a map's key it is stored as a random slot, because nft 1.0.6 crashes when it lists a map
@@ -154,7 +154,7 @@ impl Field {
             Self::CtZone => Load::Ct(17),
             Self::DestinationType => Load::Fib,
             Self::Random(modulus) => Load::Number { random: true, modulus },
-            Self::Turn(modulus) => Load::Number { random: false, modulus },
+            Self::Increment(modulus) => Load::Number { random: false, modulus },
             Self::HashIp4Source(modulus) => Load::Hash { of: &Self::Ip4Source, modulus },
             Self::HashIp6Source(modulus) => Load::Hash { of: &Self::Ip6Source, modulus },
             Self::Raw { base, offset, .. } => Load::Payload { base, offset: u32::from(offset) },
@@ -172,7 +172,7 @@ impl Field {
             Self::CtDirection => 1,
             Self::InputName | Self::OutputName => IFNAME,
             Self::Mark | Self::CtMark | Self::CtState | Self::CtStatus => 4,
-            Self::DestinationType | Self::Random(_) | Self::Turn(_) => 4,
+            Self::DestinationType | Self::Random(_) | Self::Increment(_) => 4,
             Self::HashIp4Source(_) | Self::HashIp6Source(_) => 4,
             Self::Raw { length, .. } => usize::from(length),
         }
@@ -201,7 +201,7 @@ impl Field {
             | Self::CtDirection
             | Self::DestinationType
             | Self::Random(_)
-            | Self::Turn(_)
+            | Self::Increment(_)
             | Self::Raw { .. } => Needs::Nothing,
         }
     }
@@ -219,7 +219,7 @@ impl Field {
             Self::L4Protocol => (12, HOST),
             Self::NfProtocol => (2, HOST),
             Self::Mark | Self::CtMark => (19, HOST),
-            Self::CtZone | Self::Random(_) | Self::Turn(_) => (4, HOST),
+            Self::CtZone | Self::Random(_) | Self::Increment(_) => (4, HOST),
             Self::HashIp4Source(_) | Self::HashIp6Source(_) => (4, HOST),
             Self::CtState => (26, HOST),
             Self::CtDirection => (27, HOST),

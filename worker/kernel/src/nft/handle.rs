@@ -16,11 +16,11 @@ use std::thread;
 /// Netfilter's number among the netlink protocols.
 const NETLINK_NETFILTER: isize = 12;
 /// Receive buffer size in bytes, enough for tens of thousands of error messages.
-const ANSWER_ROOM: usize = 8 << 20;
+const RECEIVE_BUFFER: usize = 8 << 20;
 /// Upper bound on the size of one datagram of a dump (the kernel uses 32 KiB).
-const DATAGRAM: usize = 64 << 10;
+const DATAGRAM_MAX: usize = 64 << 10;
 /// Maximum dump attempts while the ruleset keeps changing.
-const LIST_TRIES: u32 = 20;
+const DUMP_ATTEMPTS: u32 = 20;
 
 /// nftables of one network namespace.
 ///
@@ -46,7 +46,7 @@ impl Nft {
         // Error messages then do not repeat the rejected message, which may be 64 KiB.
         socket.set_cap_ack(true).map_err(open)?;
         // If we may not exceed the system limit, that limit applies.
-        let _ = setsockopt(&socket, RcvBufForce, &ANSWER_ROOM);
+        let _ = setsockopt(&socket, RcvBufForce, &RECEIVE_BUFFER);
         Ok(Self { socket, seq: 1 })
     }
 
@@ -126,7 +126,7 @@ impl Nft {
         body: impl Fn(&mut Wire),
         mut each: impl FnMut(&mut Vec<T>, Message<'_>),
     ) -> Result<Vec<T>, NftError> {
-        for _ in 0..LIST_TRIES {
+        for _ in 0..DUMP_ATTEMPTS {
             let seq = self.seq;
             self.seq = seq.wrapping_add(1);
             let mut request = Wire::default();
@@ -161,13 +161,13 @@ impl Nft {
                 return Err(NftError::List { what: what.to_owned(), source });
             }
         }
-        Err(NftError::Restless { what: what.to_owned(), tries: LIST_TRIES })
+        Err(NftError::DumpInterrupted { what: what.to_owned(), tries: DUMP_ATTEMPTS })
     }
 
     fn send(&self, bytes: &[u8]) -> Result<(), NftError> {
         // A transaction must be one datagram, whatever its size. If we may not exceed the system
         // limit, a large one fails below, with its size in the error.
-        let _ = setsockopt(&self.socket, SndBufForce, &(bytes.len() + DATAGRAM));
+        let _ = setsockopt(&self.socket, SndBufForce, &(bytes.len() + DATAGRAM_MAX));
         match self.socket.send(bytes, 0) {
             Ok(_) => Ok(()),
             Err(source) => Err(NftError::Send { bytes: bytes.len(), source }),
@@ -180,7 +180,7 @@ impl Nft {
         flags: MsgFlags,
         mut each: impl FnMut(Message<'_>) -> bool,
     ) -> Result<(), NftError> {
-        let mut datagram = vec![0; DATAGRAM];
+        let mut datagram = vec![0; DATAGRAM_MAX];
         loop {
             match recv(self.socket.as_raw_fd(), &mut datagram, flags) {
                 Ok(length) => {

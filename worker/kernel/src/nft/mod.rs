@@ -10,8 +10,8 @@
 //! list ruleset` reads like handwritten rules.
 //!
 //! ```no_run
-//! use weft_kernel::nft::{Batch, Chain, ChainType, Element, Expr, Family, Field, Hook};
-//! use weft_kernel::nft::{Set, Table, Value, commit};
+//! use crate::nft::{Batch, Chain, ChainType, Element, Expr, Family, Field, Hook};
+//! use crate::nft::{Set, Table, Value, commit};
 //! use std::net::Ipv4Addr;
 //!
 //! let table = Table::new(Family::Ip, "w");
@@ -30,7 +30,7 @@
 //!         [Element::pair([vip.into(), Value::Number(0)], [task.into()])],
 //!     );
 //! commit(None, &batch)?;
-//! # Ok::<(), weft_kernel::nft::NftError>(())
+//! # Ok::<(), crate::nft::NftError>(())
 //! ```
 
 mod batch;
@@ -44,10 +44,10 @@ mod forward_chains;
 mod handle;
 mod object;
 mod observe;
+mod set_user_data;
 mod step;
 #[cfg(test)]
 mod tests;
-mod typeof_key;
 mod value;
 pub(crate) mod wire;
 

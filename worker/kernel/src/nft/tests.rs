@@ -1,9 +1,8 @@
 //! Tests the codec without a kernel.
 
 use super::encode::encode;
-use super::{
-    Batch, Element, Expr, Family, Field, NftError, Set, Step, Table, Value, typeof_key, wire,
-};
+use super::{Batch, Element, Expr, Family, Field, NftError, Set, Step, Table, Value, wire};
+use crate::nft::set_user_data;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 fn table() -> Table {
@@ -105,7 +104,7 @@ fn values_round_trip_through_fields() {
 #[test]
 #[cfg(target_endian = "little")]
 fn set_user_data_matches_that_of_nft() {
-    let notes = typeof_key::notes(
+    let user_data = set_user_data::user_data(
         &[Field::Ip4Destination, Field::Random(12)],
         Some(&[Field::Ip4Destination]),
     );
@@ -118,7 +117,7 @@ fn set_user_data_matches_that_of_nft() {
         &[4, 20, 0, 4, 7, 0, 0, 0, 1, 12, 0, 4, 12, 0, 0, 0, 1, 4, 12, 0, 0, 0],
         &[6, 4, 0, 0, 0, 0],
     ];
-    assert_eq!(notes, expected.concat());
+    assert_eq!(user_data, expected.concat());
 }
 
 #[test]
@@ -129,9 +128,9 @@ fn steps_read_like_nft_commands() {
         .add_set(&table(), &Set::map("be", [Field::Mark], [Field::EtherDestination]))
         .add_rule(&table(), "out", [Expr::accept()])
         .delete_elements(&table(), "be", [Element::key([Value::Number(1)])]);
-    let words: Vec<String> = batch.steps().iter().map(ToString::to_string).collect();
+    let payload: Vec<String> = batch.steps().iter().map(ToString::to_string).collect();
     assert_eq!(
-        words,
+        payload,
         [
             "add table ip w",
             "delete table ip w",

@@ -13,13 +13,13 @@ use weft_kernel::netlink::{Alias, IfName, Mac, Netlink, VethEnd};
 use weft_kernel::netns::Netns;
 
 /// Timeout for a condition, generous enough for a busy machine.
-pub(crate) const CEILING: Duration = Duration::from_secs(10);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
 
-pub(crate) struct Bed {
+pub(crate) struct Testbed {
     dir: TempDir,
 }
 
-impl Bed {
+impl Testbed {
     pub(crate) fn new() -> Self {
         Self { dir: TempDir::with_prefix("weft-kernel-").unwrap() }
     }
@@ -37,7 +37,7 @@ impl Bed {
     }
 }
 
-impl Drop for Bed {
+impl Drop for Testbed {
     fn drop(&mut self) {
         for path in Netns::list(self.dir.path()).unwrap() {
             Netns::delete(path).unwrap();
@@ -70,7 +70,7 @@ pub(crate) fn end(text: &str) -> VethEnd {
 }
 
 /// Returns the output of a program run in `netns`.
-pub(crate) fn oracle(netns: &Netns, program: &str, arguments: &[&str]) -> String {
+pub(crate) fn run_tool(netns: &Netns, program: &str, arguments: &[&str]) -> String {
     let output = netns.run_in(|| Command::new(program).args(arguments).output()).unwrap().unwrap();
     assert!(output.status.success(), "{program} {arguments:?}: {output:?}");
     String::from_utf8(output.stdout).unwrap()

@@ -13,7 +13,7 @@ mod guest {
     use weft_rig::guest::GuestConfig;
     use weft_rig::{Rig, guest};
 
-    const CEILING: Duration = Duration::from_secs(240);
+    const TIMEOUT: Duration = Duration::from_secs(240);
 
     #[test]
     fn ignored_tests_pass_in_a_guest() {
@@ -25,7 +25,7 @@ mod guest {
         let mut tests = Command::new(&me);
         tests.args(["--ignored", "--test-threads=1"]);
         tests.env("RUST_BACKTRACE", "0");
-        let output = guest.run_within(CEILING, tests).unwrap();
+        let output = guest.run_within(TIMEOUT, tests).unwrap();
         assert!(output.success(), "{}", output.said());
         assert!(output.stdout.contains("test result: ok. 3 passed"), "{}", output.stdout);
         rig.down().unwrap();

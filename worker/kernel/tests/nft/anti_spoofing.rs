@@ -7,7 +7,7 @@ use std::net::UdpSocket;
 use std::time::Duration;
 use weft_kernel::nft::{Batch, Element, Value};
 
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 #[test]
 fn bridge_delivers_genuine_sources_and_drops_spoofed_ones() {
@@ -31,7 +31,7 @@ fn bridge_delivers_genuine_sources_and_drops_spoofed_ones() {
     let bind = |address: &'static str| one.run(move || UdpSocket::bind((address, 0)).unwrap());
     let (honest, liar) = (bind("10.5.0.2"), bind("10.5.0.66"));
     let receiver = two.run(|| UdpSocket::bind("10.5.0.3:7000").unwrap());
-    receiver.set_read_timeout(Some(PATIENCE)).unwrap();
+    receiver.set_read_timeout(Some(TIMEOUT)).unwrap();
     let mut buffer = [0; 16];
     // The first packet also resolves the address, so that the spoofed one is not delayed by it.
     for _ in 0..2 {

@@ -53,9 +53,9 @@ fn unanswered_connections_are_deleted_and_established_ones_are_kept() {
     let (open, here) = net.run(|| {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let stream = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-        let patience = std::time::Duration::from_millis(1);
+        let timeout = std::time::Duration::from_millis(1);
         let silent = std::net::SocketAddr::from(([127, 0, 0, 1], 7009));
-        TcpStream::connect_timeout(&silent, patience).unwrap_err();
+        TcpStream::connect_timeout(&silent, timeout).unwrap_err();
         let here = Netns::open("/proc/thread-self/ns/net").unwrap();
         ((listener, stream), here)
     });

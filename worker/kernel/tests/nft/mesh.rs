@@ -9,7 +9,7 @@ use weft_kernel::nft::{
     Batch, Chain, ChainType, Expr, Family, Field, Hook, Source, Table, Target, Value,
 };
 
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Creates a client, a host that forwards, and a task behind it at 10.255.7.10.
 fn three() -> (Net, Net, Net) {
@@ -29,7 +29,7 @@ fn three() -> (Net, Net, Net) {
 /// Connects, and returns the address the listener sees.
 fn seen(from: &Net, to: &str, listener: &TcpListener) -> IpAddr {
     let to: SocketAddr = to.parse().unwrap();
-    let _stream = from.run(|| TcpStream::connect_timeout(&to, PATIENCE).unwrap());
+    let _stream = from.run(|| TcpStream::connect_timeout(&to, TIMEOUT).unwrap());
     listener.accept().unwrap().1.ip()
 }
 
@@ -83,7 +83,7 @@ fn egress_rewrites_the_mac_by_mark() {
     let (marked, unmarked) = b.run(|| {
         (UdpSocket::bind("0.0.0.0:7001").unwrap(), UdpSocket::bind("0.0.0.0:7002").unwrap())
     });
-    marked.set_read_timeout(Some(PATIENCE)).unwrap();
+    marked.set_read_timeout(Some(TIMEOUT)).unwrap();
     // The unmarked packet is sent first: once the marked one has arrived, the other one is lost.
     sender.send_to(b"lost", "10.5.0.2:7002").unwrap();
     sender.send_to(b"here", "10.5.0.2:7001").unwrap();

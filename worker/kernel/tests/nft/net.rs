@@ -22,7 +22,7 @@ impl Net {
         net
     }
 
-    /// Runs in the namespace; sockets made there stay there.
+    /// Runs in the namespace; sockets created there stay there.
     pub(crate) fn run<T: Send>(&self, work: impl FnOnce() -> T + Send) -> T {
         let enter = || {
             setns(self.0.as_fd(), CloneFlags::CLONE_NEWNET).unwrap();

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use weft_kernel::nft::{Batch, Element, Family, Table, Value};
 
 /// Response timeout, generous enough for a busy machine.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 const PORT: u16 = 7000;
 
 /// Creates a task's namespace with an overlay address, and backends that reply with their own
@@ -46,8 +46,8 @@ fn serve(listener: &TcpListener) {
 
 fn connect(net: &Net, address: Ipv4Addr) -> std::io::Result<TcpStream> {
     let to = SocketAddr::from((address, PORT));
-    let stream = net.run(|| TcpStream::connect_timeout(&to, PATIENCE))?;
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    let stream = net.run(|| TcpStream::connect_timeout(&to, TIMEOUT))?;
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     Ok(stream)
 }
 
@@ -154,7 +154,7 @@ fn ipv6_vip_leads_to_its_backend() {
     net.commit(&batch).unwrap();
     let listener = net.run(|| TcpListener::bind("[fd05::2]:7000").unwrap());
     let to: SocketAddr = "[fd05::64]:7000".parse().unwrap();
-    let stream = net.run(|| TcpStream::connect_timeout(&to, PATIENCE).unwrap());
+    let stream = net.run(|| TcpStream::connect_timeout(&to, TIMEOUT).unwrap());
     assert_eq!(listener.accept().unwrap().1, stream.local_addr().unwrap());
 }
 
@@ -171,7 +171,7 @@ fn dns_at_port_53_reaches_the_high_port_and_answers_come_from_53() {
         )
     });
     for socket in [&udp, &client] {
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        socket.set_read_timeout(Some(TIMEOUT)).unwrap();
     }
     client.send_to(b"query", name).unwrap();
     let mut buffer = [0; 16];
@@ -181,7 +181,7 @@ fn dns_at_port_53_reaches_the_high_port_and_answers_come_from_53() {
     let (length, from) = client.recv_from(&mut buffer).unwrap();
     assert_eq!((&buffer[..length], from), (&b"answer"[..], name));
 
-    let stream = net.run(|| TcpStream::connect_timeout(&name, PATIENCE).unwrap());
+    let stream = net.run(|| TcpStream::connect_timeout(&name, TIMEOUT).unwrap());
     assert_eq!(stream.peer_addr().unwrap(), name);
     assert_eq!(tcp.accept().unwrap().1, stream.local_addr().unwrap());
 }

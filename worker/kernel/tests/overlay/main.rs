@@ -10,17 +10,17 @@ use std::io::{Read, Write};
 use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::time::{Duration, Instant};
 
-use bed::{CEILING, alias, fragments, ip, mac, name, oracle};
+use bed::{TIMEOUT, alias, fragments, ip, mac, name, run_tool};
 use weft_kernel::netlink::{FdbEntry, FdbVia, Mac, PortFlags, Vni, VxlanSpec};
 use weft_kernel::netns::Netns;
 use world::{Node, Overlay};
 
 /// Pause between two attempts.
-const AGAIN: Duration = Duration::from_millis(200);
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 fn udp(netns: &Netns, at: IpAddr) -> UdpSocket {
     let socket = netns.run_in(|| UdpSocket::bind((at, 0))).unwrap().unwrap();
-    socket.set_read_timeout(Some(CEILING)).unwrap();
+    socket.set_read_timeout(Some(TIMEOUT)).unwrap();
     socket
 }
 
@@ -28,9 +28,9 @@ fn udp_passes(from: &Node, to: &Node, at: fn(&Node) -> IpAddr, length: usize) {
     let sender = udp(from.task.netns(), at(from));
     let receiver = udp(to.task.netns(), at(to));
     let address = receiver.local_addr().unwrap();
-    receiver.set_read_timeout(Some(AGAIN)).unwrap();
+    receiver.set_read_timeout(Some(RETRY_INTERVAL)).unwrap();
     let mut buffer = vec![0; length + 1];
-    let end = Instant::now() + CEILING;
+    let end = Instant::now() + TIMEOUT;
     let (received, source) = loop {
         // The kernel silently drops packets that are sent just after a link came up.
         sender.send_to(&vec![7; length], address).unwrap();
@@ -47,13 +47,13 @@ fn tcp_passes(from: &Node, to: &Node, at: fn(&Node) -> IpAddr) {
     let address: SocketAddr = listener.local_addr().unwrap();
     let sender = std::thread::scope(|scope| {
         let sender = scope.spawn(|| {
-            let connect = || TcpStream::connect_timeout(&address, CEILING);
+            let connect = || TcpStream::connect_timeout(&address, TIMEOUT);
             let mut stream = from.task.netns().run_in(connect).unwrap().unwrap();
             stream.write_all(&vec![1; 1 << 20]).unwrap();
             stream.local_addr().unwrap()
         });
         let (mut stream, peer) = listener.accept().unwrap();
-        stream.set_read_timeout(Some(CEILING)).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         let mut all = Vec::new();
         stream.read_to_end(&mut all).unwrap();
         assert_eq!(all.len(), 1 << 20);
@@ -97,27 +97,27 @@ async fn the_kernel_and_its_own_tools_agree_on_every_flag() {
     let node = &overlay.nodes[0];
     let netns = node.net.netns();
 
-    let vxlan = oracle(netns, "ip", &["-d", "link", "show", "vx7"]);
+    let vxlan = run_tool(netns, "ip", &["-d", "link", "show", "vx7"]);
     for part in ["vxlan id 7 local 192.168.50.1 ", " dstport 4789 ", " nolearning ", " ttl 64 "] {
         assert!(vxlan.contains(part), "`{part}` is not in: {vxlan}");
     }
     for part in ["mtu 1450", "master br0", "alias weft:net-7", "udpcsum", "addrgenmode none"] {
         assert!(vxlan.contains(part), "`{part}` is not in: {vxlan}");
     }
-    let remote = oracle(netns, "bridge", &["-d", "link", "show", "dev", "vx7"]);
+    let remote = run_tool(netns, "bridge", &["-d", "link", "show", "dev", "vx7"]);
     for part in ["learning off", "flood off", "mcast_flood off", "bcast_flood off"] {
         assert!(remote.contains(part), "`{part}` is not in: {remote}");
     }
     assert!(remote.contains("neigh_suppress on"), "{remote}");
     assert!(!remote.contains("flood on"), "{remote}");
-    let local = oracle(netns, "bridge", &["-d", "link", "show", "dev", "p1"]);
+    let local = run_tool(netns, "bridge", &["-d", "link", "show", "dev", "p1"]);
     for part in ["learning off", " flood off", "bcast_flood on", "neigh_suppress off"] {
         assert!(local.contains(part), "`{part}` is not in: {local}");
     }
-    let bridge = oracle(netns, "ip", &["-d", "link", "show", "br0"]);
+    let bridge = run_tool(netns, "ip", &["-d", "link", "show", "br0"]);
     assert!(bridge.contains("mcast_snooping 0"), "{bridge}");
 
-    let entries = oracle(netns, "bridge", &["fdb", "show"]);
+    let entries = run_tool(netns, "bridge", &["fdb", "show"]);
     for line in [
         "02:00:0a:05:00:02 dev p1 master br0 static",
         "02:00:0a:05:00:03 dev vx7 master br0 static",
@@ -125,7 +125,7 @@ async fn the_kernel_and_its_own_tools_agree_on_every_flag() {
     ] {
         assert!(entries.contains(line), "`{line}` is not in: {entries}");
     }
-    let neighbours = oracle(netns, "ip", &["neigh", "show", "dev", "br0"]);
+    let neighbours = run_tool(netns, "ip", &["neigh", "show", "dev", "br0"]);
     for line in ["10.5.0.3 lladdr 02:00:0a:05:00:03 PERMANENT", "fd05::3 lladdr 02:00:0a:05:00:03"]
     {
         assert!(neighbours.contains(line), "`{line}` is not in: {neighbours}");
@@ -141,7 +141,7 @@ async fn the_kernel_and_its_own_tools_agree_on_every_flag() {
     }
 
     // The socket of the outer packets is in the host's namespace and nowhere else.
-    let sockets = |netns| oracle(netns, "ss", &["-Hunl"]);
+    let sockets = |netns| run_tool(netns, "ss", &["-Hunl"]);
     assert!(sockets(node.host.netns()).contains(":4789"));
     assert!(!sockets(netns).contains(":4789"));
 }
@@ -161,7 +161,7 @@ async fn lookups_are_answered_locally_and_nothing_is_flooded_to_other_nodes() {
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(CEILING, asked).await.unwrap();
+    tokio::time::timeout(TIMEOUT, asked).await.unwrap();
     assert_eq!(overlay.sent_by_tunnel().await, before);
 
     // A known one: five datagrams are five frames; no lookup crossed.
@@ -186,7 +186,7 @@ async fn applying_everything_twice_changes_nothing() {
             last = next;
         }
     };
-    let first = tokio::time::timeout(CEILING, settled).await.unwrap();
+    let first = tokio::time::timeout(TIMEOUT, settled).await.unwrap();
     overlay.apply().await;
     assert_eq!(overlay.snapshot().await, first);
 }

@@ -8,7 +8,7 @@ use weft_kernel::netlink::{
 };
 
 use crate::bed;
-use crate::bed::{Bed, alias, ip, name};
+use crate::bed::{Testbed, alias, ip, name};
 
 pub(crate) const AT_ONCE: AddressOptions = AddressOptions { nodad: true, no_prefix_route: false };
 
@@ -24,14 +24,14 @@ pub(crate) struct Node {
 }
 
 pub(crate) struct Overlay {
-    pub(crate) bed: Bed,
+    pub(crate) bed: Testbed,
     pub(crate) nodes: [Node; 2],
     pub(crate) mtu: u32,
 }
 
 impl Overlay {
     pub(crate) async fn new(underlays: [&str; 2], mtu: u32) -> Self {
-        let bed = Bed::new();
+        let bed = Testbed::new();
         let node = |number: u8, underlay| Node {
             host: bed.netlink(&format!("host{number}")),
             net: bed.netlink(&format!("net{number}")),
@@ -100,7 +100,7 @@ impl Overlay {
     }
 
     /// Returns the state of all namespaces of the network.
-    pub(crate) async fn snapshot(&self) -> Vec<Seen> {
+    pub(crate) async fn snapshot(&self) -> Vec<Snapshot> {
         let mut all = Vec::new();
         for netlink in self.nodes.iter().flat_map(|node| [&node.host, &node.net, &node.task]) {
             let mut links = netlink.links().await.unwrap();
@@ -115,7 +115,7 @@ impl Overlay {
                 neighbours.extend(known.into_iter().filter(|known| known.permanent));
             }
             let addresses = netlink.addresses().await.unwrap();
-            all.push(Seen { links, addresses, entries, neighbours });
+            all.push(Snapshot { links, addresses, entries, neighbours });
         }
         all
     }
@@ -127,7 +127,7 @@ impl Overlay {
 }
 
 #[derive(Debug, PartialEq)]
-pub(crate) struct Seen {
+pub(crate) struct Snapshot {
     pub(crate) links: Vec<Link>,
     pub(crate) addresses: Vec<Address>,
     pub(crate) entries: Vec<FdbEntry>,

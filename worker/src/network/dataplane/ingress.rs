@@ -34,7 +34,7 @@ pub struct TunnelUnderlay {
 /// Manages the routing mesh and the tasks' outbound traffic. Level-triggered.
 pub trait IngressPlane: Send {
     /// Connects these tasks to the outside, and publishes the ports of `desired`. Packets between
-    /// nodes use only `way`. Returns an error message for each task that failed.
+    /// nodes use only `underlay_kind`. Returns an error message for each task that failed.
     fn reconcile(
         &mut self,
         desired: &Desired,

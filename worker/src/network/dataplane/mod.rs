@@ -4,12 +4,12 @@
 mod config;
 mod handles;
 mod ingress;
-mod plane;
+mod reconcile;
 mod retained;
 
 pub use config::{CHECK_EVERY, DataPlaneConfig, OpenError};
 pub use ingress::{IngressPlane, MeshUnderlay, NoIngress, TunnelUnderlay};
-pub use plane::DataPlane;
+pub use reconcile::DataPlane;
 
 pub use crate::network::task::vip::{NoBackend, VipChoice};
 

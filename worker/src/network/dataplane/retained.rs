@@ -18,8 +18,8 @@ impl RetainedTasks {
     /// Adds or updates assigned tasks, and removes what no active task needs.
     pub(super) fn update(&mut self, desired: &Desired, active: &BTreeSet<TaskId>) {
         self.tasks.retain(|id, _| active.contains(id));
-        let told = desired.tasks.iter().filter(|(id, _)| active.contains(id));
-        self.tasks.extend(told.map(|(id, task)| (*id, task.clone())));
+        let previous = desired.tasks.iter().filter(|(id, _)| active.contains(id));
+        self.tasks.extend(previous.map(|(id, task)| (*id, task.clone())));
         let needed: BTreeSet<_> = self
             .tasks
             .values()
@@ -27,7 +27,7 @@ impl RetainedTasks {
             .map(|network| network.id)
             .collect();
         self.networks.retain(|id, _| needed.contains(id));
-        let told = desired.networks.iter().filter(|(id, _)| needed.contains(id));
-        self.networks.extend(told.map(|(id, network)| (*id, network.clone())));
+        let previous = desired.networks.iter().filter(|(id, _)| needed.contains(id));
+        self.networks.extend(previous.map(|(id, network)| (*id, network.clone())));
     }
 }

@@ -20,7 +20,7 @@ use super::resolv_conf::{DNS_PORT, ResolvConf};
 
 /// Timeouts of a forwarded query.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Patience {
+pub(super) struct Timeouts {
     /// Delay before a query is resent to the same resolver, in case of packet loss. Doubles each
     /// time.
     pub(super) resend: Duration,
@@ -30,7 +30,7 @@ pub(super) struct Patience {
     pub(super) total: Duration,
 }
 
-impl Patience {
+impl Timeouts {
     /// libc waits 5 s for a response, and 5 s more after retrying (resolv.conf(5)). A task should
     /// get nearly as long as a process on the node, but must get our failure response before its
     /// libc times out.
@@ -56,7 +56,7 @@ pub enum Forwarding {
 pub struct Upstreams {
     node: watch::Receiver<ResolvConf>,
     preferred: Mutex<Preferred>,
-    patience: Patience,
+    timeouts: Timeouts,
 }
 
 /// The resolver that responded last. It is tried first until the node's list changes, since an
@@ -80,7 +80,7 @@ impl Upstreams {
     /// Uses the resolvers that `node` lists at the time of a query. Without any, every forwarded
     /// query fails immediately.
     pub fn new(node: watch::Receiver<ResolvConf>) -> Self {
-        Self::with_patience(node, Patience::LIKE_LIBC)
+        Self::with_timeouts(node, Timeouts::LIKE_LIBC)
     }
 
     /// Uses these resolvers always, in this order.
@@ -97,8 +97,8 @@ impl Upstreams {
     }
 
     /// Like [`Upstreams::new`], with custom timeouts.
-    pub(super) fn with_patience(node: watch::Receiver<ResolvConf>, patience: Patience) -> Self {
-        Self { node, preferred: Mutex::default(), patience }
+    pub(super) fn with_timeouts(node: watch::Receiver<ResolvConf>, timeouts: Timeouts) -> Self {
+        Self { node, preferred: Mutex::default(), timeouts }
     }
 
     /// Queries the resolvers in turn, and returns the first response from any of them. Query and
@@ -117,7 +117,7 @@ impl Upstreams {
         }
         let mut waiting = among.iter().copied().enumerate().cycle().skip(first).take(among.len());
         let mut refusal = None;
-        let Patience { resend, turn, total } = self.patience;
+        let Timeouts { resend, turn, total } = self.timeouts;
         let all_tries = async {
             let mut asked = FuturesUnordered::new();
             loop {
@@ -126,12 +126,12 @@ impl Upstreams {
                     return None;
                 }
                 // The last resolver gets all the remaining time.
-                let patience = if next.is_some() { turn } else { total };
+                let timeouts = if next.is_some() { turn } else { total };
                 asked.extend(next.map(|(place, server)| async move {
                     let answer = exchange(server, packet, question, resend).await;
                     (place, server, answer)
                 }));
-                match timeout(patience, asked.next()).await {
+                match timeout(timeouts, asked.next()).await {
                     Ok(Some((_, _, Ok(answer)))) if answer.failed => refusal = Some(answer.bytes),
                     Ok(Some((place, _, Ok(answer)))) => {
                         self.prefer(&among, place);
@@ -241,8 +241,9 @@ async fn exchange_tcp(
     let length = stream.read_u16().await?;
     let mut bytes = vec![0; usize::from(length)];
     stream.read_exact(&mut bytes).await?;
-    accept(&bytes, id, question)
-        .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "response does not match the query"))
+    accept(&bytes, id, question).ok_or_else(|| {
+        io::Error::new(io::ErrorKind::InvalidData, "response does not match the query")
+    })
 }
 
 /// Copies the packet with a random id. The client's id is not used, since a task could choose it to

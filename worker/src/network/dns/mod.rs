@@ -12,10 +12,10 @@
 mod answer;
 mod builder;
 mod forward;
-mod names;
 mod node_resolvers;
 mod resolv_conf;
 mod server;
+mod snapshot;
 mod sockets;
 mod table;
 mod tcp;
@@ -26,10 +26,10 @@ mod tests;
 
 pub use builder::{DnsTableBuilder, InvalidName, SrvTarget};
 pub use forward::{Forwarding, Upstreams};
-pub use names::{NamesOfTasks, Outside, TaskNames, load_names, save_names};
 pub use node_resolvers::NodeResolvers;
 pub use resolv_conf::{ResolvConf, host_resolv_conf, task_resolv_conf};
 pub use server::{DnsHandle, DnsServer, StartError};
+pub use snapshot::{NamesOfTasks, Outside, TaskNames, load_names, save_names};
 pub use sockets::{BindError, Sockets, bind, bind_in};
 pub use table::{Answer, DnsTable, NetworkNames, Outcome};
 

@@ -75,7 +75,7 @@ pub enum BindError {
         source: io::Error,
     },
     /// The thread panicked.
-    #[error("the thread that enters the task's network namespace ended early")]
+    #[error("the thread that enters the task's network namespace panicked")]
     ThreadLost,
 }
 

@@ -122,7 +122,7 @@ impl DnsTable {
         if let Some((network, entry)) = self.find(&key) {
             return answer_from(network, entry, question, rotation);
         }
-        if exists_nowhere(&key) {
+        if is_cluster_only(&key) {
             return Outcome::NoSuchName;
         }
         self.resolve_reverse(question)
@@ -207,7 +207,7 @@ fn answer_from(
 /// - Names that end with a number, such as `db.1`. No top-level domain is numeric. Programs also
 ///   query `<any name>.1` implicitly, because libc derives a search domain from the host name
 ///   `web.1`.
-fn exists_nowhere(name: &LowerName) -> bool {
+fn is_cluster_only(name: &LowerName) -> bool {
     let name: &Name = name;
     let is_number = |label: &[u8]| label.iter().all(u8::is_ascii_digit);
     let labels = name.num_labels();

@@ -22,7 +22,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_CONNECTIONS: usize = 64;
 
 /// Delay after a failed accept (usually out of descriptors), to avoid a busy loop.
-const ERROR_PAUSE: Duration = Duration::from_millis(50);
+const ERROR_DELAY: Duration = Duration::from_millis(50);
 
 /// Serves until dropped.
 pub(super) async fn serve(listener: TcpListener, responder: Arc<Responder>) {
@@ -42,7 +42,7 @@ pub(super) async fn serve(listener: TcpListener, responder: Arc<Responder>) {
             }
             Err(error) => {
                 tracing::debug!(%error, "dns tcp socket failed to accept");
-                sleep(ERROR_PAUSE).await;
+                sleep(ERROR_DELAY).await;
             }
         }
     }

@@ -17,7 +17,7 @@ use super::server::{Next, Pending, Responder};
 const MAX_QUERY_BYTES: usize = 4096;
 
 /// Delay after a socket error, so that a persistent one does not cause a busy loop.
-const ERROR_PAUSE: Duration = Duration::from_millis(50);
+const ERROR_DELAY: Duration = Duration::from_millis(50);
 
 /// Serves until dropped.
 pub(super) async fn serve(socket: Arc<UdpSocket>, responder: Arc<Responder>) {
@@ -32,7 +32,7 @@ pub(super) async fn serve(socket: Arc<UdpSocket>, responder: Arc<Responder>) {
             Ok(received) => received,
             Err(error) => {
                 tracing::debug!(%error, "dns udp socket failed to receive");
-                sleep(ERROR_PAUSE).await;
+                sleep(ERROR_DELAY).await;
                 continue;
             }
         };

@@ -5,11 +5,11 @@
 //! serves the snapshot that the daemon left in a file. The next daemon stops it as soon as its own
 //! resolvers are running.
 
-mod keeper;
 mod process;
+mod supervisor;
 
-pub use keeper::{clear, keep};
 pub use process::run;
+pub use supervisor::{clear, keep};
 
 use std::path::{Path, PathBuf};
 

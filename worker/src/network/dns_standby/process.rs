@@ -25,8 +25,8 @@ use weft_proto::{TaskId, defaults};
 const RESOLV_CONF: &str = "/etc/resolv.conf";
 /// Poll interval for a running daemon, and the number of polls that must find it. A daemon that
 /// does not stop this process is an older version, and needs the addresses.
-const LOOK: Duration = Duration::from_secs(1);
-const LOOKS: u32 = 5;
+const DAEMON_POLL_INTERVAL: Duration = Duration::from_secs(1);
+const DAEMON_POLLS: u32 = 5;
 
 /// Runs `weft dns-standby DIRECTORY`: waits for the daemon to exit, then serves DNS until another
 /// one takes over.
@@ -49,7 +49,7 @@ pub fn run(dir: &Path) -> io::Result<()> {
             // Nothing is ever written to it.
             let _ = daemon.read_u8().await;
             let run_dir = dir.parent().unwrap_or(dir);
-            let _servers = answer(dir, run_dir)?;
+            let _servers = start_resolvers(dir, run_dir)?;
             older_daemon(&run_dir.join(defaults::SOCKET_NAME)).await;
             Ok(())
         };
@@ -61,7 +61,7 @@ pub fn run(dir: &Path) -> io::Result<()> {
 }
 
 /// Starts resolvers for all tasks in the snapshot.
-fn answer(dir: &Path, run_dir: &Path) -> io::Result<Vec<DnsServer>> {
+fn start_resolvers(dir: &Path, run_dir: &Path) -> io::Result<Vec<DnsServer>> {
     // Bind all sockets first, so that queries are queued.
     let tasks: Vec<(TaskId, Sockets)> = Netns::list(NetnsPaths::below(run_dir).dir())
         .map_err(io::Error::other)?
@@ -94,8 +94,8 @@ fn answer(dir: &Path, run_dir: &Path) -> io::Result<Vec<DnsServer>> {
 /// Returns once a daemon has been running for a few seconds.
 async fn older_daemon(socket: &Path) {
     let mut seen = 0;
-    while seen < LOOKS {
-        sleep(LOOK).await;
+    while seen < DAEMON_POLLS {
+        sleep(DAEMON_POLL_INTERVAL).await;
         let runs = UnixStream::connect(socket).await.is_ok();
         seen = if runs { seen + 1 } else { 0 };
     }

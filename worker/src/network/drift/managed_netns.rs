@@ -30,11 +30,11 @@ const HOST_TABLE: &str = "weft";
 impl ManagedNetns {
     /// Returns true if an object may be Weft's. In the host's namespace other programs change
     /// theirs all the time.
-    pub(super) fn concerns(self, thing: &KernelObject) -> bool {
+    pub(super) fn concerns(self, object: &KernelObject) -> bool {
         if self != Self::Host {
             return true;
         }
-        match thing {
+        match object {
             KernelObject::Link(name) | KernelObject::Address(_, Some(name)) => name == HOST_LINK,
             KernelObject::Table(table)
             | KernelObject::Chain(table, _)

@@ -13,7 +13,7 @@ use weft_kernel::monitor::{KernelObject, Monitor};
 use weft_kernel::netns::{Netns, NetnsId};
 
 /// Maximum number of objects named in one log line.
-const NAMED: usize = 4;
+const LOGGED_OBJECTS_MAX: usize = 4;
 
 /// Detects objects that other programs deleted, and counts repairs.
 #[derive(Debug)]
@@ -21,7 +21,7 @@ pub struct DriftMonitor {
     monitors: BTreeMap<ManagedNetns, NetnsMonitor>,
     tracker: RepairTracker,
     /// Namespaces that the current round rechecks.
-    looking: BTreeSet<ManagedNetns>,
+    checking: BTreeSet<ManagedNetns>,
     repairs: watch::Sender<u64>,
 }
 
@@ -29,7 +29,7 @@ pub struct DriftMonitor {
 struct NetnsMonitor {
     netns: Netns,
     id: NetnsId,
-    notices: Monitor,
+    events: Monitor,
 }
 
 impl DriftMonitor {
@@ -38,14 +38,14 @@ impl DriftMonitor {
         Self {
             monitors: BTreeMap::new(),
             tracker: RepairTracker::default(),
-            looking: BTreeSet::new(),
+            checking: BTreeSet::new(),
             repairs,
         }
     }
 
     /// Begins a reconcile round. Returns the namespaces to check, with the missing objects.
     pub async fn begin(&mut self) -> BTreeMap<ManagedNetns, BTreeSet<KernelObject>> {
-        self.collect_notices();
+        self.collect_events();
         let due = self.tracker.begin(Instant::now());
         for (netns, things) in &due {
             let tables = things.iter().filter_map(table);
@@ -57,24 +57,25 @@ impl DriftMonitor {
                 }
             }
         }
-        self.looking = due.keys().copied().collect();
+        self.checking = due.keys().copied().collect();
         due
     }
 
     /// Ends a reconcile round, and monitors `managed` from now on. Notifications since
     /// [`begin`](Self::begin) were caused by the round itself. `desired_changed` is true if the
     /// desired state differed from that of the previous round.
-    pub fn end(&mut self, managed: BTreeMap<ManagedNetns, Netns>, news: bool) {
+    pub fn end(&mut self, managed: BTreeMap<ManagedNetns, Netns>, desired_changed: bool) {
         let now = Instant::now();
         for (netns, monitor) in &mut self.monitors {
-            let round = Round { checked: self.looking.contains(netns), desired_changed: news };
-            let repair = self.tracker.record_own(*netns, monitor.notices.take(), round, now);
+            let round =
+                Round { checked: self.checking.contains(netns), desired_changed: desired_changed };
+            let repair = self.tracker.record_own(*netns, monitor.events.take(), round, now);
             if let Some(repair) = repair {
                 self.repairs.send_modify(|repairs| *repairs += 1);
                 log_repair(&repair);
             }
         }
-        self.looking.clear();
+        self.checking.clear();
         self.tracker.retain(|netns| managed.contains_key(netns));
         self.monitors.retain(|key, monitor| {
             let netns = managed.get(key);
@@ -95,13 +96,10 @@ impl DriftMonitor {
     /// Returns when a round should check for deleted objects. Cancel-safe.
     pub async fn changed(&mut self) {
         loop {
-            self.collect_notices();
+            self.collect_events();
             let next_check = self.tracker.next_check();
-            let told: Vec<_> = self
-                .monitors
-                .values()
-                .map(|monitor| Box::pin(monitor.notices.readable()))
-                .collect();
+            let told: Vec<_> =
+                self.monitors.values().map(|monitor| Box::pin(monitor.events.readable())).collect();
             let told = async {
                 if told.is_empty() {
                     std::future::pending().await
@@ -121,12 +119,12 @@ impl DriftMonitor {
     }
 
     /// Records the notifications that arrived outside of a round.
-    fn collect_notices(&mut self) {
+    fn collect_events(&mut self) {
         let now = Instant::now();
         for (netns, monitor) in &mut self.monitors {
-            let notices = monitor.notices.take();
-            if !notices.is_empty() {
-                self.tracker.record_foreign(*netns, notices, now);
+            let events = monitor.events.take();
+            if !events.is_empty() {
+                self.tracker.record_foreign(*netns, events, now);
             }
         }
     }
@@ -136,15 +134,15 @@ impl NetnsMonitor {
     fn open(netns: Netns) -> Result<Self, String> {
         Ok(Self {
             id: netns.id().map_err(|error| error.to_string())?,
-            notices: Monitor::open(&netns).map_err(|error| error.to_string())?,
+            events: Monitor::open(&netns).map_err(|error| error.to_string())?,
             netns,
         })
     }
 }
 
 /// Returns the nftables table that an object belongs to.
-fn table(thing: &KernelObject) -> Option<&str> {
-    match thing {
+fn table(object: &KernelObject) -> Option<&str> {
+    match object {
         KernelObject::Table(table)
         | KernelObject::Chain(table, _)
         | KernelObject::Set(table, _)
@@ -161,9 +159,15 @@ fn table(thing: &KernelObject) -> Option<&str> {
 }
 
 fn log_repair(repair: &Repair) {
-    let mut things =
-        repair.things.iter().take(NAMED).map(ToString::to_string).collect::<Vec<_>>().join(", ");
-    if let Some(more) = repair.things.len().checked_sub(NAMED).filter(|more| *more > 0) {
+    let mut things = repair
+        .things
+        .iter()
+        .take(LOGGED_OBJECTS_MAX)
+        .map(ToString::to_string)
+        .collect::<Vec<_>>()
+        .join(", ");
+    if let Some(more) = repair.things.len().checked_sub(LOGGED_OBJECTS_MAX).filter(|more| *more > 0)
+    {
         things = format!("{things} and {more} more");
     }
     warn!(namespace = %repair.netns, things, "another program deleted network configuration; restored it");

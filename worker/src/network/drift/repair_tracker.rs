@@ -69,24 +69,24 @@ impl RepairTracker {
     pub(super) fn record_foreign(
         &mut self,
         netns: ManagedNetns,
-        notices: Vec<KernelEvent>,
+        events: Vec<KernelEvent>,
         now: Instant,
     ) {
         let drift = self.0.entry(netns).or_default();
-        for notice in notices {
-            match notice {
-                KernelEvent::Removed(thing) if netns.concerns(&thing) => {
-                    drift.missing.insert(thing);
+        for event in events {
+            match event {
+                KernelEvent::Removed(object) if netns.concerns(&object) => {
+                    drift.missing.insert(object);
                     // Objects that keep disappearing on their own must not keep the daemon busy.
-                    let rested = drift.nothing_found.map_or(now, |at| at + RECHECK_DELAY);
-                    let next = (now + BATCH_DELAY.max(drift.backoff(now))).max(rested);
+                    let earliest = drift.nothing_found.map_or(now, |at| at + RECHECK_DELAY);
+                    let next = (now + BATCH_DELAY.max(drift.backoff(now))).max(earliest);
                     let at = drift.next_check.get_or_insert(next);
                     *at = next.min(*at);
                 }
                 KernelEvent::Removed(_) => {}
-                KernelEvent::Added(thing) => {
-                    drift.missing.remove(&thing);
-                    drift.unconfirmed.remove(&thing);
+                KernelEvent::Added(object) => {
+                    drift.missing.remove(&object);
+                    drift.unconfirmed.remove(&object);
                 }
             }
         }
@@ -117,24 +117,24 @@ impl RepairTracker {
     pub(super) fn record_own(
         &mut self,
         netns: ManagedNetns,
-        notices: Vec<KernelEvent>,
+        events: Vec<KernelEvent>,
         round: Round,
         now: Instant,
     ) -> Option<Repair> {
         let drift = self.0.entry(netns).or_default();
         let (mut gone, mut things) = (BTreeSet::new(), BTreeSet::new());
-        for notice in notices {
-            match notice {
-                KernelEvent::Removed(thing) => _ = gone.insert(thing),
-                KernelEvent::Added(thing) => {
-                    gone.remove(&thing);
+        for event in events {
+            match event {
+                KernelEvent::Removed(object) => _ = gone.insert(object),
+                KernelEvent::Added(object) => {
+                    gone.remove(&object);
                     // An object that the daemon deleted and later re-created on purpose is not a
                     // repair.
                     let unconfirmed = drift
                         .unconfirmed
-                        .take(&thing)
+                        .take(&object)
                         .filter(|_| round.checked && !round.desired_changed);
-                    things.extend(drift.missing.take(&thing).or(unconfirmed));
+                    things.extend(drift.missing.take(&object).or(unconfirmed));
                 }
             }
         }
@@ -144,10 +144,10 @@ impl RepairTracker {
             drift.nothing_found = things.is_empty().then_some(now);
         }
         // Set elements and rules change all the time, each time atomically.
-        gone.retain(|thing| {
+        gone.retain(|object| {
             let changes =
-                matches!(thing, KernelObject::FilterRule(..) | KernelObject::Elements(..));
-            netns.concerns(thing) && !changes
+                matches!(object, KernelObject::FilterRule(..) | KernelObject::Elements(..));
+            netns.concerns(object) && !changes
         });
         if !gone.is_empty() {
             drift.unconfirmed.extend(gone);
@@ -192,25 +192,25 @@ mod tests {
         KernelObject::Link(name.to_owned())
     }
 
-    fn went(name: &str) -> Vec<KernelEvent> {
+    fn removed(name: &str) -> Vec<KernelEvent> {
         vec![KernelEvent::Removed(link(name))]
     }
 
-    fn came(name: &str) -> Vec<KernelEvent> {
+    fn added(name: &str) -> Vec<KernelEvent> {
         vec![KernelEvent::Added(link(name))]
     }
 
     #[test]
     fn a_deletion_by_another_program_is_checked_soon_and_its_repair_counted() {
         let (mut tracker, now) = (RepairTracker::default(), Instant::now());
-        tracker.record_foreign(NETNS, went("vxi"), now);
-        tracker.record_foreign(NETNS, went("theirs"), now);
+        tracker.record_foreign(NETNS, removed("vxi"), now);
+        tracker.record_foreign(NETNS, removed("theirs"), now);
         let at = tracker.next_check().unwrap();
         assert!(at <= now + BATCH_DELAY);
         assert!(tracker.begin(now).is_empty(), "perhaps more goes");
         let due = tracker.begin(at);
         assert_eq!(due[&NETNS], [link("theirs"), link("vxi")].into());
-        let repair = tracker.record_own(NETNS, came("vxi"), CHECKED, at).unwrap();
+        let repair = tracker.record_own(NETNS, added("vxi"), CHECKED, at).unwrap();
         assert_eq!(repair.things, [link("vxi")].into());
         assert_eq!((repair.backoff, tracker.next_check()), (Duration::ZERO, None));
     }
@@ -218,13 +218,13 @@ mod tests {
     #[test]
     fn changes_by_the_daemon_itself_are_not_repairs() {
         let (mut tracker, now) = (RepairTracker::default(), Instant::now());
-        let replaced = [went("a"), came("a"), came("b")].concat();
+        let replaced = [removed("a"), added("a"), added("b")].concat();
         assert_eq!(tracker.record_own(NETNS, replaced, UNCHECKED, now), None);
         assert_eq!(tracker.next_check(), None);
         // The daemon deleted this one; a second later it is certain that no other program did.
-        assert_eq!(tracker.record_own(NETNS, went("b"), UNCHECKED, now), None);
-        assert_eq!(tracker.record_own(NETNS, came("b"), UNCHECKED, now), None);
-        assert_eq!(tracker.record_own(NETNS, went("b"), UNCHECKED, now), None);
+        assert_eq!(tracker.record_own(NETNS, removed("b"), UNCHECKED, now), None);
+        assert_eq!(tracker.record_own(NETNS, added("b"), UNCHECKED, now), None);
+        assert_eq!(tracker.record_own(NETNS, removed("b"), UNCHECKED, now), None);
         let at = tracker.next_check().unwrap();
         assert_eq!(at, now + RECHECK_DELAY);
         assert_eq!(tracker.begin(at).len(), 1);
@@ -235,10 +235,10 @@ mod tests {
     #[test]
     fn objects_that_came_back_or_are_not_ours_trigger_no_check() {
         let (mut tracker, now) = (RepairTracker::default(), Instant::now());
-        tracker.record_foreign(NETNS, [went("a"), came("a")].concat(), now);
-        tracker.record_foreign(ManagedNetns::Host, went("docker0"), now);
+        tracker.record_foreign(NETNS, [removed("a"), added("a")].concat(), now);
+        tracker.record_foreign(ManagedNetns::Host, removed("docker0"), now);
         assert_eq!(tracker.next_check(), None);
-        tracker.record_foreign(ManagedNetns::Host, went("weft0"), now);
+        tracker.record_foreign(ManagedNetns::Host, removed("weft0"), now);
         assert!(tracker.next_check().is_some());
     }
 
@@ -248,17 +248,17 @@ mod tests {
         let begun = now;
         let mut pauses = Vec::new();
         for _ in 0..14 {
-            tracker.record_foreign(NETNS, went("vxi"), now);
+            tracker.record_foreign(NETNS, removed("vxi"), now);
             now = tracker.next_check().unwrap();
             tracker.begin(now);
-            pauses.push(tracker.record_own(NETNS, came("vxi"), CHECKED, now).unwrap().backoff);
+            pauses.push(tracker.record_own(NETNS, added("vxi"), CHECKED, now).unwrap().backoff);
         }
         assert_eq!(pauses[3], Duration::ZERO);
         assert!(pauses.is_sorted() && pauses[13] == BACKOFF_MAX, "{pauses:?}");
         assert!(now > begun + BACKOFF_RESET);
         // After a quiet minute the next repair is immediate again.
         now += BACKOFF_RESET + BACKOFF_MAX;
-        tracker.record_foreign(NETNS, went("vxi"), now);
+        tracker.record_foreign(NETNS, removed("vxi"), now);
         assert!(tracker.next_check().unwrap() <= now + BATCH_DELAY);
     }
 }

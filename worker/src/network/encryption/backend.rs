@@ -75,9 +75,9 @@ async fn kernel(netns: &Netns) -> Result<WireguardKind, String> {
             .ensure_wireguard(&name, &alias, 1440, &netlink)
             .await
             .map_err(|error| error_chain(&error))?;
-        let spoken = Wireguard::open_in(netns).and_then(|mut kernel| kernel.peers(&name));
+        let result = Wireguard::open_in(netns).and_then(|mut kernel| kernel.peers(&name));
         device.delete().await.map_err(|error| error_chain(&error))?;
-        spoken.map_err(|error| error_chain(&error))
+        result.map_err(|error| error_chain(&error))
     };
     match tried.await {
         Ok(_) => Ok(WireguardKind::Kernel),

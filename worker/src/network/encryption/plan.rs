@@ -91,13 +91,13 @@ pub(super) fn spec(
             continue;
         };
         let address = IpAddr::V4(tunnel_address(peer.number));
-        let told = keys.peers.get(node).filter(|_| keys.active(*node).is_some());
-        match told {
-            Some(told) => spec.peers.push(PeerSpec {
-                public_key: PublicKey(*told.public_key.as_bytes()),
-                endpoint: SocketAddr::new(told.data_addr, peer.data_ports.wireguard),
+        let record = keys.peers.get(node).filter(|_| keys.active(*node).is_some());
+        match record {
+            Some(record) => spec.peers.push(PeerSpec {
+                public_key: PublicKey(*record.public_key.as_bytes()),
+                endpoint: SocketAddr::new(record.data_addr, peer.data_ports.wireguard),
                 address,
-                keys: told
+                keys: record
                     .keys
                     .iter()
                     .map(|(epoch, key)| (*epoch, Secret::new(*key.expose())))

@@ -21,7 +21,7 @@ use weft_wireguard::control::Client;
 use weft_wireguard::spec::DeviceSpec;
 
 /// Interval and maximum number of checks whether the process is ready.
-const READY_PAUSE: Duration = Duration::from_millis(5);
+const READY_POLL_INTERVAL: Duration = Duration::from_millis(5);
 const READY_ATTEMPTS: u32 = 2000;
 
 #[derive(Debug)]
@@ -180,14 +180,14 @@ impl WireguardProcess {
             let ended = self.child.as_mut().map(Child::try_wait);
             if let Some(Ok(Some(status))) = ended {
                 self.child = None;
-                let said = fs::read_to_string(self.dir.join(STDERR)).unwrap_or_default();
-                let said = match said.trim() {
+                let output = fs::read_to_string(self.dir.join(STDERR)).unwrap_or_default();
+                let output = match output.trim() {
                     "" => status.to_string(),
-                    said => said.to_owned(),
+                    output => output.to_owned(),
                 };
-                return Err(EncryptionError::Ended(said));
+                return Err(EncryptionError::Ended(output));
             }
-            tokio::time::sleep(READY_PAUSE).await;
+            tokio::time::sleep(READY_POLL_INTERVAL).await;
         }
         Err(EncryptionError::Ended("it did not become ready".to_owned()))
     }

@@ -200,7 +200,7 @@ async fn ensure_host_veth(
             delete_own_link(inner, &there.name).await?;
             Ok(host.ensure_veth(&here, inner, &there).await?)
         }
-        made => Ok(made?),
+        attached => Ok(attached?),
     }
 }
 
@@ -224,7 +224,7 @@ async fn ensure_vxlan(
             delete_own_link(inner, &spec.name).await?;
             Ok(underlay.netlink.ensure_vxlan(&spec, inner).await?)
         }
-        made => Ok(made?),
+        attached => Ok(attached?),
     }
 }
 

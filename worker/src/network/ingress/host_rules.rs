@@ -104,7 +104,7 @@ fn dnat(rules: &mut Ruleset, mesh: &Mesh) {
     for (v6, services) in &families {
         for slots in TABLE_SIZES {
             let [protocol, port] = SERVICE;
-            let key = [protocol, port, Field::Turn(slots)];
+            let key = [protocol, port, Field::Increment(slots)];
             let (name, address, of_family) = if *v6 {
                 ("p6", Field::Ip6Destination, Expr::ipv6())
             } else {

@@ -219,7 +219,8 @@ impl Mesh {
             };
             let Some(offset) = self.offset_of(addr) else {
                 let slice = self.slice.net();
-                let problem = format!("its ingress address {addr} is not a task address of {slice}");
+                let problem =
+                    format!("its ingress address {addr} is not a task address of {slice}");
                 problems.insert(task.id, problem);
                 continue;
             };

@@ -26,8 +26,8 @@ mod reply_routing;
 mod routes;
 mod stale_flows;
 mod task_veths;
+mod topology;
 mod traffic;
-mod wiring;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -62,7 +62,7 @@ use reply_routing::ReplyRouting;
 use routes::MeshLinks;
 use stale_flows::FlowTargets;
 use task_veths::TaskVeths;
-use wiring::Wiring;
+use topology::Topology;
 
 /// Configuration of the ingress.
 #[derive(Clone, Debug)]
@@ -89,7 +89,7 @@ pub struct Ingress {
     /// What the tracked flows were last checked against; `None` if they have to be checked.
     flow_targets: Option<FlowTargets>,
     /// The topology that devices and routes were set up for; `None` if they may differ from it.
-    wiring: Option<Wiring>,
+    topology: Option<Topology>,
     inner: Option<IngressNetns>,
 }
 
@@ -128,7 +128,7 @@ impl Ingress {
             host_ports: HostPorts::default(),
             port_conflicts: PortConflicts::default(),
             flow_targets: None,
-            wiring: None,
+            topology: None,
             inner: None,
         })
     }
@@ -137,7 +137,7 @@ impl Ingress {
         &mut self,
         desired: &Desired,
         tasks: &BTreeMap<TaskId, Netns>,
-        way: &MeshUnderlay,
+        underlay_kind: &MeshUnderlay,
     ) -> Result<BTreeMap<TaskId, String>, MeshError> {
         let addresses = self.host.addresses().await?;
         let own: Vec<_> = addresses
@@ -156,8 +156,8 @@ impl Ingress {
             );
         }
         mesh.publish_host_ports(desired, &active, &taken);
-        let underlay = self.underlay(way, mesh.vxlan_port).await?;
-        if let MeshUnderlay::Tunnel(tunnel) = way {
+        let underlay = self.underlay(underlay_kind, mesh.vxlan_port).await?;
+        if let MeshUnderlay::Tunnel(tunnel) = underlay_kind {
             mesh.reach_through_tunnel(desired, &tunnel.nodes);
         }
         problems.extend(taken);
@@ -175,11 +175,11 @@ impl Ingress {
             .await
             .map_err(MeshError::HostRules)?;
         self.drop_stale_flows(changed, FlowTargets::of(&mesh)).await;
-        let wiring = Wiring::of(&mesh, id, &underlay, tasks);
-        if wiring.is_some() && self.wiring == wiring {
+        let topology = Topology::of(&mesh, id, &underlay, tasks);
+        if topology.is_some() && self.topology == topology {
             return Ok(problems);
         }
-        self.wiring = None;
+        self.topology = None;
         let devices = devices::ensure(&self.host, &netlink, &mesh, &underlay).await?;
         let inner = self.ensure_netns().await?;
         let reply_rules = netns_rules::reply_rules(&mesh);
@@ -196,14 +196,18 @@ impl Ingress {
             ports: inner.veths.links(),
         };
         apply_routes::apply(&devices, &mesh, &links, replies, underlay.local).await?;
-        self.wiring = wiring.filter(|_| unfinished.is_empty());
+        self.topology = topology.filter(|_| unfinished.is_empty());
         problems.extend(unfinished);
         Ok(problems)
     }
 
     /// Returns the underlay of the VXLAN device.
-    async fn underlay(&self, way: &MeshUnderlay, port: u16) -> Result<VxlanUnderlay, MeshError> {
-        match way {
+    async fn underlay(
+        &self,
+        underlay_kind: &MeshUnderlay,
+        port: u16,
+    ) -> Result<VxlanUnderlay, MeshError> {
+        match underlay_kind {
             MeshUnderlay::Direct => {
                 devices::host_underlay(&self.host, self.config.data_addr, port).await
             }
@@ -227,7 +231,10 @@ impl Ingress {
         self.flow_targets = match stale_flows::drop_stale_flows(self.host.netns(), &targets).await {
             Ok(()) => Some(targets),
             Err(error) => {
-                warn!(problem = error_chain(&error), "cannot delete stale flows; they keep their previous backends");
+                warn!(
+                    problem = error_chain(&error),
+                    "cannot delete stale flows; they keep their previous backends"
+                );
                 None
             }
         };
@@ -257,7 +264,7 @@ impl Ingress {
 
     /// Removes everything, continuing after each failure, and returns the failures.
     async fn remove(&mut self) -> Vec<MeshError> {
-        (self.inner, self.wiring) = (None, None);
+        (self.inner, self.topology) = (None, None);
         self.host_rules = TableSync::default();
         self.flow_targets = None;
         let mut failures = Vec::new();
@@ -300,9 +307,9 @@ impl IngressPlane for Ingress {
         &mut self,
         desired: &Desired,
         tasks: &BTreeMap<TaskId, Netns>,
-        way: &MeshUnderlay,
+        underlay_kind: &MeshUnderlay,
     ) -> BTreeMap<TaskId, String> {
-        match self.try_reconcile(desired, tasks, way).await {
+        match self.try_reconcile(desired, tasks, underlay_kind).await {
             Ok(problems) => problems,
             Err(error) => {
                 let problem = error_chain(&error);
@@ -317,7 +324,7 @@ impl IngressPlane for Ingress {
     }
 
     fn invalidate(&mut self) {
-        self.wiring = None;
+        self.topology = None;
     }
 
     fn netns(&self) -> Option<Netns> {

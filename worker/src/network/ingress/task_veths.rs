@@ -33,7 +33,7 @@ pub(super) struct AttachedVeth {
 /// Veth pairs of this node's tasks.
 #[derive(Debug, Default)]
 pub(super) struct TaskVeths {
-    made: BTreeMap<u8, AttachedVeth>,
+    attached: BTreeMap<u8, AttachedVeth>,
 }
 
 /// One change of a veth pair.
@@ -48,8 +48,8 @@ enum Step {
 impl TaskVeths {
     /// Returns our ends of the finished pairs.
     pub(super) fn links(&self) -> BTreeMap<u8, LinkIndex> {
-        let made = self.made.iter();
-        made.map(|(offset, made)| (*offset, made.link)).collect()
+        let attached = self.attached.iter();
+        attached.map(|(offset, attached)| (*offset, attached.link)).collect()
     }
 
     /// Creates, repairs and removes veth pairs. Returns the problems of tasks whose pair is not
@@ -64,32 +64,32 @@ impl TaskVeths {
         let links = inner.links().await?;
         let mut problems = BTreeMap::new();
         let whole = |offset: u8, port: &TaskEndpoint| {
-            let made = self.made.get(&offset);
+            let attached = self.attached.get(&offset);
             let netns = tasks.get(&port.task).and_then(|netns| netns.id().ok());
-            made.is_some_and(|made| {
+            attached.is_some_and(|attached| {
                 let wanted = AttachedVeth {
                     task: port.task,
                     addr: port.addr,
                     router: mesh.slice.router(),
                     ipv6: mesh.has_ipv6(),
                     mtu,
-                    ..*made
+                    ..*attached
                 };
-                *made == wanted && Some(made.netns) == netns
+                *attached == wanted && Some(attached.netns) == netns
             })
         };
         let steps = plan(&mesh.tasks, &links, whole);
-        self.made.retain(|offset, _| mesh.tasks.contains_key(offset));
+        self.attached.retain(|offset, _| mesh.tasks.contains_key(offset));
         for step in steps {
             match step {
                 Step::Remove(name) => inner.delete_link(&name).await?,
                 Step::Attach(offset, port) => {
-                    self.made.remove(&offset);
+                    self.attached.remove(&offset);
                     let Some(netns) = tasks.get(&port.task) else {
                         continue;
                     };
                     match attach(inner, netns, mesh, offset, port, mtu).await {
-                        Ok(made) => _ = self.made.insert(offset, made),
+                        Ok(attached) => _ = self.attached.insert(offset, attached),
                         Err(error) => _ = problems.insert(port.task, error_chain(&error)),
                     }
                 }
@@ -214,6 +214,6 @@ async fn ensure_veth(
             delete_own_link(task, &there.name).await?;
             Ok(inner.ensure_veth(here, task, there).await?)
         }
-        made => Ok(made?),
+        attached => Ok(attached?),
     }
 }

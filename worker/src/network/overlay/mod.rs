@@ -11,7 +11,7 @@ mod plan;
 
 pub use apply::{OverlayDevices, delete_tunnel, ensure, remove, sync_forwarding};
 pub use observe::{attached_tasks, open, traffic};
-pub use path_check::{PathEnd, missing_pieces};
+pub use path_check::{PathEnd, missing_path_elements};
 
 use weft_kernel::netlink::{BadName, IfName};
 use weft_proto::TaskId;

@@ -25,7 +25,7 @@ pub enum PathEnd {
 ///
 /// # Errors
 /// Fails if the kernel cannot be read.
-pub async fn missing_pieces(
+pub async fn missing_path_elements(
     paths: &NetnsPaths,
     network: NetworkId,
     from: TaskId,

@@ -22,28 +22,28 @@ pub fn backend_nodes(desired: &Desired) -> BTreeSet<NodeId> {
     endpoints.chain(on_mesh).collect()
 }
 
-/// Returns `desired` without new connections to backends on `silent` nodes. A service, published
+/// Returns `desired` without new connections to backends on `unresponsive` nodes. A service, published
 /// port or route that would have no backend left keeps all of them: this node may be the one that
 /// is partitioned.
-pub fn eject<'a>(desired: &'a Desired, silent: &BTreeSet<NodeId>) -> Cow<'a, Desired> {
-    if silent.is_empty() {
+pub fn eject<'a>(desired: &'a Desired, unresponsive: &BTreeSet<NodeId>) -> Cow<'a, Desired> {
+    if unresponsive.is_empty() {
         return Cow::Borrowed(desired);
     }
     let mut next = desired.clone();
     let served: BTreeSet<_> = desired
         .endpoints
         .values()
-        .filter(|endpoint| endpoint.ready && !silent.contains(&endpoint.node))
+        .filter(|endpoint| endpoint.ready && !unresponsive.contains(&endpoint.node))
         .map(|endpoint| (endpoint.network, endpoint.service))
         .collect();
     for endpoint in next.endpoints.values_mut() {
         let spare = served.contains(&(endpoint.network, endpoint.service));
-        endpoint.ready &= !(spare && silent.contains(&endpoint.node));
+        endpoint.ready &= !(spare && unresponsive.contains(&endpoint.node));
     }
     let slices = slices(desired);
     let answers = |addr| {
         let node = slices.get(&slice(addr));
-        node.is_none_or(|node| !silent.contains(node))
+        node.is_none_or(|node| !unresponsive.contains(node))
     };
     for port in next.published.values_mut() {
         if port.backends.iter().any(|to| answers(to.addr)) {
@@ -155,7 +155,7 @@ mod tests {
 
     /// Lists, for each service, the nodes whose tasks accept connections: on the network, and
     /// behind its port.
-    fn takers(desired: &Desired) -> Vec<(Vec<u8>, Vec<u8>)> {
+    fn ready_nodes(desired: &Desired) -> Vec<(Vec<u8>, Vec<u8>)> {
         (1_u8..)
             .zip(desired.published.values())
             .map(|(service, port)| {
@@ -175,10 +175,10 @@ mod tests {
     #[test]
     fn unresponsive_nodes_are_ejected_unless_no_other_backend_is_left() {
         let desired = desired(&[&[1, 2, 3], &[2], &[2, 3]]);
-        let silent = BTreeSet::from([node(2), node(3)]);
-        let ejected = eject(&desired, &silent);
+        let unresponsive = BTreeSet::from([node(2), node(3)]);
+        let ejected = eject(&desired, &unresponsive);
         let expected = [vec![1], vec![2], vec![2, 3]];
-        assert_eq!(takers(&ejected), expected.map(|nodes| (nodes.clone(), nodes)));
+        assert_eq!(ready_nodes(&ejected), expected.map(|nodes| (nodes.clone(), nodes)));
         assert_eq!(*eject(&desired, &BTreeSet::new()), desired);
         assert_eq!(ejected.endpoints.len(), desired.endpoints.len());
         let routed = ejected.http_services.values().map(|service| service.backends.len());

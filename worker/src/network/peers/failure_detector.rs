@@ -31,11 +31,11 @@ const MIN_UNANSWERED: usize = 3;
 const PROBE_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// Longest outage that counts as a transient stall, and how long it is remembered.
-const HICCUP_MAX: Duration = Duration::from_secs(1);
-const HICCUP_MEMORY: Duration = Duration::from_secs(60);
+const STALL_MAX: Duration = Duration::from_secs(1);
+const STALL_MEMORY: Duration = Duration::from_secs(60);
 
 /// The same for a peer that has just come up, whose stall may have been the tunnel's setup.
-const HICCUP_MEMORY_NEW_PEER: Duration = Duration::from_secs(2);
+const STALL_MEMORY_NEW_PEER: Duration = Duration::from_secs(2);
 
 /// Maximum number of suspected peers listed in one probe.
 const GOSSIP_MAX: usize = 16;
@@ -59,7 +59,7 @@ pub(super) struct Probe {
 struct Peer {
     /// True once it has replied. A peer that never did may be unable to, and is never unresponsive.
     answered: bool,
-    silent: bool,
+    unresponsive: bool,
     /// Sequence numbers and times of the probes since the last answered one.
     unanswered: VecDeque<(u16, Duration)>,
     next_number: u16,
@@ -71,7 +71,7 @@ struct Peer {
     /// Time of its first reply, or of the first one after a long outage.
     up_since: Duration,
     /// Its longest transient stall, and until when that is remembered.
-    hiccup: Option<(Duration, Instant)>,
+    stall: Option<(Duration, Instant)>,
 }
 
 /// Tracks all peers of this node.
@@ -123,7 +123,7 @@ impl FailureDetector {
         let late = now.duration_since(self.last_tick).saturating_sub(TICK);
         self.last_tick = now;
         self.awake += TICK.saturating_sub(late);
-        self.update_silent(now);
+        self.update_unresponsive(now);
         let awake = self.awake;
         let suspects: BTreeSet<_> = self
             .peers
@@ -169,11 +169,11 @@ impl FailureDetector {
     }
 
     /// Lists the unresponsive peers.
-    pub(super) fn silent(&self) -> BTreeSet<Ipv4Addr> {
-        self.peers.iter().filter(|(_, peer)| peer.silent).map(|(peer, _)| *peer).collect()
+    pub(super) fn unresponsive(&self) -> BTreeSet<Ipv4Addr> {
+        self.peers.iter().filter(|(_, peer)| peer.unresponsive).map(|(peer, _)| *peer).collect()
     }
 
-    fn update_silent(&mut self, now: Instant) {
+    fn update_unresponsive(&mut self, now: Instant) {
         let awake = self.awake;
         let known = || self.peers.values().filter(|peer| peer.answered);
         // If no peer replies, it is more likely that this node is partitioned or its tunnel is
@@ -182,7 +182,8 @@ impl FailureDetector {
         let factor = if alone { 2 } else { 1 };
         for peer in self.peers.values_mut().filter(|peer| peer.answered) {
             let timeout = peer.timeout(now) * factor;
-            peer.silent |= peer.unanswered.len() >= MIN_UNANSWERED && peer.age(awake) >= timeout;
+            peer.unresponsive |=
+                peer.unanswered.len() >= MIN_UNANSWERED && peer.age(awake) >= timeout;
         }
     }
 }
@@ -191,14 +192,14 @@ impl Peer {
     fn new(now: Instant) -> Self {
         Self {
             answered: false,
-            silent: false,
+            unresponsive: false,
             unanswered: VecDeque::new(),
             next_number: 0,
             due: now,
             last_sent: None,
             urgent: false,
             up_since: Duration::ZERO,
-            hiccup: None,
+            stall: None,
         }
     }
 
@@ -209,11 +210,11 @@ impl Peer {
 
     /// Returns true if a reply is overdue, but the peer may still be alive.
     fn is_suspect(&self, awake: Duration) -> bool {
-        self.answered && !self.silent && self.age(awake) > RETRY_INTERVAL
+        self.answered && !self.unresponsive && self.age(awake) > RETRY_INTERVAL
     }
 
     fn timeout(&self, now: Instant) -> Duration {
-        self.hiccup
+        self.stall
             .filter(|(_, until)| now < *until)
             .map_or(PROBE_TIMEOUT, |(length, _)| PROBE_TIMEOUT.max(length * 2))
     }
@@ -225,19 +226,19 @@ impl Peer {
             return;
         };
         let silence = self.age(awake);
-        if !self.answered || silence > HICCUP_MAX {
+        if !self.answered || silence > STALL_MAX {
             self.up_since = awake;
         }
         let longer = |(known, until): (Duration, Instant)| silence >= known || now >= until;
-        if silence > RETRY_INTERVAL && silence <= HICCUP_MAX && self.hiccup.is_none_or(longer) {
+        if silence > RETRY_INTERVAL && silence <= STALL_MAX && self.stall.is_none_or(longer) {
             // Replies to the probes sent before it came up arrive in a burst.
             let before = awake.saturating_sub(silence) < self.up_since;
-            let memory = if before { HICCUP_MEMORY_NEW_PEER } else { HICCUP_MEMORY };
-            self.hiccup = Some((silence, now + memory));
+            let memory = if before { STALL_MEMORY_NEW_PEER } else { STALL_MEMORY };
+            self.stall = Some((silence, now + memory));
         }
         self.unanswered.drain(..=place);
         self.answered = true;
-        self.silent = false;
+        self.unresponsive = false;
     }
 }
 

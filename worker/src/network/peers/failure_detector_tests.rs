@@ -58,20 +58,20 @@ impl World {
         }
     }
 
-    fn silent(&self) -> Vec<Ipv4Addr> {
-        self.detector.silent().into_iter().collect()
+    fn unresponsive(&self) -> Vec<Ipv4Addr> {
+        self.detector.unresponsive().into_iter().collect()
     }
 
     /// Returns the time until exactly these peers are unresponsive.
-    fn until_silent(
+    fn until_unresponsive(
         &mut self,
         whom: &[Ipv4Addr],
         delay: impl Fn(Ipv4Addr) -> Option<Duration>,
     ) -> Duration {
         let begun = self.now;
-        while self.silent() != whom {
+        while self.unresponsive() != whom {
             self.tick(Duration::ZERO, &delay);
-            assert!(self.now < begun + ms(60_000), "{:?}", self.silent());
+            assert!(self.now < begun + ms(60_000), "{:?}", self.unresponsive());
         }
         self.now - begun
     }
@@ -89,12 +89,12 @@ fn all_but(dead: Ipv4Addr) -> impl Fn(Ipv4Addr) -> Option<Duration> {
 fn a_failed_peer_is_detected_within_a_second_and_recovers_with_its_first_reply() {
     let mut world = World::of(4);
     world.run(ms(2000), all);
-    assert_eq!(world.silent(), NOBODY);
-    let took = world.until_silent(&[peer(3)], all_but(peer(3)));
+    assert_eq!(world.unresponsive(), NOBODY);
+    let took = world.until_unresponsive(&[peer(3)], all_but(peer(3)));
     assert!(took <= ms(700), "{took:?}");
     world.run(ms(60_000), all_but(peer(3)));
-    assert_eq!(world.silent(), [peer(3)]);
-    let took = world.until_silent(&[], all);
+    assert_eq!(world.unresponsive(), [peer(3)]);
+    let took = world.until_unresponsive(&[], all);
     assert!(took <= ms(300), "{took:?}");
 }
 
@@ -102,7 +102,7 @@ fn a_failed_peer_is_detected_within_a_second_and_recovers_with_its_first_reply()
 fn a_peer_that_never_replied_is_not_unresponsive() {
     let mut world = World::of(2);
     world.run(ms(60_000), all_but(peer(2)));
-    assert_eq!(world.silent(), NOBODY);
+    assert_eq!(world.unresponsive(), NOBODY);
 }
 
 #[test]
@@ -112,12 +112,12 @@ fn a_local_stall_marks_no_peer_as_unresponsive() {
     // Suspended for a minute: the probes and replies of that moment are lost as well.
     world.tick(Duration::ZERO, |_| None);
     world.tick(ms(60_000), all);
-    assert_eq!(world.silent(), NOBODY);
+    assert_eq!(world.unresponsive(), NOBODY);
     // Delayed so often that it cannot judge.
     for _ in 0..100 {
         world.tick(ms(60), |_| None);
     }
-    assert_eq!(world.silent(), NOBODY);
+    assert_eq!(world.unresponsive(), NOBODY);
 }
 
 #[test]
@@ -125,7 +125,7 @@ fn the_timeout_doubles_when_no_peer_replies() {
     let mut world = World::of(3);
     world.run(ms(2000), all);
     let everybody = [peer(1), peer(2), peer(3)];
-    let took = world.until_silent(&everybody, |_| None);
+    let took = world.until_unresponsive(&everybody, |_| None);
     assert!(took >= 2 * PROBE_TIMEOUT, "{took:?}");
 }
 
@@ -135,10 +135,10 @@ fn a_peer_that_was_only_slow_is_given_more_time() {
     world.run(ms(2000), all);
     let slow = |of| Some(if of == peer(1) { ms(700) } else { ms(1) });
     world.run(ms(10_000), slow);
-    assert_eq!(world.silent(), NOBODY, "after the first time");
+    assert_eq!(world.unresponsive(), NOBODY, "after the first time");
     // The longer timeout is not kept forever.
-    world.run(HICCUP_MEMORY, all);
-    let took = world.until_silent(&[peer(1)], all_but(peer(1)));
+    world.run(STALL_MEMORY, all);
+    let took = world.until_unresponsive(&[peer(1)], all_but(peer(1)));
     assert!(took <= ms(700), "{took:?}");
 }
 
@@ -154,7 +154,7 @@ fn a_slow_tunnel_setup_does_not_extend_the_timeout() {
             world.tick(Duration::ZERO, |of| Some(if of == late { held } else { ms(1) }));
         }
         world.run(ms(3000), all);
-        let took = world.until_silent(&[late], all_but(late));
+        let took = world.until_unresponsive(&[late], all_but(late));
         assert!(took <= ms(700), "{took:?}");
     }
 }
@@ -167,7 +167,7 @@ fn a_probe_that_could_not_be_sent_does_not_count_against_the_peer() {
         world.now += TICK;
         assert!(world.detector.tick(world.now).len() <= 1);
     }
-    assert_eq!(world.silent(), NOBODY);
+    assert_eq!(world.unresponsive(), NOBODY);
 }
 
 #[test]
@@ -182,7 +182,7 @@ fn hundreds_of_peers_cost_no_more_probes_and_a_suspected_one_is_probed_at_once()
     let dead = peer(200);
     world.tick(Duration::ZERO, all_but(dead));
     world.detector.record_suspects(&[dead], world.now);
-    let took = world.until_silent(&[dead], all_but(dead));
+    let took = world.until_unresponsive(&[dead], all_but(dead));
     assert!(took <= ms(700), "{took:?}");
 }
 
@@ -217,10 +217,10 @@ proptest! {
         world.run(ms(1000), all);
         for (late, delay) in history {
             world.tick(ms(late), |_| Some(ms(delay)));
-            prop_assert_eq!(world.silent(), NOBODY);
+            prop_assert_eq!(world.unresponsive(), NOBODY);
             prop_assert!(world.asked.last().is_some_and(|asked| *asked <= PROBES_PER_TICK));
         }
-        let took = world.until_silent(&[peer(1)], all_but(peer(1)));
+        let took = world.until_unresponsive(&[peer(1)], all_but(peer(1)));
         prop_assert!(took <= ms(3000), "{:?}", took);
     }
 }

@@ -38,7 +38,7 @@ type Peers = BTreeMap<Ipv4Addr, Peer>;
 #[derive(Debug)]
 pub struct Prober {
     thread: Option<ProberThread>,
-    silent: watch::Sender<Arc<BTreeSet<NodeId>>>,
+    unresponsive: watch::Sender<Arc<BTreeSet<NodeId>>>,
     seen: watch::Receiver<Arc<BTreeSet<NodeId>>>,
     /// The last logged error.
     failed: Option<String>,
@@ -54,8 +54,8 @@ struct ProberThread {
 
 impl Default for Prober {
     fn default() -> Self {
-        let (silent, seen) = watch::channel(Arc::default());
-        Self { thread: None, silent, seen, failed: None }
+        let (unresponsive, seen) = watch::channel(Arc::default());
+        Self { thread: None, unresponsive, seen, failed: None }
     }
 }
 
@@ -80,10 +80,7 @@ impl Prober {
         if let Some(thread) = &mut self.thread {
             if thread.peers != peers {
                 thread.peers.clone_from(&peers);
-                thread
-                    .sender
-                    .send(peers)
-                    .map_err(|_| "the prober thread has exited".to_owned())?;
+                thread.sender.send(peers).map_err(|_| "the prober thread has exited".to_owned())?;
             }
             return Ok(());
         }
@@ -91,11 +88,11 @@ impl Prober {
         let identifier = u16::try_from(std::process::id() & 0xffff).unwrap_or_default();
         let socket = EchoSocket::open(inside, identifier).map_err(|error| error.to_string())?;
         let (sender, targets) = mpsc::channel();
-        let silent = self.silent.clone();
+        let unresponsive = self.unresponsive.clone();
         let work = move || {
-            if let Err(error) = run(&socket, &targets, &silent) {
+            if let Err(error) = run(&socket, &targets, &unresponsive) {
                 warn!(%error, "stopped probing other nodes");
-                silent.send_replace(Arc::default());
+                unresponsive.send_replace(Arc::default());
             }
         };
         thread::Builder::new()
@@ -111,15 +108,15 @@ impl Prober {
     /// Stops probing.
     pub fn stop(&mut self) {
         self.thread = None;
-        publish(&self.silent, BTreeSet::new());
+        publish(&self.unresponsive, BTreeSet::new());
     }
 
     /// Returns the nodes that are unresponsive now.
-    pub fn silent(&mut self) -> Arc<BTreeSet<NodeId>> {
+    pub fn unresponsive(&mut self) -> Arc<BTreeSet<NodeId>> {
         Arc::clone(&self.seen.borrow_and_update())
     }
 
-    /// Returns when the result of [`silent`](Self::silent) has changed. Cancel-safe.
+    /// Returns when the result of [`unresponsive`](Self::unresponsive) has changed. Cancel-safe.
     pub async fn changed(&mut self) {
         if self.seen.changed().await.is_err() {
             std::future::pending::<()>().await;
@@ -131,7 +128,7 @@ impl Prober {
 fn run(
     socket: &EchoSocket,
     targets: &mpsc::Receiver<Peers>,
-    silent: &watch::Sender<Arc<BTreeSet<NodeId>>>,
+    unresponsive: &watch::Sender<Arc<BTreeSet<NodeId>>>,
 ) -> Result<(), Errno> {
     let mut peers = Peers::new();
     let mut next = Instant::now();
@@ -167,12 +164,12 @@ fn run(
                 Err(_) => {}
             }
         }
-        let now_silent = detector.silent();
-        if now_silent != known {
-            log_changes(&peers, &known, &now_silent);
-            let nodes = now_silent.iter().filter_map(|peer| peers.get(peer));
-            publish(silent, nodes.map(|peer| peer.node).collect());
-            known = now_silent;
+        let now_unresponsive = detector.unresponsive();
+        if now_unresponsive != known {
+            log_changes(&peers, &known, &now_unresponsive);
+            let nodes = now_unresponsive.iter().filter_map(|peer| peers.get(peer));
+            publish(unresponsive, nodes.map(|peer| peer.node).collect());
+            known = now_unresponsive;
         }
     }
 }
@@ -227,8 +224,8 @@ fn log_changes(peers: &Peers, before: &BTreeSet<Ipv4Addr>, now: &BTreeSet<Ipv4Ad
     }
 }
 
-fn publish(silent: &watch::Sender<Arc<BTreeSet<NodeId>>>, nodes: BTreeSet<NodeId>) {
-    silent.send_if_modified(|known| {
+fn publish(unresponsive: &watch::Sender<Arc<BTreeSet<NodeId>>>, nodes: BTreeSet<NodeId>) {
+    unresponsive.send_if_modified(|known| {
         let changed = **known != nodes;
         if changed {
             *known = Arc::new(nodes);

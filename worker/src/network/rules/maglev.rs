@@ -4,7 +4,7 @@
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 /// A backend and its preference list of slots.
-struct Wishes<B> {
+struct Preferences<B> {
     hash: u64,
     backend: B,
     next: usize,
@@ -16,13 +16,13 @@ pub(super) fn assign_slots<B: Copy + Hash>(backends: &[B], size: u32, seed: u128
     let size = size as usize;
     // A stride that is coprime to the size visits every slot.
     let strides: Vec<usize> = (1..size).filter(|stride| is_coprime(*stride, size)).collect();
-    let mut all: Vec<Wishes<B>> = backends
+    let mut all: Vec<Preferences<B>> = backends
         .iter()
         .map(|backend| {
             let mut hasher = DefaultHasher::new();
             (seed, backend).hash(&mut hasher);
             let hash = hasher.finish();
-            Wishes {
+            Preferences {
                 hash,
                 backend: *backend,
                 next: below(hash, size),
@@ -31,15 +31,15 @@ pub(super) fn assign_slots<B: Copy + Hash>(backends: &[B], size: u32, seed: u128
         })
         .collect();
     // The first backends get the leftover slots of an uneven division; they differ for each caller.
-    all.sort_by_key(|wishes| wishes.hash);
+    all.sort_by_key(|preferences| preferences.hash);
     let mut slots: Vec<Option<B>> = vec![None; size];
     let mut free = size;
     while free > 0 && !all.is_empty() {
-        for wishes in all.iter_mut().take(free) {
-            while slots[wishes.next].is_some() {
-                wishes.next = (wishes.next + wishes.stride) % size;
+        for preferences in all.iter_mut().take(free) {
+            while slots[preferences.next].is_some() {
+                preferences.next = (preferences.next + preferences.stride) % size;
             }
-            slots[wishes.next] = Some(wishes.backend);
+            slots[preferences.next] = Some(preferences.backend);
             free -= 1;
         }
     }

@@ -13,7 +13,7 @@ use weft_kernel::netns::Netns;
 pub struct Resolver {
     server: DnsServer,
     names: Arc<DnsTable>,
-    asks_outside: bool,
+    resolves_external: bool,
     /// The task's custom upstream resolvers, which never change; `None` for those of the node.
     own: Option<Arc<Upstreams>>,
 }
@@ -43,27 +43,27 @@ impl Resolver {
         Ok(Self {
             server,
             names: Arc::clone(&net.services.names),
-            asks_outside: net.asks_outside,
+            resolves_external: net.resolves_external,
             own,
         })
     }
 
     /// Replaces the names and the forwarding.
     pub fn update(&mut self, net: &TaskNet, upstreams: &Arc<Upstreams>) {
-        if self.names == net.services.names && self.asks_outside == net.asks_outside {
+        if self.names == net.services.names && self.resolves_external == net.resolves_external {
             return;
         }
         let names = Arc::clone(&net.services.names);
         let to = self.own.as_ref().unwrap_or(upstreams);
         self.server.handle().update(names, forwarding(net, to));
         self.names = Arc::clone(&net.services.names);
-        self.asks_outside = net.asks_outside;
+        self.resolves_external = net.resolves_external;
     }
 
     /// Returns a snapshot of its DNS data.
     pub fn names(&self) -> TaskNames {
         let outside = match &self.own {
-            _ if !self.asks_outside => Outside::Nobody,
+            _ if !self.resolves_external => Outside::Nobody,
             Some(own) => Outside::Own(own.servers()),
             None => Outside::Node,
         };
@@ -73,5 +73,5 @@ impl Resolver {
 }
 
 fn forwarding(net: &TaskNet, upstreams: &Arc<Upstreams>) -> Forwarding {
-    if net.asks_outside { Forwarding::To(Arc::clone(upstreams)) } else { Forwarding::Denied }
+    if net.resolves_external { Forwarding::To(Arc::clone(upstreams)) } else { Forwarding::Denied }
 }

@@ -1,6 +1,6 @@
 //! Test support: a host on the underlay that injects VXLAN packets, and a task that detects them.
 
-use crate::traffic::oracle;
+use crate::traffic::run_tool;
 use crate::world::World;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::sync::Arc;
@@ -65,18 +65,18 @@ fn checksum(header: &[u8]) -> [u8; 2] {
 }
 
 /// A UDP listener in a task.
-pub(super) struct Ear(UdpSocket);
+pub(super) struct Listener(UdpSocket);
 
-impl Ear {
-    pub(super) fn of(netns: &Netns) -> Ear {
+impl Listener {
+    pub(super) fn of(netns: &Netns) -> Listener {
         let any = SocketAddr::from(([0; 4], PORT));
         let socket = netns.run_in(|| UdpSocket::bind(any)).unwrap().unwrap();
         socket.set_read_timeout(Some(SETTLED)).unwrap();
-        Ear(socket)
+        Listener(socket)
     }
 
     /// Returns the number of packets received.
-    pub(super) fn heard(&self) -> usize {
+    pub(super) fn received(&self) -> usize {
         let mut bytes = [0; 64];
         std::iter::from_fn(|| self.0.recv(&mut bytes).ok()).count()
     }
@@ -85,7 +85,7 @@ impl Ear {
 /// Returns the kernel's count of datagrams that reached a task while it had no listener.
 pub(super) fn missed(netns: &Netns) -> usize {
     thread::sleep(SETTLED);
-    let counters = oracle(netns, "cat", &["/proc/net/snmp"]);
+    let counters = run_tool(netns, "cat", &["/proc/net/snmp"]);
     let mut lines = counters.lines().filter_map(|line| line.strip_prefix("Udp: "));
     let (names, values) = (lines.next().unwrap(), lines.next().unwrap());
     let (_, missed) =
@@ -95,7 +95,7 @@ pub(super) fn missed(netns: &Netns) -> usize {
 
 /// Sends `count` datagrams from a task to the listener of another one. Pauses between them, since a
 /// burst may be encrypted and sent as one batch.
-pub(super) fn speak(from: &Netns, to: IpAddr, count: usize) {
+pub(super) fn send_datagrams(from: &Netns, to: IpAddr, count: usize) {
     let socket = outbox(from, None);
     for _ in 0..count {
         socket.send_to(b"said by a member", (to, PORT)).unwrap();
@@ -109,61 +109,61 @@ fn outbox(from: &Netns, source: Option<IpAddr>) -> UdpSocket {
 }
 
 /// A packet and its destination.
-struct Shot {
+struct Injection {
     from: Arc<UdpSocket>,
     to: SocketAddr,
     packet: Vec<u8>,
 }
 
 /// Packets that are sent repeatedly, in turn.
-pub(super) struct Storm {
+pub(super) struct Flood {
     netns: Netns,
-    shots: Arc<Vec<Shot>>,
+    injections: Arc<Vec<Injection>>,
     sent: Arc<AtomicUsize>,
 }
 
 /// A flood that runs in the background.
-pub(super) struct Blowing {
+pub(super) struct RunningFlood {
     end: Arc<AtomicBool>,
     thread: JoinHandle<usize>,
 }
 
-impl Storm {
+impl Flood {
     /// Creates an empty flood that is sent from a namespace.
-    pub(super) fn from(netns: &Netns) -> Storm {
-        Storm { netns: netns.clone(), shots: Arc::default(), sent: Arc::default() }
+    pub(super) fn from(netns: &Netns) -> Flood {
+        Flood { netns: netns.clone(), injections: Arc::default(), sent: Arc::default() }
     }
 
     /// Adds packets. Must not be called while it is running.
     pub(super) fn add(&mut self, source: Option<IpAddr>, to: SocketAddr, packets: &[Vec<u8>]) {
         let from = Arc::new(outbox(&self.netns, source));
-        let shots = packets.iter().map(|packet| Shot {
+        let injections = packets.iter().map(|packet| Injection {
             from: Arc::clone(&from),
             to,
             packet: packet.clone(),
         });
-        Arc::get_mut(&mut self.shots).unwrap().extend(shots);
+        Arc::get_mut(&mut self.injections).unwrap().extend(injections);
     }
 
     /// Sends `count` packets.
     pub(super) fn send(&self, count: usize) {
-        fire(&self.shots, &self.sent, count);
+        fire(&self.injections, &self.sent, count);
     }
 
     /// Sends in the background until stopped.
-    pub(super) fn blow(&self) -> Blowing {
+    pub(super) fn run_in_background(&self) -> RunningFlood {
         let end = Arc::new(AtomicBool::new(false));
-        let (shots, sent, ended) = (self.shots.clone(), self.sent.clone(), end.clone());
+        let (injections, sent, ended) = (self.injections.clone(), self.sent.clone(), end.clone());
         let thread = thread::spawn(move || {
             let before = sent.load(Ordering::Relaxed);
             while !ended.load(Ordering::Relaxed) {
-                fire(&shots, &sent, BATCH);
+                fire(&injections, &sent, BATCH);
                 // Leave CPU time for the rest of the test.
                 thread::sleep(PAUSE);
             }
             sent.load(Ordering::Relaxed) - before
         });
-        Blowing { end, thread }
+        RunningFlood { end, thread }
     }
 
     /// Returns the total number of packets sent.
@@ -172,7 +172,7 @@ impl Storm {
     }
 }
 
-impl Blowing {
+impl RunningFlood {
     /// Stops the flood, and returns the number of packets sent.
     pub(super) fn end(self) -> usize {
         self.end.store(true, Ordering::Relaxed);
@@ -180,19 +180,19 @@ impl Blowing {
     }
 }
 
-fn fire(shots: &[Shot], sent: &AtomicUsize, count: usize) {
-    let first = sent.load(Ordering::Relaxed) % shots.len();
-    for shot in shots.iter().cycle().skip(first).take(count) {
-        shot.from.send_to(&shot.packet, shot.to).unwrap();
+fn fire(injections: &[Injection], sent: &AtomicUsize, count: usize) {
+    let first = sent.load(Ordering::Relaxed) % injections.len();
+    for injection in injections.iter().cycle().skip(first).take(count) {
+        injection.from.send_to(&injection.packet, injection.to).unwrap();
     }
     sent.fetch_add(count, Ordering::Relaxed);
 }
 
 /// Gives a node the peer's tunnel address and a route to the target's, as an attacker's machine
 /// would have.
-pub(super) fn pretend(world: &World) {
+pub(super) fn impersonate_peer(world: &World) {
     let attacker = world.host(2);
-    let run = |words: &[&str]| oracle(&attacker, "ip", words);
+    let run = |args: &[&str]| run_tool(&attacker, "ip", args);
     run(&["addr", "add", "169.254.0.2/32", "dev", "eth0"]);
     let via = world.data_addr(1).to_string();
     run(&["route", "add", "169.254.0.1/32", "via", &via, "dev", "eth0"]);

@@ -1,6 +1,6 @@
 //! Test support: sends numbered datagrams from one task to another, and records which were lost.
 
-use crate::traffic::PATIENCE;
+use crate::traffic::TIMEOUT;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -16,14 +16,14 @@ const PACE: Duration = Duration::from_millis(2);
 
 /// Environment variable that overrides the interval, in milliseconds, on machines that encrypt too
 /// slowly.
-pub(crate) const SLOWER: &str = "WEFT_TEST_PACE";
+pub(crate) const PACE_VARIABLE: &str = "WEFT_TEST_PACE";
 
 #[expect(
     clippy::disallowed_methods,
     reason = "the same program runs in guests, which are told so by a variable"
 )]
 fn pace() -> Duration {
-    let named = std::env::var(SLOWER).ok();
+    let named = std::env::var(PACE_VARIABLE).ok();
     named.map_or(PACE, |named| Duration::from_millis(named.parse().unwrap()))
 }
 
@@ -47,7 +47,7 @@ impl Flow {
         let any = SocketAddr::from(([0; 4], PORT));
         let inbox = to.run_in(|| UdpSocket::bind(any)).unwrap().unwrap();
         let outbox = from.run_in(|| UdpSocket::bind(any)).unwrap().unwrap();
-        inbox.set_read_timeout(Some(PATIENCE)).unwrap();
+        inbox.set_read_timeout(Some(TIMEOUT)).unwrap();
         let first = u32::MAX.to_be_bytes();
         let to = SocketAddr::from((address, PORT));
         outbox.send_to(&first, to).unwrap();
@@ -73,8 +73,8 @@ impl Flow {
         });
         let receiver = thread::spawn(move || {
             let mut got = Vec::new();
-            let begun = Instant::now();
-            while begun.elapsed() < PATIENCE * 30 {
+            let started = Instant::now();
+            while started.elapsed() < TIMEOUT * 30 {
                 let mut bytes = [0; 4];
                 match inbox.recv(&mut bytes) {
                     Ok(_) if bytes == first => return got,
@@ -89,7 +89,7 @@ impl Flow {
 
     /// Waits until `more` further datagrams were sent. How long that takes depends on the kernel's
     /// timer resolution.
-    pub(super) async fn go_on(&self, more: u32) {
+    pub(super) async fn wait_for_more(&self, more: u32) {
         let enough = self.sent.load(Ordering::Relaxed) + more;
         while self.sent.load(Ordering::Relaxed) < enough && !self.sender.is_finished() {
             tokio::time::sleep(pace()).await;

@@ -1,7 +1,7 @@
 //! Tests what an observer of the underlay can see.
 
 use super::{clear, encrypted};
-use crate::traffic::{ask, connect, oracle};
+use crate::traffic::{ask, connect, run_tool};
 use crate::world::ip;
 use std::fs;
 use std::io::Write;
@@ -33,9 +33,9 @@ impl Tap {
         let tcpdump = host.run_in(|| command.spawn()).unwrap().unwrap();
         let tap = Tap { dir, tcpdump };
         // tcpdump is capturing once it has written the file header.
-        let begun = Instant::now();
+        let started = Instant::now();
         while fs::metadata(tap.file()).map_or(0, |file| file.len()) == 0 {
-            assert!(begun.elapsed() < Duration::from_secs(10), "no tcpdump");
+            assert!(started.elapsed() < Duration::from_secs(10), "no tcpdump");
             std::thread::sleep(Duration::from_millis(10));
         }
         tap
@@ -47,12 +47,12 @@ impl Tap {
 
     /// Returns the whole capture, once it is flushed.
     fn seen(&mut self) -> Vec<u8> {
-        let begun = Instant::now();
+        let started = Instant::now();
         let mut before = 0;
         loop {
             std::thread::sleep(Duration::from_millis(300));
             let now = fs::metadata(self.file()).unwrap().len();
-            if now == before || begun.elapsed() > Duration::from_secs(10) {
+            if now == before || started.elapsed() > Duration::from_secs(10) {
                 return fs::read(self.file()).unwrap();
             }
             before = now;
@@ -72,17 +72,17 @@ fn contains(bytes: &[u8], part: &[u8]) -> bool {
 }
 
 /// Sends the canary and reads it back.
-fn sing(stream: &mut TcpStream) {
+fn exchange_canary(stream: &mut TcpStream) {
     for _ in 0..20 {
         stream.write_all(CANARY).unwrap();
         for _ in CANARY {
-            let answer = heard(stream);
+            let answer = received(stream);
             assert!(answer.starts_with("web.1"), "{answer}");
         }
     }
 }
 
-fn heard(stream: &mut TcpStream) -> String {
+fn received(stream: &mut TcpStream) -> String {
     use std::io::Read;
     let mut answer = [0; 32];
     stream.read_exact(&mut answer).unwrap();
@@ -95,34 +95,34 @@ async fn task_traffic_is_not_readable_between_nodes() {
     let world = clear().await;
     let mut tap = Tap::on(&world.host(1));
     let mut stream = connect(&world.netns("ask.1"), ip("10.5.1.101")).unwrap();
-    sing(&mut stream);
+    exchange_canary(&mut stream);
     assert!(contains(&tap.seen(), CANARY));
     drop((tap, stream, world));
 
     let mut world = encrypted("192.168.50.").await;
     let mut tap = Tap::on(&world.host(1));
     let mut stream = connect(&world.netns("ask.1"), ip("10.5.1.101")).unwrap();
-    sing(&mut stream);
+    exchange_canary(&mut stream);
     for epoch in 2..5 {
         for node in [1, 2] {
-            world.tell_keys(node, &[epoch - 1, epoch], epoch);
+            world.send_keys(node, &[epoch - 1, epoch], epoch);
         }
         world.reconcile().await;
-        sing(&mut stream);
+        exchange_canary(&mut stream);
     }
     let plane = world.open(1).await;
     world.planes[0] = plane;
-    sing(&mut stream);
+    exchange_canary(&mut stream);
     // This holds whatever the host's administrator does.
     for node in [1, 2] {
-        oracle(&world.host(node), "nft", &["flush", "ruleset"]);
+        run_tool(&world.host(node), "nft", &["flush", "ruleset"]);
     }
-    sing(&mut stream);
+    exchange_canary(&mut stream);
     let device = ["link", "delete", "wg0"];
-    oracle(&world.tunnel_netns(1), "ip", &device);
-    let said = stream.write_all(CANARY);
+    run_tool(&world.tunnel_netns(1), "ip", &device);
+    let output = stream.write_all(CANARY);
     let seen = tap.seen();
-    drop(said);
+    drop(output);
     assert!(seen.len() > 10_000, "{} bytes", seen.len());
     for part in [CANARY, b"canary", b"web.1 10.5.1.2"] {
         assert!(!contains(&seen, part), "{:?}", String::from_utf8_lossy(part));
@@ -133,7 +133,7 @@ async fn task_traffic_is_not_readable_between_nodes() {
 async fn the_mtu_is_limited_by_the_tunnel() {
     for (underlay, mtu) in [("192.168.50.", "mtu 1390"), ("fd50::", "mtu 1370")] {
         let world = encrypted(underlay).await;
-        let link = oracle(&world.netns("ask.1"), "ip", &["link", "show", "eth0"]);
+        let link = run_tool(&world.netns("ask.1"), "ip", &["link", "show", "eth0"]);
         assert!(link.contains(mtu), "{link}");
         let mut stream = connect(&world.netns("ask.1"), ip("10.5.1.101")).unwrap();
         assert_eq!(ask(&mut stream), "web.1 10.5.1.2");
@@ -141,7 +141,7 @@ async fn the_mtu_is_limited_by_the_tunnel() {
         let mut reader = stream.try_clone().unwrap();
         let writer = std::thread::spawn(move || stream.write_all(&many).unwrap());
         for _ in 0..20_000 {
-            heard(&mut reader);
+            received(&mut reader);
         }
         writer.join().unwrap();
     }

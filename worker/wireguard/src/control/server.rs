@@ -44,7 +44,7 @@ fn serve_client(mut stream: UnixStream, device: &Handle, listen: SocketAddr) -> 
     let greeting = Greeting { version: VERSION, listen };
     frame::write(&mut stream, &Answer::Greeting(greeting))?;
     while let Some(bytes) = frame::read(&mut stream)? {
-        let answer = match frame::parse(&bytes) {
+        let response = match frame::parse(&bytes) {
             Ok(Request::Configure(spec)) => {
                 device.configure(&spec);
                 Answer::Status(device.status())
@@ -53,7 +53,7 @@ fn serve_client(mut stream: UnixStream, device: &Handle, listen: SocketAddr) -> 
             Ok(Request::End) => return Ok(true),
             Err(_) => Answer::Unknown,
         };
-        frame::write(&mut stream, &answer)?;
+        frame::write(&mut stream, &response)?;
     }
     Ok(false)
 }

@@ -31,7 +31,7 @@ const KERNEL_QUEUE: i32 = 1 << 20;
 const WRITE_TIMEOUT_MS: u16 = 100;
 
 /// Number of packets read from the TUN device before the encrypted ones are sent.
-const AT_ONCE: usize = 64;
+const READ_BATCH: usize = 64;
 
 /// Errors of starting a device.
 #[derive(Debug, thiserror::Error)]
@@ -114,9 +114,9 @@ impl Device {
     /// Fails if a part of it cannot be created.
     pub fn start(inside: &Netns, name: &str, listen: SocketAddr) -> Result<Device, DeviceError> {
         // A placeholder: without peers nothing is sent before the real key is configured.
-        let nobody = Secret::new(rand::random());
+        let placeholder = Secret::new(rand::random());
         let shared = Arc::new(Shared {
-            engine: Engine::new(&nobody),
+            engine: Engine::new(&placeholder),
             datagrams: UdpBatchSocket::bind(listen)
                 .map_err(|source| DeviceError::Listen { addr: listen, source })?,
             tun: create_tun(inside, name)?,
@@ -127,7 +127,7 @@ impl Device {
         for (name, part) in parts {
             let (shared, tell) = (Arc::clone(&shared), tell.clone());
             let work = move || {
-                // The receiver is gone when the process ends.
+                // The receiver is gone when the process exits.
                 let _ = tell.send(part(&shared));
             };
             thread::Builder::new()
@@ -145,7 +145,9 @@ impl Device {
 
     /// Blocks until a thread fails, such as after the TUN device was deleted.
     pub fn failed(&self) -> io::Error {
-        self.failures.recv().unwrap_or_else(|_| io::Error::other("all threads of the tunnel exited"))
+        self.failures
+            .recv()
+            .unwrap_or_else(|_| io::Error::other("all threads of the tunnel exited"))
     }
 }
 
@@ -184,7 +186,7 @@ fn encrypt_loop(shared: &Shared) -> io::Error {
             return error;
         }
         let now = Instant::now();
-        for _ in 0..AT_ONCE {
+        for _ in 0..READ_BATCH {
             match shared.tun.receive(&mut packet) {
                 Ok(length) => {
                     let packet = packet.get(..length).unwrap_or_default();

@@ -141,8 +141,8 @@ impl Peer {
                 (session.record_packet(now), Some((packet, source.into())))
             }
             // The response to our handshake, and the keepalive that confirms it to the other side.
-            TunnResult::WriteToNetwork(answer) if kind == RESPONSE => {
-                cx.out.datagram(endpoint, answer);
+            TunnResult::WriteToNetwork(response) if kind == RESPONSE => {
+                cx.out.datagram(endpoint, response);
                 let confirmed = session.record_packet(now);
                 flush(session, endpoint, cx);
                 (confirmed, None)
@@ -184,9 +184,9 @@ impl Peer {
             let key = EpochKey { epoch, secret };
             let mut session =
                 Session::new(cx.me, this.key, key, HandshakeRole::Responder, cx.indices, cx.now);
-            let answer = session.tunn.decapsulate(None, datagram, cx.buffer);
-            if let TunnResult::WriteToNetwork(answer) = answer {
-                cx.out.datagram(state.endpoint, answer);
+            let response = session.tunn.decapsulate(None, datagram, cx.buffer);
+            if let TunnResult::WriteToNetwork(response) = response {
+                cx.out.datagram(state.endpoint, response);
                 cx.indices.write().insert(session.index, Arc::clone(this));
                 state.sessions.push(session);
             }
@@ -210,7 +210,7 @@ impl Peer {
         let mut state = this.state.lock();
         let state = &mut *state;
         // Only resets its rate limiter; its messages are never sent.
-        let _judge = state.replay_guard.update_timers(cx.buffer);
+        let _discarded = state.replay_guard.update_timers(cx.buffer);
         let sending = state.sending;
         for session in &mut state.sessions {
             let due = match session.tunn.update_timers(cx.buffer) {

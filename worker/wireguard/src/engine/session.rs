@@ -12,7 +12,7 @@ const UNCONFIRMED_MAX_AGE: Duration = Duration::from_secs(15);
 
 /// A replaced session keeps receiving until it has been idle for this long, the time after which a
 /// peer that receives nothing starts a new handshake.
-const SILENCE_MAX: Duration = Duration::from_secs(15);
+const IDLE_MAX: Duration = Duration::from_secs(15);
 
 /// Maximum lifetime of a replaced session, from the protocol's constant of that name.
 const REJECT_AFTER_TIME: Duration = Duration::from_secs(180);
@@ -38,13 +38,13 @@ pub(super) struct Session {
     pub(super) index: u32,
     pub(super) epoch: u64,
     role: HandshakeRole,
-    born: Instant,
+    created: Instant,
     /// Time when the other side proved that it has the same key (key confirmation).
     pub(super) confirmed: Option<Instant>,
     /// True while it can be used for sending.
     pub(super) alive: bool,
     /// Time of the last received packet.
-    heard: Instant,
+    last_received: Instant,
     /// Time when another session replaced it for sending.
     pub(super) replaced: Option<Instant>,
 }
@@ -71,10 +71,10 @@ impl Session {
             index,
             epoch: key.epoch,
             role,
-            born: now,
+            created: now,
             confirmed: None,
             alive: false,
-            heard: now,
+            last_received: now,
             replaced: None,
         }
     }
@@ -86,7 +86,7 @@ impl Session {
 
     /// Records an authenticated packet. Returns true if it confirms the session.
     pub(super) fn record_packet(&mut self, now: Instant) -> bool {
-        self.heard = now;
+        self.last_received = now;
         self.alive = true;
         let first = self.confirmed.is_none();
         self.confirmed.get_or_insert(now);
@@ -100,12 +100,12 @@ impl Session {
             return match self.role {
                 // A key that is no longer configured cannot start a new handshake.
                 HandshakeRole::Initiator => !known || self.tunn.is_expired(),
-                HandshakeRole::Responder => age(self.born) > UNCONFIRMED_MAX_AGE,
+                HandshakeRole::Responder => age(self.created) > UNCONFIRMED_MAX_AGE,
             };
         }
         let replaced = self.replaced.is_some_and(|since| {
             age(since) > REJECT_AFTER_TIME
-                || age(since) > SILENCE_MAX && age(self.heard) > SILENCE_MAX
+                || age(since) > IDLE_MAX && age(self.last_received) > IDLE_MAX
         });
         replaced || !self.alive
     }

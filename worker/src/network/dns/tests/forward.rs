@@ -1,14 +1,14 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::support::{FakeUpstream, Manner, UPSTREAM_ANSWER, conf, serve, table, to};
-use crate::network::dns::forward::Patience;
+use super::support::{Behavior, FakeUpstream, UPSTREAM_ANSWER, conf, serve, table, to};
+use crate::network::dns::forward::Timeouts;
 use crate::network::dns::{Forwarding, Upstreams};
 use tokio::sync::watch;
 
 #[tokio::test]
 async fn unknown_names_are_forwarded_and_known_ones_never() {
-    let upstream = FakeUpstream::start(Manner::Normal);
+    let upstream = FakeUpstream::start(Behavior::Normal);
     let served = serve(table(), upstream.forwarding());
     for known in [
         "web A",
@@ -31,7 +31,7 @@ async fn unknown_names_are_forwarded_and_known_ones_never() {
 
 #[tokio::test]
 async fn an_internal_task_forwards_nothing() {
-    let upstream = FakeUpstream::start(Manner::Normal);
+    let upstream = FakeUpstream::start(Behavior::Normal);
     let served = serve(table(), upstream.forwarding());
     served.server.handle().update(table(), Forwarding::Denied);
     assert!(served.dig("example.com A").await.contains("NXDOMAIN"));
@@ -48,21 +48,21 @@ async fn forwarding_without_a_resolver_fails_immediately() {
 
 #[tokio::test]
 async fn spoofed_responses_are_ignored() {
-    let upstream = FakeUpstream::start(Manner::ForgedFirst);
+    let upstream = FakeUpstream::start(Behavior::ForgedFirst);
     let served = serve(table(), upstream.forwarding());
     assert_eq!(served.short("example.com A").await, [UPSTREAM_ANSWER]);
 }
 
 #[tokio::test]
 async fn a_truncated_answer_is_fetched_over_tcp() {
-    let upstream = FakeUpstream::start(Manner::TruncatedOverUdp);
+    let upstream = FakeUpstream::start(Behavior::TruncatedOverUdp);
     let served = serve(table(), upstream.forwarding());
     assert_eq!(served.short("+ignore example.com A").await, [UPSTREAM_ANSWER]);
 }
 
 #[tokio::test]
 async fn a_response_above_the_client_limit_is_truncated() {
-    let upstream = FakeUpstream::start(Manner::Large);
+    let upstream = FakeUpstream::start(Behavior::Large);
     let served = serve(table(), upstream.forwarding());
     let text = served.dig("+noedns +ignore example.com A").await;
     let flags = text.lines().find(|line| line.contains("flags:")).unwrap();
@@ -72,9 +72,9 @@ async fn a_response_above_the_client_limit_is_truncated() {
 
 #[tokio::test]
 async fn forwarding_fails_over_to_the_next_resolver_and_then_prefers_it() {
-    let silent = FakeUpstream::start(Manner::Silent);
-    let failing = FakeUpstream::start(Manner::ServFail);
-    let good = FakeUpstream::start(Manner::Normal);
+    let silent = FakeUpstream::start(Behavior::Silent);
+    let failing = FakeUpstream::start(Behavior::ServFail);
+    let good = FakeUpstream::start(Behavior::Normal);
     let served = serve(table(), to(&[silent.address, failing.address, good.address]));
     assert_eq!(served.short("a.example A").await, [UPSTREAM_ANSWER]);
     assert!(silent.asked() > 0);
@@ -87,18 +87,19 @@ async fn forwarding_fails_over_to_the_next_resolver_and_then_prefers_it() {
 
 #[tokio::test]
 async fn a_lost_query_is_resent_and_a_slow_response_is_accepted_during_failover() {
-    let late = FakeUpstream::start(Manner::Late);
+    let late = FakeUpstream::start(Behavior::Late);
     let served = serve(table(), late.forwarding());
     assert_eq!(served.short("a.example A").await, [UPSTREAM_ANSWER]);
     assert_eq!(late.asked(), 2);
-    let (late, silent) = (FakeUpstream::start(Manner::Late), FakeUpstream::start(Manner::Silent));
-    let patience = Patience {
+    let (late, silent) =
+        (FakeUpstream::start(Behavior::Late), FakeUpstream::start(Behavior::Silent));
+    let timeouts = Timeouts {
         resend: Duration::from_millis(100),
         turn: Duration::from_millis(10),
         total: Duration::from_secs(5),
     };
     let (_, node) = watch::channel(conf(&[late.address, silent.address]));
-    let upstreams = Upstreams::with_patience(node, patience);
+    let upstreams = Upstreams::with_timeouts(node, timeouts);
     let served = serve(table(), Forwarding::To(Arc::new(upstreams)));
     assert_eq!(served.short("a.example A").await, [UPSTREAM_ANSWER]);
     assert!(silent.asked() > 0);
@@ -107,7 +108,7 @@ async fn a_lost_query_is_resent_and_a_slow_response_is_accepted_during_failover(
 #[tokio::test]
 async fn queries_go_to_the_current_resolvers_of_the_node() {
     let (before, after) =
-        (FakeUpstream::start(Manner::Normal), FakeUpstream::start(Manner::Normal));
+        (FakeUpstream::start(Behavior::Normal), FakeUpstream::start(Behavior::Normal));
     let (node, seen) = watch::channel(conf(&[before.address]));
     let served = serve(table(), Forwarding::To(Arc::new(Upstreams::new(seen))));
     assert_eq!(served.short("a.example A").await, [UPSTREAM_ANSWER]);
@@ -123,7 +124,7 @@ async fn queries_go_to_the_current_resolvers_of_the_node() {
 
 #[tokio::test]
 async fn if_all_resolvers_fail_the_client_gets_an_error_before_it_times_out() {
-    let silent = FakeUpstream::start(Manner::Silent);
+    let silent = FakeUpstream::start(Behavior::Silent);
     let servers = [silent.address; 5];
     let served = serve(table(), to(&servers));
     assert!(served.dig("a.example A").await.contains("SERVFAIL"));
@@ -131,7 +132,7 @@ async fn if_all_resolvers_fail_the_client_gets_an_error_before_it_times_out() {
 
 #[tokio::test]
 async fn an_unresponsive_resolver_does_not_delay_local_names() {
-    let silent = FakeUpstream::start(Manner::Silent);
+    let silent = FakeUpstream::start(Behavior::Silent);
     let served = serve(table(), silent.forwarding());
     let (slow, fast) = tokio::join!(served.dig("a.example A"), async {
         let before = Instant::now();

@@ -1,9 +1,9 @@
 mod forward;
-mod names;
 mod netns;
-mod node;
+mod node_resolvers;
+mod resolv_conf;
 mod robustness;
 mod server;
+mod snapshot;
 mod support;
 mod table;
-mod text;

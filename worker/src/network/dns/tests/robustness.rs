@@ -13,11 +13,11 @@ use tokio::net::{TcpStream, UdpSocket};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::support::{FakeUpstream, Manner, ip, packet, serve, table};
+use super::support::{Behavior, FakeUpstream, ip, packet, serve, table};
 use crate::network::dns::answer::{Decision, Transport, decide, encode_reply};
 use crate::network::dns::{DnsTable, Forwarding};
 
-const PATIENCE: Duration = Duration::from_secs(10);
+const TEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 fn decide_and_encode(bytes: &[u8]) -> Option<Vec<u8>> {
     match decide(bytes, &table(), true, 3) {
@@ -71,7 +71,7 @@ async fn ask(socket: &UdpSocket, server: SocketAddr, name: &str) -> Message {
     let mut buffer = [0; 4096];
     loop {
         let length =
-            timeout(PATIENCE, socket.recv(&mut buffer)).await.expect("query lost").unwrap();
+            timeout(TEST_TIMEOUT, socket.recv(&mut buffer)).await.expect("query lost").unwrap();
         let reply = Message::from_vec(&buffer[..length]).unwrap();
         if reply.metadata.id.to_be_bytes() == query[..2] {
             return reply;
@@ -81,7 +81,7 @@ async fn ask(socket: &UdpSocket, server: SocketAddr, name: &str) -> Message {
 
 #[tokio::test]
 async fn a_server_survives_garbage_on_both_sockets() {
-    let upstream = FakeUpstream::start(Manner::Normal);
+    let upstream = FakeUpstream::start(Behavior::Normal);
     let served = serve(table(), upstream.forwarding());
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     for _ in 0..2000 {
@@ -107,7 +107,7 @@ async fn a_malformed_query_is_rejected_with_its_id() {
     query.truncate(15);
     socket.send_to(&query, served.address).await.unwrap();
     let mut buffer = [0; 512];
-    let length = timeout(PATIENCE, socket.recv(&mut buffer)).await.unwrap().unwrap();
+    let length = timeout(TEST_TIMEOUT, socket.recv(&mut buffer)).await.unwrap().unwrap();
     assert_eq!(length, 12);
     assert_eq!((&buffer[..2], buffer[3] & 15), (&query[..2], 1));
 }
@@ -130,11 +130,11 @@ async fn connections_above_the_limit_are_closed_until_others_finish() {
         held.push(TcpStream::connect(served.address).await.unwrap());
     }
     let mut extra = TcpStream::connect(served.address).await.unwrap();
-    let closed = timeout(PATIENCE, extra.read(&mut [0; 1])).await.expect("closed at once");
+    let closed = timeout(TEST_TIMEOUT, extra.read(&mut [0; 1])).await.expect("closed at once");
     assert!(matches!(closed, Ok(0) | Err(_)));
     drop(held);
     let again = async { while served.short("+tcp web A").await != ["10.0.1.2"] {} };
-    timeout(PATIENCE, again).await.unwrap();
+    timeout(TEST_TIMEOUT, again).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

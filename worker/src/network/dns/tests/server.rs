@@ -58,7 +58,8 @@ async fn a_large_set_without_edns_is_truncated_and_whole_over_tcp() {
     let cut = served.dig("+noedns +ignore tasks.crowd").await;
     let flags = cut.lines().find(|line| line.contains("flags:")).unwrap();
     assert!(flags.contains(" tc"), "{cut}");
-    // 12 header, 17 question, 16 a record: 30 records are 509 bytes; one is given up for EDNS.
+    // Header 12 bytes, question 17, each record 16: 30 records take 509 bytes, and one is dropped
+    // for EDNS.
     assert!(flags.contains("ANSWER: 29"), "{cut}");
     assert_eq!(served.short("+noedns tasks.crowd").await.len(), 100, "dig goes on over TCP");
     assert_eq!(served.short("+bufsize=4096 +ignore tasks.crowd").await.len(), 100);

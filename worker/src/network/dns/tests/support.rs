@@ -15,7 +15,7 @@ use tokio::net::{TcpListener, UdpSocket};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::network::dns::forward::Patience;
+use crate::network::dns::forward::Timeouts;
 use crate::network::dns::{
     DnsServer, DnsTable, Forwarding, ResolvConf, Sockets, SrvTarget, Upstreams, bind,
 };
@@ -105,7 +105,7 @@ pub(super) fn dig(server: SocketAddr, args: &str) -> String {
 
 /// Behavior of a fake upstream.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Manner {
+pub(super) enum Behavior {
     Normal,
     Silent,
     /// Responds to each datagram only when the next one arrives, as if it were slow or the first
@@ -127,14 +127,14 @@ pub(super) struct FakeUpstream {
 }
 
 impl FakeUpstream {
-    pub(super) fn start(manner: Manner) -> Self {
+    pub(super) fn start(behavior: Behavior) -> Self {
         let sockets = free_sockets();
         let address = sockets.udp.local_addr().unwrap();
         let asked = Arc::new(AtomicUsize::new(0));
         let udp = UdpSocket::from_std(sockets.udp).unwrap();
         let tcp = TcpListener::from_std(sockets.tcp).unwrap();
         let mut loops = JoinSet::new();
-        loops.spawn(answer_udp(udp, manner, Arc::clone(&asked)));
+        loops.spawn(answer_udp(udp, behavior, Arc::clone(&asked)));
         loops.spawn(answer_tcp(tcp));
         Self { address, asked, _loops: loops }
     }
@@ -151,12 +151,12 @@ impl FakeUpstream {
 /// Returns the forwarding of a node with these resolvers, with timeouts a tenth of the usual.
 pub(super) fn to(servers: &[SocketAddr]) -> Forwarding {
     let (_, node) = watch::channel(conf(servers));
-    let patience = Patience {
+    let timeouts = Timeouts {
         resend: Duration::from_millis(100),
         turn: Duration::from_millis(200),
         total: Duration::from_millis(950),
     };
-    Forwarding::To(Arc::new(Upstreams::with_patience(node, patience)))
+    Forwarding::To(Arc::new(Upstreams::with_timeouts(node, timeouts)))
 }
 
 /// Parses a resolv.conf on a machine without interfaces.
@@ -179,7 +179,7 @@ fn upstream_reply(query: &[u8], addresses: u8) -> Message {
     reply
 }
 
-async fn answer_udp(socket: UdpSocket, manner: Manner, asked: Arc<AtomicUsize>) {
+async fn answer_udp(socket: UdpSocket, behavior: Behavior, asked: Arc<AtomicUsize>) {
     let mut buffer = [0; 4096];
     let mut late: Option<(Vec<u8>, SocketAddr)> = None;
     loop {
@@ -189,20 +189,20 @@ async fn answer_udp(socket: UdpSocket, manner: Manner, asked: Arc<AtomicUsize>) 
         if let Some((reply, client)) = late.take() {
             socket.send_to(&reply, client).await.unwrap();
         }
-        let mut reply = upstream_reply(query, if manner == Manner::Large { 60 } else { 1 });
-        match manner {
-            Manner::Silent => continue,
-            Manner::Late => {
+        let mut reply = upstream_reply(query, if behavior == Behavior::Large { 60 } else { 1 });
+        match behavior {
+            Behavior::Silent => continue,
+            Behavior::Late => {
                 late = Some((reply.to_vec().unwrap(), client));
                 continue;
             }
-            Manner::Normal | Manner::Large => {}
-            Manner::ServFail => {
+            Behavior::Normal | Behavior::Large => {}
+            Behavior::ServFail => {
                 reply.answers.clear();
                 reply.metadata.response_code = hickory_proto::op::ResponseCode::ServFail;
             }
-            Manner::TruncatedOverUdp => reply = reply.truncate(),
-            Manner::ForgedFirst => {
+            Behavior::TruncatedOverUdp => reply = reply.truncate(),
+            Behavior::ForgedFirst => {
                 let mut forged = upstream_reply(query, 9);
                 forged.metadata.id = forged.metadata.id.wrapping_add(1);
                 socket.send_to(&forged.to_vec().unwrap(), client).await.unwrap();

@@ -24,7 +24,7 @@ pub(super) fn rules(vips: &Vips, caller: Caller) -> Ruleset {
     for v6 in [false, true] {
         let address = destination(v6);
         for size in TABLE_SIZES {
-            let (key, name) = ([address, Field::Turn(size)], slot_map(v6, size));
+            let (key, name) = ([address, Field::Increment(size)], slot_map(v6, size));
             rules.set(Set::map(name.clone(), key, [address]), []);
             rewrite.push(vec![Expr::dnat_map(v6, key, name, false)]);
         }

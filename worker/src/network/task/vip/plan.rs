@@ -38,8 +38,8 @@ pub(super) fn wanted_services(vips: &Vips) -> WantedServices {
     keys.iter().filter_map(service).collect()
 }
 
-fn scheduler(asked: VipScheduler) -> Scheduler {
-    match asked {
+fn scheduler(requested: VipScheduler) -> Scheduler {
+    match requested {
         VipScheduler::Rr => Scheduler::RoundRobin,
         VipScheduler::Wrr => Scheduler::WeightedRoundRobin,
         VipScheduler::Lc => Scheduler::LeastConnections,
@@ -77,7 +77,7 @@ pub(super) fn plan(wanted: &WantedServices, found: &InstalledServices) -> Plan {
 }
 
 fn plan_backends(plan: &mut Plan, key: ServiceKey, wanted: &BTreeSet<IpAddr>, found: &[Backend]) {
-    // Additions before removals: there is no moment without backends.
+    // Add before removing, so that the service is never without backends.
     for addr in wanted {
         match found.iter().find(|backend| backend.addr == *addr) {
             None => plan.changes.push(Change::AddBackend(key, *addr, WEIGHT)),

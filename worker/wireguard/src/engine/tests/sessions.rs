@@ -121,12 +121,12 @@ fn a_restarted_peer_gets_a_new_session() {
 }
 
 /// A slow kernel: other threads use the same peer meanwhile.
-struct Meanwhile<'a> {
+struct ReentrantSink<'a> {
     engine: &'a Engine,
     sent: Vec<Vec<u8>>,
 }
 
-impl Sink for Meanwhile<'_> {
+impl Sink for ReentrantSink<'_> {
     fn datagram(&mut self, _: SocketAddr, bytes: &[u8]) {
         self.packet(bytes);
     }
@@ -148,7 +148,7 @@ fn a_peer_is_not_locked_during_kernel_io() {
     let [one, two] = &world.ends;
     let clear = packet(one.address, two.address, 2);
     let mut buffer = vec![0; BUFFER];
-    let out = |engine| Meanwhile { engine, sent: Vec::new() };
+    let out = |engine| ReentrantSink { engine, sent: Vec::new() };
     let (mut there, mut here) = (out(&one.engine), out(&two.engine));
     one.engine.from_tunnel(&clear, world.now, &mut buffer, &mut there);
     let sealed = &there.sent[0];

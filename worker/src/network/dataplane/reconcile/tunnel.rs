@@ -54,12 +54,12 @@ impl<I: IngressPlane> DataPlane<I> {
         }
     }
 
-    /// Sets the peers to probe, and publishes which of them are unresponsive (`silent`). Only the
+    /// Sets the peers to probe, and publishes which of them are unresponsive. Only the
     /// tunnel authenticates replies, so without one the last result stands.
     pub(super) fn probe_peers(
         &mut self,
         nodes: BTreeSet<NodeId>,
-        silent: &BTreeSet<NodeId>,
+        unresponsive: &BTreeSet<NodeId>,
         desired: &Desired,
         tunnels: &Tunnels,
         inside: &Netlink,
@@ -75,7 +75,7 @@ impl<I: IngressPlane> DataPlane<I> {
         let states = others.values().map(|peer| {
             let state = PeerState {
                 hostname: peer.hostname.clone(),
-                answers: !silent.contains(&peer.node),
+                answers: !unresponsive.contains(&peer.node),
             };
             (peer.node, state)
         });
@@ -116,12 +116,12 @@ impl<I: IngressPlane> DataPlane<I> {
             let Ok(net) = net else {
                 continue;
             };
-            let lacks = net.links.iter().find(|link| {
+            let missing_elements = net.links.iter().find(|link| {
                 let overlay = wanted.overlays.get(&link.network);
                 let held = self.overlays.contains_key(&link.network);
                 overlay.is_some_and(|overlay| overlay.encrypted) && !held
             });
-            if let Some(link) = lacks {
+            if let Some(link) = missing_elements {
                 let error = NetworkError::NoTunnel { network: link.network, why: why.clone() };
                 tasks.insert(*id, Err(error_chain(&error)));
             }

@@ -12,7 +12,7 @@ use super::mesh::Mesh;
 
 /// Everything that devices, veth pairs and routes depend on.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Wiring {
+pub(super) struct Topology {
     inner: NetnsId,
     underlay: (NetnsId, IpAddr, u16, u32),
     tasks: BTreeMap<TaskId, NetnsId>,
@@ -20,7 +20,7 @@ pub(super) struct Wiring {
     mesh: Mesh,
 }
 
-impl Wiring {
+impl Topology {
     /// Returns the topology of this mesh; `None` if a namespace cannot be identified, which then
     /// has to be checked in every round.
     pub(super) fn of(
@@ -28,10 +28,10 @@ impl Wiring {
         inner: NetnsId,
         underlay: &VxlanUnderlay,
         tasks: &BTreeMap<TaskId, Netns>,
-    ) -> Option<Wiring> {
+    ) -> Option<Topology> {
         let outer = underlay.netlink.netns().id().ok()?;
         let tasks = tasks.iter().map(|(id, netns)| Some((*id, netns.id().ok()?)));
-        Some(Wiring {
+        Some(Topology {
             inner,
             underlay: (outer, underlay.local, underlay.port, underlay.mtu),
             tasks: tasks.collect::<Option<_>>()?,

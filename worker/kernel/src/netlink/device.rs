@@ -185,14 +185,14 @@ impl Device {
         link.header.index = self.index.0;
         let netns = self.netlink.netns.clone();
         let request = move || route_request::send(RouteNetlinkMessage::DelLink(link));
-        let answer = match spawn_blocking(move || netns.run_in(request)).await {
-            Ok(Ok(Err(refusal))) if refusal.raw_os_error() == Some(ENODEV) => Ok(()),
-            Ok(Ok(answer)) => answer.map_err(Cause::Kernel),
+        let response = match spawn_blocking(move || netns.run_in(request)).await {
+            Ok(Ok(Err(error))) if error.raw_os_error() == Some(ENODEV) => Ok(()),
+            Ok(Ok(response)) => response.map_err(Cause::Kernel),
             Ok(Err(cause)) => Err(Cause::Namespace(cause)),
             // The runtime is shutting down.
             Err(_) => Err(Cause::Closed),
         };
-        self.netlink.with_operation(|| Operation::DeleteLink { link: self.name.clone() }, answer)
+        self.netlink.with_operation(|| Operation::DeleteLink { link: self.name.clone() }, response)
     }
 
     async fn change(
@@ -201,8 +201,8 @@ impl Device {
         edit: impl FnOnce(LinkMessageBuilder<LinkUnspec>) -> LinkMessageBuilder<LinkUnspec>,
     ) -> Result<(), NetlinkError> {
         let message = edit(LinkUnspec::new_with_index(self.index.0)).build();
-        let answer = self.netlink.handle.link().change(message).execute().await;
-        self.netlink.with_operation(operation, answer)
+        let response = self.netlink.handle.link().change(message).execute().await;
+        self.netlink.with_operation(operation, response)
     }
 }
 

@@ -215,5 +215,5 @@ fn status(state: TaskState, message: &str, at: Timestamp) -> TaskStatus {
 }
 
 #[cfg(test)]
-#[path = "step_tests.rs"]
+#[path = "state_machine_tests.rs"]
 mod tests;

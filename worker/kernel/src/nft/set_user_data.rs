@@ -14,22 +14,22 @@ const EXPR_CONCAT: u32 = 13;
 const EXPR_NUMGEN: u32 = 23;
 
 /// Encodes the user data of a set with this key and, for a map, this value.
-pub(super) fn notes(key: &[Field], value: Option<&[Field]>) -> Vec<u8> {
-    let mut notes = Vec::new();
-    number(&mut notes, 0, order(key));
+pub(super) fn user_data(key: &[Field], value: Option<&[Field]>) -> Vec<u8> {
+    let mut user_data = Vec::new();
+    number(&mut user_data, 0, order(key));
     if let Some(value) = value {
-        number(&mut notes, 1, order(value));
+        number(&mut user_data, 1, order(value));
     }
     if let Some(tree) = concatenation(key) {
-        put(&mut notes, 3, &tree);
+        put(&mut user_data, 3, &tree);
     }
     if let Some(tree) = value.and_then(concatenation) {
-        put(&mut notes, 4, &tree);
+        put(&mut user_data, 4, &tree);
     }
     if value.is_some() {
-        number(&mut notes, 6, 0);
+        number(&mut user_data, 6, 0);
     }
-    notes
+    user_data
 }
 
 /// nft's number for a concatenation's type: six bits for each part.
@@ -126,7 +126,7 @@ fn template(field: Field) -> Option<(u32, u32)> {
         | Field::CtDirection
         | Field::DestinationType
         | Field::Random(_)
-        | Field::Turn(_)
+        | Field::Increment(_)
         | Field::HashIp4Source(_)
         | Field::HashIp6Source(_)
         | Field::Raw { .. } => return None,

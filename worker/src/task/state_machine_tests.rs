@@ -308,7 +308,7 @@ fn a_task_that_is_slow_to_listen_is_reported_once() {
         panic!("nothing was reported");
     };
     assert_eq!(status.state, TaskState::Starting);
-    assert_eq!(status.message, "waits until it listens on port 8000/tcp");
+    assert_eq!(status.message, "waiting until it listens on port 8000/tcp");
     let view = TaskView { slow_reported: true, ..world.view() };
     assert_eq!(next_step(&view), TaskStep::Wait);
 }

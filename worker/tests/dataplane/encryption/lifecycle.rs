@@ -1,8 +1,8 @@
 //! Tests that traffic continues during key rotation, daemon restarts and process crashes.
 
 use super::flow::Flow;
-use super::{encrypted, in_userspace, unmade};
-use crate::traffic::{ask, connect, oracle, serve};
+use super::{encrypted, in_userspace, unreconciled};
+use crate::traffic::{ask, connect, run_tool, serve};
 use crate::world::{World, ip};
 use std::time::{Duration, Instant};
 use weft_kernel::netns::Netns;
@@ -27,14 +27,14 @@ async fn keys_change_under_traffic_without_a_lost_packet() {
     let flow = flow(&world);
     for epoch in 2..30 {
         for node in [1, 2] {
-            world.tell_keys(node, &[epoch - 1, epoch], epoch - 1);
+            world.send_keys(node, &[epoch - 1, epoch], epoch - 1);
             reconcile(&mut world, node).await;
         }
         let first = 1 + usize::from(epoch % 2 == 0);
         for node in [first, 3 - first] {
-            world.tell_keys(node, &[epoch - 1, epoch], epoch);
+            world.send_keys(node, &[epoch - 1, epoch], epoch);
             reconcile(&mut world, node).await;
-            flow.go_on(10).await;
+            flow.wait_for_more(10).await;
         }
     }
     let outcome = flow.end();
@@ -48,7 +48,7 @@ async fn a_new_key_is_in_use_as_soon_as_both_nodes_know_it() {
     let mut stream = connect(&world.netns("ask.1"), ip("10.5.1.101")).unwrap();
     ask(&mut stream);
     for node in [1, 2] {
-        world.tell_keys(node, &[1, 2], 2);
+        world.send_keys(node, &[1, 2], 2);
     }
     world.reconcile().await;
     let end = Instant::now() + Duration::from_secs(30);
@@ -67,7 +67,7 @@ async fn a_daemon_restart_interrupts_nothing_even_without_keys() {
     let before = ask(&mut stream);
     for known in [true, false] {
         if !known {
-            world.forget_keys(1);
+            world.clear_keys(1);
         }
         let plane = world.open(1).await;
         drop(std::mem::replace(&mut world.planes[0], plane));
@@ -81,7 +81,7 @@ async fn a_daemon_restart_interrupts_nothing_even_without_keys() {
             assert!(Instant::now() < end, "{round:?}");
             tokio::task::yield_now().await;
         }
-        flow.go_on(60).await;
+        flow.wait_for_more(60).await;
         assert_eq!(ask(&mut stream), before);
     }
     let outcome = flow.end();
@@ -96,31 +96,31 @@ async fn a_crashed_process_is_replaced_immediately_and_connections_survive() {
     let before = ask(&mut stream);
     world.encryptor(1).end().unwrap();
     // The daemon is woken up by the exit.
-    let patience = Duration::from_secs(10);
-    let told = tokio::time::timeout(patience, world.planes[0].changed()).await;
-    assert!(told.is_ok(), "nobody told the daemon");
+    let timeout = Duration::from_secs(10);
+    let next_report = tokio::time::timeout(timeout, world.planes[0].changed()).await;
+    assert!(next_report.is_ok(), "nobody told the daemon");
     world.reconcile().await;
     assert_eq!(ask(&mut stream), before);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_cannot_encrypt_fails_the_task_with_a_reason() {
-    let mut world = unmade("192.168.50.").await.encrypting();
+    let mut world = unreconciled("192.168.50.").await.encrypting();
     world.with[0] = Err("it has neither a module nor TUN devices".to_owned());
     let plane = world.open(1).await;
     world.planes[0] = plane;
     let (desired, active) = (world.desired(1), world.active(1));
     let round = world.planes[0].reconcile(&desired, &active).await;
     let refused = round.tasks[&world.placed("ask.1").id()].clone().unwrap_err();
-    for words in ["is encrypted", "neither a module nor TUN devices"] {
-        assert!(refused.contains(words), "{refused}");
+    for args in ["is encrypted", "neither a module nor TUN devices"] {
+        assert!(refused.contains(args), "{refused}");
     }
-    assert!(!oracle(&world.host(1), "ss", &["-Hunl"]).contains(":4789"));
+    assert!(!run_tool(&world.host(1), "ss", &["-Hunl"]).contains(":4789"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_port_in_use_is_reported_as_the_error_of_the_task() {
-    let mut world = unmade("192.168.50.").await.encrypting();
+    let mut world = unreconciled("192.168.50.").await.encrypting();
     let address = (world.data_addr(1), 51840);
     let taken = world.host(1).run_in(|| std::net::UdpSocket::bind(address)).unwrap().unwrap();
     let (desired, active) = (world.desired(1), world.active(1));
@@ -148,13 +148,13 @@ async fn the_tunnel_goes_with_the_last_encrypted_network_and_clearing_leaves_not
         assert_eq!(plane.clear().await, Vec::<String>::new());
     }
     assert_eq!(left(&world), Vec::<std::path::PathBuf>::new());
-    let listening = oracle(&world.host(1), "ss", &["-Hunl"]);
+    let listening = run_tool(&world.host(1), "ss", &["-Hunl"]);
     assert!(!listening.contains(":51840"), "{listening}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_with_different_wireguard_backends_interoperate() {
-    let mut world = unmade("192.168.50.").await.encrypting();
+    let mut world = unreconciled("192.168.50.").await.encrypting();
     // The other node uses this machine's default: the kernel, if it supports WireGuard.
     world.with[1] = Ok(WireguardKind::Userspace);
     let plane = world.open(2).await;
@@ -165,7 +165,7 @@ async fn nodes_with_different_wireguard_backends_interoperate() {
     let mut stream = connect(&world.netns("ask.1"), ip("10.5.1.101")).unwrap();
     for epoch in 2..6 {
         for node in [1, 2] {
-            world.tell_keys(node, &[epoch - 1, epoch], epoch);
+            world.send_keys(node, &[epoch - 1, epoch], epoch);
             reconcile(&mut world, node).await;
             tokio::time::sleep(Duration::from_millis(100)).await;
         }

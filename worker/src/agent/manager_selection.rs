@@ -20,7 +20,7 @@ const BACKOFF_MAX: Duration = Duration::from_secs(3);
 pub struct Managers {
     preferred: Option<SocketAddr>,
     configured: Vec<SocketAddr>,
-    told: Vec<SocketAddr>,
+    learned: Vec<SocketAddr>,
     queue: VecDeque<SocketAddr>,
     failures: u32,
 }
@@ -29,15 +29,15 @@ impl Managers {
     /// Starts with the configured addresses. `preferred` comes first in every cycle: on a manager,
     /// its own address.
     pub fn new(configured: Vec<SocketAddr>, preferred: Option<SocketAddr>) -> Self {
-        Managers { preferred, configured, told: Vec::new(), queue: VecDeque::new(), failures: 0 }
+        Managers { preferred, configured, learned: Vec::new(), queue: VecDeque::new(), failures: 0 }
     }
 
     /// Replaces the addresses learned from managers. Ignores an empty list.
-    pub fn learn(&mut self, told: &[SocketAddr]) {
-        if told.is_empty() || told == self.told {
+    pub fn learn(&mut self, learned: &[SocketAddr]) {
+        if learned.is_empty() || learned == self.learned {
             return;
         }
-        self.told = told.to_vec();
+        self.learned = learned.to_vec();
         let stale: Vec<_> = self.queue.drain(..).collect();
         let known = self.known();
         self.queue.extend(stale.into_iter().filter(|addr| known.contains(addr)));
@@ -47,7 +47,7 @@ impl Managers {
     /// last resort.
     pub fn known(&self) -> Vec<SocketAddr> {
         let mut known = Vec::new();
-        let all = self.preferred.iter().chain(&self.told).chain(&self.configured);
+        let all = self.preferred.iter().chain(&self.learned).chain(&self.configured);
         for addr in all {
             if !known.contains(addr) {
                 known.push(*addr);
@@ -87,7 +87,7 @@ impl Managers {
                 3
             } else if Some(*addr) == self.preferred {
                 0
-            } else if self.told.contains(addr) || self.told.is_empty() {
+            } else if self.learned.contains(addr) || self.learned.is_empty() {
                 1
             } else {
                 2

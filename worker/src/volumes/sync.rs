@@ -20,13 +20,13 @@ const MAX_VOLUMES: usize = 1_000;
 /// reported.
 const ANONYMOUS: usize = 64;
 /// Minimum interval between listings, since many tasks may start at the same time.
-const PAUSE: Duration = Duration::from_secs(1);
+const LIST_INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// Delay before a failed deletion is retried.
 const RETRY: Duration = Duration::from_secs(10);
 
 /// Reports the node's volumes to the managers, and deletes removed ones.
 #[derive(Debug)]
-pub struct VolumeKeeper {
+pub struct VolumeSync {
     /// The node's ID and host name, which names of volumes may contain.
     pub node: (NodeId, String),
     /// Directory with the volumes of process tasks.
@@ -39,7 +39,7 @@ pub struct VolumeKeeper {
     pub link: VolumeLink,
 }
 
-impl VolumeKeeper {
+impl VolumeSync {
     /// Runs until `shutdown`.
     pub async fn run(self, shutdown: CancellationToken) {
         let mut tasks = self.runtime.changes();
@@ -56,7 +56,7 @@ impl VolumeKeeper {
                 () = retry => {}
                 Ok(()) = tasks.changed() => tokio::select! {
                     () = shutdown.cancelled() => return,
-                    () = sleep(PAUSE) => {}
+                    () = sleep(LIST_INTERVAL_MIN) => {}
                 },
             }
         }
@@ -138,8 +138,8 @@ impl VolumeKeeper {
         Some(names.into_iter().take(MAX_VOLUMES).collect())
     }
 
-    /// Checks whether a task that has not ended here mounts a volume. One that is not known anymore
-    /// may mount anything.
+    /// Returns true if a task that has not terminated here mounts a volume. A task that is no
+    /// longer known is assumed to mount every volume.
     fn is_used(&self, name: &str) -> bool {
         let desired = Arc::clone(&self.desired.borrow());
         let place = (self.node.0, self.node.1.as_str());

@@ -1,6 +1,6 @@
 //! Tests external changes: to the underlay, to the ingress, and to our objects by other programs.
 
-use crate::traffic::{PATIENCE, ask, connect, connect_within, oracle, serve};
+use crate::traffic::{TIMEOUT, ask, connect, connect_within, run_tool, serve};
 use crate::world::{World, ip, placed, vip_backend};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -30,19 +30,19 @@ fn web_answers(world: &World) {
 async fn the_underlay_can_be_ipv6() {
     let world = world("fd50::").await;
     web_answers(&world);
-    let links = oracle(&world.netns("ask.1"), "ip", &["link", "show", "eth0"]);
+    let links = run_tool(&world.netns("ask.1"), "ip", &["link", "show", "eth0"]);
     assert!(links.contains("mtu 1430"), "{links}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_mtu_follows_the_underlay() {
     let mut world = world("192.168.50.").await;
-    let size = |world: &World| oracle(&world.netns("ask.1"), "ip", &["link", "show", "eth0"]);
+    let size = |world: &World| run_tool(&world.netns("ask.1"), "ip", &["link", "show", "eth0"]);
     assert!(size(&world).contains("mtu 1450"), "{}", size(&world));
     let resize = |world: &World, mtu| {
         for node in [1, 2] {
             let host = world.host(node);
-            oracle(&host, "ip", &["link", "set", "eth0", "mtu", mtu]);
+            run_tool(&host, "ip", &["link", "set", "eth0", "mtu", mtu]);
         }
     };
     // As if a tunnel between the nodes came up after the daemon started: the MTU of encrypted
@@ -58,7 +58,7 @@ async fn the_mtu_follows_the_underlay() {
     web_answers(&world);
     // A temporarily missing address must not change the MTU.
     let host = world.host(1);
-    let address = |verb| oracle(&host, "ip", &["addr", verb, "192.168.50.1/24", "dev", "eth0"]);
+    let address = |verb| run_tool(&host, "ip", &["addr", verb, "192.168.50.1/24", "dev", "eth0"]);
     address("del");
     let (desired, active) = (world.desired(1), world.active(1));
     let round = world.planes[0].reconcile(&desired, &active).await;
@@ -73,10 +73,10 @@ async fn deleted_objects_are_restored() {
     world.check_every(Duration::ZERO).await;
     world.reconcile().await;
     let network = world.network_netns(1, 1);
-    oracle(&network, "ip", &["link", "del", "vx0"]);
-    oracle(&network, "nft", &["flush", "ruleset"]);
-    oracle(&world.netns("ask.1"), "ip", &["link", "del", "eth0"]);
-    oracle(&world.netns("ask.1"), "nft", &["flush", "ruleset"]);
+    run_tool(&network, "ip", &["link", "del", "vx0"]);
+    run_tool(&network, "nft", &["flush", "ruleset"]);
+    run_tool(&world.netns("ask.1"), "ip", &["link", "del", "eth0"]);
+    run_tool(&world.netns("ask.1"), "nft", &["flush", "ruleset"]);
     world.reconcile().await;
     web_answers(&world);
 
@@ -92,11 +92,11 @@ async fn deleted_objects_are_restored() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_change_is_applied_after_its_map_was_flushed() {
     let mut world = world("192.168.50.").await;
-    let (program, words): (_, &[&str]) = match vip_backend() {
+    let (program, args): (_, &[&str]) = match vip_backend() {
         VipBackend::Nftables => ("nft", &["flush", "map", "inet", "weft_task", "slots12_v4"]),
         VipBackend::Ipvs => ("ipvsadm", &["--clear"]),
     };
-    oracle(&world.netns("ask.1"), program, words);
+    run_tool(&world.netns("ask.1"), program, args);
     world.tasks[1].ready = false;
     world.tasks.push(placed("web.2", 2, &[(1, "10.5.1.4")]));
     world.reconcile().await;
@@ -111,41 +111,41 @@ async fn vips_are_restored_without_any_other_change() {
     world.check_every(Duration::from_secs(1)).await;
     world.reconcile().await;
     // The kernel reports deleted nftables rules, but not deleted IPVS services.
-    let (program, words): (_, &[&str]) = match vip_backend() {
+    let (program, args): (_, &[&str]) = match vip_backend() {
         VipBackend::Nftables => ("nft", &["flush", "ruleset"]),
         VipBackend::Ipvs => ("ipvsadm", &["--clear"]),
     };
     let ask = world.netns("ask.1");
-    oracle(&ask, program, words);
+    run_tool(&ask, program, args);
     let back = async {
         while connect_within(&ask, ip("10.5.1.101"), Duration::from_millis(200)).is_err() {
             world.planes[0].changed().await;
             world.reconcile_on(1).await;
         }
     };
-    assert!(tokio::time::timeout(PATIENCE, back).await.is_ok());
+    assert!(tokio::time::timeout(TIMEOUT, back).await.is_ok());
 }
 
 /// An ingress that fails for one task, and records which tasks it was given.
 #[derive(Debug)]
-struct Picky {
+struct FailingIngress {
     dislikes: TaskId,
-    told: Arc<Mutex<Vec<TaskId>>>,
+    next_report: Arc<Mutex<Vec<TaskId>>>,
 }
 
-impl IngressPlane for Picky {
+impl IngressPlane for FailingIngress {
     async fn reconcile(
         &mut self,
         _: &Desired,
         tasks: &BTreeMap<TaskId, Netns>,
         _: &MeshUnderlay,
     ) -> BTreeMap<TaskId, String> {
-        *self.told.lock().unwrap() = tasks.keys().copied().collect();
+        *self.next_report.lock().unwrap() = tasks.keys().copied().collect();
         BTreeMap::from([(self.dislikes, "no".to_owned())])
     }
 
     async fn clear(&mut self) {
-        self.told.lock().unwrap().clear();
+        self.next_report.lock().unwrap().clear();
     }
 }
 
@@ -153,14 +153,17 @@ impl IngressPlane for Picky {
 async fn the_ingress_gets_all_tasks_and_its_errors_are_reported_per_task() {
     let tasks = vec![placed("ask.1", 1, &[(1, "10.5.1.2")]), placed("web.1", 1, &[])];
     let world = World::new(tasks, vec![]).await;
-    let told = Arc::new(Mutex::new(Vec::new()));
-    let picky = Picky { dislikes: world.placed("web.1").id(), told: Arc::clone(&told) };
-    let mut plane = DataPlane::open(world.config(1), picky).await.unwrap();
+    let next_report = Arc::new(Mutex::new(Vec::new()));
+    let failing = FailingIngress {
+        dislikes: world.placed("web.1").id(),
+        next_report: Arc::clone(&next_report),
+    };
+    let mut plane = DataPlane::open(world.config(1), failing).await.unwrap();
     let active = world.active(1);
     let round = plane.reconcile(&world.desired(1), &active).await;
-    assert_eq!(*told.lock().unwrap(), active.iter().copied().collect::<Vec<_>>());
+    assert_eq!(*next_report.lock().unwrap(), active.iter().copied().collect::<Vec<_>>());
     assert!(round.tasks[&world.placed("ask.1").id()].is_ok());
     assert_eq!(round.tasks[&world.placed("web.1").id()], Err("no".to_owned()));
     assert_eq!(plane.clear().await, Vec::<String>::new());
-    assert!(told.lock().unwrap().is_empty());
+    assert!(next_report.lock().unwrap().is_empty());
 }

@@ -1,12 +1,12 @@
 //! Tests isolation between networks, and anti-spoofing.
 
-use crate::traffic::{ask, connect, connect_within, oracle, serve};
+use crate::traffic::{ask, connect, connect_within, run_tool, serve};
 use crate::world::{World, ip, placed};
 use std::net::UdpSocket;
 use std::time::Duration;
 
 /// Long enough for a packet to arrive, if it is going to.
-const SHORT: Duration = Duration::from_millis(700);
+const SHORT_TIMEOUT: Duration = Duration::from_millis(700);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_networks_do_not_reach_each_other() {
@@ -28,11 +28,11 @@ async fn two_networks_do_not_reach_each_other() {
     let from = world.netns("ask.1");
     assert_eq!(ask(&mut connect(&from, ip("10.5.1.4")).unwrap()), "both.1 10.5.1.2");
     // Not even with a manual route through a task that is on both.
-    oracle(&from, "ip", &["route", "add", "10.5.2.0/24", "via", "10.5.1.4"]);
+    run_tool(&from, "ip", &["route", "add", "10.5.2.0/24", "via", "10.5.1.4"]);
     for to in ["10.5.2.3", "10.5.2.5", "10.5.2.100"] {
-        connect_within(&from, ip(to), SHORT).unwrap_err();
+        connect_within(&from, ip(to), SHORT_TIMEOUT).unwrap_err();
     }
-    let routes = oracle(&both, "ip", &["route"]);
+    let routes = run_tool(&both, "ip", &["route"]);
     assert!(!routes.contains("default"), "{routes}");
 }
 
@@ -46,7 +46,7 @@ async fn packets_with_a_spoofed_source_are_dropped() {
     let mut world = World::new(tasks, vec![]).await;
     world.reconcile().await;
     let liar = world.netns("liar.1");
-    oracle(&liar, "ip", &["addr", "add", "10.5.1.66/24", "dev", "eth0"]);
+    run_tool(&liar, "ip", &["addr", "add", "10.5.1.66/24", "dev", "eth0"]);
     let bind = |address: &'static str| liar.run_in(move || UdpSocket::bind((address, 0))).unwrap();
     let (honest, lying) = (bind("10.5.1.2").unwrap(), bind("10.5.1.66").unwrap());
     for (name, at) in [("near.1", "10.5.1.3:7000"), ("far.1", "10.5.1.4:7000")] {
@@ -59,7 +59,7 @@ async fn packets_with_a_spoofed_source_are_dropped() {
             assert!(
                 received.is_ok(),
                 "{name}, {turn}: {received:?} {}",
-                oracle(&liar, "ip", &["neigh"])
+                run_tool(&liar, "ip", &["neigh"])
             );
             lying.send_to(b"false", at).unwrap();
         }

@@ -38,14 +38,14 @@ const IPV6_MIN_MTU: u32 = 1280;
 const ETHERNET_MTU: u32 = 1500;
 
 /// Number of tasks configured concurrently. Each takes a thread while its rules change.
-const TASKS_AT_ONCE: usize = 8;
+const CONCURRENT_TASKS: usize = 8;
 
 /// Manages the networks of this node's tasks. Adopts what an earlier daemon left.
 #[derive(Debug)]
 pub struct DataPlane<I> {
     me: NodeId,
     data_addr: IpAddr,
-    places: NetnsPaths,
+    paths: NetnsPaths,
     upstreams: Arc<Upstreams>,
     vip_backend: VipBackend,
     host: Netlink,
@@ -80,8 +80,8 @@ impl<I: IngressPlane> DataPlane<I> {
     /// # Errors
     /// Fails if network namespaces or netlink are not available.
     pub async fn open(config: DataPlaneConfig, ingress: I) -> Result<Self, OpenError> {
-        let places = NetnsPaths::below(&config.run_dir);
-        let dir = places.dir().to_owned();
+        let paths = NetnsPaths::below(&config.run_dir);
+        let dir = paths.dir().to_owned();
         tokio::fs::create_dir_all(&dir)
             .await
             .map_err(|cause| OpenError::Directory { dir, cause })?;
@@ -96,7 +96,7 @@ impl<I: IngressPlane> DataPlane<I> {
             encryption: Encryption::new(config.encryption, place),
             me: config.me,
             data_addr: config.data_addr,
-            places,
+            paths,
             upstreams: Arc::new(Upstreams::new(config.resolv_conf)),
             vip_backend: config.vip_backend,
             host,
@@ -137,7 +137,8 @@ impl<I: IngressPlane> DataPlane<I> {
         // Networks are encrypted by default.
         let inside = tunnel_mtu(mtu, self.data_addr).saturating_sub(vxlan_overhead(Family::V4));
         let ipv4_only = inside < IPV6_MIN_MTU;
-        self.ipv4_only.send_if_modified(|told| std::mem::replace(told, ipv4_only) != ipv4_only);
+        self.ipv4_only
+            .send_if_modified(|previous| std::mem::replace(previous, ipv4_only) != ipv4_only);
         self.underlay_mtu = mtu;
     }
 
@@ -148,12 +149,12 @@ impl<I: IngressPlane> DataPlane<I> {
             self.invalidate_all();
             self.check_at = Some(now + self.check_every);
         }
-        let everybody = peers::backend_nodes(desired);
-        let silent = self.prober.silent();
-        if !silent.is_empty() {
+        let nodes = peers::backend_nodes(desired);
+        let unresponsive = self.prober.unresponsive();
+        if !unresponsive.is_empty() {
             self.encryption.invalidate();
         }
-        let desired = &*peers::eject(desired, &silent);
+        let desired = &*peers::eject(desired, &unresponsive);
         self.retained.update(desired, active);
         self.update_underlay_mtu(&mut problems).await;
         let underlay_mtu = self.underlay_mtu;
@@ -181,13 +182,13 @@ impl<I: IngressPlane> DataPlane<I> {
             active.iter().filter(|id| !wanted.tasks.contains_key(id)).copied().collect();
         let secure = self.apply_encryption(desired, &wanted, &tunnels, mesh, &mut problems).await;
         if let (Ok(tunnels), Ok(inside)) = (&tunnels, &secure) {
-            self.probe_peers(everybody, &silent, desired, tunnels, inside);
+            self.probe_peers(nodes, &unresponsive, desired, tunnels, inside);
         }
         self.join_overlays(&wanted, &unknown, secure.as_ref(), &mut problems).await;
         let mut tasks = self.attach_tasks(&wanted, &unknown).await;
         self.fail_tasks_without_tunnel(&wanted, &secure, &mut tasks);
         match self.mesh_underlay(mesh, &tunnels, &secure).await {
-            Ok(way) => self.publish(desired, &way, &mut tasks).await,
+            Ok(underlay_kind) => self.publish(desired, &underlay_kind, &mut tasks).await,
             // A task must not start without outbound connectivity.
             Err(problem) => {
                 tasks.values_mut().for_each(|task| *task = Err(problem.clone()));
@@ -221,12 +222,12 @@ impl<I: IngressPlane> DataPlane<I> {
                 Ok(secure) => secure,
                 Err(_) => continue,
             };
-            if let Some(held) = held.filter(|_| !Netns::exists(self.places.network(*id)))
+            if let Some(held) = held.filter(|_| !Netns::exists(self.paths.network(*id)))
                 && let Err(error) = overlay::delete_tunnel(&held.joined).await
             {
                 problems.push(error_chain(&error));
             }
-            let joined = match overlay::ensure(under, &self.places, overlay, unknown).await {
+            let joined = match overlay::ensure(under, &self.paths, overlay, unknown).await {
                 Ok(joined) => joined,
                 Err(error) => {
                     self.overlays.remove(id);
@@ -248,50 +249,49 @@ impl<I: IngressPlane> DataPlane<I> {
         wanted: &NodeNetworks,
         unknown: &BTreeSet<TaskId>,
     ) -> BTreeMap<TaskId, Result<PathBuf, String>> {
-        let mut answers = BTreeMap::new();
+        let mut results = BTreeMap::new();
         for (id, net) in &wanted.tasks {
             let held = match net {
                 Ok(net) => self.ensure_task_netns(net.id).map_err(|error| error_chain(&error)),
                 Err(error) => Err(NotReady::to_string(error)),
             };
-            answers.insert(*id, held.map(|()| self.places.task(*id)));
+            results.insert(*id, held.map(|()| self.paths.task(*id)));
         }
         let joined: BTreeMap<_, _> =
             self.overlays.iter().map(|(id, held)| (*id, held.joined.clone())).collect();
         let mut work = Vec::new();
         for (id, held) in &mut self.tasks {
-            if let (Some(Ok(net)), Some(Ok(_))) = (wanted.tasks.get(id), answers.get(id)) {
+            if let (Some(Ok(net)), Some(Ok(_))) = (wanted.tasks.get(id), results.get(id)) {
                 work.push(attach(held, net, &joined, &self.upstreams, self.vip_backend));
             }
         }
         // Most of the time is spent waiting for the kernel.
-        let mut done = futures::stream::iter(work).buffer_unordered(TASKS_AT_ONCE);
+        let mut done = futures::stream::iter(work).buffer_unordered(CONCURRENT_TASKS);
         while let Some((id, result)) = done.next().await {
             if let Err(error) = result {
-                answers.insert(id, Err(error_chain(&error)));
+                results.insert(id, Err(error_chain(&error)));
             }
         }
         for id in unknown {
-            let path = self.places.task(*id);
+            let path = self.paths.task(*id);
             let answer = if Netns::exists(&path) {
                 Ok(path)
             } else {
                 Err("no manager has sent this task yet".to_owned())
             };
-            answers.insert(*id, answer);
+            results.insert(*id, answer);
         }
-        answers
+        results
     }
 
     /// Creates or adopts a task's network namespace.
     fn ensure_task_netns(&mut self, id: TaskId) -> Result<(), NetworkError> {
         let held = self.tasks.get(&id);
         // A deleted namespace is noticed when its configuration is marked as stale.
-        let held =
-            held.filter(|held| held.applied.is_some() || Netns::exists(self.places.task(id)));
+        let held = held.filter(|held| held.applied.is_some() || Netns::exists(self.paths.task(id)));
         if held.is_none() {
             let fresh = TaskNetHandle {
-                netns: task::ensure_netns(&self.places, id)?,
+                netns: task::ensure_netns(&self.paths, id)?,
                 resolver: None,
                 applied: None,
                 draining: false,
@@ -306,9 +306,9 @@ impl<I: IngressPlane> DataPlane<I> {
         let names =
             self.tasks.iter().filter_map(|(id, held)| Some((*id, held.resolver.as_ref()?.names())));
         let names = Some(Arc::new(names.collect()));
-        self.names.send_if_modified(|told| {
-            let news = *told != names;
-            *told = names;
+        self.names.send_if_modified(|previous| {
+            let news = *previous != names;
+            *previous = names;
             news
         });
     }
@@ -316,7 +316,7 @@ impl<I: IngressPlane> DataPlane<I> {
     async fn publish(
         &mut self,
         desired: &Desired,
-        way: &MeshUnderlay,
+        underlay_kind: &MeshUnderlay,
         tasks: &mut BTreeMap<TaskId, Result<PathBuf, String>>,
     ) {
         // Include tasks with an error, so that it does not break what already works.
@@ -324,10 +324,10 @@ impl<I: IngressPlane> DataPlane<I> {
         for id in tasks.keys() {
             let held = self.tasks.get(id).map(|held| held.netns.clone());
             // Tasks that stay as they are keep their outbound connectivity.
-            let netns = held.or_else(|| Netns::open(self.places.task(*id)).ok());
+            let netns = held.or_else(|| Netns::open(self.paths.task(*id)).ok());
             attached.extend(netns.map(|netns| (*id, netns)));
         }
-        for (id, problem) in self.ingress.reconcile(desired, &attached, way).await {
+        for (id, problem) in self.ingress.reconcile(desired, &attached, underlay_kind).await {
             if let Some(answer @ Ok(_)) = tasks.get_mut(&id) {
                 *answer = Err(problem);
             }
@@ -344,7 +344,9 @@ impl<I: IngressPlane> Network for DataPlane<I> {
         let missing = self.drift.begin().await;
         self.invalidate(&missing);
         let round = self.round(desired, active).await;
-        let same = |(told, of): &(Desired, BTreeSet<TaskId>)| told.is_like(desired) && of == active;
+        let same = |(previous, of): &(Desired, BTreeSet<TaskId>)| {
+            previous.is_like(desired) && of == active
+        };
         let news = !self.last_request.as_ref().is_some_and(same);
         if news {
             self.last_request = Some((desired.clone(), active.clone()));

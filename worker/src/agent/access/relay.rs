@@ -17,7 +17,7 @@ type Input = Box<dyn AsyncWrite + Send + Unpin>;
 
 /// Relays data until the process exits, and returns how it exited. Returns `None` if the client
 /// disconnected, which terminates the process.
-pub(super) async fn drive(
+pub(super) async fn relay(
     open: OpenProgram,
     mut down: impl Stream<Item = Result<AccessFrame, Status>> + Unpin,
     up: &mpsc::Sender<AccessFrame>,
@@ -131,7 +131,7 @@ mod tests {
     }
 
     struct Bed {
-        say: mpsc::Sender<Result<AccessFrame, Status>>,
+        send_down: mpsc::Sender<Result<AccessFrame, Status>>,
         hear: mpsc::Receiver<AccessFrame>,
         input: tokio::io::DuplexStream,
         driven: tokio::task::JoinHandle<Option<Ending>>,
@@ -139,7 +139,7 @@ mod tests {
 
     /// Sets up a fake process whose input pipe holds `room` bytes.
     fn bed(room: usize, events: Vec<ProgramEvent>) -> Bed {
-        let (say, down) = mpsc::channel(FRAMES);
+        let (send_down, down) = mpsc::channel(FRAMES);
         let (up, hear) = mpsc::channel(FRAMES);
         let (theirs, input) = tokio::io::duplex(room);
         let open = OpenProgram {
@@ -147,8 +147,8 @@ mod tests {
             program: Box::new(Script(events.into())),
             source: None,
         };
-        let driven = tokio::spawn(async move { drive(open, ReceiverStream::new(down), &up).await });
-        Bed { say, hear, input, driven }
+        let driven = tokio::spawn(async move { relay(open, ReceiverStream::new(down), &up).await });
+        Bed { send_down, hear, input, driven }
     }
 
     fn output(n: u32) -> ProgramEvent {
@@ -169,7 +169,7 @@ mod tests {
         }
         assert!(!bed.driven.is_finished());
         assert!(bed.hear.is_empty(), "the window is used up");
-        bed.say.send(Ok(Kind::Credit(8).into())).await.unwrap();
+        bed.send_down.send(Ok(Kind::Credit(8).into())).await.unwrap();
         for n in WINDOW..count {
             let expected = Kind::Data(n.to_string().into());
             assert_eq!(bed.hear.recv().await.unwrap().kind, Some(expected));
@@ -181,15 +181,15 @@ mod tests {
     async fn input_and_eof_reach_the_process_and_grant_credit() {
         let mut bed = bed(1 << 20, Vec::new());
         for _ in 0..8 {
-            bed.say.send(Ok(Kind::Data("ab".into()).into())).await.unwrap();
+            bed.send_down.send(Ok(Kind::Data("ab".into()).into())).await.unwrap();
         }
-        bed.say.send(Ok(Kind::End(true).into())).await.unwrap();
+        bed.send_down.send(Ok(Kind::End(true).into())).await.unwrap();
         let mut read = String::new();
         bed.input.read_to_string(&mut read).await.unwrap();
         assert_eq!(read, "ab".repeat(8));
         assert!(matches!(bed.hear.recv().await.unwrap().kind, Some(Kind::Begun(_))));
         assert_eq!(bed.hear.recv().await.unwrap().kind, Some(Kind::Credit(8)));
-        drop(bed.say);
+        drop(bed.send_down);
         assert_eq!(bed.driven.await.unwrap(), None, "the person left");
     }
 
@@ -199,7 +199,7 @@ mod tests {
         // One chunk is being written, and a window waits.
         for _ in 0..WINDOW + 2 {
             // The client may already be disconnected.
-            let _ = bed.say.send(Ok(Kind::Data("ab".into()).into())).await;
+            let _ = bed.send_down.send(Ok(Kind::Data("ab".into()).into())).await;
             tokio::task::yield_now().await;
         }
         assert_eq!(bed.driven.await.unwrap(), None);
@@ -213,7 +213,7 @@ mod tests {
         }
         assert_eq!(bed.hear.recv().await.unwrap().kind, Some(Kind::End(true)));
         assert!(!bed.driven.is_finished());
-        bed.say.send(Ok(Kind::End(true).into())).await.unwrap();
+        bed.send_down.send(Ok(Kind::End(true).into())).await.unwrap();
         assert_eq!(bed.driven.await.unwrap(), Some(Ending::default()));
     }
 }

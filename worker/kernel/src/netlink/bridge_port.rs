@@ -71,8 +71,8 @@ impl Device {
             .bcast_flood(flags.bcast_flood)
             .neigh_suppress(flags.neigh_suppress)
             .build();
-        let answer = self.netlink().handle.link().set_port(message).execute().await;
+        let response = self.netlink().handle.link().set_port(message).execute().await;
         self.netlink()
-            .with_operation(|| Operation::SetPortFlags { link: self.name().clone() }, answer)
+            .with_operation(|| Operation::SetPortFlags { link: self.name().clone() }, response)
     }
 }

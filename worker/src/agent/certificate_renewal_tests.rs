@@ -87,7 +87,7 @@ async fn an_expiring_certificate_is_renewed_stored_and_used_while_a_manager_is_d
             let uri = format!("http://{addr}");
             Endpoint::from_shared(uri).unwrap().connect_lazy()
         }),
-        asked: Arc::default(),
+        requested: Arc::default(),
         policy: watch::Sender::new(None),
         seed: 1,
     };
@@ -117,7 +117,7 @@ async fn a_fresh_certificate_is_renewed_on_request() {
     let key = fresh.key().to_pem();
     let live = LiveCredentials::new(fresh).unwrap();
     let dir = tempfile::tempdir().unwrap();
-    let asked = Arc::new(Notify::new());
+    let requested = Arc::new(Notify::new());
     let (_desired, desired) = watch::channel(Arc::default());
     let renewal = Renewal {
         live: live.clone(),
@@ -129,13 +129,13 @@ async fn a_fresh_certificate_is_renewed_on_request() {
             let uri = format!("http://{addr}");
             Endpoint::from_shared(uri).unwrap().connect_lazy()
         }),
-        asked: asked.clone(),
+        requested: requested.clone(),
         policy: watch::Sender::new(None),
         seed: 1,
     };
     let stop = CancellationToken::new();
     let running = tokio::spawn(renewal.run(stop.clone()));
-    asked.notify_one();
+    requested.notify_one();
     let renewed = async {
         while live.current().key().to_pem() == key {
             tokio::time::sleep(Duration::from_millis(10)).await;

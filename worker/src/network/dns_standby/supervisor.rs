@@ -20,11 +20,11 @@ use weft_proto::TaskId;
 use weft_runtime::companion::CompanionConfig;
 
 /// Minimum interval between writes of the snapshot, and so its maximum staleness.
-const SAVE_PAUSE: Duration = Duration::from_secs(1);
+const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 /// Delay before an exited process is restarted.
-const RESTART_PAUSE: Duration = Duration::from_secs(5);
+const RESTART_DELAY: Duration = Duration::from_secs(5);
 /// Timeout for a process to exit on request.
-const END_TIMEOUT: Duration = Duration::from_secs(3);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Keeps a standby process ready until `shutdown`, when it takes over. `names` publishes the DNS
 /// data of the tasks' resolvers once they are running.
@@ -45,10 +45,10 @@ pub async fn keep(
             if let Err(error) = ready(&config, &mut process, saved).await {
                 warn!(%error, "no DNS standby: tasks could not resolve names if this daemon stopped now");
             }
-            sleep(SAVE_PAUSE).await;
+            sleep(SAVE_INTERVAL).await;
             tokio::select! {
                 changed = names.changed() => if changed.is_err() { return },
-                () = ended(&mut process) => sleep(RESTART_PAUSE).await,
+                () = ended(&mut process) => sleep(RESTART_DELAY).await,
             }
         }
     };
@@ -97,7 +97,7 @@ async fn end(dir: &Path) {
         return;
     };
     // It sends nothing; its exit shows as an error or EOF.
-    let _ = timeout(END_TIMEOUT, process.read_u8()).await;
+    let _ = timeout(EXIT_TIMEOUT, process.read_u8()).await;
 }
 
 /// Stops the process and removes its files when the node leaves its cluster. Returns the error, if

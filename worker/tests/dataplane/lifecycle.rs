@@ -1,6 +1,6 @@
 //! Tests what survives a daemon restart, and that cleanup leaves nothing behind.
 
-use crate::traffic::{ask, connect, oracle, serve};
+use crate::traffic::{ask, connect, run_tool, serve};
 use crate::world::{World, ip, placed};
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
@@ -25,7 +25,7 @@ async fn world() -> World {
 }
 
 /// Dumps the kernel state of a node's networks, without counters.
-fn picture(world: &World) -> String {
+fn dump_state(world: &World) -> String {
     let mut all = String::new();
     let spaces = [
         world.host(1),
@@ -35,14 +35,14 @@ fn picture(world: &World) -> String {
         world.netns("web.2"),
     ];
     for netns in &spaces {
-        all += &oracle(netns, "bridge", &["-d", "link"]);
-        all += &oracle(netns, "ip", &["addr"]);
-        all += &oracle(netns, "ip", &["route"]);
-        all += &oracle(netns, "bridge", &["fdb"]);
-        let neighbours = oracle(netns, "ip", &["neigh", "show", "nud", "permanent"]);
+        all += &run_tool(netns, "bridge", &["-d", "link"]);
+        all += &run_tool(netns, "ip", &["addr"]);
+        all += &run_tool(netns, "ip", &["route"]);
+        all += &run_tool(netns, "bridge", &["fdb"]);
+        let neighbours = run_tool(netns, "ip", &["neigh", "show", "nud", "permanent"]);
         all += &neighbours;
         // Handles reveal anything that was recreated.
-        all += &oracle(netns, "nft", &["-a", "list", "ruleset"]);
+        all += &run_tool(netns, "nft", &["-a", "list", "ruleset"]);
     }
     // The kernel notices a moment late that a bridge has a port.
     all.replace("NO-CARRIER,", "")
@@ -56,7 +56,7 @@ async fn a_restarted_daemon_adopts_the_state_and_connections_survive() {
     let from = world.netns("ask.1");
     let mut open: Vec<_> = (0..8).map(|_| connect(&from, ip("10.5.1.101")).unwrap()).collect();
     let before: Vec<_> = open.iter_mut().map(ask).collect();
-    let picture_before = picture(&world);
+    let state_before = dump_state(&world);
 
     let old = world.planes.remove(0);
     drop(old);
@@ -68,12 +68,12 @@ async fn a_restarted_daemon_adopts_the_state_and_connections_survive() {
         assert!(Instant::now() < end);
         tokio::task::yield_now().await;
     }
-    let picture_after = picture(&world);
+    let state_after = dump_state(&world);
     let lines = |text: &str| text.lines().count();
-    assert_eq!(lines(&picture_before), lines(&picture_after));
-    let changed: Vec<_> = picture_before
+    assert_eq!(lines(&state_before), lines(&state_after));
+    let changed: Vec<_> = state_before
         .lines()
-        .zip(picture_after.lines())
+        .zip(state_after.lines())
         .filter(|(before, after)| before != after)
         .collect();
     assert_eq!(changed, []);
@@ -126,9 +126,9 @@ async fn a_task_that_ended_leaves_nothing_and_its_last_network_goes_with_it() {
     let network = crate::world::network_id(1);
     assert_eq!(names, [format!("net-{network}"), format!("task-{stays}")]);
     let inside = world.network_netns(1, 1);
-    let links = oracle(&inside, "ip", &["link"]);
+    let links = run_tool(&inside, "ip", &["link"]);
     assert!(!links.contains(&gone.to_string()), "{links}");
-    let rules = oracle(&inside, "nft", &["list", "ruleset"]);
+    let rules = run_tool(&inside, "nft", &["list", "ruleset"]);
     assert!(!rules.contains("10.5.1.2"), "{rules}");
 }
 
@@ -167,10 +167,10 @@ async fn clearing_leaves_no_namespace_and_no_link() {
     let host = world.host(1);
     assert_eq!(world.planes[0].clear().await, Vec::<String>::new());
     assert!(Netns::list(world.run_dir(1).join("netns")).unwrap().is_empty());
-    let links = oracle(&host, "ip", &["-br", "link"]);
+    let links = run_tool(&host, "ip", &["-br", "link"]);
     assert_eq!(links.lines().count(), 2, "only lo and the cable: {links}");
-    assert_eq!(oracle(&host, "nft", &["list", "ruleset"]), "");
-    assert!(!oracle(&host, "ss", &["-Hunl"]).contains(":4789"));
+    assert_eq!(run_tool(&host, "nft", &["list", "ruleset"]), "");
+    assert!(!run_tool(&host, "ss", &["-Hunl"]).contains(":4789"));
     // The VNIs can be reused immediately.
     world.reconcile().await;
 }

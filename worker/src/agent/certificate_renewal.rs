@@ -52,7 +52,7 @@ pub struct Renewal {
     /// Connects to a manager.
     pub dial: Dial,
     /// Requests a renewal now, whatever the certificate's age: the node's role has changed.
-    pub asked: Arc<Notify>,
+    pub requested: Arc<Notify>,
     /// The certificate policy of the cluster.
     pub policy: watch::Sender<Option<Policy>>,
     /// Seed for the jitter and for the order of managers.
@@ -99,7 +99,7 @@ impl Renewal {
         let mut jitter = rng.random();
         let mut failures = 0_u32;
         let mut expired = false;
-        let mut asked = false;
+        let mut requested = false;
         let mut waited = None;
         let mut policies = self.policy.subscribe();
         let mut changes = self.live.summaries();
@@ -111,7 +111,7 @@ impl Renewal {
             let lifetime = lifetime(&current);
             let now = self.clock.now();
             let due = match renewal_action(&current, policy.as_ref(), now, jitter) {
-                RenewalAction::Later(_) | RenewalAction::Renew if asked => RenewalAction::Now,
+                RenewalAction::Later(_) | RenewalAction::Renew if requested => RenewalAction::Now,
                 RenewalAction::Renew if waited == version => RenewalAction::Now,
                 due @ (RenewalAction::Later(_)
                 | RenewalAction::UpdateTrust(_)
@@ -140,7 +140,7 @@ impl Renewal {
                     info!(trust = ?self.live.current().trust().fingerprints(), "trusted root certificates changed");
                 })),
                 RenewalAction::Now => Ok(self.renew_unless(&shutdown, &mut rng).await.map(|()| {
-                    asked = false;
+                    requested = false;
                     jitter = rng.random();
                 })),
             };
@@ -160,7 +160,7 @@ impl Renewal {
             };
             tokio::select! {
                 () = shutdown.cancelled() => return,
-                () = self.asked.notified() => asked = true,
+                () = self.requested.notified() => requested = true,
                 Ok(()) = policies.changed() => {}
                 Ok(()) = changes.changed() => {}
                 () = tokio::time::sleep(pause) => {}
@@ -249,14 +249,14 @@ fn lifetime(held: &Credentials) -> Duration {
 }
 
 /// Applies a newer policy, and returns true if it was one.
-pub(super) fn learn(known: &mut Option<Policy>, said: Policy) -> bool {
-    if known.as_ref().is_some_and(|known| known.version >= said.version) {
+pub(super) fn learn(known: &mut Option<Policy>, received: Policy) -> bool {
+    if known.as_ref().is_some_and(|known| known.version >= received.version) {
         return false;
     }
-    *known = Some(said);
+    *known = Some(received);
     true
 }
 
 #[cfg(test)]
-#[path = "renew_tests.rs"]
+#[path = "certificate_renewal_tests.rs"]
 mod tests;

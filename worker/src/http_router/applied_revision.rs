@@ -28,7 +28,7 @@ pub(super) async fn combine(
             None => (Reached::Any, None),
             Some(progress) => {
                 let now = Instant::now();
-                let again_at = progress.patience_ends().filter(|at| *at > now);
+                let again_at = progress.wait_deadline().filter(|at| *at > now);
                 (progress.reached(now), again_at)
             }
         };
@@ -39,9 +39,9 @@ pub(super) async fn combine(
                 false => {}
             }
         }
-        applied.send_if_modified(|told| {
-            let next = next(*told, by_kernel, reached);
-            std::mem::replace(told, next) != next
+        applied.send_if_modified(|reported| {
+            let next = next(*reported, by_kernel, reached);
+            std::mem::replace(reported, next) != next
         });
         let again = async {
             match again_at {
@@ -57,11 +57,11 @@ pub(super) async fn combine(
     }
 }
 
-/// Returns the revision to report after `told`. The router never makes it decrease.
-fn next(told: u64, by_kernel: u64, reached: Reached) -> u64 {
+/// Returns the revision to report after `reported`. The router never makes it decrease.
+fn next(reported: u64, by_kernel: u64, reached: Reached) -> u64 {
     match reached {
         Reached::Any => by_kernel,
-        Reached::Revision(by_router) => by_kernel.min(by_router.max(told)),
+        Reached::Revision(by_router) => by_kernel.min(by_router.max(reported)),
     }
 }
 

@@ -53,7 +53,7 @@ impl<I: IngressPlane> DataPlane<I> {
         unknown: &BTreeSet<TaskId>,
     ) -> Result<(), String> {
         if !unknown.is_empty() {
-            let netlink = overlay::open(&self.places, id).map_err(|error| error_chain(&error))?;
+            let netlink = overlay::open(&self.paths, id).map_err(|error| error_chain(&error))?;
             if let Some(netlink) = netlink {
                 let held =
                     overlay::attached_tasks(&netlink).await.map_err(|error| error_chain(&error))?;
@@ -63,11 +63,11 @@ impl<I: IngressPlane> DataPlane<I> {
             }
         }
         self.overlays.remove(&id);
-        overlay::remove(&self.places, id).await.map_err(|error| error_chain(&error))
+        overlay::remove(&self.paths, id).await.map_err(|error| error_chain(&error))
     }
 
     pub(super) fn list_namespaces(&self, problems: &mut Vec<String>) -> Vec<PathBuf> {
-        Netns::list(self.places.dir()).unwrap_or_else(|error| {
+        Netns::list(self.paths.dir()).unwrap_or_else(|error| {
             problems.push(error_chain(&error));
             Vec::new()
         })
