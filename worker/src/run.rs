@@ -141,14 +141,9 @@ pub async fn run(
     let (applied, applied_rx) = watch::channel(0);
 
     let mut components = JoinSet::new();
-    let by_kernel = route_http(
-        &mut components,
-        http_router,
-        desired_rx.clone(),
-        config.peers.clone(),
-        applied,
-        &end,
-    );
+    let peers = config.peers.clone();
+    let by_kernel =
+        route_http(&mut components, http_router, desired_rx.clone(), peers, applied, &end);
     let (counts, sessions) = (RoundCounts::default(), OpenCount::default());
     let _metrics = register_metrics(
         &config,
@@ -158,14 +153,7 @@ pub async fn run(
         &counts,
         &sessions,
     );
-    let page = MetricsPage::new(config.metrics.clone());
-    for (addr, metrics) in health::listeners(config.health_addr, config.metrics_addr) {
-        let health =
-            Health { applied: applied_rx.clone(), membership: config.membership.subscribe() };
-        let page = metrics.then(|| page.clone());
-        let served = health::serve(addr, health, page, end.clone());
-        spawn(&mut components, "health server", served);
-    }
+    serve_health(&mut components, &config, &applied_rx, &end);
     let volumes = VolumeLink::default();
     let keeper = VolumeSync {
         node: (config.me, config.description.hostname.clone()),
@@ -235,6 +223,22 @@ pub async fn run(
     while components.join_next().await.is_some() {}
     drop(idle_channels);
     if requested { Ok(()) } else { outcome }
+}
+
+/// Starts a server for health checks and metrics on each configured address.
+fn serve_health(
+    components: &mut JoinSet<&'static str>,
+    config: &WorkerConfig,
+    applied: &watch::Receiver<u64>,
+    end: &CancellationToken,
+) {
+    let page = MetricsPage::new(config.metrics.clone());
+    for (addr, metrics) in health::listeners(config.health_addr, config.metrics_addr) {
+        let health = Health { applied: applied.clone(), membership: config.membership.subscribe() };
+        let page = metrics.then(|| page.clone());
+        let served = health::serve(addr, health, page, end.clone());
+        spawn(components, "health server", served);
+    }
 }
 
 /// Registers the node's metrics until the result is dropped.

@@ -60,7 +60,7 @@ mod tests {
         // An update that starts the new task first.
         assert_eq!(found(&old), None);
         old.desired = DesiredState::Shutdown;
-        assert_eq!(found(&old).as_deref(), Some("web.1 of before"));
+        assert_eq!(found(&old).as_deref(), Some("the previous web.1"));
         let forgotten = fixture::desired(1, [new.clone(), other.clone()]);
         assert!(find(&new, &forgotten, seen).is_some());
         let plain = fixture::task(4);

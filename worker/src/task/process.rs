@@ -44,7 +44,7 @@ fn host_dir(
         Propagation::Rslave | Propagation::Slave => true,
         Propagation::Rshared | Propagation::Shared => {
             return Err(format!(
-                "a program of the node cannot make mounts in {} for others: use \
+                "a process task cannot propagate mounts from {} to others: use \
                  bind-propagation=rslave, or an image",
                 source.path
             ));
@@ -64,7 +64,8 @@ fn volume(
     let driver = source.driver.as_deref().unwrap_or("local");
     if driver != "local" || !source.driver_options.is_empty() {
         return Err(format!(
-            "a program of the node has only volumes of the driver local without options, not {driver}"
+            "a process task supports only volumes of the driver local without options, not \
+             {driver}"
         ));
     }
     let name = match &source.name {
@@ -92,7 +93,7 @@ fn volume(
 pub(super) fn options(task: &Task) -> Result<LaunchOptions, String> {
     let options = &task.spec.options;
     if let Some(missing) = unsupported(options) {
-        return Err(format!("{missing} is for images: a program of the node cannot have it"));
+        return Err(format!("{missing} is only for images: a process task does not support it"));
     }
     let limit = |value: i64| u64::try_from(value).ok(); // negative: unlimited
     let ulimits = options.ulimits.iter().map(|wanted| {

@@ -90,12 +90,12 @@ impl Tracer for KernelTracer {
         let ways = targets.into_iter().take(TARGETS_MAX).map(|target| {
             let (paths, netns, task_links, peers) = (&paths, &netns, &task_links, &peers);
             async move {
-                let (missing_elements, mtu) =
+                let (missing, mtu) =
                     missing_elements(paths, task_links, peers, order, &target).await;
                 NetworkPath {
                     to: target.to,
                     mtu,
-                    lacks: missing_elements,
+                    lacks: missing,
                     reached: connect::test_connection(netns, target.to, order.port).await,
                     tunnel: target.location.tunnel(&known.keys),
                 }
@@ -147,7 +147,7 @@ impl TaskLinks {
 }
 
 /// Lists the missing parts of the path to a target, and returns the path's MTU.
-async fn lacks(
+async fn missing_elements(
     paths: &NetnsPaths,
     task_links: &TaskLinks,
     peers: &BTreeSet<IpAddr>,
@@ -156,9 +156,9 @@ async fn lacks(
 ) -> (Vec<PathElement>, u32) {
     let TaskLinks(links) = task_links;
     let own = links.iter().find(|(addr, _)| *addr == target.from);
-    let mut missing_elements = Vec::new();
+    let mut missing = Vec::new();
     if own.is_none() {
-        missing_elements.push(PathElement::TaskLink);
+        missing.push(PathElement::TaskLink);
     }
     let end = match target.location {
         Location::Local(task) => PathEnd::Local(task),
@@ -167,13 +167,13 @@ async fn lacks(
         }
     };
     match overlay::missing_path_elements(paths, target.network, order.task, end).await {
-        Ok(found) => missing_elements.extend(found),
+        Ok(found) => missing.extend(found),
         Err(error) => warn!(error = error_chain(&error), "cannot read a network"),
     }
     if let Location::Tunnel(_, node) = target.location
         && !peers.contains(&node)
     {
-        missing_elements.push(PathElement::TunnelPeer);
+        missing.push(PathElement::TunnelPeer);
     }
-    (missing_elements, own.map_or(0, |(_, mtu)| *mtu))
+    (missing, own.map_or(0, |(_, mtu)| *mtu))
 }

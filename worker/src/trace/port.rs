@@ -79,16 +79,16 @@ impl KernelTracer {
             Location::Direct(node) | Location::Tunnel(_, node) => PathEnd::Remote(node),
         };
         let path = ingress::check_path(&self.run_dir, &known.desired, self.me, *to.ip(), end).await;
-        let mut missing_elements = path.missing;
+        let mut missing = path.missing;
         if let Location::Tunnel(_, node) = location
             && !peers.contains(&node)
         {
-            missing_elements.push(PathElement::TunnelPeer);
+            missing.push(PathElement::TunnelPeer);
         }
         NetworkPath {
             to: IpAddr::V4(*to.ip()),
             mtu: path.mtu,
-            lacks: missing_elements,
+            lacks: missing,
             reached: self.test_target(to, location, protocol, host).await,
             tunnel: location.tunnel(&known.keys),
         }

@@ -8,7 +8,6 @@
 )]
 
 use futures::StreamExt;
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;

@@ -67,8 +67,7 @@ impl DriftMonitor {
     pub fn end(&mut self, managed: BTreeMap<ManagedNetns, Netns>, desired_changed: bool) {
         let now = Instant::now();
         for (netns, monitor) in &mut self.monitors {
-            let round =
-                Round { checked: self.checking.contains(netns), desired_changed: desired_changed };
+            let round = Round { checked: self.checking.contains(netns), desired_changed };
             let repair = self.tracker.record_own(*netns, monitor.events.take(), round, now);
             if let Some(repair) = repair {
                 self.repairs.send_modify(|repairs| *repairs += 1);

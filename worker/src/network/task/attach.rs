@@ -145,7 +145,7 @@ pub async fn drop_stale_flows(
     let work = move || conntrack::delete_unconnected_flows(&netns, stale).map(drop);
     tokio::task::spawn_blocking(work)
         .await
-        .unwrap_or_else(|lost| Err(ConntrackError::Talk(io::Error::other(lost))))
+        .unwrap_or_else(|lost| Err(ConntrackError::Io(io::Error::other(lost))))
         .map_err(|cause| NetworkError::Flows { of: of(), cause })
 }
 
