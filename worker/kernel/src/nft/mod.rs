@@ -10,8 +10,8 @@
 //! list ruleset` reads like handwritten rules.
 //!
 //! ```no_run
-//! use crate::nft::{Batch, Chain, ChainType, Element, Expr, Family, Field, Hook};
-//! use crate::nft::{Set, Table, Value, commit};
+//! use weft_kernel::nft::{Batch, Chain, ChainType, Element, Expr, Family, Field, Hook};
+//! use weft_kernel::nft::{Set, Table, Value, commit};
 //! use std::net::Ipv4Addr;
 //!
 //! let table = Table::new(Family::Ip, "w");
