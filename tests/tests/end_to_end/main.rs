@@ -39,6 +39,7 @@ mod secrets;
 mod services;
 mod systemd;
 mod tokens;
+mod tutorial;
 mod users;
 mod volumes;
 mod worker_isolation;
