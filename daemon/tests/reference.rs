@@ -16,15 +16,15 @@ const GLOBAL_OPTIONS: &str = "Global options";
 /// clap indents the name of an option by at most this much, and its description by more.
 const MAX_NAME_INDENT: usize = 6;
 
-/// A line of the help that is not indented, with the indented lines below it.
+/// A heading or paragraph of the help, with the indented lines below it.
 struct Section {
-    first_line: String,
+    text: String,
     body: Vec<String>,
 }
 
 impl Section {
     fn heading(&self) -> &str {
-        self.first_line.trim_end_matches(':')
+        self.text.trim_end_matches(':')
     }
 
     /// The names and descriptions, if this is a list of commands, arguments or options.
@@ -53,7 +53,7 @@ impl Section {
 
     /// Renders the section as part of the help of `command`.
     fn to_markdown(&self, command: &str) -> String {
-        if let Some(usage) = self.first_line.strip_prefix("Usage: ") {
+        if let Some(usage) = self.text.strip_prefix("Usage: ") {
             let lines: Vec<_> =
                 [usage].into_iter().chain(self.body.iter().map(|line| line.trim())).collect();
             return format!("```\n{}\n```\n\n", lines.join("\n").trim_end());
@@ -69,12 +69,12 @@ impl Section {
             });
             return table([self.heading(), "Description"], rows);
         }
-        let text = format!("{}\n\n", escape(&self.first_line));
+        let paragraph = format!("{}\n\n", escape(&self.text));
         let code: Vec<_> =
             self.body.iter().map(|line| line.strip_prefix("  ").unwrap_or(line)).collect();
         match code.join("\n").trim_matches('\n') {
-            "" => text,
-            code => format!("{text}```\n{code}\n```\n\n"),
+            "" => paragraph,
+            code => format!("{paragraph}```\n{code}\n```\n\n"),
         }
     }
 }
@@ -99,10 +99,13 @@ impl Help {
 
         let mut sections: Vec<Section> = Vec::new();
         for line in String::from_utf8(output.stdout).unwrap().lines().map(str::trim_end) {
-            if line.is_empty() || line.starts_with(' ') {
-                sections.last_mut().unwrap().body.push(line.to_owned());
-            } else {
-                sections.push(Section { first_line: line.to_owned(), body: Vec::new() });
+            match sections.last_mut() {
+                Some(last) if line.is_empty() || line.starts_with(' ') => {
+                    last.body.push(line.to_owned());
+                }
+                // A paragraph that continues on the next line.
+                Some(last) if last.body.is_empty() => last.text.extend([" ", line]),
+                _ => sections.push(Section { text: line.to_owned(), body: Vec::new() }),
             }
         }
         let subcommands = sections
@@ -190,7 +193,7 @@ fn the_command_reference_matches_the_help() {
     let weft = Help::of("weft");
     let contents = weft.subcommands.iter().map(|help| {
         let subcommands: Vec<_> = help.subcommands.iter().map(Help::link).collect();
-        [help.link(), escape(&help.sections[0].first_line), subcommands.join(", ")]
+        [help.link(), escape(&help.sections[0].text), subcommands.join(", ")]
     });
     let contents = table(["Command", "Description", "Subcommands"], contents);
     let global = weft.render(|section| section.heading() == GLOBAL_OPTIONS);
