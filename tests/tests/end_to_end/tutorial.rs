@@ -27,7 +27,7 @@ type Simulation = fn(&mut Machine, &Rig) -> anyhow::Result<()>;
 /// Commands that are simulated, because they need the internet or a real machine.
 const SIMULATED: [(&str, Simulation); 5] = [
     ("apt update", |_, _| Ok(())),
-    ("apt install -y docker.io curl", Machine::install_docker),
+    ("apt install -y docker.io curl openssl", Machine::install_docker),
     ("apt install -y ./weft_*.deb", Machine::start_weft),
     ("systemctl poweroff --force --force", Machine::power_off),
     ("apt purge -y weft", |machine, _| Ok(machine.host.stop_daemon()?)),
