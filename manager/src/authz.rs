@@ -1,7 +1,6 @@
 //! Authorizes gRPC calls by role (RBAC): one permission table, default deny, checked before a call
 //! reaches its service.
 
-mod command_names;
 mod layer;
 mod stream_revocation;
 mod table;

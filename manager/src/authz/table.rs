@@ -1,6 +1,5 @@
 //! Defines the permission table: the callers that each RPC is open to.
 
-use crate::authz::command_names::describe;
 use crate::authz::{Caller, Denied};
 use weft_proto::Name;
 use weft_proto::object::UserRole;
@@ -29,132 +28,143 @@ const ADMIN: Caller = Caller::User(UserRole::Admin);
 const OPERATOR: Caller = Caller::User(UserRole::Operator);
 const VIEWER: Caller = Caller::User(UserRole::Viewer);
 
-/// Lists every RPC with its permitted callers.
-pub(super) const TABLE: &[(&str, &[Caller])] = &[
-    ("/weft.v1.Ca/Issue", EVERYONE),
-    ("/weft.v1.Ca/Renew", MEMBERS),
-    ("/weft.v1.Control/GetCluster", VIEWERS),
-    ("/weft.v1.Control/GetJoinToken", ADMINS),
-    ("/weft.v1.Control/ListNodes", VIEWERS),
-    // The handler also refuses role changes by anybody but admins.
-    ("/weft.v1.Control/UpdateNode", OPERATORS),
-    ("/weft.v1.Control/RemoveNode", ADMINS),
-    ("/weft.v1.Control/CreateNetwork", OPERATORS),
-    ("/weft.v1.Control/ListNetworks", VIEWERS),
-    ("/weft.v1.Control/RemoveNetwork", OPERATORS),
-    ("/weft.v1.Control/CreateVolume", OPERATORS),
-    ("/weft.v1.Control/ListVolumes", VIEWERS),
-    ("/weft.v1.Control/RemoveVolume", OPERATORS),
-    ("/weft.v1.Control/CreateService", OPERATORS),
-    ("/weft.v1.Control/CreateStoppedService", OPERATORS),
-    ("/weft.v1.Control/UpdateService", OPERATORS),
-    ("/weft.v1.Control/RollbackService", OPERATORS),
-    ("/weft.v1.Control/RemoveService", OPERATORS),
-    ("/weft.v1.Control/StopService", OPERATORS),
-    ("/weft.v1.Control/StartService", OPERATORS),
-    ("/weft.v1.Control/ListServices", VIEWERS),
-    ("/weft.v1.Control/ListTasks", VIEWERS),
-    ("/weft.v1.Control/ServiceLogs", VIEWERS),
-    ("/weft.v1.Control/Watch", VIEWERS),
-    ("/weft.v1.Control/StateHash", VIEWERS),
-    ("/weft.v1.Control/Backup", ROOT),
-    ("/weft.v1.Control/ListAudit", ROOT),
-    ("/weft.v1.Control/CreateUser", ROOT),
-    ("/weft.v1.Control/ListUsers", VIEWERS),
-    ("/weft.v1.Control/UpdateUser", ROOT),
-    ("/weft.v1.Control/RemoveUser", ROOT),
-    ("/weft.v1.Control/RenewUser", USERS),
-    ("/weft.v1.Control/CreateJoinToken", ADMINS),
-    ("/weft.v1.Control/ListJoinTokens", ADMINS),
-    ("/weft.v1.Control/RemoveJoinToken", ADMINS),
-    ("/weft.v1.Control/DecideNode", ADMINS),
-    ("/weft.v1.Control/SetAutolock", LOCAL),
-    ("/weft.v1.Control/GetUnlockKey", LOCAL),
-    ("/weft.v1.Control/UpdateCluster", ADMINS),
-    ("/weft.v1.Control/GetCa", VIEWERS),
-    ("/weft.v1.Control/RotateCa", ADMINS),
-    ("/weft.v1.Control/CreateSecret", OPERATORS),
-    ("/weft.v1.Control/UpdateSecret", OPERATORS),
-    ("/weft.v1.Control/ListSecrets", OPERATORS),
-    ("/weft.v1.Control/RemoveSecret", OPERATORS),
-    ("/weft.v1.Control/CreateConfig", OPERATORS),
-    ("/weft.v1.Control/UpdateConfig", OPERATORS),
-    ("/weft.v1.Control/ListConfigs", OPERATORS),
-    ("/weft.v1.Control/RemoveConfig", OPERATORS),
-    ("/weft.v1.Control/GetKeys", VIEWERS),
-    ("/weft.v1.Control/GetProgrammed", VIEWERS),
-    // The task's node opens a connection on behalf of the task.
-    ("/weft.v1.Control/Explain", OPERATORS),
-    // Nodes open connections here too.
-    ("/weft.v1.Control/ExplainPort", OPERATORS),
-    // Whoever reaches into a task may do whatever the task may do.
-    ("/weft.v1.Control/Access", OPERATORS),
-    ("/weft.v1.Control/UpdateKeys", ADMINS),
-    ("/weft.v1.Dispatcher/Session", MEMBERS),
-    ("/weft.v1.Dispatcher/Access", MEMBERS),
-    ("/weft.v1.Local/Info", LOCAL),
-    ("/weft.v1.Local/Init", LOCAL),
-    ("/weft.v1.Local/Join", LOCAL),
-    ("/weft.v1.Local/Leave", LOCAL),
-    ("/weft.v1.Local/Restore", LOCAL),
-    ("/weft.v1.Local/UpdateAddress", LOCAL),
-    ("/weft.v1.Local/Unlock", LOCAL),
-    ("/weft.v1.Membership/Announce", MEMBERS),
-    ("/weft.v1.Membership/Depart", MEMBERS),
-    ("/weft.v1.Membership/GetStanding", MEMBERS),
-    ("/weft.v1.Peer/Propose", MANAGERS),
-    ("/weft.v1.Peer/ProposeMany", MANAGERS),
-    ("/weft.v1.Peer/ReadIndex", MANAGERS),
-    ("/weft.v1.Peer/Presence", MANAGERS),
-    ("/weft.v1.Peer/RelayLogs", MANAGERS),
-    ("/weft.v1.Peer/RelayTrace", MANAGERS),
-    ("/weft.v1.Peer/FollowLock", MANAGERS),
-    ("/weft.v1.Peer/FindSession", MANAGERS),
-    ("/weft.v1.Peer/RelayAccess", MANAGERS),
-    ("/weft.v1.Raft/Append", MANAGERS),
-    ("/weft.v1.Raft/Vote", MANAGERS),
-    ("/weft.v1.Raft/PreVote", MANAGERS),
-    ("/weft.v1.Raft/InstallSnapshot", MANAGERS),
-    ("/weft.v1.Raft/TransferLeader", MANAGERS),
-];
+/// Maximum number of characters of a path that an error message repeats.
+const MAX_PATH: usize = 100;
 
-/// Lists the RPCs open to users limited to a stack, as far as their role permits. Their handlers
-/// check the stack of each object ([`crate::request_context::Scope`]).
-pub(super) const STACK_SCOPED: &[&str] = &[
-    "/weft.v1.Control/CreateNetwork",
-    "/weft.v1.Control/ListNetworks",
-    "/weft.v1.Control/RemoveNetwork",
-    "/weft.v1.Control/CreateVolume",
-    "/weft.v1.Control/ListVolumes",
-    "/weft.v1.Control/RemoveVolume",
-    "/weft.v1.Control/CreateService",
-    "/weft.v1.Control/CreateStoppedService",
-    "/weft.v1.Control/UpdateService",
-    "/weft.v1.Control/RollbackService",
-    "/weft.v1.Control/RemoveService",
-    "/weft.v1.Control/StopService",
-    "/weft.v1.Control/StartService",
-    "/weft.v1.Control/ListServices",
-    "/weft.v1.Control/GetProgrammed",
-    "/weft.v1.Control/ListTasks",
-    "/weft.v1.Control/ServiceLogs",
-    "/weft.v1.Control/Explain",
-    "/weft.v1.Control/Access",
-    "/weft.v1.Control/Watch",
-    "/weft.v1.Control/CreateSecret",
-    "/weft.v1.Control/UpdateSecret",
-    "/weft.v1.Control/ListSecrets",
-    "/weft.v1.Control/RemoveSecret",
-    "/weft.v1.Control/CreateConfig",
-    "/weft.v1.Control/UpdateConfig",
-    "/weft.v1.Control/ListConfigs",
-    "/weft.v1.Control/RemoveConfig",
-    "/weft.v1.Control/RenewUser",
+/// A row of the permission table.
+pub(super) struct Rpc {
+    pub(super) path: &'static str,
+    callers: &'static [Caller],
+    pub(super) in_stack: bool,
+    command: Option<&'static str>,
+}
+
+const fn rpc(path: &'static str, callers: &'static [Caller]) -> Rpc {
+    Rpc { path, callers, in_stack: false, command: None }
+}
+
+impl Rpc {
+    /// Opens the RPC to users limited to a stack, as far as their role permits. Its handler must
+    /// check the stack of each object ([`crate::request_context::Scope`]).
+    const fn in_stack(self) -> Rpc {
+        Rpc { in_stack: true, ..self }
+    }
+
+    /// Names the `weft` command that error messages show for the RPC. If several commands use it,
+    /// this is the most common one.
+    const fn cli(self, command: &'static str) -> Rpc {
+        Rpc { command: Some(command), ..self }
+    }
+}
+
+/// Lists every RPC with its permitted callers.
+pub(super) const TABLE: &[Rpc] = &[
+    rpc("/weft.v1.Ca/Issue", EVERYONE),
+    rpc("/weft.v1.Ca/Renew", MEMBERS),
+    rpc("/weft.v1.Control/GetCluster", VIEWERS).cli("cluster info"),
+    rpc("/weft.v1.Control/GetJoinToken", ADMINS).cli("cluster join-token"),
+    rpc("/weft.v1.Control/ListNodes", VIEWERS).cli("node ls"),
+    // The handler also refuses role changes by anybody but admins.
+    rpc("/weft.v1.Control/UpdateNode", OPERATORS).cli("node update"),
+    rpc("/weft.v1.Control/RemoveNode", ADMINS).cli("node rm"),
+    rpc("/weft.v1.Control/CreateNetwork", OPERATORS).in_stack().cli("network create"),
+    rpc("/weft.v1.Control/ListNetworks", VIEWERS).in_stack().cli("network ls"),
+    rpc("/weft.v1.Control/RemoveNetwork", OPERATORS).in_stack().cli("network rm"),
+    rpc("/weft.v1.Control/CreateVolume", OPERATORS).in_stack().cli("volume create"),
+    rpc("/weft.v1.Control/ListVolumes", VIEWERS).in_stack().cli("volume ls"),
+    rpc("/weft.v1.Control/RemoveVolume", OPERATORS).in_stack().cli("volume rm"),
+    rpc("/weft.v1.Control/CreateService", OPERATORS).in_stack().cli("service create"),
+    rpc("/weft.v1.Control/CreateStoppedService", OPERATORS).in_stack().cli("cluster import"),
+    rpc("/weft.v1.Control/UpdateService", OPERATORS).in_stack().cli("service update"),
+    rpc("/weft.v1.Control/RollbackService", OPERATORS).in_stack().cli("service rollback"),
+    rpc("/weft.v1.Control/RemoveService", OPERATORS).in_stack().cli("service rm"),
+    rpc("/weft.v1.Control/StopService", OPERATORS).in_stack().cli("service stop"),
+    rpc("/weft.v1.Control/StartService", OPERATORS).in_stack().cli("service start"),
+    rpc("/weft.v1.Control/ListServices", VIEWERS).in_stack().cli("service ls"),
+    rpc("/weft.v1.Control/ListTasks", VIEWERS).in_stack().cli("service ps"),
+    rpc("/weft.v1.Control/ServiceLogs", VIEWERS).in_stack().cli("service logs"),
+    rpc("/weft.v1.Control/Watch", VIEWERS).in_stack().cli("events"),
+    rpc("/weft.v1.Control/StateHash", VIEWERS),
+    rpc("/weft.v1.Control/Backup", ROOT).cli("cluster backup"),
+    rpc("/weft.v1.Control/ListAudit", ROOT).cli("audit"),
+    rpc("/weft.v1.Control/CreateUser", ROOT).cli("user create"),
+    rpc("/weft.v1.Control/ListUsers", VIEWERS).cli("user ls"),
+    rpc("/weft.v1.Control/UpdateUser", ROOT).cli("user update"),
+    rpc("/weft.v1.Control/RemoveUser", ROOT).cli("user rm"),
+    rpc("/weft.v1.Control/RenewUser", USERS).in_stack().cli("user renew"),
+    rpc("/weft.v1.Control/CreateJoinToken", ADMINS).cli("cluster join-token create"),
+    rpc("/weft.v1.Control/ListJoinTokens", ADMINS).cli("cluster join-token ls"),
+    rpc("/weft.v1.Control/RemoveJoinToken", ADMINS).cli("cluster join-token rm"),
+    rpc("/weft.v1.Control/DecideNode", ADMINS).cli("node accept"),
+    rpc("/weft.v1.Control/SetAutolock", LOCAL).cli("cluster update --autolock"),
+    rpc("/weft.v1.Control/GetUnlockKey", LOCAL).cli("cluster unlock-key"),
+    rpc("/weft.v1.Control/UpdateCluster", ADMINS).cli("cluster update"),
+    rpc("/weft.v1.Control/GetCa", VIEWERS).cli("cluster ca"),
+    rpc("/weft.v1.Control/RotateCa", ADMINS).cli("cluster ca --rotate"),
+    rpc("/weft.v1.Control/CreateSecret", OPERATORS).in_stack().cli("secret create"),
+    rpc("/weft.v1.Control/UpdateSecret", OPERATORS).in_stack().cli("secret update"),
+    rpc("/weft.v1.Control/ListSecrets", OPERATORS).in_stack().cli("secret ls"),
+    rpc("/weft.v1.Control/RemoveSecret", OPERATORS).in_stack().cli("secret rm"),
+    rpc("/weft.v1.Control/CreateConfig", OPERATORS).in_stack().cli("config create"),
+    rpc("/weft.v1.Control/UpdateConfig", OPERATORS).in_stack().cli("config update"),
+    rpc("/weft.v1.Control/ListConfigs", OPERATORS).in_stack().cli("config ls"),
+    rpc("/weft.v1.Control/RemoveConfig", OPERATORS).in_stack().cli("config rm"),
+    rpc("/weft.v1.Control/GetKeys", VIEWERS).cli("cluster keys"),
+    rpc("/weft.v1.Control/GetProgrammed", VIEWERS).in_stack(),
+    // The task's node opens a connection on behalf of the task.
+    rpc("/weft.v1.Control/Explain", OPERATORS).in_stack().cli("explain"),
+    // Nodes open connections here too.
+    rpc("/weft.v1.Control/ExplainPort", OPERATORS).cli("explain"),
+    // Whoever reaches into a task may do whatever the task may do.
+    rpc("/weft.v1.Control/Access", OPERATORS).in_stack().cli("exec"),
+    rpc("/weft.v1.Control/UpdateKeys", ADMINS).cli("cluster keys"),
+    rpc("/weft.v1.Dispatcher/Session", MEMBERS),
+    rpc("/weft.v1.Dispatcher/Access", MEMBERS),
+    rpc("/weft.v1.Local/Info", LOCAL).cli("cluster info"),
+    rpc("/weft.v1.Local/Init", LOCAL).cli("cluster init"),
+    rpc("/weft.v1.Local/Join", LOCAL).cli("cluster join"),
+    rpc("/weft.v1.Local/Leave", LOCAL).cli("cluster leave"),
+    rpc("/weft.v1.Local/Restore", LOCAL).cli("cluster restore"),
+    rpc("/weft.v1.Local/UpdateAddress", LOCAL).cli("cluster update-addr"),
+    rpc("/weft.v1.Local/Unlock", LOCAL).cli("cluster unlock"),
+    rpc("/weft.v1.Membership/Announce", MEMBERS),
+    rpc("/weft.v1.Membership/Depart", MEMBERS),
+    rpc("/weft.v1.Membership/GetStanding", MEMBERS),
+    rpc("/weft.v1.Peer/Propose", MANAGERS),
+    rpc("/weft.v1.Peer/ProposeMany", MANAGERS),
+    rpc("/weft.v1.Peer/ReadIndex", MANAGERS),
+    rpc("/weft.v1.Peer/Presence", MANAGERS),
+    rpc("/weft.v1.Peer/RelayLogs", MANAGERS),
+    rpc("/weft.v1.Peer/RelayTrace", MANAGERS),
+    rpc("/weft.v1.Peer/FollowLock", MANAGERS),
+    rpc("/weft.v1.Peer/FindSession", MANAGERS),
+    rpc("/weft.v1.Peer/RelayAccess", MANAGERS),
+    rpc("/weft.v1.Raft/Append", MANAGERS),
+    rpc("/weft.v1.Raft/Vote", MANAGERS),
+    rpc("/weft.v1.Raft/PreVote", MANAGERS),
+    rpc("/weft.v1.Raft/InstallSnapshot", MANAGERS),
+    rpc("/weft.v1.Raft/TransferLeader", MANAGERS),
 ];
 
 /// Lists the paths of all RPCs.
 pub fn rpcs() -> impl Iterator<Item = &'static str> {
-    TABLE.iter().map(|(path, _)| *path)
+    TABLE.iter().map(|rpc| rpc.path)
+}
+
+fn find(path: &str) -> Option<&'static Rpc> {
+    TABLE.iter().find(|rpc| rpc.path == path)
+}
+
+/// Describes the RPC at `path` by its command, or by the path itself if it has no command.
+fn describe(path: &str) -> String {
+    match find(path).and_then(|rpc| rpc.command) {
+        Some(command) => format!("\"weft {command}\""),
+        None => truncated(path),
+    }
+}
+
+fn truncated(path: &str) -> String {
+    path.chars().take(MAX_PATH).collect()
 }
 
 /// Checks whether a user limited to `stack` may call the RPC at `path`.
@@ -162,7 +172,7 @@ pub fn rpcs() -> impl Iterator<Item = &'static str> {
 /// # Errors
 /// The RPC is not open to such users.
 pub fn authorize_stack(path: &str, stack: &Name) -> Result<(), Denied> {
-    if STACK_SCOPED.contains(&path) {
+    if find(path).is_some_and(|rpc| rpc.in_stack) {
         return Ok(());
     }
     Err(Denied::OtherThanStack { path: describe(path), stack: stack.clone() })
@@ -174,18 +184,16 @@ pub fn authorize_stack(path: &str, stack: &Name) -> Result<(), Denied> {
 /// # Errors
 /// The call is denied, with advice for the user.
 pub fn authorize(path: &str, caller: Caller) -> Result<(), Denied> {
-    let row = TABLE.iter().find(|(row, _)| *row == path);
-    let shown = || path.chars().take(100).collect();
-    match row {
-        Some((_, allowed)) if allowed.contains(&caller) => Ok(()),
+    match find(path).map(|rpc| rpc.callers) {
+        Some(allowed) if allowed.contains(&caller) => Ok(()),
         // Unauthenticated clients cannot find out which RPCs exist.
         Some(_) | None if caller == Caller::Anonymous => {
-            Err(Denied::Unauthenticated { path: shown() })
+            Err(Denied::Unauthenticated { path: truncated(path) })
         }
-        Some((_, allowed)) => {
+        Some(allowed) => {
             Err(Denied::Forbidden { path: describe(path), caller, remedy: remedy(allowed, caller) })
         }
-        None => Err(Denied::Unknown { path: shown() }),
+        None => Err(Denied::Unknown { path: truncated(path) }),
     }
 }
 
@@ -206,5 +214,23 @@ fn remedy(allowed: &[Caller], caller: Caller) -> &'static str {
         ": run the command on the node itself, as root"
     } else {
         ""
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_rpc_that_users_call_names_its_command() {
+        // Other commands use these internally, to wait and to compare managers.
+        let internal = ["GetProgrammed", "StateHash"];
+        for path in rpcs() {
+            let user_facing = ["/weft.v1.Control/", "/weft.v1.Local/"];
+            let called = user_facing.iter().any(|service| path.starts_with(service));
+            let internal = internal.iter().any(|method| path.ends_with(method));
+            let named = describe(path).starts_with("\"weft ");
+            assert_eq!(named, called && !internal, "{path}");
+        }
     }
 }

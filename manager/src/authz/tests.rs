@@ -1,4 +1,4 @@
-use crate::authz::table::{STACK_SCOPED, TABLE};
+use crate::authz::table::TABLE;
 use crate::authz::{AuthorizeLayer, Caller, Denied, Directory, authorize, authorize_stack};
 use crate::request_context::Grant;
 use futures::future::BoxFuture;
@@ -143,7 +143,7 @@ fn described_calls() -> BTreeSet<String> {
 
 #[test]
 fn every_call_has_exactly_one_row_and_every_row_a_call() {
-    let rows: BTreeSet<String> = TABLE.iter().map(|(path, _)| (*path).to_owned()).collect();
+    let rows: BTreeSet<String> = TABLE.iter().map(|rpc| rpc.path.to_owned()).collect();
     assert_eq!(rows.len(), TABLE.len(), "a row is there twice");
     let calls = described_calls();
     assert!(calls.len() > 25, "the descriptors are not read: {calls:?}");
@@ -184,7 +184,7 @@ fn people_of_one_stack_make_the_calls_that_look_at_stacks_and_no_others() {
     let shop: Name = "shop".parse().unwrap();
     let open: BTreeSet<String> =
         described_calls().into_iter().filter(|path| authorize_stack(path, &shop).is_ok()).collect();
-    let known: BTreeSet<String> = STACK_SCOPED.iter().map(|path| (*path).to_owned()).collect();
+    let known: BTreeSet<String> = TABLE.iter().filter(|rpc| rpc.in_stack).map(|rpc| rpc.path.to_owned()).collect();
     assert_eq!(open, known, "a call of the list does not exist");
     for path in &open {
         assert!(authorize(path, OPERATOR).is_ok(), "{path} is for nobody of a stack");
