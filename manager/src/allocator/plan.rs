@@ -73,6 +73,10 @@ impl Allocator {
             }
             Some(changed) => {
                 for key in changed {
+                    #[expect(
+                        clippy::wildcard_enum_match_arm,
+                        reason = "other kinds hold no addresses"
+                    )]
                     match key {
                         ObjectKey::Task(id) if is_new(id) => {
                             self.new.insert(*id);
@@ -94,13 +98,7 @@ impl Allocator {
                             self.room = true;
                             self.services.insert(*id);
                         }
-                        ObjectKey::Cluster
-                        | ObjectKey::Node(_)
-                        | ObjectKey::SecretOrConfig(..)
-                        | ObjectKey::KeyRing
-                        | ObjectKey::User(_)
-                        | ObjectKey::JoinToken(_)
-                        | ObjectKey::Volume(_) => {}
+                        _ => {}
                     }
                 }
             }

@@ -88,17 +88,10 @@ fn taken(
     let mesh = state.holder(&mesh);
     let hosts = state.host_port_users(protocol, port).filter(|_| alone);
     let holder = mesh.into_iter().chain(hosts).find(|holder| *holder != ours)?;
-    let holder = match holder {
-        ObjectKey::Service(id) => state.service(id).map(|s| s.spec.name.to_string()),
-        ObjectKey::Cluster
-        | ObjectKey::Node(_)
-        | ObjectKey::Network(_)
-        | ObjectKey::Task(_)
-        | ObjectKey::SecretOrConfig(..)
-        | ObjectKey::KeyRing
-        | ObjectKey::User(_)
-        | ObjectKey::JoinToken(_)
-        | ObjectKey::Volume(_) => None,
+    let holder = if let ObjectKey::Service(id) = holder {
+        state.service(id).map(|service| service.spec.name.to_string())
+    } else {
+        None
     };
     Some(AllocateError::PortTaken { port, protocol, holder: holder.unwrap_or_default() })
 }

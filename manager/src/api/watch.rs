@@ -6,7 +6,7 @@
 
 use crate::api::Replica;
 use crate::api::to_api::object_to_api;
-use crate::api::watch_filter::WatchFilter;
+use crate::api::watch_filter::{WatchFilter, kind_of};
 use crate::propose::Proposer;
 use crate::store::{Delta, Item, Lagged, Store, View};
 use futures::{Stream, stream};
@@ -18,7 +18,6 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 use tonic::Status;
 use weft_proto::object::ObjectKey;
-use weft_proto::spec::SecretOrConfigKind;
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
 use weft_proto::wire::ObjectKind;
@@ -56,20 +55,7 @@ impl Wanted {
     }
 
     fn has(&self, key: ObjectKey) -> bool {
-        let kind = match key {
-            ObjectKey::Cluster => ObjectKind::Cluster,
-            ObjectKey::Node(_) => ObjectKind::Node,
-            ObjectKey::Network(_) => ObjectKind::Network,
-            ObjectKey::Service(_) => ObjectKind::Service,
-            ObjectKey::Task(_) => ObjectKind::Task,
-            ObjectKey::User(_) => ObjectKind::User,
-            ObjectKey::JoinToken(_) => ObjectKind::JoinToken,
-            ObjectKey::SecretOrConfig(SecretOrConfigKind::Secret, _) => ObjectKind::Secret,
-            ObjectKey::SecretOrConfig(SecretOrConfigKind::Config, _) => ObjectKind::Config,
-            ObjectKey::KeyRing => ObjectKind::KeyRing,
-            ObjectKey::Volume(_) => ObjectKind::Volume,
-        };
-        self.all() || self.0.contains(&kind)
+        self.all() || self.0.contains(&kind_of(key))
     }
 }
 

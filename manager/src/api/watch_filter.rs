@@ -7,6 +7,8 @@ use crate::request_context::{Grant, Scope};
 use crate::store::{Item, State, Step};
 use std::collections::BTreeSet;
 use weft_proto::object::{ObjectKey, UserRole};
+use weft_proto::spec::SecretOrConfigKind;
+use weft_proto::wire::ObjectKind;
 use weft_proto::wire::watch_step::Kind as StepKind;
 use weft_proto::{ServiceId, wire};
 
@@ -141,6 +143,23 @@ fn deleted(item: &Item) -> wire::WatchStep {
             name: item.name(),
         })),
         before: None,
+    }
+}
+
+/// Returns the kind that watch requests use to select an object.
+pub(super) fn kind_of(key: ObjectKey) -> ObjectKind {
+    match key {
+        ObjectKey::Cluster => ObjectKind::Cluster,
+        ObjectKey::Node(_) => ObjectKind::Node,
+        ObjectKey::Network(_) => ObjectKind::Network,
+        ObjectKey::Service(_) => ObjectKind::Service,
+        ObjectKey::Task(_) => ObjectKind::Task,
+        ObjectKey::User(_) => ObjectKind::User,
+        ObjectKey::JoinToken(_) => ObjectKind::JoinToken,
+        ObjectKey::SecretOrConfig(SecretOrConfigKind::Secret, _) => ObjectKind::Secret,
+        ObjectKey::SecretOrConfig(SecretOrConfigKind::Config, _) => ObjectKind::Config,
+        ObjectKey::KeyRing => ObjectKind::KeyRing,
+        ObjectKey::Volume(_) => ObjectKind::Volume,
     }
 }
 

@@ -184,7 +184,8 @@ fn people_of_one_stack_make_the_calls_that_look_at_stacks_and_no_others() {
     let shop: Name = "shop".parse().unwrap();
     let open: BTreeSet<String> =
         described_calls().into_iter().filter(|path| authorize_stack(path, &shop).is_ok()).collect();
-    let known: BTreeSet<String> = TABLE.iter().filter(|rpc| rpc.in_stack).map(|rpc| rpc.path.to_owned()).collect();
+    let known: BTreeSet<String> =
+        TABLE.iter().filter(|rpc| rpc.in_stack).map(|rpc| rpc.path.to_owned()).collect();
     assert_eq!(open, known, "a call of the list does not exist");
     for path in &open {
         assert!(authorize(path, OPERATOR).is_ok(), "{path} is for nobody of a stack");

@@ -35,20 +35,12 @@ impl AtomicUnit {
             Change::Put { object, .. } => object.key(),
             Change::Delete { key, .. } | Change::Guard { key, .. } => *key,
         };
-        match key {
-            ObjectKey::Task(id) => state
-                .task(id)
-                .map_or(AtomicUnit::Object(key), |task| AtomicUnit::Slot(task.service, task.slot)),
-            ObjectKey::Cluster
-            | ObjectKey::Node(_)
-            | ObjectKey::Network(_)
-            | ObjectKey::Service(_)
-            | ObjectKey::User(_)
-            | ObjectKey::JoinToken(_)
-            | ObjectKey::SecretOrConfig(..)
-            | ObjectKey::KeyRing
-            | ObjectKey::Volume(_) => AtomicUnit::Object(key),
-        }
+        let ObjectKey::Task(id) = key else {
+            return AtomicUnit::Object(key);
+        };
+        state
+            .task(id)
+            .map_or(AtomicUnit::Object(key), |task| AtomicUnit::Slot(task.service, task.slot))
     }
 
     /// Puts a volume together with the first slot that begins to keep its data there: the task must not

@@ -53,6 +53,7 @@ pub fn affected(before: &State, after: &State, changed: &[ObjectKey]) -> Dirty {
     let mut services = BTreeSet::new();
     let mut nodes = BTreeSet::new();
     for key in changed {
+        #[expect(clippy::wildcard_enum_match_arm, reason = "other kinds do not affect planning")]
         match *key {
             ObjectKey::Service(id) => {
                 services.insert(id);
@@ -64,13 +65,7 @@ pub fn affected(before: &State, after: &State, changed: &[ObjectKey]) -> Dirty {
             ObjectKey::Node(id) => {
                 nodes.insert(id);
             }
-            ObjectKey::Cluster
-            | ObjectKey::Network(_)
-            | ObjectKey::SecretOrConfig(..)
-            | ObjectKey::KeyRing
-            | ObjectKey::User(_)
-            | ObjectKey::JoinToken(_)
-            | ObjectKey::Volume(_) => {}
+            _ => {}
         }
     }
     nodes.retain(|id| affects_planning(before, after, *id));

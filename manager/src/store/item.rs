@@ -1,72 +1,56 @@
 //! Holds objects of the state behind shared pointers, so that views never copy them.
 
 use std::sync::Arc;
-use weft_proto::object::{
-    Cluster, IssuedToken, KeyRing, Meta, Network, Node, Object, ObjectKey, SecretOrConfig, Service,
-    Task, User, Volume,
-};
+use weft_proto::object::{self, Meta, Object, ObjectKey};
 use weft_proto::spec::SecretOrConfigKind;
 use weft_proto::wire;
 use weft_proto::wire::object::Kind;
 
-/// Holds one version of an object, shared by all states that contain it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Item {
-    /// The cluster itself.
-    Cluster(Arc<Cluster>),
-    /// A node.
-    Node(Arc<Node>),
-    /// A network.
-    Network(Arc<Network>),
-    /// A service.
-    Service(Arc<Service>),
-    /// A task.
-    Task(Arc<Task>),
-    /// A user.
-    User(Arc<User>),
-    /// A join token with limits of its own.
-    JoinToken(Arc<IssuedToken>),
-    /// A secret or a config.
-    SecretOrConfig(Arc<SecretOrConfig>),
-    /// The data-plane keys.
-    KeyRing(Arc<KeyRing>),
-    /// A volume.
-    Volume(Arc<Volume>),
+macro_rules! define_item {
+    ($($(#[$doc:meta])* $kind:ident($type:ident): $value:pat => $key:expr,)*) => {
+        /// Holds one version of an object, shared by all states that contain it.
+        #[derive(Clone, Debug, PartialEq, Eq)]
+        pub enum Item {
+            $($(#[$doc])* $kind(Arc<object::$type>),)*
+        }
+
+        impl Item {
+            /// Returns the object's key.
+            pub fn key(&self) -> ObjectKey {
+                match self {
+                    $(Item::$kind($value) => $key,)*
+                }
+            }
+
+            /// Returns the object's version and timestamps.
+            pub fn meta(&self) -> Meta {
+                match self {
+                    $(Item::$kind(object) => object.meta,)*
+                }
+            }
+        }
+
+        impl From<Object> for Item {
+            fn from(object: Object) -> Item {
+                match object {
+                    $(Object::$kind(object) => Item::$kind(Arc::new(object)),)*
+                }
+            }
+        }
+
+        /// Clones the object, to modify or to store it.
+        impl From<&Item> for Object {
+            fn from(item: &Item) -> Object {
+                match item {
+                    $(Item::$kind(object) => Object::$kind(object.as_ref().clone()),)*
+                }
+            }
+        }
+    };
 }
+weft_proto::with_object_kinds!(define_item);
 
 impl Item {
-    /// Returns the object's key.
-    pub fn key(&self) -> ObjectKey {
-        match self {
-            Item::Cluster(_) => ObjectKey::Cluster,
-            Item::Node(node) => ObjectKey::Node(node.id),
-            Item::Network(network) => ObjectKey::Network(network.id),
-            Item::Service(service) => ObjectKey::Service(service.id),
-            Item::Task(task) => ObjectKey::Task(task.id),
-            Item::User(user) => ObjectKey::User(user.id),
-            Item::JoinToken(token) => ObjectKey::JoinToken(token.id),
-            Item::SecretOrConfig(secret_or_config) => secret_or_config.key(),
-            Item::KeyRing(_) => ObjectKey::KeyRing,
-            Item::Volume(volume) => ObjectKey::Volume(volume.id),
-        }
-    }
-
-    /// Returns the object's version and timestamps.
-    pub fn meta(&self) -> Meta {
-        match self {
-            Item::Cluster(cluster) => cluster.meta,
-            Item::Node(node) => node.meta,
-            Item::Network(network) => network.meta,
-            Item::Service(service) => service.meta,
-            Item::Task(task) => task.meta,
-            Item::User(user) => user.meta,
-            Item::JoinToken(token) => token.meta,
-            Item::SecretOrConfig(secret_or_config) => secret_or_config.meta,
-            Item::KeyRing(ring) => ring.meta,
-            Item::Volume(volume) => volume.meta,
-        }
-    }
-
     /// Returns the object's name; empty for singletons.
     pub fn name(&self) -> String {
         match self {
@@ -79,45 +63,6 @@ impl Item {
             Item::JoinToken(token) => token.name.clone(),
             Item::SecretOrConfig(secret_or_config) => secret_or_config.spec.name.to_string(),
             Item::Volume(volume) => volume.spec.name.clone(),
-        }
-    }
-}
-
-impl From<Object> for Item {
-    fn from(object: Object) -> Item {
-        match object {
-            Object::Cluster(cluster) => Item::Cluster(Arc::new(cluster)),
-            Object::Node(node) => Item::Node(Arc::new(node)),
-            Object::Network(network) => Item::Network(Arc::new(network)),
-            Object::Service(service) => Item::Service(Arc::new(service)),
-            Object::Task(task) => Item::Task(Arc::new(task)),
-            Object::User(user) => Item::User(Arc::new(user)),
-            Object::JoinToken(token) => Item::JoinToken(Arc::new(token)),
-            Object::SecretOrConfig(secret_or_config) => {
-                Item::SecretOrConfig(Arc::new(secret_or_config))
-            }
-            Object::KeyRing(ring) => Item::KeyRing(Arc::new(ring)),
-            Object::Volume(volume) => Item::Volume(Arc::new(volume)),
-        }
-    }
-}
-
-/// Clones the object, to modify or to store it.
-impl From<&Item> for Object {
-    fn from(item: &Item) -> Object {
-        match item {
-            Item::Cluster(cluster) => Object::Cluster(Cluster::clone(cluster)),
-            Item::Node(node) => Object::Node(Node::clone(node)),
-            Item::Network(network) => Object::Network(Network::clone(network)),
-            Item::Service(service) => Object::Service(Service::clone(service)),
-            Item::Task(task) => Object::Task(Task::clone(task)),
-            Item::User(user) => Object::User(User::clone(user)),
-            Item::JoinToken(token) => Object::JoinToken(IssuedToken::clone(token)),
-            Item::SecretOrConfig(secret_or_config) => {
-                Object::SecretOrConfig(SecretOrConfig::clone(secret_or_config))
-            }
-            Item::KeyRing(ring) => Object::KeyRing(KeyRing::clone(ring)),
-            Item::Volume(volume) => Object::Volume(Volume::clone(volume)),
         }
     }
 }

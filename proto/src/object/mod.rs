@@ -56,30 +56,79 @@ pub struct Meta {
     pub updated_at: Timestamp,
 }
 
-/// An object of any kind.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Object {
-    /// The cluster (singleton).
-    Cluster(Cluster),
-    /// A node.
-    Node(Node),
-    /// A network.
-    Network(Network),
-    /// A service.
-    Service(Service),
-    /// A task.
-    Task(Task),
-    /// A user.
-    User(User),
-    /// An issued join token.
-    JoinToken(IssuedToken),
-    /// A secret or a config.
-    SecretOrConfig(SecretOrConfig),
-    /// The master keys of the data plane (singleton, absent until the first is created).
-    KeyRing(KeyRing),
-    /// A volume.
-    Volume(Volume),
+/// Passes the list of object kinds to the macro `$define`, which generates an enum over them with
+/// its accessors: [`Object`] here, and its reference-counted counterpart in the manager's store.
+///
+/// Each row has the variant, its type, and how to get the [`ObjectKey`] of a value.
+#[macro_export]
+macro_rules! with_object_kinds {
+    ($define:ident) => {
+        $define! {
+            /// The cluster (singleton).
+            Cluster(Cluster): _ => ObjectKey::Cluster,
+            /// A node.
+            Node(Node): node => ObjectKey::Node(node.id),
+            /// A network.
+            Network(Network): network => ObjectKey::Network(network.id),
+            /// A service.
+            Service(Service): service => ObjectKey::Service(service.id),
+            /// A task.
+            Task(Task): task => ObjectKey::Task(task.id),
+            /// A user.
+            User(User): user => ObjectKey::User(user.id),
+            /// An issued join token.
+            JoinToken(IssuedToken): token => ObjectKey::JoinToken(token.id),
+            /// A secret or a config.
+            SecretOrConfig(SecretOrConfig): secret_or_config => secret_or_config.key(),
+            /// The master keys of the data plane (singleton, absent until the first is created).
+            KeyRing(KeyRing): _ => ObjectKey::KeyRing,
+            /// A volume.
+            Volume(Volume): volume => ObjectKey::Volume(volume.id),
+        }
+    };
 }
+
+macro_rules! define_object {
+    ($($(#[$doc:meta])* $kind:ident($type:ident): $value:pat => $key:expr,)*) => {
+        /// An object of any kind.
+        #[derive(Clone, Debug, PartialEq, Eq)]
+        pub enum Object {
+            $($(#[$doc])* $kind($type),)*
+        }
+
+        impl Object {
+            /// The key of this object.
+            pub fn key(&self) -> ObjectKey {
+                match self {
+                    $(Object::$kind($value) => $key,)*
+                }
+            }
+
+            /// The metadata of this object.
+            pub fn meta(&self) -> Meta {
+                match self {
+                    $(Object::$kind(object) => object.meta,)*
+                }
+            }
+
+            /// Replaces the metadata.
+            #[must_use]
+            pub fn with_meta(mut self, meta: Meta) -> Self {
+                match &mut self {
+                    $(Object::$kind(object) => object.meta = meta,)*
+                }
+                self
+            }
+        }
+
+        $(impl From<$type> for Object {
+            fn from(object: $type) -> Object {
+                Object::$kind(object)
+            }
+        })*
+    };
+}
+with_object_kinds!(define_object);
 
 /// Identifies an object: its kind and ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -106,58 +155,6 @@ pub enum ObjectKey {
     Volume(VolumeId),
 }
 
-impl Object {
-    /// The key of this object.
-    pub fn key(&self) -> ObjectKey {
-        match self {
-            Object::Cluster(_) => ObjectKey::Cluster,
-            Object::Node(node) => ObjectKey::Node(node.id),
-            Object::Network(network) => ObjectKey::Network(network.id),
-            Object::Service(service) => ObjectKey::Service(service.id),
-            Object::Task(task) => ObjectKey::Task(task.id),
-            Object::User(user) => ObjectKey::User(user.id),
-            Object::JoinToken(token) => ObjectKey::JoinToken(token.id),
-            Object::SecretOrConfig(secret_or_config) => secret_or_config.key(),
-            Object::KeyRing(_) => ObjectKey::KeyRing,
-            Object::Volume(volume) => ObjectKey::Volume(volume.id),
-        }
-    }
-
-    /// The metadata of this object.
-    pub fn meta(&self) -> Meta {
-        match self {
-            Object::Cluster(cluster) => cluster.meta,
-            Object::Node(node) => node.meta,
-            Object::Network(network) => network.meta,
-            Object::Service(service) => service.meta,
-            Object::Task(task) => task.meta,
-            Object::User(user) => user.meta,
-            Object::JoinToken(token) => token.meta,
-            Object::SecretOrConfig(secret_or_config) => secret_or_config.meta,
-            Object::KeyRing(ring) => ring.meta,
-            Object::Volume(volume) => volume.meta,
-        }
-    }
-
-    /// Replaces the metadata.
-    #[must_use]
-    pub fn with_meta(mut self, meta: Meta) -> Self {
-        match &mut self {
-            Object::Cluster(cluster) => cluster.meta = meta,
-            Object::Node(node) => node.meta = meta,
-            Object::Network(network) => network.meta = meta,
-            Object::Service(service) => service.meta = meta,
-            Object::Task(task) => task.meta = meta,
-            Object::User(user) => user.meta = meta,
-            Object::JoinToken(token) => token.meta = meta,
-            Object::SecretOrConfig(secret_or_config) => secret_or_config.meta = meta,
-            Object::KeyRing(ring) => ring.meta = meta,
-            Object::Volume(volume) => volume.meta = meta,
-        }
-        self
-    }
-}
-
 impl fmt::Display for ObjectKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -172,22 +169,5 @@ impl fmt::Display for ObjectKey {
             ObjectKey::KeyRing => f.write_str("key ring"),
             ObjectKey::Volume(id) => write!(f, "volume {id}"),
         }
-    }
-}
-
-macro_rules! into_object {
-    ($($kind:ident),*) => {$(
-        impl From<$kind> for Object {
-            fn from(value: $kind) -> Object {
-                Object::$kind(value)
-            }
-        }
-    )*};
-}
-into_object!(Cluster, Node, Network, Service, Task, SecretOrConfig, KeyRing, User, Volume);
-
-impl From<IssuedToken> for Object {
-    fn from(token: IssuedToken) -> Object {
-        Object::JoinToken(token)
     }
 }
