@@ -1,62 +1,19 @@
 //! Changes the labels of secrets and configs, alone or with their data. Tasks do not see them, so nothing is
 //! rolled out for them.
 
-use crate::api::control_service::{Answer, ControlService};
 use crate::api::error::ApiError;
-use crate::api::idempotency::RequestId;
 use crate::api::lookup;
 use crate::api::lookup::check_stack;
 use crate::api::secret_or_config::{Updated, noun};
-use crate::propose::retry::{Consistency, Decision};
+use crate::propose::retry::Decision;
 use crate::request_context::Scope;
 use crate::store::State;
-use tonic::{Request, Response};
 use weft_proto::command::Change;
-use weft_proto::convert::labels;
 use weft_proto::object::{Object, SecretOrConfig};
 use weft_proto::spec::{Labels, SecretOrConfigKind};
-use weft_proto::wire;
-
-impl ControlService {
-    /// Changes the labels of a secret or config if the request has any, and its data: both or neither.
-    pub(super) async fn relabel_and_update(
-        &self,
-        kind: SecretOrConfigKind,
-        mut request: Request<wire::UpdateMaterialRequest>,
-    ) -> Answer<wire::UpdateMaterialResponse> {
-        let Some(given) = request.get_mut().labels.take() else {
-            return self.update_secret_or_config(kind, request, None).await;
-        };
-        let given = labels(given.labels).map_err(ApiError::Field)?;
-        if !request.get_ref().data.is_empty() {
-            return self.update_secret_or_config(kind, request, Some(&given)).await;
-        }
-        let wire::UpdateMaterialRequest { target, request_id, .. } = request.get_ref();
-        let id = RequestId::read(request_id)?.command(match kind {
-            SecretOrConfigKind::Secret => "label secret",
-            SecretOrConfigKind::Config => "label config",
-        });
-        let scope = Scope::current();
-        let change = |state: &State| relabel(state, &scope, kind, target, &given);
-        let done = self.transact_idempotent(id, Consistency::Linearizable, change).await?;
-        let (decided, view) = done.parts();
-        let stored = view
-            .map(|view| lookup::secret_or_config(&view, &scope, kind, target))
-            .transpose()
-            .map_err(ApiError::from)?;
-        let object = stored
-            .map(|stored| SecretOrConfig::clone(&stored))
-            .or(decided)
-            .ok_or(ApiError::MadeAndGone("change"))?;
-        Ok(Response::new(wire::UpdateMaterialResponse {
-            material: Some((&object.without_data()).into()),
-            services: Vec::new(),
-        }))
-    }
-}
 
 /// Replaces the labels. The same ones change nothing.
-fn relabel(
+pub(super) fn relabel(
     state: &State,
     scope: &Scope,
     kind: SecretOrConfigKind,

@@ -38,18 +38,18 @@ pub(in crate::api) struct Person {
     pub(in crate::api) proof: Option<Arc<UserProof>>,
 }
 
-impl ControlService {
-    /// Opens a way into a task. The stream ends when the caller's rights do.
-    pub(super) async fn access(
-        &self,
-        request: Request<Streaming<wire::AccessFrame>>,
-    ) -> Answer<Frames> {
-        let proof = peer_of(request.extensions()).and_then(|peer| peer.user);
-        let frames = request.into_inner().boxed();
-        let answer = self.open_access(Person { frames, proof }).await?;
-        Ok(Response::new(answer))
-    }
+/// Opens a way into a task. The stream ends when the caller's rights do.
+pub(super) async fn open(
+    api: &ControlService,
+    request: Request<Streaming<wire::AccessFrame>>,
+) -> Answer<Frames> {
+    let proof = peer_of(request.extensions()).and_then(|peer| peer.user);
+    let frames = request.into_inner().boxed();
+    let answer = api.open_access(Person { frames, proof }).await?;
+    Ok(Response::new(answer))
+}
 
+impl ControlService {
     /// Does the same for the frames of a person.
     pub(in crate::api) async fn open_access(&self, mut person: Person) -> Result<Frames, Status> {
         let first = timeout(FIRST_FRAME, person.frames.next())

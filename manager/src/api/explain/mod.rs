@@ -13,6 +13,8 @@ mod resolve;
 #[cfg(test)]
 mod tests;
 
+pub(super) use port::published_port;
+
 use crate::api::control_service::{Answer, ControlService};
 use crate::api::error::ApiError;
 use crate::api::logs::find_task;
@@ -32,46 +34,46 @@ use weft_proto::wire;
 /// state of this manager has to do.
 const FRESH_WITHIN: Duration = Duration::from_secs(2);
 
-impl ControlService {
-    /// Has the task's node trace the connection, and diagnoses the result.
-    pub(super) async fn explain(
-        &self,
-        request: Request<wire::ExplainRequest>,
-    ) -> Answer<wire::ExplainResponse> {
-        let request = request.into_inner();
-        let (view, leaderless) = self.newest_view().await;
-        let scope = Scope::current();
-        let asking = find_task(&view, &scope, &request.task).map_err(ApiError::from)?;
-        let asking = view.task(asking).ok_or(ApiError::MadeAndGone("task"))?;
-        let order = wire::TraceRequest {
-            task_id: asking.id.to_string(),
-            name: request.name.trim().to_owned(),
-            port: request.port,
-            ..wire::TraceRequest::default()
-        };
-        let order = ConnectionQuery::try_from(order).map_err(ApiError::Field)?;
-        let target = resolve(&view, &scope, asking, &order.name);
-        // A user limited to a stack learns of nothing else, not even that a name is taken.
-        if let (Some(stack), ResolvedTarget::Nothing) = (scope.only(), &target) {
-            let problem = format!("is not a service or task of stack {stack}");
-            return Err(ApiError::Field(ConvertError::at("name", problem)).into());
-        }
-        let facts = Facts {
-            state: &view,
-            asking,
-            order: &order,
-            target,
-            seen: self.trace(&view, asking, &order).await,
-            leaderless,
-        };
-        let (findings, backends) = diagnose(&facts);
-        Ok(Response::new(wire::ExplainResponse {
-            task: asking.name(),
-            findings: findings.iter().map(Into::into).collect(),
-            backends,
-        }))
+/// Has the task's node trace the connection, and diagnoses the result.
+pub(super) async fn connection(
+    api: &ControlService,
+    request: Request<wire::ExplainRequest>,
+) -> Answer<wire::ExplainResponse> {
+    let request = request.into_inner();
+    let (view, leaderless) = api.newest_view().await;
+    let scope = Scope::current();
+    let asking = find_task(&view, &scope, &request.task).map_err(ApiError::from)?;
+    let asking = view.task(asking).ok_or(ApiError::MadeAndGone("task"))?;
+    let order = wire::TraceRequest {
+        task_id: asking.id.to_string(),
+        name: request.name.trim().to_owned(),
+        port: request.port,
+        ..wire::TraceRequest::default()
+    };
+    let order = ConnectionQuery::try_from(order).map_err(ApiError::Field)?;
+    let target = resolve(&view, &scope, asking, &order.name);
+    // A user limited to a stack learns of nothing else, not even that a name is taken.
+    if let (Some(stack), ResolvedTarget::Nothing) = (scope.only(), &target) {
+        let problem = format!("is not a service or task of stack {stack}");
+        return Err(ApiError::Field(ConvertError::at("name", problem)).into());
     }
+    let facts = Facts {
+        state: &view,
+        asking,
+        order: &order,
+        target,
+        seen: api.trace(&view, asking, &order).await,
+        leaderless,
+    };
+    let (findings, backends) = diagnose(&facts);
+    Ok(Response::new(wire::ExplainResponse {
+        task: asking.name(),
+        findings: findings.iter().map(Into::into).collect(),
+        backends,
+    }))
+}
 
+impl ControlService {
     /// Returns the newest state available, and whether it may be stale.
     async fn newest_view(&self) -> (View, bool) {
         match timeout(FRESH_WITHIN, self.view()).await {

@@ -28,41 +28,41 @@ const MOST_NODES: usize = 16;
 /// Findings per node, or why it did not answer.
 type Seen = BTreeMap<NodeId, Result<PortTrace, String>>;
 
-impl ControlService {
-    /// Has the entry node and the nodes of the tasks trace the port, and diagnoses the results.
-    pub(in crate::api) async fn explain_port(
-        &self,
-        request: Request<wire::ExplainPortRequest>,
-    ) -> Answer<wire::ExplainResponse> {
-        let request = request.into_inner();
-        let order = PortQuery::try_from(wire::PublishedPort {
-            protocol: request.protocol,
-            port: request.port,
-            called: true,
-        })
-        .map_err(ApiError::Field)?;
-        let (view, leaderless) = self.newest_view().await;
-        let node = find_entry_node(&view, request.node.trim())?;
-        let published = Published::of(&view, &node, &order);
-        let backends = published.as_ref().map_or_else(Vec::new, |port| port.backends(&view, &node));
-        let facts = Facts {
-            seen: self.trace_nodes(&node, &order, &backends).await,
-            state: &view,
-            node: &node,
-            at: request.node.trim().parse().ok(),
-            order,
-            published,
-            backends,
-            leaderless,
-        };
-        let (findings, backends) = diagnose(&facts);
-        Ok(Response::new(wire::ExplainResponse {
-            task: "outside".to_owned(),
-            findings: findings.iter().map(Into::into).collect(),
-            backends,
-        }))
-    }
+/// Has the entry node and the nodes of the tasks trace the port, and diagnoses the results.
+pub(in crate::api) async fn published_port(
+    api: &ControlService,
+    request: Request<wire::ExplainPortRequest>,
+) -> Answer<wire::ExplainResponse> {
+    let request = request.into_inner();
+    let order = PortQuery::try_from(wire::PublishedPort {
+        protocol: request.protocol,
+        port: request.port,
+        called: true,
+    })
+    .map_err(ApiError::Field)?;
+    let (view, leaderless) = api.newest_view().await;
+    let node = find_entry_node(&view, request.node.trim())?;
+    let published = Published::of(&view, &node, &order);
+    let backends = published.as_ref().map_or_else(Vec::new, |port| port.backends(&view, &node));
+    let facts = Facts {
+        seen: api.trace_nodes(&node, &order, &backends).await,
+        state: &view,
+        node: &node,
+        at: request.node.trim().parse().ok(),
+        order,
+        published,
+        backends,
+        leaderless,
+    };
+    let (findings, backends) = diagnose(&facts);
+    Ok(Response::new(wire::ExplainResponse {
+        task: "outside".to_owned(),
+        findings: findings.iter().map(Into::into).collect(),
+        backends,
+    }))
+}
 
+impl ControlService {
     /// Asks all nodes concurrently.
     async fn trace_nodes(&self, called: &Node, order: &PortQuery, backends: &[Backend]) -> Seen {
         let mut orders: BTreeMap<NodeId, PortQuery> = backends

@@ -1,0 +1,20 @@
+//! Handles the RPC that lists the audit log.
+
+use crate::api::audit;
+use crate::api::control_service::{Answer, ControlService};
+use tonic::{Request, Response};
+use weft_proto::wire;
+
+pub(in crate::api) async fn list(
+    api: &ControlService,
+    request: Request<wire::ListAuditRequest>,
+) -> Answer<wire::ListAuditResponse> {
+    let request = request.into_inner();
+    let stale = request.stale;
+    let view = api.read(Some(wire::ReadOptions { stale, min_revision: 0 })).await?;
+    let records = audit::list(&view, &request);
+    Ok(Response::new(wire::ListAuditResponse {
+        records: records.iter().map(|record| (&**record).into()).collect(),
+        revision: view.revision(),
+    }))
+}

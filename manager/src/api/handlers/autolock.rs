@@ -1,0 +1,75 @@
+//! Handles the autolock RPCs: `SetAutolock` and `GetUnlockKey`.
+
+use crate::api::autolock;
+use crate::api::control_service::{Answer, ControlService};
+use crate::api::error::ApiError;
+use crate::request_context;
+use crate::store::{State, View};
+use tonic::{Request, Response};
+use weft_pki::UnlockKey;
+use weft_proto::{NodeId, wire};
+
+/// Turns autolock on or off.
+pub(in crate::api) async fn set(
+    api: &ControlService,
+    request: Request<wire::SetAutolockRequest>,
+) -> Answer<wire::SetAutolockResponse> {
+    let on = request.get_ref().autolock;
+    let fresh = UnlockKey::random().map_err(ApiError::Token)?;
+    request_context::set_summary(if on { "turned autolock on" } else { "turned autolock off" });
+    let done = api.transact(|state| autolock::set(state, on, &fresh)).await?;
+    tracing::info!(on, "autolock updated");
+    Ok(Response::new(wire::SetAutolockResponse {
+        unlock_key: revealed(done.outcome.as_ref()),
+        behind: lagging_managers(api, done.view).await,
+    }))
+}
+
+/// Returns the unlock key, after rotating it if the request says so.
+pub(in crate::api) async fn unlock_key(
+    api: &ControlService,
+    request: Request<wire::GetUnlockKeyRequest>,
+) -> Answer<wire::GetUnlockKeyResponse> {
+    let mut behind = Vec::new();
+    let key = if request.get_ref().rotate {
+        let fresh = UnlockKey::random().map_err(ApiError::Token)?;
+        request_context::set_summary("rotated the unlock key");
+        let rotate = |state: &State| autolock::rotate(state, &fresh);
+        let done = api.transact(rotate).await?;
+        tracing::info!("unlock key rotated");
+        behind = lagging_managers(api, done.view).await;
+        done.outcome
+    } else {
+        autolock::unlock_key(&*api.view().await?)?
+    };
+    let key = key.ok_or(ApiError::NotAutolocked)?;
+    Ok(Response::new(wire::GetUnlockKeyResponse { unlock_key: revealed(Some(&key)), behind }))
+}
+
+/// Waits until the managers have followed the change in `view`, and returns the host names of those
+/// that have not.
+async fn lagging_managers(api: &ControlService, view: Option<View>) -> Vec<String> {
+    let (Some(locks), Some(view)) = (&api.locks, view) else {
+        return Vec::new();
+    };
+    locks
+        .behind(view.revision())
+        .await
+        .into_iter()
+        .filter_map(|id| view.node(id))
+        .map(|node| node.description.hostname.clone())
+        .collect()
+}
+
+/// Knows whose keys are locked with which unlock key.
+#[tonic::async_trait]
+pub trait ManagerLocks: Send + Sync {
+    /// Waits until the managers' keys are locked as the state of `revision` says. Returns the managers
+    /// that do not say so in time.
+    async fn behind(&self, revision: u64) -> Vec<NodeId>;
+}
+
+/// Writes the key out in clear text, for the caller who asked for it.
+fn revealed(key: Option<&UnlockKey>) -> String {
+    key.map_or_else(String::new, |key| key.reveal().as_str().to_owned())
+}

@@ -1,0 +1,41 @@
+//! Handles the RPCs that show and rotate the root CA.
+
+use crate::api::control_service::{Answer, ControlService};
+use crate::api::idempotency::RequestId;
+use crate::api::{ca, cluster};
+use crate::propose::retry::Consistency;
+use crate::request_context;
+use crate::store::State;
+use tonic::{Request, Response};
+use weft_proto::wire;
+
+pub(in crate::api) async fn get(
+    api: &ControlService,
+    _: Request<wire::GetCaRequest>,
+) -> Answer<wire::GetCaResponse> {
+    let view = api.view().await?;
+    Ok(Response::new(ca::show(&view)?))
+}
+
+/// Begins a rotation of the root CA, or aborts it.
+pub(in crate::api) async fn rotate(
+    api: &ControlService,
+    request: Request<wire::RotateCaRequest>,
+) -> Answer<wire::RotateCaResponse> {
+    let request = request.into_inner();
+    let id = RequestId::read(&request.request_id)?.command("rotate ca");
+    if request.abort {
+        request_context::set_summary("aborted the root CA rotation");
+        api.transact_idempotent(id, Consistency::Linearizable, ca::abort).await?;
+        tracing::info!("root CA rotation aborted");
+    } else {
+        let view = api.view().await?;
+        let cluster = cluster::get(&view)?.id;
+        let (root, now) = ca::new_root(cluster, &request)?;
+        request_context::set_summary("started a root CA rotation");
+        let begin = |state: &State| ca::rotate(state, &root, now);
+        api.transact_idempotent(id, Consistency::Linearizable, begin).await?;
+        tracing::info!(root = %root.cert().digest(), "root CA rotation started");
+    }
+    Ok(Response::new(wire::RotateCaResponse {}))
+}

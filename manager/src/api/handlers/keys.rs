@@ -1,0 +1,50 @@
+//! Handles the RPCs that show and rotate the keys of encrypted networks.
+
+use crate::api::control_service::{Answer, ControlService};
+use crate::api::error::ApiError;
+use crate::api::idempotency::RequestId;
+use crate::api::{cluster, keys};
+use crate::propose::retry::Consistency;
+use crate::request_context;
+use crate::store::State;
+use tonic::{Request, Response};
+use weft_proto::wire;
+
+pub(in crate::api) async fn get(
+    api: &ControlService,
+    request: Request<wire::GetKeysRequest>,
+) -> Answer<wire::GetKeysResponse> {
+    let view = api.read(request.into_inner().read).await?;
+    let mut answer = keys::get(&view, &api.members.keys_awaited())?;
+    answer.shown = api.shown(&view);
+    Ok(Response::new(answer))
+}
+
+/// Rotates the keys of encrypted networks, or changes how often they rotate.
+pub(in crate::api) async fn update(
+    api: &ControlService,
+    request: Request<wire::UpdateKeysRequest>,
+) -> Answer<wire::UpdateKeysResponse> {
+    let request = request.into_inner();
+    let update = keys::KeyUpdate::read(&request)?;
+    let id = RequestId::read(&request.request_id)?.command("update keys");
+    let decide = |state: &State| {
+        request_context::set_summary(update.words());
+        update.decide(state)
+    };
+    let (decided, view) =
+        api.transact_idempotent(id, Consistency::Linearizable, decide).await?.parts();
+    let (epoch, every) = match (decided, view) {
+        (Some(decided), _) => (decided.epoch, decided.every),
+        (None, Some(view)) => {
+            let cluster = cluster::get(&view)?;
+            (cluster.keys_wanted, cluster.settings.key_rotation)
+        }
+        (None, None) => return Err(ApiError::MadeAndGone("change").into()),
+    };
+    tracing::info!(epoch, ?every, rotate = request.rotate, "data-plane keys updated");
+    Ok(Response::new(wire::UpdateKeysResponse {
+        epoch,
+        rotation_ms: u64::try_from(every.as_millis()).unwrap_or(u64::MAX),
+    }))
+}

@@ -1,0 +1,17 @@
+//! Handles the RPCs of the control API. A handler parses the request, calls the pure function in the
+//! module of the same name in [`crate::api`], commits its changes, and builds the response.
+
+pub(super) mod audit;
+pub(super) mod autolock;
+pub(super) mod ca;
+pub(super) mod cluster;
+pub(super) mod keys;
+pub(super) mod network;
+pub(super) mod node;
+pub(super) mod secret_or_config;
+pub(super) mod service;
+pub(super) mod task;
+pub(super) mod token;
+pub(super) mod user;
+pub(super) mod volume;
+pub(super) mod watch;

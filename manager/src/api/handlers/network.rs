@@ -1,0 +1,91 @@
+//! Handles the RPCs that create, list and remove networks.
+
+use crate::api::control_service::{Answer, ControlService, removed_id};
+use crate::api::error::ApiError;
+use crate::api::idempotency::RequestId;
+use crate::api::network;
+use crate::propose::retry::{Consistency, Idempotent};
+use crate::request_context::Scope;
+use crate::store::State;
+use ipnet::IpNet;
+use std::sync::Arc;
+use tonic::{Request, Response};
+use weft_proto::spec::NetworkSpec;
+use weft_proto::{NetworkId, wire};
+
+/// Creates a network.
+pub(in crate::api) async fn create(
+    api: &ControlService,
+    request: Request<wire::CreateNetworkRequest>,
+) -> Answer<wire::CreateNetworkResponse> {
+    let request = request.into_inner();
+    let name = RequestId::read(&request.request_id)?;
+    let spec = request.spec.ok_or(ApiError::Incomplete("network spec"))?;
+    let spec = NetworkSpec::try_from(spec).map_err(ApiError::Field)?;
+    let spec = by_family(spec);
+    let call = "create network";
+    let id = NetworkId::from_entropy(name.object(call, || api.bits()));
+    let scope = Scope::current();
+    let create = |state: &State| network::create(state, &scope, id, &spec);
+    let done = api.transact_idempotent(name.command(call), Consistency::Local, create).await?;
+    let (decided, view) = done.parts();
+    if let Some(network) = &decided {
+        tracing::info!(%id, name = %spec.name, subnet = %network.subnet, subnet6 = ?network.subnet6, "network created");
+    }
+    let network = view
+        .and_then(|view| view.network(id).cloned())
+        .or(decided.map(Arc::new))
+        .ok_or(ApiError::MadeAndGone("network"))?;
+    Ok(Response::new(wire::CreateNetworkResponse { network: Some((&*network).into()) }))
+}
+
+pub(in crate::api) async fn list(
+    api: &ControlService,
+    request: Request<wire::ListNetworksRequest>,
+) -> Answer<wire::ListNetworksResponse> {
+    let request = request.into_inner();
+    let view = api.read(request.read).await?;
+    let networks = network::list(&view, &Scope::current(), &request.target)?;
+    Ok(Response::new(wire::ListNetworksResponse {
+        shown: api.shown(&view),
+        networks: networks.iter().map(|network| (&**network).into()).collect(),
+    }))
+}
+
+/// Removes a network that is not in use.
+pub(in crate::api) async fn remove(
+    api: &ControlService,
+    request: Request<wire::RemoveNetworkRequest>,
+) -> Answer<wire::RemoveNetworkResponse> {
+    let wire::RemoveNetworkRequest { target, request_id } = request.into_inner();
+    let id = RequestId::read(&request_id)?.command("remove network");
+    let scope = Scope::current();
+    let mut before = None;
+    let remove = |state: &State| {
+        let decision = network::remove(state, &scope, &target)?;
+        before = state.network(decision.outcome).cloned();
+        Ok(decision)
+    };
+    let removed = api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
+    if let Some(before) = before
+        && let Idempotent::Applied(done) = &removed
+        && done.view.as_ref().is_none_or(|view| view.network(before.id).is_some())
+    {
+        let restore = |state: &State| network::restore(state, &before);
+        if let Some(refused) = api.transact(restore).await?.outcome {
+            return Err(refused.into());
+        }
+    }
+    Ok(Response::new(wire::RemoveNetworkResponse {
+        network_id: removed_id(removed, "network", &target),
+    }))
+}
+
+/// Moves an IPv6 subnet sent as the only one, as older clients do, to the field for IPv6.
+fn by_family(mut spec: NetworkSpec) -> NetworkSpec {
+    if let (Some(IpNet::V6(subnet)), None) = (spec.subnet, spec.subnet6) {
+        spec.subnet = None;
+        spec.subnet6 = Some(subnet);
+    }
+    spec
+}

@@ -1,0 +1,89 @@
+//! Handles the RPCs that list, update and remove nodes.
+
+use crate::api::control_service::{Answer, ControlService, removed_id};
+use crate::api::error::ApiError;
+use crate::api::idempotency::RequestId;
+use crate::api::{node, token};
+use crate::propose::retry::Consistency;
+use crate::store::State;
+use crate::users::may_change_members;
+use crate::{request_context, volumes};
+use std::sync::Arc;
+use tonic::{Request, Response};
+use weft_proto::wire;
+
+pub(in crate::api) async fn list(
+    api: &ControlService,
+    request: Request<wire::ListNodesRequest>,
+) -> Answer<wire::ListNodesResponse> {
+    let view = api.read(request.into_inner().read).await?;
+    let nodes = node::list(&view);
+    Ok(Response::new(wire::ListNodesResponse {
+        nodes: nodes.iter().map(|node| (&**node).into()).collect(),
+        leader_node_id: api.leader(),
+        self_node_id: api.members.this_node().to_string(),
+        members: api.members.members(),
+        shown: api.shown(&view),
+        waiting: token::waiting(&view),
+    }))
+}
+
+pub(in crate::api) async fn update(
+    api: &ControlService,
+    request: Request<wire::UpdateNodeRequest>,
+) -> Answer<wire::UpdateNodeResponse> {
+    let request = request.into_inner();
+    if request.role.is_some() && !may_change_members() {
+        return Err(ApiError::RolesAreForAdmins.into());
+    }
+    let edit = node::Edit::read(&request)?;
+    let id = RequestId::read(&request.request_id)?.command("update node");
+    let this = api.members.this_node();
+    // Several nodes may share a host name, which only a linearizable read shows.
+    let mut notes = Vec::new();
+    let done = api
+        .transact_idempotent(id, Consistency::Linearizable, |state| {
+            let node = node::find(state, &request.target, this)?;
+            node::check_version(&node, request.version)?;
+            if edit.drains() {
+                notes = node::left_behind(state, &node);
+            }
+            node::update(state, &node, &edit, &api.members.members())
+        })
+        .await?;
+    let (decided, view) = done.parts();
+    let node = match (decided, view) {
+        (Some(node), view) => {
+            tracing::info!(node = %node.id, availability = %node.spec.availability, role = %node.spec.role, "node updated");
+            view.and_then(|view| view.node(node.id).cloned()).unwrap_or_else(|| Arc::new(node))
+        }
+        (None, Some(view)) => node::find(&view, &request.target, this)?,
+        (None, None) => return Err(ApiError::MadeAndGone("change").into()),
+    };
+    Ok(Response::new(wire::UpdateNodeResponse { node: Some((&*node).into()), notes }))
+}
+
+pub(in crate::api) async fn remove(
+    api: &ControlService,
+    request: Request<wire::RemoveNodeRequest>,
+) -> Answer<wire::RemoveNodeResponse> {
+    let request = request.into_inner();
+    let this = api.members.this_node();
+    let id = RequestId::read(&request.request_id)?.command("remove node");
+    let mut lost = Vec::new();
+    let remove = |state: &State| {
+        let node = node::find(state, &request.target, this)?;
+        lost = volumes::without_node(state, node.id).lost;
+        let members = api.members.members();
+        if request.revoke {
+            request_context::set_summary(format!("revoked node {}", node.description.hostname));
+            return node::revoke(state, &node, this, &members);
+        }
+        node::remove(state, &node, request.force, &members)
+    };
+    let removed = api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
+    Ok(Response::new(wire::RemoveNodeResponse {
+        node_id: removed_id(removed, "node", &request.target),
+        lost_volumes: lost,
+    }))
+}

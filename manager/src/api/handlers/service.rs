@@ -1,0 +1,253 @@
+//! Handles the RPCs that create, list, update, roll back, stop, start and remove services.
+
+use crate::api::blocking::block_in_place_if_large;
+use crate::api::control_service::{Answer, ControlService, removed_id};
+use crate::api::error::ApiError;
+use crate::api::idempotency::RequestId;
+use crate::api::{applied_endpoints, http_routes, lookup, service, taken_names};
+use crate::propose::retry::Consistency;
+use crate::request_context;
+use crate::request_context::Scope;
+use crate::store::State;
+use crate::users::caller_role;
+use std::sync::Arc;
+use tonic::{Request, Response};
+use weft_proto::object::Service;
+use weft_proto::{CommandId, Name, ServiceId, wire};
+
+/// Creates a service.
+pub(in crate::api) async fn create(
+    api: &ControlService,
+    request: Request<wire::CreateServiceRequest>,
+) -> Answer<wire::CreateServiceResponse> {
+    create_as(api, request.into_inner(), false).await
+}
+
+/// Creates a service without tasks.
+pub(in crate::api) async fn create_stopped(
+    api: &ControlService,
+    request: Request<wire::CreateServiceRequest>,
+) -> Answer<wire::CreateServiceResponse> {
+    create_as(api, request.into_inner(), true).await
+}
+
+async fn create_as(
+    api: &ControlService,
+    request: wire::CreateServiceRequest,
+    stopped: bool,
+) -> Answer<wire::CreateServiceResponse> {
+    let name = RequestId::read(&request.request_id)?;
+    let spec = request.spec.ok_or(ApiError::Incomplete("service spec"))?;
+    let spec = api.with_digest(spec, None).await;
+    let call = "create service";
+    let id = ServiceId::from_entropy(name.object(call, || api.bits()));
+    let scope = Scope::current();
+    let create = |state: &State| match stopped {
+        true => service::create_stopped(state, &scope, id, &spec),
+        false => service::create(state, &scope, id, &spec),
+    };
+    let done = api.transact_idempotent(name.command(call), Consistency::Local, create).await?;
+    let (decided, view) = done.parts();
+    if let Some(service) = &decided {
+        tracing::info!(%id, name = %service.spec.name, "service created");
+    }
+    let service = view
+        .as_ref()
+        .and_then(|view| view.service(id).cloned())
+        .or(decided.map(Arc::new))
+        .ok_or(ApiError::MadeAndGone("service"))?;
+    let warnings = view.map(|view| warnings(&view, &scope, &service));
+    Ok(Response::new(wire::CreateServiceResponse {
+        service: Some((&*service).into()),
+        warnings: warnings.unwrap_or_default(),
+    }))
+}
+
+pub(in crate::api) async fn list(
+    api: &ControlService,
+    request: Request<wire::ListServicesRequest>,
+) -> Answer<wire::ListServicesResponse> {
+    let request = request.into_inner();
+    let view = api.read(request.read).await?;
+    let scope = Scope::current();
+    let list = || service::listings(&view, &scope, &request.target);
+    let services = match request.target.as_str() {
+        "" => block_in_place_if_large(&view, list)?,
+        _ => list()?,
+    };
+    let certificates = match request.target.as_str() {
+        "" => http_routes::ordered(&view, &scope),
+        _ => Vec::new(),
+    };
+    Ok(Response::new(wire::ListServicesResponse {
+        services,
+        certificates,
+        shown: api.shown(&view),
+        role: wire::UserRole::from(caller_role()).into(),
+        stack: scope.only().map(Name::to_string).unwrap_or_default(),
+    }))
+}
+
+/// Updates a service.
+pub(in crate::api) async fn update(
+    api: &ControlService,
+    request: Request<wire::UpdateServiceRequest>,
+) -> Answer<wire::UpdateServiceResponse> {
+    let request = request.into_inner();
+    let id = RequestId::read(&request.request_id)?.command("update service");
+    let spec = request.spec.ok_or(ApiError::Incomplete("service spec"))?;
+    let (target, version) = (&*request.target, request.version);
+    let kept = Some(target).filter(|_| !request.resolve_image);
+    let spec = api.with_digest(spec, kept).await;
+    let consistency = api.consistency_for(target);
+    let scope = Scope::current();
+    let update = |state: &State| service::update(state, &scope, target, version, &spec);
+    let (decided, view) = api.transact_idempotent(id, consistency, update).await?.parts();
+    let service = match (decided, &view) {
+        (Some(service), view) => {
+            // The audit log has the change; a line per update would flood this log.
+            tracing::debug!(id = %service.id, name = %service.spec.name, "service updated");
+            view.as_ref()
+                .and_then(|view| view.service(service.id).cloned())
+                .unwrap_or_else(|| Arc::new(service))
+        }
+        (None, Some(view)) => lookup::service(view, &scope, target)?,
+        (None, None) => return Err(ApiError::MadeAndGone("change").into()),
+    };
+    let mut warnings = view.map(|view| warnings(&view, &scope, &service)).unwrap_or_default();
+    warnings.extend(service::stopped_warning(&service));
+    let moving = match request.rebalance {
+        true => rebalance(api, &service).await?,
+        false => 0,
+    };
+    Ok(Response::new(wire::UpdateServiceResponse {
+        service: Some((&*service).into()),
+        moving: u32::try_from(moving).unwrap_or(u32::MAX),
+        warnings,
+    }))
+}
+
+/// Rebalances the tasks of a service: marks those as moving that the scheduler would place
+/// elsewhere today, unless an update replaces them anyway. Returns how many move, including
+/// those marked before. This may take several transactions; after a failure the same request
+/// continues.
+async fn rebalance(api: &ControlService, service: &Service) -> Result<usize, ApiError> {
+    let view = api.view().await?;
+    let misplaced = service::misplaced(&view, service.id, api.now());
+    let more: usize = misplaced.iter().map(Vec::len).sum();
+    let name = &service.spec.name;
+    request_context::set_summary(format!("rebalanced service {name}: {more} tasks move"));
+    for tasks in &misplaced {
+        let decide = |state: &State| Ok(service::rebalance(state, tasks));
+        api.transact(decide).await?;
+    }
+    let moving = view.tasks_of_service(service.id);
+    Ok(more + moving.filter(|task| task.moving && task.is_wanted()).count())
+}
+
+/// Lists the nodes that do not send to all of a service's tasks yet.
+pub(in crate::api) async fn programmed(
+    api: &ControlService,
+    request: Request<wire::GetProgrammedRequest>,
+) -> Answer<wire::GetProgrammedResponse> {
+    let request = request.into_inner();
+    let view = api.read(request.read).await?;
+    let applied = api.applied().ok_or(ApiError::ProgressUnknown)?;
+    let scope = Scope::current();
+    let mut answer = applied_endpoints::behind(&view, &scope, &request.service, &applied)?;
+    answer.shown = api.shown(&view);
+    Ok(Response::new(answer))
+}
+
+/// Rolls a service back to the spec before its last update.
+pub(in crate::api) async fn rollback(
+    api: &ControlService,
+    request: Request<wire::RollbackServiceRequest>,
+) -> Answer<wire::RollbackServiceResponse> {
+    let request = request.into_inner();
+    let id = RequestId::read(&request.request_id)?.command("roll back service");
+    let (target, version) = (&*request.target, request.version);
+    let consistency = api.consistency_for(target);
+    let scope = Scope::current();
+    let rollback = |state: &State| service::rollback(state, &scope, target, version);
+    let (decided, view) = api.transact_idempotent(id, consistency, rollback).await?.parts();
+    let service = match (decided, view) {
+        (Some(service), view) => {
+            tracing::info!(id = %service.id, name = %service.spec.name, "service rolled back");
+            view.and_then(|view| view.service(service.id).cloned())
+                .unwrap_or_else(|| Arc::new(service))
+        }
+        (None, Some(view)) => lookup::service(&view, &scope, target)?,
+        (None, None) => return Err(ApiError::MadeAndGone("change").into()),
+    };
+    Ok(Response::new(wire::RollbackServiceResponse { service: Some((&*service).into()) }))
+}
+
+/// Stops a service.
+pub(in crate::api) async fn stop(
+    api: &ControlService,
+    request: Request<wire::StopServiceRequest>,
+) -> Answer<wire::StopServiceResponse> {
+    let wire::StopServiceRequest { target, request_id } = request.into_inner();
+    let id = RequestId::read(&request_id)?.command("stop service");
+    let service = Some(set_stopped(api, &target, id, true).await?);
+    Ok(Response::new(wire::StopServiceResponse { service }))
+}
+
+/// Starts a stopped service.
+pub(in crate::api) async fn start(
+    api: &ControlService,
+    request: Request<wire::StartServiceRequest>,
+) -> Answer<wire::StartServiceResponse> {
+    let wire::StartServiceRequest { target, request_id } = request.into_inner();
+    let id = RequestId::read(&request_id)?.command("start service");
+    let service = Some(set_stopped(api, &target, id, false).await?);
+    Ok(Response::new(wire::StartServiceResponse { service }))
+}
+
+async fn set_stopped(
+    api: &ControlService,
+    target: &str,
+    id: Option<CommandId>,
+    stop: bool,
+) -> Result<wire::Service, ApiError> {
+    let scope = Scope::current();
+    let switch = |state: &State| service::switch(state, &scope, target, stop);
+    let (decided, view) =
+        api.transact_idempotent(id, Consistency::Linearizable, switch).await?.parts();
+    let id = decided.as_ref().map(|service| service.id);
+    let stored = match (view, id) {
+        (Some(view), Some(id)) => view.service(id).cloned(),
+        (Some(view), None) => Some(lookup::service(&view, &scope, target)?),
+        (None, _) => None,
+    };
+    let service = stored.or(decided.map(Arc::new)).ok_or(ApiError::MadeAndGone("change"))?;
+    Ok((&*service).into())
+}
+
+/// Removes a service and its tasks.
+pub(in crate::api) async fn remove(
+    api: &ControlService,
+    request: Request<wire::RemoveServiceRequest>,
+) -> Answer<wire::RemoveServiceResponse> {
+    let wire::RemoveServiceRequest { target, request_id } = request.into_inner();
+    let id = RequestId::read(&request_id)?.command("remove service");
+    let scope = Scope::current();
+    let remove = |state: &State| service::remove(state, &scope, &target);
+    let removed = api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
+    Ok(Response::new(wire::RemoveServiceResponse {
+        service_id: removed_id(removed, "service", &target),
+    }))
+}
+
+/// Returns what the user should know about what the last change of a service may have changed.
+fn warnings(state: &State, scope: &Scope, service: &Service) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if taken_names::may_have_changed(service) {
+        warnings.extend(taken_names::warnings(state, scope, service));
+    }
+    if http_routes::may_have_changed(service) {
+        warnings.extend(http_routes::warnings(state, scope, service));
+    }
+    warnings
+}

@@ -1,0 +1,121 @@
+//! Handles the RPCs for join tokens and for approving pending nodes.
+
+use crate::api::control_service::{Answer, ControlService};
+use crate::api::error::ApiError;
+use crate::api::idempotency::RequestId;
+use crate::api::to_api::token_to_api;
+use crate::api::{cluster, token};
+use crate::managers::manager_addrs;
+use crate::propose::retry::Consistency;
+use crate::request_context;
+use crate::store::State;
+use tonic::{Request, Response};
+use weft_pki::TokenSecret;
+use weft_proto::convert::ConvertError;
+use weft_proto::{Role, wire};
+
+/// Returns the standing join token of a role, after rotating it if the request says so.
+pub(in crate::api) async fn get(
+    api: &ControlService,
+    request: Request<wire::GetJoinTokenRequest>,
+) -> Answer<wire::GetJoinTokenResponse> {
+    let request = request.into_inner();
+    let role = role(request.role)?;
+    let view = if request.rotate {
+        let secret = TokenSecret::random().map_err(ApiError::Token)?;
+        let id = RequestId::read(&request.request_id)?.command("rotate token");
+        let rotate = |state: &State| {
+            request_context::set_summary(format!("rotated the {role} token"));
+            cluster::rotate_token(state, role, &secret)
+        };
+        let (rotated, view) =
+            api.transact_idempotent(id, Consistency::Linearizable, rotate).await?.parts();
+        if rotated.is_some() {
+            tracing::info!(%role, "join token rotated");
+        }
+        view
+    } else {
+        None
+    };
+    let view = match view {
+        Some(view) => view,
+        None => api.view().await?,
+    };
+    Ok(Response::new(wire::GetJoinTokenResponse {
+        token: cluster::token(&view, role)?,
+        manager_addrs: manager_addrs(&view).iter().map(ToString::to_string).collect(),
+    }))
+}
+
+/// Creates a join token with limits of its own.
+pub(in crate::api) async fn create(
+    api: &ControlService,
+    request: Request<wire::CreateJoinTokenRequest>,
+) -> Answer<wire::CreateJoinTokenResponse> {
+    let request = request.into_inner();
+    let order = token::TokenRequest::read(role(request.role)?, request)?;
+    let secret = TokenSecret::random().map_err(ApiError::Token)?;
+    let now = api.now();
+    let create = |state: &State| token::create(state, &order, &secret, now);
+    let done = api.transact(create).await?;
+    let made = done.outcome;
+    tracing::info!(token = %made.token.id, role = %made.token.role, name = made.token.name, "join token created");
+    let view = match done.view {
+        Some(view) => view,
+        None => api.view().await?,
+    };
+    let stored = view.join_token(made.token.id);
+    Ok(Response::new(wire::CreateJoinTokenResponse {
+        token: made.text,
+        made: Some(token_to_api(stored.map_or(&made.token, |token| &**token))),
+        manager_addrs: manager_addrs(&view).iter().map(ToString::to_string).collect(),
+    }))
+}
+
+/// Lists join tokens without their secrets.
+pub(in crate::api) async fn list(
+    api: &ControlService,
+    _: Request<wire::ListJoinTokensRequest>,
+) -> Answer<wire::ListJoinTokensResponse> {
+    let tokens = token::list(&*api.view().await?);
+    Ok(Response::new(wire::ListJoinTokensResponse {
+        tokens: tokens.iter().map(|token| token_to_api(token)).collect(),
+        now_ms: api.now().as_millis(),
+    }))
+}
+
+/// Revokes a join token.
+pub(in crate::api) async fn remove(
+    api: &ControlService,
+    request: Request<wire::RemoveJoinTokenRequest>,
+) -> Answer<wire::RemoveJoinTokenResponse> {
+    let target = request.into_inner().target;
+    let remove = |state: &State| token::remove(state, &target);
+    let id = api.transact(remove).await?.outcome;
+    tracing::info!(token = %id, "join token removed");
+    Ok(Response::new(wire::RemoveJoinTokenResponse { id: id.to_string() }))
+}
+
+/// Accepts or rejects a waiting node.
+pub(in crate::api) async fn decide_node(
+    api: &ControlService,
+    request: Request<wire::DecideNodeRequest>,
+) -> Answer<wire::DecideNodeResponse> {
+    let wire::DecideNodeRequest { target, accept } = request.into_inner();
+    let now = api.now();
+    let decide = |state: &State| {
+        let decision = token::decide(state, &target, accept, now)?;
+        let word = if accept { "accepted" } else { "rejected" };
+        request_context::set_summary(format!("{word} node {}", decision.outcome.hostname));
+        Ok(decision)
+    };
+    let token::DecidedNode { id, hostname, role, token } = api.transact(decide).await?.outcome;
+    tracing::info!(node = %id, hostname, %role, %token, accept, "approval of a waiting node decided");
+    Ok(Response::new(wire::DecideNodeResponse { node_id: id.to_string(), hostname }))
+}
+
+fn role(number: i32) -> Result<Role, ApiError> {
+    let role = wire::NodeRole::try_from(number).unwrap_or_default();
+    let role = Role::try_from(role).map_err(|error: ConvertError| error.within("role"))?;
+    Ok(role)
+}

@@ -1,0 +1,59 @@
+//! Handles the RPCs that create, list, update, remove and renew users.
+
+use crate::api::control_service::{Answer, ControlService};
+use crate::api::idempotency::RequestId;
+use crate::users::UserService;
+use tonic::{Request, Response, Status};
+use weft_pki::peer_of;
+use weft_proto::wire;
+
+pub(in crate::api) async fn create(
+    api: &ControlService,
+    request: Request<wire::CreateUserRequest>,
+) -> Answer<wire::CreateUserResponse> {
+    let request = request.into_inner();
+    let name = RequestId::read(&request.request_id)?;
+    let call = "create user";
+    let named = name.command(call).map(|id| (id, name.object(call, || 0)));
+    Ok(Response::new(api.users()?.create(&request, named).await?))
+}
+
+pub(in crate::api) async fn list(
+    api: &ControlService,
+    request: Request<wire::ListUsersRequest>,
+) -> Answer<wire::ListUsersResponse> {
+    let request = request.into_inner();
+    let stale = request.stale;
+    let view = api.read(Some(wire::ReadOptions { stale, min_revision: 0 })).await?;
+    let users = UserService::list(&view, &request.target)?;
+    Ok(Response::new(wire::ListUsersResponse { users }))
+}
+
+pub(in crate::api) async fn update(
+    api: &ControlService,
+    request: Request<wire::UpdateUserRequest>,
+) -> Answer<wire::UpdateUserResponse> {
+    let request = request.into_inner();
+    let id = RequestId::read(&request.request_id)?.command("update user");
+    Ok(Response::new(api.users()?.update(&request, id).await?))
+}
+
+pub(in crate::api) async fn remove(
+    api: &ControlService,
+    request: Request<wire::RemoveUserRequest>,
+) -> Answer<wire::RemoveUserResponse> {
+    let target = request.into_inner().target;
+    Ok(Response::new(api.users()?.remove(&target).await?))
+}
+
+pub(in crate::api) async fn renew(
+    api: &ControlService,
+    request: Request<wire::RenewUserRequest>,
+) -> Answer<wire::RenewUserResponse> {
+    let caller = peer_of(request.extensions())
+        .and_then(|peer| peer.user)
+        .ok_or_else(|| Status::unauthenticated("only users can renew their certificate"))?;
+    let request = request.into_inner();
+    let answer = api.users()?.renew(&caller, &request.csr_der).await?;
+    Ok(Response::new(answer))
+}

@@ -1,0 +1,76 @@
+//! Handles the RPCs that create, list and remove volumes.
+
+use crate::api::blocking::block_in_place_if_large;
+use crate::api::control_service::{Answer, ControlService};
+use crate::api::error::ApiError;
+use crate::api::idempotency::RequestId;
+use crate::api::volume;
+use crate::propose::retry::Consistency;
+use crate::request_context::Scope;
+use crate::store::State;
+use tonic::{Request, Response};
+use weft_proto::object::Volume;
+use weft_proto::spec::VolumeSpec;
+use weft_proto::{VolumeId, wire};
+
+/// Creates a volume. Without a name it gets its identifier as one.
+pub(in crate::api) async fn create(
+    api: &ControlService,
+    request: Request<wire::CreateVolumeRequest>,
+) -> Answer<wire::CreateVolumeResponse> {
+    let request = request.into_inner();
+    let name = RequestId::read(&request.request_id)?;
+    let call = "create volume";
+    let id = VolumeId::from_entropy(name.object(call, || api.bits()));
+    let mut spec = request.spec.ok_or(ApiError::Incomplete("volume spec"))?;
+    if spec.name.is_empty() {
+        spec.name = id.to_string();
+    }
+    let spec = VolumeSpec::try_from(spec).map_err(ApiError::Field)?;
+    let scope = Scope::current();
+    let create = |state: &State| volume::create(state, &scope, id, &spec);
+    let done =
+        api.transact_idempotent(name.command(call), Consistency::Linearizable, create).await?;
+    let (decided, view) = done.parts();
+    let volume = view
+        .and_then(|view| view.volume(id).map(|found| Volume::clone(found)))
+        .or(decided)
+        .ok_or(ApiError::MadeAndGone("volume"))?;
+    tracing::info!(id = %volume.id, name = %spec.name, "volume created");
+    Ok(Response::new(wire::CreateVolumeResponse { volume: Some((&volume).into()) }))
+}
+
+/// Lists volumes.
+pub(in crate::api) async fn list(
+    api: &ControlService,
+    request: Request<wire::ListVolumesRequest>,
+) -> Answer<wire::ListVolumesResponse> {
+    let request = request.into_inner();
+    let view = api.read(request.read).await?;
+    let scope = Scope::current();
+    let list = || volume::list(&view, &scope, &request.target);
+    Ok(Response::new(wire::ListVolumesResponse {
+        volumes: block_in_place_if_large(&view, list)?,
+        shown: api.shown(&view),
+    }))
+}
+
+/// Removes a volume with its data.
+pub(in crate::api) async fn remove(
+    api: &ControlService,
+    request: Request<wire::RemoveVolumeRequest>,
+) -> Answer<wire::RemoveVolumeResponse> {
+    let wire::RemoveVolumeRequest { target, force, request_id } = request.into_inner();
+    let id = RequestId::read(&request_id)?.command("remove volume");
+    let scope = Scope::current();
+    let remove = |state: &State| volume::remove(state, &scope, &target, force);
+    let removed = api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
+    // When an earlier attempt removed it, only the caller's own word for it is left.
+    let removed = removed.parts().0;
+    let (id, name, notes) = match removed {
+        Some(removed) => (removed.id.to_string(), removed.name, removed.notes),
+        None => (String::new(), target, Vec::new()),
+    };
+    tracing::info!(id, name, force, "volume removed");
+    Ok(Response::new(wire::RemoveVolumeResponse { volume_id: id, name, notes }))
+}

@@ -1,0 +1,16 @@
+//! Handles the RPC that streams changes of the state.
+
+use crate::api::control_service::{Answer, ControlService};
+use crate::api::watch;
+use futures::StreamExt;
+use futures::stream::BoxStream;
+use tonic::{Request, Response, Status};
+use weft_proto::wire;
+
+pub(in crate::api) async fn events(
+    api: &ControlService,
+    request: Request<wire::WatchRequest>,
+) -> Answer<BoxStream<'static, Result<wire::WatchEvent, Status>>> {
+    let events = watch::events(&api.replica, api.proposer.clone(), request.get_ref())?;
+    Ok(Response::new(events.boxed()))
+}
