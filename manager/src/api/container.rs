@@ -2,10 +2,10 @@
 //! them. Pure.
 
 use crate::api::error::ApiError;
+use crate::api::feature_gate;
 use crate::request_context::Scope;
 use crate::store::State;
 use weft_proto::Name;
-use weft_proto::object::Feature;
 use weft_proto::spec::{MountSource, TaskSpec};
 
 /// The one security option that takes rights away.
@@ -18,13 +18,7 @@ pub(super) fn check(
     spec: &TaskSpec,
     old: Option<&TaskSpec>,
 ) -> Result<(), ApiError> {
-    if spec.needs_task_options() {
-        // A manager of the first release would drop these fields from the state.
-        let known = Feature::TaskOptions;
-        if let Some(older) = state.manager_without(known) {
-            return Err(ApiError::older_manager(older, known));
-        }
-    }
+    feature_gate::check_task_options(state, spec)?;
     // Who only scales or restarts a service does not choose what its tasks may do.
     let restarted = |old: &TaskSpec| TaskSpec { force_update: spec.force_update, ..old.clone() };
     let changed = old.is_none_or(|old| restarted(old) != *spec);

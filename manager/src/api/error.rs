@@ -14,7 +14,7 @@ use std::time::Duration;
 use tonic::Status;
 use weft_pki::rotation::RotationError;
 use weft_proto::convert::{ConvertError, MAX_SPEC_BYTES};
-use weft_proto::object::{Feature, Node, NodeState};
+use weft_proto::object::NodeState;
 use weft_proto::spec::{Constraint, Protocol};
 use weft_proto::{Name, NetworkId};
 
@@ -220,17 +220,6 @@ pub(super) enum ApiError {
 
 fn shown(ttl: Duration) -> String {
     format!("{} s", ttl.as_secs_f64())
-}
-
-impl ApiError {
-    /// Says that a manager, or a node that is to become one, does not know a feature.
-    pub(super) fn older_manager(node: &Node, feature: Feature) -> Self {
-        ApiError::OlderManager {
-            node: node.description.hostname.clone(),
-            version: node.description.version.clone(),
-            what: feature.plain_words(),
-        }
-    }
 }
 
 impl From<ApiError> for Status {

@@ -3,7 +3,7 @@
 use crate::allocator::{choose_subnet, choose_subnet6, choose_vni};
 use crate::api::error::ApiError;
 use crate::api::lookup::check_stack;
-use crate::api::{lookup, new_names};
+use crate::api::{feature_gate, lookup};
 use crate::orchestrator::lost_with;
 use crate::propose::retry::Decision;
 use crate::request_context::Scope;
@@ -27,7 +27,7 @@ pub(super) fn create(
     if let Some(made) = state.network(id) {
         return Ok(Decision { changes: Vec::new(), outcome: Network::clone(made) });
     }
-    new_names::check_network(state, spec)?;
+    feature_gate::check_network(state, spec)?;
     let taken = state.holder(&Claim::NetworkName(spec.name.folded()));
     if let Some(ObjectKey::Network(other)) = taken {
         // As the other one is spelled: it may differ in case.

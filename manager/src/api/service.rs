@@ -4,7 +4,7 @@ use crate::allocator::{GivenPorts, Vips, check_host_ports, choose_ports, choose_
 use crate::api::error::ApiError;
 use crate::api::lookup::check_stack;
 use crate::api::{
-    container, feasible, files, http_routes, image, lookup, mode, new_names, port, size,
+    container, feasible, feature_gate, files, http_routes, image, lookup, mode, port, size,
 };
 use crate::orchestrator::Count;
 use crate::propose::chunk::chunks;
@@ -15,7 +15,7 @@ use crate::{orchestrator, scheduler};
 use std::sync::Arc;
 use weft_proto::command::{Change, Precondition};
 use weft_proto::convert::resolve_networks;
-use weft_proto::object::{Feature, Meta, ObjectKey, Service, Task};
+use weft_proto::object::{Meta, ObjectKey, Service, Task};
 use weft_proto::spec::{HOST_NETWORK, NetworkRef, STACK_LABEL, ServiceSpec};
 use weft_proto::time::Timestamp;
 use weft_proto::{ServiceId, wire};
@@ -38,7 +38,7 @@ pub(super) fn create_stopped(
     id: ServiceId,
     spec: &wire::ServiceSpec,
 ) -> Result<Decision<Service>, ApiError> {
-    check_stopping(state)?;
+    feature_gate::check_stopped_services(state)?;
     create_as(state, scope, id, spec, true)
 }
 
@@ -151,7 +151,7 @@ pub(super) fn switch(
     stop: bool,
 ) -> Result<Decision<Service>, ApiError> {
     if stop {
-        check_stopping(state)?;
+        feature_gate::check_stopped_services(state)?;
     }
     let old = lookup::service(state, scope, target)?;
     let service = match stop {
@@ -163,15 +163,6 @@ pub(super) fn switch(
         false => vec![Change::update(service.clone())],
     };
     Ok(Decision { changes, outcome: service })
-}
-
-/// Refuses stopped services while a manager of an earlier release would start them.
-fn check_stopping(state: &State) -> Result<(), ApiError> {
-    let known = Feature::StoppedServices;
-    match state.manager_without(known) {
-        None => Ok(()),
-        Some(older) => Err(ApiError::older_manager(older, known)),
-    }
 }
 
 /// Says that a service is stopped, to somebody who changes it.
@@ -281,7 +272,7 @@ fn read(state: &State, scope: &Scope, spec: &wire::ServiceSpec) -> Result<Servic
         network.map(|network| network.id)
     })?;
     check_stack(scope, "service", &spec.labels)?;
-    new_names::check_service(state, &spec)?;
+    feature_gate::check_service(state, &spec)?;
     port::check(state, &spec.ports, &spec.task.host_ports)?;
     mode::check(&spec)?;
     files::resolve_placeholders(state, &mut spec, None)?;

@@ -1,8 +1,8 @@
 //! Creates, lists and removes volumes.
 
 use crate::api::error::ApiError;
-use crate::api::lookup;
 use crate::api::lookup::check_stack;
+use crate::api::{feature_gate, lookup};
 use crate::propose::retry::Decision;
 use crate::request_context::Scope;
 use crate::store::State;
@@ -10,7 +10,7 @@ use crate::volumes;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use weft_proto::command::Change;
-use weft_proto::object::{Feature, Meta, Node, NodeState, Volume};
+use weft_proto::object::{Meta, Node, NodeState, Volume};
 use weft_proto::spec::VolumeSpec;
 use weft_proto::{NodeId, VolumeId, wire};
 
@@ -24,7 +24,7 @@ pub(super) fn create(
 ) -> Result<Decision<Volume>, ApiError> {
     check_stack(scope, "volume", &spec.labels)?;
     check_reach(scope, spec)?;
-    check_release(state)?;
+    feature_gate::check_volumes(state)?;
     let same = |known: &VolumeSpec| {
         (known.driver(), &known.options) == (spec.driver(), &spec.options)
             && scope.has(&known.labels)
@@ -63,13 +63,6 @@ fn check_reach(scope: &Scope, spec: &VolumeSpec) -> Result<(), ApiError> {
     };
     let stack = stack.clone();
     Err(ApiError::RootOnNode { what, stack })
-}
-
-fn check_release(state: &State) -> Result<(), ApiError> {
-    match state.manager_without(Feature::Volumes) {
-        None => Ok(()),
-        Some(older) => Err(ApiError::older_manager(older, Feature::Volumes)),
-    }
 }
 
 /// Lists one volume, or all of them by name when `target` is empty, with their nodes and users.
@@ -119,7 +112,7 @@ pub(super) fn remove(
     target: &str,
     force: bool,
 ) -> Result<Decision<Removed>, ApiError> {
-    check_release(state)?;
+    feature_gate::check_volumes(state)?;
     let volume = lookup::volume(state, scope, target)?;
     let name = &volume.spec.name;
     let users: BTreeSet<String> =
@@ -140,7 +133,7 @@ pub(super) fn remove(
         rest.copies.remove(id);
         if let Some(node) = node {
             notes.extend(fate(&volume, node));
-            if node.description.features.contains(&Feature::Volumes) {
+            if feature_gate::deletes_volumes(node) {
                 let mut node = Node::clone(node);
                 node.volume_removals.insert(volume.id, name.clone());
                 changes.push(Change::update(node));
@@ -172,10 +165,10 @@ fn runs_with(state: &State, node: &Node, name: &str) -> bool {
 fn fate(volume: &Volume, node: &Node) -> Option<String> {
     let (name, host) = (&volume.spec.name, &node.description.hostname);
     let answers = node.status.state == NodeState::Ready && !node.is_away();
-    let release = node.description.features.contains(&Feature::Volumes);
+    let deletes = feature_gate::deletes_volumes(node);
     match (volume.is_kept_by_node(), answers) {
         (false, _) => None,
-        (true, _) if !release => {
+        (true, _) if !deletes => {
             Some(format!("{name}: {host} runs an older release, so delete the data there by hand"))
         }
         (true, true) => Some(format!("{name}: its data on {host} is deleted")),

@@ -2,12 +2,12 @@
 
 use crate::api::error::ApiError;
 use crate::api::logs::{better_error, find_task};
-use crate::api::{lookup, task};
+use crate::api::{feature_gate, lookup, task};
 use crate::request_context::Scope;
 use crate::store::State;
 use std::sync::Arc;
 use weft_proto::NodeId;
-use weft_proto::object::{Feature, NodeState, Task};
+use weft_proto::object::{NodeState, Task};
 use weft_proto::task_state::TaskState;
 
 fn runs(task: &Task) -> bool {
@@ -70,20 +70,8 @@ pub(super) fn check_node(state: &State, task: &Task) -> Result<NodeId, ApiError>
         .node
         .and_then(|node| state.node(node))
         .ok_or_else(|| ApiError::NotRunning(format!("the node of {} was removed", task.name())))?;
-    if node.description.features.contains(&Feature::Access) {
-        return Ok(node.id);
-    }
-    // An older manager does not write down what its agents can do, so it may be the only older one.
-    let (what, older) = match state.manager_without(Feature::Access) {
-        Some(manager) => ("manager", manager),
-        None => ("its node", node),
-    };
-    Err(ApiError::NotRunning(format!(
-        "{} cannot be reached: {what} {} runs an older release, which does not know such requests: \
-         upgrade it",
-        task.name(),
-        older.description.hostname
-    )))
+    feature_gate::check_access(state, task, node)?;
+    Ok(node.id)
 }
 
 #[cfg(test)]

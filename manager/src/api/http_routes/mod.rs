@@ -12,7 +12,7 @@ use crate::request_context::Scope;
 use crate::store::{ServiceRoutes, State};
 use std::collections::BTreeSet;
 use tonic::Status;
-use weft_proto::object::{Feature, RoutesChange, Service};
+use weft_proto::object::{RoutesChange, Service};
 use weft_proto::spec::ServiceSpec;
 use weft_proto::{ServiceId, wire};
 use weft_routes::{Certificate, Conflict, Problem, Reading, Route};
@@ -87,8 +87,8 @@ pub(super) fn check(
     {
         return Err(RouteError::Taken(text));
     }
-    let able = state.manager_without(Feature::HttpRouting).is_none();
-    Ok(able.then(|| RoutesChange::Checked(state.revision())))
+    let supported = feature_gate::manager_without_routing(state).is_none();
+    Ok(supported.then(|| RoutesChange::Checked(state.revision())))
 }
 
 fn check_labels(reading: &Reading, stored: &[&Reading]) -> Result<(), RouteError> {

@@ -2,11 +2,11 @@
 
 use crate::api::error::ApiError;
 use crate::api::http_routes::warnings::publisher;
-use crate::api::port;
+use crate::api::{feature_gate, port};
 use crate::store::State;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
-use weft_proto::object::{Feature, HttpSettings};
+use weft_proto::object::HttpSettings;
 use weft_proto::{Name, wire};
 
 /// Says why a setting is refused.
@@ -37,9 +37,7 @@ pub(in crate::api) fn read(
     if new == *old {
         return Ok(new);
     }
-    if let Some(manager) = state.manager_without(Feature::HttpRouting) {
-        return Err(ApiError::older_manager(manager, Feature::HttpRouting));
-    }
+    feature_gate::check_http_settings(state)?;
     for port in [new.port, new.tls_port] {
         if [old.port, old.tls_port].contains(&port) {
             continue;

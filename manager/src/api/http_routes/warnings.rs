@@ -1,12 +1,13 @@
 //! Warns of HTTP routes that are not served, or not as their author thinks.
 
+use crate::api::feature_gate;
 use crate::api::http_routes::{conflict, waits_for_certificate};
 use crate::http_routing;
 use crate::http_routing::{NODE_LABEL, find_secret, named_secrets};
 use crate::request_context::Scope;
 use crate::store::{Claim, ServiceRoutes, State};
 use std::sync::Arc;
-use weft_proto::object::{Feature, ObjectKey, Service};
+use weft_proto::object::{ObjectKey, Service};
 use weft_proto::spec::{Protocol, ServiceSpec};
 
 /// Most warnings about one service.
@@ -103,7 +104,7 @@ fn of_routes(
             });
         }
     }
-    if let Some(older) = state.manager_without(Feature::HttpRouting) {
+    if let Some(older) = feature_gate::manager_without_routing(state) {
         warnings.push(format!(
             "manager {} runs release {}, which tells nodes nothing of HTTP routes: upgrade it",
             older.description.hostname, older.description.version

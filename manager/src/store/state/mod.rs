@@ -2,12 +2,12 @@
 //! versions.
 
 mod change;
-mod newer;
+mod required_features;
 mod service_routes;
 mod snapshot;
 mod tombstones;
 
-pub use newer::{address_constraint, new_name_of_network, new_name_of_service};
+pub use required_features::{address_constraint, new_name_of_network, new_name_of_service};
 pub use service_routes::ServiceRoutes;
 
 use crate::store::item::Item;

@@ -1,11 +1,14 @@
-//! Refuses names and constraints that nodes of the first release cannot read, while the cluster has
-//! such nodes. In the log of a manager they would look like damage, and an agent would take no
-//! assignments.
+//! Rejects requests that use a feature which some node's release does not support yet.
+//!
+//! During a rolling upgrade, an older manager would drop fields that it does not know. Names and
+//! constraints of a newer form would look like corruption in its log, and would make an older agent
+//! reject its assignments. [`State::lacked_by`] is the reverse check, for nodes that join.
 
 use crate::api::error::ApiError;
 use crate::store::{State, address_constraint, new_name_of_network, new_name_of_service};
-use weft_proto::object::Feature;
-use weft_proto::spec::{NetworkSpec, ServiceSpec};
+use std::sync::Arc;
+use weft_proto::object::{Feature, Node, Task};
+use weft_proto::spec::{NetworkSpec, ServiceSpec, TaskSpec};
 
 /// Checks the names and constraints in the spec of a service.
 pub(super) fn check_service(state: &State, spec: &ServiceSpec) -> Result<(), ApiError> {
@@ -26,21 +29,84 @@ pub(super) fn check_service(state: &State, spec: &ServiceSpec) -> Result<(), Api
             node: node.description.hostname.clone(),
         });
     }
-    check(state, new_name_of_service(spec))
+    check_name(state, new_name_of_service(spec))
 }
 
 /// Checks the names in the spec of a network.
 pub(super) fn check_network(state: &State, spec: &NetworkSpec) -> Result<(), ApiError> {
-    check(state, new_name_of_network(spec))
+    check_name(state, new_name_of_network(spec))
 }
 
-fn check(state: &State, name: Option<&str>) -> Result<(), ApiError> {
+fn check_name(state: &State, name: Option<&str>) -> Result<(), ApiError> {
     match (name, state.node_without(Feature::Names)) {
         (Some(name), Some(node)) => Err(ApiError::NameTooNew {
             name: name.to_owned(),
             node: node.description.hostname.clone(),
         }),
         _ => Ok(()),
+    }
+}
+
+/// Rejects images, mounts and container options while a manager would drop them from the state.
+pub(super) fn check_task_options(state: &State, spec: &TaskSpec) -> Result<(), ApiError> {
+    if spec.needs_task_options() {
+        check_managers(state, Feature::TaskOptions)?;
+    }
+    Ok(())
+}
+
+/// Rejects stopped services while an older manager would start them.
+pub(super) fn check_stopped_services(state: &State) -> Result<(), ApiError> {
+    check_managers(state, Feature::StoppedServices)
+}
+
+/// Rejects changes to volumes while a manager does not support them.
+pub(super) fn check_volumes(state: &State) -> Result<(), ApiError> {
+    check_managers(state, Feature::Volumes)
+}
+
+/// Checks whether a node deletes the data of removed volumes.
+pub(super) fn deletes_volumes(node: &Node) -> bool {
+    node.description.features.contains(&Feature::Volumes)
+}
+
+/// Rejects changes to the HTTP routing settings while a manager would drop them.
+pub(super) fn check_http_settings(state: &State) -> Result<(), ApiError> {
+    check_managers(state, Feature::HttpRouting)
+}
+
+/// Returns a manager that does not support HTTP routing.
+pub(super) fn manager_without_routing(state: &State) -> Option<&Arc<Node>> {
+    state.manager_without(Feature::HttpRouting)
+}
+
+/// Checks that the node of a task supports `weft exec`, `weft cp` and `weft forward`.
+pub(super) fn check_access(state: &State, task: &Task, node: &Arc<Node>) -> Result<(), ApiError> {
+    if node.description.features.contains(&Feature::Access) {
+        return Ok(());
+    }
+    // An older manager does not write down what its agents can do, so it may be the only older one.
+    let (what, older) = match state.manager_without(Feature::Access) {
+        Some(manager) => ("manager", manager),
+        None => ("its node", node),
+    };
+    Err(ApiError::NotRunning(format!(
+        "{} cannot be reached: {what} {} runs an older release, which does not know such requests: \
+         upgrade it",
+        task.name(),
+        older.description.hostname
+    )))
+}
+
+/// Checks that every manager, and every node that is being promoted, supports a feature.
+fn check_managers(state: &State, feature: Feature) -> Result<(), ApiError> {
+    match state.manager_without(feature) {
+        None => Ok(()),
+        Some(older) => Err(ApiError::OlderManager {
+            node: older.description.hostname.clone(),
+            version: older.description.version.clone(),
+            what: feature.plain_words(),
+        }),
     }
 }
 
