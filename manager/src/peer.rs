@@ -150,9 +150,10 @@ impl Peer for PeerService {
         let revision = request.into_inner().revision;
         let mut locked_at =
             self.locked_at.clone().ok_or_else(|| Status::unimplemented("no keys are locked"))?;
-        match locked_at.wait_for(|at| *at >= revision).await.is_ok() {
-            true => Ok(Response::new(wire::FollowLockResponse {})),
-            false => Err(Status::unavailable("this manager is stopping")),
+        if locked_at.wait_for(|at| *at >= revision).await.is_ok() {
+            Ok(Response::new(wire::FollowLockResponse {}))
+        } else {
+            Err(Status::unavailable("this manager is stopping"))
         }
     }
 

@@ -116,10 +116,7 @@ fn said(problem: &Problem) -> String {
         .flatten()
         .map(String::as_str)
         .collect();
-    let text = match details.is_empty() {
-        true => kind(problem).to_owned(),
-        false => details.join("; "),
-    };
+    let text = if details.is_empty() { kind(problem).to_owned() } else { details.join("; ") };
     text.chars().filter(|c| !c.is_control()).take(SHOWN).collect()
 }
 

@@ -43,11 +43,10 @@ pub(super) fn why_none(state: &State, followed: Followed) -> &'static str {
         Followed::Service(service) => state.tasks_of_service(service).next().is_some(),
         Followed::Task(_) => true,
     };
-    match has_tasks {
-        true => "no task of this service has a node yet",
-        false => {
-            "this service has no tasks: logs are removed with their tasks, when a service is scaled down"
-        }
+    if has_tasks {
+        "no task of this service has a node yet"
+    } else {
+        "this service has no tasks: logs are removed with their tasks, when a service is scaled down"
     }
 }
 

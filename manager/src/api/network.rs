@@ -94,9 +94,10 @@ pub(super) fn remove(
     if let Some((user, remedy)) = user(state, network.id) {
         return Err(ApiError::NetworkUsed { network: network.spec.name.clone(), user, remedy });
     }
-    let change = match holdouts(state, network.id).is_empty() {
-        true => Change::remove(Network::clone(&network)),
-        false => Change::update(network.removed()),
+    let change = if holdouts(state, network.id).is_empty() {
+        Change::remove(Network::clone(&network))
+    } else {
+        Change::update(network.removed())
     };
     Ok(Decision { changes: vec![change], outcome: network.id })
 }

@@ -24,10 +24,7 @@ pub(super) fn relabel(
     check_stack(scope, noun(kind), labels)?;
     let mut object = SecretOrConfig::clone(&old);
     object.spec.labels.clone_from(labels);
-    let changes = match object == *old {
-        true => Vec::new(),
-        false => vec![Change::update(object.clone())],
-    };
+    let changes = if object == *old { Vec::new() } else { vec![Change::update(object.clone())] };
     Ok(Decision { changes, outcome: object })
 }
 

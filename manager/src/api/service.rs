@@ -154,14 +154,8 @@ pub(super) fn switch(
         feature_gate::check_stopped_services(state)?;
     }
     let old = lookup::service(state, scope, target)?;
-    let service = match stop {
-        true => orchestrator::stopped(&old),
-        false => orchestrator::started(&old),
-    };
-    let changes = match service == *old {
-        true => Vec::new(),
-        false => vec![Change::update(service.clone())],
-    };
+    let service = if stop { orchestrator::stopped(&old) } else { orchestrator::started(&old) };
+    let changes = if service == *old { Vec::new() } else { vec![Change::update(service.clone())] };
     Ok(Decision { changes, outcome: service })
 }
 

@@ -85,13 +85,12 @@ fn on_network(
             continue;
         }
         let whose = called(state, scope, &others);
-        warnings.push(match names.get(&alias).is_some_and(|all| all.contains(&service.id)) {
-            true => format!(
+        warnings.push(if names.get(&alias).is_some_and(|all| all.contains(&service.id)) {
+            format!(
                 "alias {alias} belongs to {whose} on network {on} as well: it leads to all of them"
-            ),
-            false => {
-                format!("alias {alias} has no effect on network {on}: it is the name of {whose}")
-            }
+            )
+        } else {
+            format!("alias {alias} has no effect on network {on}: it is the name of {whose}")
         });
     }
     warnings
@@ -140,9 +139,12 @@ fn called(state: &State, scope: &Scope, services: &BTreeSet<ServiceId>) -> Strin
     services
         .iter()
         .filter_map(|id| state.service(*id))
-        .map(|service| match scope.has(&service.spec.labels) {
-            true => format!("service {}", service.spec.name),
-            false => "another service".to_owned(),
+        .map(|service| {
+            if scope.has(&service.spec.labels) {
+                format!("service {}", service.spec.name)
+            } else {
+                "another service".to_owned()
+            }
         })
         .collect::<Vec<_>>()
         .join(" and ")

@@ -182,9 +182,10 @@ mod tests {
         let counts = CallCounts::default();
         let answer = async |request: http::Request<()>| {
             let refused = request.uri().path().ends_with("RemoveNode");
-            Ok::<_, Infallible>(match refused {
-                true => Status::permission_denied("no").into_http::<String>(),
-                false => http::Response::new(String::new()),
+            Ok::<_, Infallible>(if refused {
+                Status::permission_denied("no").into_http::<String>()
+            } else {
+                http::Response::new(String::new())
             })
         };
         let mut service = counts.layer(service_fn(answer));

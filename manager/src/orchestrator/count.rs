@@ -41,10 +41,7 @@ pub fn count(state: &State, service: &Service) -> Count {
             .count(),
         Mode::GlobalJob => job::participants(state, service),
     };
-    let completed = match service.spec.mode.is_job() {
-        true => done.len().min(wanted),
-        false => 0,
-    };
+    let completed = if service.spec.mode.is_job() { done.len().min(wanted) } else { 0 };
     Count { running: number(running), wanted: number(wanted), completed: number(completed) }
 }
 

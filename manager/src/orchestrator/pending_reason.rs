@@ -60,10 +60,8 @@ pub fn pending_reasons(state: &State, service: ServiceId) -> BTreeMap<TaskId, Pe
 /// Returns when the delay after the last replacement of an update is over.
 fn next_turn(service: &Service, tasks: &[SlotTasks]) -> Option<Timestamp> {
     let update = service.update.as_ref().filter(|s| !s.state.has_ended())?;
-    let config = match update.state.is_rollback() {
-        true => service.spec.rollback,
-        false => service.spec.update,
-    };
+    let config =
+        if update.state.is_rollback() { service.spec.rollback } else { service.spec.update };
     let last = tasks
         .iter()
         .filter_map(|tasks| tasks.current.first())

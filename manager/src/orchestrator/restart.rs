@@ -70,10 +70,7 @@ fn attempts(history: &SlotHistory, ended: &Task, policy: &RestartPolicy) -> u32 
 pub(super) fn due(history: &SlotHistory, ended: &Task) -> Option<Timestamp> {
     let policy = &ended.spec.restart;
     let again = wanted(ended) && !attempts_used_up(history, ended, policy);
-    let delay = match lost_with_node(ended) {
-        true => Duration::ZERO,
-        false => policy.delay,
-    };
+    let delay = if lost_with_node(ended) { Duration::ZERO } else { policy.delay };
     again.then(|| ended.status.at.after(delay))
 }
 

@@ -55,10 +55,7 @@ pub fn updated(state: &State, old: &Service, spec: ServiceSpec) -> Service {
         // A user who forces it wants to see a run now.
         let forced = spec.task.force_update != old.spec.task.force_update;
         let next = || JobRun::new(old.run.map_or(1, |run| run.iteration.saturating_add(1)));
-        service.run = match forced {
-            true => Some(next()),
-            false => run_after_change(state, old, &spec),
-        };
+        service.run = if forced { Some(next()) } else { run_after_change(state, old, &spec) };
     }
     let rolls = spec.task != old.spec.task;
     let state = old.update.as_ref().map(|status| status.state);
@@ -84,10 +81,8 @@ pub fn updated(state: &State, old: &Service, spec: ServiceSpec) -> Service {
     } else if rolls {
         service.update = begun(UpdateState::Updating, "");
     } else if let (Some(paused), false) = (paused, only_scaled) {
-        let resumed = match paused.is_rollback() {
-            true => UpdateState::RollingBack,
-            false => UpdateState::Updating,
-        };
+        let resumed =
+            if paused.is_rollback() { UpdateState::RollingBack } else { UpdateState::Updating };
         service.update = begun(resumed, "resumed");
     } else if let (Some(_), true, Some(update)) = (paused, only_scaled, &mut service.update) {
         // Who scales it is not told of the pause as if that were the outcome.
@@ -100,10 +95,7 @@ pub fn updated(state: &State, old: &Service, spec: ServiceSpec) -> Service {
 /// Returns the service with new versions of the secrets and configs it uses, which starts a rolling
 /// update. A job continues its run, and new tasks get the new versions.
 pub fn refreshed(state: &State, old: &Service, spec: ServiceSpec) -> Service {
-    match spec.mode.is_job() {
-        true => Service { spec, ..old.clone() },
-        false => updated(state, old, spec),
-    }
+    if spec.mode.is_job() { Service { spec, ..old.clone() } } else { updated(state, old, spec) }
 }
 
 /// Returns the service with a rollback begun.

@@ -27,9 +27,12 @@ pub fn started(old: &Service) -> Service {
     let waits = old.stopped && old.spec.schedule.is_some();
     Service {
         stopped: false,
-        run: old.run.map(|run| match waits {
-            true => JobRun { closed: true, scheduled: Some(Timestamp::default()), ..run },
-            false => run,
+        run: old.run.map(|run| {
+            if waits {
+                JobRun { closed: true, scheduled: Some(Timestamp::default()), ..run }
+            } else {
+                run
+            }
         }),
         ..old.clone()
     }

@@ -69,10 +69,8 @@ pub(super) fn advance(
     if status.started == Timestamp::default() {
         status.started = builder.now;
     }
-    let config = match status.state.is_rollback() {
-        true => service.spec.rollback,
-        false => service.spec.update,
-    };
+    let config =
+        if status.state.is_rollback() { service.spec.rollback } else { service.spec.update };
     let monitor = UpdateMonitor { service, since: status.started, config };
     let failures: Vec<Option<String>> = slots
         .iter()
@@ -94,9 +92,10 @@ pub(super) fn advance(
         open += usize::from(!monitor.is_settled(builder, slot, tasks, failure.is_some()));
     }
     if open == 0 {
-        status.state = match status.state.is_rollback() {
-            true => UpdateState::RollbackCompleted,
-            false => UpdateState::Completed,
+        status.state = if status.state.is_rollback() {
+            UpdateState::RollbackCompleted
+        } else {
+            UpdateState::Completed
         };
         status.ended = Some(builder.now);
         if !status.state.is_rollback() {
@@ -143,9 +142,10 @@ fn handle_failure(
     }
     let mut service = service.clone();
     service.update = Some(UpdateStatus {
-        state: match status.state.is_rollback() {
-            true => UpdateState::RollbackPaused,
-            false => UpdateState::Paused,
+        state: if status.state.is_rollback() {
+            UpdateState::RollbackPaused
+        } else {
+            UpdateState::Paused
         },
         started: status.started,
         ended: Some(builder.now),

@@ -132,11 +132,8 @@ impl PresenceReporter {
         }
         let drains = self.store.view().leaving().next().is_some();
         let agents = u32::try_from(self.presence.count()).unwrap_or(u32::MAX);
-        sleep(match drains {
-            true => COALESCE,
-            false => COALESCE.max(COALESCE_EACH.saturating_mul(agents)),
-        })
-        .await;
+        sleep(if drains { COALESCE } else { COALESCE.max(COALESCE_EACH.saturating_mul(agents)) })
+            .await;
     }
 
     /// Asks who is up, since no leader says so; `None` when one is elected meanwhile, who must hear

@@ -83,10 +83,7 @@ impl Spread {
         let mut nodes: Vec<NodeId> = self.stay.keys().copied().collect();
         nodes.sort_by_key(|id| Reverse(self.crowd(*id)));
         // With preferences, the best task to move may not be on the fullest node.
-        let worth_trying = match self.wanted.spec.preferences.is_empty() {
-            true => 1,
-            false => nodes.len(),
-        };
+        let worth_trying = if self.wanted.spec.preferences.is_empty() { 1 } else { nodes.len() };
         nodes.into_iter().take(worth_trying).find_map(|node| self.move_from(node))
     }
 

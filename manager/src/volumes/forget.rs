@@ -30,10 +30,7 @@ pub fn without_node(state: &State, node: NodeId) -> Loss {
         rest.copies.remove(&node);
         let kept = volume.is_kept_by_node();
         let last = rest.copies.is_empty();
-        loss.changes.push(match kept && last {
-            true => Change::remove(rest),
-            false => Change::update(rest),
-        });
+        loss.changes.push(if kept && last { Change::remove(rest) } else { Change::update(rest) });
         if !kept {
             continue;
         }

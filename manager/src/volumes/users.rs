@@ -17,9 +17,12 @@ const TASK_ELSEWHERE: &str = "a task outside of your stack";
 /// Returns the users of all volumes by name: services that mount them, in a slot that they have now, and
 /// other tasks that have not ended, like `task db.1`. Services are named if the caller `sees` their labels.
 pub fn users(state: &State, sees: impl Fn(&Labels) -> bool) -> BTreeMap<String, BTreeSet<String>> {
-    let named = |service: &Service| match sees(&service.spec.labels) {
-        true => format!("service {}", service.spec.name),
-        false => SERVICE_ELSEWHERE.to_owned(),
+    let named = |service: &Service| {
+        if sees(&service.spec.labels) {
+            format!("service {}", service.spec.name)
+        } else {
+            SERVICE_ELSEWHERE.to_owned()
+        }
     };
     let mut users: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for service in state.services().filter(|service| mounts(service)) {
@@ -50,9 +53,10 @@ pub fn users(state: &State, sees: impl Fn(&Labels) -> bool) -> BTreeMap<String, 
         let service = state.service(task.service);
         // Nobody knows any more to which stack the task of a removed service belongs.
         let labels = service.map(|service| service.spec.labels.clone());
-        let (service, own) = match sees(&labels.unwrap_or_default()) {
-            true => (format!("service {}", task.service_name), format!("task {}", task.name())),
-            false => (SERVICE_ELSEWHERE.to_owned(), TASK_ELSEWHERE.to_owned()),
+        let (service, own) = if sees(&labels.unwrap_or_default()) {
+            (format!("service {}", task.service_name), format!("task {}", task.name()))
+        } else {
+            (SERVICE_ELSEWHERE.to_owned(), TASK_ELSEWHERE.to_owned())
         };
         for (name, _) in task.volumes(Some(place)) {
             let users = users.entry(name).or_default();

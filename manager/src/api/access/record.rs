@@ -137,10 +137,7 @@ fn command(order: &ExecOrder) -> String {
 /// Quotes a word where a shell would need it, and escapes what could disturb a terminal.
 fn quoted(word: &str) -> String {
     let plain = |c: char| c.is_alphanumeric() || "_./:=@%+,-".contains(c);
-    match !word.is_empty() && word.chars().all(plain) {
-        true => word.to_owned(),
-        false => format!("{word:?}"),
-    }
+    if !word.is_empty() && word.chars().all(plain) { word.to_owned() } else { format!("{word:?}") }
 }
 
 fn time(lasted: Duration) -> String {

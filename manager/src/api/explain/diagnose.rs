@@ -50,10 +50,7 @@ impl Facts<'_> {
             .filter_map(|id| self.state.network(*id))
             .map(|network| network.spec.name.as_str())
             .collect();
-        match names.is_empty() {
-            true => "no network".to_owned(),
-            false => names.join(", "),
-        }
+        if names.is_empty() { "no network".to_owned() } else { names.join(", ") }
     }
 }
 
@@ -215,16 +212,17 @@ fn check_node(facts: &Facts<'_>) -> Option<Finding> {
     let at = trace.applied;
     let says = format!("the kernel of {host} is at revision {at}");
     let newest = latest_revision(facts);
-    Some(match at < newest {
-        false => Finding::ok("node", says),
-        true => Finding::warning(
+    Some(if at < newest {
+        Finding::warning(
             "node",
             format!("{says}, and {} changed at {newest}", facts.target.name()),
             format!(
                 "if this persists, see what its daemon waits for, on {host}: journalctl -u \
                      weft"
             ),
-        ),
+        )
+    } else {
+        Finding::ok("node", says)
     })
 }
 

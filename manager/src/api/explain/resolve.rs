@@ -80,10 +80,7 @@ pub(super) fn resolve(state: &State, scope: &Scope, asking: &Task, name: &str) -
         ResolvedTarget::Task(task) => task::in_scope(state, scope, task),
         ResolvedTarget::Nothing => true,
     };
-    match visible {
-        true => found,
-        false => ResolvedTarget::Nothing,
-    }
+    if visible { found } else { ResolvedTarget::Nothing }
 }
 
 fn by_address(state: &State, addr: IpAddr) -> ResolvedTarget {

@@ -42,9 +42,12 @@ async fn create_as(
     let call = "create service";
     let id = ServiceId::from_entropy(name.object(call, || api.bits()));
     let scope = Scope::current();
-    let create = |state: &State| match stopped {
-        true => service::create_stopped(state, &scope, id, &spec),
-        false => service::create(state, &scope, id, &spec),
+    let create = |state: &State| {
+        if stopped {
+            service::create_stopped(state, &scope, id, &spec)
+        } else {
+            service::create(state, &scope, id, &spec)
+        }
     };
     let done = api.transact_idempotent(name.command(call), Consistency::Local, create).await?;
     let (decided, view) = done.parts();
@@ -116,10 +119,7 @@ pub(in crate::api) async fn update(
     };
     let mut warnings = view.map(|view| warnings(&view, &scope, &service)).unwrap_or_default();
     warnings.extend(service::stopped_warning(&service));
-    let moving = match request.rebalance {
-        true => rebalance(api, &service).await?,
-        false => 0,
-    };
+    let moving = if request.rebalance { rebalance(api, &service).await? } else { 0 };
     Ok(Response::new(wire::UpdateServiceResponse {
         service: Some((&*service).into()),
         moving: u32::try_from(moving).unwrap_or(u32::MAX),

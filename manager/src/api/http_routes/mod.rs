@@ -187,10 +187,8 @@ fn conflict(
 ) -> Option<(Conflict, String)> {
     let others =
         state.routed_services().filter(|(other, _)| other.id != id).map(|(other, routes)| {
-            let name = match scope.has(&other.spec.labels) {
-                true => other.spec.name.as_str(),
-                false => HIDDEN,
-            };
+            let name =
+                if scope.has(&other.spec.labels) { other.spec.name.as_str() } else { HIDDEN };
             (name, routes.read().routes.as_slice())
         });
     let conflict = weft_routes::conflict(routes, others)?;

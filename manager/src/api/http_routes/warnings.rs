@@ -45,9 +45,10 @@ pub(in crate::api) fn warnings(state: &State, scope: &Scope, service: &Service) 
                  answer on it; publish another one, or change theirs with \"weft cluster update\""
             ));
         } else if serves && holder.id != service.id {
-            let whose = match scope.has(&holder.spec.labels) {
-                true => format!("service {}", holder.spec.name),
-                false => "another service".to_owned(),
+            let whose = if scope.has(&holder.spec.labels) {
+                format!("service {}", holder.spec.name)
+            } else {
+                "another service".to_owned()
             };
             warnings.push(format!(
                 "port {port} is published by {whose}: connections to it go there, and not to HTTP \

@@ -209,10 +209,7 @@ impl World {
 
     /// One look of the orchestrator. True when it changed something.
     fn orchestrate(&mut self) -> bool {
-        let changed = match self.everything {
-            true => None,
-            false => Some(self.changed.as_slice()),
-        };
+        let changed = if self.everything { None } else { Some(self.changed.as_slice()) };
         self.orchestrator.sync(&self.state, changed);
         self.changed.clear();
         let ids = &mut self.ids;

@@ -148,9 +148,10 @@ fn check_published(facts: &Facts<'_>) -> Option<Finding> {
         return Some(Finding::problem("published", says, remedy));
     };
     let name = &service.spec.name;
-    let says = match by_hosts {
-        false => format!("{port} leads to port {target} of the tasks of {name}, on every node"),
-        true => format!("{port} leads to port {target} of the task of {name} on the same node"),
+    let says = if by_hosts {
+        format!("{port} leads to port {target} of the task of {name} on the same node")
+    } else {
+        format!("{port} leads to port {target} of the tasks of {name}, on every node")
     };
     let Some(address) = address else {
         return Some(Finding::ok("published", says));
@@ -161,13 +162,14 @@ fn check_published(facts: &Facts<'_>) -> Option<Finding> {
         Some(at) => !address.contains(&at),
         None => address.addr().is_loopback(),
     };
-    Some(match passed_by {
-        false => Finding::ok("published", says),
-        true => Finding::problem(
+    Some(if passed_by {
+        Finding::problem(
             "published",
             says,
             format!("call {} at such an address, or publish the port without one", facts.host()),
-        ),
+        )
+    } else {
+        Finding::ok("published", says)
     })
 }
 
