@@ -1,23 +1,22 @@
-//! How fast the leader decides on tasks, and what a task costs: rounds of the planner on a state
-//! with a thousand nodes, every transaction encoded, decoded and applied as the log does it, but
-//! without disks and other managers. `cargo bench -p weft-manager --bench placing`.
-#![expect(clippy::unwrap_used, reason = "a bench that cannot go on ends")]
-#![expect(clippy::cast_precision_loss, reason = "figures for people")]
+//! Measures scheduling throughput and the cost per task. Runs planner rounds on a state with 1,000
+//! nodes, and encodes, decodes and applies every transaction as the log does, but without disks or
+//! other managers. Run with `cargo bench -p weft-manager --bench placing`.
+#![expect(clippy::unwrap_used, reason = "a benchmark aborts on errors")]
+#![expect(clippy::cast_precision_loss, reason = "the figures are only printed")]
 
-use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use weft_manager::leader::Planner;
 use weft_manager::store::{State, Store};
-use weft_proto::addr::{NodeNumber, Vni};
+use weft_proto::addr::NodeNumber;
 use weft_proto::command::{Change, Command, StoreSnapshot};
 use weft_proto::object::*;
 use weft_proto::spec::*;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
-use weft_proto::{ClusterId, CommandId, NetworkId, NodeId, Role, ServiceId, TaskId, defaults};
+use weft_proto::{CommandId, NetworkId, TaskId, defaults, fixture};
 
 const NODES: u16 = 1_000;
-/// Changes in a transaction, as the leader bounds it.
+/// Maximum changes per transaction, as on the leader.
 const BATCH: usize = 1_000;
 
 struct Bench {
@@ -54,7 +53,7 @@ impl Bench {
         }
     }
 
-    /// Rounds until there is nothing to do.
+    /// Runs planner rounds until there are no more changes.
     fn settle(&mut self) {
         loop {
             let view = self.store.view();
@@ -62,7 +61,7 @@ impl Bench {
             self.seen = Some(view.revision());
             let ids = &mut self.ids;
             let mut new_id = || {
-                // Spread as real identifiers are.
+                // Scatter the IDs like real, random ones.
                 *ids += 1;
                 TaskId::from_entropy(ids.wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835))
             };
@@ -94,7 +93,7 @@ fn main() {
     memory_and_restart();
 }
 
-/// A cluster in which services were made one after the other.
+/// Builds a cluster by creating the services one after another.
 fn create(services: u32, replicas: u32) -> Bench {
     let mut bench = Bench {
         store: Store::default(),
@@ -145,7 +144,8 @@ fn memory_and_restart() {
     assert_eq!(tasks, 100_000);
 }
 
-/// Seconds that this thread was on a processor: others on the machine do not count.
+/// Returns the CPU time of this thread in seconds, so that other load on the machine does not
+/// count.
 fn cpu() -> f64 {
     let text = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap();
     let nanos: f64 = text.split_whitespace().next().unwrap().parse().unwrap();
@@ -163,73 +163,34 @@ fn resident() -> u64 {
 fn cluster() -> Cluster {
     let mut settings = defaults::settings();
     settings.ingress_pool = "100.64.0.0/10".parse().unwrap();
-    Cluster {
-        meta: Meta::default(),
-        id: ClusterId::from_entropy(1),
-        root_certificate: vec![1],
-        root_key: "key".into(),
-        worker_token: "w".into(),
-        manager_token: "m".into(),
-        next_raft_id: 2,
-        unlock_key: None,
-        rotation: None,
-        previous_root: None,
-        settings,
-        keys_wanted: 0,
-    }
+    Cluster { settings, ..fixture::cluster() }
 }
 
 fn network() -> Network {
     Network {
-        meta: Meta::default(),
-        id: NetworkId::from_entropy(1),
-        spec: NetworkSpec::named("net".parse().unwrap()),
-        vni: Vni::try_from(4097).unwrap(),
+        spec: NetworkSpec::named(fixture::name("net")),
         subnet: "10.0.0.0/12".parse().unwrap(),
-        subnet6: None,
+        ..fixture::network(1)
     }
 }
 
 fn node(n: u16) -> Node {
     let [high, low] = n.to_be_bytes();
+    let base = fixture::node(1);
     Node {
-        meta: Meta::default(),
-        id: NodeId::from_entropy(n.into()),
+        id: fixture::node_id(n.into()),
         spec: NodeSpec {
-            role: Role::Worker,
-            availability: Availability::Active,
             labels: Labels::from([("zone".to_owned(), format!("z{}", n % 3))]),
+            ..base.spec
         },
         description: NodeDescription {
             hostname: format!("n{n}"),
-            os: "linux".to_owned(),
-            arch: "x86_64".to_owned(),
-            version: "0.1.0".to_owned(),
             resources: Resources { nano_cpus: 64_000_000_000, memory_bytes: 256 << 30 },
-            runtimes: vec![Runtime::Process],
-            generic: GenericResources::new(),
-            encrypts: false,
-            vip_backend: None,
-            wireguard: None,
-            repairs: 0,
-            ipv6: false,
-            ipv6_addrs: Vec::new(),
-            ipv4_nets: Vec::new(),
-            features: Feature::ALL.into(),
-            volumes: std::collections::BTreeSet::new(),
-            container_engine: String::new(),
-        },
-        status: NodeStatus {
-            state: NodeState::Ready,
-            message: String::new(),
-            since: Timestamp::default(),
+            ..base.description
         },
         number: NodeNumber::try_from(n).unwrap(),
         data_addr: IpAddr::V4(Ipv4Addr::new(192, 168, high, low)),
-        manager: None,
-        certificate: None,
-        tunnel_key: None,
-        volume_removals: std::collections::BTreeMap::new(),
+        ..base
     }
 }
 
@@ -246,27 +207,14 @@ fn service(n: u32, replicas: u32) -> Service {
         preferences: vec!["spread=node.labels.zone".parse().unwrap()],
         ..TaskSpec::of(["nginx", "-g", "daemon off;"])
     };
+    let base = fixture::service(1, replicas);
     Service {
-        meta: Meta::default(),
-        id: ServiceId::from_entropy(u128::from(n) + 1),
+        id: fixture::service_id(u128::from(n) + 1),
         spec: ServiceSpec {
-            name: format!("service-{n}").parse().unwrap(),
-            labels: Labels::new(),
+            name: fixture::name(&format!("service-{n}")),
             task: spec.into(),
-            mode: Mode::Replicated { replicas },
-            update: defaults::UPDATE,
-            rollback: defaults::ROLLBACK,
-            schedule: None,
-            endpoint_mode: EndpointMode::Vip,
-            vip_scheduler: weft_proto::spec::VipScheduler::Rr,
-            ports: Vec::new(),
+            ..base.spec
         },
-        vips: BTreeMap::new(),
-        ports: Vec::new(),
-        previous: None,
-        update: None,
-        run: None,
-        routes: None,
-        stopped: false,
+        ..base
     }
 }

@@ -1,12 +1,13 @@
-//! Opens ways into running tasks (`weft exec`, `weft forward`, `weft cp`), through whichever managers
-//! hold the agents' sessions.
+//! Opens streams into running tasks (`weft exec`, `weft forward`, `weft cp`), through the managers
+//! that hold the agents' sessions.
 //!
-//! An agent is never dialled. It is asked on its session, and answers on a connection of its own, so
-//! that bulk data does not delay assignments and heartbeats. Managers pass frames on unread, except for
-//! [`relay`], which checks that both sides keep to the window of [`weft_proto::access`].
+//! Managers never dial an agent. They send a request on its session, and the agent opens a separate
+//! connection, so that bulk data does not delay assignments and heartbeats. Managers forward frames
+//! without inspecting them, except for [`relay`], which checks that both sides respect the
+//! flow-control window of [`weft_proto::access`].
 //!
 //! ```text
-//! person ══ manager ══ manager with the session ══ agent ── task
+//! client ══ manager ══ manager with the session ══ agent ── task
 //!                                   └── request ──►┘
 //! ```
 
@@ -27,10 +28,10 @@ use tonic::Status;
 use weft_proto::NodeId;
 use weft_proto::wire::AccessFrame;
 
-/// Frames from the other side. Ends or fails when that is gone.
+/// Frames from the peer. The stream ends or fails when the peer disconnects.
 pub type Frames = BoxStream<'static, Result<AccessFrame, Status>>;
 
-/// An open stream to an agent. Dropping it ends what was begun in the task.
+/// An open stream to an agent. Dropping it terminates whatever the stream started in the task.
 pub struct AgentLink {
     /// Frames to the agent.
     pub to_agent: mpsc::Sender<AccessFrame>,
@@ -50,10 +51,10 @@ pub enum NoAccess {
     /// It is not connected to any manager.
     #[error("it holds no session with any manager")]
     NoSession,
-    /// It did not answer.
-    #[error("it does not answer")]
+    /// It did not respond.
+    #[error("it is not responding")]
     Silent,
-    /// It is connected to a manager that does not know such requests.
+    /// It is connected to a manager whose release does not support these requests.
     #[error("its manager runs an older release")]
     OlderManager(NodeId),
 }

@@ -20,21 +20,21 @@ use weft_pki::UserProof;
 use weft_proto::object::UserRole;
 use weft_proto::{Name, NodeId};
 
-/// Looks up the current rights of managers and users.
+/// Looks up the current permissions of managers and users.
 pub trait Directory: Send + Sync {
     /// Checks that a node with a manager certificate is still a manager. An unknown node counts as
     /// one, since this replica may be behind.
     fn is_manager(&self, node: NodeId) -> bool;
 
-    /// Returns the current rights of an authenticated user; `None` when there is no such user, or
-    /// the key is another one.
+    /// Returns the current permissions of an authenticated user; `None` when there is no such user,
+    /// or the key is another one.
     fn grant(&self, user: &UserProof) -> Option<Grant>;
 
-    /// Resolves as soon as the user's rights differ from `grant`.
+    /// Resolves as soon as the user's permissions differ from `grant`.
     fn grant_changed(&self, user: Arc<UserProof>, grant: Grant) -> BoxFuture<'static, ()>;
 }
 
-/// Identifies a caller by what its connection has proven.
+/// Identifies a caller by how its connection was authenticated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Caller {
     /// A local process that can open the daemon's socket.
@@ -97,7 +97,7 @@ pub enum Denied {
         path: String,
         /// The caller.
         caller: Caller,
-        /// Advice for the user; empty, or beginning with a separator.
+        /// Advice for the user; empty, or starting with a separator.
         remedy: &'static str,
     },
     /// There is no such RPC.

@@ -1,6 +1,6 @@
-//! Provides random bits for identifiers, injectable for tests.
+//! Provides random bits for IDs, injectable for tests.
 
-/// Generates random bits for identifiers; different ones at every call.
+/// Generates random bits for IDs; different ones at every call.
 pub trait Entropy: Send + Sync {
     /// Returns 128 random bits.
     fn bits(&self) -> u128;

@@ -38,8 +38,7 @@ pub struct LogQuery {
 }
 
 impl LogQuery {
-    /// Returns how long a line waits for earlier ones of other nodes. A reader who follows the log
-    /// wants it soon.
+    /// Returns how long a line waits for earlier lines from other nodes; shorter when following.
     fn patience(&self) -> Duration {
         Duration::from_millis(if self.follow { 200 } else { 2_000 })
     }
@@ -52,7 +51,7 @@ pub trait LogSource: Send + Sync {
     fn logs(&self, query: LogQuery) -> LogLines;
 }
 
-/// A line that is not from a task, and says what could not be read.
+/// Builds a notice line that explains what could not be read.
 fn note(node: impl ToString, text: String) -> wire::LogLine {
     wire::LogLine { node_id: node.to_string(), note: text, ..wire::LogLine::default() }
 }

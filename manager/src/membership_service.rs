@@ -1,4 +1,4 @@
-//! Implements `weft.v1.Membership`: nodes leave the cluster, ask for their role, and announce their
+//! Implements `weft.v1.Membership`: nodes leave the cluster, query their role, and announce their
 //! address.
 
 #[cfg(test)]
@@ -66,7 +66,7 @@ impl MembershipService {
         })
     }
 
-    /// Stores the address of a manager, and assigns a raft id to a node that is being promoted.
+    /// Stores the address of a manager, and assigns a Raft ID to a node that is being promoted.
     /// Returns the node's role.
     pub(crate) async fn announce(
         &self,
@@ -109,7 +109,7 @@ fn plan_departure(
         let loss = volumes::without_node(state, id);
         if !loss.missed.is_empty() && !force {
             return Err(Status::failed_precondition(format!(
-                "this node has the only data of volume {}, which its services would miss",
+                "this node has the only data of volume {}, which its services need",
                 loss.missed.join(", ")
             )));
         }
@@ -165,8 +165,8 @@ fn find(state: &State, id: NodeId) -> Result<&Arc<Node>, Status> {
 }
 
 /// Error message for removed nodes.
-pub(crate) const REMOVED: &str = "this node was removed from the cluster: its tasks end; join it \
-     again with a token (`weft cluster join`) to make it a new node";
+pub(crate) const REMOVED: &str = "this node was removed from the cluster: its tasks stop; join it again with a token (`weft \
+     cluster join`) to make it a new node";
 
 fn standing(state: &State, id: NodeId) -> Result<wire::Standing, Status> {
     let node = find(state, id)?;

@@ -65,14 +65,14 @@ impl PeerService {
         self
     }
 
-    /// Adds the revision up to which this manager's keys are locked as the state says.
+    /// Adds the revision up to which this manager's keys are locked according to the state.
     #[must_use]
     pub fn with_locks(mut self, locked_at: watch::Receiver<u64>) -> Self {
         self.locked_at = Some(locked_at);
         self
     }
 
-    /// Adds ways into the tasks of the nodes.
+    /// Adds access to the tasks of the nodes.
     #[must_use]
     pub fn with_access(mut self, access: AccessBroker) -> Self {
         self.access = access;
@@ -111,7 +111,7 @@ impl Peer for PeerService {
     ) -> Result<Response<wire::PresenceResponse>, Status> {
         let status = self.raft.status().borrow().clone();
         if !status.is_leader {
-            return Err(Status::unavailable("this manager does not lead"));
+            return Err(Status::unavailable("this manager is not the leader"));
         }
         let now = tokio::time::Instant::now();
         let caller = weft_pki::peer_of(request.extensions()).and_then(|peer| peer.node);
@@ -194,12 +194,13 @@ impl Peer for PeerService {
             Some(AccessKind::NodeId(node)) => node.parse().ok(),
             Some(_) | None => None,
         };
-        let node = node.ok_or_else(|| Status::invalid_argument("a stream begins with its node"))?;
+        let node =
+            node.ok_or_else(|| Status::invalid_argument("the first frame must specify the node"))?;
         let link = self.access.open(node).await.map_err(|error| match error {
             NoAccess::Silent => Status::deadline_exceeded(error.to_string()),
             NoAccess::NoSession | NoAccess::OlderManager(_) => Status::not_found(error.to_string()),
         })?;
-        // Ends with either side: the other manager has a queue for all that may come.
+        // Runs until either side closes. The other manager can buffer a whole window.
         tokio::spawn(async move {
             while let Ok(Some(frame)) = frames.message().await {
                 if link.to_agent.send(frame).await.is_err() {
@@ -212,8 +213,8 @@ impl Peer for PeerService {
 }
 
 fn read_trace(wire: wire::RelayTraceRequest) -> Result<(NodeId, wire::TraceRequest), ConvertError> {
-    let node = wire.node_id.parse().map_err(|_| ConvertError::at("node_id", "is no identifier"))?;
-    let question = wire.request;
-    let question = question.ok_or_else(|| ConvertError::at("request", "is missing"))?;
+    let node =
+        wire.node_id.parse().map_err(|_| ConvertError::at("node_id", "is not a valid ID"))?;
+    let question = wire.request.ok_or_else(|| ConvertError::at("request", "is missing"))?;
     Ok((node, question))
 }

@@ -17,27 +17,27 @@ pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 /// Explains why a transaction was not committed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
-    /// The state refuses it. Read again and decide again.
+    /// The state rejects it. Read again and decide again.
     #[error(transparent)]
     Conflict(#[from] Conflict),
     /// No leader was reached before the timeout. The outcome is unknown: the transaction may still
     /// be committed.
     #[error(
-        "no leader ({0}): a majority of the managers must be up and reach each other; services keep \
-         running. To see what a manager still knows, add --stale, as in \"weft node ls --stale\"; if \
-         the other managers are lost for good, run \"weft cluster init --force-new-cluster\" on one \
-         that is left"
+        "no leader ({0}): a majority of the managers must be up and reach each other; services \
+         keep running. To see what a manager still knows, add --stale, as in \"weft node ls \
+         --stale\"; if the other managers are permanently lost, run \"weft cluster init \
+         --force-new-cluster\" on one that is left"
     )]
     NoLeader(String),
     /// The transaction is committed, but the local state did not catch up before the timeout.
     #[error(
         "the change was committed, but this manager lags too far behind the others to show it: \
-         look again soon, or ask another manager"
+         check again soon, or use another manager"
     )]
     Unseen,
     /// The local state did not catch up with the read index before the timeout.
     #[error(
-        "this manager lags too far behind the others to answer: try again soon, or ask another \
+        "this manager lags too far behind the others to respond: try again soon, or use another \
          manager"
     )]
     Behind,
@@ -56,7 +56,7 @@ pub trait Proposer: Send + Sync {
     fn propose(&self, changes: Vec<Change>) -> BoxFuture<'_, Result<u64, ProposeError>>;
 
     /// Like [`Proposer::propose`], but idempotent: of all transactions with the same `id` at most
-    /// one is committed, and the others return its result. Refused ones do not count.
+    /// one is committed, and the others return its result. Rejected ones do not count.
     fn propose_as(
         &self,
         id: CommandId,

@@ -1,4 +1,4 @@
-//! Computes the quorum of the managers, and refuses removals that would lose it. Pure.
+//! Computes the quorum of the managers, and rejects removals that would lose it. Pure.
 
 use crate::store::State;
 use std::collections::BTreeSet;
@@ -23,7 +23,7 @@ pub enum QuorumLoss {
     /// The remaining managers would have no quorum.
     #[error(
         "without {node} there is no quorum: {}/{} managers are reachable now, and {}/{} would be \
-         without it; bring back an unreachable manager, remove it for good (weft node rm \
+         without it; bring back an unreachable manager, remove it permanently (weft node rm \
          --force), or add one (weft node promote)", .before.answering, .before.voters,
         .after.answering, .after.voters
     )]
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_manager_may_go_as_long_as_a_majority_of_the_rest_answers() {
+    fn manager_may_be_removed_if_a_majority_of_the_rest_is_reachable() {
         for (answering, id, left) in [
             (vec![true, true], "m2", "1/1 manager reachable; the cluster tolerates no failure"),
             (vec![true; 3], "m2", "2/2 managers reachable; the cluster tolerates no failure"),
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn one_whose_voice_is_needed_stays_and_the_numbers_say_why() {
+    fn manager_needed_for_quorum_stays_and_the_error_has_the_numbers() {
         let why = go(&[true, true, false], "m2").unwrap_err();
         assert!(
             why.starts_with(

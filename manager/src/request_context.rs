@@ -62,15 +62,14 @@ impl RequestContext {
         }
     }
 
-    /// Adds the rights of an authenticated user.
+    /// Adds the permissions of an authenticated user.
     #[must_use]
     pub fn granted(mut self, grant: Grant) -> Self {
         self.grant = Some(grant);
         self
     }
 
-    /// Returns the same caller without its rights, to be the actor of something else that this request
-    /// led to.
+    /// Returns the same caller without its permissions, as the actor of a follow-up change.
     fn ungranted(&self, summary: String) -> Self {
         RequestContext {
             identity: Mutex::new(self.identity.lock().clone()),
@@ -121,20 +120,20 @@ pub fn current_actor(state: &State, here: NodeId, changes: &[Change]) -> Option<
     current().map(|context| context.actor(state, here, changes))
 }
 
-/// Returns a context for a record about the current request that must be written even if the caller's
-/// rights have ended by then. `None` outside of requests.
+/// Returns a context for a record about the current request that must be written even if the
+/// caller's permissions have ended by then. `None` outside of requests.
 pub fn ungranted(summary: String) -> Option<RequestContext> {
     current().map(|context| context.ungranted(summary))
 }
 
-/// Returns the rights of the user who makes the current request; `None` if the caller is no user,
-/// and outside of requests.
+/// Returns the permissions of the user who makes the current request; `None` if the caller is no
+/// user, and outside of requests.
 pub fn grant() -> Option<Grant> {
     current()?.grant.clone()
 }
 
-/// Guards a transaction of the current request: the user must still have the same rights when it is
-/// applied. So no command outlives a user's removal, even if this manager has a stale state.
+/// Guards a transaction of the current request: the user must still have the same permissions when
+/// it is applied. So no command outlives a user's removal, even if this manager has a stale state.
 pub fn grant_guard() -> Option<Change> {
     let grant = grant()?;
     Some(Change::Guard {
@@ -203,7 +202,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_a_call_led_to_is_recorded_after_the_callers_rights_have_ended() {
+    async fn follow_up_is_recorded_after_the_callers_permissions_are_revoked() {
         let state = state(Vec::new());
         let granted = context().unwrap().granted(Grant {
             user: weft_proto::UserId::from_entropy(1),
@@ -222,7 +221,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_handler_may_know_better_and_no_text_is_long() {
+    async fn handler_can_override_the_summary_and_long_ones_are_truncated() {
         let state = state(Vec::new());
         let actor = serve(context(), async {
             set_summary("rotated the worker token");

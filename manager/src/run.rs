@@ -71,13 +71,13 @@ use weft_proto::wire::peer_server::PeerServer;
 use weft_proto::{ClusterId, NodeId};
 use weft_raft::{Dialer, Member, RaftId, RaftNode};
 
-/// Largest message between managers: the largest command and its envelope.
+/// Maximum size of a message between managers: the largest command and its envelope.
 const MAX_MESSAGE: usize = 8 << 20;
 /// Time for agents to reconnect to other managers before this one stops; then their sessions are
 /// closed.
 const AGENT_HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Largest request to join or to renew: ten times what a regular one needs.
+/// Maximum size of a request to join or to renew: ten times what a regular one needs.
 const MAX_CA_MESSAGE: usize = 64 << 10;
 
 /// Holds the configuration of a manager.
@@ -86,7 +86,7 @@ pub struct ManagerConfig {
     pub node: NodeId,
     /// Its cluster.
     pub cluster: ClusterId,
-    /// Its raft id.
+    /// Its Raft ID.
     pub raft_id: u64,
     /// Advertise address.
     pub addr: SocketAddr,
@@ -100,9 +100,9 @@ pub struct ManagerConfig {
     pub listener: TcpListener,
     /// Clock for timestamps.
     pub clock: Arc<dyn Clock>,
-    /// Random source for identifiers.
+    /// Random source for IDs.
     pub entropy: Arc<dyn Entropy>,
-    /// Asks image registries for digests; `None`: images are run as named.
+    /// Resolves image digests; with `None`, images are run by tag.
     pub images: Option<Arc<dyn ImageRegistries>>,
     /// The parts of the daemon that have metrics.
     pub metrics: Registry,
@@ -206,11 +206,11 @@ impl std::fmt::Debug for Manager {
 }
 
 impl Manager {
-    /// Starts all parts. The manager takes part in consensus at once after a restart, after
+    /// Starts all parts. The manager takes part in consensus immediately after a restart, after
     /// [`Manager::bootstrap`], or when the leader adds it.
     #[expect(
         clippy::too_many_lines,
-        reason = "the one place where the rooms are joined, a few lines for each"
+        reason = "wires all components together, with a few lines for each"
     )]
     #[boxed]
     pub async fn start(config: ManagerConfig) -> Result<Manager, StartError> {
@@ -310,7 +310,7 @@ impl Manager {
         let mut tasks = JoinSet::new();
         tasks.spawn(async move {
             if let Err(err) = serving.await {
-                tracing::error!(%err, "the control port's server ended");
+                tracing::error!(%err, "the control port's server exited");
             }
         });
         tasks.spawn(proposals.run(stop.clone()));
@@ -379,8 +379,8 @@ impl Manager {
         self.routes.clone()
     }
 
-    /// Connects to the control service for somebody who came in at another port of this manager. The same
-    /// rights hold as at the control port.
+    /// Connects to the control service on behalf of a client of another port of this manager. The
+    /// same permissions apply as on the control port.
     pub fn channel_as(&self, peer: PeerIdentity) -> Channel {
         let (routes, authorize) = (self.routes.clone(), self.authorize.clone());
         weft_pki::channel_as(peer, move |stream| {
@@ -389,7 +389,7 @@ impl Manager {
             let serving = server.add_routes(routes.clone()).serve_with_incoming(one);
             tokio::spawn(async move {
                 if let Err(err) = serving.await {
-                    tracing::debug!(%err, "a connection within this process broke off");
+                    tracing::debug!(%err, "an in-process connection failed");
                 }
             });
         })
@@ -420,7 +420,7 @@ impl Manager {
         view.cluster().map(|cluster| cluster.root_certificate.clone())
     }
 
-    /// Ends when this manager stops.
+    /// Returns a token that is cancelled when this manager stops.
     pub fn stopping(&self) -> CancellationToken {
         self.stop.child_token()
     }
@@ -496,7 +496,7 @@ impl Manager {
         self.stop.cancel();
         let mut tasks = std::mem::take(&mut *self.tasks.lock());
         let ended = async { while tasks.join_next().await.is_some() {} };
-        // Open streams of users could go on for long; they are cut.
+        // Open streams of users could last indefinitely, so they are closed.
         drop(tokio::time::timeout(Duration::from_secs(1), ended).await);
         tasks.abort_all();
         self.raft.shutdown().await;
@@ -546,7 +546,7 @@ impl Directory for Store {
     }
 }
 
-/// Returns a user's current rights, if the user still exists with the authenticated key.
+/// Returns a user's current permissions, if the user still exists with the authenticated key.
 fn current_grant(state: &State, user: &UserProof) -> Option<Grant> {
     if state.cluster()?.id != user.identity.cluster {
         return None;

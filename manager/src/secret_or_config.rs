@@ -18,7 +18,7 @@ pub fn uses(spec: &TaskSpec, id: SecretOrConfigId) -> bool {
     spec.files.iter().any(|file| file.secret_or_config == id)
 }
 
-/// Returns the services whose spec uses it, by id.
+/// Returns the services whose spec uses it, by ID.
 pub fn users(state: &State, id: SecretOrConfigId) -> impl Iterator<Item = &Arc<Service>> {
     let services = state.services();
     services.filter(move |service| uses(&service.spec.task, id))
@@ -61,8 +61,8 @@ pub fn forgotten(state: &State) -> Vec<Change> {
         .collect()
 }
 
-/// The secret or config with its present version and those that are `needed`, without data, which
-/// the store has.
+/// Returns the secret or config with its current version and the `needed` ones. They have no data,
+/// which the store keeps.
 pub fn kept(secret_or_config: &SecretOrConfig, needed: Option<&BTreeSet<u64>>) -> SecretOrConfig {
     let mut kept = secret_or_config.clone().without_data();
     let current = kept.current();
@@ -88,7 +88,7 @@ mod tests {
 
     fn tidied(state: &State) -> State {
         let command = Command {
-            // Not the same one twice, which would be applied once.
+            // A distinct ID, since a duplicate would be applied only once.
             id: CommandId::from_entropy(1_000 + u128::from(state.revision())),
             at: Timestamp::from_millis(1),
             changes: forgotten(state),
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_uses_keeps_its_present_version() {
+    fn unused_secret_keeps_its_current_version() {
         let now = state(vec![secret(1, 3).into(), secret(2, 1).into()]);
         let tidy = tidied(&now);
         assert_eq!(numbers(&tidy, secret_or_config_id(1)), [3]);

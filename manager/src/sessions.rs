@@ -1,5 +1,5 @@
-//! Registry of the agents connected to this manager: their last heartbeat, and a queue of messages to
-//! each. Other rooms reach agents through it.
+//! Registry of the agents connected to this manager: their last heartbeat, and a message queue to
+//! each. Other modules reach agents through it.
 
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -12,19 +12,19 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use weft_proto::wire::manager_message::Kind as ToAgent;
 use weft_proto::{NodeId, wire};
 
-/// Most messages queued for a slow agent, beside its assignments.
+/// Maximum messages queued for a slow agent, in addition to its assignments.
 const QUEUED: usize = 64;
-/// How long a refused second agent is reported: as long as the leader may need to hear of it.
+/// How long a rejected second agent is reported: long enough for the report to reach the leader.
 const TOLD_FOR: Duration = Duration::from_secs(10);
-/// An agent still connected this long after it was asked to move could not.
+/// An agent that is still connected this long after a request to move has failed to move.
 const ASK_AGAIN: Duration = Duration::from_secs(15);
 
 /// Poll period while agents move away.
 const LOOK: Duration = Duration::from_millis(20);
 
-/// How long an agent with a duplicate identity is refused.
+/// How long an agent with a duplicate identity is rejected.
 const REFUSED_FOR: Duration = Duration::from_secs(600);
-/// Most refused agents remembered.
+/// Maximum number of rejected agents remembered.
 const MAX_REFUSED: usize = 1024;
 
 /// Agents connected to this manager. In memory only: one heartbeat after a restart it is complete
@@ -39,9 +39,9 @@ pub struct SessionRegistry {
 struct Sessions {
     last: u64,
     active: BTreeMap<NodeId, Entry>,
-    /// When a second agent of a node was last refused.
+    /// When a second agent of a node was last rejected.
     duplicates: BTreeMap<NodeId, Instant>,
-    /// Refused agents, and until when.
+    /// Rejected agents, and until when.
     refused: BTreeMap<(NodeId, u64), Instant>,
 }
 
@@ -62,9 +62,9 @@ struct Entry {
 /// The session that carries a message.
 #[derive(Debug)]
 pub(crate) struct Carrier {
-    /// The agent's answer comes on this session.
+    /// The agent's response arrives on this session.
     pub(crate) session: u64,
-    /// Cancelled when the session ends, after which no answer comes.
+    /// Cancelled when the session closes, after which no response arrives.
     pub(crate) ended: CancellationToken,
 }
 
@@ -84,13 +84,13 @@ pub(crate) struct SessionHandle {
     node: NodeId,
     /// Unique while this manager runs.
     pub(crate) session: u64,
-    /// Cancelled when a newer session of the same node begins.
+    /// Cancelled when a newer session of the same node starts.
     pub(crate) replaced: CancellationToken,
-    /// Messages that other rooms queued for the agent.
+    /// Messages that other modules queued for the agent.
     pub(crate) messages: mpsc::Receiver<ToAgent>,
-    /// Cancelled when the agent is refused because of a duplicate identity.
+    /// Cancelled when the agent is rejected because of a duplicate identity.
     pub(crate) duplicate: CancellationToken,
-    /// Tells those who wait for an answer.
+    /// Notifies callers that wait for a response.
     _ended: DropGuard,
 }
 
@@ -115,8 +115,8 @@ impl SessionRegistry {
         sessions.active.iter().map(heard).collect()
     }
 
-    /// Waits until an agent has applied a newer revision, also if that was before the call. For one
-    /// caller.
+    /// Waits until an agent has applied a newer revision, even before this call. Supports one
+    /// waiter.
     pub async fn progressed(&self) {
         self.progressed.notified().await;
     }
@@ -131,8 +131,8 @@ impl SessionRegistry {
         self.sessions.lock().active.contains_key(&node)
     }
 
-    /// Asks one agent for each address to move its session there, at a random time `within`. Leaves
-    /// out `own`, this manager's node, and agents that were asked lately.
+    /// Asks one agent for each address to move its session there, at a random time `within`. Omits
+    /// `own`, this manager's node, and agents that were asked recently.
     pub fn ask_to_move(&self, own: NodeId, to: &[String], within: Duration) {
         let now = Instant::now();
         let mut sessions = self.sessions.lock();
@@ -142,7 +142,7 @@ impl SessionRegistry {
             .iter_mut()
             .filter(|(node, entry)| **node != own && !entry.asked.as_ref().is_some_and(lately));
         for ((node, entry), addr) in free.zip(to) {
-            tracing::info!(%node, to = addr, "this agent is asked to move");
+            tracing::info!(%node, to = addr, "asking this agent to move");
             entry.request_move(vec![addr.clone()], within);
         }
     }
@@ -179,8 +179,8 @@ impl SessionRegistry {
         sessions.active.get(&node).is_some_and(|entry| entry.session == session)
     }
 
-    /// Returns when the connected agent of a node was last heard, if it is another instance. 0 is
-    /// an agent without a number, which matches any.
+    /// Returns the last heartbeat of a node's connected agent, if that is another instance. 0 is an
+    /// agent without a number, which matches any.
     pub(crate) fn rival(&self, node: NodeId, instance: u64) -> Option<Instant> {
         let sessions = self.sessions.lock();
         let entry = sessions.active.get(&node)?;
@@ -188,19 +188,19 @@ impl SessionRegistry {
         other.then_some(entry.heard)
     }
 
-    /// Records that a second agent of this node was refused, to be reported to the leader.
+    /// Records that a second agent of this node was rejected, to be reported to the leader.
     pub(crate) fn report_duplicate(&self, node: NodeId) {
         self.sessions.lock().duplicates.insert(node, Instant::now());
     }
 
-    /// Returns true if the leader told this manager to refuse the agent.
+    /// Returns true if the leader instructed this manager to reject the agent.
     pub(crate) fn is_refused(&self, node: NodeId, instance: u64) -> bool {
         let sessions = self.sessions.lock();
         let until = sessions.refused.get(&(node, instance));
         until.is_some_and(|until| *until > Instant::now())
     }
 
-    /// Refuses agents with a duplicate identity from now on, as the leader tells, and ends their
+    /// Rejects the agents that the leader reported as duplicates from now on, and closes their
     /// sessions.
     pub fn refuse(&self, agents: &[wire::RefusedAgent]) {
         if agents.is_empty() {
@@ -246,7 +246,7 @@ impl SessionRegistry {
         };
         if let Some(old) = sessions.active.insert(node, entry) {
             // Normal after an agent lost its connection.
-            tracing::warn!(%node, "a second session of this node began, the first one ends");
+            tracing::warn!(%node, "a second session of this node started; closing the first");
             old.replaced.cancel();
         }
         SessionHandle {

@@ -1,8 +1,8 @@
 //! Manages users: their roles, and the client certificates that they authenticate with.
 //!
 //! Users create their own key and send a certificate request. A certificate only contains the name;
-//! the rights are in the state and looked up at every call. The state also has the digest of the
-//! user's key, so the certificate of a removed user is worthless even if a new one has the same
+//! the permissions are in the state and looked up at every call. The state also has the digest of
+//! the user's key, so the certificate of a removed user is worthless even if a new one has the same
 //! name.
 
 mod certificate;
@@ -29,7 +29,8 @@ use weft_proto::object::{User, UserRole};
 use weft_proto::time::Clock;
 use weft_proto::{CommandId, UserId, wire};
 
-/// Most users of a cluster: more than any team has, and few enough to scan at every list.
+/// Maximum number of users of a cluster: more than any team has, and few enough to scan at every
+/// list.
 pub const MAX_USERS: usize = 1000;
 
 /// Implements the user RPCs, the same on every manager.
@@ -50,16 +51,16 @@ type Certified = (User, CertificateChain);
 
 impl UserService {
     /// Creates the service. Changes go through `proposer`, `clock` gives the certificates'
-    /// validity, and user identifiers come from `ids`.
+    /// validity, and user IDs come from `ids`.
     pub fn new(proposer: Arc<dyn Proposer>, clock: Arc<dyn Clock>, ids: Arc<dyn Entropy>) -> Self {
         UserService { proposer, clock, ids }
     }
 
-    /// Creates a user. `named` are the identifiers of the transaction and of the user, when the
-    /// request has an idempotency key.
+    /// Creates a user. `named` are the IDs of the transaction and of the user, when the request has
+    /// an idempotency key.
     ///
     /// # Errors
-    /// The request is refused, with advice for the user.
+    /// The request is rejected, with advice for the user.
     pub async fn create(
         &self,
         request: &wire::CreateUserRequest,
@@ -112,11 +113,11 @@ impl UserService {
         Ok(all.into_iter().map(|user| (&**user).into()).collect())
     }
 
-    /// Changes a user's rights, from their next call on, and their key if the request has one: then
-    /// the old bundle is worthless.
+    /// Changes a user's permissions, from their next call on, and their key if the request has one:
+    /// then the old bundle is worthless.
     ///
     /// # Errors
-    /// The request is refused, with advice for the user.
+    /// The request is rejected, with advice for the user.
     pub async fn update(
         &self,
         request: &wire::UpdateUserRequest,
@@ -171,7 +172,7 @@ impl UserService {
     /// Issues a new certificate for the caller's existing key.
     ///
     /// # Errors
-    /// The request is refused, with advice for the user.
+    /// The request is rejected, with advice for the user.
     pub async fn renew(
         &self,
         caller: &UserProof,
@@ -205,8 +206,8 @@ impl UserService {
     }
 }
 
-/// Returns the role of the current caller. Whoever has no user certificate may do at least as much as an
-/// admin.
+/// Returns the role of the current caller. Callers without a user certificate have at least an
+/// admin's permissions.
 pub fn caller_role() -> UserRole {
     request_context::grant().map_or(UserRole::Admin, |grant| grant.role)
 }

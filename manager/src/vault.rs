@@ -1,9 +1,9 @@
 //! Stores the encryption keys of a manager's disk, which autolock can lock in turn.
 //!
-//! A single file beside the log holds all keys: those of log and snapshots, and the one that
+//! A single file next to the log holds all keys: those of log and snapshots, and the one that
 //! encrypts the node's private key. With autolock the file itself is encrypted with the cluster's
 //! unlock key, which only running managers and administrators have. So one write locks a manager,
-//! unlocks it for good, or rotates the unlock key, and a crash leaves either the old file or the
+//! unlocks it permanently, or rotates the unlock key, and a crash leaves either the old file or the
 //! new one.
 
 #[cfg(test)]
@@ -97,7 +97,7 @@ impl Vault {
         Ok(())
     }
 
-    /// Returns the data keys that encrypt nothing new any more.
+    /// Returns the data keys that are no longer used for new data.
     pub fn old_keys(&self) -> BTreeSet<u32> {
         let keys = self.inner.lock().keys.clone();
         keys.map(|keys| keys.older()).unwrap_or_default()
@@ -214,7 +214,7 @@ impl Sealer for Vault {
     }
 }
 
-/// Encrypts the node's private key only while the key file is locked: beside an unlocked one it
+/// Encrypts the node's private key only while the key file is locked: next to an unlocked one it
 /// would be no safer than in clear text.
 impl KeySeal for Vault {
     fn seal(&self, pem: &str) -> io::Result<Option<Vec<u8>>> {

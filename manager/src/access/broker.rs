@@ -1,4 +1,4 @@
-//! Asks the agents connected to this manager for streams into their tasks.
+//! Requests streams into tasks from the agents connected to this manager.
 
 use crate::access::{AgentLink, Frames, NoAccess};
 use crate::sessions::{Carrier, SendError, SessionRegistry};
@@ -16,10 +16,10 @@ use weft_proto::wire::access_frame::Kind;
 use weft_proto::wire::manager_message::Kind as ToAgent;
 use weft_proto::{NodeId, wire};
 
-/// Timeout for an agent to open its stream: a handshake on a busy machine.
+/// Timeout for an agent to open its stream; allows for a handshake on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Matches the streams that agents open with the requests for them. Clones share them.
+/// Matches the streams that agents open with pending requests. Clones share their state.
 #[derive(Clone, Debug, Default)]
 pub struct AccessBroker {
     sessions: Arc<SessionRegistry>,
@@ -30,7 +30,7 @@ pub struct AccessBroker {
 struct Open {
     /// Last request number; never reused.
     last: u64,
-    /// Requests without an answer, with the node that was asked.
+    /// Pending requests, each with its target node.
     requests: BTreeMap<u64, (NodeId, oneshot::Sender<AgentLink>)>,
 }
 
@@ -49,11 +49,11 @@ impl AccessBroker {
     /// Opens a stream to a node whose agent is connected here.
     ///
     /// # Errors
-    /// If its agent is not connected, or does not answer.
+    /// The agent is not connected, or does not respond.
     pub async fn open(&self, node: NodeId) -> Result<AgentLink, NoAccess> {
         let (link, carrier) = self.request(node)?;
         tokio::select! {
-            // The agent answers on another connection, so the end of its session alone means nothing.
+            // The agent responds on another connection, so a closed session alone is not a failure.
             biased;
             link = timeout(PATIENCE, link) => link.ok().and_then(Result::ok).ok_or(NoAccess::Silent),
             () = lost(&carrier) => Err(NoAccess::NoSession),
@@ -61,7 +61,7 @@ impl AccessBroker {
     }
 
     fn request(&self, node: NodeId) -> Result<(oneshot::Receiver<AgentLink>, Carrier), NoAccess> {
-        // Locked until the request is there: the agent may answer at once.
+        // Hold the lock until the request is registered: the agent may respond immediately.
         let mut open = self.open.lock();
         open.last += 1;
         let id = open.last;
@@ -71,31 +71,33 @@ impl AccessBroker {
             SendError::Busy => NoAccess::Silent,
         })?;
         let (waiting, link) = oneshot::channel();
-        // Forgets those that nobody waits for any more.
+        // Drop requests whose callers have gone away.
         open.requests.retain(|_, (_, waiting)| !waiting.is_closed());
         open.requests.insert(id, (node, waiting));
         Ok((link, carrier))
     }
 
-    /// Connects a stream that an agent opened with the request that it answers. Returns the frames for
-    /// the agent.
+    /// Connects a stream that an agent opened with its pending request. Returns the frames for the
+    /// agent.
     ///
     /// # Errors
-    /// Nobody waits for it.
+    /// No such request is pending.
     pub(crate) async fn answer(&self, node: NodeId, mut frames: Frames) -> Result<Frames, Status> {
         let first = timeout(PATIENCE, frames.next())
             .await
-            .map_err(|_| Status::deadline_exceeded("the stream says nothing"))?;
+            .map_err(|_| Status::deadline_exceeded("timed out waiting for the first frame"))?;
         let Some(Kind::Request(id)) = first.transpose()?.and_then(|frame| frame.kind) else {
-            return Err(Status::invalid_argument("a stream begins with the number of its request"));
+            return Err(Status::invalid_argument(
+                "the first frame must contain the request number",
+            ));
         };
         let waiting = {
             let mut open = self.open.lock();
-            // An agent may answer only requests to its own node.
+            // An agent may only respond to requests for its own node.
             let own = open.requests.get(&id).is_some_and(|(asked, _)| *asked == node);
             own.then(|| open.requests.remove(&id)).flatten()
         };
-        let nobody = || Status::not_found("nobody waits for this stream any more");
+        let nobody = || Status::not_found("no request is pending for this stream");
         let (_, waiting) = waiting.ok_or_else(nobody)?;
         let (to_agent, queue) = mpsc::channel(FRAMES);
         let link = AgentLink { to_agent, from_agent: frames };
@@ -104,7 +106,7 @@ impl AccessBroker {
     }
 }
 
-/// Time for an agent to answer a request that came just before its session ended.
+/// Grace period for an agent to respond to a request sent just before its session closed.
 const AFTERWARDS: Duration = Duration::from_secs(1);
 
 async fn lost(carrier: &Carrier) {
@@ -131,7 +133,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_stream_reaches_who_asked_for_it_and_only_from_the_node_that_was_asked() {
+    async fn stream_reaches_the_requester_and_only_from_the_target_node() {
         let broker = AccessBroker::default();
         let [mut one, _other] = [1, 2].map(|n| broker.sessions.register(node_id(n), 0));
         let answer = async {
@@ -153,7 +155,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_node_without_a_session_and_one_that_does_not_answer_are_told_apart() {
+    async fn missing_session_and_unresponsive_agent_are_different_errors() {
         let broker = AccessBroker::default();
         let nobody = broker.open(node_id(1)).await;
         assert_eq!(nobody.err(), Some(NoAccess::NoSession));

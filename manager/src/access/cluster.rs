@@ -16,14 +16,14 @@ use weft_proto::wire::access_frame::Kind;
 use weft_proto::wire::peer_client::PeerClient;
 use weft_proto::{NodeId, wire};
 
-/// Timeout for other managers to say whether they hold a session.
+/// Timeout for other managers to report whether they hold a session.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(3);
 /// Timeout for another manager to open a stream; longer than it waits for its agent.
 const OPENED_WITHIN: Duration = Duration::from_secs(13);
-/// How long a node without a session is looked for: an agent that lost its manager has another one by
+/// How long to retry a node without a session. An agent that lost its manager has reconnected by
 /// then.
 const LOOK_FOR: Duration = Duration::from_secs(3);
-/// Interval of that.
+/// Interval between those retries.
 const LOOK_AGAIN: Duration = Duration::from_millis(200);
 
 /// Connections to the other managers.
@@ -32,7 +32,7 @@ pub trait AccessPeers: Send + Sync {
     fn channels(&self) -> Vec<(NodeId, Channel)>;
 
     /// Returns a channel for bulk data, which must not delay other calls; `None` if the node is no
-    /// manager any more.
+    /// longer a manager.
     fn bulk_channel(&self, manager: NodeId) -> Option<Channel>;
 }
 
@@ -49,11 +49,11 @@ impl fmt::Debug for ClusterAccess {
     }
 }
 
-/// What another manager says about a session.
+/// Another manager's response to a session lookup.
 enum Found {
     Here(NodeId),
     NotThere,
-    /// It does not know the question.
+    /// Its release does not implement the RPC.
     Older(NodeId),
 }
 
@@ -104,7 +104,7 @@ impl ClusterAccess {
         let channel = self.peers.bulk_channel(manager);
         let mut client = PeerClient::new(channel.ok_or(NoAccess::NoSession)?);
         let (to_agent, queue) = mpsc::channel(FRAMES);
-        // There is room for it.
+        // The new channel cannot be full.
         let _ = to_agent.try_send(Kind::NodeId(node.to_string()).into());
         let answer = client.relay_access(ReceiverStream::new(queue));
         match timeout(OPENED_WITHIN, answer).await {

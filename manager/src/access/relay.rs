@@ -1,4 +1,4 @@
-//! Passes frames on between a person and a task's agent until one side ends.
+//! Relays frames between a client and a task's agent until one side closes.
 
 use crate::access::{AgentLink, Frames};
 use futures::StreamExt;
@@ -11,14 +11,14 @@ use weft_proto::access::{FlowMeter, Overflow};
 use weft_proto::wire::access_frame::Kind;
 use weft_proto::wire::{AccessEnded, AccessFrame};
 
-/// Time for a person to close a stream that has ended.
+/// Grace period for the client to close a finished stream.
 const FAREWELL: Duration = Duration::from_secs(2);
 
-/// Passes frames on. Returns what the agent said about the end, or `None` if the person left, was cut off
-/// by `cut`, or the agent was lost. Whoever is still there is told.
+/// Relays frames in both directions. Returns the agent's final frame, or `None` if the client
+/// disconnected, `cut` resolved, or the agent was lost. The remaining side is notified.
 ///
-/// Whatever comes is either passed on at once or not read, so a slow side holds up nobody else. Both must
-/// keep to their window: otherwise their data would fill connections that others use too.
+/// A frame is either forwarded immediately or not read, so a slow side blocks no other stream. Both
+/// sides must respect their window; otherwise their data would fill shared connections.
 pub async fn relay(
     mut person: Frames,
     to_person: mpsc::Sender<Result<AccessFrame, Status>>,
@@ -33,7 +33,8 @@ pub async fn relay(
             () = to_person.closed() => return None,
             why = &mut cut => break why,
             frame = person.next(), if waiting.is_none() => {
-                // A person who has no more data says so; a stream that ends is a person who left.
+                // A client signals end of input with a frame, so a closed stream means that it
+                // disconnected.
                 let frame = frame?.ok()?;
                 if let Err(overflow) = up.check(&frame) {
                     break refused(overflow);
@@ -61,13 +62,14 @@ pub async fn relay(
                 } else {
                     None
                 };
-                // An honest agent's window always fits into the queue.
+                // The window of a well-behaved agent always fits into the queue.
                 if to_person.try_send(Ok(frame)).is_err() {
                     break refused(Overflow);
                 }
                 if ended.is_some() {
                     drop(to_person);
-                    // Whoever stops reading a request early resets its stream, and the last frames with it.
+                    // Dropping a request before its end resets the stream, which would discard the
+                    // last frames.
                     let left = async { while let Some(Ok(_)) = person.next().await {} };
                     drop(timeout(FAREWELL, left).await);
                     return ended;
@@ -75,13 +77,13 @@ pub async fn relay(
             }
         }
     };
-    // A person who does not read is cut off all the same.
+    // A client that does not read is disconnected anyway.
     let _ = to_person.try_send(Err(why));
     None
 }
 
 const LOST: &str =
-    "the connection to the task's node was lost; what was begun in the task was ended";
+    "the connection to the task's node was lost; the operation in the task was terminated";
 
 fn refused(overflow: Overflow) -> Status {
     Status::resource_exhausted(overflow.to_string())
@@ -138,7 +140,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_agent_is_told_when_the_person_leaves() {
+    async fn agent_is_notified_when_the_client_disconnects() {
         let mut bed = bed(pending());
         drop(bed.person);
         assert_eq!(bed.at_agent.recv().await, None);
@@ -146,7 +148,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_person_without_rights_is_cut_off_even_if_it_reads_nothing() {
+    async fn revoked_client_is_disconnected_even_if_it_does_not_read() {
         let (revoke, revoked) = tokio::sync::oneshot::channel::<()>();
         let mut bed = bed(async move {
             revoked.await.unwrap();
@@ -165,7 +167,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_side_that_sends_more_than_it_may_is_cut_off() {
+    async fn side_that_exceeds_its_window_is_disconnected() {
         let mut bed = bed(pending());
         for _ in 0..=WINDOW {
             bed.person.send(Ok(chunk())).await.unwrap();
@@ -176,7 +178,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_lost_agent_is_told_to_the_person() {
+    async fn lost_agent_is_reported_to_the_client() {
         let mut bed = bed(pending());
         drop(bed.agent);
         let lost = bed.at_person.recv().await.unwrap().unwrap_err();

@@ -1,4 +1,4 @@
-//! Keeps the tickets of port forwardings: each permits connections while its stream is open.
+//! Tracks port-forwarding tickets. A ticket permits connections while its stream is open.
 
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 use weft_proto::TaskId;
 
-/// All open forwardings of this manager. Clones share them.
+/// The open port forwards of this manager. Clones share their state.
 #[derive(Clone, Debug, Default)]
 pub struct Tickets(Arc<Mutex<BTreeMap<String, Forwarding>>>);
 
@@ -19,7 +19,7 @@ struct Forwarding {
     recorded: BTreeSet<TaskId>,
 }
 
-/// A ticket of an open forwarding. Dropping it ends its connections.
+/// The ticket of an open port forward. Dropping it closes its connections.
 #[derive(Debug)]
 pub struct Ticket {
     tickets: Tickets,
@@ -46,10 +46,10 @@ impl Tickets {
         Ticket { tickets, id }
     }
 
-    /// Returns the target of a forwarding, and a token that is cancelled when it ends.
+    /// Returns the target of a port forward, and a token that is cancelled when it closes.
     ///
     /// # Errors
-    /// It has ended, or is for other ports.
+    /// The forward is closed, or does not include this port.
     pub fn check(&self, id: &str, port: u16) -> Result<(String, CancellationToken), BadTicket> {
         let open = self.0.lock();
         let known =
@@ -57,13 +57,13 @@ impl Tickets {
         Ok((known.target.clone(), known.ended.clone()))
     }
 
-    /// Returns true if the audit log says that a forwarding reaches a task.
+    /// Returns true if the audit log already records this forward for the task.
     pub fn is_recorded(&self, id: &str, task: TaskId) -> bool {
         let open = self.0.lock();
         open.get(id).is_some_and(|known| known.recorded.contains(&task))
     }
 
-    /// Remembers that the audit log says so.
+    /// Marks the forward as recorded in the audit log for the task.
     pub fn recorded(&self, id: &str, task: TaskId) {
         if let Some(known) = self.0.lock().get_mut(id) {
             known.recorded.insert(task);
@@ -72,7 +72,7 @@ impl Tickets {
 }
 
 impl Ticket {
-    /// Returns its text, for the person.
+    /// Returns the ticket ID to send to the client.
     pub fn id(&self) -> &str {
         &self.id
     }

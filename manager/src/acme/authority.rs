@@ -1,4 +1,4 @@
-//! Speaks with a certificate authority.
+//! Implements the client side of the ACME protocol.
 
 use crate::acme::reason::{OrderError, Proof, unproven};
 use instant_acme::{
@@ -17,10 +17,11 @@ use x509_parser::prelude::FromDer;
 use x509_parser::time::ASN1Time;
 use zeroize::Zeroizing;
 
-/// Time for the authority to look at the proofs, and to issue the certificate. It says when to ask again.
+/// Polling policy while the CA validates challenges and issues the certificate. The CA sets the
+/// retry interval.
 const PATIENCE: RetryPolicy = RetryPolicy::new().timeout(Duration::from_secs(90));
 
-/// The cluster's account at an authority.
+/// The cluster's ACME account.
 pub struct Authority(Account);
 
 impl fmt::Debug for Authority {
@@ -30,11 +31,11 @@ impl fmt::Debug for Authority {
 }
 
 impl Authority {
-    /// Makes an account, and returns its credentials. By its address the person who gave that agrees to the
-    /// authority's terms.
+    /// Creates an account and returns its credentials. The user agreed to the CA's terms by
+    /// configuring the e-mail address.
     ///
     /// # Errors
-    /// The authority refuses, or does not answer.
+    /// The CA rejects the request or is unreachable.
     pub async fn register(
         client: Box<dyn HttpClient>,
         directory: &str,
@@ -52,20 +53,20 @@ impl Authority {
         Ok((Self(account), Data::new(credentials)))
     }
 
-    /// Uses an account that was made before.
+    /// Opens an existing account.
     ///
     /// # Errors
-    /// The authority does not answer.
+    /// The CA is unreachable.
     pub async fn open(client: Box<dyn HttpClient>, credentials: &Data) -> Result<Self, OrderError> {
         let credentials = serde_json::from_slice(credentials.bytes()).map_err(Error::from)?;
         let builder = Account::builder_with_http(client);
         Ok(Self(builder.from_credentials(credentials).await?))
     }
 
-    /// Tells the authority a new e-mail address.
+    /// Updates the account's e-mail address.
     ///
     /// # Errors
-    /// The authority refuses, or does not answer.
+    /// The CA rejects the request or is unreachable.
     pub async fn set_email(&self, email: &str) -> Result<(), OrderError> {
         Ok(self.0.update_contacts(&[&contact(email)]).await?)
     }
@@ -73,7 +74,7 @@ impl Authority {
     /// Orders a certificate.
     ///
     /// # Errors
-    /// The authority refuses, or does not answer.
+    /// The CA rejects the request or is unreachable.
     pub async fn order(&self, hosts: &BTreeSet<String>, proof: Proof) -> Result<Order, OrderError> {
         let hosts: Vec<Identifier> = hosts.iter().cloned().map(Identifier::Dns).collect();
         let order = self.0.new_order(&NewOrder::new(&hosts)).await?;
@@ -85,7 +86,7 @@ fn contact(email: &str) -> String {
     format!("mailto:{email}")
 }
 
-/// An order that the authority accepted.
+/// An order that the CA accepted.
 pub struct Order {
     order: instant_acme::Order,
     proof: Proof,
@@ -98,11 +99,11 @@ impl fmt::Debug for Order {
 }
 
 impl Order {
-    /// Returns what routers have to answer before the authority asks. It asks nothing of host names that
-    /// it has looked at lately.
+    /// Returns the challenges that routers must serve before the CA validates them. Recently
+    /// validated host names have none.
     ///
     /// # Errors
-    /// The authority accepts no such proof, or does not answer.
+    /// The CA does not offer this challenge type, or is unreachable.
     pub async fn challenges(&mut self) -> Result<Vec<AcmeChallenge>, OrderError> {
         let mut challenges = Vec::new();
         let mut authorizations = self.order.authorizations();
@@ -113,7 +114,9 @@ impl Order {
             }
             let host = authorization.identifier().to_string();
             let Some(challenge) = authorization.challenge(self.proof.kind()) else {
-                let text = format!("the certificate authority accepts no such proof for {host}");
+                let text = format!(
+                    "the certificate authority does not offer this challenge type for {host}"
+                );
                 return Err(OrderError::Refused(text));
             };
             challenges.push(AcmeChallenge {
@@ -125,10 +128,10 @@ impl Order {
         Ok(challenges)
     }
 
-    /// Asks the authority to look, and waits for its verdict.
+    /// Requests validation of the challenges and waits for the result.
     ///
     /// # Errors
-    /// A host name does not lead here, or the authority does not answer.
+    /// A host name does not point to this cluster, or the CA is unreachable.
     pub async fn prove(&mut self) -> Result<(), OrderError> {
         let mut authorizations = self.order.authorizations();
         while let Some(authorization) = authorizations.next().await {
@@ -146,7 +149,7 @@ impl Order {
         }
     }
 
-    /// Finds out which host name the authority does not believe in.
+    /// Finds the host name that failed validation.
     async fn refusal(&mut self) -> OrderError {
         let mut authorizations = self.order.authorizations();
         while let Some(Ok(mut authorization)) = authorizations.next().await {
@@ -159,18 +162,20 @@ impl Order {
                 return unproven(self.proof, &host, problem);
             }
         }
-        OrderError::Refused("the certificate authority refuses, and does not say why".to_owned())
+        OrderError::Refused(
+            "the certificate authority rejected the order without a reason".to_owned(),
+        )
     }
 
     /// Fetches the certificate, with a new private key.
     ///
     /// # Errors
-    /// The authority refuses, or does not answer.
+    /// The CA rejects the request or is unreachable.
     pub async fn finish(mut self) -> Result<Issued, OrderError> {
         let key = Zeroizing::new(self.order.finalize().await?);
         let chain = self.order.poll_certificate(&PATIENCE).await?;
         let valid = validity(&chain).ok_or_else(|| {
-            OrderError::Refused("the certificate authority sent a damaged certificate".to_owned())
+            OrderError::Refused("the certificate authority sent a malformed certificate".to_owned())
         })?;
         let data = Data::new([chain.trim_end(), "\n", key.as_str()].concat().into_bytes());
         Ok(Issued { data, valid })
@@ -182,7 +187,7 @@ impl Order {
 pub struct Issued {
     /// Chain and private key, PEM.
     pub data: Data,
-    /// Begin and end of its validity.
+    /// Start and end of the validity period.
     pub valid: (Timestamp, Timestamp),
 }
 

@@ -1,4 +1,4 @@
-//! Sends the requests of orders, by HTTPS only.
+//! Sends ACME requests, over HTTPS only.
 
 use crate::acme::reason::OrderError;
 use bytes::Bytes;
@@ -21,24 +21,24 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 use tokio_util::task::AbortOnDropHandle;
 
-/// Time for a request with its answer.
+/// Timeout for a request, including its response.
 const LIMIT: Duration = Duration::from_secs(30);
-/// Largest answer in bytes; chains of certificates have some thousand.
+/// Maximum response size in bytes; certificate chains take a few kilobytes.
 const ANSWER_MAX: usize = 1 << 20;
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
-/// Makes clients that reach certificate authorities.
+/// Creates HTTP clients for ACME servers.
 pub trait AuthorityClients: fmt::Debug + Send + Sync {
-    /// Makes a client that trusts this root certificate, PEM; `None`: those that the machine trusts.
+    /// Creates a client that trusts the PEM certificate `root`, or the system's roots if `None`.
     /// Blocks on disk I/O.
     ///
     /// # Errors
-    /// There is nothing to trust.
+    /// There is no trusted root.
     fn client(&self, root: Option<&str>) -> Result<Box<dyn HttpClient>, OrderError>;
 }
 
-/// Reaches real authorities.
+/// Connects to real CAs.
 #[derive(Clone, Copy, Debug)]
 pub struct HttpsClients;
 
@@ -66,7 +66,7 @@ impl AuthorityClients for HttpsClients {
     }
 }
 
-/// For clusters that must not reach any: nobody answers.
+/// Fails every request, for clusters that must not contact a CA.
 #[derive(Clone, Copy, Debug)]
 pub struct NoAuthorities;
 
@@ -76,7 +76,7 @@ impl AuthorityClients for NoAuthorities {
     }
 }
 
-/// Opens a connection for each request. An order has a dozen of them, every other month.
+/// Opens a connection per request. An order takes about a dozen, every two months.
 struct HttpsClient(TlsConnector);
 
 impl HttpClient for HttpsClient {
@@ -89,7 +89,7 @@ impl HttpClient for HttpsClient {
             let asked = request.uri().clone();
             timeout(LIMIT, send(tls, request))
                 .await
-                .unwrap_or_else(|_| Err("no answer in time".into()))
+                .unwrap_or_else(|_| Err("request timed out".into()))
                 .map_err(|error| Error::Other(format!("{asked}: {error}").into()))
         })
     }
@@ -101,7 +101,7 @@ async fn send(
 ) -> Result<BytesResponse, Failure> {
     let uri = request.uri().clone();
     let (Some("https"), Some(authority)) = (uri.scheme_str(), uri.authority()) else {
-        return Err("the address does not begin with https://".into());
+        return Err("the URL does not start with https://".into());
     };
     let host = authority.host().trim_matches(['[', ']']);
     let port = authority.port_u16().unwrap_or(443);

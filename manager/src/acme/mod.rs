@@ -1,7 +1,7 @@
 //! Orders certificates for HTTP routes from a certificate authority (ACME, RFC 8555).
 //!
-//! `plan` decides what to order and when, and `record` writes down how it went; both are pure. The
-//! leader acts on them, one order after another.
+//! `plan` decides what to order and when, and `record` stores the outcome; both are pure. The
+//! leader executes the orders one at a time.
 
 mod authority;
 mod client;

@@ -1,4 +1,5 @@
-//! Decides which certificates to order, when to renew them, and whom an order waits for. Pure.
+//! Decides which certificates to order, when to renew them, and which nodes an order waits for.
+//! Pure.
 
 use crate::acme::record::directory;
 use crate::http_routing::{certificate_secret, cluster_of_edge, ordered_by};
@@ -11,28 +12,31 @@ use weft_proto::spec::{Labels, SecretOrConfigKind, SecretOrConfigSpec};
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, SecretOrConfigId};
 
-/// A certificate is renewed when this part of its lifetime is left, as Let's Encrypt advises.
+/// A certificate is renewed when one over this number of its lifetime is left, as Let's Encrypt
+/// recommends.
 const RENEW_AT: u32 = 3;
-/// Most orders within `PERIOD`. Let's Encrypt takes 300 from an account in three hours.
+/// Maximum orders per `PERIOD`. Let's Encrypt allows 300 per account in three hours.
 const ORDERS: usize = 200;
 const PERIOD: Duration = Duration::from_secs(3 * 3600);
 
 /// What to do about the certificates of HTTP routes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Plan {
-    /// Certificates that routes began or ceased to want.
+    /// Adds certificates that routes now need, and removes unused ones.
     pub changes: Vec<Change>,
     /// The certificate to order now. Others wait until that is done.
     pub order: Option<SecretOrConfigId>,
-    /// When something is due even if nothing changes.
+    /// When to plan again even if the state does not change.
     pub wake_at: Option<Timestamp>,
 }
 
-/// Plans for a state. Does nothing until the cluster has an e-mail address for its account, and while a
-/// manager is there whose release would lose what is written. `new_id` hands in new identifiers.
+/// Plans for a state. Does nothing until the cluster has an ACME e-mail address, or while an older
+/// manager would drop the records. `new_id` generates IDs.
 pub fn plan(state: &State, now: Timestamp, new_id: &mut dyn FnMut() -> SecretOrConfigId) -> Plan {
-    let settings = state.cluster().map(|cluster| &cluster.settings.http);
-    let settings = settings.filter(|settings| settings.acme_email.is_some());
+    let settings = state
+        .cluster()
+        .map(|cluster| &cluster.settings.http)
+        .filter(|settings| settings.acme_email.is_some());
     let Some(settings) = settings else {
         return Plan::default();
     };
@@ -88,8 +92,8 @@ fn new_certificate(hosts: BTreeSet<String>, id: SecretOrConfigId) -> Option<Secr
     })
 }
 
-/// Returns when a certificate is to be ordered or renewed. One of another authority is replaced at once:
-/// people try things out with one whose certificates nobody trusts.
+/// Returns when to order or renew a certificate. One from a different CA is replaced immediately,
+/// because users test with a staging CA whose certificates are not trusted.
 fn due_at(certificate: &AcmeCertificate, directory: &str) -> Timestamp {
     if certificate.directory != directory {
         return Timestamp::default();
@@ -104,14 +108,14 @@ fn due_at(certificate: &AcmeCertificate, directory: &str) -> Timestamp {
         .max(certificate.retry_at)
 }
 
-/// Returns when a certificate that no route wants may be forgotten. A service that is removed and made
-/// again needs no new one, and does not begin anew with a name that fails.
+/// Returns when an unused certificate may be deleted. Until then, a service that is removed and
+/// re-created reuses it, and a failing host name keeps its backoff.
 fn kept_until(certificate: &AcmeCertificate) -> Timestamp {
     let end = certificate.valid.map(|(_, end)| end).unwrap_or_default();
     end.max(certificate.retry_at)
 }
 
-/// Returns when the authority has room for another order.
+/// Returns when the rate limit allows another order.
 fn room_at(mut tried: Vec<Timestamp>, now: Timestamp) -> Timestamp {
     tried.retain(|at| at.after(PERIOD) > now);
     tried.sort_unstable();
@@ -122,8 +126,9 @@ fn room_at(mut tried: Vec<Timestamp>, now: Timestamp) -> Timestamp {
         .map_or_else(Timestamp::default, |at| at.after(PERIOD))
 }
 
-/// Returns the host name of a node whose router may not know a revision yet. `applied`: the revision
-/// that each node works by, as far as heard. Nodes that are down answer nobody.
+/// Returns the host name of a node whose router may not have applied a revision yet. `applied` is
+/// the last revision that each node reported. Nodes that are down serve no requests and are
+/// skipped.
 pub fn awaited(state: &State, applied: &BTreeMap<NodeId, u64>, revision: u64) -> Option<String> {
     let behind = |node: &NodeId| applied.get(node).is_none_or(|at| *at < revision);
     let behind = state

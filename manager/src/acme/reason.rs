@@ -1,48 +1,51 @@
-//! Says in plain words why a certificate authority refuses, and what to do about it. Pure.
+//! Turns ACME errors into messages with a suggested fix. Pure.
 
 use instant_acme::{ChallengeType, Error, Problem};
+use weft_proto::error_chain::sources;
 
-/// What the errors of the protocol begin with (RFC 8555, 6.7).
+/// Prefix of ACME error types (RFC 8555, 6.7).
 const ERRORS: &str = "urn:ietf:params:acme:error:";
-/// Most characters of what an authority says that are passed on.
+/// Maximum number of characters quoted from the CA's message.
 const SHOWN: usize = 300;
 
-/// Why there is no certificate.
+/// Why an order failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OrderError {
-    /// The authority refuses, in plain words.
+    /// The CA rejected the order; holds the message for users.
     #[error("{0}")]
     Refused(String),
-    /// It takes no more orders for some time.
-    #[error("the certificate authority takes no more orders for now: {0}")]
+    /// The CA's rate limit was reached.
+    #[error("the certificate authority's rate limit was reached: {0}")]
     Limited(String),
     /// It does not know the cluster's account.
     #[error(
-        "the certificate authority no longer knows the cluster's account; it gets a new one next time"
+        "the certificate authority no longer knows the cluster's account; the next attempt \
+         creates a new one"
     )]
     UnknownAccount,
-    /// It does not answer, or not in its own language.
-    #[error("the certificate authority does not answer: {0}")]
+    /// The CA did not respond, or not with valid ACME.
+    #[error("the certificate authority is not responding: {0}")]
     Unreachable(String),
-    /// A node's router does not know yet what to answer the authority.
-    #[error("the HTTP router of {0} did not learn in time how to prove the host name")]
+    /// A node's router has not received the challenge yet.
+    #[error("the HTTP router of {0} did not receive the ACME challenge in time")]
     Router(String),
-    /// It took too long, or the leader was replaced meanwhile.
+    /// The order timed out, or the leader changed.
     #[error("the order was not finished in time")]
     Slow,
 }
 
-/// How the cluster proves that a host name leads to it.
+/// The challenge with which the cluster proves control of a host name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Proof {
-    /// By a page over plain HTTP (HTTP-01).
+    /// A resource served over plain HTTP (HTTP-01).
     Http,
-    /// By the handshake of TLS (TLS-ALPN-01, RFC 8737).
+    /// A TLS handshake (TLS-ALPN-01, RFC 8737).
     Tls,
 }
 
 impl Proof {
-    /// Returns the proof of an attempt, counted from 1. One port may be closed where the other is open.
+    /// Returns the challenge for an attempt, counted from 1. Attempts alternate, since only one of
+    /// the ports may be open.
     pub fn of_attempt(number: u32) -> Self {
         match number % 2 {
             0 => Self::Tls,
@@ -50,7 +53,7 @@ impl Proof {
         }
     }
 
-    /// Returns its name in the protocol.
+    /// Returns the ACME challenge type.
     pub(super) fn kind(self) -> ChallengeType {
         match self {
             Self::Http => ChallengeType::Http01,
@@ -58,7 +61,7 @@ impl Proof {
         }
     }
 
-    /// Returns the port that the authority calls.
+    /// Returns the port that the CA connects to.
     fn port(self) -> u16 {
         match self {
             Self::Http => 80,
@@ -67,13 +70,13 @@ impl Proof {
     }
 }
 
-/// Explains why an authority does not believe in a host name.
+/// Explains why a host name failed validation.
 pub(super) fn unproven(proof: Proof, host: &str, problem: &Problem) -> OrderError {
     let (port, said) = (proof.port(), said(problem));
     OrderError::Refused(match kind(problem) {
         "dns" => format!(
-            "{host} has no address in the DNS that the certificate authority can find ({said}): create an A \
-             or AAAA record that leads to this cluster"
+            "the certificate authority cannot resolve {host} in DNS ({said}): create an A or AAAA \
+             record that points to this cluster"
         ),
         "caa" => format!(
             "a CAA record in the DNS forbids certificates of this authority for {host} ({said}): change it, \
@@ -96,9 +99,10 @@ impl From<Error> for OrderError {
             "rateLimited" => Self::Limited(said),
             "accountDoesNotExist" => Self::UnknownAccount,
             "rejectedIdentifier" => Self::Refused(format!(
-                "the certificate authority gives no certificate for these host names: {said}"
+                "the certificate authority does not issue certificates for these host names: \
+                 {said}"
             )),
-            _ => Self::Refused(format!("the certificate authority refuses: {said}")),
+            _ => Self::Refused(format!("the certificate authority rejected the request: {said}")),
         }
     }
 }
@@ -108,7 +112,7 @@ fn kind(problem: &Problem) -> &str {
     kind.strip_prefix(ERRORS).unwrap_or(kind)
 }
 
-/// Returns what the authority says, as text that can be shown.
+/// Returns the CA's message, sanitized for display.
 fn said(problem: &Problem) -> String {
     let details = problem.subproblems.iter().map(|part| part.detail.as_ref());
     let details: Vec<&str> = std::iter::once(problem.detail.as_ref())
@@ -123,13 +127,10 @@ fn said(problem: &Problem) -> String {
 /// Returns an error with its causes.
 fn chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        let said = error.to_string();
-        if !text.ends_with(&said) {
-            text = format!("{text}: {said}");
+    for source in sources(error).map(ToString::to_string) {
+        if !text.ends_with(&source) {
+            text = format!("{text}: {source}");
         }
-        cause = error.source();
     }
     text
 }
@@ -148,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_leads_elsewhere_is_told_with_its_port() {
+    fn failed_validation_names_the_port() {
         let said = |proof, kind| {
             let problem = problem(kind, "connection refused");
             unproven(proof, "shop.example.com", &problem).to_string()
@@ -163,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn other_refusals_say_what_the_authority_says() {
+    fn other_errors_quote_the_ca() {
         let of = |kind| OrderError::from(Error::Api(problem(kind, "too\nmany")));
         assert_eq!(of("rateLimited"), OrderError::Limited("toomany".to_owned()));
         assert_eq!(of("accountDoesNotExist"), OrderError::UnknownAccount);
@@ -171,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn attempts_take_turns_between_the_ports() {
+    fn attempts_alternate_between_the_ports() {
         let proofs = [1, 2, 3].map(Proof::of_attempt);
         assert_eq!(proofs, [Proof::Http, Proof::Tls, Proof::Http]);
     }

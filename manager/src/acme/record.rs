@@ -1,4 +1,5 @@
-//! Writes down how orders go, so that a new leader neither begins anew nor asks too often. Pure.
+//! Records the progress of orders, so that a new leader keeps the backoff and stays within rate
+//! limits. Pure.
 
 use crate::acme::authority::Issued;
 use crate::acme::reason::OrderError;
@@ -17,20 +18,21 @@ use weft_proto::time::Timestamp;
 
 /// Directory of Let's Encrypt.
 const LETS_ENCRYPT: &str = "https://acme-v02.api.letsencrypt.org/directory";
-/// Pauses after the first attempts, in minutes; the last one counts for all others. Let's Encrypt looks at
-/// a host name that fails five times an hour.
+/// Backoff after each attempt, in minutes; the last value repeats. Let's Encrypt allows five failed
+/// validations per host name and hour.
 const PAUSES: [u64; 5] = [1, 10, 30, 120, 360];
-/// Pause after the authority said that it takes no more orders.
+/// Backoff after the CA reported a rate limit.
 const LIMITED: Duration = Duration::from_secs(3600);
-/// Certificates that live for minutes are tried again within this part of their lifetime.
+/// The backoff is capped at the lifetime divided by this, for certificates that last only minutes.
 const PART_OF_LIFETIME: u32 = 10;
 
-/// Returns the directory of the authority that the cluster orders from.
+/// Returns the ACME directory URL that the cluster uses.
 pub fn directory(settings: &HttpSettings) -> &str {
     settings.acme_directory.as_deref().unwrap_or(LETS_ENCRYPT)
 }
 
-/// Counts an attempt before it is made: if the leader dies with it, the next one waits as after a failure.
+/// Records an attempt before it starts: if the leader crashes, the next one backs off as after a
+/// failure.
 pub fn begin(certificate: &mut AcmeCertificate, directory: &str, now: Timestamp) {
     if certificate.directory != directory {
         directory.clone_into(&mut certificate.directory);
@@ -50,7 +52,7 @@ fn pause(certificate: &AcmeCertificate) -> Duration {
     lifetime.map_or(pause, |lifetime| pause.min(lifetime / PART_OF_LIFETIME))
 }
 
-/// Writes down the result of an attempt.
+/// Records the result of an attempt.
 pub fn end(secret: &mut SecretOrConfig, result: &Result<Issued, OrderError>, now: Timestamp) {
     let next = secret.current().saturating_add(1);
     let Some(AcmeRecord::Certificate(certificate)) = &mut secret.acme else {
@@ -73,13 +75,14 @@ pub fn end(secret: &mut SecretOrConfig, result: &Result<Issued, OrderError>, now
     }
 }
 
-/// The store sets its creation time. Routers have the former version until they get this one.
+/// The store sets the creation time. Routers serve the previous version until they receive this
+/// one.
 fn only_version(number: u64, data: &Data) -> BTreeMap<u64, SecretOrConfigVersion> {
     let version = SecretOrConfigVersion { at: Timestamp::default(), data: data.clone() };
     BTreeMap::from([(number, version)])
 }
 
-/// Returns the change that keeps a new account, in the place of an earlier one.
+/// Returns the change that stores a new account, replacing any previous one.
 pub fn account_change(
     state: &State,
     account: AcmeAccount,

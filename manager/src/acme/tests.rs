@@ -109,7 +109,7 @@ fn certificates_are_renewed_when_a_third_of_their_life_is_left() {
 }
 
 #[test]
-fn a_certificate_of_another_authority_is_replaced_at_once() {
+fn certificate_from_another_ca_is_replaced_immediately() {
     let trial = certificate(1, &["a.test"], |known| {
         known.valid = Some((at(0), at(90 * DAY)));
         known.directory = "https://trial.example.com/dir".to_owned();
@@ -124,7 +124,7 @@ fn a_certificate_of_another_authority_is_replaced_at_once() {
 }
 
 #[test]
-fn a_leader_that_dies_with_an_order_leaves_a_patient_successor() {
+fn new_leader_backs_off_after_an_interrupted_order() {
     let mut known = certificate(1, &["a.test"], |known| begin(known, CA, at(10)));
     let begun = |known: &SecretOrConfig, seconds| {
         let state = world(vec![routed(1, "a.test"), known.clone().into()]);
@@ -132,7 +132,7 @@ fn a_leader_that_dies_with_an_order_leaves_a_patient_successor() {
     };
     assert!(!begun(&known, 69) && begun(&known, 70));
 
-    // Each failure makes the pause longer: the authority counts them.
+    // Each failure increases the backoff: the CA counts them.
     let failed = Err(OrderError::Refused("port 80 is closed".to_owned()));
     let mut pauses = Vec::new();
     for _ in 0..6 {
@@ -149,7 +149,7 @@ fn a_leader_that_dies_with_an_order_leaves_a_patient_successor() {
 }
 
 #[test]
-fn a_short_life_makes_short_pauses_and_success_ends_them() {
+fn short_lifetime_shortens_the_backoff_and_success_resets_it() {
     let mut known = certificate(1, &["a.test"], |known| {
         known.valid = Some((at(0), at(300)));
         begin(known, CA, at(200));
@@ -167,7 +167,7 @@ fn a_short_life_makes_short_pauses_and_success_ends_them() {
 }
 
 #[test]
-fn a_certificate_that_no_route_wants_stays_while_it_is_good() {
+fn unused_certificate_is_kept_while_valid() {
     let known = certificate(1, &["a.test"], |known| {
         known.valid = Some((at(0), at(90)));
     });
@@ -177,7 +177,7 @@ fn a_certificate_that_no_route_wants_stays_while_it_is_good() {
 }
 
 #[test]
-fn orders_stay_within_what_an_authority_takes() {
+fn orders_stay_within_the_rate_limit() {
     let mut objects = Vec::new();
     for n in 0..=200 {
         let host = format!("h{n}.test");

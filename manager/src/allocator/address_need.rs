@@ -1,4 +1,4 @@
-//! Compares the addresses that a service needs on its networks with those that there are.
+//! Compares the addresses that a service needs with the capacity of its networks.
 
 use crate::allocator::ipam::room;
 use crate::store::State;
@@ -6,12 +6,12 @@ use weft_proto::Name;
 use weft_proto::object::NodeState;
 use weft_proto::spec::{EndpointMode, Mode, ServiceSpec};
 
-/// Addresses on a network.
+/// Address demand and capacity on one network.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AddressNeed {
     /// The network's name.
     pub network: Name,
-    /// How many it has, for all services together.
+    /// Number of addresses in the network, shared by all services.
     pub room: u128,
     /// How many the service needs for its tasks and its virtual IP.
     pub needed: u128,

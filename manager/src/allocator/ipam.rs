@@ -104,7 +104,7 @@ fn automatic_range(network: &Network) -> (u128, u128) {
     (first.max(to_number(&range.network())), last.min(to_number(&range.broadcast())))
 }
 
-/// Returns the number of addresses that tasks and services can get by themselves.
+/// Returns the number of addresses available for automatic allocation.
 pub(super) fn room(network: &Network) -> u128 {
     let (first, last) = automatic_range(network);
     let inside = |addr: &&Ipv4Addr| (first..=last).contains(&u128::from(u32::from(**addr)));
@@ -113,8 +113,8 @@ pub(super) fn room(network: &Network) -> u128 {
     (last + 1).saturating_sub(first).saturating_sub(reserved)
 }
 
-/// Returns the range that tasks and services can use. Leaves out the network and broadcast
-/// addresses, and the first one, where people expect a gateway.
+/// Returns the range that tasks and services can use. Excludes the network and broadcast addresses,
+/// and the first one, where users expect a gateway.
 fn usable(subnet: IpNet) -> (u128, u128) {
     match subnet {
         IpNet::V4(net) => {
@@ -135,7 +135,7 @@ fn to_number(addr: &IpAddr) -> u128 {
 
 fn from_number(subnet: IpNet, number: u128) -> IpAddr {
     match subnet {
-        // The number was made from addresses of this very subnet, so the upper bits are zero.
+        // The number comes from an address of this subnet, so the upper bits are zero.
         IpNet::V4(_) => IpAddr::V4(Ipv4Addr::from(u32::try_from(number).unwrap_or(u32::MAX))),
         IpNet::V6(_) => IpAddr::V6(Ipv6Addr::from(number)),
     }
@@ -211,7 +211,7 @@ pub fn choose_subnet6(
         .ok_or(AllocateError::Subnets6)
 }
 
-/// Validates a requested subnet. The store refuses an overlap with another network, and names it.
+/// Validates a requested subnet. Overlaps with other networks are rejected by the store.
 fn check_subnet(
     state: &State,
     settings: &ClusterSettings,
@@ -240,8 +240,8 @@ fn overlap(a: IpNet, b: IpNet) -> bool {
     a.contains(&b) || b.contains(&a)
 }
 
-/// Splits a pool into IPv6 subnets: /64, as everything expects, or the whole pool if it is smaller.
-/// Skips the first, so that a network mostly has the same number in both families.
+/// Splits a pool into IPv6 subnets: the conventional /64, or the whole pool if it is smaller. Skips
+/// the first, so that a network usually has the same number in both families.
 fn subnets6(pool: Ipv6Net) -> impl Iterator<Item = Ipv6Net> {
     let prefix = pool.prefix_len().max(SUBNET6_PREFIX);
     let rest = usize::from(prefix != pool.prefix_len());

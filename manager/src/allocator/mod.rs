@@ -1,7 +1,7 @@
 //! Allocates addresses, subnets, VXLAN identifiers, ports and node numbers.
 //!
-//! All choices are pure functions of a view. Two managers may choose alike at the same time; the
-//! store's unique claims let one of them win, and the other chooses again (optimistic concurrency).
+//! All choices are pure functions of a view. Two managers may make the same choice concurrently;
+//! the store's unique claims let one of them win, and the other retries (optimistic concurrency).
 
 mod address_need;
 mod ipam;
@@ -33,12 +33,13 @@ use weft_proto::spec::Protocol;
 pub enum AllocateError {
     /// Every address of a network is in use.
     #[error(
-        "network {network} ({subnet}) has no free address left: remove tasks or services from it, or make a network with more of them (--subnet, --ip-range)"
+        "network {network} ({subnet}) has no free address left: remove tasks or services from it, \
+         or create a larger network (--subnet, --ip-range)"
     )]
     Addresses {
         /// The network's name.
         network: Name,
-        /// Its subnet, or the part of it that addresses are given from.
+        /// Its subnet, or the range that addresses are allocated from.
         subnet: IpNet,
     },
     /// The requested address is outside the range of the network.
@@ -55,7 +56,8 @@ pub enum AllocateError {
     },
     /// The requested address is in use.
     #[error(
-        "{addr} on network {network} is in use by {holder}: choose another one, high ones are given away last"
+        "{addr} on network {network} is in use by {holder}: choose another one; high addresses \
+         are allocated last"
     )]
     AddressTaken {
         /// The address.
@@ -76,22 +78,21 @@ pub enum AllocateError {
         holder: Name,
     },
     /// An address was requested for a service without a virtual IP.
-    #[error("with --endpoint-mode dnsrr a service has no address of its own: leave out ip={addr}")]
+    #[error("with --endpoint-mode dnsrr a service has no address of its own: omit ip={addr}")]
     NoVirtualAddress {
         /// The address.
         addr: IpAddr,
     },
     /// No subnet of this size is free.
-    #[error(
-        "no free /{prefix} is left in the cluster's address pools: name a --subnet of your own"
-    )]
+    #[error("no free /{prefix} is left in the cluster's address pools: specify a --subnet")]
     Subnets {
         /// Prefix length.
         prefix: u8,
     },
     /// No IPv6 subnet is free.
     #[error(
-        "no IPv6 subnet is left in the cluster's address pools: name one with --subnet, or make the network with --ipv6=false"
+        "no IPv6 subnet is left in the cluster's address pools: specify one with --subnet, or \
+         create the network with --ipv6=false"
     )]
     Subnets6,
     /// The two requested subnets do not match.
@@ -140,11 +141,12 @@ pub enum AllocateError {
         holder: String,
     },
     /// All automatic ports are in use.
-    #[error("no port out of 30000-32767 is left: name one with --publish PORT:TARGET")]
+    #[error("no port out of 30000-32767 is left: specify one with --publish PORT:TARGET")]
     Ports,
     /// All slices of the ingress pool are in use.
     #[error(
-        "the ingress pool {pool} has room for {room} nodes, and all of it is given away: remove nodes that are gone (weft node rm)"
+        "the ingress pool {pool} has room for {room} nodes, and is fully allocated: remove unused \
+         nodes (weft node rm)"
     )]
     Nodes {
         /// The pool.

@@ -21,7 +21,8 @@ pub fn plan(state: &State, now: Timestamp) -> Vec<Change> {
     tasks.into_iter().map(Change::update).collect()
 }
 
-/// Allocates what services lack. What is not available stays missing until the state changes.
+/// Allocates the missing addresses and ports of services. Unavailable ones stay missing until the
+/// state changes.
 pub fn plan_services(state: &State) -> Vec<Change> {
     let mut allocator = Allocator::default();
     allocator.sync(state, None);
@@ -35,7 +36,7 @@ pub struct Allocator {
     seen: State,
     /// All new tasks in the state.
     new: BTreeSet<TaskId>,
-    /// New tasks that no plan has looked at.
+    /// New tasks that no plan has processed yet.
     fresh: BTreeSet<TaskId>,
     /// Addresses may have become free, so all new tasks are retried.
     room: bool,
@@ -56,8 +57,8 @@ struct Pool {
 }
 
 impl Allocator {
-    /// Moves on to a newer state. `changed`: all objects changed since the last one; `None` if
-    /// unknown, or the first time. Discards allocations that were not committed.
+    /// Advances to a newer state. `changed` lists all objects changed since the last one; `None` if
+    /// unknown, or on the first call. Discards allocations that were not committed.
     pub fn sync(&mut self, state: &State, changed: Option<&BTreeSet<ObjectKey>>) {
         let is_new = |id: &TaskId| state.task(*id).is_some_and(|task| is_new(task));
         for pool in self.networks.values_mut() {
@@ -111,8 +112,8 @@ impl Allocator {
         self.room = true;
     }
 
-    /// Returns services with the addresses and ports that they lacked. `others`: services that the
-    /// same transaction changes otherwise.
+    /// Returns services with their missing addresses and ports allocated. `others` are services
+    /// that the same transaction already changes.
     pub fn plan_services(&mut self, others: &BTreeSet<ServiceId>) -> Vec<Service> {
         let state = self.seen.clone();
         self.services.retain(|id| state.service(*id).is_some_and(|service| is_incomplete(service)));
@@ -140,9 +141,9 @@ impl Allocator {
             .collect()
     }
 
-    /// Returns tasks that got their addresses, or have a new reason why not. `drafts`: new tasks
-    /// that are not in the state yet, or differ from it. `others`: tasks that the same transaction
-    /// changes otherwise.
+    /// Returns tasks that received addresses, or whose failure reason changed. `drafts` are new
+    /// tasks that are not in the state yet, or differ from it. `others` are tasks that the same
+    /// transaction already changes.
     pub fn plan(
         &mut self,
         drafts: Vec<Task>,

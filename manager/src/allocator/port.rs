@@ -56,7 +56,7 @@ pub fn choose_ports(
     Ok(chosen)
 }
 
-/// Refuses host-mode ports that another service publishes on the routing mesh. Two services may use
+/// Rejects host-mode ports that another service publishes on the routing mesh. Two services may use
 /// the same host port, on different nodes.
 pub fn check_host_ports(
     state: &State,
@@ -71,7 +71,7 @@ pub fn check_host_ports(
 }
 
 /// Returns the conflict if another service has the port. `alone`: host-mode ports conflict too. The
-/// service's own claim is no conflict, even if an automatic rollback took it meanwhile.
+/// service's own claim is no conflict, even if an automatic rollback took it in the meantime.
 fn taken(
     state: &State,
     service: ServiceId,

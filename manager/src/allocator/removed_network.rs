@@ -9,7 +9,8 @@ use weft_proto::object::Network;
 /// Returns the deletions of networks that a user removed while tasks on nodes that were down still
 /// used them, and that have no user left.
 pub fn forgotten_networks(state: &State) -> Vec<Change> {
-    // Every round asks, and most users hold an address, so all tasks are rarely looked at.
+    // This runs every round. Most attached tasks hold an address, so a scan of all tasks is rarely
+    // needed.
     let mut removed = state
         .networks()
         .filter(|network| network.is_removed())
@@ -53,7 +54,7 @@ mod tests {
         let ended = lost.state(TaskState::Shutdown);
         assert_eq!(forgotten(network(1).removed(), ended.clone()), 1);
         assert_eq!(forgotten(network(1), ended), 0, "nobody removed it");
-        // The store would refuse the whole round.
+        // The store would reject the whole round.
         let on_it = state(vec![network(1).removed().into(), svc.into()]);
         assert_eq!(forgotten_networks(&on_it), []);
     }

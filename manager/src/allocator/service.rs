@@ -24,8 +24,8 @@ pub(super) fn is_incomplete(service: &Service) -> bool {
     service.ports.len() < service.spec.ports.len() || without_address(service).next().is_some()
 }
 
-/// Returns the service with what it lacked, as far as available. `give` allocates the requested
-/// address, or any. Adds the service's ports to `given`.
+/// Returns the service with its missing addresses and ports, as far as available. `give` allocates
+/// the requested address, or any. Adds the service's ports to `given`.
 pub(super) fn step(
     state: &State,
     service: &Service,

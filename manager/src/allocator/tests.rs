@@ -50,7 +50,7 @@ fn new_tasks_get_different_addresses_and_wait_for_a_node() {
 }
 
 #[test]
-fn an_address_rests_until_the_subnet_comes_round() {
+fn released_address_is_not_reused_until_the_subnet_wraps() {
     let web = attached(1);
     let mut last = task(1, &web).state(TaskState::Running);
     last.addresses.insert(network_id(1), "10.0.1.254".parse().unwrap());
@@ -60,7 +60,7 @@ fn an_address_rests_until_the_subnet_comes_round() {
 }
 
 #[test]
-fn a_full_network_is_the_reason_that_the_task_shows() {
+fn task_reports_an_exhausted_network() {
     let web = attached(1);
     let mut small = network(1);
     small.subnet = "10.0.1.0/30".parse().unwrap();
@@ -124,7 +124,7 @@ fn a_network_has_an_ipv6_subnet_of_the_clusters_own_addresses() {
 }
 
 #[test]
-fn ipv6_subnets_are_cut_from_the_pools_that_were_given_until_there_are_none() {
+fn ipv6_subnets_come_from_the_configured_pools_until_exhausted() {
     let mut near = node(1);
     near.data_addr = "fd12:0:0:1::9".parse().unwrap();
     let mut cluster = cluster();
@@ -201,7 +201,7 @@ proptest! {
                 actor: None,
             };
             let applied = crate::store::apply(&world, 1 + u64::from(n), &command);
-            // What somebody asks for may be another network's.
+            // A requested subnet may belong to another network.
             prop_assert!(applied.result.is_ok() || subnet6.is_some());
             world = applied.state;
         }
@@ -215,7 +215,7 @@ proptest! {
 }
 
 #[test]
-fn an_asked_for_address_is_one_that_the_network_gives_away_and_nobody_has() {
+fn requested_address_must_be_in_range_and_free() {
     let mut web = attached(1);
     web.vips = [(network_id(1), "10.0.1.9".parse().unwrap())].into();
     let state = state(vec![network(1).into(), web.into()]);
@@ -230,11 +230,11 @@ fn an_asked_for_address_is_one_that_the_network_gives_away_and_nobody_has() {
 }
 
 #[test]
-fn addresses_are_given_from_the_range_and_none_that_is_set_aside() {
+fn addresses_come_from_the_range_and_skip_reserved_ones() {
     let mut ranged = network(1);
     ranged.spec.ip_range = Some("10.0.1.8/30".parse().unwrap());
     ranged.spec.reserved = [("10.0.1.9".parse().unwrap(), name("printer"))].into();
-    // Asked for, and beyond the range: those in it are given all the same.
+    // A requested address outside the range does not affect allocation within it.
     let mut web = attached(1);
     web.vips = [(network_id(1), "10.0.1.200".parse().unwrap())].into();
     let state = state(vec![ranged.clone().into(), web.into()]);
@@ -254,7 +254,7 @@ fn addresses_are_given_from_the_range_and_none_that_is_set_aside() {
 }
 
 #[test]
-fn a_range_at_an_edge_of_the_subnet_gives_what_tasks_can_have() {
+fn range_at_the_edge_of_the_subnet_yields_only_usable_addresses() {
     for (range, addresses) in [
         ("10.0.1.0/30", ["10.0.1.2", "10.0.1.3"].as_slice()),
         ("10.0.1.252/30", &["10.0.1.252", "10.0.1.253", "10.0.1.254"]),
@@ -272,7 +272,7 @@ fn a_range_at_an_edge_of_the_subnet_gives_what_tasks_can_have() {
 }
 
 #[test]
-fn a_service_that_went_back_gets_the_address_that_its_spec_asks_for() {
+fn rolled_back_service_gets_the_address_in_its_spec() {
     let mut web = attached(1);
     web.spec.task.networks[0].address = Some("10.0.1.200".parse().unwrap());
     let state = state(vec![network(1).into(), web.into()]);
@@ -284,7 +284,7 @@ fn a_service_that_went_back_gets_the_address_that_its_spec_asks_for() {
 }
 
 #[test]
-fn services_that_went_back_in_the_same_round_get_different_ports_and_addresses() {
+fn services_rolled_back_in_one_round_get_different_ports_and_addresses() {
     let port = |published| Port { protocol: Protocol::Tcp, target: 80, published, address: None };
     let asked: Option<IpAddr> = Some("10.0.1.200".parse().unwrap());
     let [mut web, mut db, mut mail] = [1, 2, 3].map(attached);
@@ -316,12 +316,12 @@ fn services_that_went_back_in_the_same_round_get_different_ports_and_addresses()
 }
 
 #[test]
-fn a_service_keeps_a_port_that_it_has_though_another_one_went_back_to_it() {
+fn service_keeps_its_port_when_another_one_rolls_back_to_it() {
     let port = Port { protocol: Protocol::Tcp, target: 80, published: Some(8080), address: None };
     let on_host = HostPort { protocol: Protocol::Tcp, target: 80, published: 8080, address: None };
     let (mut mesh, mut host) = (service(1, 1), service(2, 1));
     mesh.ports = vec![port];
-    // In this order the state takes both, as when the second one goes back by itself.
+    // The store accepts both in this order, as after an automatic rollback of the second.
     let start = state(vec![host.clone().into(), mesh.into()]);
     host.meta.version = 1;
     host.spec.task.host_ports = vec![on_host];

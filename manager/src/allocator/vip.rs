@@ -25,11 +25,13 @@ pub fn choose_vips(state: &State, spec: &ServiceSpec, keep: &Vips) -> Result<Vip
     }
     let mut vips = Vips::new();
     for attachment in &spec.task.networks {
-        let kept = keep.get(&attachment.id).copied();
-        let kept = kept.filter(|kept| attachment.address.is_none_or(|asked| asked == *kept));
+        let kept = keep
+            .get(&attachment.id)
+            .copied()
+            .filter(|kept| attachment.address.is_none_or(|asked| asked == *kept));
         let vip = match (kept, attachment.address, state.network(attachment.id)) {
             (Some(kept), ..) => kept,
-            // The networks were resolved in this very state, so they exist.
+            // The networks were resolved against this state, so they exist.
             (None, _, None) => continue,
             (None, None, Some(network)) => choose_address(state, network, &BTreeSet::new())?,
             (None, Some(asked), Some(network)) => {

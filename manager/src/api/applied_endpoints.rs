@@ -18,7 +18,8 @@ pub(super) fn behind(
     let service = lookup::service(state, scope, target)?;
     let audience = TrafficSources::new(state, applied);
     let tasks = state.tasks_of_service(service.id).filter(|task| task.is_wanted());
-    // The newer of the two counts: the service with its ports and addresses, or the task.
+    // Use the newer revision: that of the service, with its ports and addresses, or that of the
+    // task.
     let behind: BTreeSet<NodeId> = tasks
         .flat_map(|task| {
             let revision = task.meta.version.max(service.meta.version);

@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_that_is_locked_no_more_forgets_the_key() {
+    fn disabling_autolock_deletes_the_key() {
         let off = set(&locked_with(1), false, &key(2)).unwrap();
         assert_eq!((off.changes.len(), off.outcome), (1, None));
         let again = set(&open(), false, &key(2)).unwrap();
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_is_exchanged_only_where_there_is_one() {
+    fn key_is_rotated_only_if_autolock_is_on() {
         let new = rotate(&locked_with(1), &key(2)).unwrap();
         assert_eq!((new.changes.len(), new.outcome), (1, Some(key(2))));
         let refused = rotate(&open(), &key(2)).map(|_| ()).unwrap_err();

@@ -11,7 +11,7 @@ use weft_proto::wire;
 /// Bytes per message.
 const PART: usize = 256 << 10;
 
-/// Encodes a backup of this view and cuts it into messages.
+/// Encodes a backup of this view and splits it into messages.
 pub(super) async fn parts(
     view: View,
     taken_at: Timestamp,

@@ -4,11 +4,11 @@ use crate::store::State;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::block_in_place;
 
-/// Looking at this many tasks takes about a millisecond, a small part of a heartbeat interval.
+/// Scanning this many tasks takes about a millisecond, a small fraction of a heartbeat interval.
 const MANY: usize = 1_000;
 
-/// Computes an answer about the whole state. When the state is large, the runtime moves the other
-/// work of this thread, heartbeats above all, to another one meanwhile.
+/// Runs a computation over the whole state. If the state is large, the runtime moves this thread's
+/// other work, especially heartbeats, to another thread in the meantime.
 pub(super) fn block_in_place_if_large<T>(state: &State, make: impl FnOnce() -> T) -> T {
     // A single-threaded runtime has no other thread to move it to.
     let flavor = Handle::try_current().map(|runtime| runtime.runtime_flavor());
@@ -29,7 +29,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-    async fn a_long_answer_holds_up_nobody_else_on_the_only_thread() {
+    async fn long_computation_does_not_block_the_only_worker_thread() {
         let answering = tokio::spawn(async {
             block_in_place_if_large(&large(), || {
                 let (said, heard) = mpsc::channel();
@@ -41,7 +41,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn where_there_is_no_other_thread_the_answer_is_made_all_the_same() {
+    async fn computation_also_runs_on_a_single_threaded_runtime() {
         assert_eq!(block_in_place_if_large(&large(), || 7), 7);
     }
 }

@@ -40,8 +40,9 @@ pub(super) fn update(
 
 /// Summarizes a settings update for the audit log.
 pub(super) fn summary(request: &wire::UpdateClusterRequest) -> String {
-    let life = request.certificate_ttl_ms;
-    let life = life.map(|millis| format!("set the certificate lifetime to {} s", millis / 1000));
+    let life = request
+        .certificate_ttl_ms
+        .map(|millis| format!("set the certificate lifetime to {} s", millis / 1000));
     let mesh = request.ingress_encrypted.map(|encrypted| {
         let how = if encrypted { "on" } else { "off" };
         format!("turned encryption of the routing mesh {how}")
@@ -79,14 +80,14 @@ pub(super) fn new_root(
     Ok((root, now))
 }
 
-/// Begins a rotation to another root CA.
+/// Starts a rotation to another root CA.
 pub(super) fn rotate(state: &State, new: &Root, now: SystemTime) -> Result<Decision<()>, ApiError> {
     let old = cluster::get(state)?;
     let begun = rotation::begin(&old, new, now)?;
     Ok(decide(&old, begun))
 }
 
-/// Aborts the rotation that is under way.
+/// Aborts the rotation in progress.
 pub(super) fn abort(state: &State) -> Result<Decision<()>, ApiError> {
     let old = cluster::get(state)?;
     let aborted = rotation::abort(&old)?;

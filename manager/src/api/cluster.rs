@@ -1,4 +1,4 @@
-//! Reads the cluster object and rotates its two standing join tokens.
+//! Reads the cluster object and rotates its two default join tokens.
 
 use crate::allocator::AllocateError;
 use crate::api::error::ApiError;
@@ -22,7 +22,7 @@ pub(super) fn root(cluster: &Cluster) -> Result<RootCert, ApiError> {
     RootCert::from_der(der).map_err(ApiError::Root)
 }
 
-/// Returns the standing join token of a role.
+/// Returns the default join token of a role.
 pub(super) fn token(state: &State, role: Role) -> Result<String, ApiError> {
     let cluster = get(state)?;
     Ok(match role {
@@ -31,7 +31,7 @@ pub(super) fn token(state: &State, role: Role) -> Result<String, ApiError> {
     })
 }
 
-/// Replaces the standing join token of a role: the old one admits no more nodes. Nodes that joined
+/// Replaces the default join token of a role: the old one admits no more nodes. Nodes that joined
 /// with it stay.
 pub(super) fn rotate_token(
     state: &State,

@@ -1,5 +1,5 @@
-//! Checks images, mounts and container options: who may use what, and whether all managers know
-//! them. Pure.
+//! Checks images, mounts and container options: whether the caller may use them, and whether all
+//! managers support them. Pure.
 
 use crate::api::error::ApiError;
 use crate::api::feature_gate;
@@ -8,7 +8,7 @@ use crate::store::State;
 use weft_proto::Name;
 use weft_proto::spec::{MountSource, TaskSpec};
 
-/// The one security option that takes rights away.
+/// The only security option that reduces privileges.
 const NO_NEW_PRIVILEGES: &str = "no-new-privileges";
 
 /// Checks a task's spec for this cluster and caller. `old`: the spec that it replaces.
@@ -19,7 +19,7 @@ pub(super) fn check(
     old: Option<&TaskSpec>,
 ) -> Result<(), ApiError> {
     feature_gate::check_task_options(state, spec)?;
-    // Who only scales or restarts a service does not choose what its tasks may do.
+    // Scaling or restarting a service does not change the privileges of its tasks.
     let restarted = |old: &TaskSpec| TaskSpec { force_update: spec.force_update, ..old.clone() };
     let changed = old.is_none_or(|old| restarted(old) != *spec);
     match scope.only().filter(|_| changed) {
@@ -31,7 +31,7 @@ pub(super) fn check(
     }
 }
 
-/// Finds what would let a task out of its isolation, or into the data of others.
+/// Finds an option that would let a task escape its isolation or access the data of other stacks.
 fn beyond_stack(spec: &TaskSpec, stack: &Name) -> Option<String> {
     let options = &spec.options;
     let mounts = spec.mounts.iter().find_map(|mount| match &mount.source {
@@ -45,7 +45,7 @@ fn beyond_stack(spec: &TaskSpec, stack: &Name) -> Option<String> {
         MountSource::Volume(volume) => {
             let name = volume.name.as_ref()?;
             let own = name.strip_prefix(stack.as_str()).is_some_and(|rest| rest.starts_with('_'));
-            (!own).then(|| format!("volume {name}, whose name does not begin with {stack}_"))
+            (!own).then(|| format!("volume {name}, whose name does not start with {stack}_"))
         }
         MountSource::Tmpfs(_) => None,
     });
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn people_of_a_stack_use_nothing_that_makes_them_root_on_a_node() {
+    fn stack_users_cannot_use_options_that_grant_root_on_a_node() {
         let mounted = |source| {
             let mount = Mount { target: "/data".to_owned(), read_only: false, source };
             with(|spec| spec.mounts = vec![mount])

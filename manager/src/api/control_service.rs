@@ -41,9 +41,9 @@ pub struct ControlService {
 }
 
 impl ControlService {
-    /// Creates the service. Changes go through `proposer`, identifiers come from `ids`, `clock`
-    /// decides when tokens expire, task output comes from `logs`, `members` knows the managers, and
-    /// watches follow `replica`.
+    /// Creates the service. Changes go through `proposer`, IDs come from `ids`, `clock` decides
+    /// when tokens expire, task output comes from `logs`, `members` knows the managers, and watches
+    /// follow `replica`.
     pub fn new(
         proposer: Arc<dyn Proposer>,
         ids: Arc<dyn Entropy>,
@@ -83,7 +83,7 @@ impl ControlService {
         self
     }
 
-    /// Adds ways into running tasks, for `weft exec` and its like.
+    /// Adds access to running tasks, for `weft exec`, `weft cp` and `weft forward`.
     #[must_use]
     pub fn with_access(mut self, access: ClusterAccess) -> Self {
         self.access = Some(access);
@@ -97,16 +97,17 @@ impl ControlService {
         self
     }
 
-    /// Adds what the managers say of their locked keys.
+    /// Adds the autolock status of the managers.
     #[must_use]
     pub fn with_locks(mut self, locks: Arc<dyn ManagerLocks>) -> Self {
         self.locks = Some(locks);
         self
     }
 
-    /// Adds the digest of the image to a service's spec, if it can be found. The service `kept` keeps an
-    /// image whose digest was not found, or its next change would restart all tasks; `None` if the
-    /// service is new, or the caller named the image again to have its registry asked.
+    /// Pins the image in a service's spec to its digest, if that can be resolved. If the service
+    /// `kept` already runs this image without a digest, it stays unpinned: otherwise any update
+    /// would restart all tasks. `kept` is `None` for a new service, or if the caller requested that
+    /// the image be resolved again.
     pub(super) async fn with_digest(
         &self,
         mut spec: wire::ServiceSpec,
@@ -122,7 +123,7 @@ impl ControlService {
                     return false;
                 };
                 let (task, image) = (&old.spec.task, old.spec.task.image.as_ref());
-                // Tasks that are replaced anyway can get what the registry tells now.
+                // Tasks that are replaced anyway can use the current digest.
                 task.force_update == force_update
                     && image.is_some_and(|old| old.digest.is_none() && old.reference == reference)
             });
@@ -150,7 +151,7 @@ impl ControlService {
         self.clock.timestamp()
     }
 
-    /// Returns random bits for a new identifier.
+    /// Returns random bits for a new ID.
     pub(super) fn bits(&self) -> u128 {
         self.ids.bits()
     }
@@ -177,10 +178,10 @@ impl ControlService {
         transact(&*self.proposer, decide).await
     }
 
-    /// Chooses the read consistency for a change of a service. A full name or identifier means the
-    /// same service on every state that has it, and the change is refused if that service was
-    /// modified meanwhile, so the local state will do. What an identifier prefix means depends on
-    /// all other services.
+    /// Chooses the read consistency for a change of a service. A full name or ID refers to the same
+    /// service in every state that has it, and the change is rejected if that service was modified
+    /// in the meantime, so the local state is sufficient. An ID prefix depends on all other
+    /// services.
     pub(super) fn consistency_for(&self, target: &str) -> Consistency {
         lookup::exact_service(&self.replica.store.view(), target)
             .map_or(Consistency::Linearizable, |_| Consistency::Local)
@@ -222,8 +223,8 @@ impl fmt::Debug for ControlService {
     }
 }
 
-/// Logs a removal and returns the identifier for the response. When an earlier attempt of the same
-/// request removed the object, only the caller's own word for it is left.
+/// Logs a removal and returns the ID for the response. If an earlier attempt of the same request
+/// removed the object, only the caller's `target` is known.
 pub(super) fn removed_id<T: fmt::Display>(
     removed: Idempotent<T>,
     kind: &str,
@@ -234,7 +235,7 @@ pub(super) fn removed_id<T: fmt::Display>(
             tracing::info!(kind, %id, "removed");
             id.to_string()
         }
-        // Identifiers of all kinds have the same format.
+        // IDs of all kinds have the same format.
         None => match target.parse::<ServiceId>() {
             Ok(id) => id.to_string(),
             Err(_) => String::new(),

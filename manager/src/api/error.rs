@@ -18,8 +18,8 @@ use weft_proto::object::NodeState;
 use weft_proto::spec::{Constraint, Protocol};
 use weft_proto::{Name, NetworkId};
 
-/// Describes a request that was refused. Nothing has changed, except after
-/// [`ProposeError::NoLeader`], when the outcome is unknown, and after [`ProposeError::Unseen`].
+/// Describes a rejected request. Nothing has changed, except after [`ProposeError::NoLeader`], when
+/// the outcome is unknown, and after [`ProposeError::Unseen`].
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ApiError {
     #[error("the request has no {0}")]
@@ -59,13 +59,13 @@ pub(super) enum ApiError {
     #[error("{kind} {name} already exists: choose another name, or remove it first")]
     NameTaken { kind: &'static str, name: Name },
     #[error(
-        "subnet {subnet} overlaps {theirs} of network {network}: choose another --subnet, or leave \
-         it out and get a free one"
+        "subnet {subnet} overlaps {theirs} of network {network}: choose another --subnet, or omit \
+         it to get a free one"
     )]
     SubnetOverlaps { subnet: IpNet, theirs: IpNet, network: Name },
     #[error(
-        "subnet {subnet} was that of a removed network, and tasks on {} may still use it: start the \
-         node again, remove it with \"weft node rm --force\", or choose another --subnet",
+        "subnet {subnet} belonged to a removed network, and tasks on {} may still use it: start \
+         the node again, remove it with \"weft node rm --force\", or choose another --subnet",
         nodes.iter().cloned().collect::<Vec<_>>().join(", ")
     )]
     SubnetRests { subnet: IpNet, nodes: BTreeSet<String> },
@@ -90,7 +90,7 @@ pub(super) enum ApiError {
     PortOfSsh,
     #[error(
         "port {port}/{protocol} is published in both modes: in mode host only the task's node \
-         answers, in mode ingress every node does; choose one"
+         serves it, in mode ingress every node does; choose one"
     )]
     PortInBothModes { port: u16, protocol: Protocol },
     #[error("{what} is not supported in mode {mode}: {why}")]
@@ -106,16 +106,16 @@ pub(super) enum ApiError {
     )]
     OtherStack { kind: &'static str, stack: Name, label: &'static str },
     #[error(
-        "you are limited to stack {stack}, and {what} would reach beyond it: ask somebody without \
+        "you are limited to stack {stack}, and {what} would reach beyond it: ask a user without \
          this limit"
     )]
     RootOnNode { what: String, stack: Name },
     #[error(
-        "{node} runs release {version}, which does not know {what}, and managers have to: upgrade it \
-         first"
+        "{node} runs release {version}, which does not support {what}, and all managers must: \
+         upgrade it first"
     )]
     OlderManager { node: String, version: String, what: &'static str },
-    /// No task can be reached, in words.
+    /// No task can be reached; holds the reason.
     #[error("{0}")]
     NotRunning(String),
     #[error(
@@ -124,18 +124,18 @@ pub(super) enum ApiError {
     )]
     VolumeTaken(String),
     #[error(
-        "volume {volume} is in use by {users}: take it out of there first; if they wait for a node that is gone \
-         for good, \"weft volume rm --force {volume}\" gives its data up"
+        "volume {volume} is in use by {users}: remove the mount first; if they are waiting for a \
+         node that is permanently lost, \"weft volume rm --force {volume}\" discards its data"
     )]
     VolumeUsed { volume: String, users: String },
     #[error(
-        "volume {volume} cannot be removed, also with --force, while tasks run with it: scale {users} to 0 or \
-         remove it first"
+        "volume {volume} cannot be removed, even with --force, while running tasks use it: scale \
+         {users} to 0 or remove it first"
     )]
     VolumeRuns { volume: String, users: String },
     #[error(
-        "node {node} has the only data of volume {}, and services wait for it: start the node again, or give \
-         the data up with \"weft node rm --force {node}\"", volumes.join(", ")
+        "node {node} has the only data of volume {}, and services are waiting for it: start the \
+         node again, or discard the data with \"weft node rm --force {node}\"", volumes.join(", ")
     )]
     NodeHasVolumes { node: String, volumes: Vec<String> },
     #[error("only admins may change the role of a node")]
@@ -150,13 +150,13 @@ pub(super) enum ApiError {
     #[error("service {0} cannot be renamed: create one with the new name and remove this one")]
     Rename(Name),
     #[error(
-        "service {name} was changed meanwhile: its version is {found}, not {expected}; look at it \
+        "service {name} was changed meanwhile: its version is {found}, not {expected}; inspect it \
          again (weft service inspect {name}) and repeat the change"
     )]
     Outdated { name: Name, found: u64, expected: u64 },
     #[error(
-        "{what} was changed meanwhile: its version is {found}, not {expected}; look at it again and \
-         repeat the change"
+        "{what} was changed meanwhile: its version is {found}, not {expected}; inspect it again \
+         and repeat the change"
     )]
     ChangedMeanwhile { what: String, found: u64, expected: u64 },
     #[error(
@@ -165,9 +165,9 @@ pub(super) enum ApiError {
     )]
     NodeNotDown { node: String, state: NodeState },
     #[error(
-        "node {node} is a manager and cannot be removed: demote it first (weft node demote), or run \
-         `weft cluster leave` on it; if it is gone for good, wait until it is down and remove it \
-         with --force"
+        "node {node} is a manager and cannot be removed: demote it first (weft node demote), or \
+         run `weft cluster leave` on it; if it is permanently lost, wait until it is down and \
+         remove it with --force"
     )]
     NodeManages { node: String },
     #[error(
@@ -178,8 +178,8 @@ pub(super) enum ApiError {
     #[error("an earlier attempt of this request succeeded, but the {0} was removed since")]
     MadeAndGone(&'static str),
     #[error(
-        "this manager is at revision {found} and has not reached {wanted}: ask another manager, \
-         or try again when it reaches the others"
+        "this manager is at revision {found} and has not reached {wanted}: use another manager, \
+         or try again when it has caught up"
     )]
     Behind { wanted: u64, found: u64 },
     #[error(

@@ -1,14 +1,14 @@
-//! Refuses settings with which nothing can ever run. What an earlier release has taken stays as it is
-//! until somebody changes it.
+//! Rejects settings with which no task can ever run. Settings that an earlier release accepted are
+//! tolerated until they are changed.
 
 use crate::allocator::{AddressNeed, address_need};
 use crate::api::error::ApiError;
 use crate::store::{ServiceRoutes, State};
 use weft_proto::spec::{Constraint, Resources, ServiceSpec};
 
-/// Least memory of a task, as in Docker: below that no program starts.
+/// Minimum memory of a task, as in Docker: no program starts with less.
 const MIN_MEMORY: u64 = 4 << 20;
-/// Least share of a processor, as in Docker: a thousandth.
+/// Minimum CPU share, as in Docker: 0.001 CPUs.
 const MIN_NANO_CPUS: u64 = 1_000_000;
 
 /// Explains why a spec cannot work.
@@ -27,7 +27,7 @@ pub(super) enum InfeasibleError {
     )]
     Schedule(String),
     #[error(
-        "invalid constraint {0}: no node has a label with blanks in its key; write it like \
+        "invalid constraint {0}: no node has a label with spaces in its key; write it like \
          node.labels.zone==a"
     )]
     Constraint(Constraint),
@@ -42,8 +42,8 @@ pub(super) enum InfeasibleError {
     )]
     HostAndPorts(&'static str),
     #[error(
-        "network {} has {} addresses, and the service needs {} for its tasks and its virtual IP: ask \
-         for fewer replicas, or create a larger network, as with --subnet 10.9.0.0/16",
+        "network {} has {} addresses, and the service needs {} for its tasks and its virtual IP: \
+         use fewer replicas, or create a larger network, e.g. with --subnet 10.9.0.0/16",
         .0.network, .0.room, .0.needed
     )]
     Addresses(AddressNeed),
@@ -54,7 +54,7 @@ fn cpus(nano: u64) -> String {
     text.trim_end_matches('0').to_owned()
 }
 
-/// Checks what `spec` changes about the service's former spec.
+/// Checks the settings in which `spec` differs from the service's previous spec.
 pub(super) fn check(
     state: &State,
     old: Option<&ServiceSpec>,
@@ -92,7 +92,7 @@ pub(super) fn check(
     Ok(())
 }
 
-/// Refuses what leads to the task's own network where it has none.
+/// Rejects networks, ports and routes for a task that uses the host network.
 fn check_host_network(spec: &ServiceSpec) -> Result<(), InfeasibleError> {
     let task = &spec.task;
     if !task.options.host_network {
@@ -122,7 +122,7 @@ fn check_resources(what: &'static str, amount: Resources) -> Result<(), Infeasib
     Ok(())
 }
 
-/// Returns true if the constraint asks for a label that no node has and that looks like a slip.
+/// Returns true if the constraint requires a label that no node has and that looks like a typo.
 fn cannot_be_met(state: &State, constraint: &Constraint) -> bool {
     let label = constraint.key.strip_prefix("node.labels.");
     label.is_some_and(|label| {
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nothing_can_run_with_is_refused() {
+    fn infeasible_settings_are_rejected() {
         let memory = refused(None, |spec| spec.task.limits.memory_bytes = 512);
         assert!(memory.starts_with("invalid memory limit 512 bytes"), "{memory}");
         let cpu = refused(None, |spec| spec.task.reservations.nano_cpus = 100_000);
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_earlier_release_took_hinders_no_other_change() {
+    fn settings_accepted_by_an_earlier_release_do_not_block_other_changes() {
         let mut old = service(1, 1).spec;
         old.task.limits.memory_bytes = 512;
         old.task.constraints = vec!["node.labels.a b==c".parse().unwrap()];
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn more_tasks_than_addresses_are_refused_at_once() {
+    fn more_tasks_than_addresses_are_rejected() {
         let asked = |replicas| {
             refused(None, |spec| {
                 spec.mode = Mode::Replicated { replicas };

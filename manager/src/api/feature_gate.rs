@@ -7,6 +7,7 @@
 use crate::api::error::ApiError;
 use crate::store::{State, address_constraint, new_name_of_network, new_name_of_service};
 use std::sync::Arc;
+use weft_proto::Role;
 use weft_proto::object::{Feature, Node, Task};
 use weft_proto::spec::{NetworkSpec, ServiceSpec, TaskSpec};
 
@@ -85,14 +86,15 @@ pub(super) fn check_access(state: &State, task: &Task, node: &Arc<Node>) -> Resu
     if node.description.features.contains(&Feature::Access) {
         return Ok(());
     }
-    // An older manager does not write down what its agents can do, so it may be the only older one.
+    // An older manager does not record the features of its agents, so the node itself may be up to
+    // date.
     let (what, older) = match state.manager_without(Feature::Access) {
         Some(manager) => ("manager", manager),
         None => ("its node", node),
     };
     Err(ApiError::NotRunning(format!(
-        "{} cannot be reached: {what} {} runs an older release, which does not know such requests: \
-         upgrade it",
+        "{} cannot be reached: {what} {} runs an older release, which does not support this \
+         request: upgrade it",
         task.name(),
         older.description.hostname
     )))
@@ -100,13 +102,20 @@ pub(super) fn check_access(state: &State, task: &Task, node: &Arc<Node>) -> Resu
 
 /// Checks that every manager, and every node that is being promoted, supports a feature.
 fn check_managers(state: &State, feature: Feature) -> Result<(), ApiError> {
-    match state.manager_without(feature) {
-        None => Ok(()),
-        Some(older) => Err(ApiError::OlderManager {
-            node: older.description.hostname.clone(),
-            version: older.description.version.clone(),
-            what: feature.plain_words(),
-        }),
+    state.manager_without(feature).map_or(Ok(()), |older| Err(older_manager(older, feature)))
+}
+
+/// Checks that a node supports every feature in use before it becomes a manager.
+pub(super) fn check_promotion(state: &State, node: &Node) -> Result<(), ApiError> {
+    let missing = state.lacked_by(&node.description.features, Role::Manager);
+    missing.map_or(Ok(()), |feature| Err(older_manager(node, feature)))
+}
+
+fn older_manager(node: &Node, feature: Feature) -> ApiError {
+    ApiError::OlderManager {
+        node: node.description.hostname.clone(),
+        version: node.description.version.clone(),
+        what: feature.plain_words(),
     }
 }
 

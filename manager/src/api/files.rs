@@ -13,8 +13,8 @@ use weft_proto::spec::{FileRef, SecretOrConfigKind, ServiceSpec};
 use weft_proto::template::{Field, Template, TemplateContext};
 use weft_proto::{defaults, wire};
 
-/// Replaces names by identifiers, version 0 by the current version, and relative paths by absolute
-/// ones. Objects outside `scope` are treated as absent: a task could read them out.
+/// Replaces names by IDs, version 0 by the current version, and relative paths by absolute ones.
+/// Objects outside `scope` are treated as absent, since a task could read them.
 pub(super) fn resolve(
     state: &State,
     scope: &Scope,
@@ -171,7 +171,7 @@ pub(super) fn guards(state: &State, spec: &ServiceSpec) -> impl Iterator<Item = 
     })
 }
 
-/// Refuses a rollback to files that were removed.
+/// Rejects a rollback to files that were removed.
 pub(super) fn check_files_exist(state: &State, service: &Service) -> Result<(), ApiError> {
     let gone = service.spec.task.files.iter().find(|file| {
         let secret_or_config = state.secret_or_config(file.secret_or_config);

@@ -1,11 +1,11 @@
-//! Derives idempotency keys from request identifiers, so that a retried request is done once.
+//! Derives idempotency keys from request IDs, so that a retried request takes effect once.
 
 use crate::api::error::ApiError;
 use aws_lc_rs::digest::{Context, SHA256};
 use weft_proto::CommandId;
 use weft_proto::convert::ConvertError;
 
-/// Longest request identifier, in bytes.
+/// Maximum length of a request ID, in bytes.
 const LONGEST: usize = 128;
 
 /// Identifies a request that its caller may retry.
@@ -13,7 +13,7 @@ const LONGEST: usize = 128;
 pub(super) struct RequestId<'a>(Option<&'a str>);
 
 impl<'a> RequestId<'a> {
-    /// Reads the identifier from the request; empty means none.
+    /// Reads the ID from the request; empty means none.
     pub(super) fn read(text: &'a str) -> Result<Self, ApiError> {
         if text.len() > LONGEST {
             let error = ConvertError::new(format!("has {} bytes, at most {LONGEST}", text.len()));
@@ -22,14 +22,14 @@ impl<'a> RequestId<'a> {
         Ok(RequestId(Some(text).filter(|text| !text.is_empty())))
     }
 
-    /// Derives the identifier of the transaction: the same for every retry of the same `call`.
+    /// Derives the ID of the transaction: the same for every retry of the same `call`.
     pub(super) fn command(self, call: &str) -> Option<CommandId> {
         let id = self.0?;
         Some(CommandId::from_entropy(bits("command", call, id)))
     }
 
-    /// Derives the identifier of the object that `call` creates: the same for every retry. Without
-    /// a request identifier it is taken from `new`.
+    /// Derives the ID of the object that `call` creates: the same for every retry. Without a
+    /// request ID it is taken from `new`.
     pub(super) fn object(self, call: &str, new: impl FnOnce() -> u128) -> u128 {
         self.0.map_or_else(new, |id| bits("object", call, id))
     }
@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_request_has_one_transaction_and_one_object_and_others_have_others() {
+    fn ids_are_stable_per_request_and_differ_between_requests() {
         let id = |text: &str, call: &str| {
             let request = RequestId::read(text).unwrap();
             (request.command(call).unwrap(), request.object(call, || 0))
@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_name_every_call_is_another_request() {
+    fn without_a_request_id_every_call_is_distinct() {
         let none = RequestId::read("").unwrap();
         assert_eq!(none.command("create service"), None);
         assert_eq!(none.object("create service", || 7), 7);

@@ -1,5 +1,5 @@
-//! Finds the digests of images when a service is written, so that all nodes run the same image, and
-//! a rollback returns to the old one.
+//! Resolves the digest of an image when a service is written, so that all nodes run the same image,
+//! and a rollback returns to the old one.
 
 use crate::store::{Claim, State};
 use std::fmt;
@@ -9,22 +9,23 @@ use weft_proto::spec::{
 };
 use weft_proto::wire;
 
-/// What a registry says of an image.
+/// An image as its registry describes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FoundImage {
-    /// Present digest.
+    /// Current digest.
     pub digest: Digest,
-    /// Processors that it is made for, such as `amd64`; none: not known.
+    /// Supported architectures, such as `amd64`; empty if unknown.
     pub processors: Vec<String>,
 }
 
-/// Asks image registries.
+/// Queries image registries.
 #[tonic::async_trait]
 pub trait ImageRegistries: fmt::Debug + Send + Sync {
-    /// Returns the present digest of an image; `None` if its registry does not tell.
+    /// Returns the current digest of an image; `None` if the registry does not provide it.
     async fn digest(&self, image: &ImageRef, login: Option<Data>) -> Option<Digest>;
 
-    /// Returns all that is known of an image; `None` if its registry does not tell.
+    /// Returns the digest and architectures of an image; `None` if the registry does not provide
+    /// them.
     async fn find(&self, image: &ImageRef, login: Option<Data>) -> Option<FoundImage> {
         let digest = self.digest(image, login).await?;
         let processors = Vec::new();
@@ -32,8 +33,8 @@ pub trait ImageRegistries: fmt::Debug + Send + Sync {
     }
 }
 
-/// Returns the image of a service whose digest is to be found. One that is known stays, so that other
-/// changes of the service do not change its image.
+/// Returns the service's image if its digest must be resolved. An existing digest is kept, so that
+/// unrelated updates do not change the image.
 pub(super) fn unresolved(spec: &mut wire::ServiceSpec) -> Option<(&mut wire::Image, ImageRef)> {
     let image = spec.task.as_mut()?.image.as_mut()?;
     let here = image.pull() == wire::PullPolicy::Never;
@@ -42,13 +43,13 @@ pub(super) fn unresolved(spec: &mut wire::ServiceSpec) -> Option<(&mut wire::Ima
     if here || known {
         return None;
     }
-    // Those of the image before.
+    // These belong to the previous image.
     image.processors.clear();
     Some((image, reference))
 }
 
-/// Keeps the digest that an image had if its registry did not tell it now: one that is away must not
-/// restart tasks.
+/// Keeps an image's previous digest if it could not be resolved now: an unreachable registry must
+/// not restart tasks.
 pub(super) fn keep_digest(spec: &mut ServiceSpec, old: &ServiceSpec) {
     let (Some(image), Some(before)) = (&spec.task.image, &old.task.image) else {
         return;
@@ -66,7 +67,7 @@ pub(super) fn keep_digest(spec: &mut ServiceSpec, old: &ServiceSpec) {
     spec.task = task.into();
 }
 
-/// Returns the cluster's login at the registry of an image.
+/// Returns the cluster's credentials for the registry of an image.
 pub(super) fn login(state: &State, image: &ImageRef) -> Option<Data> {
     let claim = Claim::SecretOrConfigName(SecretOrConfigKind::Secret, image.login_secret()?);
     let ObjectKey::SecretOrConfig(_, id) = state.holder(&claim)? else {
@@ -90,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn a_registry_that_is_away_does_not_change_an_image() {
+    fn unreachable_registry_does_not_change_an_image() {
         let old = with("app:1", Some('a'));
         for (new, kept) in [
             (with("app:1", None), Some('a')),

@@ -1,4 +1,4 @@
-//! Rotates the keys of encrypted networks, and sets how often that happens by itself.
+//! Rotates the keys of encrypted networks, and sets the interval of automatic rotation.
 
 use crate::api::error::ApiError;
 use crate::api::{cluster, to_api};

@@ -9,7 +9,7 @@ use crate::store::State;
 use weft_proto::{TaskId, wire};
 
 /// Finds the tasks of a log request. Its target is a service or a single task, by name (`web.1`:
-/// the newest task of that slot) or identifier.
+/// the newest task of that slot) or ID.
 pub(super) fn query(
     state: &State,
     scope: &Scope,
@@ -59,7 +59,7 @@ fn with_node(state: &State, tasks: Vec<std::sync::Arc<weft_proto::object::Task>>
         .collect()
 }
 
-/// Finds a task by name (`web.1`: the newest of that slot) or identifier.
+/// Finds a task by name (`web.1`: the newest of that slot) or ID.
 pub(super) fn find_task(state: &State, scope: &Scope, target: &str) -> Result<TaskId, TargetError> {
     let newest = task::list(state, None, None)
         .into_iter()
@@ -74,7 +74,7 @@ pub(super) fn find_task(state: &State, scope: &Scope, target: &str) -> Result<Ta
     lookup::find("task", target, all)
 }
 
-/// Chooses the more helpful of two errors: that about tasks only when the target is an ambiguous
+/// Chooses the more helpful of two errors: the task error only if the target is an ambiguous
 /// prefix.
 pub(super) fn better_error(service: ApiError, task: TargetError) -> ApiError {
     match task {

@@ -1,5 +1,4 @@
-//! Finds the object that a user refers to by name, identifier, or a unique prefix of the
-//! identifier.
+//! Finds the object that a user refers to by name, ID, or a unique prefix of the ID.
 
 use crate::api::error::ApiError;
 use crate::request_context::Scope;
@@ -10,7 +9,7 @@ use tonic::Status;
 use weft_proto::object::{Network, Node, ObjectKey, SecretOrConfig, Service, Volume};
 use weft_proto::spec::{Labels, STACK_LABEL, SecretOrConfigKind};
 
-/// Most candidates that an error lists.
+/// Maximum number of candidates that an error lists.
 const SHOWN: usize = 5;
 
 /// Describes a target that does not identify a single object.
@@ -41,7 +40,7 @@ impl From<TargetError> for Status {
     }
 }
 
-/// Refuses an object without the label of the caller's stack.
+/// Rejects an object without the label of the caller's stack.
 pub(super) fn check_stack(
     scope: &Scope,
     kind: &'static str,
@@ -72,8 +71,8 @@ pub(super) fn service(
     Ok(find("service", target, all)?.clone())
 }
 
-/// Finds a service by its full identifier or name: without a scan, and with the same result whatever
-/// other services exist.
+/// Finds a service by its full ID or name: without a scan, and with the same result whatever other
+/// services exist.
 pub(super) fn exact_service(state: &State, target: &str) -> Option<Arc<Service>> {
     let target = target.trim();
     if let Some(service) = target.parse().ok().and_then(|id| state.service(id)) {
@@ -142,8 +141,7 @@ pub(super) fn secret_or_config(
     if let Some(found) = id.and_then(|id| state.secret_or_config(id)).filter(mine) {
         return Ok(found.clone());
     }
-    let name = target.trim().parse().ok();
-    let name = name.map(|name| Claim::SecretOrConfigName(kind, name));
+    let name = target.trim().parse().ok().map(|name| Claim::SecretOrConfigName(kind, name));
     if let Some(ObjectKey::SecretOrConfig(_, id)) = name.and_then(|name| state.holder(&name))
         && let Some(found) = state.secret_or_config(id).filter(mine)
     {
@@ -182,8 +180,8 @@ pub(super) fn node(state: &State, target: &str) -> Result<Arc<Node>, ApiError> {
     Ok(find("node", target, all)?.clone())
 }
 
-/// Finds the target among `all` (identifier, name, object). A full identifier takes precedence over a
-/// name, so that whoever keeps one is not led astray by a name, and a name over a prefix.
+/// Finds the target among `all` (ID, name, object). A full ID takes precedence over a name, so that
+/// a name cannot shadow a stored ID, and a name takes precedence over a prefix.
 pub(super) fn find<I: Display, T>(
     kind: &'static str,
     target: &str,
@@ -199,7 +197,8 @@ pub(super) fn find<I: Display, T>(
         return Ok(all.swap_remove(at).2);
     }
     let names: Vec<String> = all.iter().map(|(_, name, _)| name.clone()).collect();
-    // Names are unique without regard to case; those of secrets, configs and nodes need not be.
+    // Maximum number of names are unique regardless of case; those of secrets, configs and nodes
+    // need not be.
     let exact = names.iter().any(|name| name == target);
     let is_meant = |name: &str| name == target || (!exact && name.eq_ignore_ascii_case(target));
     let (named, rest): (Vec<_>, Vec<_>) = all.into_iter().partition(|(_, name, _)| is_meant(name));
@@ -290,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_an_identifier_or_its_unique_beginning_is_enough() {
+    fn name_id_or_unique_prefix_finds_the_object() {
         assert_eq!(three("web"), Ok(1));
         assert_eq!(three("abd2"), Ok(2));
         assert_eq!(three("x"), Ok(3));
@@ -299,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn names_that_differ_in_case_are_told_apart_where_there_are_both() {
+    fn case_matters_only_if_both_spellings_exist() {
         let both =
             || [("1", "key", 1), ("2", "Key", 2)].map(|(id, name, n)| (id, name.to_owned(), n));
         assert_eq!(find("secret", "Key", both().into_iter()), Ok(2));
@@ -308,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_wins_over_the_beginning_of_an_identifier_but_not_over_a_whole_one() {
+    fn name_wins_over_an_id_prefix_but_not_over_a_full_id() {
         assert_eq!(three("abc"), Ok(3));
         let all = [("one", "two", 1), ("two", "one", 2)];
         let all = all.map(|(id, name, n)| (id, name.to_owned(), n));
@@ -316,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn an_ambiguous_beginning_lists_the_candidates() {
+    fn ambiguous_prefix_lists_the_candidates() {
         assert_eq!(
             three("ab").unwrap_err().to_string(),
             "\"ab\" is ambiguous, it matches several services: abc1 (web), abd2 (redis); give more of the \
@@ -325,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_not_found_is_told_what_there_is() {
+    fn not_found_error_suggests_existing_names() {
         let error = |target| three(target).unwrap_err().to_string();
         assert_eq!(error("redsi"), "there is no service \"redsi\": did you mean redis?");
         assert_eq!(error("nginx"), "there is no service \"nginx\": there are abc, redis, web");
@@ -338,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn two_nodes_of_one_host_name_are_told_apart_by_identifier() {
+    fn nodes_with_the_same_host_name_need_an_id() {
         let all = || [("a1", 1u8), ("b2", 2)].into_iter().map(|(id, n)| (id, "host".to_owned(), n));
         let error = find("node", "host", all()).unwrap_err();
         assert!(matches!(error, TargetError::Ambiguous { .. }));

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use weft_proto::NodeId;
 use weft_proto::wire::ManagerMember;
 
-/// Reports what this manager knows about its peers right now. Answers from memory, without blocking
-/// or network calls.
+/// Reports what this manager currently knows about its peers, from memory, without blocking or
+/// network calls.
 pub trait Members: Send + Sync {
     /// Returns the node of this manager.
     fn this_node(&self) -> NodeId;

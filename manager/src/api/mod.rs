@@ -1,12 +1,12 @@
-//! Serves the control API, which the command line and other programs use; any manager answers.
+//! Serves the control API, which the CLI and other clients use. Any manager can serve any call.
 //!
-//! Each handler reads a state, decides in a pure function in the file of its object, and proposes
-//! the changes. It carries nothing out itself: the control loops reconcile towards the changed
-//! state.
+//! `server` routes each RPC to a function in `handlers`. A handler reads a state, computes changes
+//! with a pure function in the module of its object (`service`, `node`, ...), and proposes them. It
+//! does not act on the cluster itself: the control loops reconcile toward the changed state.
 //!
-//! A call that failed because no leader answered may still have been committed. Retrying is safe:
-//! with the same `request_id` it is idempotent. Without one, updates and removals that were done
-//! already succeed or say that the object is gone, and creations are refused because the name is
+//! A call that failed because no leader responded may still have been committed. Retrying is safe:
+//! with the same `request_id` it is idempotent. Without one, repeated updates and removals succeed
+//! or report that the object is gone, and repeated creations are rejected because the name is
 //! taken.
 
 mod access;

@@ -6,8 +6,7 @@ use weft_proto::object::Service;
 use weft_proto::spec::{RestartCondition, ServiceSpec};
 use weft_proto::{defaults, wire};
 
-/// Fills in the restart condition of a job that has none: on failure. A task that ended well is
-/// done.
+/// Defaults the restart condition of a job to on-failure: a task that exited successfully is done.
 pub(super) fn set_defaults(spec: &mut wire::ServiceSpec) {
     let is_job = spec.replicated_job.is_some() || spec.global_job.is_some();
     if let (true, Some(task)) = (is_job, &mut spec.task) {
@@ -19,7 +18,7 @@ pub(super) fn set_defaults(spec: &mut wire::ServiceSpec) {
     }
 }
 
-/// Refuses options that have no meaning in the spec's mode.
+/// Rejects options that have no meaning in the spec's mode.
 pub(super) fn check(spec: &ServiceSpec) -> Result<(), ApiError> {
     let mode = spec.mode;
     let meaningless = |what: &'static str, why: &'static str| {
@@ -29,13 +28,14 @@ pub(super) fn check(spec: &ServiceSpec) -> Result<(), ApiError> {
     if mode.is_job() && spec.task.restart.condition == RestartCondition::Any {
         return meaningless(
             "restart condition any",
-            "a job that ended well is done; use on-failure or none",
+            "a job that exited successfully is done; use on-failure or none",
         );
     }
     if mode.is_job() && !spec.ports.is_empty() {
         return meaningless(
             "a published port",
-            "its tasks end, and then nobody answers; use a service of mode replicated or global",
+            "its tasks exit, and then nothing serves the port; use a service of mode replicated \
+             or global",
         );
     }
     if mode.is_global() && !spec.task.preferences.is_empty() {
@@ -53,7 +53,7 @@ pub(super) fn check(spec: &ServiceSpec) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// Refuses a change of mode: tasks of one mode cannot become tasks of another.
+/// Rejects a change of mode: tasks of one mode cannot become tasks of another.
 pub(super) fn same_mode(old: &Service, spec: &ServiceSpec) -> Result<(), ApiError> {
     if discriminant(&old.spec.mode) == discriminant(&spec.mode) {
         return Ok(());

@@ -15,8 +15,8 @@ use weft_proto::command::Change;
 use weft_proto::object::{Meta, Network, ObjectKey};
 use weft_proto::spec::NetworkSpec;
 
-/// Creates a network and allocates its subnet and VXLAN identifier. A network that has this
-/// identifier already was created by the same request.
+/// Creates a network and allocates its subnet and VXLAN identifier. A network that has this ID
+/// already was created by the same request.
 pub(super) fn create(
     state: &State,
     scope: &Scope,
@@ -30,7 +30,7 @@ pub(super) fn create(
     feature_gate::check_network(state, spec)?;
     let taken = state.holder(&Claim::NetworkName(spec.name.folded()));
     if let Some(ObjectKey::Network(other)) = taken {
-        // As the other one is spelled: it may differ in case.
+        // Report the existing network's spelling, which may differ in case.
         let other = state.network(other).map(|other| other.spec.name.clone());
         return Err(ApiError::NameTaken {
             kind: "network",
@@ -83,8 +83,8 @@ pub(super) fn list(
     Ok(all)
 }
 
-/// Removes a network that is not in use. Tasks on nodes that are down do not hold it up: they end when
-/// their nodes are back, and until then nothing else gets its subnets and VNI.
+/// Removes a network that is not in use. Tasks on nodes that are down do not block the removal:
+/// they stop when their nodes return, and until then its subnets and VNI stay reserved.
 pub(super) fn remove(
     state: &State,
     scope: &Scope,
@@ -102,9 +102,9 @@ pub(super) fn remove(
     Ok(Decision { changes: vec![change], outcome: network.id })
 }
 
-/// Gives a network its name back if a service began to use it at the very moment when [`remove`] took
-/// it away. A service that comes later finds it changed, so this happens once or never. `network` is as
-/// it was; the outcome is the refusal.
+/// Restores a network's name if a service attached to it concurrently with [`remove`]. Later
+/// services see the removal, so this happens at most once. `network` is the object before the
+/// removal; the outcome is the error for the caller.
 pub(super) fn restore(
     state: &State,
     network: &Network,
@@ -132,8 +132,8 @@ fn holdouts(state: &State, id: NetworkId) -> BTreeSet<String> {
         .collect()
 }
 
-/// Finds the user of a network and says what to do about it. The store refuses the same cases,
-/// without a remedy.
+/// Finds what uses a network and suggests a fix. The store rejects the same cases, without the
+/// suggestion.
 fn user(state: &State, id: NetworkId) -> Option<(String, &'static str)> {
     let task = || task_on(state, id);
     service_on(state, id).or_else(task)
@@ -144,7 +144,7 @@ fn service_on(state: &State, id: NetworkId) -> Option<(String, &'static str)> {
         .services()
         .find(|service| service.spec.task.networks.iter().any(|net| net.id == id))?;
     let user = format!("service {}", service.spec.name);
-    Some((user, "take it out of that service, or remove the service"))
+    Some((user, "detach it from that service, or remove the service"))
 }
 
 /// Finds a task that still runs on the network, unless its node is down.
@@ -156,6 +156,6 @@ fn task_on(state: &State, id: NetworkId) -> Option<(String, &'static str)> {
         .find(|task| lost_with(state, task).is_none())
         .map(|task| {
             let user = format!("task {}, which is still stopping", task.name());
-            (user, "try again when it has ended")
+            (user, "try again when it has stopped")
         })
 }

@@ -1,7 +1,7 @@
 //! Updates, promotes, demotes and removes nodes.
 
 use crate::api::error::ApiError;
-use crate::api::{lookup, size};
+use crate::api::{feature_gate, lookup, size};
 use crate::propose::retry::Decision;
 use crate::quorum::{check_removal, departing_managers, serialize_removals};
 use crate::store::State;
@@ -13,7 +13,7 @@ use weft_proto::object::{Node, NodeState};
 use weft_proto::spec::{Availability, Labels};
 use weft_proto::{NodeId, Role, wire};
 
-/// Stands for the manager that answers, unless a node has this host name.
+/// Refers to the manager that serves the request, unless a node has this host name.
 const SELF: &str = "self";
 
 /// Holds the requested changes to a node.
@@ -57,7 +57,7 @@ fn read_role(number: i32) -> Result<Role, ConvertError> {
         .map_err(|error| error.within("role"))
 }
 
-/// Finds a node; `this` is the one that answers.
+/// Finds a node; `this` is the manager that serves the request.
 pub(super) fn find(state: &State, target: &str, this: NodeId) -> Result<Arc<Node>, ApiError> {
     match (lookup::node(state, target), state.node(this)) {
         (Err(_), Some(node)) if target == SELF => Ok(node.clone()),
@@ -75,7 +75,7 @@ pub(super) fn list(state: &State) -> Vec<Arc<Node>> {
     nodes
 }
 
-/// Refuses a change of a node that is no longer what the caller saw; `version` 0 fits always.
+/// Rejects a change if the node was modified since the caller read it; `version` 0 matches any.
 pub(super) fn check_version(node: &Node, version: u64) -> Result<(), ApiError> {
     if version == 0 || version == node.meta.version {
         return Ok(());
@@ -105,7 +105,7 @@ pub(super) fn update(
         new.spec.labels.remove(key);
     }
     new.spec.labels.extend(edit.add_labels.clone());
-    // A node with too many labels can still lose some.
+    // Labels can still be removed from a node that has too many.
     if !edit.add_labels.is_empty() {
         size::node(&new)?;
     }
@@ -124,11 +124,8 @@ fn change_role(
 ) -> Result<Option<Change>, ApiError> {
     let name = node.description.hostname.clone();
     match (role, node.manager) {
-        (Role::Manager, None) => match state.lacked_by(&node.description.features, Role::Manager) {
-            Some(feature) => Err(ApiError::older_manager(node, feature)),
-            None => Ok(None),
-        },
-        // Its raft id is spent; it gets a new one once it is a worker.
+        (Role::Manager, None) => feature_gate::check_promotion(state, node).map(|()| None),
+        // Its Raft ID is retired; it gets a new one once it is a worker.
         (Role::Manager, Some(_)) => Err(ApiError::StillManages { node: name }),
         // It was promoted but never became a manager.
         (Role::Worker, None) => Ok(None),
@@ -198,13 +195,13 @@ pub(super) fn remove(
     Ok(Decision { changes, outcome: node.id })
 }
 
-/// Says what a drain of this node means for the data of its tasks.
+/// Describes how draining this node affects the data of its tasks.
 pub(super) fn left_behind(state: &State, node: &Node) -> Vec<String> {
     let host = &node.description.hostname;
     let notes = state.tasks_of_node(node.id).filter(|task| task.is_wanted()).filter_map(|task| {
         let name = task.name();
         let (tied, declared) = (volumes::ties(state, task), volumes::declared(state, task));
-        // Tasks of global services go nowhere else.
+        // Tasks of global services do not move.
         let service = state.service(task.service)?;
         match (tied.as_slice(), declared.as_slice()) {
             _ if service.spec.mode.slots().is_none() => None,

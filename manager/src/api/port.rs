@@ -10,7 +10,7 @@ use weft_proto::spec::{HostPort, Port, Protocol};
 const SSH: (Protocol, u16) = (Protocol::Tcp, 22);
 
 /// Lists the ports that the cluster itself listens on. Publishing one would divert the cluster's
-/// own traffic, with no way to undo it.
+/// own traffic, and could not be undone.
 fn reserved(state: &State) -> BTreeSet<(Protocol, u16)> {
     let data = state.data_ports();
     let managers = state
@@ -32,7 +32,7 @@ pub(super) fn is_of_nodes(state: &State, port: u16) -> bool {
     asked == SSH || reserved(state).contains(&asked)
 }
 
-/// Refuses reserved ports, the SSH port unless it is limited to certain addresses, and ports
+/// Rejects reserved ports, the SSH port unless it is limited to certain addresses, and ports
 /// requested in both modes.
 pub(super) fn check(
     state: &State,

@@ -12,7 +12,7 @@ use weft_proto::command::Change;
 use weft_proto::object::{Object, SecretOrConfig};
 use weft_proto::spec::{Labels, SecretOrConfigKind};
 
-/// Replaces the labels. The same ones change nothing.
+/// Replaces the labels. Identical labels produce no change.
 pub(super) fn relabel(
     state: &State,
     scope: &Scope,

@@ -17,7 +17,7 @@ pub struct Replica {
 }
 
 /// Timeout for catching up with a revision that the client saw on another manager. Healthy managers
-/// need milliseconds; a client that waits longer should ask another one.
+/// need milliseconds; after this, the client should try another one.
 const CATCH_UP: Duration = Duration::from_millis(if cfg!(test) { 200 } else { 2_000 });
 
 impl Replica {
@@ -26,7 +26,7 @@ impl Replica {
         Replica { store: store.clone(), stop: stop.clone() }
     }
 
-    /// Returns the state once it has reached `revision`; 0 returns it at once.
+    /// Returns the state once it has reached `revision`; 0 returns it immediately.
     pub(super) async fn wait_for_revision(&self, revision: u64) -> Result<View, ApiError> {
         timeout(CATCH_UP, self.store.wait_for(revision))
             .await

@@ -20,12 +20,12 @@ use weft_proto::spec::{LOGIN_PREFIX, SecretOrConfigKind, SecretOrConfigName, Sec
 use weft_proto::template::{Template, TemplateContext, TemplateError};
 use weft_proto::time::Timestamp;
 
-/// Most versions of one that may be in use at a time: every manager holds them in memory.
+/// Maximum versions of a secret or config in use at a time: every manager holds them in memory.
 const MAX_VERSIONS: usize = 16;
-/// Most services that an error names.
+/// Maximum number of services that an error names.
 const NAMED: usize = 5;
 
-/// Explains why a request about a secret or config is refused.
+/// Explains why a request about a secret or config is rejected.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum SecretOrConfigError {
     #[error("{kind} {name} has no data: give a file that is not empty, or text on standard input")]
@@ -38,11 +38,11 @@ pub(super) enum SecretOrConfigError {
     #[error("{kind} {name} already exists: change it with \"weft {kind} update {name}\"")]
     NameTaken { kind: SecretOrConfigKind, name: SecretOrConfigName },
     #[error(
-        "secret names that begin with \"{OWN_SECRETS}\", like {name}, are for certificates that the \
-         cluster orders: choose another one"
+        "secret names that start with \"{OWN_SECRETS}\", like {name}, are reserved for ACME \
+         certificates: choose another one"
     )]
     Reserved { name: SecretOrConfigName },
-    #[error("{kind} {name} is not UTF-8 text and cannot have placeholders: leave out --template")]
+    #[error("{kind} {name} is not UTF-8 text and cannot have placeholders: omit --template")]
     NoText { kind: SecretOrConfigKind, name: SecretOrConfigName },
     #[error("{what}: {source}")]
     Template {
@@ -57,9 +57,7 @@ pub(super) enum SecretOrConfigError {
          services that use it are up to date (weft service ls), then update it again"
     )]
     TooManyVersions { kind: SecretOrConfigKind, name: SecretOrConfigName },
-    #[error(
-        "version {version} of {kind} {name} no longer exists: leave it out to get the current one"
-    )]
+    #[error("version {version} of {kind} {name} no longer exists: omit it to get the current one")]
     VersionGone { kind: SecretOrConfigKind, name: SecretOrConfigName, version: u64 },
     #[error(
         "service {service} cannot be rolled back, because its {kind} {name} was removed: create \
@@ -92,8 +90,7 @@ impl From<SecretOrConfigError> for Status {
     }
 }
 
-/// Creates a secret or config. One that has this identifier already was created by the same
-/// request.
+/// Creates a secret or config. One that has this ID already was created by the same request.
 pub(super) fn create(
     state: &State,
     scope: &Scope,
@@ -113,7 +110,7 @@ pub(super) fn create(
         return Ok(Decision { changes: Vec::new(), outcome: SecretOrConfig::clone(made) });
     }
     check(kind, spec, data)?;
-    // The store keeps apart names that differ in case: earlier releases made such pairs.
+    // The store allows names that differ only in case, because earlier releases created such pairs.
     let mut others = state.secrets_and_configs().filter(|other| other.kind == kind);
     let same = |other: &str| other.eq_ignore_ascii_case(spec.name.as_str());
     if let Some(other) = others.find(|other| same(other.spec.name.as_str())) {
@@ -134,7 +131,8 @@ pub(super) fn create(
     })
 }
 
-/// Refuses logins at registries from people of a stack: all nodes pull everybody's images with them.
+/// Rejects registry credentials from users limited to a stack: nodes use them to pull the images of
+/// all stacks.
 fn check_login(
     scope: &Scope,
     kind: SecretOrConfigKind,
@@ -144,7 +142,7 @@ fn check_login(
         kind == SecretOrConfigKind::Secret && spec.name.as_str().starts_with(LOGIN_PREFIX);
     match scope.only().filter(|_| is_login) {
         Some(stack) => Err(ApiError::RootOnNode {
-            what: format!("{}, the login of all nodes at a registry,", spec.name),
+            what: format!("{}, the registry credentials of all nodes,", spec.name),
             stack: stack.clone(),
         }),
         None => Ok(()),
@@ -184,7 +182,7 @@ fn check(
     Ok(())
 }
 
-/// Parses the data of one with placeholders.
+/// Parses the data of a templated secret or config.
 pub(super) fn template(
     kind: SecretOrConfigKind,
     name: &SecretOrConfigName,
@@ -294,7 +292,7 @@ pub(super) fn list(
         .collect())
 }
 
-/// Returns the services that use it, in their tasks or for their HTTP routes.
+/// Returns the services that use a secret or config, in their tasks or for their HTTP routes.
 fn users(state: &State, id: SecretOrConfigId) -> impl Iterator<Item = &Arc<Service>> {
     let routed = state.routed_services().filter(move |(service, routes)| {
         let mut names = routes.read().routes.iter().flat_map(named_secrets);
@@ -315,8 +313,8 @@ fn names(state: &State, scope: &Scope, id: SecretOrConfigId) -> Vec<String> {
     names
 }
 
-/// Removes one that is not in use. Tasks on nodes that are down do not hold it up: they end when their
-/// nodes are back, and no longer count as its users.
+/// Removes a secret or config that is not in use. Tasks on nodes that are down do not block the
+/// removal: they stop when their nodes return.
 pub(super) fn remove(
     state: &State,
     scope: &Scope,
@@ -351,13 +349,12 @@ fn live_users(state: &State, id: SecretOrConfigId) -> impl Iterator<Item = &Arc<
         .filter(move |task| secret_or_config::uses(&task.spec, id))
 }
 
-/// Finds its users and says what to do about them. The store refuses the same cases, without a
-/// remedy.
+/// Finds what uses it and suggests a fix. The store rejects the same cases, without the suggestion.
 fn used(state: &State, scope: &Scope, id: SecretOrConfigId) -> Option<(String, &'static str)> {
     let mut names = names(state, scope, id);
     if names.is_empty() && users(state, id).next().is_some() {
         let user = "a service outside of your stack".to_owned();
-        return Some((user, "ask somebody without a limit to a stack"));
+        return Some((user, "ask a user who is not limited to a stack"));
     }
     let more = names.len().saturating_sub(NAMED);
     let several = names.len() > 1;
@@ -369,12 +366,12 @@ fn used(state: &State, scope: &Scope, id: SecretOrConfigId) -> Option<(String, &
             0 => format!("{noun} {listed}"),
             more => format!("{noun} {listed} and {more} more"),
         };
-        return Some((users, "take it out of them, or remove them"));
+        return Some((users, "remove it from them, or remove them"));
     }
     let task = live_users(state, id).find(|task| {
-        // A daemon that is only away has its tasks, and their files, when it is back.
+        // A daemon that is only temporarily away keeps its tasks and their files.
         lost_with(state, task).is_none_or(|node| node.is_away())
     })?;
     let user = format!("task {}, which is still stopping", task.name());
-    Some((user, "try again when it has ended"))
+    Some((user, "try again when it has stopped"))
 }

@@ -20,8 +20,8 @@ use weft_proto::spec::{HOST_NETWORK, NetworkRef, STACK_LABEL, ServiceSpec};
 use weft_proto::time::Timestamp;
 use weft_proto::{ServiceId, wire};
 
-/// Creates a service with its virtual IPs and published ports. A service that has this identifier
-/// already was created by the same request.
+/// Creates a service with its virtual IPs and published ports. A service that has this ID already
+/// was created by the same request.
 pub(super) fn create(
     state: &State,
     scope: &Scope,
@@ -57,7 +57,7 @@ fn create_as(
     own_networks_first(state, &mut spec);
     let taken = state.holder(&Claim::ServiceName(spec.name.folded()));
     if let Some(ObjectKey::Service(other)) = taken {
-        // As the other one is spelled: it may differ in case.
+        // Report the existing service's spelling, which may differ in case.
         let other = state.service(other).map(|other| other.spec.name.clone());
         return Err(ApiError::NameTaken { kind: "service", name: other.unwrap_or(spec.name) });
     }
@@ -143,7 +143,7 @@ pub(super) fn rollback(
     write(state, scope, &old, service)
 }
 
-/// Stops a service, or starts it again. One that is stopped or started already stays as it is.
+/// Stops or starts a service. Does nothing if it is already in that state.
 pub(super) fn switch(
     state: &State,
     scope: &Scope,
@@ -159,7 +159,7 @@ pub(super) fn switch(
     Ok(Decision { changes, outcome: service })
 }
 
-/// Says that a service is stopped, to somebody who changes it.
+/// Returns a warning for users who update a stopped service.
 pub(super) fn stopped_warning(service: &Service) -> Option<String> {
     let name = &service.spec.name;
     service
@@ -254,7 +254,7 @@ pub(super) fn listings(
     Ok(services.iter().map(listing).collect())
 }
 
-/// Validates a spec for this cluster and caller, with names resolved to identifiers.
+/// Validates a spec for this cluster and caller, with names resolved to IDs.
 fn read(state: &State, scope: &Scope, spec: &wire::ServiceSpec) -> Result<ServiceSpec, ApiError> {
     let mut spec = spec.clone();
     mode::set_defaults(&mut spec);
@@ -274,7 +274,7 @@ fn read(state: &State, scope: &Scope, spec: &wire::ServiceSpec) -> Result<Servic
     Ok(spec)
 }
 
-/// Gives tasks the network of their node where `host` is asked for, as in Docker, unless there `is` a network
+/// Translates the network `host` into the host network, as in Docker, unless there `is` a network
 /// of this name.
 fn host_network(spec: &mut wire::ServiceSpec, is: impl Fn(&str) -> bool) {
     let Some(task) = &mut spec.task else {
@@ -287,8 +287,8 @@ fn host_network(spec: &mut wire::ServiceSpec, is: impl Fn(&str) -> bool) {
     }
 }
 
-/// Puts the networks of the service's own stack before those that it shares with others. Names are
-/// answered from the first network that has them.
+/// Puts the networks of the service's own stack before shared ones, since DNS resolves a name on
+/// the first network that has it.
 fn own_networks_first(state: &State, spec: &mut ServiceSpec) {
     let Some(stack) = spec.labels.get(STACK_LABEL).cloned() else {
         return;

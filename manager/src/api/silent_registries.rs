@@ -1,24 +1,24 @@
-//! Waits for image registries, and not as long for one that was silent lately: a stack has many services,
-//! and some clusters reach no registry at all.
+//! Limits the wait for image registries, with a shorter timeout for one that timed out recently: a
+//! stack has many services, and some clusters cannot reach any registry.
 
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
-/// Time for a registry to answer. Without an answer, nodes use what they have or get under the name.
+/// Timeout for a registry. Without a response, nodes use a local image or pull by tag.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// The same for one that was silent lately: enough for one that is back.
+/// Timeout for a registry that timed out recently; enough for one that has recovered.
 const LESS_PATIENCE: Duration = Duration::from_secs(1);
-/// How long that counts.
+/// How long the short timeout applies.
 const LATELY: Duration = Duration::from_secs(60);
 
-/// Registries that did not answer in time, with the moment of that.
+/// Registries that timed out, and when.
 #[derive(Debug, Default)]
 pub(super) struct SilentRegistries(Mutex<BTreeMap<String, Instant>>);
 
 impl SilentRegistries {
-    /// Awaits the answer of a registry; `None` if it takes too long.
+    /// Awaits a registry's response; `None` on timeout.
     pub(super) async fn wait<T>(
         &self,
         registry: &str,
@@ -45,7 +45,7 @@ mod tests {
     use tokio::time::advance;
 
     #[tokio::test(start_paused = true)]
-    async fn a_registry_that_does_not_answer_is_waited_for_once() {
+    async fn unresponsive_registry_gets_the_full_timeout_only_once() {
         let registries = SilentRegistries::default();
         let silence = async |registry: &str| {
             let begun = Instant::now();

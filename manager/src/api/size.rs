@@ -7,14 +7,14 @@ use weft_proto::object::Node;
 use weft_proto::spec::ServiceSpec;
 use weft_proto::wire;
 
-/// Refuses a service spec that is too large: every task carries a copy of it in the log.
+/// Rejects a service spec that is too large: every task carries a copy of it in the log.
 pub(super) fn service(spec: &ServiceSpec) -> Result<(), ApiError> {
     let size = wire::ServiceSpec::from(spec).encoded_len();
     let remedy = "move long texts to a config (weft config create), which tasks get as a file";
     check("service", spec.name.as_str(), size, remedy)
 }
 
-/// Refuses node labels that are too large: every status update of the node carries them in the log.
+/// Rejects node labels that are too large: every status update of the node carries them in the log.
 pub(super) fn node(node: &Node) -> Result<(), ApiError> {
     let size = wire::NodeSpec::from(&node.spec).encoded_len();
     let name = &node.description.hostname;

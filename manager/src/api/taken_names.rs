@@ -1,5 +1,5 @@
-//! Warns of DNS names that several services of a network claim, or several networks of a service
-//! have. Pure.
+//! Warns about DNS name conflicts: between services on one network, or between the networks of one
+//! service. Pure.
 
 use crate::request_context::Scope;
 use crate::store::State;
@@ -7,14 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use weft_proto::object::Service;
 use weft_proto::{NetworkId, ServiceId};
 
-/// Most warnings about one service.
+/// Maximum number of warnings about one service.
 const SHOWN: usize = 5;
 
-/// Services by the names that lead to them on a network, in lower case. A service's own name leads
-/// to it alone, an alias to all services that have it.
+/// Maps the lowercase DNS names on a network to services. A service's own name resolves to it
+/// alone, an alias to all services that have it.
 type Names = BTreeMap<String, BTreeSet<ServiceId>>;
 
-/// Returns what the user should know about the names of `service` and of the others on its networks.
+/// Returns warnings about conflicts between the names of `service` and of others on its networks.
 pub(super) fn warnings(state: &State, scope: &Scope, service: &Service) -> Vec<String> {
     let mut warnings = Vec::new();
     let mut seen: Vec<(NetworkId, Names)> = Vec::new();
@@ -44,8 +44,8 @@ pub(super) fn warnings(state: &State, scope: &Scope, service: &Service) -> Vec<S
     warnings
 }
 
-/// Checks whether the last change of a service may have changed its names. What was said once is not
-/// said again with every update.
+/// Checks whether the last update of a service may have changed its names, so that warnings are not
+/// repeated on every update.
 pub(super) fn may_have_changed(service: &Service) -> bool {
     let before = service.previous.as_ref();
     before.is_none_or(|before| before.task.networks != service.spec.task.networks)
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_is_taken_on_the_network_is_told() {
+    fn name_conflict_on_a_network_is_reported() {
         let alone = service(1, &[(1, &["db"])]);
         assert_eq!(warned(std::slice::from_ref(&alone)), [""; 0]);
         assert_eq!(
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_two_networks_have_is_told_with_both_ways() {
+    fn name_on_two_networks_is_reported_with_both_spellings() {
         let (mine, other) = (service(1, &[(1, &["db"])]), service(2, &[(2, &["db"])]));
         let app = service(3, &[(1, &[]), (2, &[])]);
         assert_eq!(
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn one_service_on_two_networks_takes_no_name_away() {
+    fn one_service_on_two_networks_is_no_conflict() {
         let both: &[(u8, &[&str])] = &[(1, &["db"]), (2, &["db"])];
         assert_eq!(warned(&[service(1, both), service(2, &[(1, &[]), (2, &[])])]), [""; 0]);
     }

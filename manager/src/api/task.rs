@@ -46,8 +46,8 @@ pub(super) fn list_with_waits(
 /// Maps waiting tasks to the end of their wait, as far as it is known.
 pub(super) type Waits = BTreeMap<TaskId, Option<Timestamp>>;
 
-/// Sets the message of ended tasks to what happens to their slot next, that of tasks to be replaced
-/// to what they wait for, and that of tasks on nodes that are down to just this.
+/// Sets task messages: for terminated tasks, what happens to their slot next; for tasks being
+/// replaced, what they wait for; for tasks on nodes that are down, that fact.
 fn set_messages(state: &State, tasks: &mut [Arc<Task>]) -> Waits {
     let services: BTreeSet<ServiceId> = tasks
         .iter()
@@ -64,14 +64,14 @@ fn set_messages(state: &State, tasks: &mut [Arc<Task>]) -> Waits {
             waits.insert(task.id, note.until);
             Arc::make_mut(task).status.message = note.why;
         } else if let Some(node) = orchestrator::lost_with(state, task) {
-            // What is known of it is from before.
+            // Its last reported status is stale.
             let away = node.is_away();
             let node = &node.description.hostname;
             let message = match task.desired {
-                DesiredState::Running if away => format!("the daemon of {node} does not answer"),
+                DesiredState::Running if away => format!("the daemon of {node} is not responding"),
                 DesiredState::Running => format!("its node {node} is down"),
                 DesiredState::Shutdown | DesiredState::Remove => {
-                    format!("ends when its node {node} is back")
+                    format!("stops when its node {node} is back")
                 }
             };
             Arc::make_mut(task).status.message = message;

@@ -7,7 +7,7 @@ use weft_proto::wire;
 use weft_proto::wire::object::Kind;
 use zeroize::Zeroize;
 
-/// Converts an object without whatever must not leave the managers.
+/// Converts an object, without the fields that must not leave the managers.
 pub(super) fn object_to_api(item: &Item) -> wire::Object {
     let kind = match item {
         Item::Cluster(cluster) => Kind::Cluster(cluster_to_api(cluster)),

@@ -1,4 +1,4 @@
-//! Creates, lists and removes join tokens, and accepts or rejects the nodes that wait with one.
+//! Creates, lists and removes join tokens, and accepts or rejects the nodes that await approval.
 
 use crate::api::error::ApiError;
 use crate::api::{cluster, lookup};
@@ -15,13 +15,13 @@ use weft_proto::spec::Labels;
 use weft_proto::time::Timestamp;
 use weft_proto::{JoinTokenId, NodeId, Role, wire};
 
-/// Most tokens at a time, about a kilobyte each.
+/// Maximum number of tokens at a time, about a kilobyte each.
 const MAX_TOKENS: usize = 1024;
 /// Retention of tokens that expired or are used up; they are removed when another token is created.
 const RETENTION: Duration = Duration::from_secs(24 * 3600);
-/// Longest name, label key or label value, in bytes; they are replicated.
+/// Maximum length of a name, label key or label value, in bytes; they are replicated.
 const MAX_TEXT: usize = 253;
-/// Most labels of a token.
+/// Maximum number of labels of a token.
 const MAX_LABELS: usize = 64;
 
 /// Holds the requested properties of a token.
@@ -45,7 +45,7 @@ impl TokenRequest {
         let texts = labels.iter().flat_map(|(key, value)| [key, value]);
         for text in texts.chain([&request.name]) {
             if text.len() > MAX_TEXT {
-                let why = format!("a text has {} bytes, at most {MAX_TEXT}", text.len());
+                let why = format!("a value has {} bytes, at most {MAX_TEXT}", text.len());
                 return Err(ConvertError::new(why).within("name or labels").into());
             }
         }
@@ -129,7 +129,7 @@ pub(super) fn remove(state: &State, target: &str) -> Result<Decision<JoinTokenId
     Ok(Decision { changes: vec![Change::remove(IssuedToken::clone(&token))], outcome: token.id })
 }
 
-/// Lists the nodes that wait for approval, by identifier, with their future roles.
+/// Lists the nodes that wait for approval, by ID, with their future roles.
 pub(super) fn waiting(state: &State) -> Vec<wire::WaitingNode> {
     let mut all: Vec<wire::WaitingNode> = all_waiting(state)
         .map(|(token, node)| wire::WaitingNode {

@@ -14,8 +14,8 @@ use weft_proto::object::{Meta, Node, NodeState, Volume};
 use weft_proto::spec::VolumeSpec;
 use weft_proto::{NodeId, VolumeId, wire};
 
-/// Creates a volume, or finds the one of this name: as in Docker, that is no error if it has the same driver
-/// and options. Its data begins with the first task.
+/// Creates a volume, or returns the existing one of this name: as in Docker, that is not an error
+/// if driver and options match. Its data is created with the first task.
 pub(super) fn create(
     state: &State,
     scope: &Scope,
@@ -48,7 +48,8 @@ pub(super) fn create(
     }
 }
 
-/// Refuses what would give people of a stack the data of others: options may name any directory or device.
+/// Rejects volumes that would give stack users access to the data of others: options may name any
+/// directory or device.
 fn check_reach(scope: &Scope, spec: &VolumeSpec) -> Result<(), ApiError> {
     let Some(stack) = scope.only() else {
         return Ok(());
@@ -57,7 +58,7 @@ fn check_reach(scope: &Scope, spec: &VolumeSpec) -> Result<(), ApiError> {
     let what = if spec.driver.is_some() || !spec.options.is_empty() {
         "options of a volume".to_owned()
     } else if !own.is_some_and(|rest| rest.starts_with('_')) {
-        format!("volume {}, whose name does not begin with {stack}_", spec.name)
+        format!("volume {}, whose name does not start with {stack}_", spec.name)
     } else {
         return Ok(());
     };
@@ -100,12 +101,13 @@ fn hostname(state: &State, node: NodeId) -> String {
 pub(super) struct Removed {
     pub(super) id: VolumeId,
     pub(super) name: String,
-    /// What becomes of the data.
+    /// What happens to the data.
     pub(super) notes: Vec<String>,
 }
 
-/// Removes a volume, and tells its nodes to delete the data. `force`: also if services use it, except where
-/// one of their tasks is to run: a service that waits for a node which is gone for good begins anew.
+/// Removes a volume, and has its nodes delete the data. With `force`, it is removed even if
+/// services use it, except on nodes where one of their tasks should run: a service that waits for a
+/// permanently lost node then starts with an empty volume.
 pub(super) fn remove(
     state: &State,
     scope: &Scope,
@@ -153,7 +155,7 @@ pub(super) fn remove(
     Ok(Decision { changes, outcome: Removed { id: volume.id, name: name.clone(), notes } })
 }
 
-/// Checks whether a task with the volume is to run on a node.
+/// Checks whether a task with the volume should run on a node.
 fn runs_with(state: &State, node: &Node, name: &str) -> bool {
     let place = (node.id, node.description.hostname.as_str());
     state
@@ -169,11 +171,11 @@ fn fate(volume: &Volume, node: &Node) -> Option<String> {
     match (volume.is_kept_by_node(), answers) {
         (false, _) => None,
         (true, _) if !deletes => {
-            Some(format!("{name}: {host} runs an older release, so delete the data there by hand"))
+            Some(format!("{name}: {host} runs an older release, so delete the data there manually"))
         }
         (true, true) => Some(format!("{name}: its data on {host} is deleted")),
         (true, false) => Some(format!(
-            "{name}: {host} does not answer; its data there is deleted when the node is back"
+            "{name}: {host} is not responding; its data there is deleted when the node is back"
         )),
     }
 }

@@ -1,8 +1,8 @@
 //! Streams the state to watchers: a snapshot, then every change.
 //!
-//! Each watcher is only a position in the store's history. Events are built when its connection has
-//! room for them (backpressure), so a slow watcher costs no memory and delays nobody. One that
-//! falls out of the history is told to resync and gets a new snapshot.
+//! Each watcher is only a position in the store's history. Events are built when its connection can
+//! accept them (backpressure), so a slow watcher costs no memory and delays no others. One that
+//! falls out of the history gets a resync event and a new snapshot.
 
 use crate::api::Replica;
 use crate::api::to_api::object_to_api;
@@ -25,12 +25,12 @@ use weft_proto::wire::watch_event::Kind as Event;
 
 /// Interval of progress events on an idle watch.
 const PROGRESS: Duration = Duration::from_millis(if cfg!(test) { 100 } else { 5_000 });
-/// Time that this manager gets to catch up with a watcher that comes from another one, before it
-/// asks the others whether the cluster was restored to an earlier revision. Without a quorum it
+/// Time for this manager to catch up with a watcher that comes from another one, before it checks
+/// with the others whether the cluster was restored to an earlier revision. Without a quorum it
 /// cannot know, and must not send the watcher back in time: it may itself have just started with a
 /// stale state.
 const CATCH_UP: Duration = Duration::from_millis(if cfg!(test) { 200 } else { 10_000 });
-/// Changes that are taken out of the history at once.
+/// Number of changes read from the history at a time.
 const PORTION: usize = 64;
 /// A chunk of a snapshot is sent once it has this many bytes.
 const SNAPSHOT_BYTES: usize = 256 << 10;
@@ -113,7 +113,7 @@ struct Watcher {
     position: u64,
     /// Revision of the last event.
     announced: u64,
-    /// Objects that a watcher without a snapshot was told of; `None` for one with a snapshot.
+    /// Objects already sent to a watcher without a snapshot; `None` for one with a snapshot.
     known: Option<BTreeSet<ObjectKey>>,
     /// True once the initial snapshot is sent, or not needed.
     begun: bool,
@@ -121,7 +121,7 @@ struct Watcher {
     deltas: VecDeque<Arc<Delta>>,
     /// Time of the next progress event.
     due: Instant,
-    /// Revision that the client waits for, and hears of at once; 0: none.
+    /// Revision that the client waits for, which is reported immediately; 0 for none.
     until: u64,
 }
 
@@ -198,8 +198,8 @@ impl Watcher {
         Event::Resync(wire::WatchResync { since_revision: self.position, reason })
     }
 
-    /// Waits for a change after `revision`. Returns an event when there is something to say without
-    /// one: progress, or a resync.
+    /// Waits for a change after `revision`. Returns an event if one is due without a change:
+    /// progress, or a resync.
     async fn wait(&mut self, revision: u64) -> Option<Event> {
         let position = self.position;
         if revision < position {

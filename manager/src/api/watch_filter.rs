@@ -1,4 +1,4 @@
-//! Filters the events of a watch by the rights of the watcher, who sees exactly what they could
+//! Filters the events of a watch by the watcher's permissions: they see exactly what they could
 //! list.
 
 use crate::api::to_api::object_to_api;
@@ -75,7 +75,7 @@ impl WatchFilter {
             Item::Service(service) => self.scope.has(&service.spec.labels),
             Item::Task(task) => match state.service(task.service) {
                 Some(service) => self.scope.has(&service.spec.labels),
-                // Tasks of a removed service are followed to their end.
+                // Tasks of a removed service stay visible until they are deleted.
                 None => !limited || self.seen.contains(&item.key()),
             },
         }
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn an_object_that_leaves_the_stack_is_gone_and_of_others_nothing_is_said() {
+    fn object_that_leaves_the_stack_is_deleted_and_others_are_hidden() {
         let task = fixture::task(1, &fixture::service(1, 1));
         let task_item = Item::Task(Arc::new(task.clone()));
         let ours = fixture::state(vec![of("shop").into(), task.clone().into()]);
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_left_of_a_service_that_is_gone_is_followed_to_its_end() {
+    fn tasks_of_a_removed_service_stay_visible_until_deleted() {
         let task = fixture::task(1, &fixture::service(1, 1));
         let item = Item::Task(Arc::new(task.clone()));
         let before = fixture::state(vec![of("shop").into(), task.clone().into()]);

@@ -23,7 +23,7 @@ enum Listener {
     /// The control port. Callers are authenticated by their certificate; managers must also still
     /// be managers in the state.
     Tls(Arc<dyn Directory>),
-    /// The daemon's Unix socket: whoever can open it is root on this node.
+    /// The daemon's Unix socket: any caller that can open it is root on this node.
     Socket,
 }
 
@@ -123,7 +123,7 @@ impl<S> Authorize<S> {
         let from = peer.map(|peer| peer.remote);
         let who = peer.and_then(identity);
         if peer.and_then(|peer| peer.node).map(|node| node.role) == Some(Role::Manager) {
-            // It was demoted, and some of its last calls are still under way.
+            // It was demoted, and some of its last calls are still in flight.
             tracing::debug!(?who, ?from, %denied, "call denied");
         } else if let Some(skipped) = self.denials.allow(Instant::now()) {
             tracing::warn!(?who, ?from, skipped, %denied, "call denied");
@@ -136,7 +136,7 @@ pin_project! {
     pub struct Served<F> {
         #[pin]
         call: TaskLocalFuture<Option<Arc<RequestContext>>, F>,
-        // Resolves when the user's rights change, which ends the response.
+        // Resolves when the user's permissions change, which ends the response.
         until: Option<BoxFuture<'static, Status>>,
     }
 }
@@ -174,16 +174,16 @@ struct AdmittedUser {
 }
 
 impl AdmittedUser {
-    /// Resolves when the user's rights change.
+    /// Resolves when the user's permissions change.
     fn until(&self, path: &str) -> BoxFuture<'static, Status> {
         let grant_changed = self.directory.grant_changed(self.user.clone(), self.grant.clone());
         let (path, name) = (path.to_owned(), self.user.identity.name.clone());
         Box::pin(async move {
             grant_changed.await;
-            tracing::info!(user = %name, %path, "open call closed: the user's rights changed");
+            tracing::info!(user = %name, %path, "open call closed: the user's permissions changed");
             Status::permission_denied(format!(
-                "the rights of user {name} were changed, or the user was removed: open streams \
-                 are closed"
+                "the permissions of user {name} were changed, or the user was removed: open \
+                 streams are closed"
             ))
         })
     }
@@ -209,7 +209,7 @@ fn admit(
     Ok(Some(AdmittedUser { user, grant, directory: directory.clone() }))
 }
 
-/// Error message for removed nodes, whatever they call.
+/// Error message for any call from a removed node.
 const REMOVED: &str = "this node was removed from the cluster: join it again with a token (`weft \
      cluster join`) to make it a new node";
 

@@ -1,4 +1,4 @@
-//! Ends open response streams when the caller's rights are revoked.
+//! Closes open response streams when the caller's permissions are revoked.
 
 use futures::future::BoxFuture;
 use http_body::{Body, Frame, SizeHint};
@@ -7,8 +7,8 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use tonic::Status;
 
-/// Wraps a response body. That of a user ends with an error as soon as their rights change: an open
-/// stream outlives its permission only until the change reaches this manager.
+/// Wraps a response body. A user's response fails as soon as their permissions change, so an open
+/// stream outlives them only until the change reaches this manager.
 pub struct RevocableBody<B> {
     inner: B,
     until: Until,
@@ -23,7 +23,7 @@ enum Until {
 }
 
 impl<B> RevocableBody<B> {
-    /// Wraps a body that ends only by itself.
+    /// Wraps a body that is never revoked.
     pub(super) fn unlimited(inner: B) -> Self {
         RevocableBody { inner, until: Until::Free }
     }

@@ -10,9 +10,9 @@ const LOCAL: &[Caller] = &[Caller::LocalSocket];
 const ROOT: &[Caller] = &[Caller::LocalSocket, ADMIN];
 /// Like [`ROOT`], and managers that forward calls: for cluster membership.
 const ADMINS: &[Caller] = &[Caller::LocalSocket, Caller::Manager, ADMIN];
-/// Everybody who deploys services.
+/// Callers that may deploy services.
 const OPERATORS: &[Caller] = &[Caller::LocalSocket, Caller::Manager, ADMIN, OPERATOR];
-/// Everybody who may read.
+/// Callers that may read.
 const VIEWERS: &[Caller] = &[Caller::LocalSocket, Caller::Manager, ADMIN, OPERATOR, VIEWER];
 /// Users with a certificate, for calls about themselves.
 const USERS: &[Caller] = &[ADMIN, OPERATOR, VIEWER];
@@ -20,7 +20,7 @@ const USERS: &[Caller] = &[ADMIN, OPERATOR, VIEWER];
 const MANAGERS: &[Caller] = &[Caller::Manager];
 /// All nodes of the cluster.
 const MEMBERS: &[Caller] = &[Caller::Manager, Caller::Worker];
-/// Everybody who reaches the port: the join token in the request is the credential.
+/// Any caller that reaches the port: the join token in the request is the credential.
 const EVERYONE: &[Caller] =
     &[Caller::LocalSocket, Caller::Manager, Caller::Worker, Caller::Anonymous];
 
@@ -64,7 +64,7 @@ pub(super) const TABLE: &[Rpc] = &[
     rpc("/weft.v1.Control/GetCluster", VIEWERS).cli("cluster info"),
     rpc("/weft.v1.Control/GetJoinToken", ADMINS).cli("cluster join-token"),
     rpc("/weft.v1.Control/ListNodes", VIEWERS).cli("node ls"),
-    // The handler also refuses role changes by anybody but admins.
+    // The handler also rejects role changes by non-admins.
     rpc("/weft.v1.Control/UpdateNode", OPERATORS).cli("node update"),
     rpc("/weft.v1.Control/RemoveNode", ADMINS).cli("node rm"),
     rpc("/weft.v1.Control/CreateNetwork", OPERATORS).in_stack().cli("network create"),
@@ -115,7 +115,7 @@ pub(super) const TABLE: &[Rpc] = &[
     rpc("/weft.v1.Control/Explain", OPERATORS).in_stack().cli("explain"),
     // Nodes open connections here too.
     rpc("/weft.v1.Control/ExplainPort", OPERATORS).cli("explain"),
-    // Whoever reaches into a task may do whatever the task may do.
+    // Access to a task grants all the privileges of that task.
     rpc("/weft.v1.Control/Access", OPERATORS).in_stack().cli("exec"),
     rpc("/weft.v1.Control/UpdateKeys", ADMINS).cli("cluster keys"),
     rpc("/weft.v1.Dispatcher/Session", MEMBERS),

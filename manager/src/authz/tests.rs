@@ -154,7 +154,7 @@ fn every_call_has_exactly_one_row_and_every_row_a_call() {
 }
 
 #[test]
-fn each_service_is_open_to_whom_it_is_for_and_to_nobody_else() {
+fn each_service_is_open_only_to_its_intended_callers() {
     use Caller::{Anonymous, LocalSocket, Manager, Worker};
     for path in described_calls() {
         let allowed: Vec<Caller> =
@@ -180,7 +180,7 @@ fn each_service_is_open_to_whom_it_is_for_and_to_nobody_else() {
 }
 
 #[test]
-fn people_of_one_stack_make_the_calls_that_look_at_stacks_and_no_others() {
+fn stack_users_may_call_only_stack_aware_rpcs() {
     let shop: Name = "shop".parse().unwrap();
     let open: BTreeSet<String> =
         described_calls().into_iter().filter(|path| authorize_stack(path, &shop).is_ok()).collect();
@@ -209,7 +209,7 @@ fn people_of_one_stack_make_the_calls_that_look_at_stacks_and_no_others() {
 }
 
 #[test]
-fn what_is_not_in_the_table_is_denied_to_everybody() {
+fn rpc_missing_from_the_table_is_denied_to_all() {
     for path in [
         "",
         "/",
@@ -225,7 +225,7 @@ fn what_is_not_in_the_table_is_denied_to_everybody() {
 }
 
 #[test]
-fn a_denial_says_what_to_do() {
+fn denial_suggests_a_fix() {
     let denied = authorize("/weft.v1.Control/ListNodes", Caller::Worker).unwrap_err();
     assert!(denied.to_string().contains("run the command on a manager"));
     let denied = authorize("/weft.v1.Control/CreateService", VIEWER).unwrap_err();
@@ -282,7 +282,7 @@ fn by_user(path: &str, name: &str, key: u8) -> http::Request<()> {
 }
 
 #[tokio::test]
-async fn a_person_is_what_the_state_says_and_not_what_her_certificate_says() {
+async fn user_role_comes_from_the_state_not_the_certificate() {
     let tls = AuthorizeLayer::tls(Arc::new(AllBut(7)));
     let create = "/weft.v1.Control/CreateService";
     for (path, name, key, expected) in [
@@ -305,7 +305,7 @@ async fn a_person_is_what_the_state_says_and_not_what_her_certificate_says() {
 }
 
 #[tokio::test]
-async fn an_answer_of_a_person_ends_with_her_rights() {
+async fn response_stream_closes_when_permissions_change() {
     use http_body::Body;
     let inner = service_fn(|_: http::Request<()>| async {
         Ok::<_, Infallible>(http::Response::new("what there is".to_owned()))
@@ -345,7 +345,7 @@ async fn code(layer: AuthorizeLayer, request: http::Request<()>) -> Code {
 }
 
 #[tokio::test]
-async fn the_control_port_believes_the_certificate_and_nothing_else() {
+async fn control_port_trusts_only_the_certificate() {
     let list = "/weft.v1.Control/ListNodes";
     let tls = AuthorizeLayer::tls(Arc::new(AllBut(7)));
     let manager = Some(Some(Role::Manager));
@@ -391,7 +391,7 @@ fn of(node: u128, path: &str, revoked: bool) -> http::Request<()> {
 }
 
 #[tokio::test]
-async fn a_manager_that_was_made_a_worker_is_one_whatever_its_certificate_says() {
+async fn demoted_manager_is_a_worker_despite_its_certificate() {
     let tls = AuthorizeLayer::tls(Arc::new(AllBut(7)));
     let list = "/weft.v1.Control/ListNodes";
     assert_eq!(code(tls.clone(), of(6, list, false)).await, Code::Ok);
@@ -408,7 +408,7 @@ async fn a_manager_that_was_made_a_worker_is_one_whatever_its_certificate_says()
 }
 
 #[tokio::test]
-async fn a_removed_node_hears_that_it_was_removed_and_nothing_else() {
+async fn removed_node_gets_only_the_removal_error() {
     let layer = AuthorizeLayer::tls(Arc::new(AllBut(7)));
     for path in described_calls() {
         let inner = service_fn(|_: http::Request<()>| async {

@@ -35,7 +35,7 @@ pub(super) fn read_advertise(text: &str) -> Result<SocketAddr, AddressError> {
     Ok(addr)
 }
 
-/// Refuses addresses that other nodes cannot connect to.
+/// Rejects addresses that other nodes cannot connect to.
 pub(crate) fn check_advertise(addr: SocketAddr) -> Result<(), AddressError> {
     check_reachable(ADVERTISE, addr.ip())?;
     if addr.port() == 0 {
@@ -44,7 +44,7 @@ pub(crate) fn check_advertise(addr: SocketAddr) -> Result<(), AddressError> {
     Ok(())
 }
 
-/// Refuses addresses that do not identify a single machine: unspecified, multicast, broadcast,
+/// Rejects addresses that do not identify a single machine: unspecified, multicast, broadcast,
 /// link-local.
 pub(super) fn check_reachable(flag: &'static str, addr: IpAddr) -> Result<(), AddressError> {
     let scoped = match addr {
@@ -58,7 +58,7 @@ pub(super) fn check_reachable(flag: &'static str, addr: IpAddr) -> Result<(), Ad
     Ok(())
 }
 
-/// Refuses an address inside the ingress pool: tasks would look for it there.
+/// Rejects an address inside the ingress pool: tasks would look for it there.
 pub(super) fn check_ingress(addr: IpAddr, pool: Ipv4Net) -> Result<(), AddressError> {
     let pool = IpNet::V4(pool);
     if pool.contains(&addr) {
@@ -67,7 +67,7 @@ pub(super) fn check_ingress(addr: IpAddr, pool: Ipv4Net) -> Result<(), AddressEr
     Ok(())
 }
 
-/// Refuses an address inside the subnet of a network: tasks would look for it there.
+/// Rejects an address inside the subnet of a network: tasks would look for it there.
 pub(super) fn check_networks(state: &State, addr: IpAddr) -> Result<(), AddressError> {
     for network in state.networks() {
         if let Some(subnet) = network.subnets().find(|subnet| subnet.contains(&addr)) {
@@ -81,10 +81,10 @@ pub(super) fn check_networks(state: &State, addr: IpAddr) -> Result<(), AddressE
     Ok(())
 }
 
-/// Refuses an address that another node uses. Returns the nodes that an earlier attempt of this
-/// very machine left behind, when the response was lost: never seen, not a manager, and with the
-/// same host name. Nodes that are down do not count: such a machine may have been reinstalled, or
-/// its address reassigned.
+/// Rejects an address that another node uses. Returns the nodes left behind by earlier attempts of
+/// the same machine whose response was lost: never seen, not a manager, and with the same host
+/// name. Nodes that are down do not count: such a machine may have been reinstalled, or its address
+/// reassigned.
 pub(super) fn earlier_attempts<'a>(
     state: &'a State,
     hostname: &str,

@@ -13,12 +13,12 @@ use weft_proto::time::Timestamp;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Admission {
     pub(super) role: Role,
-    /// The token, unless it is one of the two standing ones.
+    /// The token, unless it is one of the two default ones.
     pub(super) issued: Option<Arc<IssuedToken>>,
 }
 
-/// Validates a token. It must match the standing token of its role, or one that was created for
-/// that role; secrets are compared in constant time. The reason for a refusal is only told to
+/// Validates a token. It must match the default token of its role, or one that was created for that
+/// role; secrets are compared in constant time. The reason for a rejection is only disclosed to
 /// callers who know the secret.
 pub(super) fn admit(
     state: &State,
@@ -39,7 +39,7 @@ pub(super) fn admit(
     check_token(state, &standing, presented, now)
 }
 
-/// Validates a token of this cluster; `standing` is the standing token of its role.
+/// Validates a token of this cluster; `standing` is the default token of its role.
 pub(super) fn check_token(
     state: &State,
     standing: &JoinToken,
@@ -55,7 +55,7 @@ pub(super) fn check_token(
     if standing.verifier().verify(presented.secret()) && good_root {
         return Ok(Admission { role, issued: None });
     }
-    // Looked up by an identifier derived from the secret, which reveals nothing about it; only then
+    // Looked up by an ID derived from the secret, which reveals nothing about it; only then
     // compared.
     let issued = state.join_token(presented.secret().id()).filter(|token| {
         let verifier = TokenVerifier::from_parts(token.role, token.sha256);
@@ -86,8 +86,9 @@ impl Admission {
         }
     }
 
-    /// Consumes one use of the token. The store refuses it if the token was used, removed or
-    /// rotated meanwhile. It must come before any other change to the cluster in the transaction.
+    /// Consumes one use of the token. The store rejects it if the token was used, removed or
+    /// rotated in the meantime. It must come before any other change to the cluster in the
+    /// transaction.
     pub(super) fn consume(&self, cluster: &Cluster) -> Change {
         match &self.issued {
             None => Change::Guard {

@@ -17,7 +17,7 @@ use weft_proto::spec::Availability;
 use weft_proto::{ClusterId, NodeId, Role, SecretText};
 use zeroize::Zeroizing;
 
-/// Raft id of the first manager.
+/// Raft ID of the first manager.
 const FIRST_RAFT_ID: u64 = 1;
 
 /// Holds the parameters of a new cluster.
@@ -33,9 +33,9 @@ pub struct BootstrapParams {
     pub advertise_addr: SocketAddr,
     /// Start of the certificate's validity.
     pub now: SystemTime,
-    /// Random bits for the cluster's identifier.
+    /// Random bits for the cluster's ID.
     pub cluster: u128,
-    /// Random bits for the node's identifier.
+    /// Random bits for the node's ID.
     pub node: u128,
     /// Unlock key for the managers' disks, with autolock from the start.
     pub unlock_key: Option<UnlockKey>,
@@ -47,7 +47,7 @@ pub struct BootstrappedCluster {
     pub changes: Vec<Change>,
     /// Certificate and key of the first node.
     pub credentials: Credentials,
-    /// Raft id of the first node.
+    /// Raft ID of the first node.
     pub raft_id: u64,
     /// Join token for workers; secret.
     pub worker_token: SecretText,

@@ -1,4 +1,5 @@
-//! Issues a manager certificate locally, when the cluster's CA key is at hand but no manager runs.
+//! Issues a manager certificate locally, when the cluster's CA key is available but no manager is
+//! running.
 
 use std::collections::BTreeSet;
 use std::time::SystemTime;
@@ -25,7 +26,7 @@ pub enum CertifyError {
     /// The certificate could not be issued.
     #[error("cannot issue the node's certificate")]
     Issue(#[from] IssueError),
-    /// The certificate that names hosts could not be made.
+    /// The certificate for host names could not be created.
     #[error(transparent)]
     Host(#[from] HostCertificateError),
     /// The certificate chain is not usable.

@@ -15,10 +15,10 @@ use weft_proto::spec::{Availability, Labels, NodeSpec};
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, Role, wire};
 
-/// Longest host name (RFC 1035 s. 2.3.4), and far more than the other texts need. They are
-/// replicated, so a joining machine must not be able to fill the log with them.
+/// Maximum length of a host name (RFC 1035 s. 2.3.4), and far more than the other strings need.
+/// They are replicated, so a joining machine must not be able to fill the log with them.
 const MAX_TEXT: usize = 253;
-/// Most kinds of generic resources: far more than a machine has.
+/// Maximum number of kinds of generic resources: far more than a machine has.
 const MAX_GENERIC: usize = 64;
 
 /// Describes a machine that is joining.
@@ -27,7 +27,7 @@ pub(super) struct JoiningNode {
     pub(super) id: NodeId,
     pub(super) description: NodeDescription,
     pub(super) data_addr: IpAddr,
-    /// Only of a manager.
+    /// Set only for a manager.
     pub(super) advertise_addr: Option<SocketAddr>,
     /// Node labels that its token assigns.
     pub(super) labels: Labels,
@@ -66,7 +66,7 @@ impl JoiningNode {
     }
 }
 
-/// Reads the availability of a new node: active unless the request says otherwise.
+/// Reads the availability of a new node; the default is active.
 fn read_availability(number: i32) -> Result<Availability, CaError> {
     match wire::Availability::try_from(number) {
         Ok(wire::Availability::Unspecified | wire::Availability::Active) => {
@@ -93,7 +93,7 @@ fn truncate_texts(description: &mut NodeDescription) {
     description.generic = generic.into_iter().take(MAX_GENERIC).collect();
 }
 
-/// Refuses a machine whose release would misread the cluster's state or its own tasks.
+/// Rejects a machine whose release would misread the cluster's state or its own tasks.
 pub(super) fn check_release(
     state: &State,
     description: &NodeDescription,
@@ -108,7 +108,7 @@ pub(super) fn check_release(
     }
 }
 
-/// Creates the node object. A node with an advertise address becomes a manager, with a raft id that
+/// Creates the node object. A node with an advertise address becomes a manager, with a Raft ID that
 /// was never used before.
 pub(super) fn enrol(
     state: &State,
@@ -139,7 +139,7 @@ pub(super) fn enrol(
     Ok(Decision { changes, outcome: node })
 }
 
-/// Builds a node that has not been heard of yet.
+/// Builds a node whose agent has not connected yet.
 pub(crate) fn new_node(
     id: NodeId,
     description: NodeDescription,
@@ -162,7 +162,7 @@ pub(crate) fn new_node(
         description,
         status: NodeStatus {
             state: NodeState::Unknown,
-            message: "joined; its agent has not been heard yet".to_owned(),
+            message: "joined; its agent has not connected yet".to_owned(),
             since: now,
         },
         number,

@@ -41,10 +41,10 @@ pub enum AddressError {
         /// Flag it was given with.
         flag: &'static str,
     },
-    /// The address lies in the ingress pool.
+    /// The address is in the ingress pool.
     #[error(
-        "address {addr} lies in the ingress pool {pool}: tasks could not reach this node; use \
-         another address, or another --ingress-pool when the cluster is made"
+        "address {addr} is in the ingress pool {pool}: tasks could not reach this node; use \
+         another address, or another --ingress-pool when creating the cluster"
     )]
     InIngress {
         /// The node's address.
@@ -52,9 +52,9 @@ pub enum AddressError {
         /// The pool.
         pool: IpNet,
     },
-    /// The address lies in the subnet of a network.
+    /// The address is in the subnet of a network.
     #[error(
-        "address {addr} lies in subnet {subnet} of network {network}: tasks could not reach this \
+        "address {addr} is in subnet {subnet} of network {network}: tasks could not reach this \
          node; use another address or remove that network"
     )]
     InNetwork {
@@ -99,12 +99,12 @@ pub(crate) enum CaError {
     )]
     TokenRefused { role: Role },
     #[error(
-        "this join token has expired: make another one with `weft cluster join-token create` on a \
-         manager (token {})", .0.short()
+        "this join token has expired: create another one with `weft cluster join-token create` on \
+         a manager (token {})", .0.short()
     )]
     TokenExpired(JoinTokenId),
     #[error(
-        "this join token is used up, {used} nodes joined with it: make another one with `weft \
+        "this join token is used up, {used} nodes joined with it: create another one with `weft \
          cluster join-token create` on a manager (token {})", .id.short()
     )]
     TokenUsedUp { id: JoinTokenId, used: u32 },
@@ -148,8 +148,8 @@ pub(crate) enum CaError {
     )]
     OtherRole { node: NodeId, role: Role, given: Role },
     #[error(
-        "release {version} of this machine does not know {what}, which are in use in this cluster: \
-         install the release of its managers, and join again"
+        "release {version} of this machine does not support {what}, which are in use in this \
+         cluster: install the release of its managers, and join again"
     )]
     TooOld { version: String, what: &'static str },
     #[error("the cluster has no state yet: run `weft cluster init` first")]

@@ -1,10 +1,10 @@
 //! Issues and renews node certificates: the certificate authority (CA) as a gRPC service.
 //!
 //! A join token is the only credential of a joining node, and grants exactly one role. Validating
-//! it, consuming one of its uses, allocating the node's identifier and numbers, and creating the
-//! node object is a single transaction, so certificates exist only for nodes that are in the state.
-//! The two standing tokens are stored in full, so that they can be shown again; of all others only
-//! a digest is stored, and they are shown once.
+//! it, consuming one of its uses, allocating the node's ID and numbers, and creating the node
+//! object is a single transaction, so certificates exist only for nodes that are in the state. The
+//! two default tokens are stored in full, so that they can be shown again; all others are stored as
+//! a digest and shown once.
 
 mod addr;
 mod admit;

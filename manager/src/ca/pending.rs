@@ -1,5 +1,5 @@
-//! Keeps joining nodes waiting until an administrator approves them. They wait as part of their
-//! join token in the state and hold no connection: they poll any manager they like.
+//! Holds joining nodes until an administrator approves them. They are stored with their join token
+//! and keep no connection open: they poll any manager.
 
 use crate::ca::admit::used;
 use crate::ca::enrol::JoiningNode;
@@ -14,13 +14,14 @@ use weft_proto::object::{Cluster, IssuedToken, Node, NodeState, PendingNode};
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, Role};
 
-/// Most waiting nodes per token, including rejected ones: each takes about a kilobyte of the state.
+/// Maximum number of waiting nodes per token, including rejected ones: each takes about a kilobyte
+/// of the state.
 const MAX_PENDING: usize = 64;
 
-/// A node that waited for this long is dropped when another one comes.
+/// A node that has waited this long is dropped when another one is added.
 const PENDING_TTL: Duration = Duration::from_secs(24 * 3600);
 
-/// Derives a node identifier from the key of a certificate request, so that it is the same at every
+/// Derives a node ID from the key of a certificate request, so that it is the same at every
 /// attempt. `None` when the request is malformed.
 pub(super) fn id_of(csr_der: &[u8]) -> Option<NodeId> {
     requested_key_bits(csr_der).map(NodeId::from_entropy)
@@ -31,9 +32,9 @@ pub(super) fn find(token: &IssuedToken, id: NodeId) -> Option<&PendingNode> {
     token.pending.iter().find(|node| node.id == id)
 }
 
-/// Returns an approved node that has not been heard of yet: it may fetch its certificate, again if
-/// a response was lost. The certificate is bound to the key that the node is named after, so nobody
-/// else can use it.
+/// Returns an approved node whose agent has not connected yet. It may fetch its certificate,
+/// repeatedly if a response was lost. The certificate is bound to the key that the node's ID is
+/// derived from, so no other machine can use it.
 pub(super) fn accepted(state: &State, csr_der: &[u8]) -> Result<Option<Node>, CaError> {
     let Some(id) = id_of(csr_der) else {
         return Ok(None);
@@ -41,8 +42,7 @@ pub(super) fn accepted(state: &State, csr_der: &[u8]) -> Result<Option<Node>, Ca
     if state.removed_node(id).is_some() {
         return Err(CaError::Rejected(id));
     }
-    let node = state.node(id);
-    let node = node.filter(|node| node.status.state == NodeState::Unknown);
+    let node = state.node(id).filter(|node| node.status.state == NodeState::Unknown);
     Ok(node.map(|node| Node::clone(node)))
 }
 
@@ -83,7 +83,7 @@ pub(super) fn add(
 /// Approves a waiting node, which fetches its certificate at the next poll.
 ///
 /// # Errors
-/// The node can no longer join, for example because its address is taken meanwhile.
+/// The node can no longer join, for example because its address is taken in the meantime.
 pub(crate) fn accept(
     state: &State,
     token: &IssuedToken,

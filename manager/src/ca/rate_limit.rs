@@ -8,13 +8,13 @@ use tokio::time::Instant;
 /// Holds the parameters of a rate limit.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Rate {
-    /// Interval between requests of one caller in the long run.
+    /// Sustained interval between requests of one caller.
     interval: Duration,
     /// The same for all callers together; zero for no such limit.
     total_interval: Duration,
-    /// Requests that may come at once, from one caller and in total.
+    /// Burst size, both per caller and in total.
     burst: u32,
-    /// Longest delay before a request is refused; zero for no delays.
+    /// Maximum delay before a request is rejected; zero for no delays.
     max_wait: Duration,
 }
 
@@ -50,7 +50,7 @@ impl Rate {
     }
 }
 
-/// Delays requests that come too fast, and refuses those that would be delayed for too long.
+/// Delays requests that come too fast, and rejects those that would be delayed for too long.
 /// Remembers a caller, in about 100 bytes, until its next request would conform anyway. So the
 /// total rate bounds the memory; without one, callers must be limited in number.
 #[derive(Debug)]
@@ -74,8 +74,8 @@ impl<K: Ord> RateLimiter<K> {
         RateLimiter { rate, due: Mutex::new(due) }
     }
 
-    /// Admits a request at the returned time, or refuses it with the time until it could be
-    /// retried. Refused requests consume nothing.
+    /// Admits a request at the returned time, or rejects it with the time until it could be
+    /// retried. Rejected requests consume nothing.
     pub(super) fn acquire(&self, caller: K, now: Instant) -> Result<Instant, Duration> {
         let rate = &self.rate;
         let mut due = self.due.lock();
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_burst_passes_at_once_then_calls_are_spread_and_then_refused() {
+    async fn burst_passes_then_calls_are_delayed_then_rejected() {
         let (limiter, now) = joins();
         for n in 0..JOINS.burst {
             assert_eq!(limiter.acquire(n, now), Ok(now));
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_flood_from_one_source_leaves_turns_for_others() {
+    async fn flood_from_one_source_does_not_starve_others() {
         let (limiter, begin) = joins();
         for second in 0..60 {
             let now = begin + Duration::from_secs(second);
@@ -135,7 +135,7 @@ mod tests {
     async fn sources_take_bounded_memory_and_are_forgotten() {
         let (limiter, begin) = joins();
         for n in 0..100_000 {
-            // One every 50 ms, so that none is refused because of the total rate.
+            // One every 50 ms, so that none is rejected because of the total rate.
             let _ = limiter.acquire(n, begin + JOINS.total_interval * n);
             assert!(limiter.due.lock().callers.len() <= 1024);
         }
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_line_is_forgotten_when_nobody_comes() {
+    async fn backlog_drains_while_idle() {
         let (limiter, now) = joins();
         while limiter.acquire(1, now).is_ok() {}
         let later = now + Duration::from_secs(60);
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_node_that_asks_all_the_time_is_served_once_a_second_and_others_at_once() {
+    async fn busy_node_is_served_once_a_second_and_others_immediately() {
         let (limiter, begin) = renewals();
         let mut served = 0;
         for tenth in 0..600_u32 {
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_asked_long_ago_is_forgotten() {
+    async fn idle_callers_are_evicted() {
         let (limiter, begin) = renewals();
         for n in 0..1_000 {
             limiter.acquire(n, begin).unwrap();

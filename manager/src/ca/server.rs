@@ -58,7 +58,7 @@ enum Outcome {
 
 impl CaService {
     /// Creates the service. Changes go through `proposer`, `clock` gives the certificates'
-    /// validity, and node identifiers come from `ids`.
+    /// validity, and node IDs come from `ids`.
     pub fn new(proposer: Arc<dyn Proposer>, clock: Arc<dyn Clock>, ids: Arc<dyn Entropy>) -> Self {
         Self {
             proposer,
@@ -77,7 +77,7 @@ impl CaService {
         from: Option<IpAddr>,
         request: &wire::IssueRequest,
     ) -> Result<wire::IssueResponse, CaError> {
-        // A malformed token is refused before it costs anything.
+        // A malformed token is rejected before it costs anything.
         let token = JoinToken::parse(&request.token)?;
         let here = self.proposer.local_view();
         // Waiting nodes poll every second, and are exempt from the rate limit.

@@ -1,9 +1,9 @@
 //! Batches proposals: commands that arrive while a batch is in flight go into the next one.
 //!
-//! There is no artificial delay: a command is sent at once when nothing is in flight. So a single
-//! caller has the latency of its own command, and under load batches grow with the number of
-//! callers. Each batch pays once for what every command would otherwise pay: a log entry, an fsync,
-//! a message to each manager, and a new state.
+//! There is no artificial delay: a command is sent immediately when nothing is in flight. So a
+//! single caller sees the latency of its own command, and under load batches grow with the number
+//! of callers. A batch amortizes the per-command costs: a log entry, an fsync, a message to each
+//! manager, and a new state.
 
 use crate::consensus::retry::{Attempt, Logged};
 use crate::propose::ProposeError;
@@ -11,14 +11,15 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use tokio::sync::{mpsc, oneshot};
 
-/// Batches in flight. With two, the next one is collected and sent while the first is on the disks.
-/// With more, batches are smaller and the disks sync more often for the same commands.
+/// Maximum batches in flight. With two, the next one is collected and sent while the first is
+/// written to disk. With more, batches are smaller and the disks sync more often for the same
+/// commands.
 const IN_FLIGHT: usize = 2;
-/// Most commands in a batch.
+/// Maximum number of commands in a batch.
 const MAX_COMMANDS: usize = 512;
-/// Most bytes in a batch, unless a single command has more: well below the limit of a log entry.
+/// Maximum bytes in a batch, unless a single command has more: well below the limit of a log entry.
 const MAX_BYTES: usize = 256 << 10;
-/// Most commands in the queue. When it is full, callers have to wait (backpressure).
+/// Maximum number of commands in the queue. When it is full, callers have to wait (backpressure).
 const QUEUE: usize = 4096;
 
 struct Pending {
@@ -57,8 +58,7 @@ impl ProposalBatcher {
 }
 
 impl BatchSender {
-    /// Sends batches for as long as commands can come. `send` returns one outcome per command, in
-    /// order.
+    /// Sends batches until the queue is closed. `send` returns one outcome per command, in order.
     pub(super) async fn run<F>(mut self, send: impl Fn(Vec<Vec<u8>>) -> F)
     where
         F: Future<Output = Vec<Attempt<Logged>>>,
@@ -69,7 +69,7 @@ impl BatchSender {
         loop {
             let room = in_flight.len() < IN_FLIGHT;
             let first = tokio::select! {
-                // Responses first: they make room.
+                // Handle responses first: they free a slot.
                 biased;
                 Some(()) = in_flight.next() => continue,
                 first = next(&mut carried_over, &mut self.queue), if room => first,
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_lone_command_goes_at_once_and_those_behind_it_travel_together() {
+    async fn single_command_is_sent_immediately_and_later_ones_are_batched() {
         let link = slow_link();
         let sends = (0..100u8).map(|n| link.batcher.send(vec![n]));
         let opener = async {
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_trip_is_bounded_in_bytes_and_a_large_command_travels_alone() {
+    async fn batch_is_bounded_in_bytes_and_a_large_command_is_sent_alone() {
         let link = slow_link();
         link.open.add_permits(10);
         let sizes = [MAX_BYTES + 1, MAX_BYTES / 2, MAX_BYTES / 2, MAX_BYTES / 2];
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn after_the_end_callers_are_told() {
+    async fn callers_get_an_error_after_shutdown() {
         let (batcher, batches) = batcher();
         drop(batches);
         let outcome = batcher.send(vec![1]).await;

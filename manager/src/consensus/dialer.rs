@@ -16,7 +16,7 @@ impl Dialer for ManagerDialer {
     }
 }
 
-/// Connects the only member of a test, which has nobody to connect to.
+/// A dialer for single-member tests, which has no peers to connect to.
 #[cfg(test)]
 pub(crate) struct Alone;
 

@@ -9,8 +9,8 @@ use tonic::Status;
 use weft_proto::wire;
 use weft_proto::wire::propose_outcome::Kind;
 
-/// Delay before a caller is told to retry, which it does at once: saves it an attempt during an
-/// election.
+/// Delay before a retry response. The caller retries immediately, so this saves it an attempt
+/// during an election.
 const PAUSE: Duration = Duration::from_millis(10);
 
 impl ClusterProposer {
@@ -66,7 +66,7 @@ fn outcome(outcome: Attempt<Logged>) -> wire::ProposeOutcome {
         Attempt::Done(logged) => Kind::Done(done(logged)),
         Attempt::Retry(why) => Kind::Later(why),
         Attempt::Fail(ProposeError::TooLarge(why)) => Kind::TooLarge(why),
-        // This manager is stopping; others go on.
+        // This manager is stopping, but the others can serve the retry.
         Attempt::Fail(error) => Kind::Later(error.to_string()),
     };
     wire::ProposeOutcome { kind: Some(kind) }

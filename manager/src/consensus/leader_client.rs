@@ -14,7 +14,7 @@ use weft_raft::{Dialer, Member, RaftNode};
 
 /// Timeout of one call: a leader may disappear without closing its connections.
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
-/// Largest message: the largest command and its envelope.
+/// Maximum size of a message: the largest command and its envelope.
 const MAX_MESSAGE: usize = 8 << 20;
 
 /// Keeps one connection per manager.
@@ -49,8 +49,8 @@ impl LeaderClient {
         }
     }
 
-    /// Reports whether another manager answers. Asks for nothing, which every manager refuses at
-    /// once, whoever leads.
+    /// Checks whether another manager is reachable, with an empty request that every manager
+    /// rejects immediately, leader or not.
     pub(super) async fn answers(&self, member: Member) -> bool {
         let mut peer = self.peer(member);
         let refused = peer.relay_trace(wire::RelayTraceRequest::default()).await;
@@ -58,8 +58,8 @@ impl LeaderClient {
         refused.map_or_else(|status| !silent.contains(&status.code()), |_| true)
     }
 
-    /// Awaits the leader's response, but only while it is still the leader: other callers wait
-    /// behind this one, and must not wait for a dead leader when there is a new one.
+    /// Awaits the leader's response, but only while it is still the leader: other callers are
+    /// queued behind this one, and must not wait for a dead leader when there is a new one.
     pub(super) async fn call<T>(
         &self,
         leader: Member,
@@ -71,9 +71,9 @@ impl LeaderClient {
             answer = timeout(CALL_TIMEOUT, call) => match answer {
                 Ok(Ok(answer)) => Ok(answer.into_inner()),
                 Ok(Err(status)) => Err(describe_error(leader, &status)),
-                Err(_) => Err(format!("{leader} does not answer")),
+                Err(_) => Err(format!("{leader} is not responding")),
             },
-            _ = succeeded => Err(format!("{leader} leads no longer")),
+            _ = succeeded => Err(format!("{leader} is no longer the leader")),
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Reads the newest state on any manager: asks the leader for a read index, and waits until that is applied here.
+//! Reads the newest state on any manager: requests a read index from the leader, and waits until it
+//! is applied locally.
 
 use crate::consensus::proposer::{ClusterProposer, Leader, no_leader};
 use crate::consensus::retry::Attempt;

@@ -60,7 +60,7 @@ impl LocalLog {
         let alone = self.in_flight.fetch_add(1, Ordering::Relaxed) == 0;
         let _counted = InFlight(&self.in_flight);
         if alone {
-            // Avoids the hop to another task, which is a good part of a lone caller's latency.
+            // Avoids the hop to another task, which is a large part of a single caller's latency.
             return write_one(&self.raft, command).await;
         }
         self.batcher.send(command).await
@@ -71,8 +71,8 @@ impl LocalLog {
         join_all(commands.into_iter().map(|command| self.propose(command))).await
     }
 
-    /// Returns the read index for a read that begins now. One round of heartbeats confirms
-    /// leadership for all reads that came before it.
+    /// Returns the read index for a read that starts now. One round of heartbeats confirms
+    /// leadership for all reads that arrived before it.
     pub(super) async fn read_index(&self) -> Attempt<u64> {
         let raft = self.raft.clone();
         let ask = move || async move {
@@ -108,6 +108,6 @@ async fn write(raft: RaftNode, commands: Vec<Vec<u8>>) -> Vec<Attempt<Logged>> {
         Ok(results) if results.len() == count => {
             results.into_iter().map(|result| Attempt::Done(Logged { index, result })).collect()
         }
-        Ok(_) | Err(_) => vec![Attempt::Retry("an odd result".to_owned()); count],
+        Ok(_) | Err(_) => vec![Attempt::Retry("unexpected result".to_owned()); count],
     }
 }

@@ -1,33 +1,33 @@
-//! Replicates commands through Raft and applies them to the store, from whichever manager the
-//! request came in.
+//! Replicates commands through Raft and applies them to the store, whichever manager received the
+//! request.
 //!
 //! # Writes
 //!
 //! Concurrent commands are batched: a follower sends them to the leader in one message, and the
 //! leader writes them as one log entry, which is synced, replicated and published once for all of
-//! them. A command that finds nothing in flight is sent at once.
+//! them. A command is sent immediately if nothing is in flight.
 //!
-//! Each command of an entry is applied or refused by itself, in order, and has a revision of its
-//! own: the next number, or the entry's index if that is greater. So object versions are as exact
-//! as with one command per entry: two writes of one object in one entry have two versions, and a
-//! client that knows the first cannot overwrite the second by accident. Readers and control loops
-//! see the state before an entry or after it; watchers get each revision by itself. While entries
-//! hold one command each, revision and index are the same number, which keeps states of earlier
+//! Each command of an entry is applied or rejected individually, in order, and has its own
+//! revision: the next number, or the entry's index if that is greater. So object versions are as
+//! exact as with one command per entry: two writes of one object in one entry have two versions,
+//! and a client that knows the first cannot accidentally overwrite the second. Readers and control
+//! loops see the state before an entry or after it; watchers get each revision separately. While
+//! entries hold one command each, revision and index are equal, which keeps states of earlier
 //! releases valid.
 //!
-//! After an unknown outcome a command can be retried: its identifier makes it idempotent.
+//! After an unknown outcome a command can be retried: its ID makes it idempotent.
 //!
 //! # Reads
 //!
-//! A linearizable read asks the leader for a read index. The leader confirms its leadership with a
-//! majority, and the local state is returned once it has applied that index. One confirmation
-//! serves all reads that came before it, here and on the leader, so its cost does not grow with the
-//! number of readers.
+//! A linearizable read requests a read index from the leader. The leader confirms its leadership
+//! with a majority, and the local state is returned once it has applied that index. One
+//! confirmation serves all reads that arrived before it, here and on the leader, so its cost does
+//! not grow with the number of readers.
 //!
-//! Lease reads would save the confirmation, and are not used: a lease assumes that the clocks of
-//! different machines advance alike, and a virtual machine that was suspended within its lease
-//! would return stale data. With shared confirmations there is little left to save. A leader
-//! without a quorum refuses each read within one lease.
+//! Lease reads would save the confirmation, but are not used: a lease assumes that the clocks of
+//! different machines advance at the same rate, and a virtual machine that was suspended within its
+//! lease would return stale data. With shared confirmations there is little left to save. A leader
+//! without a quorum fails each read within one lease.
 
 mod batcher;
 mod dialer;

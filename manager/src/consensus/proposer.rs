@@ -24,8 +24,8 @@ use weft_proto::wire::propose_outcome::Kind as OutcomeKind;
 use weft_proto::{CommandId, wire};
 use weft_raft::{Dialer, Member, RaftNode};
 
-/// Timeout for finding a leader: longer than an election on a busy machine, shorter than users wait
-/// for an answer.
+/// Timeout for finding a leader: longer than an election on a busy machine, shorter than users are
+/// willing to wait.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Retry interval without a leader: an election takes some hundreds of milliseconds.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
@@ -62,7 +62,7 @@ impl std::fmt::Debug for ProposerWork {
 }
 
 impl ProposerWork {
-    /// Runs until `stop`. Callers that still wait are then told that the manager stops.
+    /// Runs until `stop`. Pending callers then get [`ProposeError::Stopping`].
     pub async fn run(self, stop: CancellationToken) {
         let proposer = self.proposer;
         let forward = self.to_leader.run(|commands| {
@@ -123,8 +123,8 @@ impl ClusterProposer {
         // First, so that it checks the state before the other changes.
         changes.splice(0..0, request_context::grant_guard());
         let here = self.raft.status().borrow().me.node_id;
-        // All attempts have the same identifier: the first one to reach the log counts, the others
-        // change nothing.
+        // All attempts have the same ID: the first one to reach the log takes effect, the others
+        // are no-ops.
         let command = Command {
             id,
             at: self.clock.timestamp(),
@@ -134,7 +134,7 @@ impl ClusterProposer {
         .encode();
         let logged = self.until_done(|| self.try_propose(&command)).await?;
         let result = decode_result(&logged.result)
-            .map_err(|problem| ProposeError::NoLeader(format!("odd answer: {problem}")))?;
+            .map_err(|problem| ProposeError::NoLeader(format!("invalid response: {problem}")))?;
         outcome(result, self.applied(logged.index).await.is_some())
     }
 
@@ -167,11 +167,11 @@ impl ClusterProposer {
         };
         let mut outcomes: Vec<_> = outcomes.into_iter().map(read_outcome).collect();
         // If responses are missing, the outcome of those commands is unknown.
-        outcomes.resize(count, Attempt::Retry(format!("{leader}: not all was answered")));
+        outcomes.resize(count, Attempt::Retry(format!("{leader}: incomplete response")));
         outcomes
     }
 
-    /// Returns the Raft IDs of the members that answer within `patience`, and of this one.
+    /// Returns the Raft IDs of this member and of those that respond within `patience`.
     pub async fn answering(&self, patience: Duration) -> Vec<u64> {
         let status = self.raft.status().borrow().clone();
         let (me, members) = (status.me, status.members.into_values());
@@ -181,8 +181,8 @@ impl ClusterProposer {
         up.iter().chain([&me]).map(|member| member.raft_id.0).collect()
     }
 
-    /// Attempts until one succeeds, there is no majority that could elect a leader, or the time is
-    /// up.
+    /// Retries until an attempt succeeds, no majority is left to elect a leader, or the timeout
+    /// expires.
     pub(super) async fn until_done<T, F>(&self, attempt: impl Fn() -> F) -> Result<T, ProposeError>
     where
         F: Future<Output = Attempt<T>>,
@@ -203,7 +203,7 @@ impl ClusterProposer {
         F: Future<Output = Attempt<T>>,
     {
         let deadline = Instant::now() + LEADER_TIMEOUT;
-        let mut last = String::from("no manager leads");
+        let mut last = String::from("no manager is the leader");
         let mut status = self.raft.status();
         while Instant::now() < deadline {
             let before = status.borrow().leader;
@@ -231,14 +231,14 @@ impl ClusterProposer {
     }
 }
 
-/// Combines the result of a committed command with whether it is visible here. A refused command
-/// changes nothing, so there is nothing to wait for.
+/// Combines the result of a committed command with whether it is visible locally. A rejected
+/// command changes nothing, so there is nothing to wait for.
 fn outcome(result: CommandResult, seen: bool) -> Result<u64, ProposeError> {
     let revision = result?;
     seen.then_some(revision).ok_or(ProposeError::Unseen)
 }
 
-/// Who leads, as far as this manager knows.
+/// The current leader, as far as this manager knows.
 pub(super) enum Leader {
     Me,
     Other(Member),
@@ -246,7 +246,7 @@ pub(super) enum Leader {
 }
 
 pub(super) fn no_leader<T>() -> Attempt<T> {
-    Attempt::Retry("no manager leads".to_owned())
+    Attempt::Retry("no manager is the leader".to_owned())
 }
 
 fn read_outcome(outcome: wire::ProposeOutcome) -> Attempt<Logged> {
@@ -256,7 +256,7 @@ fn read_outcome(outcome: wire::ProposeOutcome) -> Attempt<Logged> {
         }
         Some(OutcomeKind::Later(why)) => Attempt::Retry(why),
         Some(OutcomeKind::TooLarge(why)) => Attempt::Fail(ProposeError::TooLarge(why)),
-        None => Attempt::Retry("the leader's answer is not understood".to_owned()),
+        None => Attempt::Retry("cannot decode the leader's response".to_owned()),
     }
 }
 
@@ -288,7 +288,7 @@ mod tests {
     use weft_proto::command::{Conflict, ConflictKind};
 
     #[test]
-    fn whoever_changed_something_is_told_so_also_by_a_manager_that_lags() {
+    fn lagging_manager_still_reports_a_committed_change() {
         assert_eq!(outcome(Ok(7), true), Ok(7));
         assert_eq!(outcome(Ok(7), false), Err(ProposeError::Unseen));
         let refused = Conflict { kind: ConflictKind::Taken, message: "it is taken".to_owned() };

@@ -1,16 +1,16 @@
-//! Finds out whether a majority of the voters is up, while none of them leads who would know.
+//! Checks whether a majority of the voters is reachable, while there is no leader to report it.
 
 use futures::future::join_all;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 use weft_raft::{Member, RaftStatus};
 
-/// Time in which a majority must answer. Several elections long, and users hear within two seconds
-/// what is wrong.
+/// Time within which a majority must respond. It spans several elections, and users still get an
+/// error within two seconds.
 const PATIENCE: Duration = Duration::from_millis(1_500);
-/// Least time for an answer, also when nearly all patience is used up.
+/// Minimum timeout of a probe, even when `PATIENCE` has nearly expired.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
-/// Time before the first question, and between those after `PATIENCE`: most requests are done by then.
+/// Delay before the first probe, and between probes after `PATIENCE`. Most requests finish sooner.
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Members with a vote.
@@ -18,7 +18,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 pub(super) struct Voters {
     /// All but this one.
     pub(super) others: Vec<Member>,
-    /// This member votes.
+    /// Whether this member is a voter.
     pub(super) own: bool,
 }
 
@@ -34,7 +34,7 @@ impl From<&RaftStatus> for Voters {
     }
 }
 
-/// Returns those members that answer within `patience`.
+/// Returns the members that respond within `patience`.
 pub(super) async fn answering<F>(
     members: &[Member],
     answers: impl Fn(Member) -> F,
@@ -50,7 +50,7 @@ where
     join_all(asked).await.into_iter().filter_map(|(member, up)| up.then_some(member)).collect()
 }
 
-/// Resolves when too few voters answer to elect a leader, and says how many do.
+/// Resolves when too few voters respond to elect a leader, with a message that gives their number.
 pub(super) async fn quorum_lost<F>(
     voters: impl Fn() -> Voters,
     answers: impl Fn(Member) -> F,
@@ -69,9 +69,9 @@ where
         let needed = all / 2 + 1;
         // Before it belongs to a cluster, a member knows no voters.
         if all > 0 && up < needed && begun.elapsed() >= PATIENCE {
-            return format!("{up}/{all} managers answer, and {needed} are needed");
+            return format!("{up}/{all} managers are reachable, and {needed} are needed");
         }
-        // Until then, an answer changes nothing.
+        // Probing again before then would not change the outcome.
         pause = PATIENCE.saturating_sub(begun.elapsed()).max(PAUSE);
     }
 }
@@ -84,7 +84,7 @@ mod tests {
     use weft_proto::NodeId;
     use weft_raft::RaftId;
 
-    /// What another manager does with a question.
+    /// How another manager reacts to a probe.
     #[derive(Clone, Copy, Debug)]
     enum Other {
         Answers,
@@ -92,8 +92,8 @@ mod tests {
         Silent,
     }
 
-    /// Returns the message, the milliseconds until it came, and the number of questions to each; `None`
-    /// if it does not come.
+    /// Returns the message, the milliseconds until it was produced, and the number of probes per
+    /// member; `None` if the quorum is not reported lost.
     async fn lost(others: &[Other]) -> Option<(String, u128, usize)> {
         let asked = Cell::new(0);
         let member = |id: usize| Member {
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_lost_majority_is_told_within_two_seconds() {
+    async fn lost_quorum_is_reported_within_two_seconds() {
         use Other::*;
         for others in [[Refuses, Refuses], [Silent, Silent], [Silent, Refuses]] {
             let (told, after, questions) = lost(&others).await.unwrap();
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_member_that_knows_no_voters_yet_has_lost_none() {
+    async fn member_without_known_voters_reports_no_lost_quorum() {
         let nobody = || Voters { others: Vec::new(), own: false };
         let lost = quorum_lost(nobody, |_| pending());
         timeout(Duration::from_secs(60), lost).await.unwrap_err();

@@ -29,8 +29,8 @@ impl<T: Clone> Default for ReadIndexBatcher<T> {
 
 impl<T: Clone + Send + Sync + 'static> ReadIndexBatcher<T> {
     /// Returns the result of a round that starts after this call. `ask` starts it, unless another
-    /// read has scheduled one already. Every waiting read drives the round, so it continues when
-    /// the first one goes away.
+    /// read has already scheduled one. Every waiting read drives the round, so it continues if the
+    /// first one is cancelled.
     pub(super) async fn read<F>(&self, ask: impl FnOnce() -> F + Send + 'static) -> T
     where
         F: Future<Output = T> + Send + 'static,
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_comes_during_a_round_is_served_by_the_next_and_all_by_one() {
+    async fn reads_during_a_round_share_the_next_one() {
         let (reads, oracle) = (ReadIndexBatcher::default(), oracle());
         let mut first = Box::pin(read(&reads, &oracle));
         assert!(futures::poll!(&mut first).is_pending());
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_round_goes_on_when_who_began_it_goes_away() {
+    async fn round_continues_when_its_initiator_is_cancelled() {
         let (reads, oracle) = (ReadIndexBatcher::default(), oracle());
         let mut first = Box::pin(read(&reads, &oracle));
         assert!(futures::poll!(&mut first).is_pending());
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_after_another_each_asks_anew() {
+    async fn sequential_reads_each_start_a_round() {
         let (reads, oracle) = (ReadIndexBatcher::default(), oracle());
         oracle.open.add_permits(3);
         for number in 1..=3 {

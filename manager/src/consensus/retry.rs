@@ -7,7 +7,7 @@ use weft_raft::{ProposeError as RaftError, ReadError};
 #[derive(Clone, Debug)]
 pub(super) enum Attempt<T> {
     Done(T),
-    /// No answer; retry, perhaps with another leader.
+    /// No response; retry, possibly with another leader.
     Retry(String),
     Fail(ProposeError),
 }

@@ -50,7 +50,7 @@ impl StateMachine for StoreMachine {
     }
 }
 
-/// Committed entries are the same on every replica, so all of them refuse it alike.
+/// Committed entries are the same on every replica, so all of them reject it consistently.
 fn undecodable(index: u64, problem: &ConvertError) -> Conflict {
     tracing::error!(index, %problem, "cannot decode a log entry");
     Conflict { kind: ConflictKind::Invalid, message: problem.to_string() }
@@ -95,7 +95,7 @@ mod tests {
         let capture = first.snapshot();
         first.apply(2, &create(2));
         let second = machine();
-        // Entries without a command lie between the last one and the snapshot's end.
+        // There are entries without a command between the last command and the end of the snapshot.
         hand_over(capture, &second, 5);
         let view = second.0.view();
         assert_eq!((view.revision(), view.networks().count()), (5, 1));
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_restarts_from_a_snapshot_goes_on_with_the_same_revisions() {
+    fn replica_restarted_from_a_snapshot_continues_with_the_same_revisions() {
         let first = machine();
         first.apply(1, &encode_entry(vec![create(1), create(2), create(3)]));
         let second = machine();
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_that_nobody_understands_is_refused_and_passed_by() {
+    fn undecodable_entry_is_rejected_and_skipped() {
         let machine = machine();
         let refused = decode_result(&machine.apply(3, b"\xff\xff")).unwrap();
         assert_eq!(refused.unwrap_err().kind, ConflictKind::Invalid);

@@ -21,11 +21,15 @@ use weft_proto::spec::{Protocol, SecretOrConfigKind};
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::{NetworkId, NodeId, SecretOrConfigId};
 
-/// Returns the assignments of `node`: its own tasks, ended ones too; secrets and configs of those
-/// that have not ended; their networks, with all endpoints and services there; all published ports
-/// and nodes, because every node answers every published port (the routing mesh); the keys of its own
-/// tunnels; and if it routes HTTP requests, the routes that it serves, with their secrets. Nothing of
-/// other networks.
+/// Returns the assignments of `node`:
+///
+/// - its own tasks, including terminated ones;
+/// - the secrets, configs and networks of its live tasks, with all endpoints and services on those
+///   networks, and nothing about other networks;
+/// - all published ports and nodes, because every node serves every published port (the routing
+///   mesh);
+/// - the keys of its own tunnels;
+/// - if it routes HTTP requests, the routes that it serves, with their secrets.
 pub fn assignments_for(view: &State, node: NodeId) -> BTreeMap<AssignmentKey, Assignment> {
     let own = networks_of(view, node);
     let networks = own.iter().flat_map(|id| of_network(view, *id));
@@ -85,8 +89,8 @@ pub(super) fn secrets_and_configs_of(view: &State, node: NodeId) -> BTreeSet<Ver
         .collect()
 }
 
-/// Returns the secrets and configs that a task uses. The login at its image's registry is always the
-/// current one, since a changed password is no reason to replace tasks.
+/// Returns the secrets and configs that a task uses. Registry credentials are always at their
+/// current version, since a changed password is no reason to replace tasks.
 pub(super) fn versions_of(view: &State, task: &Task) -> Vec<Version> {
     task.spec
         .files
@@ -106,7 +110,8 @@ fn login(view: &State, task: &Task) -> Option<Version> {
 }
 
 /// Returns one version of a secret or config.
-pub(super) fn secret_or_config(view: &State, (id, number): Version) -> Option<Assignment> {
+pub(super) fn secret_or_config(view: &State, version: Version) -> Option<Assignment> {
+    let (id, number) = version;
     let secret_or_config = view.secret_or_config(id)?;
     Some(Assignment::SecretOrConfig(SecretOrConfigRecord {
         kind: secret_or_config.kind,
@@ -118,7 +123,7 @@ pub(super) fn secret_or_config(view: &State, (id, number): Version) -> Option<As
     }))
 }
 
-/// Returns the node that a task is assigned to. One that is only meant for a node is not there yet.
+/// Returns the node that a task is assigned to; `None` while it is only intended for a node.
 pub(super) fn assigned_node(task: &Task) -> Option<NodeId> {
     task.node.filter(|_| task.status.state >= TaskState::Assigned)
 }
@@ -144,9 +149,9 @@ pub(super) fn of_network(view: &State, id: NetworkId) -> impl Iterator<Item = As
 /// Assignments that many nodes have, computed once for all of them.
 #[derive(Debug)]
 pub(super) struct CommonAssignments {
-    /// What every node knows.
+    /// Sent to every node.
     pub(super) all: Vec<Assignment>,
-    /// What nodes know that route HTTP requests, by their service cluster.
+    /// Sent to the nodes that route HTTP requests, by service cluster.
     pub(super) routes: BTreeMap<ServiceCluster, ClusterRoutes>,
 }
 
@@ -156,7 +161,7 @@ impl CommonAssignments {
     }
 }
 
-/// Returns what every node knows: published ports and all nodes.
+/// Returns the assignments of every node: published ports and all nodes.
 fn common(view: &State) -> impl Iterator<Item = Assignment> {
     view.services()
         .flat_map(|service| &service.ports)
@@ -198,9 +203,9 @@ pub(super) fn endpoint(view: &State, task: &Task, network: NetworkId) -> Option<
     }))
 }
 
-/// Readiness: returns true if the task takes new connections, because it runs, is to go on running,
-/// and its node is not down. A node not heard yet (`Unknown`) reported the task itself, so it is
-/// reachable.
+/// Readiness: returns true if the task accepts new connections, because it is running, should keep
+/// running, and its node is not down. A node in state `Unknown` has reported the task itself, so it
+/// is reachable.
 fn is_ready(task: &Task, node: NodeState) -> bool {
     task.status.state == TaskState::Running
         && task.desired == DesiredState::Running

@@ -1,4 +1,4 @@
-//! Records the certificate that a node reports, and sends it the policy to renew it by.
+//! Records the certificate that a node reports, and sends the node its renewal policy.
 
 use crate::propose::{ProposeError, Proposer};
 use crate::store::State;
@@ -10,7 +10,7 @@ use weft_proto::object::{Node, NodeCertificate};
 use weft_proto::wire::manager_message::Kind;
 use weft_proto::{NodeId, wire};
 
-/// Most trusted roots recorded for a node: more than there ever are, few enough for the log.
+/// Maximum trusted roots recorded per node: more than ever occur, and small enough for the log.
 const MAX_TRUSTED: usize = 8;
 
 /// Certificate that the agent reported in this session; `None` if it is too old to report one.
@@ -73,7 +73,7 @@ pub(super) async fn record(
                 }
             }
             Err(error) => {
-                tracing::debug!(%node, %error, "its certificate is not written down yet");
+                tracing::debug!(%node, %error, "node certificate not recorded yet");
                 tokio::time::sleep(retry).await;
             }
         }
@@ -115,7 +115,7 @@ mod tests {
     use weft_proto::object::{RootRotation, RotationStage};
 
     #[test]
-    fn a_policy_is_said_once_and_again_when_it_changes() {
+    fn policy_is_sent_once_and_again_when_it_changes() {
         let fake = FakeProposer::new(vec![cluster().into()]);
         let mut policy = Policy::default();
         let mut said = || {

@@ -21,7 +21,7 @@ use weft_proto::{NetworkId, NodeId, SecretOrConfigId, ServiceId, TaskId};
 /// An assignment to upsert, or to remove if `None`.
 pub(super) type AssignmentChange = (AssignmentKey, Option<Assignment>);
 
-/// Changed assignments, by who receives them.
+/// Changed assignments, by recipient.
 #[derive(Debug, Default)]
 pub(super) struct AssignmentDelta {
     /// For all nodes.
@@ -36,7 +36,7 @@ pub(super) struct AssignmentDelta {
     pub(super) tunnels: AffectedNodes,
     /// For nodes that route HTTP requests, by the service cluster whose routes they serve.
     pub(super) routes: BTreeMap<ServiceCluster, RoutesDelta>,
-    /// Nodes that may route otherwise than before.
+    /// Nodes whose router settings may have changed.
     pub(super) routers: AffectedNodes,
     /// Managers, or their addresses, changed.
     pub(super) managers: bool,
@@ -142,8 +142,9 @@ impl DeltaBuilder<'_> {
         self.backend(old, new);
     }
 
-    /// Lets all nodes look for new logins, and looks at the HTTP routes that name a secret. Versions of
-    /// other secrets and of configs are immutable, and which of them a node has follows from its tasks.
+    /// Marks the registry credentials of all nodes, and the HTTP routes that refer to the secret,
+    /// as possibly changed. Versions of other secrets and of configs are immutable, and which of
+    /// them a node has follows from its tasks.
     fn secret_or_config(&mut self, id: SecretOrConfigId) {
         let Some(known) =
             [self.new, self.old].into_iter().filter_map(|state| state.secret_or_config(id)).next()
@@ -261,7 +262,7 @@ impl DeltaBuilder<'_> {
         self.delta.common.dedup_by_key(|(key, _)| *key);
     }
 
-    /// Adds the endpoints of all tasks that changed, themselves or by their nodes.
+    /// Adds the endpoints of all tasks that changed, or whose nodes did.
     fn endpoints(&mut self) {
         for id in std::mem::take(&mut self.tasks) {
             let networks = |state: &State| -> Vec<NetworkId> {

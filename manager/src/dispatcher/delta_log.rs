@@ -12,13 +12,13 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 use weft_proto::object::ObjectKey;
 
-/// Most deltas kept: ten seconds of full load. A session that is further behind compares its state
-/// with the newest one.
+/// Maximum number of deltas kept: ten seconds of full load. A session that is further behind
+/// compares its state with the newest one.
 const MAX_ENTRIES: usize = 512;
-/// Most changed assignments kept in total: at most some tens of MB.
+/// Maximum number of changed assignments kept in total: at most some tens of MB.
 const MAX_CHANGES: usize = 65_536;
-/// What a delta costs, as a multiple of the time to compute it: under load nine tenths of the time are
-/// left to others.
+/// Cost of a delta, as a multiple of its computation time: under load, 90% of the time is left for
+/// other work.
 const REST: u32 = 10;
 
 /// Transition from one state to a later one.
@@ -53,7 +53,7 @@ impl DeltaLog {
         self.newest.subscribe()
     }
 
-    /// Returns the deltas after a revision, in order; `None` if they are not kept any more.
+    /// Returns the deltas after a revision, in order; `None` if they are no longer retained.
     pub(super) fn since(&self, revision: u64) -> Option<Vec<Arc<DeltaEntry>>> {
         let steps = self.steps.lock();
         let first = steps.partition_point(|step| step.old.revision() < revision);
@@ -84,8 +84,8 @@ impl DeltaLog {
         }
     }
 
-    /// Computes deltas for as long as it is polled: at once after a pause, under load `interval`
-    /// apart.
+    /// Computes deltas for as long as it is polled: immediately when idle, and `interval` apart
+    /// under load.
     pub(super) async fn run(&self, interval: Duration) {
         let mut views = self.store.subscribe();
         let mut pacer = Pacer::new(interval, Instant::now());

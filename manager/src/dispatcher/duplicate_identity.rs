@@ -1,10 +1,10 @@
-//! Refuses a second machine with a node's identity, whose key was copied or stolen.
+//! Rejects a second machine that uses a node's identity with a copied or stolen key.
 //!
-//! An agent draws a random instance number at start, and sends it in every hello. A session with
+//! An agent picks a random instance number at startup, and sends it in every hello. A session with
 //! the same number as the last one is that agent, reconnecting. A session with another number is
-//! either the agent after a restart, whose old session is dead and may not have timed out yet, or a
-//! second machine, while the first one goes on sending heartbeats. So the newcomer waits for two
-//! heartbeats, and an agent that is heard meanwhile keeps its session.
+//! either the agent after a restart, whose old session is dead but may not have timed out yet, or a
+//! second machine, while the first one keeps sending heartbeats. So the new session waits for two
+//! heartbeat periods, and an agent that sends a heartbeat in that time keeps its session.
 
 use crate::sessions::SessionRegistry;
 use std::time::Duration;
@@ -16,15 +16,15 @@ use weft_proto::NodeId;
 const LOOK: Duration = Duration::from_millis(20);
 
 /// Error for the second machine.
-const DUPLICATE_IDENTITY: &str = "another machine holds a session with this node's identity and answers: if \
-     this is a copy of that machine, run `weft cluster leave --force` here and join it as a node of \
-     its own; if nobody copied it on purpose, its key was stolen: run `weft node revoke` on a manager";
+const DUPLICATE_IDENTITY: &str = "another machine holds a session with this node's identity and is responding: if this is a \
+     copy of that machine, run `weft cluster leave --force` here and join it as a node of its \
+     own; if it was not copied on purpose, its key was stolen: run `weft node revoke` on a manager";
 
-/// Waits until a new session may replace the node's old one, because that has ended or was silent,
-/// at most for `patience`.
+/// Waits, for at most `patience`, until a new session may replace the node's old one because that
+/// has closed or is unresponsive.
 ///
 /// # Errors
-/// If another machine holds the session and is alive.
+/// Another machine holds the session and is alive.
 pub(super) async fn wait_for_takeover(
     registry: &SessionRegistry,
     node: NodeId,

@@ -1,5 +1,6 @@
-//! Computes what nodes that route HTTP requests are told: their router's settings, the services with
-//! routes that they serve, and the secrets of those. All other nodes get none of it. Pure.
+//! Computes the assignments of nodes that route HTTP requests: their router's settings, the
+//! services whose routes they serve, and the secrets of those routes. Other nodes get none of this.
+//! Pure.
 
 use crate::dispatcher::assignment::{Version, backend};
 use crate::dispatcher::delta::AssignmentChange;
@@ -57,8 +58,7 @@ fn secrets_of(
     routes: &ServiceRoutes,
     cluster: &ServiceCluster,
 ) -> Vec<HttpSecret> {
-    let here = routes.read().routes.iter();
-    let here = here.filter(|route| route.service_cluster == *cluster);
+    let here = routes.read().routes.iter().filter(|route| route.service_cluster == *cluster);
     let names: BTreeSet<&str> = here.clone().flat_map(named_secrets).collect();
     let found = names.into_iter().filter_map(|name| {
         let secret = find_secret(view, &service.spec.labels, name)?;
@@ -94,7 +94,7 @@ pub(super) fn secrets(view: &State, cluster: &ServiceCluster) -> BTreeSet<Versio
         .collect()
 }
 
-/// What the nodes of one service cluster have.
+/// The assignments of the nodes of one service cluster.
 #[derive(Debug)]
 pub(super) struct ClusterRoutes {
     pub(super) services: Vec<Assignment>,
@@ -109,7 +109,7 @@ impl ClusterRoutes {
         }
     }
 
-    /// Returns what the nodes of each service cluster have.
+    /// Returns the assignments of each service cluster.
     pub(super) fn all(view: &State) -> BTreeMap<ServiceCluster, Self> {
         let routed = view.routed_services();
         let clusters: BTreeSet<ServiceCluster> =
@@ -157,7 +157,7 @@ pub(super) fn changes(
     changes
 }
 
-/// Returns the secrets of a service; none if it is not there.
+/// Returns the secrets of a service; empty if the service does not exist.
 fn named(service: Option<&Assignment>) -> &[HttpSecret] {
     let Some(Assignment::HttpService(record)) = service else {
         return &[];

@@ -2,8 +2,7 @@
 //! statuses that it reports (swarmkit's dispatcher).
 //!
 //! Runs on every manager, from its own replica. A session carries a snapshot, then deltas, each
-//! with the revision that it leads to. The agent sends heartbeats, task statuses, and logs that
-//! somebody reads.
+//! with its resulting revision. The agent sends heartbeats, task statuses, and requested logs.
 
 mod assignment;
 mod certificates;
@@ -35,38 +34,38 @@ use std::time::Duration;
 /// Periods and timeouts of sessions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SessionTimings {
-    /// Heartbeat period. After three missed ones the session ends, so that one lost packet and one
-    /// slow write do not move tasks.
+    /// Heartbeat period. The session closes after three missed ones, so that one lost packet and
+    /// one slow write do not move tasks.
     pub heartbeat: Duration,
     /// Timeout for the agent's hello.
     pub hello: Duration,
-    /// Time between two deltas while much changes, for all sessions: a burst of changes becomes one
-    /// delta. After a pause the first few go at once.
+    /// Interval between deltas under load, for all sessions: a burst of changes becomes one delta.
+    /// After an idle period the first few are sent immediately.
     pub delta_interval: Duration,
-    /// How long a revision that changes nothing for a node may stay unsent, at most: less with few
-    /// agents. Whoever waits until all nodes have a revision waits that long.
+    /// Maximum delay before a node is sent a revision that changes nothing for it; shorter with few
+    /// agents. Callers that wait for all nodes to reach a revision wait this long.
     pub progress: Duration,
-    /// Time between two proposals of task statuses while there are many. After a pause the first few
-    /// are proposed at once.
+    /// Interval between proposals of task statuses under load. After an idle period the first few
+    /// are proposed immediately.
     pub gather: Duration,
-    /// How long the progress of a task that starts may stay unsaid: its next state mostly comes
-    /// sooner, and takes its place in the same proposal.
+    /// How long an intermediate status of a starting task may be held back. The next status usually
+    /// arrives sooner, and replaces it in the same proposal.
     pub overtaken: Duration,
     /// Backoff before statuses are proposed again when there was no leader.
     pub retry: Duration,
     /// How long an agent must stay connected before a new host name or address of its node is
-    /// believed: three times as long as it takes to detect a duplicate identity with any manager,
-    /// so that a busy one detects it too.
+    /// accepted: three times the time to detect a duplicate identity with any manager, so that a
+    /// busy one detects it too.
     pub probation: Duration,
 }
 
-/// Share of each connected agent in [`SessionTimings::progress`], and the least that it is.
+/// Contribution of each connected agent to [`SessionTimings::progress`], and its minimum.
 const PROGRESS_EACH: Duration = Duration::from_micros(500);
 const PROGRESS_MIN: Duration = Duration::from_millis(100);
 
 impl SessionTimings {
-    /// Returns how long a revision that changes nothing for a node stays unsent while so many agents
-    /// are connected.
+    /// Returns how long a revision that changes nothing for a node is held back, given the number
+    /// of connected agents.
     fn progress_among(&self, agents: usize) -> Duration {
         let agents = u32::try_from(agents).unwrap_or(u32::MAX);
         let share = PROGRESS_EACH.saturating_mul(agents);
@@ -94,7 +93,7 @@ mod timing_tests {
     use super::*;
 
     #[test]
-    fn a_few_agents_hear_of_progress_soon_and_many_do_not_flood_their_manager() {
+    fn progress_interval_grows_with_the_number_of_agents() {
         let timings = SessionTimings::default();
         let within = [5, 500, 5_000].map(|agents| timings.progress_among(agents).as_millis());
         assert_eq!(within, [100, 250, 500]);

@@ -1,4 +1,4 @@
-//! Tells a node which of its images services may still start there. Pure.
+//! Determines which of a node's images must be kept because services may still use them. Pure.
 
 use crate::store::State;
 use std::collections::BTreeSet;
@@ -19,8 +19,8 @@ pub(super) fn answer(
     wire::ManagerMessage { kind: Some(Kind::ImageAnswer(answer)) }
 }
 
-/// Returns those of the images that a service has now, or had before its last update: a rollback returns to
-/// that. Services count that have tasks on the node, or ended ones, or none anywhere: these may start again.
+/// Returns the images that a service uses now, or would use after a rollback. A service counts if
+/// it has tasks on the node, even terminated ones, or no tasks anywhere, since it may start again.
 fn needed(state: &State, node: NodeId, asked: &BTreeSet<String>) -> BTreeSet<String> {
     let mut needed = BTreeSet::new();
     for service in state.services() {

@@ -14,17 +14,18 @@ use weft_proto::object::{Feature, Node, NodeDescription, NodeState, ObjectKey};
 use weft_proto::spec::{GenericResources, is_volume_name};
 use weft_proto::{Name, NodeId, VolumeId, wire};
 
-/// Longest host name (RFC 1035 s. 2.3.4), and far more than the other texts need. They are
-/// replicated, so a node must not be able to fill the log with them.
+/// Maximum length of a host name (RFC 1035 s. 2.3.4), and far more than the other strings need.
+/// They are replicated, so a node must not be able to fill the log with them.
 const MAX_TEXT: usize = 253;
 
-/// Most kinds of generic resources: far more than a machine has.
+/// Maximum number of kinds of generic resources: far more than a machine has.
 const MAX_GENERIC: usize = 64;
 
-/// Most further addresses of each family. Tasks everywhere are kept from all of them.
+/// Maximum additional addresses per family. Tasks on all nodes are blocked from reaching each of
+/// them.
 const MAX_ADDRS: usize = 64;
 
-/// Most volumes of a node, as its agent limits them too.
+/// Maximum volumes per node; its agent has the same limit.
 const MAX_VOLUMES: usize = 1_000;
 
 /// Validated hello of an agent.
@@ -37,7 +38,7 @@ pub(super) struct NodeHello {
     removed_volumes: Vec<VolumeId>,
     /// It has listed its volumes since it started.
     volumes_listed: bool,
-    /// Random number that the agent drew at start; 0 if it has none.
+    /// Random number that the agent picked at startup; 0 if it has none.
     pub(super) instance: u64,
 }
 
@@ -48,7 +49,7 @@ impl NodeHello {
             .description
             .ok_or_else(|| Status::invalid_argument("hello.description is missing"))?;
         let data_addr: IpAddr = hello.data_addr.parse().map_err(|_| {
-            Status::invalid_argument("hello.data_addr is no IP address such as 192.0.2.7")
+            Status::invalid_argument("hello.data_addr is not an IP address such as 192.0.2.7")
         })?;
         if data_addr.is_unspecified() || data_addr.is_multicast() {
             return Err(Status::invalid_argument(format!(
@@ -95,7 +96,7 @@ impl NodeHello {
         })
     }
 
-    /// Returns true if this may be another machine than the node that is ready.
+    /// Returns true if this may be a different machine than the node that is currently ready.
     fn is_another(&self, view: &State, node: NodeId) -> bool {
         view.node(node).is_some_and(|node| {
             node.status.state == NodeState::Ready
@@ -104,17 +105,17 @@ impl NodeHello {
         })
     }
 
-    /// Returns the updated node; `None` if the node is gone, or nothing changed and it is not to be written
-    /// `anew`.
+    /// Returns the updated node; `None` if the node is gone, or if nothing changed and `anew` is
+    /// false.
     fn change(&self, view: &State, node: NodeId, anew: bool) -> Option<Change> {
         let node = view.node(node)?;
-        // Another node has this key: the files were copied, or the agent lies.
+        // Another node has this key: the files were copied, or the agent is malicious.
         let tunnel_key = self.tunnel_key.filter(|key| {
             let holder = view.holder(&Claim::TunnelKey(*key));
             holder.is_none_or(|holder| holder == ObjectKey::Node(node.id))
         });
         if tunnel_key != self.tunnel_key {
-            tracing::warn!(node = %node.id, "it tells another node's tunnel key, which is left out");
+            tracing::warn!(node = %node.id, "node reported the tunnel key of another node; ignoring it");
         }
         let data_addr = self.address(view, node);
         let mut description = self.description.clone();
@@ -156,14 +157,14 @@ impl NodeHello {
                 .any(|subnet| subnet.contains(&addr));
         if addr != node.data_addr && (theirs.is_some() || of_tasks) {
             let holder = theirs.map(|other| other.id);
-            tracing::warn!(node = %node.id, %addr, ?holder, "a node says an address that cannot be its own; its old one is kept");
+            tracing::warn!(node = %node.id, %addr, ?holder, "node reported an address that cannot be its own; keeping the old one");
             return node.data_addr;
         }
         addr
     }
 
-    /// Writes the description to the state, retrying until it succeeds; `anew`: even if the state has it.
-    /// The session continues meanwhile.
+    /// Writes the description to the state, retrying until it succeeds; with `anew`, even if it is
+    /// unchanged. The session continues in the meantime.
     async fn record(
         &self,
         proposer: &dyn Proposer,
@@ -188,17 +189,17 @@ impl NodeHello {
             match done {
                 Ok(_) => return,
                 Err(ProposeError::Conflict(conflict)) => {
-                    tracing::debug!(%node, %conflict, "its description changed meanwhile, again");
+                    tracing::debug!(%node, %conflict, "node changed concurrently; retrying its description");
                 }
                 Err(
                     error @ (ProposeError::NoLeader(_)
                     | ProposeError::Unseen
                     | ProposeError::Behind),
                 ) => {
-                    tracing::debug!(%node, %error, "its description waits");
+                    tracing::debug!(%node, %error, "node description not recorded yet");
                 }
                 Err(error @ (ProposeError::TooLarge(_) | ProposeError::Stopping)) => {
-                    tracing::warn!(%node, %error, "its description was not recorded");
+                    tracing::warn!(%node, %error, "node description not recorded");
                     return;
                 }
             }
@@ -207,8 +208,8 @@ impl NodeHello {
     }
 }
 
-/// Writes the description before the node is told anything, if its program can do less than the state says: an
-/// older one was put back, and could not read what is new.
+/// Writes the description before anything is sent to the node, if it supports fewer features than
+/// the state records: it was downgraded, and could not read newer assignments.
 pub(super) async fn withdraw_features(
     hello: &NodeHello,
     proposer: &dyn Proposer,
@@ -220,15 +221,16 @@ pub(super) async fn withdraw_features(
     let known = view.node(node);
     if known.is_some_and(|known| !known.description.features.is_subset(able)) {
         let recorded = hello.record(proposer, node, timings, false);
-        // Without a leader the session begins nevertheless.
+        // The session starts even without a leader.
         drop(tokio::time::timeout(timings.heartbeat, recorded).await);
     }
 }
 
-/// Keeps the node's description in the state as the agent reports it, for as long as its session
-/// lasts. Writes it again if another session overwrote it: a second machine with the same identity,
-/// refused too late. And once when the last older manager is upgraded: it had dropped from its snapshot
-/// what it did not know, and would take this node for an older one.
+/// Keeps the node's description in the state in sync with what the agent reports, for as long as
+/// its session lasts. Rewrites it if another session overwrote it (a second machine with the same
+/// identity, rejected too late). Also rewrites it once when the last older manager is upgraded:
+/// that manager dropped unknown fields from its snapshot, and would treat this node as an older
+/// one.
 pub(super) async fn record(
     mut said: watch::Receiver<NodeHello>,
     proposer: &dyn Proposer,
@@ -246,15 +248,15 @@ pub(super) async fn record(
             }
         };
         tokio::select! {
-            // The session owns the sender, and ends this when it ends.
+            // The session owns the sender, and cancels this future when it closes.
             _ = said.changed() => {}
             never = kept => match never {},
         }
     }
 }
 
-/// Returns when the node's description in the state changes; or true, when there was an `older` manager and
-/// is none any more.
+/// Returns when the node's description in the state changes. Returns true if there was an `older`
+/// manager and none is left.
 async fn overwritten(
     proposer: &dyn Proposer,
     node: NodeId,
@@ -292,7 +294,7 @@ fn known(generic: GenericResources) -> GenericResources {
         .collect()
 }
 
-/// Truncates a text to `max` bytes, at a character boundary.
+/// Truncates a string to `max` bytes, at a character boundary.
 pub(super) fn shorten(text: &mut String, max: usize) {
     if text.len() > max {
         text.truncate(text.floor_char_boundary(max));
@@ -339,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_has_only_so_many_kinds_of_things_and_only_such_as_can_be_asked_for() {
+    fn generic_resources_are_limited_and_need_valid_names() {
         let few = [("gpu", 2), ("", 1), ("No Name", 1), ("none", 0)];
         let few = few.map(|(name, count)| (name.to_owned(), count));
         assert_eq!(known(few.into()), GenericResources::from([("gpu".to_owned(), 2)]));

@@ -5,7 +5,8 @@ use weft_proto::spec::Availability;
 use weft_proto::wire::manager_message::Kind;
 use weft_proto::{Role, wire};
 
-/// Last role sent. Begins as a worker's, which needs no message; a demoted manager asks by itself.
+/// Last role sent. Starts as worker, which needs no message; a demoted manager queries its role
+/// itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct SentRole {
     role: Role,
@@ -46,7 +47,7 @@ mod tests {
     use crate::fixture::node;
 
     #[test]
-    fn a_node_hears_of_its_role_when_it_changes_and_only_then() {
+    fn role_is_sent_only_when_it_changes() {
         let mut standing = SentRole::default();
         let mut node = node(1);
         assert!(standing.changed(&node).is_none());

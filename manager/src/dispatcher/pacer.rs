@@ -1,18 +1,18 @@
-//! Rate limit for work that changes trigger: at once on an idle cluster, in batches under load. Pure.
+//! Rate limit for work that changes trigger: immediate on an idle cluster, batched under load.
+//! Pure.
 
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Rounds that may follow each other at once after a pause: what one command causes, from the new
-/// service over its tasks to the first that serves.
+/// Rounds that may run back to back after an idle period: enough for one command, from a new
+/// service through its tasks to the first one serving.
 const BURST: u32 = 4;
 
-/// Decides when the next round may begin: a few at once, then one for each interval (GCRA, a leaky
-/// bucket).
+/// Decides when the next round may start: a burst, then one per interval (GCRA, a leaky bucket).
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Pacer {
     interval: Duration,
-    /// When the rounds so far would have ended, had they been an interval apart.
+    /// When the rounds so far would have finished if they had been one interval apart.
     paid_until: Instant,
 }
 
@@ -21,14 +21,14 @@ impl Pacer {
         Pacer { interval, paid_until: now }
     }
 
-    /// Returns when the next round may begin; a time in the past means now.
+    /// Returns when the next round may start; a time in the past means now.
     pub(super) fn next(&self) -> Instant {
         let credit = self.interval * (BURST - 1);
         self.paid_until.checked_sub(credit).unwrap_or(self.paid_until)
     }
 
-    /// Records a round that begins now. One that costs more than an interval delays the next ones by
-    /// as much.
+    /// Records a round that starts now. One that costs more than an interval delays the next ones
+    /// by as much.
     pub(super) fn record(&mut self, now: Instant, cost: Duration) {
         self.paid_until = self.paid_until.max(now) + self.interval.max(cost);
     }
@@ -40,7 +40,7 @@ mod tests {
 
     const INTERVAL: Duration = Duration::from_millis(20);
 
-    /// When each of `count` rounds begins that are all wanted at once, in milliseconds.
+    /// Returns the start times, in milliseconds, of `count` rounds that are all requested at once.
     fn begun(cost: Duration, count: usize) -> Vec<u128> {
         let start = Instant::now();
         let (mut pacer, mut now) = (Pacer::new(INTERVAL, start), start);
@@ -53,7 +53,7 @@ mod tests {
     }
 
     #[test]
-    fn a_few_rounds_begin_at_once_and_many_an_interval_apart() {
+    fn burst_starts_immediately_and_later_rounds_an_interval_apart() {
         assert_eq!(begun(Duration::ZERO, 7), [0, 0, 0, 0, 20, 40, 60]);
     }
 

@@ -9,7 +9,8 @@ use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, TaskId, wire};
 
-/// Longest message and error of a status. They are replicated and kept with the task's record.
+/// Maximum length of a message and error of a status. They are replicated and kept with the task's
+/// record.
 const MAX_TEXT: usize = 1024;
 
 /// Identifies a report by its sender and task.
@@ -44,7 +45,7 @@ pub(super) fn read(
     Some((task, status))
 }
 
-/// Reports by what becomes of them.
+/// Reports, classified by outcome.
 #[derive(Debug, Default)]
 pub(super) struct Plan {
     /// Changes for reports that advance their task.
@@ -74,8 +75,8 @@ pub(super) fn plan(view: &State, reports: &BTreeMap<ReportKey, Report>) -> Plan 
     plan
 }
 
-/// Returns the status after a report; `None` if it says nothing new. A task that does not run yet
-/// may stay in its state and say what it waits for.
+/// Returns the status after a report; `None` if nothing changed. A task that is not running yet may
+/// update its message without changing its state.
 fn news(known: &TaskStatus, told: &TaskStatus) -> Option<TaskStatus> {
     if known.state.agent_may_report(told.state) {
         return Some(told.clone());

@@ -17,13 +17,13 @@ use weft_proto::object::TaskStatus;
 use weft_proto::task_state::TaskState;
 use weft_proto::{NodeId, TaskId};
 
-/// Most reports in one proposal. Even the longest texts fit into a log entry; long specs may not,
-/// and then the batch is halved.
+/// Maximum reports per proposal. Even the longest messages fit into a log entry; long specs may
+/// not, and then the batch is halved.
 const BATCH: usize = 256;
-/// Most waiting reports of one node: more than it can have tasks.
+/// Maximum number of waiting reports of one node: more than it can have tasks.
 const MAX_WAITING: usize = 16_384;
-/// How often a report is retried at once because its task changed concurrently, before it waits for
-/// the next batch.
+/// How often a report is retried immediately because its task changed concurrently, before it waits
+/// for the next batch.
 const ATTEMPTS: u32 = 4;
 
 type Reports = BTreeMap<ReportKey, Report>;
@@ -39,7 +39,7 @@ pub(super) struct Reporter {
     /// Node whose report was taken last.
     last: Mutex<Option<NodeId>>,
     some: Notify,
-    /// Notified with `some` when somebody waits for one of the reports.
+    /// Notified along with `some` when one of the reports is urgent.
     awaited: Notify,
 }
 
@@ -70,7 +70,7 @@ impl Reporter {
             let key = (node, task);
             let of_node = (node, TaskId::FIRST)..=(node, TaskId::LAST);
             if !waiting.contains_key(&key) && waiting.range(of_node).count() >= MAX_WAITING {
-                tracing::warn!(%node, %task, "too many reports of one node wait, this one is dropped");
+                tracing::warn!(%node, %task, "too many pending reports from one node; dropping this one");
                 continue;
             }
             awaited |= is_awaited(status.state);
@@ -126,7 +126,7 @@ impl Reporter {
         match self.proposer.propose(changes.into_values().collect()).await {
             Ok(_) | Err(ProposeError::Unseen) => Reports::new(),
             Err(ProposeError::NoLeader(reason)) => {
-                tracing::debug!(reason, reports = batch.len(), "reports wait for a leader");
+                tracing::debug!(reason, reports = batch.len(), "reports are waiting for a leader");
                 batch
             }
             Err(ProposeError::Behind | ProposeError::Stopping) => batch,
@@ -183,14 +183,14 @@ impl Reporter {
             decided = plan(&*self.proposer.fresh_view().await?, batch);
         }
         for (node, task) in decided.foreign.iter().chain(&decided.unknown) {
-            tracing::warn!(%node, %task, "status refused: the task is not one of this node");
+            tracing::warn!(%node, %task, "status rejected: the task is not assigned to this node");
         }
         Ok(decided)
     }
 }
 
-/// Reports whether people, updates or load balancing wait for this state. Earlier ones only show how far
-/// a task is.
+/// Returns true if users, updates or load balancing wait for this state. Earlier states only show
+/// progress.
 fn is_awaited(state: TaskState) -> bool {
     state >= TaskState::Running
 }

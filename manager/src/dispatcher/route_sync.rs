@@ -1,4 +1,4 @@
-//! Tracks which HTTP routes a node has been told of. Pure.
+//! Tracks which HTTP routes have been sent to a node. Pure.
 
 use crate::dispatcher::assignment::Version;
 use crate::dispatcher::delta::AssignmentDelta;
@@ -22,11 +22,10 @@ pub(super) struct RouteSync {
 }
 
 impl RouteSync {
-    /// Returns what a node knows that has all assignments of this state.
+    /// Returns the route state of a node that has received all assignments of this state.
     pub(super) fn at(view: &State, node: NodeId) -> Self {
         let cluster = cluster_of_edge(view, node);
-        let secrets = cluster.as_ref();
-        let secrets = secrets.map(|cluster| http_routes::secrets(view, cluster));
+        let secrets = cluster.as_ref().map(|cluster| http_routes::secrets(view, cluster));
         RouteSync { cluster, secrets: Arc::new(secrets.unwrap_or_default()) }
     }
 

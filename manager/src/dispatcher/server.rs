@@ -22,10 +22,10 @@ use weft_proto::time::Clock;
 use weft_proto::wire::dispatcher_server;
 use weft_proto::{NodeId, wire};
 
-/// Most messages queued for a slow agent (backpressure). Few: later changes are merged into one
-/// delta.
+/// Maximum number of messages queued for a slow agent (backpressure). Few: later changes are merged
+/// into one delta.
 pub(super) const OUTBOX: usize = 8;
-/// Most sessions that receive their snapshot at the same time.
+/// Maximum number of sessions that receive their snapshot at the same time.
 const MAX_SNAPSHOTS: usize = 64;
 
 /// Dependencies and settings of a dispatcher.
@@ -87,7 +87,7 @@ impl fmt::Debug for Dispatcher {
 }
 
 impl Dispatcher {
-    /// Creates a dispatcher. Sessions begin, and statuses are written, only while
+    /// Creates a dispatcher. Sessions start, and statuses are written, only while
     /// [`Dispatcher::run`] runs.
     pub fn new(config: DispatcherConfig) -> Self {
         let reporter = Reporter::new(
@@ -132,7 +132,7 @@ impl Dispatcher {
         dispatcher_server::DispatcherServer::new(self.clone())
     }
 
-    /// Refuses agents whose node is not in the cluster.
+    /// Rejects agents whose node is not in the cluster.
     async fn admit(&self, node: NodeId) -> Result<(), Status> {
         if self.shared.store.view().node(node).is_some() {
             return Ok(());

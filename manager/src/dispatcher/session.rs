@@ -24,7 +24,7 @@ use weft_proto::{NodeId, wire};
 
 /// Missed heartbeats after which a session ends.
 const MISSED: u32 = 3;
-/// Most reports in one message: more than a node can have tasks.
+/// Maximum number of reports in one message: more than a node can have tasks.
 const MAX_REPORTS: usize = 16_384;
 
 pub(super) type Outbound = mpsc::Sender<Result<wire::ManagerMessage, Status>>;
@@ -56,8 +56,8 @@ async fn run_session(
         Ok(hello) => hello,
         Err(refused) => return refused,
     };
-    // Time for two heartbeats: one may be late on a busy machine, and a second machine with its
-    // identity would take over. An agent waits for three to be welcomed.
+    // Two heartbeat periods: one heartbeat may be late on a busy machine, and a second machine with
+    // its identity would take over. An agent waits three periods for the welcome.
     let patience = shared.timings.heartbeat * 5 / 2;
     let instance = hello.instance;
     if let Err(refused) = wait_for_takeover(&shared.sessions, node, instance, patience).await {
@@ -65,7 +65,7 @@ async fn run_session(
     }
     node_hello::withdraw_features(&hello, &*shared.proposer, node, &shared.timings).await;
     let handle = shared.sessions.register(node, instance);
-    tracing::info!(%node, session = handle.session, "session began");
+    tracing::info!(%node, session = handle.session, "session started");
     let mut views = shared.delta_log.subscribe();
     let Some(sync_state) = send_snapshot(shared, node, &mut views, outbound).await else {
         return gone();
@@ -91,7 +91,7 @@ async fn read_hello(
 ) -> Result<NodeHello, Status> {
     let first = tokio::time::timeout(patience, inbound.message())
         .await
-        .map_err(|_| Status::deadline_exceeded("no hello came"))??
+        .map_err(|_| Status::deadline_exceeded("timed out waiting for hello"))??
         .ok_or_else(gone)?;
     match first.kind {
         Some(FromAgent::Hello(hello)) => NodeHello::read(hello),
@@ -104,7 +104,7 @@ async fn read_hello(
             | FromAgent::ImageQuestion(_)
             | FromAgent::Trace(_),
         )
-        | None => Err(Status::invalid_argument("a session begins with hello")),
+        | None => Err(Status::invalid_argument("a session must start with hello")),
     }
 }
 
@@ -143,15 +143,15 @@ impl Session<'_> {
         let mut look_at = Some(Instant::now() + self.shared.timings.delta_interval);
         let mut request = None;
         loop {
-            // Every arm is cancel-safe: a message half read stays in the stream's buffer, and a
-            // permit that was not granted is lost to nobody.
+            // Every arm is cancel-safe: a partly read message stays in the stream's buffer, and
+            // cancelling a pending reservation loses no permit.
             tokio::select! {
                 () = self.handle.replaced.cancelled() => {
-                    return Status::aborted("another session of this node began");
+                    return Status::aborted("another session of this node started");
                 }
                 () = self.handle.duplicate.cancelled() => return already_connected(),
                 () = sleep_until(silent_at) => {
-                    return Status::deadline_exceeded(format!("nothing was heard for {silence:?}"));
+                    return Status::deadline_exceeded(format!("no heartbeat for {silence:?}"));
                 }
                 never = &mut recording => match never {},
                 never = &mut certificate => match never {},
@@ -183,7 +183,7 @@ impl Session<'_> {
                     if changed.is_err() {
                         return Status::unavailable("this manager is stopping");
                     }
-                    // The log of deltas keeps the pace for all sessions.
+                    // The delta log paces all sessions.
                     look_at = Some(Instant::now());
                 }
                 next = self.handle.messages.recv(), if request.is_none() => request = next,
@@ -232,8 +232,8 @@ impl Session<'_> {
 
     fn next_delta(&mut self, view: View) -> Option<Assignments> {
         let now = Instant::now();
-        // Read after the view was taken: they may lead beyond it, and the state is then as new as
-        // they are.
+        // Read after the view was taken: the deltas may go beyond it, and the state then advances
+        // with them.
         let steps = self.shared.delta_log.since(self.sync_state.seen());
         let progress = now >= self.said + self.progress_interval();
         let delta = self.sync_state.next_delta(&view, steps.as_deref(), progress);
@@ -261,12 +261,12 @@ impl Session<'_> {
                 Some(said) => {
                     self.certificate.send_replace(Some(said));
                 }
-                None => tracing::warn!(node = %self.node, "a certificate that cannot be read"),
+                None => tracing::warn!(node = %self.node, "malformed certificate"),
             },
             Some(FromAgent::KeysHeld(held)) => self.handle.holds_keys(held.epoch),
             Some(FromAgent::ImageQuestion(question)) => {
                 let answer = needed_images::answer(&self.shared.store.view(), self.node, question);
-                // An agent too slow for this asks again.
+                // An agent too slow for this repeats its request.
                 let _ = self.outbound.try_send(Ok(answer));
             }
             // Unknown messages of another version do not end the session.
@@ -281,7 +281,7 @@ impl Session<'_> {
         let read = |one| {
             let read = report::read(one, sent, now);
             if read.is_none() {
-                tracing::warn!(node = %self.node, "a status that cannot be read");
+                tracing::warn!(node = %self.node, "malformed task status");
             }
             read
         };
@@ -316,8 +316,8 @@ fn gone() -> Status {
     Status::cancelled("the agent ended the session")
 }
 
-/// Returns the error for a node that is not in the cluster. Only one known to have been removed is
-/// told so for certain, and stops its tasks.
+/// Returns the error for a node that is not in the cluster. Only a node with a tombstone gets the
+/// definitive error, which makes it stop its tasks.
 pub(super) fn removed(view: &State, node: NodeId) -> Status {
     const WORDS: &str =
         "this node was removed from the cluster: `weft cluster join` makes it a new one";

@@ -8,9 +8,9 @@ use crate::store::View;
 use tokio::sync::watch;
 use weft_proto::NodeId;
 
-/// Sends the snapshot; `None` if the agent is gone. Only so many sessions do that at a time, each
-/// until its snapshot is on the wire: a thousand agents that connect at once (thundering herd) are
-/// served in turn, in little memory, and none of them too late.
+/// Sends the snapshot; `None` if the agent is gone. A limited number of sessions do this at a time,
+/// each until its snapshot is on the wire: a thousand agents that connect at once (thundering herd)
+/// are served in turn, in little memory, without timing out.
 pub(super) async fn send_snapshot(
     shared: &Shared,
     node: NodeId,

@@ -83,8 +83,8 @@ impl AgentSyncState {
         self.sent
     }
 
-    /// Returns a delta without changes: the answer to a heartbeat, so that an agent notices a
-    /// silent manager.
+    /// Returns an empty delta. It acknowledges a heartbeat, so that an agent can detect an
+    /// unresponsive manager.
     pub(super) fn empty_delta(&self) -> Assignments {
         Assignments {
             revision: self.sent,
@@ -182,7 +182,7 @@ impl AgentSyncState {
         self.seen = Arc::clone(&step.new);
     }
 
-    /// Adds the secrets and configs that the node uses from now on, and those that it no longer does.
+    /// Adds the secrets and configs that the node starts or stops using.
     fn take_secrets_and_configs(
         &mut self,
         view: &View,

@@ -1,11 +1,11 @@
-//! Tells a node which volumes it has to delete, when that changes.
+//! Sends a node the volumes that it has to delete, when that list changes.
 
 use std::collections::BTreeMap;
 use weft_proto::object::{Feature, Node};
 use weft_proto::wire::manager_message::Kind;
 use weft_proto::{VolumeId, wire};
 
-/// Last list sent. Begins empty, which needs no message.
+/// Last list sent. Starts empty, which needs no message.
 #[derive(Debug, Default)]
 pub(super) struct SentRemovals(BTreeMap<VolumeId, String>);
 
@@ -32,7 +32,7 @@ mod tests {
     use crate::fixture::node;
 
     #[test]
-    fn a_node_hears_what_to_delete_and_when_that_is_done() {
+    fn node_is_sent_its_pending_removals_until_they_are_done() {
         let (mut sent, mut node) = (SentRemovals::default(), node(1));
         let mut told = |node: &Node| {
             let Kind::VolumeRemovals(removals) = sent.changed(node)?.kind? else {

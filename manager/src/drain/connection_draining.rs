@@ -7,12 +7,12 @@ use weft_proto::NodeId;
 use weft_proto::command::Change;
 use weft_proto::object::Task;
 
-/// Result of one look at the draining tasks.
+/// Result of one pass over the draining tasks.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Plan {
     /// Releases of tasks that get no more traffic.
     pub changes: Vec<Change>,
-    /// Tasks that still drain: their number by the node that is furthest behind.
+    /// Number of tasks that are still draining, by the node that lags the most.
     pub waiting: BTreeMap<NodeId, usize>,
 }
 
@@ -22,7 +22,7 @@ pub fn plan(state: &State, applied: &BTreeMap<NodeId, u64>) -> Plan {
     let mut plan = Plan::default();
     for task in state.leaving() {
         match sources.slowest(task) {
-            // A node at the task's version, or later, knows that it is to stop.
+            // A node at the task's version, or later, knows that the task is stopping.
             Some((at, node)) if at < task.meta.version => {
                 *plan.waiting.entry(node).or_default() += 1;
             }

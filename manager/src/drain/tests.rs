@@ -63,7 +63,7 @@ impl World {
         state(objects)
     }
 
-    /// What is decided when the nodes say that they are so much further than the task's last change.
+    /// Plans with each node's applied revision at this offset from the task's last change.
     fn plan(&self, progress: [i64; 3]) -> (Vec<TaskId>, BTreeMap<NodeId, usize>) {
         let state = self.state();
         let version = state.task(self.leaving.id).unwrap().meta.version;
@@ -97,7 +97,7 @@ fn a_task_is_released_when_all_nodes_on_its_networks_know_that_it_ends() {
 }
 
 #[test]
-fn a_published_port_is_answered_by_every_node_so_all_are_waited_for() {
+fn published_port_waits_for_all_nodes() {
     let world = World::new().published();
     let last = BTreeMap::from([(world.nodes[2].id, 1)]);
     assert_eq!(world.plan([0, 0, -1]), (vec![], last));
@@ -147,7 +147,7 @@ fn a_node_that_a_new_leader_has_not_heard_yet_is_waited_for() {
 }
 
 #[test]
-fn tasks_that_go_on_or_have_ended_or_were_released_are_left_alone() {
+fn running_terminated_and_released_tasks_are_ignored() {
     let all = |mut world: World, change: fn(&mut Task)| {
         change(&mut world.leaving);
         world.plan([1, 1, 1]).0
@@ -158,7 +158,7 @@ fn tasks_that_go_on_or_have_ended_or_were_released_are_left_alone() {
 }
 
 #[test]
-fn those_behind_are_named() {
+fn lagging_nodes_are_named() {
     let world = World::new().published();
     let state = world.state();
     let task = state.task(world.other.id).unwrap();
@@ -181,9 +181,9 @@ fn the_index_of_leaving_tasks_follows_every_change_and_a_snapshot() {
     assert_eq!(leaving(&gone.state()), []);
 }
 
-/// Kept honest: a network that nobody is on has no audience.
+/// A network without tasks has no traffic sources.
 #[test]
-fn a_task_without_networks_and_ports_is_waited_for_by_nobody() {
+fn task_without_networks_and_ports_waits_for_no_node() {
     let mut world = World::new();
     world.leaving.addresses = BTreeMap::<NetworkId, _>::new();
     assert_eq!(world.plan([-1, -1, -1]).0, [world.leaving.id]);

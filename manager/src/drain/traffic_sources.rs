@@ -22,7 +22,7 @@ pub struct TrafficSources<'a> {
 type Slowest = Option<(u64, NodeId)>;
 
 impl<'a> TrafficSources<'a> {
-    /// `applied`: the revision that each node's kernel is programmed with, as far as heard.
+    /// `applied` is the last revision that each node reported as programmed into its kernel.
     pub fn new(state: &'a State, applied: &'a BTreeMap<NodeId, u64>) -> Self {
         TrafficSources {
             state,
@@ -34,9 +34,9 @@ impl<'a> TrafficSources<'a> {
     }
 
     /// Returns the lowest revision among the nodes that send to a task, and that node. Only ready
-    /// nodes count: one that is down or whose daemon is away cannot be waited for, nor one that has joined but never
-    /// connected, which sends nothing either. Nodes that a new leader has not heard yet stay ready
-    /// until they had time to report, so they are waited for.
+    /// nodes count: a node that is down or whose daemon is away cannot be waited for, and one that
+    /// never connected sends nothing. Nodes that have not reported to a new leader yet stay ready
+    /// during its grace period, so they are waited for.
     pub fn slowest(&mut self, task: &Task) -> Option<(u64, NodeId)> {
         let slowest = task
             .addresses
@@ -66,7 +66,7 @@ impl<'a> TrafficSources<'a> {
         on_networks.chain(everywhere).chain(edges).filter(late).collect()
     }
 
-    /// Returns true if the service has published ports, which every node answers.
+    /// Returns true if the service has published ports, which every node serves.
     fn answers_for(&self, service: ServiceId) -> bool {
         let service = self.state.service(service);
         service.is_some_and(|service| !service.ports.is_empty())

@@ -12,7 +12,7 @@ pub const NODE_LABEL: &str = "http.cluster";
 pub type ServiceCluster = Option<String>;
 
 /// Returns the service cluster whose routes a node serves. `None` if it routes no requests: the
-/// cluster's constraints exclude it, or its release does not know how.
+/// cluster's constraints exclude it, or its release does not support routing.
 pub fn cluster_of_edge(state: &State, node: NodeId) -> Option<ServiceCluster> {
     let node = state.node(node)?;
     let settings = &state.cluster()?.settings.http;
@@ -35,7 +35,6 @@ pub fn edges<'a>(
 
 /// Returns the service clusters that a service has routes in; none if it has no routes.
 pub fn clusters_of(state: &State, service: ServiceId) -> BTreeSet<ServiceCluster> {
-    let routes = state.service_routes(service);
-    let routes = routes.into_iter().flat_map(|routes| &routes.read().routes);
+    let routes = state.service_routes(service).into_iter().flat_map(|routes| &routes.read().routes);
     routes.map(|route| route.service_cluster.clone()).collect()
 }

@@ -1,7 +1,7 @@
 //! Finds the nodes that route HTTP requests, and the secrets that routes need. Pure.
 //!
-//! Routes are labels of services, read by the crate `weft-routes`. The dispatcher, the drain of
-//! connections and the API have to agree on who serves them.
+//! Routes are service labels, parsed by the crate `weft-routes`. The dispatcher, connection
+//! draining and the API must agree on which nodes serve them.
 
 mod edges;
 mod ordered;

@@ -1,18 +1,17 @@
-//! Finds the certificates that the cluster orders by itself, and its account at the authority.
+//! Finds the cluster's ACME certificates and its ACME account in the state.
 
 use crate::store::{Claim, ServiceRoutes, State};
 use aws_lc_rs::digest::{SHA256, digest};
 use std::collections::BTreeSet;
-use std::fmt::Write;
 use std::sync::Arc;
-use weft_proto::ServiceId;
 use weft_proto::object::{
     AcmeAccount, AcmeCertificate, AcmeChallenge, AcmeRecord, ObjectKey, SecretOrConfig,
 };
 use weft_proto::spec::SecretOrConfigKind;
+use weft_proto::{Hex, ServiceId};
 use weft_routes::{ordered_hosts, ordered_name};
 
-/// What names of secrets begin with that the cluster makes for itself. People get none of them.
+/// Name prefix of the secrets that the cluster creates for itself. They are hidden from users.
 pub const OWN_SECRETS: &str = "weft.acme.";
 
 /// Returns the name of the secret with the account.
@@ -20,15 +19,11 @@ pub fn account_secret() -> String {
     format!("{OWN_SECRETS}account")
 }
 
-/// Returns the name of the secret with the certificate of these hosts, which may be longer than a name.
+/// Returns the name of the secret with the certificate for these hosts. It is a hash, since the
+/// hosts may be longer than a name.
 pub fn certificate_secret(hosts: &BTreeSet<String>) -> String {
     let digest = digest(&SHA256, ordered_name(hosts).as_bytes());
-    let mut name = OWN_SECRETS.to_owned();
-    for byte in digest.as_ref().iter().take(16) {
-        // Writing to a string cannot fail.
-        let _ = write!(name, "{byte:02x}");
-    }
-    name
+    format!("{OWN_SECRETS}{}", Hex(&digest.as_ref()[..16]))
 }
 
 fn find<'a>(state: &'a State, name: &str) -> Option<&'a Arc<SecretOrConfig>> {
@@ -39,7 +34,7 @@ fn find<'a>(state: &'a State, name: &str) -> Option<&'a Arc<SecretOrConfig>> {
     state.secret_or_config(id)
 }
 
-/// Returns the account at the certificate authority.
+/// Returns the ACME account.
 pub fn find_account(state: &State) -> Option<(&Arc<SecretOrConfig>, &AcmeAccount)> {
     let secret = find(state, &account_secret())?;
     match &secret.acme {
@@ -60,7 +55,7 @@ pub fn find_certificate<'a>(
     }
 }
 
-/// Returns what all routers answer the certificate authority now.
+/// Returns the ACME challenges that all routers currently serve.
 pub fn challenges(state: &State) -> &[AcmeChallenge] {
     find_account(state).map_or(&[], |(_, account)| account.challenges.as_slice())
 }

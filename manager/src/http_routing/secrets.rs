@@ -7,7 +7,7 @@ use weft_proto::object::{ObjectKey, SecretOrConfig};
 use weft_proto::spec::{Labels, SecretOrConfigKind, stack_of};
 use weft_routes::{Action, Certificate, Route};
 
-/// Returns the secrets that a route names, as its labels write them.
+/// Returns the secret names of a route, as written in its labels.
 pub fn named_secrets(route: &Route) -> impl Iterator<Item = &str> {
     let certificate = match route.tls.as_ref().map(|tls| &tls.certificate) {
         Some(Certificate::Secret { certificate, key }) => {
@@ -23,9 +23,9 @@ pub fn named_secrets(route: &Route) -> impl Iterator<Item = &str> {
     certificate.into_iter().flatten().chain(users)
 }
 
-/// Finds the secret that a service with these labels means by a name: the one that its
-/// own stack has under it, or the one of exactly this name. In this order, and not one of another stack, since
-/// nobody outside a stack may change what it serves by creating a secret.
+/// Resolves a secret name for a service with these labels: first to the secret of that name in its
+/// own stack, then to the one with exactly this name, but never to one of another stack. Otherwise
+/// a user outside a stack could change what it serves by creating a secret.
 pub fn find_secret<'a>(
     state: &'a State,
     labels: &Labels,
@@ -40,7 +40,7 @@ pub fn find_secret<'a>(
     in_stack.filter(is_ours).or_else(|| secret_named(state, name))
 }
 
-/// Returns the secret of this name, if it belongs to people.
+/// Returns the secret of this name, unless it is internal to the cluster.
 fn secret_named<'a>(state: &'a State, name: &str) -> Option<&'a Arc<SecretOrConfig>> {
     let claim = Claim::SecretOrConfigName(SecretOrConfigKind::Secret, name.parse().ok()?);
     let ObjectKey::SecretOrConfig(_, id) = state.holder(&claim)? else {
@@ -50,7 +50,7 @@ fn secret_named<'a>(state: &'a State, name: &str) -> Option<&'a Arc<SecretOrConf
     found.filter(|found| found.acme.is_none())
 }
 
-/// Returns the services whose routes may mean the secret of this name.
+/// Returns the services whose routes may refer to the secret of this name.
 pub fn users_of_secret<'a>(
     state: &'a State,
     name: &'a str,

@@ -1,4 +1,4 @@
-//! Tests who serves routes, and which secrets they mean.
+//! Tests which nodes serve routes, and how secret names are resolved.
 
 use super::*;
 use crate::fixture::*;

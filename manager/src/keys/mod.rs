@@ -1,11 +1,11 @@
 //! Manages the encryption keys of the data plane: rotation, and which node receives which key.
 //! Pure.
 //!
-//! The state holds a ring of epochs with one key each. Every two nodes that share an encrypted
-//! network (or the encrypted routing mesh, which all are on) have a pairwise key in each epoch,
-//! derived from the epoch's key; a node receives only the keys of its own pairs. A new epoch is
-//! distributed to all nodes first, becomes active when they hold it, and the previous one stays
-//! valid for nodes that have not heard of that yet.
+//! The state holds a ring of epochs with one key each. Any two nodes that share an encrypted
+//! network (or the encrypted routing mesh, which includes all nodes) have a pairwise key in each
+//! epoch, derived from the epoch's key; a node receives only the keys of its own pairs. A new epoch
+//! is first distributed to all nodes and becomes active when they hold it. The previous one stays
+//! valid for nodes that have not seen the activation yet.
 
 mod plan;
 mod tunnels;

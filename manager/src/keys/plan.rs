@@ -10,25 +10,25 @@ use weft_proto::key::SecretKey;
 use weft_proto::object::{KeyEpoch, KeyPhase, KeyRing, Node, NodeState};
 use weft_proto::time::Timestamp;
 
-/// Longest wait for nodes that are up and do not confirm a new key. They hold it within a second,
-/// and one that is silent for five seconds is down and not waited for.
+/// Maximum wait for nodes that are up but do not confirm a new key. Confirmation normally takes
+/// under a second, and a node that is unresponsive for five seconds is down and not waited for.
 pub const DISTRIBUTE_WITHIN: Duration = Duration::from_secs(30);
-/// How long a new leader listens before it concludes that a node does not hold a key; as long as
-/// the failure detector takes to mark a node down.
+/// How long a new leader collects heartbeats before it concludes that a node lacks a key; as long
+/// as the failure detector takes to mark a node down.
 const LISTEN: Duration = Duration::from_secs(5);
 /// How long a key stays valid after it was last active: a WireGuard session ends after 180 s at
 /// most, so every node that is up has negotiated a new one since.
 pub const RETIRED_FOR: Duration = Duration::from_secs(180);
-/// Most retired keys kept, however fast keys rotate. One would do for nodes that hear of each
+/// Maximum retired keys kept, however fast keys rotate. One would suffice for nodes that see every
 /// rotation, since a key becomes active only when all hold it.
 pub const RETIRED_MOST: usize = 2;
 
-/// Confirmations of keys that the leader has heard.
+/// Key confirmations that the leader has received.
 #[derive(Clone, Copy, Debug)]
 pub struct KeyHolders<'a> {
     /// Newest epoch that each node holds.
     pub held: &'a BTreeMap<NodeId, u64>,
-    /// How long the leader has listened.
+    /// How long the leader has been collecting them.
     pub listened: Duration,
 }
 

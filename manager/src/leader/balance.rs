@@ -1,8 +1,8 @@
 //! Rebalances agent sessions between managers.
 //!
-//! Agents choose a manager at random and stay, so one that comes back would never get any. The
-//! leader knows from the managers' reports how many each holds, and asks some agents to move: few
-//! at a time, from a manager that holds clearly more than its share.
+//! Agents choose a manager at random and stay with it, so a manager that returns would never get
+//! any. The leader knows from the managers' reports how many sessions each holds, and asks some
+//! agents to move: a few at a time, from a manager that holds clearly more than its share.
 
 use crate::store::{State, Store};
 use parking_lot::Mutex;
@@ -14,20 +14,20 @@ use tokio::time::Instant;
 use weft_proto::spec::Availability;
 use weft_proto::{NodeId, wire};
 
-/// A manager silent for this long is left out: eight of its reports.
+/// A manager that has not reported for this long (eight report periods) is ignored.
 const FRESH: Duration = Duration::from_secs(2);
-/// How long a manager must be heard before agents move to or from it: one that flaps does not move
-/// everybody each time, and a new leader hears all of them first.
+/// How long a manager must have been reporting before agents move to or from it, so that a flapping
+/// manager causes no churn, and a new leader has reports from all of them first.
 const SETTLED: Duration = Duration::from_secs(5);
 /// Cooldown between two requests to one manager: longer than a move takes, so that its effect
 /// shows.
 const EVERY: Duration = Duration::from_secs(2);
-/// Most agents that one manager is asked to move at a time.
+/// Maximum number of agents that one manager is asked to move at a time.
 const AT_ONCE: usize = 32;
 /// Hysteresis: agents move away from a manager that exceeds its share by more than a fifth.
 const SLACK: usize = 5;
 
-/// Number of agent sessions of each manager. In memory: a new leader starts anew.
+/// Number of agent sessions of each manager. In memory only: a new leader starts from scratch.
 #[derive(Debug)]
 pub struct AgentBalancer {
     store: Arc<Store>,
@@ -89,7 +89,7 @@ struct AgentCounts(BTreeMap<NodeId, Holding>);
 #[derive(Clone, Copy, Debug)]
 struct Holding {
     agents: usize,
-    /// First report without a gap since, and the last one.
+    /// Times of the first report since the last gap, and of the latest one.
     since: Instant,
     at: Instant,
     /// When some of its agents were last asked to move.
@@ -209,7 +209,8 @@ mod tests {
     use super::*;
     use crate::fixture::node_id;
 
-    /// A cluster's managers and what each holds; whoever is asked to move has moved a second later.
+    /// The managers of a cluster and their session counts. An agent that is asked to move has moved
+    /// a second later.
     struct World {
         held: AgentCounts,
         managers: Vec<Manager>,
@@ -264,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_manager_that_returned_gets_its_share_and_then_nobody_moves() {
+    fn returning_manager_gets_its_share_and_then_no_agent_moves() {
         let mut world = World::new(&[50, 49, 0]);
         world.up[2] = false;
         world.seconds(20);
@@ -295,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn many_move_in_portions() {
+    fn many_agents_move_in_batches() {
         let mut world = World::new(&[3000, 0, 0]);
         world.seconds(7);
         assert_eq!(world.agents[0], 3000 - AT_ONCE);
@@ -316,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lonely_manager_keeps_all() {
+    fn single_manager_keeps_all_agents() {
         let mut world = World::new(&[10]);
         world.seconds(20);
         world.managers[0].drains = true;
@@ -325,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn a_manager_that_comes_and_goes_moves_nobody() {
+    fn flapping_manager_moves_no_agents() {
         let mut world = World::new(&[10, 10, 0]);
         for _ in 0..10 {
             world.up[2] = true;

@@ -10,14 +10,15 @@ use weft_proto::object::{Object, ObjectKey, Volume};
 use weft_proto::time::Timestamp;
 use weft_proto::{CommandId, ServiceId};
 
-/// Most changes in one batch: a conflict in one of them costs the others another round.
+/// Maximum number of changes in one batch: a conflict in one of them costs the others another
+/// round.
 const CHANGES: usize = 1_000;
 
 /// Changes that are committed together or not at all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum AtomicUnit {
-    /// Tasks of one slot of a service: an old task must not go when its replacement is not created,
-    /// nor the other way round.
+    /// Tasks of one slot of a service: an old task must not be stopped unless its replacement is
+    /// created, and vice versa.
     Slot(ServiceId, u32),
     /// Any other object.
     Object(ObjectKey),
@@ -43,8 +44,8 @@ impl AtomicUnit {
             .map_or(AtomicUnit::Object(key), |task| AtomicUnit::Slot(task.service, task.slot))
     }
 
-    /// Puts a volume together with the first slot that begins to keep its data there: the task must not
-    /// be placed without the record of where its data is.
+    /// Groups a volume with the first slot that starts to store data in it: the task must not be
+    /// placed without the record of where its data is.
     fn of_volume(state: &State, volume: &Volume) -> AtomicUnit {
         let known = state.volume(volume.id);
         let new = volume.copies.values().flat_map(|copy| &copy.slots).find(|(service, slot)| {
@@ -104,7 +105,7 @@ pub(super) struct Batches {
     suppressed: BTreeSet<AtomicUnit>,
     /// Services whose own change is not committed.
     skipped: BTreeSet<ServiceId>,
-    /// Had no room in the last batch.
+    /// Did not fit into the last batch.
     next: Option<EncodedUnit>,
     /// Halves of rejected batches, the next one last.
     halves: Vec<Batch>,
@@ -270,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_unit_is_found_in_few_steps_and_all_others_are_made() {
+    fn bad_unit_is_isolated_in_few_steps_and_all_others_are_committed() {
         let web = service(1, 1);
         let (bad, mut tried, mut made) = (AtomicUnit::Slot(web.id, 700), 0, 0);
         let mut batches = Batches::new(&State::default(), news(&web, 1000), BTreeSet::new());
@@ -287,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn what_follows_from_a_service_is_held_back_when_its_own_change_is_not_made() {
+    fn dependents_of_a_service_are_skipped_when_its_own_change_fails() {
         let (web, db) = (service(1, 1), service(2, 1));
         let changes = vec![
             Change::create(task(1, &web).slot(9)),

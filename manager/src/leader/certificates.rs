@@ -16,16 +16,15 @@ use weft_proto::object::{
 };
 
 const NAME: &str = "certificates";
-/// Resync period: the loop looks again even without an event.
+/// Resync period: the loop runs again even without an event.
 const RESYNC: Duration = Duration::from_secs(10);
-/// Shortest pause between two rounds: certificates are not urgent, and looking for them costs a look at
-/// all routes.
+/// Minimum pause between rounds: certificates are not urgent, and each round scans all routes.
 const MIN_PAUSE: Duration = Duration::from_secs(1);
-/// Longest time for an order, after which others get their turn.
+/// Timeout of an order, after which others get their turn.
 const ORDER: Duration = Duration::from_secs(240);
-/// Time for all routers to learn what to answer the authority.
+/// Timeout for all routers to receive the challenges.
 const ROUTERS: Duration = Duration::from_secs(30);
-/// Poll period while they learn it.
+/// Poll period during that wait.
 const POLL: Duration = Duration::from_millis(100);
 
 impl LeaderTerm {
@@ -73,8 +72,8 @@ impl LeaderTerm {
             .unwrap_or(Err(OrderError::Slow));
         let hosts = &certificate.hosts;
         match &issued {
-            Ok(_) => tracing::info!(?hosts, "a certificate was issued"),
-            Err(error) => tracing::warn!(?hosts, %error, "a certificate was not issued"),
+            Ok(_) => tracing::info!(?hosts, "certificate issued"),
+            Err(error) => tracing::warn!(?hosts, %error, "certificate not issued"),
         }
         let now = self.loops.clock.timestamp();
         self.write(id, |secret| acme::end(secret, &issued, now)).await;
@@ -104,7 +103,7 @@ impl LeaderTerm {
         order.finish().await
     }
 
-    /// Opens the cluster's account at the authority, or makes one.
+    /// Opens the cluster's ACME account, or creates one.
     async fn authority(&mut self, settings: &HttpSettings) -> Result<Authority, OrderError> {
         let client = self.client(settings).await?;
         let directory = acme::directory(settings);
@@ -131,7 +130,7 @@ impl LeaderTerm {
         let change = acme::account_change(&view, account, &credentials, id);
         match self.propose(NAME, &view, change.into_iter().collect()).await {
             Outcome::Committed => Ok(authority),
-            // Without it, the next leader would make another one.
+            // If it is not stored, the next leader would create another one.
             Outcome::Retry | Outcome::Unchanged => Err(OrderError::Slow),
         }
     }
@@ -143,7 +142,7 @@ impl LeaderTerm {
             .map_err(|_| OrderError::Slow)?
     }
 
-    /// Lets all routers know what to answer the authority, and waits until they do.
+    /// Publishes the challenges to all routers, and waits until they have them.
     async fn teach(&mut self, challenges: Vec<AcmeChallenge>) -> Result<(), OrderError> {
         let taught = self
             .change_account(|account| account.challenges.clone_from(&challenges))
@@ -179,7 +178,7 @@ impl LeaderTerm {
         .await
     }
 
-    /// Changes a secret of the cluster's own, and returns it as it is then. `None`: it is gone.
+    /// Updates an internal secret and returns the result; `None` if it no longer exists.
     async fn write(
         &mut self,
         id: SecretOrConfigId,
@@ -187,7 +186,7 @@ impl LeaderTerm {
     ) -> Option<Arc<SecretOrConfig>> {
         loop {
             let view = self.loops.store.view();
-            // The store has the data of versions that stay.
+            // The store keeps the data of retained versions.
             let mut secret = SecretOrConfig::clone(view.secret_or_config(id)?).without_data();
             change(&mut secret);
             let changes = vec![Change::update(secret)];

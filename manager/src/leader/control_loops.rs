@@ -22,13 +22,13 @@ use weft_proto::object::ObjectKey;
 use weft_proto::time::Clock;
 use weft_raft::{RaftNode, RaftStatus};
 
-/// Resync period: loops look again even without an event, so a lost one costs only time.
+/// Resync period: loops run again even without an event, so a lost event only causes a delay.
 const RESYNC: Duration = Duration::from_secs(10);
 /// Backoff after a rejected or unanswered proposal.
 const RETRY: Duration = Duration::from_millis(100);
-/// Period after which the planner looks at all objects, not only changed ones.
+/// Period after which the planner scans all objects, not only changed ones.
 const FULL_RESYNC: Duration = Duration::from_secs(60);
-/// Longest pause between two planning rounds.
+/// Maximum pause between two planning rounds.
 const MAX_PAUSE: Duration = Duration::from_millis(250);
 /// After a round without result, the planner pauses for this many times its duration
 /// (backpressure).
@@ -37,15 +37,15 @@ const YIELD_FACTOR: u32 = 4;
 const OFFLOAD_ABOVE: usize = 1_000;
 /// Period of the node liveness check.
 const LIVENESS: Duration = Duration::from_millis(250);
-/// A manager that oversleeps by this much does not hear agents in time either.
+/// A manager whose timer is late by this much has not read heartbeats in time either.
 const STALLED: Duration = Duration::from_secs(1);
 /// Period at which the progress of learners is polled.
 const PROGRESS: Duration = Duration::from_millis(500);
 /// Period at which the leader checks its own leadership.
 const LEADERSHIP_CHECK: Duration = Duration::from_millis(200);
-/// How long a leader may go without a majority's confirmation before its loops end. On a busy machine
-/// answers are late, and loops that begin anew look at every object, which makes it busier. Their
-/// decisions are fenced, so those of a leader that was replaced meanwhile come to nothing.
+/// How long a leader may go without a majority's confirmation before its loops stop. On a busy
+/// machine responses are late, and restarted loops scan every object, which adds more load. Their
+/// proposals are fenced, so those of a deposed leader have no effect.
 const UNCONFIRMED: Duration = Duration::from_secs(3);
 /// How long a learner may take to catch up with the log before the next attempt.
 const CATCH_UP: Duration = Duration::from_secs(10);
@@ -59,15 +59,15 @@ pub struct ControlLoops {
     pub store: Arc<Store>,
     /// Heartbeats of nodes.
     pub liveness: Arc<Liveness>,
-    /// Tells dead machines from those whose daemon is away.
+    /// Distinguishes dead machines from those whose daemon is not running.
     pub machines: Arc<dyn MachineProbe>,
-    /// Reaches certificate authorities.
+    /// Connects to ACME servers.
     pub authorities: Arc<dyn AuthorityClients>,
     /// Time for timestamps in changes.
     pub clock: Arc<dyn Clock>,
-    /// Randomness for new identifiers.
+    /// Randomness for new IDs.
     pub entropy: Arc<dyn Entropy>,
-    /// Counts what they do.
+    /// Metrics of the loops.
     pub counts: LoopCounts,
 }
 
@@ -86,12 +86,13 @@ impl ControlLoops {
                 () = stop.cancelled() => return,
                 term = self.wait_until_leader() => term,
             };
-            tracing::info!(term, "this manager leads");
+            tracing::info!(term, "this manager is now the leader");
             self.liveness.reset();
             let (office, mut loops) = (LeaderTerm::new(self.clone(), term), JoinSet::new());
             let running = async {
-                // The last loops here, or another leader, may have left decisions behind that are
-                // in the log and not applied yet. Without them, loops would decide the same again.
+                // Earlier loops, here or on another leader, may have left proposals that are in the
+                // log but not applied yet. Without the barrier, the loops would make the same
+                // decisions again.
                 office.barrier().await;
                 loops = office.spawn();
                 loops.join_next().await
@@ -100,12 +101,12 @@ impl ControlLoops {
                 () = stop.cancelled() => {}
                 () = self.wait_until_deposed(term) => {}
                 ended = running => {
-                    tracing::error!(?ended, "a control loop ended by itself; all start again");
+                    tracing::error!(?ended, "a control loop exited unexpectedly; restarting all loops");
                     sleep(RETRY).await;
                 }
             }
             loops.shutdown().await;
-            tracing::info!(term, "this manager leads no longer");
+            tracing::info!(term, "this manager is no longer the leader");
         }
     }
 
@@ -120,7 +121,7 @@ impl ControlLoops {
         }
     }
 
-    /// Returns when leadership is lost. Polls, since an isolated leader is told nothing.
+    /// Returns when leadership is lost. Polls, since an isolated leader gets no notification.
     async fn wait_until_deposed(&self, term: u64) {
         let mut confirmed = Instant::now();
         loop {
@@ -132,8 +133,8 @@ impl ControlLoops {
     }
 }
 
-/// Decides whether the leader of `term` has lost its office. `confirmed`: when it last had it for
-/// certain.
+/// Decides whether the leader of `term` has been deposed. `confirmed` is when its leadership was
+/// last confirmed.
 fn is_deposed(status: &RaftStatus, term: u64, confirmed: &mut Instant) -> bool {
     let now = Instant::now();
     if status.holds_lease(now) {
@@ -163,7 +164,7 @@ impl LeaderTerm {
         loops
     }
 
-    /// Plans tasks for each new state, as far as it changed.
+    /// Plans tasks incrementally for each new state.
     async fn plan_tasks(mut self) {
         let mut planner = Planner::default();
         let mut views = self.loops.store.subscribe();
@@ -183,13 +184,13 @@ impl LeaderTerm {
             (planner, round) = match self.round(planner, &view, changed).await {
                 Ok(done) => done,
                 Err(broke) => {
-                    tracing::error!(%broke, "the planner broke");
+                    tracing::error!(%broke, "the planner failed");
                     return;
                 }
             };
             self.loops.counts.rounds.observe(begun.elapsed());
             match self.propose("tasks", &view, round.changes).await {
-                // Plans again at once for what was just committed.
+                // Plans again immediately for what was just committed.
                 Outcome::Committed => continue,
                 Outcome::Retry => {
                     planner.resync();
@@ -197,8 +198,8 @@ impl LeaderTerm {
                 }
                 Outcome::Unchanged => {}
             }
-            // Backpressure: while others change much and nothing comes of it, most of the time is
-            // theirs.
+            // Backpressure: if frequent changes keep triggering rounds without result, yield most
+            // of the time.
             sleep((begun.elapsed() * YIELD_FACTOR).min(MAX_PAUSE)).await;
             let wait = round.wake_at.map_or(RESYNC, |at| {
                 at.since(self.loops.clock.timestamp()).clamp(Duration::from_millis(1), RESYNC)
@@ -234,9 +235,9 @@ impl LeaderTerm {
         loop {
             let begun = Instant::now();
             sleep(LIVENESS).await;
-            // Heartbeats that arrived meanwhile are still unread, here and on the way.
+            // Heartbeats that arrived during the stall are still unread or in transit.
             if begun.elapsed() > LIVENESS + STALLED {
-                tracing::warn!(for_ = ?begun.elapsed(), "this manager was held up");
+                tracing::warn!(for_ = ?begun.elapsed(), "this manager was stalled");
                 since = Instant::now();
             }
             let view = self.loops.store.view();

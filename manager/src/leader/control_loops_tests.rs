@@ -14,7 +14,7 @@ use weft_proto::time::{SystemClock, Timestamp};
 use weft_proto::{ClusterId, CommandId};
 use weft_raft::{Capture, Member, RaftConfig, RaftId, RestoreError, StateMachine};
 
-/// A replica that falls behind its log when told to.
+/// A replica that can be made to lag behind its log.
 struct Lagging {
     machine: StoreMachine,
     /// The next command waits until the other end is dropped.
@@ -71,7 +71,7 @@ fn leader() -> RaftStatus {
 }
 
 #[tokio::test(start_paused = true)]
-async fn loops_outlast_late_answers_and_no_lost_office() {
+async fn loops_survive_late_responses_but_not_lost_leadership() {
     let (mut status, mut confirmed) = (leader(), Instant::now());
     assert!(!is_deposed(&status, 7, &mut confirmed));
     assert!(is_deposed(&status, 6, &mut confirmed), "of another term");
@@ -97,10 +97,10 @@ fn command(id: u128, changes: Vec<Change>) -> Vec<u8> {
     command.encode()
 }
 
-/// Where disks are slow, loops end and begin again while their last decisions are still in the log:
-/// a service once had two tasks in one slot.
+/// With slow disks, loops can restart while their last proposals are still unapplied in the log.
+/// Repeating those decisions would put two tasks in one slot.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_earlier_loops_decided_is_not_decided_again() {
+async fn decisions_of_earlier_loops_are_not_repeated() {
     let (dir, store) = (tempfile::tempdir().unwrap(), Arc::new(Store::default()));
     let replica =
         Arc::new(Lagging { machine: StoreMachine(store.clone()), gate: Mutex::default() });

@@ -5,7 +5,7 @@ use crate::leader::leadership::{LeaderTerm, Outcome};
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// Poll period while tasks drain: short beside the time a node takes to program its kernel.
+/// Poll period while tasks drain: short compared to the time a node takes to program its kernel.
 const POLL: Duration = Duration::from_millis(20);
 
 impl LeaderTerm {

@@ -6,18 +6,18 @@ use std::time::Duration;
 use tokio::time::Instant;
 use weft_proto::NodeId;
 
-/// An agent heard within this time may be alive, as long as its session lasts in silence. If it
-/// were shorter, a thief would take over from an agent whose machine is busy.
+/// An agent with a heartbeat within this time may be alive; this equals the session timeout. If it
+/// were shorter, a stolen identity could displace an agent whose machine is busy.
 const ALIVE: Duration = Duration::from_secs(3);
-/// Both agents must be heard for this long: one that restarts, or moves to another manager, leaves
-/// no session behind that answers.
+/// Both agents must send heartbeats for this long: one that restarts, or moves to another manager,
+/// leaves no active session behind.
 const CERTAIN_AFTER: Duration = Duration::from_secs(2);
-/// How long managers are told to refuse an agent. They remember it for longer.
+/// How long managers are instructed to reject an agent. They remember it for longer.
 const TOLD_FOR: Duration = Duration::from_secs(60);
 /// How long a node is marked after a duplicate was detected.
 const MARKED_FOR: Duration = Duration::from_secs(300);
 
-/// Agent instances by the random numbers that they drew at start. Pure.
+/// Agent instances, identified by the random numbers that they picked at startup. Pure.
 #[derive(Debug, Default)]
 pub(super) struct DuplicateIdentities {
     nodes: BTreeMap<NodeId, Pair>,
@@ -25,7 +25,7 @@ pub(super) struct DuplicateIdentities {
     marked: BTreeMap<NodeId, Instant>,
 }
 
-/// The accepted agent of a node, and one heard beside it.
+/// The accepted agent of a node, and a second one seen at the same time.
 #[derive(Debug)]
 struct Pair {
     first: AgentInstance,
@@ -40,8 +40,7 @@ struct AgentInstance {
 }
 
 impl DuplicateIdentities {
-    /// Records that an agent was heard. Instance 0 is an agent without a number, which cannot be
-    /// told apart.
+    /// Records a heartbeat. Instance 0 is an agent without a number, which cannot be distinguished.
     pub(super) fn heard(&mut self, node: NodeId, instance: u64, at: Instant) {
         if instance == 0 {
             return;
@@ -68,19 +67,19 @@ impl DuplicateIdentities {
         }
     }
 
-    /// Records a duplicate that one manager saw and refused itself.
+    /// Records a duplicate that one manager saw and rejected itself.
     pub(super) fn seen(&mut self, node: NodeId, at: Instant) {
         self.marked.insert(node, at);
     }
 
-    /// Returns the agents that every manager must refuse.
+    /// Returns the agents that every manager must reject.
     pub(super) fn refused(&mut self, now: Instant) -> Vec<(NodeId, u64)> {
         let recent = |at: Instant| now.saturating_duration_since(at) < TOLD_FOR;
         self.refused.retain(|_, at| recent(*at));
         self.refused.keys().copied().collect()
     }
 
-    /// Returns true if a duplicate was detected lately.
+    /// Returns true if a duplicate was detected recently.
     pub(super) fn is_marked(&self, node: NodeId, now: Instant) -> bool {
         let at = self.marked.get(&node);
         at.is_some_and(|at| now.saturating_duration_since(*at) < MARKED_FOR)
@@ -92,8 +91,8 @@ impl DuplicateIdentities {
 }
 
 impl Pair {
-    /// Returns the second instance once both are certainly alive: each was heard long after the
-    /// second began.
+    /// Returns the second instance once both are certainly alive: each sent a heartbeat long after
+    /// the second started.
     fn certain(&self) -> Option<u64> {
         let second = self.second?;
         let goes_on = second.heard >= second.begun + CERTAIN_AFTER;
@@ -111,7 +110,7 @@ mod tests {
     const BEAT: Duration = Duration::from_secs(1);
 
     #[tokio::test]
-    async fn the_second_of_two_that_both_go_on_is_refused_within_seconds() {
+    async fn second_of_two_live_agents_is_rejected_within_seconds() {
         let (mut duplicates, begin) = (DuplicateIdentities::default(), Instant::now());
         let node = node_id(1);
         for beat in 0..10 {
@@ -130,15 +129,15 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_agent_that_starts_again_or_moves_on_is_no_double() {
+    async fn restarted_or_moved_agent_is_not_a_duplicate() {
         let (mut duplicates, begin) = (DuplicateIdentities::default(), Instant::now());
         let node = node_id(1);
         for life in 0..20_u32 {
-            // The old session is heard up to its end, the new one from the very moment on.
+            // The old session sends heartbeats until it closes, the new one from that moment on.
             for beat in 0..3 {
                 let at = begin + BEAT * (life * 3 + beat);
                 duplicates.heard(node, u64::from(life) + 1, at);
-                // Another manager still tells of the old one, which is not heard any more.
+                // Another manager still reports the old one, which sends no more heartbeats.
                 if life > 0 {
                     duplicates.heard(node, u64::from(life), begin + BEAT * (life * 3 - 1));
                 }
@@ -148,7 +147,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_late_heartbeat_gives_nobody_its_agents_place() {
+    async fn late_heartbeat_does_not_let_another_agent_take_over() {
         let (mut duplicates, begin) = (DuplicateIdentities::default(), Instant::now());
         let node = node_id(1);
         let mut hear = |instance, millis| {

@@ -9,9 +9,9 @@ use weft_proto::key::SecretKey;
 
 /// Poll period while a key is being distributed.
 const POLL_HOLDERS: Duration = Duration::from_millis(100);
-/// Shortest pause between two rounds: keys are not urgent.
+/// Minimum pause between two rounds: keys are not urgent.
 const MIN_PAUSE: Duration = Duration::from_millis(50);
-/// Resync period: the loop looks again even without an event.
+/// Resync period: the loop runs again even without an event.
 const RESYNC: Duration = Duration::from_secs(10);
 
 impl LeaderTerm {

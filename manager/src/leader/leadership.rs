@@ -14,8 +14,8 @@ use weft_proto::convert::decode_result;
 use weft_proto::object::{Object, ObjectKey};
 use weft_raft::ProposeError;
 
-/// Most batches of one plan that are in flight (pipelined): while one is fsynced the next ones are
-/// sent and checked.
+/// Maximum number of batches of one plan that are in flight (pipelined): while one is fsynced the
+/// next ones are sent and checked.
 const IN_FLIGHT: usize = 4;
 /// Backoff after a rejected or unanswered proposal.
 const RETRY: Duration = Duration::from_millis(100);
@@ -40,14 +40,14 @@ pub(super) enum Outcome {
 }
 
 impl LeaderTerm {
-    /// Begins a term of leadership.
+    /// Starts a term of leadership.
     pub(super) fn new(loops: ControlLoops, term: u64) -> LeaderTerm {
         LeaderTerm { loops, term, rejected: RejectedChanges::default() }
     }
 
-    /// Proposes changes in batches, fenced by this term: what an isolated leader decided must not
-    /// become state under its successor. On return every batch is committed or never will be, so
-    /// that the next plan is not made beside one that is still in flight.
+    /// Proposes changes in batches, fenced by this term: the decisions of an isolated leader must
+    /// not be committed under its successor. On return every batch is committed or never will be,
+    /// so that the next plan does not overlap with one that is still in flight.
     ///
     /// Changes that the store rejects are isolated and suppressed for a while; all others are
     /// committed.
@@ -84,9 +84,9 @@ impl LeaderTerm {
         outcome
     }
 
-    /// Waits until nothing proposed before is in flight any more, in this term or an earlier one, by
-    /// committing an empty command (a Raft barrier). Without it, a plan whose answer was lost would
-    /// be made again while the first one still commits.
+    /// Waits until no earlier proposal is in flight, from this term or an earlier one, by
+    /// committing an empty command (a Raft barrier). Without it, a plan whose response was lost
+    /// would be repeated while the first one still commits.
     pub(super) async fn barrier(&self) {
         loop {
             let nothing = Command {
@@ -98,7 +98,7 @@ impl LeaderTerm {
             match self.loops.raft.propose_in_term(self.term, nothing.encode()).await {
                 Ok(applied) => return drop(self.loops.store.wait_applied(applied.index).await),
                 // Leadership is lost, and this loop ends with it.
-                Err(err) => tracing::debug!(%err, "an unanswered decision is not settled yet"),
+                Err(err) => tracing::debug!(%err, "the outcome of a proposal is still unknown"),
             }
             sleep(RETRY).await;
         }
@@ -126,7 +126,7 @@ impl Log for TermFencedLog<'_> {
                 return BatchResult::Rejected(err.to_string());
             }
             Err(err) => {
-                tracing::warn!(name, %err, "a decision was not committed");
+                tracing::warn!(name, %err, "a proposal was not committed");
                 if matches!(err, ProposeError::Unknown { .. }) {
                     leader.barrier().await;
                 } else {
@@ -145,12 +145,12 @@ impl Log for TermFencedLog<'_> {
                 // A concurrent change won; the next plan sees it.
                 ConflictKind::Version | ConflictKind::Missing => BatchResult::Retry,
                 ConflictKind::Exists | ConflictKind::Taken | ConflictKind::Invalid => {
-                    tracing::debug!(name, count, %conflict, "a part of a decision is refused");
+                    tracing::debug!(name, count, %conflict, "part of a proposal was rejected");
                     BatchResult::Rejected(conflict.message)
                 }
             },
             Err(problem) => {
-                tracing::error!(name, %problem, "an answer is not understood");
+                tracing::error!(name, %problem, "cannot decode a response");
                 sleep(RETRY).await;
                 BatchResult::Retry
             }
@@ -158,8 +158,8 @@ impl Log for TermFencedLog<'_> {
     }
 }
 
-/// Returns how many batches may be in flight. Tasks of different slots are independent; a change of
-/// a service decides what may become of its tasks, so then each batch waits for those before it.
+/// Returns how many batches may be in flight. Tasks of different slots are independent, but changes
+/// to tasks depend on a change to their service, so then each batch waits for those before it.
 fn in_flight(changes: &[Change]) -> usize {
     let only_tasks = changes.iter().all(|change| match change {
         Change::Put { object, .. } => matches!(object, Object::Task(_)),

@@ -15,19 +15,20 @@ use weft_proto::object::{AGENT_AWAY, Node, NodeState};
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, wire};
 
-/// How long a node may be silent before it is down: five heartbeats, so that a busy machine or a
-/// change of manager (about three seconds when the manager dies without a word) moves no tasks.
+/// How long a node may miss heartbeats before it is down: five periods, so that a busy machine or a
+/// manager failover (about three seconds if the manager dies without closing connections) moves no
+/// tasks.
 pub(crate) const DOWN_AFTER: Duration = Duration::from_secs(5);
-/// How long the agent of a machine that still answers may be away before its node is down. Its tasks
-/// run and are reached meanwhile, and systemd starts a daemon that crashed again after two seconds;
-/// an upgrade takes some more. Swarm mode and Nomad wait as long for every silent node.
+/// How long the agent of a reachable machine may be away before its node is down. Its tasks keep
+/// running and stay reachable, and systemd restarts a crashed daemon after two seconds; an upgrade
+/// takes a little longer. Swarm mode and Nomad wait this long for every unresponsive node.
 pub(crate) const AWAY_FOR: Duration = Duration::from_secs(15);
-/// Silence after which the machine itself is asked: two heartbeats.
+/// Time without a heartbeat after which the machine itself is probed: two periods.
 const ASK_AFTER: Duration = Duration::from_secs(2);
-/// How long an answer of the machine counts: it is asked again all the time.
+/// How long a successful probe counts; probes are repeated continuously.
 const ANSWER_COUNTS: Duration = Duration::from_secs(3);
 
-/// Last heartbeat of each node, with any manager. In memory: a new leader begins with a grace
+/// Last heartbeat of each node, with any manager. In memory: a new leader starts with a grace
 /// period for everyone.
 #[derive(Debug, Default)]
 pub struct Liveness {
@@ -63,7 +64,7 @@ const DUPLICATE_IDENTITY: &str = "another machine has its identity and was refus
 #[derive(Clone, Copy, Debug, Default)]
 struct Seen {
     heard: Option<Instant>,
-    /// When its machine answered, although the agent did not.
+    /// When its machine last responded to a probe, although the agent did not.
     answered: Option<Instant>,
     /// Newest epoch of data-plane keys that it holds, by its last heartbeat.
     key_epoch: u64,
@@ -89,25 +90,26 @@ impl Liveness {
             }
             let at = Some(at);
             let known = seen.entry(node).or_default();
-            // A broken session says nothing: agents change managers, and daemons come back.
+            // A broken session means nothing: agents change managers, and daemons restart.
             if !heard.gone && at >= known.heard {
                 known.key_epoch = heard.key_epoch;
                 known.applied = heard.applied_revision;
                 known.heard = at;
             } else if !heard.gone {
-                // Its last report was longer on the way, and seems newer than it is. Commands and
-                // draining tasks would wait for the next heartbeat.
+                // The previous report was delayed longer in transit, and seems newer than it is.
+                // Ignoring this one would make commands and draining tasks wait for the next
+                // heartbeat.
                 known.applied = known.applied.max(heard.applied_revision);
             }
         }
     }
 
-    /// Records that the machine of a silent node answers.
+    /// Records that the machine of an unresponsive agent responded to a probe.
     pub(super) fn answered(&self, node: NodeId, now: Instant) {
         self.seen.lock().entry(node).or_default().answered = Some(now);
     }
 
-    /// Returns the ready nodes whose machines are to be asked, since their agents are silent.
+    /// Returns the ready nodes whose machines must be probed because their agents are unresponsive.
     pub(super) fn unheard(
         &self,
         state: &State,
@@ -146,14 +148,13 @@ impl Liveness {
         *self.told.lock() = Some(progress);
     }
 
-    /// Returns when somebody has asked for the leader's progress, also if that was before the call.
-    /// For one caller.
+    /// Resolves when the leader's progress has been requested, even before this call. Supports one
+    /// waiter.
     pub async fn progress_wanted(&self) {
         self.wanted.notified().await;
     }
 
-    /// Returns the progress that the leader reported last, if any, and lets this manager ask for
-    /// more.
+    /// Returns the progress that the leader last reported, if any, and triggers a refresh.
     pub fn told_progress(&self) -> Option<Progress> {
         self.wanted.notify_one();
         self.told.lock().clone()
@@ -175,14 +176,14 @@ impl Liveness {
         self.keys_awaited.lock().clone()
     }
 
-    /// Forgets everything: heartbeats of an earlier term say nothing about now.
+    /// Clears all records: heartbeats of an earlier term are stale.
     pub fn reset(&self) {
         self.seen.lock().clear();
         *self.told.lock() = None;
         self.duplicates.lock().clear();
     }
 
-    /// Returns the agents that every manager must refuse because their identity is in use
+    /// Returns the agents that every manager must reject because their identity is in use
     /// elsewhere.
     pub fn refused(&self, now: Instant) -> Vec<wire::RefusedAgent> {
         let refused = self.duplicates.lock().refused(now);
@@ -208,7 +209,7 @@ impl Liveness {
             let seen = seen.get(&node.id).copied().unwrap_or_default();
             let presence = seen.presence(since, now);
             let message = match presence {
-                AgentPresence::Silent => "its agent is silent",
+                AgentPresence::Silent => "its agent is not responding",
                 AgentPresence::Away => AGENT_AWAY,
                 AgentPresence::Heard if marked => DUPLICATE_IDENTITY,
                 AgentPresence::Heard => "",
@@ -220,7 +221,7 @@ impl Liveness {
                     NodeState::Ready
                 }
                 (NodeState::Ready, AgentPresence::Silent) => NodeState::Down,
-                // A new leader's grace is no sign that the daemon is back.
+                // A new leader's grace period does not mean that the daemon is back.
                 (NodeState::Ready, AgentPresence::Heard)
                     if node.is_away() && !seen.is_fresh(now) =>
                 {
@@ -269,7 +270,7 @@ impl Seen {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum AgentPresence {
     Heard,
-    /// Silent on a machine that answers: its daemon may come back.
+    /// Unresponsive on a reachable machine: its daemon may come back.
     Away,
     Silent,
 }
@@ -304,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn a_silent_node_is_down_only_after_the_new_leaders_grace() {
+    fn unresponsive_node_is_down_only_after_the_new_leaders_grace_period() {
         let state = state(vec![node(1).into()]);
         let liveness = Liveness::default();
         let start = Instant::now();
@@ -320,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_whose_machine_answers_stays_ready_until_its_daemon_had_time_to_come_back() {
+    fn node_with_a_reachable_machine_stays_ready_while_its_daemon_restarts() {
         let mut now = state(vec![node(1).into()]);
         let liveness = Liveness::default();
         let start = Instant::now();
@@ -358,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_leader_takes_nobody_for_back_whom_it_has_not_heard() {
+    fn new_leader_does_not_mark_a_daemon_as_back_without_a_heartbeat() {
         let mut away = node(1);
         away.status.message = AGENT_AWAY.to_owned();
         let state = state(vec![away.into()]);
@@ -401,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn progress_counts_although_the_report_before_it_was_longer_on_the_way() {
+    fn progress_counts_even_if_the_previous_report_was_delayed() {
         let (liveness, start) = (Liveness::default(), Instant::now());
         let mut heard = heard(1);
         liveness.heard(&heard, start + Duration::from_millis(80));
@@ -411,7 +412,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_answers_again_is_ready_again() {
+    fn node_that_responds_again_is_ready_again() {
         let mut down = node(1);
         down.status.state = NodeState::Down;
         let state = state(vec![down.into()]);

@@ -4,8 +4,8 @@ use crate::leader::leadership::Outcome;
 use std::time::Duration;
 use weft_proto::metrics::{Counts, Histogram};
 
-/// Bounds for counting planning rounds: from one change in a small cluster to all objects of a large
-/// one.
+/// Histogram buckets for planning rounds: from one change in a small cluster to all objects of a
+/// large one.
 const ROUND_TIMES: &[Duration] = &[
     Duration::from_micros(100),
     Duration::from_millis(1),

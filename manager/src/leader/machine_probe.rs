@@ -1,5 +1,5 @@
-//! Asks machines whether they live although their agents are silent: a daemon that crashed is soon
-//! back, and its tasks run meanwhile.
+//! Probes whether a machine is alive although its agent is unresponsive: a crashed daemon restarts
+//! soon, and its tasks keep running.
 
 use crate::leader::liveness::Liveness;
 use futures::future::BoxFuture;
@@ -14,19 +14,20 @@ use tokio::task::{Id, JoinSet};
 use tokio::time::{Instant, timeout};
 use weft_proto::NodeId;
 
-/// How long a machine may take to answer. Its kernel does, so a busy one is as fast as any.
+/// Timeout of a probe. The kernel responds, so load on the machine does not matter.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// Finds out whether machines live.
+/// Checks whether machines are alive.
 pub trait MachineProbe: fmt::Debug + Send + Sync {
-    /// Returns true if the machine with this address answers, whether or not its daemon runs.
+    /// Returns true if the machine with this address responds, whether or not its daemon is
+    /// running.
     fn answers(&self, addr: IpAddr) -> BoxFuture<'static, bool>;
 }
 
-/// Asks for a TCP connection. A kernel whose daemon is gone refuses it, which is an answer too.
+/// Probes with a TCP connection. A refused connection also proves that the machine is alive.
 #[derive(Clone, Copy, Debug)]
 pub struct TcpProbe {
-    /// The port to ask for; nobody needs to listen there.
+    /// The port to connect to; nothing needs to listen there.
     pub port: u16,
 }
 
@@ -44,7 +45,7 @@ impl MachineProbe for TcpProbe {
     }
 }
 
-/// For clusters without real machines: nobody answers.
+/// For clusters without real machines: every probe fails.
 #[derive(Clone, Copy, Debug)]
 pub struct NoMachines;
 
@@ -54,7 +55,7 @@ impl MachineProbe for NoMachines {
     }
 }
 
-/// Questions that are under way, one for each machine.
+/// Probes in flight, one per machine.
 #[derive(Debug)]
 pub(super) struct MachineProbes {
     probe: Arc<dyn MachineProbe>,
@@ -67,7 +68,7 @@ impl MachineProbes {
         MachineProbes { probe, asking: JoinSet::new(), asked: BTreeMap::new() }
     }
 
-    /// Asks the machines of these nodes.
+    /// Probes the machines of these nodes.
     pub(super) fn ask(&mut self, nodes: Vec<(NodeId, IpAddr)>) {
         for (node, addr) in nodes {
             if !self.asked.values().any(|asked| *asked == node) {
@@ -77,7 +78,7 @@ impl MachineProbes {
         }
     }
 
-    /// Passes on the answers that have come.
+    /// Passes the results of finished probes to the failure detector.
     pub(super) fn collect(&mut self, liveness: &Liveness, now: Instant) {
         while let Some(ended) = self.asking.try_join_next_with_id() {
             let (id, answers) = match ended {
@@ -100,7 +101,7 @@ mod tests {
     use weft_proto::object::Object;
 
     #[tokio::test]
-    async fn a_kernel_answers_with_and_without_a_daemon() {
+    async fn kernel_responds_with_and_without_a_daemon() {
         let here = IpAddr::V4(Ipv4Addr::LOCALHOST);
         let daemon = TcpListener::bind((here, 0)).await.unwrap();
         let port = daemon.local_addr().unwrap().port();
@@ -111,7 +112,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn each_machine_is_asked_once_at_a_time_and_its_answer_counts() {
+    async fn each_machine_has_one_probe_at_a_time_and_its_result_is_recorded() {
         let here = IpAddr::V4(Ipv4Addr::LOCALHOST);
         let daemon = TcpListener::bind((here, 0)).await.unwrap();
         let port = daemon.local_addr().unwrap().port();

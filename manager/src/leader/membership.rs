@@ -9,8 +9,8 @@ use weft_proto::Role;
 use weft_proto::object::{ManagerStatus, Node};
 use weft_raft::{Member, RaftId, RaftStatus};
 
-/// A member that answered the leader within this time counts as reachable. Longer than pauses of a
-/// busy machine.
+/// A member that responded to the leader within this time counts as reachable. Longer than the
+/// pauses of a busy machine.
 pub const ANSWERS_WITHIN: Duration = Duration::from_secs(3);
 
 /// One membership change.
@@ -26,7 +26,7 @@ pub enum MembershipStep {
     HandOver(RaftId),
     /// Remove it.
     Remove(RaftId),
-    /// Record that a demoted manager is no voter any more, so that it may stop.
+    /// Record that a demoted manager is no longer a voter, so that it may stop.
     Retire(Box<Node>),
 }
 
@@ -40,7 +40,7 @@ pub fn plan(state: &State, raft: &RaftStatus, now: Instant) -> Option<Membership
         .map(|(node, manager)| member(node, *manager))
         .map(|member| (member.raft_id, member))
         .collect();
-    // Before the state has the founder, every member would look superfluous.
+    // Until the state has the first manager, every member would look superfluous.
     if wanted.is_empty() {
         return None;
     }
@@ -53,7 +53,7 @@ fn member(node: &Node, manager: ManagerStatus) -> Member {
     Member { raft_id: RaftId(manager.raft_id), node_id: node.id, addr: manager.addr }
 }
 
-/// Finds a demoted node that is no member any more.
+/// Finds a demoted node that is no longer a member.
 fn retire(managers: &[(&Node, ManagerStatus)], raft: &RaftStatus) -> Option<MembershipStep> {
     if raft.joint {
         return None;
@@ -94,7 +94,7 @@ fn remove(
 }
 
 /// Returns true if a member may be removed. One that left always may. A demoted one stays until the
-/// others have a quorum without it: they had when it was demoted, and need not have now.
+/// others have a quorum without it: they had one when it was demoted, but may have lost it since.
 fn may_go(state: &State, raft: &RaftStatus, id: RaftId, now: Instant) -> bool {
     let member = raft.members.get(&id);
     if member.is_none_or(|member| state.node(member.node_id).is_none())
@@ -111,7 +111,7 @@ fn answers(raft: &RaftStatus, id: RaftId, now: Instant) -> bool {
     answering(raft, now).contains(&id.0)
 }
 
-/// Returns the members that answered this leader lately, itself included.
+/// Returns the members that recently responded to this leader, including itself.
 pub fn answering(raft: &RaftStatus, now: Instant) -> BTreeSet<u64> {
     let lately = |at| now.saturating_duration_since(at) < ANSWERS_WITHIN;
     raft.followers
@@ -122,8 +122,9 @@ pub fn answering(raft: &RaftStatus, now: Instant) -> BTreeSet<u64> {
         .collect()
 }
 
-/// Returns the leader, unless it is gone or has lost its majority: it goes on to call itself the leader then,
-/// and its followers do so too, until another one is elected. `heard` has the members that answer, if known.
+/// Returns the leader, unless it is gone or has lost its majority. Raft keeps reporting such a
+/// leader, on its followers too, until another one is elected. `heard` has the reachable members,
+/// if known.
 pub fn current_leader(raft: &RaftStatus, heard: Option<&BTreeSet<u64>>) -> Option<Member> {
     let Some(heard) = heard else {
         return raft.leader;
@@ -133,7 +134,7 @@ pub fn current_leader(raft: &RaftStatus, heard: Option<&BTreeSet<u64>>) -> Optio
     raft.leader.filter(|leader| leads(leader) && up > raft.voters.len() / 2)
 }
 
-/// Finds a manager that is not a member yet, or no voter, or has another address.
+/// Finds a manager that is not yet a member or a voter, or whose address changed.
 fn add(raft: &RaftStatus, wanted: &BTreeMap<RaftId, Member>) -> Option<MembershipStep> {
     for member in wanted.values() {
         match raft.members.get(&member.raft_id) {
@@ -144,7 +145,7 @@ fn add(raft: &RaftStatus, wanted: &BTreeMap<RaftId, Member>) -> Option<Membershi
             Some(_) => {}
         }
     }
-    // A learner that never started would be waited for in vain, and the others behind it.
+    // A learner that never started would block the promotion of the others forever.
     raft.learners
         .iter()
         .find(|id| raft.followers.get(id).is_some_and(|follower| follower.matched.is_some()))

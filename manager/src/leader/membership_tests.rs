@@ -13,7 +13,7 @@ fn manager(n: u16, role: Role) -> Node {
     node
 }
 
-/// Seen by manager 1, which leads; those of `answering` were heard just now.
+/// The status on manager 1, the leader; the members in `answering` have just responded.
 fn raft(voters: &[u16], answering: &[u16], now: Instant) -> RaftStatus {
     let of = |n: &u16| {
         let node = manager(*n, Role::Manager);
@@ -53,7 +53,7 @@ fn next(nodes: Vec<Node>, raft: &RaftStatus, now: Instant) -> Option<MembershipS
 }
 
 #[test]
-fn a_leader_that_is_gone_or_alone_leads_no_longer() {
+fn leader_that_is_gone_or_isolated_is_not_reported() {
     let raft = raft(&[1, 2, 3], &[], Instant::now());
     let leads = |heard: &[u64]| {
         let heard = heard.iter().copied().collect();
@@ -83,7 +83,7 @@ fn a_manager_that_joined_becomes_a_learner_and_a_learner_that_follows_a_voter() 
 }
 
 #[test]
-fn a_demoted_manager_goes_and_is_told_once_its_voice_counts_no_longer() {
+fn demoted_manager_is_removed_and_retired_once_it_no_longer_votes() {
     let now = Instant::now();
     let nodes =
         || vec![manager(1, Role::Manager), manager(2, Role::Worker), manager(3, Role::Manager)];
@@ -99,7 +99,7 @@ fn a_demoted_manager_goes_and_is_told_once_its_voice_counts_no_longer() {
 }
 
 #[test]
-fn a_demoted_manager_stays_as_long_as_the_rest_could_not_decide() {
+fn demoted_manager_stays_while_the_rest_has_no_quorum() {
     let now = Instant::now();
     let nodes =
         vec![manager(1, Role::Manager), manager(2, Role::Worker), manager(3, Role::Manager)];
@@ -108,7 +108,7 @@ fn a_demoted_manager_stays_as_long_as_the_rest_could_not_decide() {
 }
 
 #[test]
-fn one_that_was_removed_goes_even_so() {
+fn removed_manager_leaves_even_without_a_quorum_margin() {
     let now = Instant::now();
     let nodes = vec![manager(1, Role::Manager), manager(3, Role::Manager)];
     let three = raft(&[1, 2, 3], &[2], now);
@@ -116,7 +116,7 @@ fn one_that_was_removed_goes_even_so() {
 }
 
 #[test]
-fn a_demoted_leader_hands_over_to_the_best_that_stays_and_answers() {
+fn demoted_leader_hands_over_to_the_best_reachable_voter() {
     let now = Instant::now();
     let nodes =
         || vec![manager(1, Role::Worker), manager(2, Role::Manager), manager(3, Role::Manager)];
@@ -127,7 +127,7 @@ fn a_demoted_leader_hands_over_to_the_best_that_stays_and_answers() {
 }
 
 #[test]
-fn a_manager_that_moved_is_followed() {
+fn changed_address_of_a_manager_is_applied() {
     let now = Instant::now();
     let mut moved = manager(2, Role::Manager);
     let addr = "192.0.2.99:2377".parse().unwrap();

@@ -1,9 +1,9 @@
 //! Plans one round of scheduling: the orchestrator creates tasks, the allocator gives them
-//! addresses, the scheduler gives them nodes. Pure: the three rooms never see each other, and their
-//! changes become one transaction.
+//! addresses, the scheduler gives them nodes. Pure: the three modules never import each other, and
+//! their changes become one transaction.
 //!
 //! A task gets its addresses and node in the round that creates it. That costs the log one change
-//! instead of three, and nobody waits for two commits in between.
+//! instead of three, and saves the latency of two commits.
 
 use crate::allocator::{Allocator, forgotten_networks};
 use crate::orchestrator::Orchestrator;
@@ -37,7 +37,7 @@ pub struct Planner {
 
 impl Planner {
     /// Plans for a state. `changed`: changes since the state of the last round; `None` if unknown,
-    /// or in the first round. `new_id` hands in the identifiers of new tasks.
+    /// or in the first round. `new_id` generates the IDs of new tasks.
     pub fn round(
         &mut self,
         state: &State,
@@ -77,7 +77,7 @@ impl Planner {
         let to_place = known.into_iter().chain(with_address).collect();
         others.extend(addressed.iter().map(|task| task.id));
         let placed = self.scheduler.plan(to_place, &others, now);
-        // The later stage of a task's life has the last word.
+        // The result of the later stage takes precedence.
         for task in addressed.into_iter().chain(placed.tasks) {
             decided.insert(task.id, task);
         }

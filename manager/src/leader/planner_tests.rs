@@ -46,7 +46,7 @@ impl Rig {
         round.changes
     }
 
-    /// Reads everything anew in the next round.
+    /// Forces a full resync in the next round.
     pub(super) fn forget_progress(&mut self) {
         self.seen = None;
     }
@@ -60,7 +60,7 @@ fn attached(replicas: u32) -> Service {
     let mut service = service(1, replicas);
     service.spec.task.networks =
         vec![NetworkRef { id: network_id(1), aliases: vec![], address: None }];
-    // No virtual address: it would be given in the same round.
+    // No virtual IP: it would be allocated in the same round.
     service.spec.endpoint_mode = EndpointMode::Dnsrr;
     service
 }
@@ -86,7 +86,7 @@ fn a_new_task_has_its_addresses_and_its_node_in_one_change() {
 }
 
 #[test]
-fn a_round_that_was_lost_is_decided_again_with_the_same_room() {
+fn lost_round_is_planned_again_with_the_same_capacity() {
     let mut web = attached(2);
     web.spec.task.reservations.nano_cpus = 2_000_000_000;
     let mut rig = Rig::new(vec![cluster().into(), network(1).into(), node(1).into(), web.into()]);
@@ -107,7 +107,7 @@ fn a_pending_task_that_is_ended_in_the_same_round_is_not_placed() {
     let changes = rig.round();
     rig.write(changes);
     assert_eq!(rig.tasks()[0].status.state, TaskState::Pending);
-    // A node appears and the service is scaled down at once.
+    // A node appears and the service is scaled down immediately.
     web = Service::clone(rig.store.view().service(web.id).unwrap());
     web.spec.mode = Mode::Replicated { replicas: 1 };
     rig.write(vec![Change::create(node(1)), Change::update(web)]);
@@ -122,7 +122,7 @@ fn a_pending_task_that_is_ended_in_the_same_round_is_not_placed() {
 }
 
 #[test]
-fn without_addresses_a_task_stays_new_and_says_why_until_there_are_some() {
+fn task_stays_new_with_a_reason_until_addresses_are_available() {
     let mut small = network(1);
     small.subnet = "10.0.1.0/29".parse().unwrap();
     let mut rig =

@@ -1,4 +1,4 @@
-//! Data stays with its service: orchestrator, scheduler and volumes together.
+//! Tests that tasks stay with their data, across orchestrator, scheduler and volumes.
 
 use crate::fixture::*;
 use crate::leader::planner::tests::Rig;
@@ -33,7 +33,7 @@ fn cluster_of(nodes: u16, services: &[Service]) -> Rig {
 }
 
 impl Rig {
-    /// Plans, and lets the agents of nodes that are up do what they are told, until nothing changes.
+    /// Plans, and applies the assignments on nodes that are up, until nothing changes.
     fn settle(&mut self) {
         for _ in 0..30 {
             let planned = self.round();
@@ -125,7 +125,7 @@ fn a_drained_node_keeps_the_task_waiting_and_gets_it_back() {
 }
 
 #[test]
-fn a_silent_node_is_waited_for_because_its_task_may_still_write() {
+fn unresponsive_node_is_waited_for_because_its_task_may_still_write() {
     let mut rig = cluster_of(3, &[with_volume(1, 1, None)]);
     let home = rig.wanted(1).node.unwrap();
     rig.change_node(home, |node| node.status.state = NodeState::Down);
@@ -222,7 +222,7 @@ fn data_from_before_the_cluster_knew_volumes_is_found() {
 }
 
 #[test]
-fn what_an_image_declared_draws_the_next_task_but_never_keeps_it_from_running() {
+fn image_declared_volume_attracts_the_next_task_but_never_blocks_it() {
     let mut db = service(1, 1);
     db.spec.task = TaskSpec::of_image(Image::of("db".parse().unwrap())).into();
     let mut nodes = [1, 2, 3].map(node);
@@ -257,7 +257,7 @@ fn a_node_that_still_deletes_a_volume_gets_no_new_one_of_this_name() {
 }
 
 #[test]
-fn what_a_node_still_deletes_is_told_by_its_name_there() {
+fn pending_removal_is_reported_by_its_name_on_the_node() {
     let named = with_volume(1, 1, Some("on-{{.Node.Hostname}}"));
     let mut declared = service(1, 1);
     declared.spec.task = TaskSpec::of_image(Image::of("db".parse().unwrap())).into();
@@ -286,7 +286,7 @@ fn while_an_older_manager_is_there_nothing_is_recorded() {
     rig.settle();
     assert_eq!(rig.wanted(1).status.state, TaskState::Running);
     assert_eq!(rig.store.view().volumes().count(), 0);
-    // Upgraded: what runs is taken over.
+    // After the upgrade, the volumes of running tasks are adopted.
     rig.change_node(node_id(1), |node| {
         node.description.features.insert(Feature::Volumes);
     });

@@ -1,4 +1,4 @@
-//! Suppresses changes that the store rejects again and again, so that they do not hold up others.
+//! Suppresses changes that the store rejects repeatedly, so that they do not block others.
 
 use crate::leader::batch::AtomicUnit;
 use crate::store::State;
@@ -10,8 +10,8 @@ use weft_proto::object::ObjectKey;
 /// How long a rejected change is suppressed. With the planner's full resync once a minute, that
 /// makes about one retry a minute.
 const SUPPRESSED_FOR: Duration = Duration::from_secs(30);
-/// Most retries when each fails for another reason: under contention, a change that chooses a
-/// number or address may lose to one competitor after the other.
+/// Maximum number of retries when each fails for another reason: under contention, a change that
+/// chooses a number or address may lose to one competitor after the other.
 const MAX_CONFLICTS: u32 = 64;
 /// Repeats a log line for the same object and reason at most this often.
 const LOG_AGAIN_AFTER: Duration = Duration::from_secs(3600);
@@ -56,7 +56,7 @@ impl RejectedChanges {
     }
 
     /// Records the units that were rejected alone in a plan for `state`. Returns whether some are
-    /// to be planned again at once, and the rejections to log.
+    /// to be planned again immediately, and the rejections to log.
     pub(super) fn record(
         &mut self,
         state: &State,
@@ -101,7 +101,7 @@ mod tests {
     use crate::fixture::*;
 
     #[test]
-    fn what_is_refused_twice_in_a_row_is_left_out_for_a_while_and_told_once() {
+    fn change_rejected_twice_is_suppressed_for_a_while_and_logged_once() {
         let (web, now) = (service(1, 2), Instant::now());
         let state = state(vec![web.clone().into()]);
         let mut rejected = RejectedChanges::default();
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn who_loses_to_another_one_each_time_goes_on_but_not_for_ever() {
+    fn change_that_keeps_losing_races_is_retried_a_limited_number_of_times() {
         let (web, now) = (service(1, 2), Instant::now());
         let state = state(vec![web.clone().into()]);
         let mut rejected = RejectedChanges::default();
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn who_changes_the_service_sees_it_tried_at_once() {
+    fn service_update_lifts_the_suppression() {
         let (web, now) = (service(1, 2), Instant::now());
         let before = state(vec![web.clone().into()]);
         let mut rejected = RejectedChanges::default();

@@ -7,9 +7,9 @@ use tokio::time::{sleep, timeout};
 use weft_pki::rotation;
 use weft_proto::command::Change;
 
-/// Resync period: the loop looks again even without an event.
+/// Resync period: the loop runs again even without an event.
 const RESYNC: Duration = Duration::from_secs(10);
-/// Shortest pause between two rounds: the reports of a thousand nodes cost a few rounds, not a
+/// Minimum pause between two rounds: the reports of a thousand nodes cost a few rounds, not a
 /// thousand.
 const MIN_PAUSE: Duration = Duration::from_millis(100);
 
@@ -35,7 +35,7 @@ impl LeaderTerm {
                 });
                 tracing::info!(
                     stage = stage.as_deref().unwrap_or("done"),
-                    "the change of the root goes on"
+                    "root CA rotation advanced"
                 );
             }
             sleep(MIN_PAUSE).await;

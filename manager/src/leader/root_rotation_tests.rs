@@ -34,12 +34,12 @@ fn issued(cluster: &Cluster, node: &Node) -> Credentials {
     Credentials::new(key, chain, authority.trust().clone()).unwrap()
 }
 
-/// What the next manager has when the one before died: the state, out of its log.
+/// Returns what the next leader has after its predecessor crashed: the state from its log.
 fn successor(fake: &FakeProposer) -> State {
     State::from_snapshot(fake.view().to_snapshot())
 }
 
-/// One node gets what the cluster wants it to have, and says so.
+/// Gives one node the certificate that the cluster requires, and reports it.
 fn comply(fake: &FakeProposer, n: u16) {
     let view = fake.view();
     let mut node = Node::clone(view.node(node(n).id).unwrap());
@@ -57,7 +57,7 @@ fn stage(state: &State) -> Option<String> {
 }
 
 #[test]
-fn whoever_leads_goes_on_where_the_one_before_died_at_every_step() {
+fn new_leader_resumes_the_rotation_at_every_step() {
     let (cluster, nodes) = founded();
     let new = Root::create(cluster.id, now()).unwrap();
     let objects = nodes.into_iter().map(Into::into);
@@ -71,7 +71,7 @@ fn whoever_leads_goes_on_where_the_one_before_died_at_every_step() {
             assert_eq!(plan(&successor(&fake)), None, "not before node {n}");
             comply(&fake, n);
         }
-        // The one that died had proposed the step already, or had not.
+        // The crashed leader may or may not have proposed the step.
         let (dying, next) = (plan(&fake.view()), plan(&successor(&fake)));
         assert!(dying.is_some() && dying == next);
         if stages.len().is_multiple_of(2) {
@@ -87,7 +87,7 @@ fn whoever_leads_goes_on_where_the_one_before_died_at_every_step() {
     assert_eq!(plan(&successor(&fake)), None);
 }
 
-/// How a change that was decided before is refused; none if it is not.
+/// Returns the conflict with which an earlier decision is rejected, if any.
 fn fake_refuses(fake: &FakeProposer, change: Option<Change>) -> Option<&'static str> {
     use weft_proto::command::{Command, ConflictKind};
     let view = fake.view();

@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_task_that_never_fits_holds_up_no_other() {
+    async fn oversized_task_blocks_no_other() {
         let (web, mut huge) = (service(1, 1), service(2, 1));
         huge.spec.task.env = vec!["x".repeat(1 << 20)];
         let memory = memory(&[&web]);
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_service_that_is_refused_holds_up_only_its_own_tasks() {
+    async fn rejected_service_blocks_only_its_own_tasks() {
         let [mut web, mut db, mail] = [1, 2, 3].map(|n| service(n, 1));
         let port = |target| Port {
             protocol: Protocol::Tcp,
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn after_a_race_nothing_more_begins() {
+    async fn no_batch_starts_after_a_conflict() {
         struct Raced(Mutex<usize>);
         impl Log for Raced {
             async fn write(&self, _: &Batch) -> BatchResult {

@@ -58,7 +58,7 @@ impl LogBroker {
     ) -> Option<LogLines> {
         let names = tasks.iter().map(|task| (task.id.to_string(), task.name()));
         let (source, lines) = Source::new(node, names.collect());
-        // Locked until the query is there: the agent may answer at once.
+        // Hold the lock until the query is registered: the agent may respond immediately.
         let mut open = self.queries.open.lock();
         open.last += 1;
         let id = open.last;
@@ -117,8 +117,8 @@ impl LogBroker {
 }
 
 impl LogBroker {
-    /// Lines of those of the tasks whose agents hold a session with this manager. Tells first, by one
-    /// line each with nothing but the task's id, which tasks those are. Empty when there are none.
+    /// Streams the lines of those tasks whose agents hold a session with this manager. It first
+    /// claims these tasks, with one line each that has only the task ID. Empty if there are none.
     pub fn relay(&self, request: wire::RelayLogsRequest) -> LogLines {
         let query = LogQuery {
             tasks: parse(&request.task_ids),
@@ -142,7 +142,7 @@ impl LogBroker {
 }
 
 impl Queries {
-    /// Cancels a query that nobody reads any more.
+    /// Cancels a query whose reader is gone.
     pub(super) fn cancel(&self, id: u64) {
         let cancelled = self.open.lock().queries.remove(&id);
         if let Some((_, node, _)) = cancelled {

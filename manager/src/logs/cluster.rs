@@ -48,7 +48,7 @@ type Unclaimed = BTreeMap<NodeId, Vec<Arc<Task>>>;
 struct Search {
     view: View,
     unclaimed: Mutex<Unclaimed>,
-    /// Other managers that have not answered completely.
+    /// Other managers that have not responded completely.
     asked: AtomicUsize,
     /// Cancelled when there is nothing left to wait for.
     over: CancellationToken,
@@ -121,7 +121,7 @@ fn relayed(
         let answer = tokio::time::timeout(ANSWERED_WITHIN, client.relay_logs(request)).await;
         match answer {
             Ok(Ok(lines)) => lines.into_inner().boxed(),
-            // Tasks that nobody claims are reported by `unreadable`.
+            // Unclaimed tasks are reported by `unreadable`.
             Ok(Err(_)) | Err(_) => stream::empty().boxed(),
         }
     };

@@ -57,7 +57,7 @@ pub fn follow(
 /// Read position in a task's log.
 #[derive(Clone, Copy, Debug, Default)]
 struct Read {
-    /// Time of the last line, and how many lines have it.
+    /// Timestamp of the last line, and the number of lines with that timestamp.
     last: (i64, usize),
     /// Lines with that time to skip after a resume, since they were read already.
     skip: usize,
@@ -202,7 +202,7 @@ impl Following {
     }
 }
 
-/// Returns true if its node has created it, so that there is something to read.
+/// Returns true if its node has created the task, so that there are logs to read.
 fn has_begun(task: &Task) -> bool {
     task.node.is_some() && task.status.state >= TaskState::Starting
 }
@@ -221,7 +221,7 @@ mod tests {
     use tokio_stream::wrappers::UnboundedReceiverStream;
     use weft_proto::command::Change;
 
-    /// Every query and the end its lines come from.
+    /// Every query, with the sender of its lines.
     #[derive(Default)]
     struct Agents(Mutex<Vec<(LogQuery, mpsc::UnboundedSender<wire::LogLine>)>>);
 
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_task_whose_agent_moved_is_read_on_without_a_line_lost_or_told_twice() {
+    async fn task_whose_agent_moved_is_resumed_without_lost_or_repeated_lines() {
         let web = service(1, 1);
         let first = task(1, &web).on(&node(1)).state(TaskState::Running);
         let fake = FakeProposer::new(vec![node(1).into(), web.into(), first.into()]);
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn it_ends_with_the_service_and_its_tasks() {
+    async fn stream_ends_with_the_service_and_its_tasks() {
         let web = service(1, 1);
         let mut ended = task(1, &web).on(&node(1)).state(TaskState::Complete);
         ended.status.exit_code = Some(0);

@@ -16,14 +16,15 @@ use weft_proto::{NodeId, wire};
 
 use crate::logs::broker::Queries;
 
-/// Number of chunks that an agent may send before the reader has taken the first: a merged log reads
-/// the one with the earliest lines, and the others must wait. Each has 100 lines, or 2 MiB at most.
+/// Flow-control window: chunks that an agent may send before the reader has consumed the first. A
+/// merged log reads the stream with the earliest lines, and the others must wait. A chunk has at
+/// most 100 lines or 2 MiB.
 pub(super) const WINDOW: u32 = 16;
-/// Most chunks queued for a reader, and most bytes. Only agents of the first release, which know no
-/// window, get there.
+/// Maximum chunks and bytes queued for a reader. Only agents of the first release, which have no
+/// flow control, reach this limit.
 pub(super) const WAITING: usize = 256;
 pub(super) const WAITING_BYTES: usize = 32 << 20;
-/// Delay before an agent whose queue was full is told again that it may go on.
+/// Delay before a grant is retried when the agent's queue was full.
 const AGAIN: Duration = Duration::from_millis(100);
 
 /// Note for a query whose session ended.
@@ -61,7 +62,7 @@ impl Source {
         let bytes: usize = lines.iter().map(|line| line.line.len() + line.note.len()).sum();
         let mut lines: Lines = lines.into_iter().filter_map(|line| self.checked(line)).collect();
         if self.dropped > 0 {
-            let lost = format!("{} lines were left out: they came too fast", self.dropped);
+            let lost = format!("{} lines were dropped: they came too fast", self.dropped);
             lines.insert(0, note(self.node, lost));
         }
         let waiting = self.waiting_bytes.fetch_add(bytes, Ordering::Relaxed);
@@ -108,17 +109,17 @@ pub(super) struct Reader {
     pub(super) node: NodeId,
     pub(super) queries: Weak<Queries>,
     pub(super) lines: Queue,
-    /// `None` once it ended before the query did, and the reader was told.
+    /// `None` once the session has closed before the query finished, and the reader was notified.
     pub(super) session_ended: Option<Pin<Box<WaitForCancellationFutureOwned>>>,
     pub(super) at_hand: std::vec::IntoIter<wire::LogLine>,
-    /// Chunks taken that the agent was not told of.
+    /// Chunks consumed since the last grant to the agent.
     pub(super) taken: u32,
     /// Runs while the agent's queue is full.
     pub(super) retry: Option<Pin<Box<Sleep>>>,
 }
 
 impl Reader {
-    /// Tells the agent that it may go on, once half of its window was taken.
+    /// Grants the agent more chunks once half of its window was consumed.
     fn grant(&mut self, context: &mut Context<'_>) {
         while self.taken >= WINDOW / 2 {
             if let Some(retry) = &mut self.retry {

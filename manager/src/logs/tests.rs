@@ -135,13 +135,13 @@ async fn a_reader_that_goes_away_ends_the_query_at_the_agent() {
     assert_eq!(next(&mut lines).await.unwrap().line, b"one");
     drop(lines);
     assert_eq!(cancelled(&mut agent).await, id);
-    // An agent that did not hear it is told again.
+    // The cancellation is repeated for an agent that missed it.
     agent.say(chunk(id, vec![line(1, "two")], false)).await;
     assert_eq!(cancelled(&mut agent).await, id);
 }
 
 #[tokio::test]
-async fn an_agent_speaks_for_its_own_tasks_and_queries_only() {
+async fn agent_sends_lines_only_for_its_own_tasks_and_queries() {
     let bed = Bed::new(world()).await;
     let (mut first, ..) = bed.session(&node(1)).await;
     let (mut second, ..) = bed.session(&node(2)).await;
@@ -159,14 +159,14 @@ async fn an_agent_speaks_for_its_own_tasks_and_queries_only() {
     assert_eq!(got.task_name, "svc1.1");
 }
 
-/// What a session hears next beside assignments, if anything within a moment.
+/// Returns the next message of a session other than assignments, if one arrives soon.
 async fn cancelled_or_silent(agent: &mut Agent) -> Option<u64> {
     let moment = Duration::from_millis(100);
     tokio::time::timeout(moment, cancelled(agent)).await.ok()
 }
 
 #[tokio::test]
-async fn a_reader_that_does_not_read_holds_up_no_session_and_is_told_what_it_missed() {
+async fn slow_reader_does_not_block_the_session_and_gets_a_note_about_dropped_lines() {
     let bed = Bed::new(world()).await;
     let mut session = bed.sessions.register(node_id(1), 0);
     let mut lines = alone(&bed).logs(query(&[1], true));
@@ -194,7 +194,7 @@ async fn a_reader_that_does_not_read_holds_up_no_session_and_is_told_what_it_mis
 }
 
 #[tokio::test]
-async fn an_agent_may_go_on_when_its_reader_has_taken_half_of_what_it_may_send() {
+async fn agent_gets_a_grant_when_half_of_its_window_is_consumed() {
     let bed = Bed::new(world()).await;
     let (mut agent, ..) = bed.session(&node(1)).await;
     let mut lines = alone(&bed).logs(query(&[1], true));
@@ -245,7 +245,7 @@ async fn a_session_that_ends_ends_its_queries_with_a_note() {
 }
 
 #[tokio::test]
-async fn what_no_manager_can_read_is_told_by_a_note() {
+async fn unreadable_logs_produce_a_note() {
     let bed = Bed::new(world()).await;
     let told = texts(alone(&bed).logs(query(&[2, 3], true))).await;
     let expected = [
@@ -255,7 +255,7 @@ async fn what_no_manager_can_read_is_told_by_a_note() {
     assert_eq!(told, expected);
 }
 
-/// Another manager's peer service, as far as logs go.
+/// The log relay of another manager's peer service.
 struct Relay(Arc<LogBroker>);
 
 #[tonic::async_trait]

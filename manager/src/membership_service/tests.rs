@@ -63,7 +63,7 @@ fn addr(text: &str) -> SocketAddr {
 
 /// The removal is delayed as an election would delay it: the response must wait for it.
 #[tokio::test]
-async fn a_leaving_manager_is_told_so_only_when_its_voice_counts_no_longer() {
+async fn leaving_manager_gets_its_response_only_when_it_no_longer_votes() {
     let world = world(vec![manager(1), manager(2)], vec![member(1, true), member(2, true)]);
     let service = world.service.clone();
     let leaving = tokio::spawn(async move { service.remove_node(node(2).id, false).await });
@@ -75,7 +75,7 @@ async fn a_leaving_manager_is_told_so_only_when_its_voice_counts_no_longer() {
 }
 
 #[tokio::test]
-async fn a_manager_whose_voice_is_needed_cannot_leave() {
+async fn manager_needed_for_quorum_cannot_leave() {
     let members = vec![member(1, true), member(2, true), member(3, false)];
     let world = world(vec![manager(1), manager(2), manager(3)], members);
     let refused = world.service.remove_node(node(2).id, false).await.unwrap_err();
@@ -92,7 +92,7 @@ async fn announced(world: &World, at: SocketAddr) -> wire::Standing {
 }
 
 #[tokio::test]
-async fn a_node_to_be_promoted_gets_a_raft_id_that_nobody_had_and_keeps_it() {
+async fn promoted_node_gets_an_unused_raft_id_and_keeps_it() {
     let mut chosen = node(2);
     chosen.spec.role = Role::Manager;
     let world = world(vec![manager(1), chosen], vec![member(1, true)]);
@@ -112,7 +112,7 @@ async fn a_node_to_be_promoted_gets_a_raft_id_that_nobody_had_and_keeps_it() {
 }
 
 #[tokio::test]
-async fn nobody_becomes_a_manager_by_saying_so_or_takes_anothers_address() {
+async fn node_cannot_promote_itself_or_take_the_address_of_another() {
     let world = world(vec![manager(1), node(2)], vec![member(1, true)]);
     let at = addr("192.0.2.2:2377");
     let refused = world.service.announce(node(2).id, at).await.unwrap_err();
@@ -127,7 +127,7 @@ async fn nobody_becomes_a_manager_by_saying_so_or_takes_anothers_address() {
 }
 
 #[tokio::test]
-async fn a_removed_node_is_told_so_beyond_doubt_and_a_stranger_is_not() {
+async fn removed_node_gets_a_definitive_error_and_an_unknown_one_does_not() {
     let world = world(vec![manager(1), node(2)], vec![member(1, true)]);
     let two = Node::clone(world.fake.view().node(node(2).id).unwrap());
     world.fake.write(vec![Change::remove(two)]);

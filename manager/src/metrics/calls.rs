@@ -14,7 +14,7 @@ use tonic::{Code, Status};
 use tower::{Layer, Service};
 use weft_proto::metrics::{Counter, Histogram, Kind, Page};
 
-/// Bounds for counting calls: from a read in memory to a wait for a lost majority.
+/// Histogram buckets for calls: from an in-memory read to the timeout after a lost quorum.
 const CALL_TIMES: &[Duration] = &[
     Duration::from_millis(1),
     Duration::from_millis(5),
@@ -40,7 +40,7 @@ struct Calls {
 }
 
 impl Default for CallCounts {
-    /// Counts the known RPCs only: callers may ask for any.
+    /// Counts known RPCs only: callers can send arbitrary paths.
     fn default() -> Self {
         let calls = || Calls {
             codes: (0..CODES).map(|_| Counter::default()).collect(),
@@ -86,7 +86,7 @@ impl CallCounts {
         }
         let mut family = page.histograms(
             "weft_api_request_duration_seconds",
-            "Duration of calls until the answer begins.",
+            "Duration of calls until the response starts.",
         );
         for (rpc, times) in called {
             family.histogram(&[("rpc", rpc)], times);
@@ -136,7 +136,7 @@ where
 }
 
 pin_project! {
-    /// A call that is counted when its answer begins.
+    /// A call that is counted when its response starts.
     pub struct CountedCall<F> {
         #[pin]
         call: F,

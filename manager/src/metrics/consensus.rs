@@ -1,4 +1,4 @@
-//! Writes what a manager knows of the Raft group. Pure, but for the count of leaders.
+//! Writes the Raft metrics of a manager. Pure, except for the leader change counter.
 
 use crate::store::State;
 use tokio::sync::watch;
@@ -39,12 +39,12 @@ pub(super) fn write(
     let gauges = [
         (
             "weft_raft_is_leader",
-            "Whether this manager leads, and a majority confirms it.",
+            "Whether this manager is the leader, confirmed by a majority.",
             u64::from(status.holds_lease(now)),
         ),
         (
             "weft_raft_has_leader",
-            "Whether this manager knows a leader that works.",
+            "Whether this manager knows a working leader.",
             u64::from(members.iter().any(|member| member.leader)),
         ),
         ("weft_raft_term", "Term, which each election increases.", status.term),
@@ -62,7 +62,7 @@ pub(super) fn write(
         ("weft_raft_voters", "Managers with a vote.", count(margin.voters)),
         (
             "weft_raft_voters_reachable",
-            "Managers with a vote that answer, as far as this one knows.",
+            "Voting managers that are reachable, as far as this one knows.",
             count(margin.answering),
         ),
     ];
@@ -76,7 +76,7 @@ pub(super) fn write(
     let mut reachable = page.family(
         Kind::Gauge,
         "weft_manager_up",
-        "Whether a manager answers, as far as this one knows.",
+        "Whether a manager is reachable, as far as this one knows.",
     );
     for member in members {
         let id = member.node_id.as_str();
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_tells_who_answers_and_who_lags_behind() {
+    fn leader_reports_reachability_and_lag() {
         let now = Instant::now();
         let answers = |n: u16| ManagerMember {
             node_id: fixture::node(n).id.to_string(),
@@ -176,7 +176,7 @@ mod tests {
         let counting = tokio::spawn(count_leaders(receiver, leaders.clone()));
         for (term, leader) in [(2, Some(1)), (2, None), (2, Some(1)), (3, Some(2))] {
             seen.send_replace(status(term, leader.map(member), now));
-            // The count is a task of the same thread.
+            // The counter runs as a task on the same thread.
             tokio::task::yield_now().await;
         }
         drop(seen);

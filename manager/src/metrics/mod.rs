@@ -24,7 +24,7 @@ pub struct ManagerMetrics {
     pub raft: RaftNode,
     /// The local replica of the state.
     pub store: Arc<Store>,
-    /// Knows which managers answer.
+    /// Reports which managers are reachable.
     pub members: Arc<dyn Members>,
     /// Agents with a session here.
     pub sessions: Arc<SessionRegistry>,

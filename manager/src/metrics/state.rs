@@ -63,7 +63,7 @@ fn write_objects(page: &mut Page, state: &State) {
             page.single(
                 Kind::Gauge,
                 "weft_root_certificate_expiry_timestamp_seconds",
-                "End of the validity of the cluster's root certificate.",
+                "Expiry time of the cluster's root certificate.",
                 root.validity().1,
             );
         }
@@ -117,7 +117,7 @@ fn write_services(page: &mut Page, state: &State) {
     };
     write(
         "weft_service_tasks_desired",
-        "Tasks that a service shall have; of a job, those that shall complete.",
+        "Desired tasks of a service; for a job, desired completions.",
         &|_, count| Some(count.wanted.into()),
     );
     write(
@@ -127,7 +127,7 @@ fn write_services(page: &mut Page, state: &State) {
     );
     write(
         "weft_service_tasks_completed",
-        "Tasks of a job's present run that have completed.",
+        "Completed tasks of a job's current run.",
         &|service, count| {
             let job = service.spec.mode.is_job();
             job.then(|| count.completed.into())
@@ -172,7 +172,7 @@ mod tests {
     use weft_proto::time::Timestamp;
 
     #[test]
-    fn a_service_is_told_with_the_tasks_it_has_and_shall_have() {
+    fn service_metrics_have_running_and_desired_tasks() {
         let (node, mut web) = (fixture::node(1), fixture::service(1, 3));
         web.spec.labels = [("weft.stack".to_owned(), "shop".to_owned())].into();
         web.update = Some(UpdateStatus {

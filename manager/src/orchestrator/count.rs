@@ -11,7 +11,7 @@ use weft_proto::task_state::TaskState;
 /// Task counts of a service.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Count {
-    /// Running, to stay running, and on a node that is up.
+    /// Tasks that are running, should keep running, and are on a node that is up.
     pub running: u32,
     /// Desired tasks; of a job, completions desired in the current run; of a stopped service, none.
     pub wanted: u32,

@@ -8,7 +8,7 @@ use weft_proto::spec::{Availability, TaskSpec};
 /// Reason to replace a task on its node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Eviction {
-    /// It does not run any more, or nobody knows: the replacement starts at once.
+    /// It is no longer running, or its state is unknown: the replacement starts immediately.
     Lost(&'static str),
     /// It still serves, but must move: the replacement may start first.
     MustMove(String),
@@ -20,7 +20,7 @@ pub(super) fn is_up(node: &Node) -> bool {
     node.status.state != NodeState::Down
 }
 
-/// Returns the node that does not answer for a task which has not ended, as far as anybody knows: it
+/// Returns the node of a task that is not known to have terminated, if that node is unreachable: it
 /// is down, or its daemon is away.
 pub fn lost_with<'a>(state: &'a State, task: &Task) -> Option<&'a Arc<Node>> {
     let node = state.node(task.node?)?;
@@ -47,7 +47,7 @@ pub(super) fn eviction(state: &State, task: &Task) -> Option<Eviction> {
 /// Returns what the node lacks for the spec, regardless of its load.
 pub(super) fn spec_mismatch(node: &Node, spec: &TaskSpec) -> Option<String> {
     if !node.description.runtimes.contains(&spec.runtime) {
-        return Some("its node has no longer its runtime".to_owned());
+        return Some("its node no longer has its runtime".to_owned());
     }
     if spec.needs_task_options() && !node.description.features.contains(&Feature::TaskOptions) {
         return Some("its node runs an older release".to_owned());
@@ -67,7 +67,8 @@ pub(super) fn spec_mismatch(node: &Node, spec: &TaskSpec) -> Option<String> {
 pub(super) enum NodeEligibility {
     /// Runs a task.
     Run,
-    /// Keeps an existing task but gets no new one: the node is paused, down or not heard yet.
+    /// Keeps an existing task but gets no new one: the node is paused, down or has not connected
+    /// yet.
     KeepRunning,
     /// Must not run a task, with the reason.
     Exclude(String),
@@ -79,7 +80,7 @@ pub(super) fn node_eligibility(node: &Node, spec: &TaskSpec) -> NodeEligibility 
         Availability::Active | Availability::Pause => {
             let mut image = spec.image.iter();
             let wrong = image.any(|image| !image.runs_on(&node.description.arch));
-            let why = || "its image is not made for its node's processor".to_owned();
+            let why = || "its image does not support its node's architecture".to_owned();
             spec_mismatch(node, spec).or_else(|| wrong.then(why))
         }
     };
@@ -97,7 +98,7 @@ mod tests {
     use weft_proto::spec::{Image, Runtime};
 
     #[test]
-    fn a_global_service_leaves_out_nodes_that_its_image_is_not_made_for() {
+    fn global_service_skips_nodes_of_an_unsupported_architecture() {
         let mut image = Image::of("a:1".parse().unwrap());
         image.processors = vec!["arm64".to_owned()];
         let spec = TaskSpec::of_image(image);

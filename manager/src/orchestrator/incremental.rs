@@ -8,17 +8,17 @@ use weft_proto::object::ObjectKey;
 use weft_proto::time::Timestamp;
 use weft_proto::{ServiceId, TaskId};
 
-/// Approximate limit of changes per plan. The store remembers as many of the last changes; after
-/// more, everybody who follows the state needs a full resync, the leader's own loops too.
+/// Approximate limit of changes per plan. The store retains about this many recent changes; with
+/// more, every follower of the state needs a full resync, including the leader's own loops.
 const MOST: usize = 8_192;
 
-/// Combines [`affected`], [`plan_dirty`](super::plan_dirty) and [`RequeueTimers`]. Its memory is
-/// only a cache: a new one starts with all services, and decides alike.
+/// Combines [`affected`], [`plan_dirty`](super::plan_dirty) and [`RequeueTimers`]. Its state is
+/// only a cache: a new instance starts with all services, and makes the same decisions.
 #[derive(Clone, Debug)]
 pub struct Orchestrator {
     seen: State,
     dirty: Dirty,
-    /// Services that the last plan had no room for; first in the next, so that none starves.
+    /// Services that did not fit into the last plan; first in the next, so that none starves.
     left: Vec<ServiceId>,
     timers: RequeueTimers,
 }
@@ -35,7 +35,7 @@ impl Default for Orchestrator {
 }
 
 impl Orchestrator {
-    /// Moves on to a newer state. `changed`: all objects changed since the last one; `None` if
+    /// Advances to a newer state. `changed`: all objects changed since the last one; `None` if
     /// unknown.
     pub fn sync(&mut self, state: &State, changed: Option<&[ObjectKey]>) {
         self.dirty.merge(match changed {
@@ -45,8 +45,8 @@ impl Orchestrator {
         self.seen = state.clone();
     }
 
-    /// Plans for the last synced state. [`Plan::wake_at`] is that of all services. What one plan
-    /// has no room for is in the next.
+    /// Plans for the last synced state. [`Plan::wake_at`] covers all services. What does not fit
+    /// into one plan goes into the next.
     pub fn plan(&mut self, now: Timestamp, new_id: &mut dyn FnMut() -> TaskId) -> Plan {
         let mut dirty = std::mem::take(&mut self.dirty);
         dirty.merge(self.timers.due(now));
@@ -74,7 +74,7 @@ mod tests {
     use crate::fixture::{service, state};
 
     #[test]
-    fn what_a_plan_has_no_room_for_is_in_the_next() {
+    fn services_that_do_not_fit_into_a_plan_are_in_the_next() {
         let half = 5_000;
         let services = (1..=3).map(|n| service(n, half).into()).collect();
         let mut orchestrator = Orchestrator::default();

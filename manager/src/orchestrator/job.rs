@@ -66,8 +66,8 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service) {
     taken_over.into_iter().for_each(|task| builder.take_over(task));
 }
 
-/// Returns true if nothing more happens in this run: each slot completed, failed for good, or is on
-/// a node that is away.
+/// Returns true if nothing more happens in this run: each slot completed, failed permanently, or is
+/// on a node that is away.
 fn all_ended(state: &State, slots: &[Slot], run: JobRun, now: Timestamp) -> bool {
     slots.iter().all(|slot| has_ended(&slot.history, run, now) || is_away(state, slot))
 }
@@ -95,7 +95,7 @@ pub(super) fn is_over(state: &State, service: &Service) -> bool {
         }
         Mode::Replicated { .. } | Mode::Global => return false,
     };
-    // Whether a slot has failed for good does not depend on the time.
+    // Whether a slot has failed permanently does not depend on the time.
     run.closed || all_ended(state, &slots, run, run.started)
 }
 
@@ -128,8 +128,8 @@ fn numbered_slots(
     })
 }
 
-/// Returns true if the node existed when the run began, and is eligible. A node that was down then
-/// catches up when it returns; one that joined later takes no part.
+/// Returns true if the node existed when the run started, and is eligible. A node that was down
+/// then catches up when it returns; one that joined later takes no part.
 fn takes_part(node: &Node, service: &Service, run: JobRun) -> bool {
     let was_there = node.meta.created_at <= run.started;
     was_there && !matches!(node_eligibility(node, &service.spec.task), NodeEligibility::Exclude(_))
@@ -146,7 +146,7 @@ fn global_slots(builder: &mut PlanBuilder<'_>, service: &Service, run: JobRun) -
             slots.push(Slot { key, history });
         } else {
             for task in history.wanted() {
-                builder.end(task, DesiredState::Shutdown, "its node takes no part any more");
+                builder.end(task, DesiredState::Shutdown, "its node no longer takes part");
             }
         }
     }
@@ -200,7 +200,7 @@ enum Next {
     Active,
     /// Needs a task.
     Begin,
-    /// Waits for its backoff, or has failed for good.
+    /// Waits for its backoff, or has failed permanently.
     Nothing,
 }
 
@@ -214,7 +214,7 @@ fn next(builder: &mut PlanBuilder<'_>, service: &Service, slot: &Slot, run: JobR
             Some(Eviction::Lost(_)) if slot.key.node.is_some() => None,
             Some(Eviction::Lost(why)) => Some((why.to_owned(), false)),
             Some(Eviction::MustMove(why)) => Some((why, true)),
-            // What runs may finish with its old spec.
+            // A running task may finish with its old spec.
             None if task.status.state < TaskState::Starting && task.spec != service.spec.task => {
                 Some(("the job was updated".to_owned(), true))
             }
@@ -264,9 +264,8 @@ pub(super) fn is_done(history: &SlotHistory, run: JobRun) -> bool {
     history.tasks.iter().any(|task| is_of(task, run) && task.status.state == TaskState::Complete)
 }
 
-/// Returns true if the slot's node is down, or has no task and accepts none. Nobody knows when it
-/// will finish, so the next run on other nodes does not wait for it. It takes part in the current
-/// one when it is back.
+/// Returns true if the slot's node is down, or has no task and accepts none. It may never finish,
+/// so the next run on other nodes does not wait for it. It joins the current run when it is back.
 fn is_away(state: &State, slot: &Slot) -> bool {
     slot.key.node.is_some_and(|id| {
         let up = state.node(id).is_some_and(|node| is_up(node));
@@ -274,7 +273,7 @@ fn is_away(state: &State, slot: &Slot) -> bool {
     })
 }
 
-/// Returns true if the slot completed, or failed for good.
+/// Returns true if the slot completed, or failed permanently.
 fn has_ended(history: &SlotHistory, run: JobRun, now: Timestamp) -> bool {
     let given_up = || {
         let ended = history.ended().filter(|task| is_of(task, run));
@@ -284,8 +283,8 @@ fn has_ended(history: &SlotHistory, run: JobRun, now: Timestamp) -> bool {
     is_done(history, run) || given_up()
 }
 
-/// Counts the nodes that take part in the current run of a global job. All that are there take part
-/// in one that the leader has yet to start.
+/// Counts the nodes that take part in the current run of a global job. All existing nodes take part
+/// in a run that the leader has yet to start.
 pub(super) fn participants(state: &State, service: &Service) -> usize {
     let mut run = service.run.unwrap_or(JobRun::new(1));
     if run.started == Timestamp::default() {
@@ -296,7 +295,7 @@ pub(super) fn participants(state: &State, service: &Service) -> usize {
 }
 
 impl Slot {
-    /// Returns true if the run has begun in this slot.
+    /// Returns true if the run has started in this slot.
     fn has(&self, run: JobRun) -> bool {
         self.history.tasks.iter().any(|task| is_of(task, run))
     }

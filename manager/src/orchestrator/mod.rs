@@ -73,8 +73,8 @@ pub struct Plan {
     pub wakes: BTreeMap<ServiceId, Timestamp>,
 }
 
-/// Plans the changes from the actual to the desired tasks. Pure: `new_id` hands in the identifiers of
-/// new tasks.
+/// Plans the changes from the actual to the desired tasks. Pure: `new_id` generates the IDs of new
+/// tasks.
 pub fn plan(state: &State, now: Timestamp, new_id: &mut dyn FnMut() -> TaskId) -> Plan {
     plan_dirty(state, &Dirty::everything(), now, new_id)
 }

@@ -1,5 +1,5 @@
-//! Marks tasks as orphaned that no agent will ever report about: their node was removed or is down
-//! for too long, or they never had one.
+//! Marks tasks as orphaned when no agent will ever report on them: their node was removed or is
+//! down for too long, or they never had one.
 
 use crate::orchestrator::plan_builder::PlanBuilder;
 use std::time::Duration;
@@ -39,7 +39,7 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: ServiceId) {
         task.status.state = TaskState::Orphaned;
         task.status.at = builder.now;
         task.status.message = why.to_owned();
-        // Whatever ended it, its slot is free for another task.
+        // However it terminated, its slot is free for another task.
         task.desired = task.desired.max(DesiredState::Shutdown);
         builder.put(task);
     }

@@ -83,7 +83,7 @@ impl<'a> PlanBuilder<'a> {
         self.edits.insert(task.id, Edit::Put(Box::new(task)));
     }
 
-    /// Gives a task that runs on the new spec of its service, unless the plan ends it.
+    /// Updates a running task in place to the new spec of its service, unless the plan stops it.
     pub(super) fn take_over(&mut self, task: Task) {
         if !self.is_planned(&task) {
             self.put(task);
@@ -95,9 +95,9 @@ impl<'a> PlanBuilder<'a> {
         self.edits.insert(task.id, Edit::Remove(task.clone()));
     }
 
-    /// Asks a task to stop. `why` is for users; empty if it exited by itself. One that has ended
-    /// and is not to be kept is deleted at once: with all the specs of a long history a change may
-    /// exceed the limit of a log entry.
+    /// Requests that a task stop. `why` is shown to users; empty if it exited on its own. A
+    /// terminated task that is not to be kept is deleted immediately: with all the specs of a long
+    /// history, a change could exceed the limit of a log entry.
     pub(super) fn end(&mut self, task: &Arc<Task>, desired: DesiredState, why: &str) {
         if task.desired >= desired || self.is_planned(task) {
             return;

@@ -17,9 +17,9 @@ use weft_proto::spec::UpdateOrder;
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 
-/// How long a task that must move keeps serving while its replacement does not run, counted from
-/// the last change of its node. As long as kubectl drain is usually told to wait; then the node is
-/// drained regardless.
+/// How long a task that must move keeps serving while its replacement is not running, counted from
+/// the last change of its node. Matches the usual timeout for kubectl drain; after that, the node
+/// is drained regardless.
 pub(super) const MOVE_DEADLINE: Duration = Duration::from_secs(10 * 60);
 /// Extra time for a replacement that started late.
 const MOVE_GRACE: Duration = Duration::from_secs(60);
@@ -163,7 +163,7 @@ impl SlotReconciler<'_, '_> {
         }
     }
 
-    /// Returns true if a task was told to stop in this round, which has to be waited for.
+    /// Returns true if this round stops a task, which must then be waited for.
     fn stops_now(&self, tasks: &SlotTasks) -> bool {
         tasks.surplus.iter().any(|(task, _)| {
             let node = task.node.and_then(|id| self.builder.state.node(id));
@@ -172,7 +172,7 @@ impl SlotReconciler<'_, '_> {
     }
 
     fn decide(&self, slot: &Slot, ended: &Task) -> Restart {
-        // Resuming an update retries at once, without backoff.
+        // Resuming an update retries immediately, without backoff.
         let before = self.progress.active && ended.meta.created_at < self.progress.since;
         if before && ended.status.state != TaskState::Complete {
             return Restart::Now;
@@ -237,7 +237,7 @@ impl SlotReconciler<'_, '_> {
             let order = self.progress.config.order;
             // Another node can take it, so start it there first and avoid downtime.
             let moves = tasks.outdated.iter().any(|s| s.cause != ReplaceCause::SpecChanged);
-            // Its data stays, so another node cannot.
+            // Its data is on this node, so no other node can take it.
             let state = self.builder.state;
             let stays = tasks.outdated.iter().any(|outdated| {
                 let ties = volumes::ties(state, &outdated.task);

@@ -1,5 +1,6 @@
 //! Decides whether and when a task that exited is restarted: restart policy, backoff, number of
-//! attempts. Attempts are counted in the slot's task records, so a new leader counts on.
+//! attempts. Attempts are counted in the slot's task records, so the count survives a leader
+//! change.
 
 use crate::orchestrator::slot_history::SlotHistory;
 use std::time::Duration;
@@ -49,7 +50,7 @@ fn attempts_used_up(history: &SlotHistory, ended: &Task, policy: &RestartPolicy)
         && attempts(history, ended, policy) >= policy.max_attempts
 }
 
-/// Counts earlier tasks of the slot with the same spec that exited by themselves. The window ends
+/// Counts earlier tasks of the slot with the same spec that exited on their own. The window ends
 /// with `ended`, not now, so that the decision is stable.
 fn attempts(history: &SlotHistory, ended: &Task, policy: &RestartPolicy) -> u32 {
     let failed = history.tasks.iter().filter(|task| {
@@ -85,15 +86,15 @@ pub(super) fn describe(history: &SlotHistory, ended: &Task) -> String {
         .to_owned();
     }
     if lost_with_node(ended) {
-        return "starts again at once".to_owned();
+        return "starts again immediately".to_owned();
     }
     let most = policy.max_attempts;
     let used = attempts(history, ended, policy);
     match (most, used >= most) {
-        (0, _) => format!("starts again {} after its end", seconds(policy.delay)),
+        (0, _) => format!("starts again {} after it exited", seconds(policy.delay)),
         (_, true) => format!("not started again: {used} of {most} attempts used"),
         (_, false) => format!(
-            "starts again {} after its end, attempt {} of {most}",
+            "starts again {} after it exited, attempt {} of {most}",
             seconds(policy.delay),
             used.saturating_add(1)
         ),

@@ -6,8 +6,8 @@ use weft_proto::object::{Service, UpdateState, UpdateStatus};
 use weft_proto::spec::{EndpointMode, NetworkRef, Port, ServiceSpec};
 use weft_proto::time::Timestamp;
 
-/// Returns the previous spec with the current number of replicas and update settings. Those are not
-/// rolled back: a user who changed them meanwhile meant it.
+/// Returns the previous spec with the current replica count and update settings. These are not
+/// rolled back, since a user changed them deliberately.
 pub fn restored(present: &ServiceSpec, previous: &ServiceSpec) -> ServiceSpec {
     ServiceSpec {
         mode: present.mode,

@@ -1,4 +1,4 @@
-//! Decides when the next run of a scheduled job (cron) begins.
+//! Decides when the next run of a scheduled job (cron) starts.
 
 use weft_proto::object::JobRun;
 use weft_proto::spec::Schedule;
@@ -8,9 +8,9 @@ use weft_proto::time::Timestamp;
 pub(super) enum Tick {
     /// At a later time.
     At(Timestamp),
-    /// The next run begins now. It makes up for all that were missed.
+    /// The next run starts now. One run covers all that were missed.
     Begin,
-    /// Its time has come while the current run goes on: skipped.
+    /// It is due while the current run is still active, and is skipped.
     Skip,
     /// The schedule has no next time.
     Never,

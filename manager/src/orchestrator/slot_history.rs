@@ -10,8 +10,8 @@ use weft_proto::ServiceId;
 use weft_proto::object::{Service, Task};
 use weft_proto::task_state::{DesiredState, TaskState};
 
-/// How long after its stop grace period a task may stay silent before its slot continues without
-/// it. Its node answers, so this is a process that cannot be killed, or a stuck agent.
+/// How long after its stop grace period a task may fail to terminate before its slot continues
+/// without it. Its node is reachable, so this is an unkillable process or a stuck agent.
 const STUCK: Duration = Duration::from_secs(60);
 
 /// Tasks of one slot, oldest first.
@@ -26,7 +26,7 @@ impl SlotHistory {
         self.tasks.iter().filter(|task| task.is_wanted())
     }
 
-    /// Returns the last task that exited by itself and was not replaced yet.
+    /// Returns the last task that exited on its own and was not replaced yet.
     pub(super) fn ended(&self) -> Option<&Arc<Task>> {
         self.tasks
             .iter()
@@ -34,8 +34,7 @@ impl SlotHistory {
             .find(|task| task.desired == DesiredState::Running && task.status.state.is_terminal())
     }
 
-    /// Returns true if a task was told to stop and has not, on a node that is up. Gives up after a
-    /// while.
+    /// Returns true if a task on a node that is up is still stopping. Gives up after a timeout.
     pub(super) fn is_stopping(&self, builder: &mut PlanBuilder<'_>) -> bool {
         let state = builder.state;
         self.tasks.iter().any(|task| {

@@ -9,7 +9,7 @@ use weft_proto::object::{Service, Task};
 use weft_proto::task_state::TaskState;
 
 /// Reason given to a task that could stay.
-const SPREAD_ANEW: &str = "its service is spread anew";
+const SPREAD_ANEW: &str = "its service is rebalanced";
 
 #[derive(Clone, Debug)]
 pub(super) struct Slot {
@@ -20,11 +20,11 @@ pub(super) struct Slot {
 /// Tasks of a slot that are to run, classified.
 #[derive(Clone, Debug, Default)]
 pub(super) struct SlotTasks {
-    /// Match the spec; the one that stays first.
+    /// Match the spec; the one to keep comes first.
     pub(super) current: Vec<Arc<Task>>,
     /// Serve until a replacement runs: they have an old spec, or must move.
     pub(super) outdated: Vec<OutdatedTask>,
-    /// Serve nobody, and stop at once, with the reason.
+    /// Serve no traffic and stop immediately; each with the reason.
     pub(super) surplus: Vec<(Arc<Task>, String)>,
 }
 
@@ -83,21 +83,21 @@ impl Slot {
             if serves {
                 tasks.outdated.push(outdated);
             } else {
-                // It serves nobody, so it needs no replacement first.
+                // It serves no traffic, so it needs no replacement first.
                 tasks.surplus.push((outdated.task, outdated.why));
             }
         }
         let current = &mut tasks.current;
         current.sort_by_key(|task| task.status.state != TaskState::Running);
         let surplus = current.drain(1.min(current.len())..);
-        let superseded = "another task has its place".to_owned();
+        let superseded = "another task replaced it".to_owned();
         let surplus = surplus.map(|task| (task, superseded.clone()));
         tasks.surplus.extend(surplus);
         tasks
     }
 
-    /// Returns the last task that exited by itself, for the restart policy. One with an old spec
-    /// says nothing about the current one.
+    /// Returns the last task that exited on its own, for the restart policy. Tasks with an old spec
+    /// are irrelevant to the current one.
     pub(super) fn ended(&self, service: &Service, paused: bool) -> Option<&Arc<Task>> {
         let ended = self.history.ended()?;
         (paused || is_current(ended, service)).then_some(ended)

@@ -17,8 +17,8 @@ pub fn first_run(spec: &ServiceSpec) -> Option<JobRun> {
     spec.mode.is_job().then(|| JobRun::new(1))
 }
 
-/// Returns the run of a job after a change of its spec. A change of what its tasks run starts
-/// another one, unless the job has a schedule: then that starts at its time.
+/// Returns the run of a job after a change of its spec. A change to what its tasks run starts a new
+/// run, unless the job has a schedule, in which case the next scheduled run uses it.
 fn run_after_change(state: &State, old: &Service, spec: &ServiceSpec) -> Option<JobRun> {
     let mut run = old.run.unwrap_or(JobRun::new(0));
     if *spec == old.spec {
@@ -46,13 +46,13 @@ fn begun(state: UpdateState, message: &str) -> Option<UpdateStatus> {
     })
 }
 
-/// Returns the service with a new spec, an update begun if its tasks change, and the spec that a
-/// rollback returns to. A spec that means the same changes nothing.
+/// Returns the service with a new spec, with an update started if its tasks change, and with the
+/// spec that a rollback returns to. An equivalent spec changes nothing.
 pub fn updated(state: &State, old: &Service, spec: ServiceSpec) -> Service {
     let spec = spec.written_like(&old.spec);
     let mut service = old.clone();
     if spec.mode.is_job() {
-        // A user who forces it wants to see a run now.
+        // A forced update starts a run immediately.
         let forced = spec.task.force_update != old.spec.task.force_update;
         let next = || JobRun::new(old.run.map_or(1, |run| run.iteration.saturating_add(1)));
         service.run = if forced { Some(next()) } else { run_after_change(state, old, &spec) };
@@ -85,7 +85,7 @@ pub fn updated(state: &State, old: &Service, spec: ServiceSpec) -> Service {
             if paused.is_rollback() { UpdateState::RollingBack } else { UpdateState::Updating };
         service.update = begun(resumed, "resumed");
     } else if let (Some(_), true, Some(update)) = (paused, only_scaled, &mut service.update) {
-        // Who scales it is not told of the pause as if that were the outcome.
+        // Do not report the earlier pause as the outcome of this scaling.
         update.ended = None;
     }
     service.spec = spec;
@@ -98,7 +98,7 @@ pub fn refreshed(state: &State, old: &Service, spec: ServiceSpec) -> Service {
     if spec.mode.is_job() { Service { spec, ..old.clone() } } else { updated(state, old, spec) }
 }
 
-/// Returns the service with a rollback begun.
+/// Returns the service with a rollback started.
 ///
 /// # Errors
 /// If it has no previous spec.

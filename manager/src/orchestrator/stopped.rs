@@ -1,5 +1,5 @@
-//! Plans stopped services: ends their tasks. Their records stay, so that `service ps` and `service logs`
-//! still show what ran.
+//! Plans stopped services: stops their tasks. Their records stay, so that `service ps` and `service
+//! logs` still show what ran.
 
 use crate::orchestrator::plan_builder::PlanBuilder;
 use weft_proto::object::{JobRun, Service};
@@ -9,7 +9,8 @@ use weft_proto::time::Timestamp;
 pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service) {
     let is_job = service.spec.mode.is_job();
     for task in builder.state.tasks_of_service(service.id) {
-        // What a job has completed stays so. Ended tasks of others are not waited for at the next start.
+        // A job keeps its completed tasks. Terminated tasks of other services must not delay the
+        // next start.
         if !(is_job && task.status.state.is_terminal()) {
             builder.end(task, DesiredState::Shutdown, "the service was stopped");
         }
@@ -21,8 +22,8 @@ pub fn stopped(old: &Service) -> Service {
     Service { stopped: true, ..old.clone() }
 }
 
-/// Returns the service started. A job with a schedule waits for its next time: what it missed is not made
-/// up, and the run that was stopped does not go on.
+/// Returns the service started. A scheduled job waits for its next time: missed runs are skipped,
+/// and the stopped run does not resume.
 pub fn started(old: &Service) -> Service {
     let waits = old.stopped && old.spec.schedule.is_some();
     Service {

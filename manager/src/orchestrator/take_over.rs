@@ -1,5 +1,5 @@
-//! Lets tasks take over a new spec without a restart, where only settings differ that their processes
-//! never see, and where their node still fits.
+//! Updates tasks in place, without a restart, if the new spec differs only in settings that their
+//! processes never see and their node still fits.
 
 use crate::orchestrator::eligible::spec_mismatch;
 use crate::orchestrator::slot_history::SlotHistory;
@@ -12,9 +12,9 @@ use weft_proto::object::{Node, Service, Task};
 use weft_proto::spec::{GenericResources, Resources, TaskSpec};
 use weft_proto::task_state::TaskState;
 
-/// Gives the service's spec to the tasks that can take it over, lower slots first, and returns those
-/// that are to run, which have to be written. Ended ones take it over too, but only here: the restart
-/// policy that counts is the one of today.
+/// Applies the service's spec to the tasks that can be updated in place, lower slots first, and
+/// returns those that should run, which must be written. Terminated tasks are updated only in
+/// memory, so that the current restart policy applies to them.
 pub(super) fn take_over<'a>(
     state: &State,
     service: &Service,
@@ -51,7 +51,7 @@ pub(super) fn take_over<'a>(
     taken_over
 }
 
-/// What a node has left for tasks that take over a new spec.
+/// The capacity that a node has left for in-place updates.
 struct NodeRoom {
     free: Resources,
     generic: GenericResources,

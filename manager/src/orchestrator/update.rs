@@ -13,11 +13,11 @@ use weft_proto::spec::{FailureAction, RestartCondition, UpdateConfig};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 
-/// How long a new task may take to run before it counts as failed: long enough for a large image on
-/// a slow line, and the end of every wait for a node.
+/// How long a new task may take to start before it counts as failed: long enough for a large image
+/// on a slow link. It also bounds the wait for a node.
 const START_DEADLINE: Duration = Duration::from_secs(10 * 60);
 /// Allowance for the time between creating and starting a task when its monitor period is checked.
-/// The state knows when a task was created and when it ended, not when it began to run.
+/// The state knows when a task was created and when it ended, not when it started to run.
 const START: Duration = Duration::from_secs(30);
 /// Waits longer than this are shown in the update's status.
 const NOTABLE: Duration = Duration::from_secs(10);
@@ -44,7 +44,7 @@ pub(super) fn is_paused(service: &Service) -> bool {
     matches!(state, Some(UpdateState::Paused | UpdateState::RollbackPaused))
 }
 
-/// Updates the service's update status. Returns `None` if it paused or began a rollback, which
+/// Updates the service's update status. Returns `None` if it paused or started a rollback, which
 /// changes what is to be done.
 pub(super) fn advance(
     builder: &mut PlanBuilder<'_>,

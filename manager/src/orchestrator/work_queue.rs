@@ -136,7 +136,7 @@ mod tests {
     use crate::fixture::{node, state};
 
     #[test]
-    fn a_node_is_looked_at_when_it_was_upgraded_or_has_another_address() {
+    fn upgrade_or_new_address_of_a_node_affects_planning() {
         let (mut old, mut moved) = (node(1), node(1));
         old.description.features.clear();
         moved.data_addr = "192.0.2.77".parse().unwrap();

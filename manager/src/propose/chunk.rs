@@ -7,8 +7,8 @@ use weft_proto::convert::encode_changes;
 /// delays the others for long.
 pub const BYTES: usize = 512 << 10;
 
-/// Splits independent changes into as few transactions as fit. One whose `change` is larger than
-/// [`BYTES`] is alone.
+/// Splits independent changes into as few transactions as possible. An item whose `change` is
+/// larger than [`BYTES`] gets its own.
 pub fn chunks<T>(things: Vec<T>, change: impl Fn(&T) -> Change) -> Vec<Vec<T>> {
     let (mut chunks, mut room): (Vec<Vec<T>>, usize) = (Vec::new(), 0);
     for thing in things {
@@ -34,7 +34,7 @@ mod tests {
     use weft_proto::object::Task;
 
     #[test]
-    fn portions_are_as_large_as_the_log_likes_them_and_nothing_is_lost() {
+    fn chunks_fit_the_log_and_lose_nothing() {
         let mut web = service(1, 1);
         web.spec.task.env = vec!["x".repeat(100_000)];
         let mut tasks: Vec<Task> = (1..=12).map(|n| task(n, &web)).collect();

@@ -16,7 +16,7 @@ use weft_proto::time::Timestamp;
 /// Size limit of a log entry.
 const LIMIT: usize = 1 << 20;
 
-/// Applies every proposal at once. Tests can queue the changes of a rival that come before it.
+/// Applies every proposal immediately. Tests can queue concurrent changes that commit before it.
 #[derive(Debug, Default)]
 pub(crate) struct FakeProposer {
     store: Arc<Store>,
@@ -66,7 +66,7 @@ impl FakeProposer {
         self.apply(changes).unwrap();
     }
 
-    /// Queues changes that a rival commits between the next decision and its proposal.
+    /// Queues concurrent changes that commit between the next decision and its proposal.
     pub(crate) fn rival(&self, changes: Vec<Change>) {
         self.rivals.lock().push_back(changes);
     }

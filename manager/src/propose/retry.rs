@@ -7,8 +7,8 @@ use std::time::Duration;
 use weft_proto::CommandId;
 use weft_proto::command::{Change, Conflict, ConflictKind};
 
-/// Most attempts of one transaction. A rival wins each of them only by making progress itself;
-/// eight in a row mean that something writes the object all the time.
+/// Maximum attempts of one transaction. Each conflict means that another writer made progress;
+/// eight in a row mean that the object is written continuously.
 const MAX_ATTEMPTS: u32 = 8;
 /// The same for conflicts about a number, address or port: when many callers choose at once, only
 /// one succeeds each time and all others choose again.
@@ -16,7 +16,7 @@ const MAX_ALLOCATION_ATTEMPTS: u32 = 64;
 /// Delay before the second attempt; each later one waits that much longer. About one write to the
 /// log, so that the winner has moved on.
 const BACKOFF: Duration = Duration::from_millis(5);
-/// Longest delay.
+/// Maximum delay.
 const MAX_BACKOFF: Duration = Duration::from_millis(40);
 
 /// Holds a transaction and its result for the caller.
@@ -33,14 +33,14 @@ pub struct Decision<T> {
 pub struct Committed<T> {
     /// Result for the caller.
     pub outcome: T,
-    /// State that contains the transaction; `None` when none is at hand.
+    /// State that contains the transaction; `None` if none is available locally.
     pub view: Option<View>,
 }
 
-/// Commits the transaction that `decide` returns. When it is refused because the state changed
-/// since it was read, or because somebody else got the same number, address or name, `decide` runs
-/// again on a fresh state, a bounded number of times. So it should report a better error of its own
-/// for whatever a user must solve.
+/// Commits the transaction that `decide` returns. If it is rejected because the state changed since
+/// it was read, or because another transaction claimed the same number, address or name, `decide`
+/// runs again on a fresh state, a bounded number of times. So `decide` should return its own, more
+/// helpful error for anything that a user must fix.
 ///
 /// # Errors
 /// Those of `decide` and of the proposer.
@@ -54,7 +54,7 @@ where
 {
     match transact_idempotent(proposer, None, Consistency::Linearizable, decide).await? {
         Idempotent::Applied(committed) => Ok(committed),
-        // Without an identifier there are no duplicates.
+        // Without an ID there are no duplicates.
         Idempotent::Duplicate(_) => Err(ProposeError::Stopping.into()),
     }
 }
@@ -63,9 +63,8 @@ where
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Consistency {
     /// Reads the local state, which may be stale, and saves a round trip to the leader. Only for
-    /// transactions that are refused if anything they depend on has changed. A decision to change
-    /// nothing, or to refuse, is repeated on a linearizable view, so callers never see stale
-    /// results.
+    /// transactions that are rejected if anything they depend on has changed. A decision to change
+    /// nothing, or to fail, is repeated on a linearizable view, so callers never see stale results.
     Local,
     /// Reads a linearizable view, which has everything acknowledged before the call.
     Linearizable,
@@ -151,7 +150,8 @@ where
     }
 }
 
-/// Returns the most attempts worth making: none if a new decision could not differ.
+/// Returns the maximum number of attempts for a conflict: no retry if a new decision could not
+/// differ.
 fn max_attempts(conflict: &Conflict) -> u32 {
     match conflict.kind {
         // The existing object may come from another call of the same request.
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_decision_on_an_old_state_is_made_anew() {
+    async fn decision_on_a_stale_state_is_repeated() {
         let fake = fake();
         rival(&fake, 7);
         let done = transact(&fake, give_raft_id).await.unwrap();
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_lost_leader_is_told_at_once_and_not_tried_again() {
+    async fn lost_leader_is_reported_without_a_retry() {
         let fake = fake();
         fake.fail(ProposeError::NoLeader("test".to_owned()));
         let error = transact(&fake, give_raft_id).await.unwrap_err();
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_decision_on_what_is_here_asks_nobody() {
+    async fn local_decision_needs_no_linearizable_read() {
         let fake = fake();
         let done = transact_idempotent(&fake, None, Consistency::Local, give_raft_id).await;
         assert!(matches!(done.unwrap(), Idempotent::Applied(_)));
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_here_may_be_old_and_callers_do_not_notice() {
+    async fn stale_local_state_is_invisible_to_callers() {
         let fake = fake();
         fake.fall_behind();
         transact(&fake, give_raft_id).await.unwrap();
@@ -253,7 +253,7 @@ mod tests {
             panic!("it was not made");
         };
         assert_eq!(done.outcome, 3, "decided on the state as it is");
-        // A refusal is based on a fresh state, too.
+        // An error is based on a fresh state, too.
         let refuse = |state: &State| match state.cluster().unwrap().next_raft_id {
             4 => Err(ProposeError::TooLarge("as it is".to_owned())),
             old => Err(ProposeError::TooLarge(format!("old: {old}"))),
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_request_is_made_once() {
+    async fn retried_request_is_committed_once() {
         let fake = fake();
         for consistency in [Consistency::Local, Consistency::Linearizable] {
             let first =

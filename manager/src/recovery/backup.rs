@@ -24,7 +24,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_backed_up_is_read_again() {
+    fn backup_round_trips() {
         let backup = backup();
         let read = Backup::decode(&backup.encode()).unwrap();
         assert_eq!(read, backup);
@@ -32,7 +32,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_cut_or_changed_anywhere_is_refused_and_a_cut_is_called_one() {
+    fn truncated_or_modified_backup_is_rejected_and_truncation_is_named() {
         let whole = backup().encode();
         for at in 0..whole.len() {
             let cut = Backup::decode(&whole[..at]).unwrap_err();

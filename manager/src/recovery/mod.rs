@@ -1,10 +1,10 @@
 //! Recovers a cluster with a single manager: after its quorum was lost (Swarm mode's
 //! `--force-new-cluster`), or from a backup.
 //!
-//! Both end alike. One manager takes over the state under a new raft id. All former managers are
-//! removed from it, which fences them off. And the log continues far beyond any index that the old
-//! one can have reached, so that agents with newer knowledge than this state follow it all the
-//! same, and never go back in time.
+//! Both work the same way. One manager takes over the state under a new Raft ID. All former
+//! managers are removed from the state, which fences them off. The log continues far beyond any
+//! index that the old one can have reached, so that agents that have seen a newer state still
+//! follow it, and never go back in time.
 
 mod backup;
 mod new_log;

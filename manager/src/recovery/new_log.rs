@@ -31,8 +31,8 @@ pub enum CreateLogError {
         #[source]
         source: weft_raft::KeyFileError,
     },
-    /// The disk thread ended.
-    #[error("the disk thread ended")]
+    /// The blocking I/O task failed.
+    #[error("the disk I/O task failed")]
     Thread(#[from] tokio::task::JoinError),
 }
 

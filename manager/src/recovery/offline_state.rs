@@ -41,8 +41,8 @@ pub enum OfflineStateError {
         #[source]
         source: weft_raft::KeyFileError,
     },
-    /// The disk thread ended.
-    #[error("the disk thread ended")]
+    /// The blocking I/O task failed.
+    #[error("the disk I/O task failed")]
     Thread(#[from] tokio::task::JoinError),
 }
 
@@ -53,7 +53,7 @@ pub struct StoppedManager {
     pub node: NodeId,
     /// Its cluster.
     pub cluster: ClusterId,
-    /// Its raft id.
+    /// Its Raft ID.
     pub raft_id: u64,
     /// Its advertise address.
     pub addr: SocketAddr,
@@ -85,7 +85,7 @@ pub async fn read_offline_state(
             if let Ok(index) = node.read_index().await {
                 return store.wait_applied(index).await;
             }
-            // It elects itself soon; a status change is the time to ask again.
+            // It elects itself soon; retry on the next status change.
             drop(timeout(Duration::from_millis(100), status.changed()).await);
         }
     };
@@ -94,7 +94,7 @@ pub async fn read_offline_state(
     view.map_err(|_| OfflineStateError::NotReady(READY_WITHIN))
 }
 
-/// Connects to nobody: there are no other members.
+/// A dialer that always fails: there are no other members.
 struct NoPeers;
 
 impl Dialer for NoPeers {

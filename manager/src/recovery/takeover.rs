@@ -30,7 +30,7 @@ pub struct RecoveringNode {
     pub advertise_addr: SocketAddr,
     /// Time of the recovery.
     pub at: Timestamp,
-    /// Random bits for the transaction's identifier.
+    /// Random bits for the transaction's ID.
     pub id: u128,
 }
 
@@ -41,7 +41,7 @@ pub struct RecoveredCluster {
     pub cluster: Cluster,
     /// The state, as the snapshot that the new log starts from.
     pub snapshot: StoreSnapshot,
-    /// Raft id of the new manager.
+    /// Raft ID of the new manager.
     pub raft_id: u64,
     /// Removed nodes: all former managers, and whatever node this machine was before.
     pub fenced: Vec<Node>,
@@ -58,7 +58,7 @@ pub enum TakeOverError {
     /// There is no node number left for the new manager.
     #[error(transparent)]
     Allocate(#[from] AllocateError),
-    /// The state refuses the transaction.
+    /// The state rejects the transaction.
     #[error("the state does not allow it: {0}")]
     Conflict(Conflict),
 }
@@ -124,7 +124,7 @@ fn node(state: &State, recovering: &RecoveringNode, raft_id: u64) -> Result<Node
             manager,
             recovering.at,
         );
-        // Services that ask for its labels run again without anybody's help.
+        // Services constrained to its labels then run again without manual steps.
         if let Some(before) = replaced(state, recovering) {
             node.spec.labels = before.spec.labels.clone();
             node.spec.availability = before.spec.availability;
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn one_manager_takes_over_under_a_new_raft_id_and_the_others_are_out() {
+    fn one_manager_takes_over_under_a_new_raft_id_and_the_others_are_removed() {
         let old = three();
         let taken = take_over(&old, &recovering(1)).unwrap();
         assert_eq!(taken.raft_id, 5);
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn the_new_log_is_beyond_everything_the_old_one_can_have_said() {
+    fn new_log_starts_beyond_any_index_of_the_old_one() {
         let old = three();
         let taken = take_over(&old, &recovering(1)).unwrap();
         assert_eq!(taken.snapshot.revision, old.revision() + JUMP);
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_machine_was_before_is_out_as_well() {
+    fn previous_node_of_the_machine_is_removed_too() {
         let mut recovering = recovering(9);
         recovering.data_addr = machine(4).data_addr;
         let taken = take_over(&three(), &recovering).unwrap();

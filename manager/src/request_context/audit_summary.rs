@@ -6,7 +6,7 @@ use weft_proto::NodeId;
 use weft_proto::command::Change;
 use weft_proto::object::{Node, Object, ObjectKey, Service, User};
 
-/// Most objects to name; the others are counted.
+/// Maximum number of objects to name; the others are counted.
 const NAMED: usize = 4;
 
 /// Summarizes `changes` to `state`: `created service web`, `changed node n2: availability drain`.
@@ -160,7 +160,7 @@ mod tests {
     use weft_proto::spec::Availability;
 
     #[test]
-    fn changes_are_told_as_a_person_would() {
+    fn changes_are_summarized_in_plain_english() {
         let state =
             state(vec![cluster().into(), node(1).into(), network(1).into(), service(1, 2).into()]);
         let said = |changes: Vec<Change>| of(&state, &changes);

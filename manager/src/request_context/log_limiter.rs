@@ -1,11 +1,11 @@
-//! Rate limit for log lines, so that a flood of refused requests cannot fill the log.
+//! Rate limit for log lines, so that a flood of rejected requests cannot fill the log.
 
 use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Most lines per [`PERIOD`]. A user or a broken program stays far below; further lines are only
-/// counted.
+/// Maximum number of lines per [`PERIOD`]. A user or a broken program stays far below; further
+/// lines are only counted.
 const LINES: u32 = 20;
 /// Length of the window.
 const PERIOD: Duration = Duration::from_secs(10);
@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_flood_is_counted_and_what_comes_after_it_is_told() {
+    async fn flood_is_suppressed_and_counted_in_the_next_line() {
         let limiter = LogLimiter::default();
         let now = Instant::now();
         let told = (0..1000).filter(|_| limiter.allow(now).is_some()).count();

@@ -5,7 +5,7 @@ use weft_proto::object::{User, UserRole};
 use weft_proto::spec::{Labels, is_only_of_stack};
 use weft_proto::{Name, UserId};
 
-/// Holds a user's rights at the moment of a request.
+/// Holds a user's permissions at the moment of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Grant {
     /// The user.
@@ -19,7 +19,7 @@ pub struct Grant {
 }
 
 impl Grant {
-    /// Reads the rights from the user object.
+    /// Reads the permissions from the user object.
     pub fn of(user: &User) -> Self {
         Grant {
             user: user.id,
@@ -29,7 +29,7 @@ impl Grant {
         }
     }
 
-    /// Compares the rights, but not the version.
+    /// Compares the permissions, but not the version.
     pub fn same_rights(&self, other: &Grant) -> bool {
         (self.user, self.role, &self.stack) == (other.user, other.role, &other.stack)
     }

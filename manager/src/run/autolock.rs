@@ -1,5 +1,5 @@
-//! Keeps this manager's keys locked with the cluster's current unlock key (autolock), and knows how far
-//! the other managers are with that.
+//! Keeps this manager's keys locked with the cluster's current unlock key (autolock), and tracks
+//! the progress of the other managers.
 
 use crate::api::ManagerLocks;
 use crate::consensus::ClusterProposer;
@@ -21,19 +21,21 @@ use weft_raft::{Member, RaftNode};
 /// this time.
 const PERIOD: Duration = Duration::from_millis(500);
 
-/// How long to wait for the other managers: some periods. One that is down follows when it is back.
+/// How long to wait for the other managers: a few periods. One that is down catches up when it is
+/// back.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// Asks all managers whether they have followed a change of the unlock key.
+/// Checks whether all managers have applied a change of the unlock key.
 pub(super) struct LockFollowers {
     pub(super) raft: RaftNode,
     pub(super) proposer: Arc<ClusterProposer>,
-    /// Revision up to which this manager has.
+    /// Revision up to which this manager has applied it.
     pub(super) locked_at: watch::Receiver<u64>,
 }
 
 impl LockFollowers {
-    /// Returns the node of a manager that has not followed in time; `own`: it is this one.
+    /// Returns the node of a manager that has not applied the change in time. `own` is true for
+    /// this manager.
     async fn late(&self, member: Member, own: bool, revision: u64) -> Option<NodeId> {
         let follows = async {
             if own {
@@ -45,7 +47,7 @@ impl LockFollowers {
             match peer.follow_lock(request).await {
                 Ok(_) => true,
                 Err(refused) if cannot_say(&refused) => {
-                    // It follows as any other manager, and by then it has.
+                    // It polls like any other manager, and will have applied the change by then.
                     sleep(PERIOD.saturating_mul(2)).await;
                     true
                 }
@@ -57,7 +59,7 @@ impl LockFollowers {
     }
 }
 
-/// Reports whether a manager's release does not know the question.
+/// Returns true if a manager's release does not implement the RPC.
 fn cannot_say(refused: &Status) -> bool {
     refused.code() == Code::Unimplemented
 }
@@ -117,7 +119,7 @@ pub(super) async fn follow(
                         .map_or_else(|| why.to_string(), |cause| format!("{why}: {cause}"));
                     tracing::error!(%why, "could not lock this manager's keys with the current unlock key");
                 }
-                Err(why) => tracing::error!(%why, "the disk thread ended"),
+                Err(why) => tracing::error!(%why, "the disk I/O task failed"),
             }
         }
     };
@@ -153,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_manager_that_does_not_know_the_question_is_not_late() {
+    fn manager_without_the_rpc_is_not_reported_as_late() {
         assert!(cannot_say(&Status::unimplemented("unknown RPC")));
         for late in [Status::unavailable("gone"), Status::deadline_exceeded("")] {
             assert!(!cannot_say(&late));
@@ -161,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn a_vault_differs_until_it_is_locked_as_the_state_says_and_an_empty_state_says_nothing() {
+    fn vault_differs_until_locked_with_the_current_key_and_an_empty_state_is_ignored() {
         let dir = tempfile::tempdir().unwrap();
         let vault = Vault::beside(&dir.path().join("raft"));
         vault.ready(false).unwrap();

@@ -1,4 +1,4 @@
-//! Lists the names and addresses that clients call a manager by.
+//! Lists the names and addresses that clients use to reach a manager.
 
 use std::collections::BTreeSet;
 use weft_proto::object::Node;
@@ -30,7 +30,7 @@ mod tests {
     use crate::fixture::node;
 
     #[test]
-    fn a_manager_is_called_by_its_name_its_addresses_and_what_people_add() {
+    fn manager_has_its_host_name_its_addresses_and_configured_names() {
         let node = node(1);
         let names = host_names(&node, &["swarm.example".to_owned()]);
         for name in ["localhost", "swarm.example", &node.description.hostname] {

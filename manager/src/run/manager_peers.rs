@@ -37,7 +37,7 @@ impl ManagerPeers {
 /// Holds the leader's latest report.
 #[derive(Debug, Default)]
 struct LeaderReport {
-    /// Raft ids of the reachable members, and when the leader said so.
+    /// Raft IDs of the reachable members, and when the leader reported them.
     answering: Option<(Instant, BTreeSet<u64>)>,
     /// Count of agent sessions of each manager, by node; a manager's own agent does not count.
     agents: BTreeMap<String, u32>,
@@ -57,8 +57,8 @@ impl ManagerPeers {
 }
 
 impl ManagerPeers {
-    /// Returns the members that answer. Only the leader hears from all; elsewhere its last report has to do,
-    /// or none is known.
+    /// Returns the reachable members. Only the leader contacts all of them; other managers use its
+    /// last report, if any.
     fn heard(&self, status: &RaftStatus, now: Instant) -> Option<BTreeSet<u64>> {
         if status.is_leader {
             return Some(answering(status, now));

@@ -20,7 +20,7 @@ const PERIOD: Duration = Duration::from_millis(250);
 const STALLED: Duration = Duration::from_millis(500);
 /// Delay of an early report, to include other agents' progress.
 const COALESCE: Duration = Duration::from_millis(10);
-/// The same for each connected agent, where no task drains: commands wait until every node knows a
+/// The same per connected agent, when no task is draining: commands wait until every node knows a
 /// new task, and with thousands of agents a report is large.
 const COALESCE_EACH: Duration = Duration::from_micros(500);
 /// Timeout of a report.
@@ -29,7 +29,7 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 /// Period over which moving agents are spread, so that they do not all reconnect at once.
 const SPREAD: Duration = Duration::from_secs(1);
 
-/// Holds what the reports are made of, and who evaluates them when this manager leads.
+/// Holds the sources of the reports, and their consumers when this manager is the leader.
 #[derive(Clone, Debug)]
 pub struct PresenceReporter {
     /// Knows the leader.
@@ -123,8 +123,9 @@ impl PresenceReporter {
         }
     }
 
-    /// Resolves when agents have applied changes that the leader does not know of yet, for which
-    /// draining tasks and commands wait; or when somebody here asks how far the others are.
+    /// Resolves when agents have applied changes that the leader does not know of yet, which
+    /// draining tasks and commands wait for, or when a local caller requests the progress of the
+    /// other nodes.
     async fn progress_counts(&self) {
         tokio::select! {
             () = self.presence.progressed() => {}
@@ -136,8 +137,9 @@ impl PresenceReporter {
             .await;
     }
 
-    /// Asks who is up, since no leader says so; `None` when one is elected meanwhile, who must hear
-    /// of the agents at once. `silent` does not answer: this member follows it until there is another one.
+    /// Probes which members are up, since no leader reports it. Returns `None` if a leader is
+    /// elected in the meantime, which needs a presence report immediately. `silent` is the
+    /// unresponsive leader that this member follows until there is a new one.
     async fn answering_without(&self, silent: Option<Member>) -> Option<Vec<u64>> {
         let mut status = self.raft.status();
         let elected = status.wait_for(|status| status.leader.is_some() && status.leader != silent);

@@ -45,7 +45,7 @@ pub(super) async fn retire(
                     }
                 }
                 Ok(Err(why)) => tracing::warn!(%why, "could not delete old data keys"),
-                Err(why) => tracing::error!(%why, "the disk thread ended"),
+                Err(why) => tracing::error!(%why, "the disk I/O task failed"),
             }
         }
     };

@@ -1,5 +1,5 @@
-//! Marks this manager's log once the state uses a feature that the first release lacks: an older program
-//! would skip such entries, and lead the cluster without them.
+//! Marks this manager's log once the state uses a feature that the first release lacks: an older
+//! binary would skip such entries, and lead the cluster without them.
 
 use crate::store::Store;
 use std::collections::BTreeSet;
@@ -10,10 +10,10 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use weft_proto::Role;
 
-/// Minimum time between two looks, which go through all services and tasks.
+/// Minimum interval between checks, which scan all services and tasks.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Ends when the log is marked, or at `stop`. Until then the program may be replaced by an older one.
+/// Returns when the log is marked, or at `stop`. Until then the binary can be downgraded.
 pub(super) async fn follow(store: Arc<Store>, dir: PathBuf, stop: CancellationToken) {
     let mut views = store.subscribe();
     let work = async {
@@ -27,9 +27,9 @@ pub(super) async fn follow(store: Arc<Store>, dir: PathBuf, stop: CancellationTo
                     Ok(Ok(())) => return,
                     Ok(Err(error)) => {
                         let what = feature.plain_words();
-                        tracing::warn!(%error, what, "cannot keep older releases from this log");
+                        tracing::warn!(%error, what, "cannot protect this log from older releases");
                     }
-                    // The daemon ends.
+                    // The daemon is shutting down.
                     Err(_) => return,
                 }
             }

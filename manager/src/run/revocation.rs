@@ -1,4 +1,4 @@
-//! Disconnects removed nodes and refuses their certificates, which would be valid for another day.
+//! Disconnects removed nodes and rejects their certificates, which would be valid for another day.
 
 use crate::store::{State, Store};
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,13 +11,13 @@ use weft_proto::{ClusterId, NodeId, Role};
 use weft_raft::{RaftNode, RaftStatus};
 
 /// Polling interval. Together with [`GRACE`] and the replication delay, every manager that follows
-/// the log refuses a removed node within a second.
+/// the log rejects a removed node within a second.
 const PERIOD: Duration = Duration::from_millis(100);
 /// Delay before a removed node is cut off: until then it may receive the response to its own
 /// departure, or the message that it was removed.
 const GRACE: Duration = Duration::from_millis(400);
 
-/// Refuses the nodes that have a tombstone, until `stop`.
+/// Rejects the nodes that have a tombstone, until `stop`.
 pub(super) async fn follow(
     store: Arc<Store>,
     raft: RaftNode,
@@ -38,13 +38,13 @@ pub(super) async fn follow(
     }
 }
 
-/// Returns the members of the Raft group. A removed manager must be heard until the others have
-/// agreed on the new membership, which may need its vote.
+/// Returns the members of the Raft group. A removed manager must stay connected until the others
+/// have agreed on the new membership, which may need its vote.
 fn raft_members(status: &RaftStatus) -> BTreeSet<NodeId> {
     status.members.values().map(|member| member.node_id).collect()
 }
 
-/// Tracks the refused nodes. Pure.
+/// Tracks the rejected nodes. Pure.
 #[derive(Debug, Default)]
 struct Refused {
     /// First time that each was found missing.
@@ -53,7 +53,7 @@ struct Refused {
 }
 
 impl Refused {
-    /// Updates the refused nodes; returns true if they changed.
+    /// Updates the rejected nodes; returns true if they changed.
     fn update(&mut self, state: &State, members: &BTreeSet<NodeId>, now: Instant) -> bool {
         let removed = state.removed_nodes().map(|node| node.id).filter(|id| !members.contains(id));
         let before = std::mem::take(&mut self.missed);
@@ -75,7 +75,8 @@ impl Refused {
         true
     }
 
-    /// Returns the identities of the refused nodes in both roles: a manager may have been a worker.
+    /// Returns the identities of the rejected nodes in both roles: a manager may have been a
+    /// worker.
     fn identities(&self, cluster: ClusterId) -> impl Iterator<Item = NodeIdentity> {
         self.nodes.iter().flat_map(move |node| {
             [Role::Worker, Role::Manager].map(|role| NodeIdentity { cluster, role, node: *node })
@@ -91,7 +92,7 @@ mod tests {
     use weft_proto::command::Change;
     use weft_proto::object::Node;
 
-    /// A state, the refused nodes, and a clock.
+    /// A state, the rejected nodes, and a clock.
     struct Watch {
         fake: FakeProposer,
         refused: Refused,
@@ -145,7 +146,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_removed_manager_is_heard_until_the_log_has_let_it_go() {
+    async fn removed_manager_is_accepted_until_it_has_left_the_raft_group() {
         let mut watch = Watch::of(&[1, 2]);
         watch.remove(2);
         for look in 1..50 {
@@ -156,7 +157,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_node_that_is_there_again_is_welcome() {
+    async fn node_that_exists_again_is_accepted() {
         let mut watch = Watch::of(&[1, 2]);
         watch.remove(2);
         watch.update(100, &[1]);

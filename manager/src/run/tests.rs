@@ -108,7 +108,7 @@ impl World {
 }
 
 #[tokio::test]
-async fn a_node_that_left_is_told_so_and_then_cut_off() {
+async fn node_that_left_is_notified_and_then_disconnected() {
     let dir = tempfile::tempdir().unwrap();
     let world = founded(&dir.path().join("raft")).await;
     let mut worker = world.worker().await;
@@ -146,7 +146,7 @@ async fn settings(dir: &Path, credentials: &Credentials) -> ManagerConfig {
 }
 
 #[tokio::test]
-async fn a_manager_without_its_key_or_with_a_damaged_log_says_how_it_comes_back() {
+async fn missing_key_or_corrupt_log_error_explains_the_recovery() {
     let dir = tempfile::tempdir().unwrap();
     let raft = dir.path().join("raft");
     let founding = bootstrap(BootstrapParams {

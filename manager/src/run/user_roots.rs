@@ -1,4 +1,4 @@
-//! Accepts users who have a certificate of the root before the last rotation.
+//! Accepts user certificates issued by the root CA before the last rotation.
 
 use crate::store::Store;
 use std::sync::Arc;
@@ -12,8 +12,10 @@ pub(super) async fn follow(store: Arc<Store>, live: Arc<LiveCredentials>, stop: 
         let mut last = None;
         loop {
             let view = views.borrow_and_update().clone();
-            let root = view.cluster().and_then(|cluster| cluster.previous_root.as_ref());
-            let root = root.map(|root| &root.certificate);
+            let root = view
+                .cluster()
+                .and_then(|cluster| cluster.previous_root.as_ref())
+                .map(|root| &root.certificate);
             if root != last.as_ref() {
                 last = root.cloned();
                 accept(&live, last.clone());

@@ -19,13 +19,14 @@ use weft_proto::{NodeId, ServiceId, Shared};
 pub(super) struct TaskGroup {
     pub(super) service: ServiceId,
     pub(super) spec: Shared<TaskSpec>,
-    /// One of their networks is encrypted.
+    /// Whether one of their networks is encrypted.
     pub(super) encrypted: bool,
-    /// The only one of them, where its volumes matter.
+    /// The group's only task, if its volumes matter.
     pub(super) single: Option<Task>,
     /// Nodes that have its volumes; `None`: any node will do.
     pub(super) home: Option<BTreeSet<NodeId>>,
-    /// Processors for which their image is not made, as such tasks found out: its registry did not tell.
+    /// Architectures that their image does not support, learned from failed tasks because the
+    /// registry did not report them.
     pub(super) wrong_processors: BTreeSet<String>,
     pub(super) now: Timestamp,
 }
@@ -45,7 +46,7 @@ impl TaskGroup {
     }
 }
 
-/// Score of a node; the lowest wins. Nodes where such tasks failed lately come last; then fewest
+/// Score of a node; the lowest wins. Nodes where such tasks failed recently come last; then fewest
 /// tasks of the service, smallest reserved share, fewest tasks; and the lowest number as
 /// tie-breaker, so that equal states give equal plans.
 type Rank = (bool, usize, u64, usize, NodeNumber);

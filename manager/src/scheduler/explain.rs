@@ -5,7 +5,7 @@ use crate::scheduler::filter::Refusal;
 use std::collections::BTreeMap;
 use weft_proto::spec::{Protocol, TaskSpec};
 
-/// Counts of refusals by reason.
+/// Counts of rejections by reason.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Refusals {
     counts: BTreeMap<Kind, Count>,
@@ -41,7 +41,7 @@ struct Count {
 }
 
 impl Refusals {
-    /// Counts a node that refused the task.
+    /// Counts a node that rejected the task.
     pub(super) fn add(&mut self, hostname: &str, refusal: &Refusal) {
         let (kind, free) = split(refusal);
         let count = self.counts.entry(kind).or_default();
@@ -95,10 +95,10 @@ pub(super) fn of_its_volume(
     }
 }
 
-/// Begins the reason of a task that waits for the node with its volume.
+/// Prefix of the reason of a task that waits for the node with its volume.
 pub(super) const FOR_VOLUME: &str = "waits for node ";
 
-/// Says of a node why it cannot run a task: `is down`.
+/// Formats why a node cannot run a task as a predicate: `is down`.
 fn predicate(refusal: &Refusal, spec: &TaskSpec) -> String {
     let (kind, free) = split(refusal);
     match (&kind, free) {
@@ -175,7 +175,7 @@ fn many(kind: &Kind, count: &Count, spec: &TaskSpec) -> String {
 /// Describes a node, after "is" or a number.
 fn state(kind: &Kind, spec: &TaskSpec) -> String {
     match kind {
-        Kind::Unknown => "not heard of yet".to_owned(),
+        Kind::Unknown => "not connected yet".to_owned(),
         Kind::Down => "down".to_owned(),
         Kind::Away => "without a running daemon".to_owned(),
         Kind::Paused => "paused".to_owned(),
@@ -186,9 +186,9 @@ fn state(kind: &Kind, spec: &TaskSpec) -> String {
             let image = spec.image.as_ref();
             match image.filter(|image| !image.processors.is_empty()) {
                 Some(image) => {
-                    format!("not {}, which the image is made for", image.processors.join(" or "))
+                    format!("not {}, which the image is built for", image.processors.join(" or "))
                 }
-                None => "with a processor that the image is not made for".to_owned(),
+                None => "with an architecture that the image does not support".to_owned(),
             }
         }
         Kind::Release => "of an older release, without mounts and container options".to_owned(),

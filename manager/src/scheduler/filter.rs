@@ -9,7 +9,7 @@ use weft_proto::spec::{Availability, Protocol, TaskSpec};
 /// Reason why a node cannot run a task, in display order.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Refusal {
-    /// Not heard since it joined.
+    /// Has not connected since it joined.
     Unknown,
     Down,
     /// Its daemon is away.
@@ -17,9 +17,9 @@ pub(super) enum Refusal {
     Paused,
     Drained,
     Runtime(RuntimeName),
-    /// The task's image is not made for its processor.
+    /// The task's image does not support its architecture.
     Processor,
-    /// Its release does not know the task's mounts or container options.
+    /// Its release does not support the task's mounts or container options.
     Release,
     /// The task is on an encrypted network, which the node does not support.
     Encryption,

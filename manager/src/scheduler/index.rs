@@ -9,7 +9,7 @@ use weft_proto::NodeId;
 use weft_proto::addr::IngressSlice;
 use weft_proto::object::{Node, ObjectKey, Task};
 
-/// Nodes by id.
+/// Nodes by ID.
 #[derive(Clone, Debug, Default)]
 pub(super) struct NodeIndex {
     nodes: BTreeMap<NodeId, NodeInfo>,
@@ -73,7 +73,7 @@ impl NodeIndex {
         }
     }
 
-    /// Returns the processors of nodes that found out that the task's image is not made for them.
+    /// Returns the architectures of nodes on which the task's image turned out to be unsupported.
     pub(super) fn wrong_processors(&self, task: &Task) -> BTreeSet<String> {
         self.nodes
             .values()
@@ -87,7 +87,7 @@ impl NodeIndex {
         self.nodes.get(&node)
     }
 
-    /// Returns all nodes, ordered by id.
+    /// Returns all nodes, ordered by ID.
     pub(super) fn iter(&self) -> impl Iterator<Item = &NodeInfo> {
         self.nodes.values()
     }

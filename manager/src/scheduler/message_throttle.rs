@@ -6,11 +6,11 @@ use std::time::Duration;
 use weft_proto::object::Task;
 use weft_proto::time::Timestamp;
 
-/// Shortest time between two different reasons; longer when many tasks wait: `EACH` for each of
+/// Minimum time between two different reasons; longer when many tasks wait: `EACH` for each of
 /// them, so that all together cause a thousand writes per second.
 const ANOTHER: Duration = Duration::from_secs(1);
 const EACH: Duration = Duration::from_millis(1);
-/// Shortest time between two messages that differ only in numbers.
+/// Minimum time between two messages that differ only in numbers.
 const NUMBERS: Duration = Duration::from_secs(60);
 
 /// When to write a message.

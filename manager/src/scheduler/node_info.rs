@@ -24,7 +24,7 @@ struct Failure {
     task: TaskId,
     spec: Shared<TaskSpec>,
     at: Timestamp,
-    /// Its image is not made for the node.
+    /// Its image does not support the node's architecture.
     wrong_processor: bool,
 }
 
@@ -39,7 +39,7 @@ pub(super) struct NodeInfo {
     failures: BTreeMap<ServiceId, Vec<Failure>>,
     slice: Option<IngressSlice>,
     taken: BTreeSet<Ipv4Addr>,
-    /// Number of tasks by host port that they use: one, except for what an older manager decided.
+    /// Number of tasks per host port: one, except for placements by an older manager.
     ports: BTreeMap<(Protocol, u16), usize>,
 }
 
@@ -193,7 +193,8 @@ impl NodeInfo {
         failures.iter().filter(speaks).count() >= FAILURES
     }
 
-    /// Returns true if the image of this service and spec was found not to be made for this node.
+    /// Returns true if the image of this service and spec turned out not to support this node's
+    /// architecture.
     pub(super) fn has_wrong_processor(&self, service: ServiceId, spec: &Shared<TaskSpec>) -> bool {
         self.failures
             .get(&service)

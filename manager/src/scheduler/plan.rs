@@ -48,7 +48,7 @@ pub struct Scheduler {
     index: NodeIndex,
     /// All pending tasks in the state.
     waiting: BTreeSet<Key>,
-    /// Pending tasks that no plan has looked at since they changed.
+    /// Pending tasks that no plan has processed since they changed.
     fresh: BTreeSet<Key>,
     /// Tasks with mounts that have a node, and whose volumes may not be recorded: an older release placed
     /// them.
@@ -61,7 +61,7 @@ pub struct Scheduler {
 }
 
 impl Scheduler {
-    /// Moves on to a newer state. `changed`: all objects changed since the last one; `None` if
+    /// Advances to a newer state. `changed`: all objects changed since the last one; `None` if
     /// unknown, or the first time. Discards assignments that were not committed.
     pub fn sync(&mut self, state: &State, changed: Option<&BTreeSet<ObjectKey>>) {
         for task in self.tentative.drain(..) {
@@ -122,7 +122,7 @@ impl Scheduler {
         let drafts = drafts.into_iter().filter(waits).map(Arc::new);
         let mut tasks: Vec<Arc<Task>> = known.chain(drafts).collect();
         tasks.sort_by_key(|task| key(task));
-        // What was not looked at now still waits for its time.
+        // Tasks that were not processed now keep their recheck time.
         let later = self.recheck.filter(|_| !self.room && !due);
         self.room = false;
         self.fresh.clear();
@@ -273,7 +273,8 @@ impl Round<'_> {
             return;
         }
         match home {
-            // Its image declares volumes, and it is better without their data than not there at all.
+            // Its image declares volumes, and running without their data is better than not
+            // running.
             Home::Rather(_) => self.place_at_home(task, &Home::Anywhere),
             Home::On(nodes, volume) => {
                 let refusals: Vec<_> = nodes
@@ -295,7 +296,7 @@ impl Round<'_> {
         }
     }
 
-    /// Says that two volumes of a task are on different nodes.
+    /// Formats the reason that two volumes of a task are on different nodes.
     fn apart(&self, volumes: &[(String, BTreeSet<NodeId>); 2]) -> String {
         let [first, second] = volumes.each_ref().map(|(name, nodes)| {
             let nodes = nodes.iter().filter_map(|node| self.index.get(*node));

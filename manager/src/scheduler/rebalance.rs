@@ -16,8 +16,8 @@ use weft_proto::spec::Mode;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 
-/// Returns the fewest tasks that must move so that the service is spread as if it were placed anew:
-/// each finds a group of nodes, or a node, with at least two fewer. Leaves out tasks with an old
+/// Returns the fewest tasks that must move for the service to be spread as in a fresh placement:
+/// each moves to a group of nodes, or a node, with at least two fewer. Skips tasks with an old
 /// spec, which are replaced anyway, and global services and jobs. Tasks already marked to move
 /// count as moved.
 pub fn misplaced(state: &State, service: &Service, now: Timestamp) -> Vec<Arc<Task>> {
@@ -36,7 +36,7 @@ pub fn misplaced(state: &State, service: &Service, now: Timestamp) -> Vec<Arc<Ta
         wrong_processors: BTreeSet::new(),
         now,
     };
-    // What has its data on a node stays there.
+    // Tasks with data on their node stay there.
     let mut tasks = state.tasks_of_service(service.id);
     let has_data = |task: &Arc<Task>| {
         !volumes::ties(state, task).is_empty() || !volumes::declared(state, task).is_empty()
@@ -106,7 +106,7 @@ impl Spread {
         Some(task)
     }
 
-    /// Places a task by today's ranking; `None` if no node accepts it.
+    /// Places a task by the current ranking; `None` if no node accepts it.
     fn place(&mut self, task: &Task) -> Option<Task> {
         let mut ranked = RankedNodes::new(&self.index, self.wanted.clone());
         ranked.place(&mut self.index, &mut |info| Task {

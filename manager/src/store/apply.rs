@@ -16,7 +16,7 @@ use weft_proto::time::Timestamp;
 /// Holds the result of applying a command.
 #[derive(Clone, Debug)]
 pub struct Applied {
-    /// The new state. It is at the command's index even if the command was refused.
+    /// The new state. It is at the command's index even if the command was rejected.
     pub state: State,
     /// Result for the proposer.
     pub result: CommandResult,
@@ -51,7 +51,7 @@ impl Step {
 }
 
 impl State {
-    /// Applies a command of the log entry at `index` atomically: a refused one changes nothing. It
+    /// Applies a command of the log entry at `index` atomically: a rejected one changes nothing. It
     /// is idempotent: a command that was applied before changes nothing and returns its former
     /// result. Each applied command has a revision of its own, which is the version of everything
     /// it wrote, so two commands of one entry never give an object the same version.
@@ -83,7 +83,7 @@ impl State {
             match apply_change(self, revision, at, change) {
                 Ok(step) => steps.extend(step),
                 Err(conflict) => {
-                    // Refused commands are not remembered: the proposer decides again, with a new
+                    // Rejected commands are not remembered: the proposer decides again, with a new
                     // command.
                     match before {
                         Some(before) => *self = before,
@@ -205,9 +205,9 @@ fn check_claims(state: &State, key: ObjectKey, claims: &[Claim]) -> Result<(), C
     Ok(())
 }
 
-/// Refuses a port that is published in both modes, ingress and host. An existing service may still
+/// Rejects a port that is published in both modes, ingress and host. An existing service may still
 /// return to such a port by a rollback, which must not be blocked; a node then prefers its own
-/// task. Nor may that block the service that has the port on the routing mesh.
+/// task. That must not block the service that has the port on the routing mesh either.
 fn check_port_modes(state: &State, key: ObjectKey, claims: &[Claim]) -> Result<(), Conflict> {
     for claim in claims {
         let other = match claim {
@@ -255,7 +255,7 @@ fn check_rules(state: &State, item: &Item) -> Result<(), Conflict> {
             }),
             Some(old) if task.desired < old.desired => Err(Conflict {
                 kind: ConflictKind::Invalid,
-                message: format!("task {} is to end and cannot be called back", task.id),
+                message: format!("task {} is stopping and cannot be resumed", task.id),
             }),
             old => check_placement(state, old.map(|old| &**old), task),
         },
@@ -270,7 +270,8 @@ fn check_rules(state: &State, item: &Item) -> Result<(), Conflict> {
     }
 }
 
-/// Refuses a task that was placed while a volume was removed: its node is about to delete what it would use.
+/// Rejects a task that was placed while a volume was removed: its node is about to delete what it
+/// would use.
 fn check_placement(state: &State, old: Option<&Task>, task: &Task) -> Result<(), Conflict> {
     let assigned = |task: &Task| task.status.state >= TaskState::Assigned;
     if !assigned(task) || !task.is_wanted() || old.is_some_and(assigned) {
@@ -290,7 +291,7 @@ fn check_placement(state: &State, old: Option<&Task>, task: &Task) -> Result<(),
 }
 
 /// Checks that each version has data, and that all users of a secret or config move to a new
-/// version together: a service that started to use it meanwhile must not be left behind.
+/// version together: a service that started to use it in the meantime must not be left behind.
 fn check_secret_or_config(
     state: &State,
     secret_or_config: &SecretOrConfig,
@@ -315,7 +316,7 @@ fn check_secret_or_config(
         None => Ok(()),
         Some(service) => refuse(
             ConflictKind::Version,
-            format!("service {} began to use it meanwhile", service.spec.name),
+            format!("service {} started using it meanwhile", service.spec.name),
         ),
     }
 }
@@ -351,7 +352,7 @@ fn check_removal(state: &State, key: ObjectKey) -> Result<(), Conflict> {
         | ObjectKey::Task(_)
         | ObjectKey::User(_)
         | ObjectKey::JoinToken(_) => Ok(()),
-        // A task that was placed meanwhile needs it.
+        // A task that was placed in the meantime needs it.
         ObjectKey::Volume(id) => match volume_user(state, id) {
             Some(user) => Err(invalid(user)),
             None => Ok(()),

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use weft_proto::audit::{Actor, AuditRecord};
 use weft_proto::time::Timestamp;
 
-/// Most audit records, regardless of their age: weeks of a busy team, in about 3 MB. The oldest are
-/// dropped first; export them in time to keep more.
+/// Maximum audit records, regardless of their age: weeks of a busy team, in about 3 MB. The oldest
+/// are dropped first; export them in time to keep more.
 pub const AUDIT_RECORDS: usize = 10_000;
 
 impl State {

@@ -10,9 +10,9 @@ use weft_proto::wire;
 const LAYOUT: &[u8] = b"weft state 3";
 
 impl State {
-    /// Returns the SHA-256 of everything that is replicated: all objects by kind and identifier,
-    /// the recently applied commands, the tombstones, and the audit log, oldest first. Replicas at
-    /// the same revision have the same hash. Walks the whole state: not for the path of a request.
+    /// Returns the SHA-256 of everything that is replicated: all objects by kind and ID, the
+    /// recently applied commands, the tombstones, and the audit log, oldest first. Replicas at the
+    /// same revision have the same hash. Walks the whole state: not for the path of a request.
     pub fn hash(&self) -> [u8; 32] {
         let mut hash = Context::new(&SHA256);
         hash.update(LAYOUT);
@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn replicas_agree_however_they_came_to_a_state() {
+    fn replicas_agree_however_they_reached_a_state() {
         let start = state(vec![service(1, 1).into()]);
         let live = apply(&start, 5, &create(2)).state;
         let restored = State::from_snapshot(live.to_snapshot());
@@ -77,7 +77,7 @@ mod tests {
         let other = apply(&start, 5, &create(3)).state;
         assert_ne!(start.hash(), with.hash());
         assert_ne!(with.hash(), other.hash());
-        // The same objects, but only one state would recognise the command again.
+        // The same objects, but only one state would recognize the command again.
         let mut forgetful = with.to_snapshot();
         forgetful.recent.pop();
         assert_ne!(State::from_snapshot(forgetful).hash(), with.hash());

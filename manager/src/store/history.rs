@@ -7,11 +7,11 @@ use std::sync::Arc;
 use weft_proto::object::ObjectKey;
 use weft_proto::time::Timestamp;
 
-/// Most transactions to keep: minutes of normal use, or a second of the highest load. A watcher
-/// that lags further behind gets a new snapshot, which is smaller than so many changes.
+/// Maximum number of transactions to keep: minutes of normal use, or a second of the highest load.
+/// A watcher that lags further behind gets a new snapshot, which is smaller than so many changes.
 const TRANSACTIONS: usize = 4096;
-/// Most object versions in them, so that large transactions do not fill the memory: at most some
-/// tens of MB.
+/// Maximum number of object versions in them, so that large transactions do not fill the memory: at
+/// most some tens of MB.
 const VERSIONS: usize = 32_768;
 
 /// Lists the objects that a revision changed.
@@ -38,8 +38,8 @@ pub struct Delta {
     pub before: Vec<Item>,
 }
 
-/// Says that the requested changes were dropped (etcd: compacted): take a view and continue from
-/// its revision.
+/// The requested changes were dropped (etcd: compacted): take a view and continue from its
+/// revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the changes since revision {0} are no longer kept")]
 pub struct Lagged(pub u64);

@@ -1,12 +1,12 @@
-//! Keeps two services from taking the same HTTP route at the same moment.
+//! Prevents two services from claiming the same HTTP route concurrently.
 
 use crate::store::state::State;
 use weft_proto::command::{Conflict, ConflictKind};
 use weft_proto::object::{Object, RoutesChange};
 
-/// Dates changed routes. Refuses them if another service has changed its own since they were compared:
-/// the caller then compares again. What routes mean is not decided here, since managers of two releases
-/// may read labels differently and must come to the same state.
+/// Stamps changed routes with the revision. Rejects them if another service has changed its routes
+/// since they were compared; the caller then compares again. Labels are not interpreted here, since
+/// managers of two releases may parse them differently and must reach the same state.
 pub(super) fn settle(state: &State, revision: u64, mut object: Object) -> Result<Object, Conflict> {
     if let Object::Service(service) = &mut object
         && let Some(RoutesChange::Checked(seen)) = service.routes

@@ -76,7 +76,7 @@ fn a_published_port_belongs_to_one_service_and_the_refusal_names_it() {
 }
 
 #[test]
-fn a_service_that_goes_back_to_a_hosts_port_locks_nobody_who_has_it_on_all_nodes() {
+fn rollback_to_a_host_port_does_not_block_the_service_that_has_it_on_the_mesh() {
     let mut mesh = service(1, 1);
     mesh.ports =
         vec![Port { protocol: Protocol::Tcp, target: 80, published: Some(8080), address: None }];
@@ -90,7 +90,7 @@ fn a_service_that_goes_back_to_a_hosts_port_locks_nobody_who_has_it_on_all_nodes
     scaled.spec.mode = Mode::Replicated { replicas: 5 };
     let scaled = apply(&both.state, 3, &command(2, vec![Change::update(scaled)]));
     assert_eq!(scaled.result, Ok(3));
-    // Once it is given away it is not had back.
+    // Once released, the port cannot be claimed again.
     let mut without = Service::clone(scaled.state.service(mesh.id).unwrap());
     without.ports.clear();
     let without = apply(&scaled.state, 4, &command(3, vec![Change::update(without)]));
@@ -129,7 +129,7 @@ fn a_network_in_use_stays() {
 }
 
 #[test]
-fn a_task_never_goes_back_and_gives_its_address_free_when_it_ends() {
+fn task_state_never_regresses_and_a_terminated_task_releases_its_address() {
     let web = service(1, 1);
     let addr = "10.0.1.5".parse().unwrap();
     let mut first = task(1, &web).state(TaskState::Running);
@@ -187,7 +187,7 @@ fn a_snapshot_holds_everything_a_replica_needs() {
 }
 
 #[tokio::test]
-async fn watchers_get_every_change_in_order_or_are_told_that_they_lag() {
+async fn watchers_get_every_change_in_order_or_a_lag_error() {
     let store = Store::default();
     for n in 1..=3u8 {
         store
@@ -205,7 +205,7 @@ async fn watchers_get_every_change_in_order_or_are_told_that_they_lag() {
 }
 
 #[test]
-fn a_removed_node_is_remembered_across_snapshots_and_its_addresses_rest() {
+fn tombstone_survives_snapshots_and_quarantines_its_addresses() {
     let objects = vec![cluster().into(), node(1).into(), network(1).into()];
     let mut world = state(objects);
     let addr: std::net::IpAddr = "10.0.1.9".parse().unwrap();
@@ -250,7 +250,7 @@ fn no_task_begins_with_a_volume_that_was_removed_meanwhile() {
         task.meta = stored.meta;
         vec![Change::update(task)]
     };
-    // The leader plans anew.
+    // The leader plans again.
     assert_eq!(refused(&start, assign(placed)).kind, ConflictKind::Version);
     assert!(apply(&start, 9, &command(1, assign(elsewhere))).result.is_ok());
 }

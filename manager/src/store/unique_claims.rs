@@ -1,7 +1,7 @@
 //! Enforces unique constraints: names, ports, addresses and numbers belong to one object at a time.
 //!
 //! They are checked in `apply`, on every replica alike. So two managers that decide at the same
-//! moment can never give one address to two tasks: the second transaction is refused.
+//! moment can never give one address to two tasks: the second transaction is rejected.
 
 use crate::store::item::Item;
 use std::fmt;
@@ -32,7 +32,7 @@ pub enum Claim {
     Address(NetworkId, IpAddr),
     /// Number of a node, which selects its slice of the ingress pool.
     NodeNumber(NodeNumber),
-    /// Raft id of a manager.
+    /// Raft ID of a manager.
     RaftId(u64),
     /// Address of a task in the ingress pool.
     IngressAddress(Ipv4Addr),

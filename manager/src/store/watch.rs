@@ -76,7 +76,7 @@ impl Store {
 
     /// Applies the commands of a committed log entry in order, each atomically. Readers see the
     /// state before all of them or after, never one in between. A command that could not be decoded
-    /// is refused with its conflict.
+    /// is rejected with its conflict.
     pub fn apply_all(
         &self,
         index: u64,

@@ -1,4 +1,4 @@
-//! Sends connection traces to the agents connected to this manager, and returns their answers.
+//! Sends trace requests to the agents connected to this manager, and returns their responses.
 
 use crate::sessions::{Carrier, SendError, SessionRegistry};
 use crate::trace::NoTrace;
@@ -11,8 +11,8 @@ use tokio::time::timeout;
 use weft_proto::wire::manager_message::Kind as ToAgent;
 use weft_proto::{NodeId, wire};
 
-/// Timeout for an agent whose trace gets no answer: six seconds for a DNS name, four to connect,
-/// and some for a busy machine.
+/// Timeout for a trace whose probes all time out: six seconds for DNS, four to connect, and a
+/// margin for a busy machine.
 const PATIENCE: Duration = Duration::from_secs(15);
 
 /// Routes traces to sessions. Clones share them.
@@ -37,11 +37,11 @@ impl TraceBroker {
         TraceBroker { sessions, open }
     }
 
-    /// Sends a trace request to a node whose agent is connected here. Passes request and answer
-    /// through unread.
+    /// Sends a trace request to a node whose agent is connected here. Request and response are
+    /// passed through unparsed.
     ///
     /// # Errors
-    /// If its agent is not connected, or does not answer.
+    /// The agent is not connected, or does not respond.
     pub async fn ask(
         &self,
         node: NodeId,
@@ -49,7 +49,7 @@ impl TraceBroker {
     ) -> Result<wire::Trace, NoTrace> {
         let (answer, carrier) = self.send(node, question)?;
         tokio::select! {
-            // An answer counts even if the session ended right after it.
+            // A response counts even if the session closed right after it.
             biased;
             answer = timeout(PATIENCE, answer) => {
                 answer.ok().and_then(Result::ok).ok_or(NoTrace::Silent)
@@ -63,7 +63,7 @@ impl TraceBroker {
         node: NodeId,
         question: wire::TraceRequest,
     ) -> Result<(oneshot::Receiver<wire::Trace>, Carrier), NoTrace> {
-        // Locked until the trace is there: the agent may answer at once.
+        // Hold the lock until the trace is registered: the agent may respond immediately.
         let mut open = self.open.lock();
         open.last += 1;
         let id = open.last;
@@ -73,16 +73,16 @@ impl TraceBroker {
             SendError::Busy => NoTrace::Silent,
         })?;
         let (waiting, answer) = oneshot::channel();
-        // Forgets those that nobody waits for any more.
+        // Drop traces whose callers have gone away.
         open.traces.retain(|_, (_, waiting)| !waiting.is_closed());
         open.traces.insert(id, (carrier.session, waiting));
         Ok((answer, carrier))
     }
 
-    /// Delivers an answer that an agent sent on its session.
+    /// Delivers a response that an agent sent on its session.
     pub(crate) fn deliver(&self, session: u64, report: wire::TraceReport) {
         let mut open = self.open.lock();
-        // An agent may answer only requests of its own session.
+        // An agent may only respond to requests of its own session.
         let known = open.traces.get(&report.id);
         if known.is_none_or(|(carrier, _)| *carrier != session) {
             return;
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_the_session_that_was_asked_can_answer() {
+    async fn only_the_queried_session_can_respond() {
         let broker = TraceBroker::default();
         let [mut one, other] = [1, 2].map(|n| broker.sessions.register(node_id(n), 0));
         let answer = async {

@@ -35,17 +35,17 @@ impl ClusterTraces {
         ClusterTraces { broker, peers }
     }
 
-    /// Asks a node what its kernel holds for a connection. May take some seconds.
+    /// Queries a node's kernel state for a connection. May take a few seconds.
     pub async fn trace(&self, node: NodeId, order: ConnectionQuery) -> Result<Trace, NoTrace> {
         self.ask(node, order.with_id(0)).await
     }
 
-    /// Asks a node what its kernel holds for a published port.
+    /// Queries a node's kernel state for a published port.
     pub async fn trace_port(&self, node: NodeId, order: PortQuery) -> Result<PortTrace, NoTrace> {
         self.ask(node, order.with_id(0)).await
     }
 
-    /// Asks a node, whichever manager holds its session.
+    /// Queries a node, through whichever manager holds its session.
     async fn ask<T>(&self, node: NodeId, question: wire::TraceRequest) -> Result<T, NoTrace>
     where
         T: TryFrom<wire::Trace, Error = ConvertError>,
@@ -55,7 +55,7 @@ impl ClusterTraces {
             answer => answer,
         };
         answer?.try_into().map_err(|error| {
-            tracing::warn!(%node, %error, "a trace that cannot be read");
+            tracing::warn!(%node, %error, "malformed trace");
             NoTrace::Silent
         })
     }

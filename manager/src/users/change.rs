@@ -59,7 +59,7 @@ impl UserUpdate {
     }
 }
 
-/// Reads a user's name. It is compared as it is written, so it has no capitals.
+/// Parses a user name. Names are compared literally, so they must be lowercase.
 fn read_name(text: &str) -> Result<Name, UserError> {
     text.parse::<PlainName>()
         .map(Name::from)
@@ -95,8 +95,7 @@ fn read_ttl(millis: u64) -> Result<Duration, UserError> {
     )))
 }
 
-/// Refuses admins limited to a stack: they may do everything, so the limit would be a false
-/// promise.
+/// Rejects admins limited to a stack: they may do everything, so the limit could not be enforced.
 fn check_limit(role: UserRole, stack: Option<&Name>) -> Result<(), UserError> {
     match (role, stack) {
         (UserRole::Admin, Some(_)) => Err(UserError::AdminOfAStack),
@@ -104,7 +103,7 @@ fn check_limit(role: UserRole, stack: Option<&Name>) -> Result<(), UserError> {
     }
 }
 
-/// Refuses the name of a stack that nodes of the first release cannot read.
+/// Rejects the name of a stack that nodes of the first release cannot read.
 fn check_stack_is_known(state: &State, stack: Option<&Name>) -> Result<(), UserError> {
     let new = stack.filter(|stack| stack.as_str().parse::<PlainName>().is_err());
     match (new, state.node_without(Feature::Names)) {
@@ -133,7 +132,7 @@ pub(super) fn create(
     Ok(Decision { changes: vec![Change::create(user.clone())], outcome: (user, chain) })
 }
 
-/// Finds a user by name or identifier.
+/// Finds a user by name or ID.
 pub(super) fn find(state: &State, target: &str) -> Result<Arc<User>, UserError> {
     let target = target.trim();
     let by_name = || find_by_name(state, &target.parse().ok()?);
@@ -152,7 +151,7 @@ fn find_by_name(state: &State, name: &Name) -> Option<Arc<User>> {
 }
 
 /// Changes role, stack or certificate lifetime. `rekeyed` gives the changed user another key, if
-/// that was asked for.
+/// requested.
 pub(super) fn update(
     state: &State,
     target: &str,

@@ -7,14 +7,14 @@ use weft_pki::IssueError;
 use weft_proto::Name;
 use weft_proto::convert::ConvertError;
 
-/// Describes a refused request. Nothing has changed, except after [`ProposeError::NoLeader`], when
+/// Describes a rejected request. Nothing has changed, except after [`ProposeError::NoLeader`], when
 /// the outcome is unknown, and after [`ProposeError::Unseen`].
 #[derive(Debug, thiserror::Error)]
 pub(super) enum UserError {
     #[error(transparent)]
     Field(#[from] ConvertError),
     #[error(
-        "user {0} already exists: change it with \"weft user update\", make another bundle with \
+        "user {0} already exists: change it with \"weft user update\", create another bundle with \
          \"weft user renew {0}\", or remove it first (weft user rm {0})"
     )]
     NameTaken(Name),
@@ -33,7 +33,7 @@ pub(super) enum UserError {
     AdminOfAStack,
     #[error(
         "the request is for another key than that of user {0}: renew with the key in the bundle, \
-         or have an admin make another bundle (weft user renew {0})"
+         or have an admin create another bundle (weft user renew {0})"
     )]
     OtherKey(Name),
     #[error("an earlier attempt of this request created the user, who was removed since")]

@@ -71,7 +71,7 @@ fn digest(certificate: &wire::UserCertificate) -> KeyDigest {
 }
 
 #[tokio::test]
-async fn a_user_gets_a_certificate_for_her_key_and_renews_it_with_the_same_one() {
+async fn user_gets_a_certificate_for_their_key_and_renews_it_with_the_same_key() {
     let (fake, users) = house();
     let alices = key();
     let wanted = request("alice", wire::UserRole::Operator, &alices);
@@ -95,7 +95,7 @@ async fn a_user_gets_a_certificate_for_her_key_and_renews_it_with_the_same_one()
     assert_eq!(digest(&again.certificate.unwrap()), user.key);
     let others = certificate_request(&key()).unwrap();
     refused(users.renew(&proof, &others).await, Code::InvalidArgument, &["another key", "alice"]);
-    // An admin gives her another key: the old one is worthless from then on.
+    // An admin replaces the user's key, which invalidates the old one.
     let anew = wire::UpdateUserRequest {
         target: "alice".to_owned(),
         csr_der: others.clone(),
@@ -117,7 +117,7 @@ async fn a_user_gets_a_certificate_for_her_key_and_renews_it_with_the_same_one()
 }
 
 #[tokio::test]
-async fn one_request_makes_one_user_and_each_answer_has_a_certificate() {
+async fn retried_request_creates_one_user_and_each_response_has_a_certificate() {
     let (fake, users) = house();
     let wanted = request("alice", wire::UserRole::Viewer, &key());
     let named = Some((CommandId::from_entropy(5), 6));
@@ -129,7 +129,7 @@ async fn one_request_makes_one_user_and_each_answer_has_a_certificate() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_a_user_is_refused_with_the_field() {
+async fn invalid_user_is_rejected_with_the_field() {
     let (fake, users) = house();
     let good = request("alice", wire::UserRole::Operator, &key());
     let with = |change: &dyn Fn(&mut wire::CreateUserRequest)| {
@@ -163,7 +163,7 @@ async fn what_cannot_be_a_user_is_refused_with_the_field() {
 }
 
 #[tokio::test]
-async fn rights_change_as_asked_and_never_to_an_admin_of_a_stack() {
+async fn permissions_can_be_changed_but_an_admin_cannot_be_limited_to_a_stack() {
     let (_, users) = house();
     let mut wanted = request("carol", wire::UserRole::Operator, &key());
     wanted.stack = "shop".to_owned();

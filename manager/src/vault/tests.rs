@@ -6,7 +6,7 @@ fn key(byte: u8) -> UnlockKey {
     UnlockKey::from_bytes(&[byte; 32]).unwrap()
 }
 
-/// The same directory as a new process finds it.
+/// Reopens the same directory, as a new process would.
 fn again(dir: &tempfile::TempDir) -> Vault {
     Vault::beside(&dir.path().join("raft"))
 }
@@ -20,7 +20,7 @@ fn unsealed(vault: &Vault, sealed: &[u8]) -> String {
 }
 
 #[test]
-fn without_autolock_the_keys_open_by_themselves() {
+fn without_autolock_the_keys_open_automatically() {
     let dir = tempfile::tempdir().unwrap();
     again(&dir).ready(false).unwrap();
     let vault = again(&dir);
@@ -53,7 +53,7 @@ fn a_locked_vault_opens_with_its_key_only_and_so_does_the_nodes_private_key() {
 }
 
 #[test]
-fn an_exchanged_unlock_key_is_the_only_one_from_then_on_and_keys_stay() {
+fn rotated_unlock_key_replaces_the_old_one_and_keys_are_kept() {
     let dir = tempfile::tempdir().unwrap();
     let vault = again(&dir);
     vault.ready(false).unwrap();
@@ -100,7 +100,7 @@ fn a_vault_that_was_destroyed_leaves_nothing() {
 }
 
 #[test]
-fn a_manager_that_is_let_go_keeps_its_private_key_as_it_is() {
+fn demoted_manager_keeps_its_private_key_unencrypted() {
     let dir = tempfile::tempdir().unwrap();
     let vault = again(&dir);
     vault.lock_with(Some(key(1))).unwrap();
@@ -111,7 +111,7 @@ fn a_manager_that_is_let_go_keeps_its_private_key_as_it_is() {
 }
 
 #[test]
-fn every_change_of_the_lock_brings_a_new_data_key_and_old_ones_go_when_they_are_not_needed() {
+fn every_lock_change_rotates_the_data_key_and_unused_old_ones_are_deleted() {
     let dir = tempfile::tempdir().unwrap();
     let vault = again(&dir);
     vault.ready(false).unwrap();

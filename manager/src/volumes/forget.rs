@@ -1,4 +1,4 @@
-//! Drops what is recorded of nodes and services that are gone.
+//! Removes volume records that refer to deleted nodes and services.
 
 use crate::store::State;
 use crate::volumes::slots::adopt;
@@ -11,9 +11,9 @@ use weft_proto::{NodeId, ServiceId, VolumeId};
 /// What is lost with a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Loss {
-    /// Changes that forget its volumes.
+    /// Changes that remove the records of its volumes.
     pub changes: Vec<Change>,
-    /// Names of the volumes of which it has the last data, or that of a service's replica.
+    /// Names of the volumes for which it has the last copy, or the copy of a service's replica.
     pub lost: Vec<String>,
     /// Those of them that a service waits for.
     pub missed: Vec<String>,

@@ -1,10 +1,11 @@
-//! Keeps tasks with their data: decides which nodes have the volumes of a task, and records new volumes.
-//! Pure.
+//! Keeps tasks with their data: decides which nodes have the volumes of a task, and records new
+//! volumes. Pure.
 //!
-//! As in Docker, a volume has data of its own on each node that uses it. A slot of a service stays with
-//! the data that it began with. A new slot begins where there is data that no other slot of its service
-//! uses, and otherwise on any node: so one replica finds the volume of a former service, and several
-//! replicas that share a name spread over the nodes. Global services have a task, and data, on each node.
+//! As in Docker, a volume has separate data on each node that uses it. A slot of a service stays
+//! with the data that it started with. A new slot starts where there is data that no other slot of
+//! its service uses, and otherwise on any node. So a single replica finds the volume of a former
+//! service, and several replicas that share a name spread over the nodes. Global services have a
+//! task, and data, on each node.
 
 mod forget;
 mod slots;
@@ -22,7 +23,7 @@ use weft_proto::command::Change;
 use weft_proto::object::{Task, Volume, VolumeCopy};
 use weft_proto::spec::{MountSource, TaskSpec, VolumeSource, VolumeSpec, is_kept_by_node};
 
-/// Returns the nodes that have a volume of this name from before the cluster knew of it.
+/// Returns the nodes that had a volume of this name before the cluster recorded it.
 pub fn existing(state: &State, name: &str) -> BTreeMap<NodeId, VolumeCopy> {
     let reported = slots::reported_by(state).remove(name);
     reported.into_iter().flatten().map(|node| (node, VolumeCopy::default())).collect()
@@ -52,7 +53,7 @@ pub fn declared(state: &State, task: &Task) -> Vec<String> {
         .collect()
 }
 
-/// Returns the names of the volumes that keep a task on the node where they are.
+/// Returns the names of the volumes that pin a task to their node.
 pub fn ties(state: &State, task: &Task) -> Vec<String> {
     task.volumes(None)
         .into_iter()
@@ -61,8 +62,8 @@ pub fn ties(state: &State, task: &Task) -> Vec<String> {
         .collect()
 }
 
-/// Checks whether the data of a mounted volume is on single nodes. A mount without a driver and options
-/// has those with which the volume was created.
+/// Checks whether the data of a mounted volume is local to single nodes. A mount without driver and
+/// options uses those that the volume was created with.
 fn is_kept(state: &State, name: &str, source: &VolumeSource) -> bool {
     if source.driver.is_some() || !source.driver_options.is_empty() {
         return is_kept_by_node(source.driver.as_deref(), &source.driver_options);
@@ -71,8 +72,8 @@ fn is_kept(state: &State, name: &str, source: &VolumeSource) -> bool {
     known.is_none_or(|volume| volume.is_kept_by_node())
 }
 
-/// Returns a task in which mounts have the driver and options of their volumes, where they say nothing
-/// themselves: the node creates the volume when the task starts.
+/// Returns a task whose mounts default to the driver and options of their volumes, since the node
+/// creates the volume when the task starts.
 pub fn with_drivers(state: &State, task: &Task) -> Task {
     let mut task = Task::clone(task);
     let Some(node) =

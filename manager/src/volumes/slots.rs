@@ -8,10 +8,10 @@ use weft_proto::object::{Feature, Meta, ObjectKey, Service, Volume, VolumeCopy};
 use weft_proto::spec::{Labels, STACK_LABEL, VolumeSpec, stack_of};
 use weft_proto::{Name, NodeId, VolumeId};
 
-/// Characters of a service's identifier in the name of a slot's volume.
+/// Characters of a service's ID in the name of a slot's volume.
 const SHORT: usize = 12;
 
-/// Returns the nodes that have a volume, by its name. Leaves out what they are to delete.
+/// Returns the nodes that have a volume, by its name. Omits what they are to delete.
 pub(super) fn reported_by(state: &State) -> BTreeMap<&str, BTreeSet<NodeId>> {
     let mut reported: BTreeMap<&str, BTreeSet<NodeId>> = BTreeMap::new();
     for node in state.nodes() {
@@ -33,14 +33,14 @@ pub(super) fn adopt(state: &State, drafts: &mut BTreeMap<VolumeId, Volume>) {
     let recorded: BTreeMap<String, VolumeId> =
         drafts.values().map(|draft| (draft.spec.name.clone(), draft.id)).collect();
     for (name, nodes) in reported_by(state) {
-        let Some(slot) = of_slot(name) else { continue };
+        let Some((slot, short)) = of_slot(name) else { continue };
         let known = state.volume_named(name);
         if known.is_some_and(|known| nodes.iter().all(|node| known.copies.contains_key(node))) {
             continue;
         }
         let volume = known
             .map(|volume| Volume::clone(volume))
-            .unwrap_or_else(|| new_volume(state, name, slot));
+            .unwrap_or_else(|| new_volume(state, name, slot, short));
         if recorded.get(name).is_some_and(|id| *id != volume.id) {
             continue;
         }
@@ -51,8 +51,8 @@ pub(super) fn adopt(state: &State, drafts: &mut BTreeMap<VolumeId, Volume>) {
     }
 }
 
-/// Reads a name like `db.1.k2j4h5g6f7d8-var-lib-db`: the slot, and the beginning of the service's
-/// identifier.
+/// Parses a name like `db.1.k2j4h5g6f7d8-var-lib-db` into the slot and the prefix of the service's
+/// ID.
 fn of_slot(name: &str) -> Option<(&str, &str)> {
     let (service, rest) = name.split_once('.')?;
     let (slot, rest) = rest.split_once('.')?;
@@ -70,7 +70,7 @@ pub(super) fn owner<'a>(state: &'a State, name: &str) -> Option<(&'a Arc<Service
     Some((service_of(state, slot, short)?, number.parse().ok()?))
 }
 
-fn new_volume(state: &State, name: &str, (slot, short): (&str, &str)) -> Volume {
+fn new_volume(state: &State, name: &str, slot: &str, short: &str) -> Volume {
     let service = service_of(state, slot, short);
     let stack = service.and_then(|service| stack_of(&service.spec.labels));
     let label = stack.map(|stack| (STACK_LABEL.to_owned(), stack.to_owned()));

@@ -1,4 +1,4 @@
-//! Finds the nodes where a task has its data, and records where new data is made.
+//! Finds the nodes where a task has its data, and records where new data is created.
 
 use crate::store::State;
 use crate::volumes::is_kept;
@@ -13,15 +13,15 @@ use weft_proto::spec::{
 };
 use weft_proto::{NodeId, VolumeId};
 
-/// Where the volumes of a task let it run.
+/// The nodes on which a task's volumes allow it to run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Home {
     /// On any node: its data is nowhere yet, or can be reached from everywhere.
     Anywhere,
     /// On one of these nodes, which have this volume.
     On(BTreeSet<NodeId>, String),
-    /// Rather on one of these nodes. Its image declares volumes that nobody asked for, and a service
-    /// without data must not wait for a dead node.
+    /// Preferably on one of these nodes. Its image declares volumes that the user did not request,
+    /// and a stateless service must not wait for a dead node.
     Rather(BTreeSet<NodeId>),
     /// On no node: two of its volumes are on different ones.
     Nowhere([(String, BTreeSet<NodeId>); 2]),
@@ -67,7 +67,7 @@ impl<'a> VolumeTable<'a> {
                     if both.is_empty() {
                         return Home::Nowhere([(first, before), (name, nodes)]);
                     }
-                    // The volume that leaves the least choice is the reason to name.
+                    // Name the most restrictive volume as the reason.
                     let first = if both.len() < before.len() { name } else { first };
                     Some((both, first))
                 }
@@ -79,7 +79,7 @@ impl<'a> VolumeTable<'a> {
         }
     }
 
-    /// Returns the nodes with data of a volume for this slot; `None` if it may begin anywhere.
+    /// Returns the nodes with data of a volume for this slot; `None` if it may start anywhere.
     fn nodes_for(&self, name: &str, task: &Task) -> Option<BTreeSet<NodeId>> {
         let copies: BTreeMap<NodeId, &VolumeCopy> = self
             .volume(name)
@@ -145,8 +145,8 @@ impl<'a> VolumeTable<'a> {
             return;
         };
         let hostname = node.description.hostname.as_str();
-        // Tasks of jobs have no successors, and those of global services no choice. Nor does a volume tie a
-        // task to a node by whose name it is called.
+        // Tasks of jobs have no successors, and those of global services have no choice of node. A
+        // volume that is named after the node does not pin a task either.
         let service = self.state.service(task.service);
         let chooses =
             service.is_some_and(|service| matches!(service.spec.mode, Mode::Replicated { .. }));
@@ -180,7 +180,7 @@ impl<'a> VolumeTable<'a> {
             let filled = |text: &String| task.expand(text, node.id, &node.description.hostname);
             labels.iter().map(|(key, text)| (key.clone(), filled(text))).collect()
         };
-        // Nodes that have one of this name from before keep it for other slots.
+        // Nodes with a pre-existing volume of this name keep it for other slots.
         let there = self.reported().get(name).into_iter().flatten();
         Volume {
             meta: Meta::default(),
@@ -212,7 +212,7 @@ impl<'a> VolumeTable<'a> {
     }
 }
 
-/// Derives the identifier of a volume from the first task that mounts it, whose own is random.
+/// Derives the ID of a volume from the first task that mounts it, whose own is random.
 fn new_id(name: &str, task: &Task) -> VolumeId {
     let hash = digest(&SHA256, format!("volume {} {name}", task.id).as_bytes());
     let bits = hash.as_ref().first_chunk::<16>();

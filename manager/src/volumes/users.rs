@@ -10,7 +10,7 @@ use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, TaskId};
 
-/// Stand in for users that the caller may not know.
+/// Placeholders for users of a volume that the caller may not see.
 const SERVICE_ELSEWHERE: &str = "a service outside of your stack";
 const TASK_ELSEWHERE: &str = "a task outside of your stack";
 
@@ -31,7 +31,7 @@ pub fn users(state: &State, sees: impl Fn(&Labels) -> bool) -> BTreeMap<String, 
             users.entry(name).or_default().insert(named(service));
         }
     }
-    // What images declared is in no spec.
+    // Volumes declared by images are not in any spec.
     for volume in state.volumes().filter(|volume| volume.slot.is_some()) {
         let name = &volume.spec.name;
         let owner = owner(state, name);
@@ -44,14 +44,14 @@ pub fn users(state: &State, sees: impl Fn(&Labels) -> bool) -> BTreeMap<String, 
     });
     for task in live {
         let node = task.node.and_then(|id| state.node(id));
-        // One that is to end on a node that is down uses nothing, as far as anybody knows.
+        // A task that should stop, on a node that is down, is assumed to use nothing.
         let answers = |node: &Node| node.status.state != NodeState::Down && !node.is_away();
         let Some(node) = node.filter(|node| task.is_wanted() || answers(node)) else {
             continue;
         };
         let place = (node.id, node.description.hostname.as_str());
         let service = state.service(task.service);
-        // Nobody knows any more to which stack the task of a removed service belongs.
+        // The stack of a removed service's task is no longer known.
         let labels = service.map(|service| service.spec.labels.clone());
         let (service, own) = if sees(&labels.unwrap_or_default()) {
             (format!("service {}", task.service_name), format!("task {}", task.name()))
@@ -104,7 +104,8 @@ fn mounts(service: &Service) -> bool {
     service.spec.task.mounts.iter().any(|mount| matches!(mount.source, MountSource::Volume(_)))
 }
 
-/// Returns the slots with names of their own. A service without tasks still means to keep its data.
+/// Returns the slots that have their own volume names. A service without tasks still keeps its
+/// data.
 fn slots(state: &State, service: &Service) -> Vec<u32> {
     let mut mounts = service.spec.task.mounts.iter();
     let by_slot = mounts.any(|mount| match &mount.source {
@@ -119,7 +120,7 @@ fn slots(state: &State, service: &Service) -> Vec<u32> {
     }
 }
 
-/// A task as the service would have it in a slot, to read names from.
+/// Builds the task that the service would have in a slot, to expand volume names.
 fn in_slot(service: &Service, spec: &ServiceSpec, slot: u32) -> Task {
     Task {
         meta: Meta::default(),

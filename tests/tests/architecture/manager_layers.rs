@@ -1,17 +1,17 @@
-//! Which module of `manager` may import which.
+//! Defines which module of `manager` may import which.
 
 use crate::layers::{ANY, Layer, layer};
 
-/// Decides in pure code on views of the store: no consensus, no network.
+/// Forbidden crates for pure modules, which work on views of the store: no consensus, no network.
 const PURE: &[&str] = &["tonic", "openraft", "weft_raft", "sled"];
-/// May use the network, but leaves the log's engine to the Raft crate.
+/// Forbidden crates for modules that may use the network; only `weft-raft` uses the log's engine.
 const NO_ENGINE: &[&str] = &["openraft", "sled"];
 
 pub(crate) const MANAGER: &[Layer] = &[
     layer("run", ANY, &[]),
     // The caller of the current request, for the proposers that stamp it into commands.
     layer("request_context", &["store"], PURE),
-    // Leadership is what starts and stops the loops.
+    // Starts and stops the control loops when leadership changes.
     layer(
         "leader",
         &[
@@ -26,7 +26,7 @@ pub(crate) const MANAGER: &[Layer] = &[
             "drain",
             "store",
             "propose",
-            // Certificates of HTTP routes are ordered by one manager.
+            // Only the leader orders certificates for HTTP routes.
             "acme",
             "http_routing",
         ],
@@ -50,7 +50,7 @@ pub(crate) const MANAGER: &[Layer] = &[
             "ca",
             "secret_or_config",
             "volumes",
-            // Pure choices of numbers and addresses for what is made by hand.
+            // Allocates numbers and addresses for objects that users create.
             "allocator",
             // The nodes that send to a service's tasks.
             "drain",
@@ -60,7 +60,7 @@ pub(crate) const MANAGER: &[Layer] = &[
             "scheduler",
             "trace",
             "access",
-            // What is wrong with the routes of a service.
+            // Validates the routes of a service.
             "http_routing",
         ],
         NO_ENGINE,
@@ -80,11 +80,11 @@ pub(crate) const MANAGER: &[Layer] = &[
         ],
         NO_ENGINE,
     ),
-    // Which keys there are and who is told which.
+    // Key rotation, and which node receives which key.
     layer("keys", &["store"], PURE),
-    // Who may still send to tasks that are to end.
+    // The nodes that may still send traffic to stopping tasks.
     layer("drain", &["store", "http_routing"], PURE),
-    // Decides on certificates, and speaks with who issues them.
+    // Plans certificates and orders them from the CA.
     layer("acme", &["store", "http_routing"], NO_ENGINE),
     // Which nodes serve the routes of which services.
     layer("http_routing", &["store"], PURE),
@@ -98,13 +98,13 @@ pub(crate) const MANAGER: &[Layer] = &[
         &["api", "ca", "store", "propose", "status", "quorum", "volumes"],
         NO_ENGINE,
     ),
-    // Reads what the others count and know, for whoever watches the cluster.
+    // Exports the counters and status of the other modules.
     layer(
         "metrics",
         &["api", "authz", "leader", "orchestrator", "quorum", "sessions", "store"],
         NO_ENGINE,
     ),
-    // Counts managers, nothing else.
+    // Only counts managers.
     layer("quorum", &["store"], PURE),
     // Opens and creates logs while no manager runs on them.
     layer(
@@ -120,17 +120,17 @@ pub(crate) const MANAGER: &[Layer] = &[
     ),
     // Knows callers and RPCs, but not what the RPCs do.
     layer("authz", &["request_context"], NO_ENGINE),
-    // Serves other managers; neither consensus nor the logs know it.
+    // Serves other managers; neither `consensus` nor `logs` imports it.
     layer("peer", &["consensus", "leader", "logs", "propose", "trace", "access"], NO_ENGINE),
-    // Agents' sessions with this manager; whoever has a question for an agent sends it there.
+    // The agents' sessions with this manager; other modules send requests to agents through it.
     layer("sessions", &[], PURE),
     layer("logs", &["sessions", "store"], NO_ENGINE),
     // Goes through the same managers as logs.
     layer("trace", &["logs", "sessions"], NO_ENGINE),
-    // Streams into tasks; knows which agent, and not who may.
+    // Routes streams into tasks to the right agent; does not check permissions.
     layer("access", &["sessions"], NO_ENGINE),
     layer("managers", &["store"], PURE),
-    // Who uses which version of a secret or config.
+    // Tracks which versions of secrets and configs are in use.
     layer("secret_or_config", &["store"], PURE),
     // Where tasks have their data.
     layer("volumes", &["store"], PURE),
@@ -138,13 +138,13 @@ pub(crate) const MANAGER: &[Layer] = &[
     layer("entropy", &[], PURE),
     // The keys that encrypt the disk.
     layer("vault", &[], NO_ENGINE),
-    // Never each other.
+    // These three never import each other.
     layer("orchestrator", &["store", "volumes"], PURE),
     layer("scheduler", &["store", "volumes"], PURE),
     layer("allocator", &["store"], PURE),
     // Turns the Raft crate into a `Proposer`: log entries in, store changes out.
     layer("consensus", &["request_context", "store", "propose", "entropy", "vault"], NO_ENGINE),
-    // The request context only for the fake in tests.
+    // Only the fake in tests uses the request context.
     layer("propose", &["request_context", "store"], NO_ENGINE),
     layer("store", &[], PURE),
 ];

@@ -1,5 +1,5 @@
-//! Opens ways into running tasks for people: finds the task, records the use, and connects the person
-//! with the task's agent.
+//! Serves `weft exec`, `weft cp` and `weft forward`: finds the task, writes the audit record, and
+//! connects the client to the task's agent.
 
 mod record;
 mod rights;
@@ -30,15 +30,15 @@ use weft_proto::{NodeId, wire};
 /// Timeout for the first frame of a stream.
 const FIRST_FRAME: Duration = Duration::from_secs(10);
 
-/// A person who reaches into a task.
+/// The client side of a stream into a task.
 pub(in crate::api) struct Person {
-    /// What the person sends.
+    /// Frames from the client.
     pub(in crate::api) frames: Frames,
-    /// Who it is; `None`: root on a manager.
+    /// The authenticated user; `None` for root on a manager.
     pub(in crate::api) proof: Option<Arc<UserProof>>,
 }
 
-/// Opens a way into a task. The stream ends when the caller's rights do.
+/// Opens a stream into a task. It closes when the caller's permissions are revoked.
 pub(super) async fn open(
     api: &ControlService,
     request: Request<Streaming<wire::AccessFrame>>,
@@ -50,13 +50,13 @@ pub(super) async fn open(
 }
 
 impl ControlService {
-    /// Does the same for the frames of a person.
+    /// Implements [`open`] independently of the transport.
     pub(in crate::api) async fn open_access(&self, mut person: Person) -> Result<Frames, Status> {
         let first = timeout(FIRST_FRAME, person.frames.next())
             .await
-            .map_err(|_| Status::deadline_exceeded("the stream says nothing"))?;
+            .map_err(|_| Status::deadline_exceeded("timed out waiting for the first frame"))?;
         let Some(Kind::Start(start)) = first.transpose()?.and_then(|frame| frame.kind) else {
-            return Err(Status::invalid_argument("a stream begins with what it is for"));
+            return Err(Status::invalid_argument("the first frame must specify the operation"));
         };
         let target = start.target.clone();
         let order = AccessOrder::try_from(start).map_err(ApiError::Field)?;
@@ -102,13 +102,13 @@ impl ControlService {
         let (store, stop) = (self.replica.store.clone(), self.replica.stop.clone());
         tokio::spawn(async move {
             let began = Instant::now();
-            // The queue is empty, and a person who has left is noticed below.
+            // The queue is empty, and a disconnected client is noticed below.
             let _ = to_person.try_send(Ok(begun.into()));
             let left = async { while let Some(Ok(_)) = person.frames.next().await {} };
             tokio::select! {
                 () = to_person.closed() => {}
                 () = left => {}
-                // A person who does not read is cut off all the same.
+                // A client that does not read is disconnected anyway.
                 why = rights.cut_off(&store, &stop) => drop(to_person.try_send(Err(why))),
             }
             // The record may have to wait for a leader.
@@ -118,8 +118,8 @@ impl ControlService {
         Ok(ReceiverStream::new(answer).boxed())
     }
 
-    /// Opens a connection that a forwarding permits. Each goes to a task that runs now, so a forwarding
-    /// survives updates of its service.
+    /// Opens a connection for a port forward. Each one goes to a currently running task, so a
+    /// forward survives updates of its service.
     async fn connect(
         &self,
         person: Person,
@@ -141,10 +141,9 @@ impl ControlService {
     }
 
     async fn link(&self, state: &State, task: &Task, node: NodeId) -> Result<AgentLink, Status> {
-        let access = self
-            .access
-            .as_ref()
-            .ok_or_else(|| Status::unimplemented("this manager reaches no tasks"))?;
+        let access = self.access.as_ref().ok_or_else(|| {
+            Status::unimplemented("this manager does not support access to tasks")
+        })?;
         let host = |node: NodeId| match state.node(node) {
             Some(node) => node.description.hostname.clone(),
             None => node.short().to_owned(),
@@ -152,19 +151,20 @@ impl ControlService {
         access.open(node).await.map_err(|error| {
             let (task, node) = (task.name(), host(node));
             match error {
-                NoAccess::NoSession | NoAccess::Silent => {
-                    Status::unavailable(format!("{task} cannot be reached: its node {node}: {error}"))
-                }
+                NoAccess::NoSession | NoAccess::Silent => Status::unavailable(format!(
+                    "{task} cannot be reached: its node {node}: {error}"
+                )),
                 NoAccess::OlderManager(manager) => Status::failed_precondition(format!(
-                    "{task} cannot be reached: its node {node} is connected to manager {}, which runs \
-                     an older release: upgrade that",
+                    "{task} cannot be reached: its node {node} is connected to manager {}, which \
+                     runs an older release: upgrade that manager",
                     host(manager)
                 )),
             }
         })
     }
 
-    /// Tells the agent what to do, and passes frames on from then on, until `ended` at the latest.
+    /// Sends the request to the agent, then relays frames until the stream closes or `ended` is
+    /// cancelled.
     async fn begin(
         &self,
         person: Person,
@@ -178,7 +178,7 @@ impl ControlService {
             target: task.id.to_string(),
             kind: Some(order.into()),
         });
-        // If the agent is gone, the relay tells.
+        // If the agent is gone, the relay reports it.
         let _ = link.to_agent.send(start.into()).await;
         let (to_person, answer) = mpsc::channel(FRAMES);
         let rights = CallerRights::current(person.proof.as_deref(), task.id);
@@ -188,7 +188,7 @@ impl ControlService {
             let cut = async {
                 tokio::select! {
                     why = rights.cut_off(&store, &stop) => why,
-                    () = ended.cancelled() => Status::cancelled("the forwarding has ended"),
+                    () = ended.cancelled() => Status::cancelled("the port forward was closed"),
                 }
             };
             let ended = relay(person.frames, to_person, link, cut).await;
@@ -200,7 +200,7 @@ impl ControlService {
     }
 }
 
-/// Finds a running task, and checks that its node can be asked.
+/// Finds a running task, and checks that its node supports access.
 fn find(state: &State, target: &str) -> Result<(Arc<Task>, NodeId), Status> {
     let task = running_task(state, &Scope::current(), target)?;
     let node = check_node(state, &task)?;

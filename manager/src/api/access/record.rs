@@ -1,5 +1,5 @@
-//! Records in the audit log who reached into a task: when it began, so that nothing happens unseen, and
-//! how it ended.
+//! Writes access to a task to the audit log: once before it starts, so that nothing goes
+//! unrecorded, and once with its outcome.
 
 use crate::api::control_service::ControlService;
 use crate::api::error::ApiError;
@@ -16,15 +16,15 @@ use weft_proto::object::{ObjectKey, Task};
 use weft_proto::wire::AccessEnded;
 use weft_proto::{CommandId, TaskId};
 
-/// Attempts to record an end, which must survive an election and more: about ten minutes.
+/// Attempts to record the outcome: about ten minutes, which outlasts an election.
 const ATTEMPTS: u32 = 40;
-/// Delay between them; each attempt itself waits for a leader.
+/// Delay between attempts; each attempt itself waits for a leader.
 const PAUSE: Duration = Duration::from_secs(5);
 
-/// A use of a task that was recorded when it began.
+/// An access to a task whose start is in the audit log.
 pub(super) struct AccessRecord {
     proposer: Arc<dyn Proposer>,
-    /// Of the record about the end, so that it is written once.
+    /// Idempotency key of the final record.
     id: CommandId,
     task: TaskId,
     caller: Option<RequestContext>,
@@ -32,7 +32,8 @@ pub(super) struct AccessRecord {
 }
 
 impl AccessRecord {
-    /// Records the begin of a use. Fails if that cannot be committed: nothing may happen unseen.
+    /// Records the start of an access. Fails if that cannot be committed: nothing may go
+    /// unrecorded.
     pub(super) async fn begin(
         control: &ControlService,
         task: &Task,
@@ -50,7 +51,7 @@ impl AccessRecord {
         })
     }
 
-    /// Records the end, even if the caller has no rights any more.
+    /// Records the outcome, even if the caller's permissions were revoked.
     pub(super) async fn end(self, lasted: Duration, ended: Option<&AccessEnded>) {
         let AccessRecord { proposer, id, task, caller, words } = self;
         let summary = words.ended(lasted, ended);
@@ -59,11 +60,11 @@ impl AccessRecord {
             for _ in 0..ATTEMPTS {
                 match proposer.propose_as(id, no_change(task)).await {
                     Ok(_) => return,
-                    Err(error) => tracing::debug!(%error, "the audit log has to wait"),
+                    Err(error) => tracing::debug!(%error, "audit record delayed"),
                 }
                 sleep(PAUSE).await;
             }
-            tracing::error!(%summary, "not in the audit log: there was no leader for long");
+            tracing::error!(%summary, "audit record dropped: no leader for too long");
         };
         request_context::serve(caller, record).await;
     }
@@ -74,14 +75,14 @@ fn no_change(task: TaskId) -> Vec<Change> {
     vec![Change::Guard { key: ObjectKey::Task(task), expect: Precondition::Any }]
 }
 
-/// What a use is called.
+/// Describes an access for the audit log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct UseWords {
     /// As in `exec in db.1`.
     what: String,
     /// As in `pg_dump shop`.
     details: String,
-    /// Its end has an exit code.
+    /// Whether the outcome includes an exit code.
     has_code: bool,
 }
 
@@ -108,7 +109,7 @@ impl UseWords {
         format!("{} began: {}", self.what, self.details)
     }
 
-    /// The details come last, since long texts are cut.
+    /// The details come last, since long records are truncated.
     fn ended(&self, lasted: Duration, ended: Option<&AccessEnded>) -> String {
         let how = match ended {
             None => "was cut off".to_owned(),
@@ -121,7 +122,7 @@ impl UseWords {
     }
 }
 
-/// Writes a command as one would type it, with the names of its variables only.
+/// Formats a command as a shell command line, without the values of its environment variables.
 fn command(order: &ExecOrder) -> String {
     let mut text = String::new();
     if let Some(user) = &order.user {
@@ -134,7 +135,7 @@ fn command(order: &ExecOrder) -> String {
     text + &words.join(" ")
 }
 
-/// Quotes a word where a shell would need it, and escapes what could disturb a terminal.
+/// Quotes an argument where a shell would need it, and escapes control characters.
 fn quoted(word: &str) -> String {
     let plain = |c: char| c.is_alphanumeric() || "_./:=@%+,-".contains(c);
     if !word.is_empty() && word.chars().all(plain) { word.to_owned() } else { format!("{word:?}") }

@@ -1,4 +1,4 @@
-//! Cuts a person off from a task when their rights end.
+//! Disconnects a client from a task when its permissions are revoked.
 
 use crate::api::task;
 use crate::request_context;
@@ -10,8 +10,8 @@ use weft_pki::UserProof;
 use weft_proto::TaskId;
 use weft_proto::object::KeyDigest;
 
-/// The rights that a stream began with. The end of a user's rights also ends the response
-/// ([`crate::authz`]), but only once the client reads that, and the client could still write.
+/// The permissions that a stream started with. Revocation also closes the response
+/// ([`crate::authz`]), but only once the client reads it, and the client could still write.
 #[derive(Clone, Debug)]
 pub(super) struct CallerRights {
     /// `None` for root on a manager.
@@ -20,13 +20,13 @@ pub(super) struct CallerRights {
 }
 
 impl CallerRights {
-    /// Reads the rights of the current request's caller.
+    /// Reads the permissions of the current request's caller.
     pub(super) fn current(proof: Option<&UserProof>, task: TaskId) -> Self {
         let key = proof.map(|proof| proof.key);
         CallerRights { user: key.zip(request_context::grant()), task }
     }
 
-    /// Checks whether they still hold.
+    /// Checks whether the permissions are still valid.
     fn hold(&self, state: &State) -> bool {
         let Some((key, grant)) = &self.user else {
             return true;
@@ -34,21 +34,21 @@ impl CallerRights {
         let same = state
             .user(grant.user)
             .is_some_and(|known| known.key == *key && Grant::of(known).same_rights(grant));
-        // A service may be given to another stack.
+        // A service may be moved to another stack.
         let scope = grant.stack.clone().map_or_else(Scope::default, Scope::stack);
         let task = state.task(self.task);
         let gone = task.is_none_or(|task| state.service(task.service).is_none());
         same && (gone || task.is_some_and(|task| task::in_scope(state, &scope, task)))
     }
 
-    /// Resolves with the reason when the rights end, or the manager stops.
+    /// Resolves with the reason when the permissions are revoked or the manager stops.
     pub(super) async fn cut_off(&self, store: &Store, stop: &CancellationToken) -> Status {
         let mut views = store.subscribe();
         tokio::select! {
             _ = views.wait_for(|view| !self.hold(view)) => Status::permission_denied(
-                "your rights were changed: you may not reach this task any more",
+                "your permissions have changed: you may no longer access this task",
             ),
-            () = stop.cancelled() => Status::unavailable("this manager is stopping: start again"),
+            () = stop.cancelled() => Status::unavailable("this manager is stopping: try again"),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Selects the running task that a person means. Pure.
+//! Resolves a user's target to a running task. Pure.
 
 use crate::api::error::ApiError;
 use crate::api::logs::{better_error, find_task};
@@ -14,7 +14,7 @@ fn runs(task: &Task) -> bool {
     task.status.state == TaskState::Running
 }
 
-/// Finds a running task: any of a service, the one of a slot (`web.2`), or one by its identifier.
+/// Finds a running task: any of a service, the one of a slot (`web.2`), or one by its ID.
 pub(super) fn running_task(
     state: &State,
     scope: &Scope,
@@ -26,7 +26,7 @@ pub(super) fn running_task(
     };
     let tasks = task::list(state, Some(service.id), None);
     let mut running: Vec<_> = tasks.into_iter().filter(|task| runs(task)).collect();
-    // Those on nodes that answer first; the sort keeps the order of slots.
+    // Prefer tasks on reachable nodes; the stable sort keeps the order of slots.
     running.sort_by_key(|task| !is_up(state, task));
     running.into_iter().next().ok_or_else(|| {
         let name = &service.spec.name;
@@ -64,7 +64,7 @@ fn single_task(
     Ok(Arc::clone(task))
 }
 
-/// Returns a task's node, if its release can be asked.
+/// Returns a task's node, if its release supports access.
 pub(super) fn check_node(state: &State, task: &Task) -> Result<NodeId, ApiError> {
     let node = task
         .node
@@ -104,14 +104,14 @@ mod tests {
     }
 
     #[test]
-    fn a_service_means_a_task_that_runs_and_a_name_its_slot() {
+    fn service_resolves_to_a_running_task_and_task_name_to_its_slot() {
         assert_eq!(found("svc1"), Ok(task_id(2)), "its node answers");
         assert_eq!(found("svc1.1"), Ok(task_id(1)));
         assert_eq!(found("svc1.2"), Ok(task_id(2)), "not the one that starts");
     }
 
     #[test]
-    fn what_does_not_run_or_does_not_exist_is_told() {
+    fn stopped_or_unknown_target_is_reported() {
         assert!(found("svc2").unwrap_err().contains("no task of service svc2 runs"));
         assert!(found("svc2.1").unwrap_err().contains("svc2.1 does not run"));
         assert!(found("nothing").unwrap_err().contains("there is no service"));

@@ -1,4 +1,5 @@
-//! Lists the tasks behind a name (its backends), and why each takes new connections or does not.
+//! Lists the tasks behind a name (its backends), and why each does or does not accept new
+//! connections.
 
 use crate::api::explain::resolve::{ResolvedTarget, both_families};
 use crate::api::task;
@@ -19,7 +20,7 @@ pub(super) struct Backend {
     /// Addresses at which the caller reaches it, of both IP families; the first one is shown to
     /// users.
     pub(super) addrs: Vec<IpAddr>,
-    /// Reason why it takes no new connections; `None` when it does.
+    /// Why it accepts no new connections; `None` if it does.
     pub(super) out: Option<String>,
 }
 
@@ -45,8 +46,8 @@ pub(super) fn addresses_on(
         .collect()
 }
 
-/// Lists the backends, by slot: those that run, are to run, or are still draining. `at` gives the
-/// addresses at which the caller reaches a task.
+/// Lists the backends by slot: tasks that are running, should run, or are still draining. `at`
+/// returns the addresses at which the caller reaches a task.
 pub(super) fn backends(
     state: &State,
     target: &ResolvedTarget,
@@ -59,8 +60,8 @@ pub(super) fn backends(
     };
     let mut slots = BTreeSet::new();
     let shown = tasks.into_iter().filter(|task| {
-        // The newest of a slot comes first. One that ended and should run is shown until it is
-        // replaced.
+        // The newest task of a slot comes first. One that exited but should run is shown until it
+        // is replaced.
         let newest = slots.insert(task.slot);
         let missed = newest && task.desired == DesiredState::Running;
         !task.status.state.is_terminal() || missed || matches!(target, ResolvedTarget::Task(_))

@@ -25,7 +25,7 @@ pub(super) struct Facts<'a> {
     pub(super) order: &'a ConnectionQuery,
     /// Object that the name resolves to.
     pub(super) target: ResolvedTarget,
-    /// Findings of the task's node about its own kernel, or why there are none.
+    /// Kernel state reported by the task's node, or why there is none.
     pub(super) seen: Result<Trace, String>,
     /// True while the managers have no leader: the state may be stale.
     pub(super) leaderless: bool,
@@ -103,7 +103,7 @@ fn rows(facts: &Facts<'_>, backends: &[Backend]) -> Vec<Row> {
     backends.iter().map(|backend| row(backend, ways)).collect()
 }
 
-/// Converts a backend for the response, with the path that leads to it.
+/// Converts a backend and its network path for the response.
 pub(super) fn row(backend: &Backend, ways: &[NetworkPath]) -> Row {
     let addr = backend.addrs.first().map(ToString::to_string);
     Row {
@@ -183,7 +183,7 @@ fn check_networks(facts: &Facts<'_>) -> Option<Finding> {
     Some(Finding::problem("network", says, remedy))
 }
 
-/// Checks that the node answered, and that its kernel has applied the latest changes.
+/// Checks that the node responded, and that its kernel has applied the latest changes.
 fn check_node(facts: &Facts<'_>) -> Option<Finding> {
     let (host, task) = (facts.host(), facts.asking.name());
     let trace = match &facts.seen {
@@ -195,7 +195,7 @@ fn check_node(facts: &Facts<'_>) -> Option<Finding> {
                     "{host} did not report its kernel state: {why}. The rest is based on what the \
                      managers know"
                 ),
-                format!("see whether the daemon runs on {host}: journalctl -u weft"),
+                format!("check that the daemon is running on {host}: journalctl -u weft"),
             ));
         }
     };
@@ -241,7 +241,7 @@ fn latest_revision(facts: &Facts<'_>) -> u64 {
     }
 }
 
-/// Checks what the task's DNS resolver answers.
+/// Checks the response of the task's DNS resolver.
 fn check_dns(facts: &Facts<'_>) -> Option<Finding> {
     let (name, host) = (&facts.order.name, facts.host());
     let known = !matches!(facts.target, ResolvedTarget::Nothing);
@@ -282,7 +282,7 @@ fn check_dns(facts: &Facts<'_>) -> Option<Finding> {
             };
             Some(Finding::ok("name", says))
         }
-        // The check of the backends says why.
+        // The backend check reports the reason.
         NameAnswer::NoAddress if known => Some(Finding::warning(
             "name",
             format!("{name} exists, but resolves to no address now"),
@@ -301,17 +301,17 @@ fn check_dns(facts: &Facts<'_>) -> Option<Finding> {
             "check the names with \"weft service ls\"".to_owned(),
         ),
         NameAnswer::Failed(why) if known => problem(
-            format!("the resolver of the task does not answer: {why}"),
+            format!("the resolver of the task is not responding: {why}"),
             format!("see the log of the daemon on {host}: journalctl -u weft"),
         ),
         NameAnswer::Failed(why) => problem(
             format!("{name} is not a service or task, and {host} cannot resolve it outside: {why}"),
-            format!("see whether the resolvers in /etc/resolv.conf of {host} answer"),
+            format!("check that the resolvers in /etc/resolv.conf of {host} respond"),
         ),
     }
 }
 
-/// Returns the network that one of these unassigned addresses lies in.
+/// Returns the network that contains one of these unassigned addresses.
 fn unassigned_network(facts: &Facts<'_>, addrs: &[IpAddr]) -> Option<String> {
     let mut networks = facts.state.networks();
     let network = networks.find(|network| {

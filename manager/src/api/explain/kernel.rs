@@ -64,10 +64,10 @@ pub(super) struct LoadBalancer<'a> {
 }
 
 impl LoadBalancer<'_> {
-    /// Compares the backends that `get` connections with those that should.
+    /// Compares the backends that do `get` connections with those that should.
     pub(super) fn compare(&self, backends: &[&Backend], get: impl Fn(&Backend) -> bool) -> Finding {
         let LoadBalancer { host, by, from, applied, ways } = self;
-        // The node itself ejects backends that do not answer. The check of their path reports that.
+        // The node ejects unresponsive backends on its own. The path check reports that.
         let silent =
             |one: &Backend| paths_to(ways, one).any(|way| way.reached == ProbeResult::Silent);
         let (taking, others): (Vec<&Backend>, Vec<_>) =
@@ -147,11 +147,11 @@ pub(super) fn check_paths(facts: &Facts<'_>, trace: &Trace, backends: &[Backend]
     }
     if let (Some(port), false) = (port, without_ipv6.is_empty()) {
         let says = format!(
-            "{} listens on port {port} over IPv4 only: who tries IPv6 first is refused, and most go on \
-             to IPv4",
+            "{} listens on port {port} over IPv4 only: IPv6 connections are refused, and most \
+             clients fall back to IPv4",
             join_names(without_ipv6)
         );
-        let remedy = "let the program listen on ::, which takes both";
+        let remedy = "make the program listen on ::, which accepts both";
         found.push(Finding::warning("port", says, remedy));
     }
     found
@@ -210,7 +210,8 @@ pub(super) fn connect_failure(
                 "port",
                 format!("{task} is reachable, but does not listen on port {port}"),
                 format!(
-                    "see on which port and address its program listens: \"weft service logs {service}\""
+                    "check which port and address its program listens on: \"weft service logs \
+                     {service}\""
                 ),
             ))
         }
@@ -245,12 +246,12 @@ pub(super) fn connect_failure(
 /// Suggests how to restore missing kernel state.
 pub(super) fn restore_hint(host: &str) -> String {
     format!(
-        "the daemon on {host} restores it at its next check, or at once when restarted (systemctl \
-         restart weft), which interrupts neither tasks nor connections"
+        "the daemon on {host} restores it at its next check, or immediately when restarted \
+         (systemctl restart weft), which interrupts neither tasks nor connections"
     )
 }
 
-/// Describes the path to a backend: local or tunnelled, encrypted or not, and its MTU.
+/// Describes the path to a backend: local or tunneled, encrypted or not, and its MTU.
 pub(super) fn describe_path(ways: &[NetworkPath], backend: &Backend) -> String {
     let Some(way) = paths_to(ways, backend).next() else {
         return String::new();

@@ -1,9 +1,9 @@
-//! Diagnoses connectivity for `weft explain`: compares what the managers know with what the kernel
-//! of the task's node really has.
+//! Diagnoses connectivity for `weft explain`: compares the desired state with the actual kernel
+//! state of the task's node.
 //!
-//! [`resolve`] finds the object behind a name, [`backends`] lists its tasks and why each takes
-//! connections or does not, and [`diagnose`] and [`kernel`] check the path hop by hop. All of them
-//! are pure. [`port`] does the same for connections from outside the cluster.
+//! [`resolve`] finds the object behind a name, [`backends`] lists its tasks and whether each
+//! accepts connections, and [`diagnose`] and [`kernel`] check the path hop by hop. All of them are
+//! pure. [`port`] does the same for connections from outside the cluster.
 
 mod backends;
 mod diagnose;
@@ -30,11 +30,11 @@ use weft_proto::object::Task;
 use weft_proto::trace::{ConnectionQuery, Trace};
 use weft_proto::wire;
 
-/// Timeout of a linearizable read. A missing leader may be the very reason for the call; then the
-/// state of this manager has to do.
+/// Timeout of a linearizable read. A missing leader may be the reason for the call, so this
+/// manager's local state is the fallback.
 const FRESH_WITHIN: Duration = Duration::from_secs(2);
 
-/// Has the task's node trace the connection, and diagnoses the result.
+/// Traces the connection on the task's node, and diagnoses the result.
 pub(super) async fn connection(
     api: &ControlService,
     request: Request<wire::ExplainRequest>,
@@ -52,7 +52,7 @@ pub(super) async fn connection(
     };
     let order = ConnectionQuery::try_from(order).map_err(ApiError::Field)?;
     let target = resolve(&view, &scope, asking, &order.name);
-    // A user limited to a stack learns of nothing else, not even that a name is taken.
+    // A user limited to a stack must learn nothing outside it, not even that a name exists.
     if let (Some(stack), ResolvedTarget::Nothing) = (scope.only(), &target) {
         let problem = format!("is not a service or task of stack {stack}");
         return Err(ApiError::Field(ConvertError::at("name", problem)).into());
@@ -89,7 +89,7 @@ impl ControlService {
         order: &ConnectionQuery,
     ) -> Result<Trace, String> {
         let node = task.node.and_then(|node| state.node(node)).ok_or("it has no node")?;
-        let tracing = self.tracing.as_ref().ok_or("this manager asks no nodes")?;
+        let tracing = self.tracing.as_ref().ok_or("this manager does not support tracing")?;
         tracing.trace(node.id, order.clone()).await.map_err(|why| why.to_string())
     }
 }

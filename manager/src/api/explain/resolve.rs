@@ -66,9 +66,9 @@ fn has_address(state: &State, addresses: &BTreeMap<NetworkId, IpAddr>, addr: IpA
         .any(|own| own == addr)
 }
 
-/// Resolves `name` for the task `asking`, as its resolver does: on the first of its networks that has
-/// the name. A name that is on none of them is looked for in the whole cluster, to say what is in the
-/// way. Objects outside the scope are treated as absent.
+/// Resolves `name` for the task `asking`, as its resolver does: on the first of its networks that
+/// has the name. A name on none of them is looked up in the whole cluster, to explain why it does
+/// not resolve. Objects outside the scope are treated as absent.
 pub(super) fn resolve(state: &State, scope: &Scope, asking: &Task, name: &str) -> ResolvedTarget {
     let name = name.trim_end_matches('.').to_ascii_lowercase();
     let found = match name.parse::<IpAddr>() {
@@ -108,7 +108,7 @@ fn by_name(state: &State, asking: &Task, name: &str) -> ResolvedTarget {
             let mut networks = state.networks();
             networks.find_map(|network| on_network(state, network.id, name))
         });
-    // Without a network it has no name in DNS; that is what will be said.
+    // Without a network it has no DNS name, which the diagnosis will report.
     let anywhere = || {
         service_named(state, name)
             .map(|service| ResolvedTarget::Service(service.clone()))
@@ -178,8 +178,8 @@ mod tests {
     use weft_proto::object::Object;
     use weft_proto::task_state::TaskState;
 
-    /// `svc1` has alias `db` on network 1, `svc2` on network 2, and `svc3` asks. Returns the name of
-    /// what it reaches on these networks, in this order.
+    /// `svc1` has alias `db` on network 1 and `svc2` on network 2. Returns what `name` resolves to
+    /// for `svc3`, attached to these networks in this order.
     fn reached(order: &[u8], name: &str) -> String {
         let on = |n: u8, networks: &[u8], alias: Option<&str>| {
             let mut service = fixture::service(n, 1);
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_that_of_the_first_network_that_has_it() {
+    fn name_resolves_on_the_first_network_that_has_it() {
         assert_eq!(reached(&[1, 2], "db"), "service svc1");
         assert_eq!(reached(&[2, 1], "DB."), "service svc2");
         assert_eq!(reached(&[1, 2], "db.net2"), "service svc2");

@@ -128,7 +128,7 @@ impl World {
     }
 }
 
-/// Asserts which hop is reported as broken, and that its text has every part.
+/// Asserts which hop is reported as broken, and that its message contains every part.
 #[track_caller]
 pub(super) fn names(verdict: &Findings, about: &str, parts: &[&str]) {
     let broken = verdict.broken().unwrap_or_else(|| panic!("nothing is broken: {verdict:#?}"));
@@ -140,7 +140,7 @@ pub(super) fn names(verdict: &Findings, about: &str, parts: &[&str]) {
 }
 
 #[test]
-fn what_works_has_no_broken_hop_and_shows_every_way() {
+fn healthy_connection_has_no_broken_hop_and_lists_every_path() {
     let (verdict, rows) = World::new().judged();
     assert_eq!(verdict.broken(), None);
     let about: Vec<&str> = verdict.0.iter().map(|found| found.about.as_str()).collect();
@@ -151,7 +151,7 @@ fn what_works_has_no_broken_hop_and_shows_every_way() {
 }
 
 #[test]
-fn two_services_without_a_common_network_are_told_from_each_other() {
+fn missing_common_network_is_reported() {
     let mut world = World::new();
     world.web = on(world.web, 2);
     world.trace().answer = NameAnswer::NoSuchName;
@@ -159,7 +159,7 @@ fn two_services_without_a_common_network_are_told_from_each_other() {
 }
 
 #[test]
-fn a_service_whose_tasks_all_wait_for_their_health_check_takes_nothing() {
+fn service_without_healthy_tasks_accepts_no_connections() {
     let mut world = World::new();
     for task in &mut world.tasks[1..] {
         task.status.state = TaskState::Starting;
@@ -171,14 +171,14 @@ fn a_service_whose_tasks_all_wait_for_their_health_check_takes_nothing() {
 }
 
 #[test]
-fn a_service_that_was_scaled_to_nothing_has_no_tasks() {
+fn service_scaled_to_zero_has_no_tasks() {
     let mut world = World::new();
     world.tasks.truncate(1);
     world.names("backends", &["has no tasks", "scale svc2=1"]);
 }
 
 #[test]
-fn each_task_that_takes_nothing_says_why() {
+fn each_excluded_backend_has_a_reason() {
     let mut world = World::new();
     world.nodes[1].status.state = NodeState::Down;
     let mut ending = running(4, &world.web, &world.nodes[0]);
@@ -191,7 +191,7 @@ fn each_task_that_takes_nothing_says_why() {
 }
 
 #[test]
-fn a_peer_from_which_nothing_comes_back_is_named_with_the_port_to_open() {
+fn unreachable_peer_is_reported_with_the_port_to_open() {
     let mut world = World::new();
     world.trace().ways[1].reached = ProbeResult::Silent;
     world.names("way", &["svc2.3 on n2", "51840/udp"]);
@@ -211,7 +211,7 @@ fn an_object_that_is_gone_from_the_kernel_is_named() {
 }
 
 #[test]
-fn a_backend_that_the_kernel_was_told_of_and_lacks_is_a_fault_and_one_it_was_not_told_of_is_not() {
+fn missing_backend_is_a_fault_only_once_the_node_has_applied_its_revision() {
     let mut world = World::new();
     world.trace().balancers[0].to = vec![ip(2)];
     world.names("balancer", &["ipvs", "sends nothing", "svc2.3"]);
@@ -222,7 +222,7 @@ fn a_backend_that_the_kernel_was_told_of_and_lacks_is_a_fault_and_one_it_was_not
 }
 
 #[test]
-fn a_task_that_a_node_leaves_out_since_nothing_comes_back_is_told_by_its_way() {
+fn ejected_backend_is_reported_by_the_path_check() {
     let mut world = World::new();
     world.trace().balancers[0].to = vec![ip(2)];
     world.trace().ways[1].reached = ProbeResult::Silent;
@@ -241,7 +241,7 @@ fn a_program_that_listens_on_another_port_is_reached_and_refuses() {
 }
 
 #[test]
-fn the_ipv6_addresses_of_tasks_are_ways_to_them_and_a_program_without_ipv6_is_told_of() {
+fn ipv6_paths_are_checked_and_an_ipv4_only_program_is_reported() {
     let mut world = World::new();
     world.networks[0].subnet6 = Some("fd00:1::/64".parse().unwrap());
     for node in &mut world.nodes {
@@ -266,7 +266,7 @@ fn the_ipv6_addresses_of_tasks_are_ways_to_them_and_a_program_without_ipv6_is_to
 }
 
 #[test]
-fn a_node_that_cannot_be_asked_leaves_what_managers_know() {
+fn unreachable_node_falls_back_to_the_managers_state() {
     let mut world = World::new();
     world.seen = Err("it holds no session with any manager".to_owned());
     let node = world.warns("node");
@@ -278,7 +278,7 @@ fn a_node_that_cannot_be_asked_leaves_what_managers_know() {
 }
 
 #[test]
-fn a_task_that_does_not_run_connects_to_nobody() {
+fn stopped_task_cannot_connect() {
     let mut world = World::new();
     world.tasks[0].status.state = TaskState::Failed;
     world.tasks[0].status.error = "exit code 1".to_owned();
@@ -286,7 +286,7 @@ fn a_task_that_does_not_run_connects_to_nobody() {
 }
 
 #[test]
-fn a_name_that_nobody_has_is_told_from_one_that_the_resolver_lost() {
+fn unknown_name_is_distinguished_from_one_missing_in_the_resolver() {
     let mut world = World::new();
     world.trace().answer = NameAnswer::NoSuchName;
     world.names("name", &["although managers do"]);
@@ -297,7 +297,7 @@ fn a_name_that_nobody_has_is_told_from_one_that_the_resolver_lost() {
 }
 
 #[test]
-fn an_address_of_a_network_that_nobody_has_is_not_taken_for_one_outside() {
+fn unassigned_network_address_is_not_treated_as_external() {
     let mut world = World::new();
     world.order.name = "10.0.2.77".to_owned();
     world.trace().answer = NameAnswer::Found(vec![IpAddr::from([10, 0, 2, 77])]);
@@ -308,7 +308,7 @@ fn an_address_of_a_network_that_nobody_has_is_not_taken_for_one_outside() {
 }
 
 #[test]
-fn an_address_that_a_node_has_is_told_as_closed_to_tasks() {
+fn node_address_is_reported_as_closed_to_tasks() {
     let mut world = World::new();
     let addr = IpAddr::from([192, 0, 2, 7]);
     world.order.name = addr.to_string();
@@ -320,7 +320,7 @@ fn an_address_that_a_node_has_is_told_as_closed_to_tasks() {
 }
 
 #[test]
-fn a_name_stands_for_the_same_service_however_it_is_called_and_for_nothing_in_another_stack() {
+fn all_names_of_a_service_resolve_to_it_except_from_another_stack() {
     let world = World::new();
     let mut web = world.web.clone();
     web.spec.labels.insert(STACK_LABEL.to_owned(), "shop".to_owned());

@@ -25,7 +25,7 @@ pub(in crate::api) async fn set(
     }))
 }
 
-/// Returns the unlock key, after rotating it if the request says so.
+/// Returns the unlock key, after rotating it if requested.
 pub(in crate::api) async fn unlock_key(
     api: &ControlService,
     request: Request<wire::GetUnlockKeyRequest>,
@@ -46,7 +46,7 @@ pub(in crate::api) async fn unlock_key(
     Ok(Response::new(wire::GetUnlockKeyResponse { unlock_key: revealed(Some(&key)), behind }))
 }
 
-/// Waits until the managers have followed the change in `view`, and returns the host names of those
+/// Waits until the managers have applied the change in `view`, and returns the host names of those
 /// that have not.
 async fn lagging_managers(api: &ControlService, view: Option<View>) -> Vec<String> {
     let (Some(locks), Some(view)) = (&api.locks, view) else {
@@ -61,15 +61,15 @@ async fn lagging_managers(api: &ControlService, view: Option<View>) -> Vec<Strin
         .collect()
 }
 
-/// Knows whose keys are locked with which unlock key.
+/// Tracks which unlock key each manager's keys are locked with.
 #[tonic::async_trait]
 pub trait ManagerLocks: Send + Sync {
-    /// Waits until the managers' keys are locked as the state of `revision` says. Returns the managers
-    /// that do not say so in time.
+    /// Waits until the managers' keys are locked according to the state at `revision`. Returns the
+    /// managers that do not confirm in time.
     async fn behind(&self, revision: u64) -> Vec<NodeId>;
 }
 
-/// Writes the key out in clear text, for the caller who asked for it.
+/// Returns the key in clear text, for the response.
 fn revealed(key: Option<&UnlockKey>) -> String {
     key.map_or_else(String::new, |key| key.reveal().as_str().to_owned())
 }

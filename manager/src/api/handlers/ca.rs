@@ -17,7 +17,7 @@ pub(in crate::api) async fn get(
     Ok(Response::new(ca::show(&view)?))
 }
 
-/// Begins a rotation of the root CA, or aborts it.
+/// Starts or aborts a rotation of the root CA.
 pub(in crate::api) async fn rotate(
     api: &ControlService,
     request: Request<wire::RotateCaRequest>,

@@ -40,7 +40,7 @@ pub(in crate::api) async fn create(
     Ok(Response::new(wire::CreateMaterialResponse { material: Some(shown(secret_or_config)) }))
 }
 
-/// Changes the labels of a secret or config if the request has any, and its data: both or neither.
+/// Updates the data of a secret or config, and its labels if the request has any, atomically.
 pub(in crate::api) async fn update(
     api: &ControlService,
     kind: SecretOrConfigKind,

@@ -240,7 +240,7 @@ pub(in crate::api) async fn remove(
     }))
 }
 
-/// Returns what the user should know about what the last change of a service may have changed.
+/// Returns warnings about the last change of a service.
 fn warnings(state: &State, scope: &Scope, service: &Service) -> Vec<String> {
     let mut warnings = Vec::new();
     if taken_names::may_have_changed(service) {

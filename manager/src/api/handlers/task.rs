@@ -50,7 +50,7 @@ pub(in crate::api) async fn logs(
     api: &ControlService,
     request: Request<wire::ServiceLogsRequest>,
 ) -> Answer<BoxStream<'static, Result<wire::LogLine, Status>>> {
-    // Logs are needed most when there is no leader: the tasks known here will do then.
+    // Logs are needed most when there is no leader, so fall back to the tasks in the local state.
     let request = request.into_inner();
     let fresh = api.read(request.read).await;
     let stale = matches!(fresh, Err(ApiError::Propose(ProposeError::NoLeader(_))));

@@ -14,7 +14,7 @@ use weft_pki::TokenSecret;
 use weft_proto::convert::ConvertError;
 use weft_proto::{Role, wire};
 
-/// Returns the standing join token of a role, after rotating it if the request says so.
+/// Returns the default join token of a role, after rotating it if requested.
 pub(in crate::api) async fn get(
     api: &ControlService,
     request: Request<wire::GetJoinTokenRequest>,
@@ -47,7 +47,7 @@ pub(in crate::api) async fn get(
     }))
 }
 
-/// Creates a join token with limits of its own.
+/// Creates a join token with its own limits.
 pub(in crate::api) async fn create(
     api: &ControlService,
     request: Request<wire::CreateJoinTokenRequest>,

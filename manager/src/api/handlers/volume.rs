@@ -13,7 +13,7 @@ use weft_proto::object::Volume;
 use weft_proto::spec::VolumeSpec;
 use weft_proto::{VolumeId, wire};
 
-/// Creates a volume. Without a name it gets its identifier as one.
+/// Creates a volume. The name defaults to its ID.
 pub(in crate::api) async fn create(
     api: &ControlService,
     request: Request<wire::CreateVolumeRequest>,
@@ -65,7 +65,7 @@ pub(in crate::api) async fn remove(
     let scope = Scope::current();
     let remove = |state: &State| volume::remove(state, &scope, &target, force);
     let removed = api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
-    // When an earlier attempt removed it, only the caller's own word for it is left.
+    // If an earlier attempt removed it, only the caller's `target` is known.
     let removed = removed.parts().0;
     let (id, name, notes) = match removed {
         Some(removed) => (removed.id.to_string(), removed.name, removed.notes),

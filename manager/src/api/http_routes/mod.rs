@@ -1,5 +1,5 @@
-//! Checks the HTTP routes of services: what their labels say, the secrets that they name, and the routes
-//! of other services.
+//! Validates the HTTP routes of a service: its labels, the secrets that they refer to, and
+//! conflicts with other services.
 
 mod settings;
 mod warnings;
@@ -7,6 +7,7 @@ mod warnings;
 pub(super) use settings::{SettingsError, read as read_settings};
 pub(super) use warnings::{may_have_changed, warnings};
 
+use crate::api::feature_gate;
 use crate::http_routing::{find_certificate, find_secret, named_secrets, ordered_by};
 use crate::request_context::Scope;
 use crate::store::{ServiceRoutes, State};
@@ -17,10 +18,10 @@ use weft_proto::spec::ServiceSpec;
 use weft_proto::{ServiceId, wire};
 use weft_routes::{Certificate, Conflict, Problem, Reading, Route};
 
-/// Most problems that an error lists.
+/// Maximum number of problems that an error lists.
 const SHOWN: usize = 5;
 
-/// Says why the routes of a service are refused.
+/// Why the routes of a service are rejected.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum RouteError {
     #[error("{0}")]
@@ -28,8 +29,8 @@ pub(super) enum RouteError {
     #[error("{0}")]
     Taken(String),
     #[error(
-        "the host {0} belongs to another service, outside of your stack: choose another host, or ask somebody \
-         whose rights are not limited to a stack to create this service"
+        "the host {0} belongs to another service, outside of your stack: choose another host, or \
+         ask a user who is not limited to a stack to create this service"
     )]
     ForeignHost(String),
     #[error(
@@ -38,8 +39,9 @@ pub(super) enum RouteError {
     )]
     NoSecret { route: String, secret: String },
     #[error(
-        "the route {0} asks the cluster for a certificate, which it does not order yet: turn that on with \
-         \"weft cluster update --acme-email YOU@example.com\", or write the name of a secret that has one"
+        "the route {0} needs an automatic certificate, but ACME is not enabled: enable it with \
+         \"weft cluster update --acme-email YOU@example.com\", or specify a secret that contains \
+         a certificate"
     )]
     NoOrders(String),
 }
@@ -55,9 +57,9 @@ impl From<RouteError> for Status {
     }
 }
 
-/// Checks what `spec` changes about the routes of a service; `old`: the service as it is stored. Returns
-/// what the store needs to know of the change. What was stored before is never refused: an earlier
-/// release took labels that it did not read.
+/// Validates the changes that `spec` makes to the routes of the stored service `old`. Returns what
+/// the store needs to know about the change. Labels that are already stored are never rejected,
+/// since an earlier release accepted them without parsing them.
 pub(super) fn check(
     state: &State,
     scope: &Scope,
@@ -111,8 +113,8 @@ fn check_labels(reading: &Reading, stored: &[&Reading]) -> Result<(), RouteError
     Err(RouteError::Labels(texts.join("; ")))
 }
 
-/// Refuses routes that need a secret which is not there, and secrets outside `scope`: whoever is limited
-/// to a stack must not serve with the certificates of others.
+/// Rejects routes whose secret is missing or outside `scope`: a user limited to a stack must not
+/// use the certificates of other stacks.
 fn check_secrets(
     state: &State,
     scope: &Scope,
@@ -140,8 +142,8 @@ fn check_secrets(
     Ok(())
 }
 
-/// Refuses hosts of services outside `scope`. Else a longer path or a priority would take their visitors,
-/// with the cookies and passwords that browsers send to that host.
+/// Rejects hosts of services outside `scope`. Otherwise a longer path or a higher priority could
+/// capture their traffic, with the cookies and passwords that browsers send to that host.
 fn check_hosts(state: &State, scope: &Scope, routes: &[Route]) -> Result<(), RouteError> {
     let theirs = state
         .routed_services()
@@ -153,7 +155,7 @@ fn check_hosts(state: &State, scope: &Scope, routes: &[Route]) -> Result<(), Rou
     }
 }
 
-/// Checks whether a route needs a certificate that nobody orders, because the cluster has no account.
+/// Checks whether a route needs an ACME certificate while the cluster has no ACME account.
 fn waits_for_certificate(state: &State, route: &Route) -> bool {
     let certificate = route.tls.as_ref().map(|tls| &tls.certificate);
     let cluster = state.cluster();
@@ -175,10 +177,10 @@ pub(super) fn ordered(state: &State, scope: &Scope) -> Vec<wire::AcmeCertificate
         .collect()
 }
 
-/// Stands for a service that the caller may not see; no service can have this name.
+/// Placeholder for a service that the caller may not see; not a valid service name.
 const HIDDEN: &str = "?";
 
-/// Finds another service that has one of these routes, and says so.
+/// Finds another service that has one of these routes, and describes the conflict.
 fn conflict(
     state: &State,
     scope: &Scope,

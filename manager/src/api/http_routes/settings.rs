@@ -9,25 +9,25 @@ use tokio_rustls::rustls::pki_types::pem::PemObject;
 use weft_proto::object::HttpSettings;
 use weft_proto::{Name, wire};
 
-/// Says why a setting is refused.
+/// Why a setting is rejected.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(in crate::api) enum SettingsError {
     #[error("HTTP routes cannot have port {0}: the nodes themselves use it; choose another one")]
     PortOfNodes(u16),
     #[error(
-        "HTTP routes cannot have port {port}: service {service} publishes it; choose another one, or \
-         take it from the service first"
+        "HTTP routes cannot have port {port}: service {service} publishes it; choose another one, \
+         or remove it from the service first"
     )]
     PortPublished { port: u16, service: Name },
     #[error("invalid ACME address {0:?}: expected an e-mail address")]
     Email(String),
-    #[error("invalid ACME directory {0:?}: expected an address that begins with https://")]
+    #[error("invalid ACME directory {0:?}: expected a URL that starts with https://")]
     Directory(String),
     #[error("invalid ACME root: expected a certificate in PEM form")]
     Root,
 }
 
-/// Reads new settings in place of `old`.
+/// Parses and validates the settings that replace `old`.
 pub(in crate::api) fn read(
     state: &State,
     old: &HttpSettings,

@@ -1,4 +1,4 @@
-//! Warns of HTTP routes that are not served, or not as their author thinks.
+//! Warns about HTTP routes that are not served, or not as intended.
 
 use crate::api::feature_gate;
 use crate::api::http_routes::{conflict, waits_for_certificate};
@@ -10,11 +10,11 @@ use std::sync::Arc;
 use weft_proto::object::{ObjectKey, Service};
 use weft_proto::spec::{Protocol, ServiceSpec};
 
-/// Most warnings about one service.
+/// Maximum number of warnings about one service.
 const SHOWN: usize = 5;
 
-/// Checks whether the last change of a service may have changed its routes or ports. What was said once
-/// is not said again with every update.
+/// Checks whether the last update of a service may have changed its routes or ports, so that
+/// warnings are not repeated on every update.
 pub(in crate::api) fn may_have_changed(service: &Service) -> bool {
     let says = |spec: &ServiceSpec| {
         let ports = (spec.ports.clone(), spec.task.host_ports.clone());
@@ -24,8 +24,8 @@ pub(in crate::api) fn may_have_changed(service: &Service) -> bool {
     before.is_none_or(|before| says(before) != says(&service.spec))
 }
 
-/// Returns what the user should know about the routes of a service, and about its ports if they are those
-/// of routes.
+/// Returns warnings about the routes of a service, and about published ports that collide with the
+/// router's.
 pub(in crate::api) fn warnings(state: &State, scope: &Scope, service: &Service) -> Vec<String> {
     let cluster = state.cluster();
     let settings = cluster.map(|cluster| cluster.settings.http.clone()).unwrap_or_default();
@@ -41,8 +41,9 @@ pub(in crate::api) fn warnings(state: &State, scope: &Scope, service: &Service) 
         };
         if holder.id == service.id && state.routed_services().next().is_some() {
             warnings.push(format!(
-                "port {port} is also that of HTTP routes: where this service has it, they do not \
-                 answer on it; publish another one, or change theirs with \"weft cluster update\""
+                "port {port} is also used for HTTP routes: they are not served on it where this \
+                 service has it; publish another one, or change theirs with \"weft cluster \
+                 update\""
             ));
         } else if serves && holder.id != service.id {
             let whose = if scope.has(&holder.spec.labels) {
@@ -74,7 +75,7 @@ fn of_routes(
     let mut warnings: Vec<String> = reading
         .problems
         .iter()
-        .map(|problem| format!("{problem}; what needs it is not served"))
+        .map(|problem| format!("{problem}; the affected routes are not served"))
         .collect();
     let taken = conflict(state, scope, service.id, &reading.routes);
     warnings.extend(taken.map(|(_, text)| text));
@@ -87,8 +88,8 @@ fn of_routes(
         }
         if waits_for_certificate(state, route) {
             warnings.push(format!(
-                "the route {address} asks for a certificate, which the cluster does not order yet: turn \
-                 that on with \"weft cluster update --acme-email YOU@example.com\""
+                "the route {address} needs an automatic certificate, but ACME is not enabled: \
+                 enable it with \"weft cluster update --acme-email YOU@example.com\""
             ));
         }
     }
@@ -107,7 +108,7 @@ fn of_routes(
     }
     if let Some(older) = feature_gate::manager_without_routing(state) {
         warnings.push(format!(
-            "manager {} runs release {}, which tells nodes nothing of HTTP routes: upgrade it",
+            "manager {} runs release {}, which does not send HTTP routes to nodes: upgrade it",
             older.description.hostname, older.description.version
         ));
     }

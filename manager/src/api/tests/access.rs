@@ -1,4 +1,4 @@
-//! Ways into tasks, from a person through the API to a scripted agent.
+//! Tests access to tasks, from a client through the API to a scripted agent.
 
 use crate::access::{AccessBroker, AccessPeers, ClusterAccess, Frames};
 use crate::api::access::Person;
@@ -56,7 +56,7 @@ fn bed() -> Bed {
 
 type Sender = mpsc::Sender<Result<AccessFrame, Status>>;
 
-/// A person who asks for something, as root on a manager.
+/// Opens a stream as root on a manager.
 async fn ask(house: &House, target: &str, start: Start) -> (Result<Frames, Status>, Sender) {
     let (say, frames) = mpsc::channel(8);
     let start = Kind::Start(wire::AccessStart { target: target.to_owned(), kind: Some(start) });
@@ -76,7 +76,7 @@ fn exec(words: &[&str]) -> Start {
     })
 }
 
-/// The agent's end of a stream that it opens when it is asked.
+/// Waits for a request, and returns the agent's end of the stream.
 async fn agent(session: &mut SessionHandle, broker: &AccessBroker) -> (Sender, Frames) {
     let Some(ToAgent::Access(request)) = session.messages.recv().await else {
         panic!("the agent was not asked");
@@ -128,7 +128,7 @@ async fn a_command_reaches_the_agent_and_both_ends_are_in_the_audit_log() {
 }
 
 #[tokio::test]
-async fn the_agent_hears_when_the_person_leaves_and_the_audit_log_says_so() {
+async fn client_disconnect_reaches_the_agent_and_the_audit_log() {
     let mut bed = bed();
     let asked = ask(&bed.house, "svc1.1", exec(&["sleep", "9"]));
     let ((answer, say), (_agent, mut heard)) =
@@ -168,7 +168,7 @@ async fn a_connection_needs_a_forwarding_that_is_open() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_recorded_does_not_happen() {
+async fn access_is_denied_if_it_cannot_be_audited() {
     let mut bed = bed();
     bed.house.fake.fail(crate::propose::ProposeError::NoLeader("test".to_owned()));
     let asked = ask(&bed.house, "svc1", exec(&["true"]));

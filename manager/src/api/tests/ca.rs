@@ -38,8 +38,7 @@ async fn show(house: &House) -> wire::GetCaResponse {
     answer.unwrap().into_inner()
 }
 
-/// The cluster as watchers see it.
-/// What a watcher is told of the cluster, byte for byte: as text, with whatever is none.
+/// Returns the cluster object as encoded for watchers, lossily converted to text.
 fn shown_object(house: &House) -> String {
     let cluster = house.fake.view().cluster().unwrap().clone();
     let shown = crate::api::to_api::object_to_api(&crate::store::Item::Cluster(cluster));
@@ -47,7 +46,7 @@ fn shown_object(house: &House) -> String {
 }
 
 #[tokio::test]
-async fn certificates_live_an_hour_to_ninety_days_and_seconds_only_for_developers() {
+async fn certificate_lifetime_is_one_hour_to_90_days_except_in_development() {
     let house = real_house();
     for (ttl, development) in [(HOUR, false), (90 * 24 * HOUR, false), (2_000, true)] {
         set_ttl(&house, ttl, development).await.unwrap();
@@ -68,7 +67,7 @@ async fn certificates_live_an_hour_to_ninety_days_and_seconds_only_for_developer
 }
 
 #[tokio::test]
-async fn a_rotation_begins_once_shows_whom_it_waits_for_and_is_called_off() {
+async fn rotation_starts_once_shows_pending_nodes_and_can_be_aborted() {
     let house = real_house();
     let before = show(&house).await;
     assert_eq!(before.rotation, None);
@@ -98,7 +97,7 @@ async fn a_rotation_begins_once_shows_whom_it_waits_for_and_is_called_off() {
 }
 
 #[tokio::test]
-async fn a_given_root_must_be_whole_and_this_clusters() {
+async fn supplied_root_must_be_complete_and_for_this_cluster() {
     let house = real_house();
     let mut half = own_root("one");
     half.cert_pem = show(&house).await.root_pem;

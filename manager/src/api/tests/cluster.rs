@@ -11,7 +11,7 @@ use weft_proto::object::ObjectKey;
 use weft_proto::wire::control_server::Control;
 use weft_proto::{NodeId, Role, defaults, wire};
 
-/// A house whose cluster has a real root and real tokens.
+/// A harness whose cluster has a real root CA and real tokens.
 pub(super) fn real_house() -> House {
     let founding = BootstrapParams {
         unlock_key: None,
@@ -91,7 +91,7 @@ async fn the_cluster_shows_its_digest_and_members_and_no_secret() {
     assert!(!text.contains("WFTKN") && !text.contains("PRIVATE"), "{text}");
 }
 
-/// Managers of which one does not follow.
+/// Reports one manager as lagging.
 struct OneBehind;
 
 #[tonic::async_trait]
@@ -103,7 +103,7 @@ impl ManagerLocks for OneBehind {
 }
 
 #[tokio::test]
-async fn whoever_changes_the_lock_hears_which_managers_do_not_have_it_yet() {
+async fn autolock_change_reports_lagging_managers() {
     let mut house = house(vec![node(1).into(), node(2).into()]);
     house.control = house.control.with_locks(Arc::new(OneBehind));
     let request = wire::SetAutolockRequest { autolock: true };

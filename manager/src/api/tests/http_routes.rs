@@ -1,4 +1,4 @@
-//! Tests what is refused and warned about when services ask for HTTP routes.
+//! Tests errors and warnings for the HTTP routes of services.
 
 use crate::api::tests::{House, house, refused, spec};
 use crate::fixture::{node, secret, service};
@@ -8,6 +8,7 @@ use tonic::{Code, Request, Status};
 use weft_proto::command::Change;
 use weft_proto::object::{Feature, ManagerStatus, Node, RoutesChange, Service, UserRole};
 use weft_proto::spec::{Labels, STACK_LABEL};
+use weft_proto::wire::control_server::Control;
 use weft_proto::{UserId, wire};
 
 type Pairs<'a> = &'a [(&'a str, &'a str)];
@@ -47,7 +48,7 @@ async fn warnings(house: &House, spec: wire::ServiceSpec) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn labels_that_cannot_be_honoured_are_refused_by_name() {
+async fn unsupported_labels_are_rejected_by_name() {
     let house = edge();
     let slip = labelled(1, &[("weft.http.hots", "shop.example.com"), PORT]);
     refused(house.create(slip).await, Code::InvalidArgument, &["weft.http.hots"]);
@@ -72,14 +73,14 @@ async fn a_route_has_one_owner_who_is_named() {
     house.create(labelled(2, &below)).await.unwrap();
     let moved = house.update("svc2", 0, labelled(2, &[HOST, PORT])).await;
     refused(moved, Code::AlreadyExists, &taken);
-    // Its owner may go on with it.
+    // Its owner can still be updated.
     let mut scaled = labelled(1, &[HOST, PORT]);
     scaled.replicated.as_mut().unwrap().replicas = 5;
     house.update("svc1", 0, scaled).await.unwrap();
 }
 
 #[tokio::test]
-async fn two_services_that_ask_at_once_do_not_both_get_a_route() {
+async fn concurrent_services_do_not_both_get_a_route() {
     let house = edge();
     let rival = |n, pairs| {
         let mut rival = stored(n, pairs);
@@ -91,7 +92,7 @@ async fn two_services_that_ask_at_once_do_not_both_get_a_route() {
     refused(late, Code::AlreadyExists, &["service svc9"]);
     assert_eq!(house.fake.view().services().count(), 1);
 
-    // Another route is no hindrance, only a reason to look again.
+    // A different route causes only a retry, not a conflict.
     let other = [("weft.http.host", "other.example.com"), PORT];
     house.fake.rival(rival(8, &other));
     let own = [("weft.http.host", "own.example.com"), PORT];
@@ -120,7 +121,7 @@ async fn what_an_earlier_release_stored_can_be_sent_back() {
 }
 
 #[tokio::test]
-async fn whoever_is_limited_to_a_stack_learns_nothing_of_others() {
+async fn stack_user_learns_nothing_about_other_stacks() {
     let theirs = stored(1, &[HOST, PORT]);
     let house = house(vec![node(1).into(), theirs.into(), secret(1, 1).into()]);
     let grant = Grant {
@@ -140,7 +141,7 @@ async fn whoever_is_limited_to_a_stack_learns_nothing_of_others() {
     let text = taken.as_ref().unwrap_err().message().to_owned();
     refused(taken, Code::AlreadyExists, &["belongs to another service"]);
     assert!(!text.contains("svc1"), "{text}");
-    // Nor can they take a part of it: visitors send the cookies of the whole host.
+    // Nor can they claim a path on it: browsers send the cookies of the whole host.
     let traefik = [
         ("traefik.enable", "true"),
         ("traefik.http.routers.a.rule", "Host(`shop.example.com`) && PathPrefix(`/login`)"),
@@ -158,7 +159,7 @@ async fn whoever_is_limited_to_a_stack_learns_nothing_of_others() {
 }
 
 #[tokio::test]
-async fn routes_that_are_not_served_are_told() {
+async fn unserved_routes_produce_warnings() {
     let house = edge();
     let says = |warnings: &[String], part: &str| {
         let found = warnings.iter().any(|warning| warning.contains(part));
@@ -183,7 +184,7 @@ async fn set(house: &House, http: wire::HttpSettings) -> Result<(), Status> {
 }
 
 #[tokio::test]
-async fn settings_that_would_cut_something_off_are_refused() {
+async fn settings_with_conflicting_ports_are_rejected() {
     let house = edge();
     house.create(spec(1, &[], &[(8080, 80)])).await.unwrap();
     let port = |port| wire::HttpSettings { port, ..wire::HttpSettings::default() };
@@ -213,7 +214,7 @@ async fn settings_that_would_cut_something_off_are_refused() {
 }
 
 #[tokio::test]
-async fn an_older_manager_hinders_settings_but_not_routes() {
+async fn older_manager_blocks_settings_but_not_routes() {
     let mut old: Node = node(1);
     old.description.features.remove(&Feature::HttpRouting);
     old.manager = Some(ManagerStatus { raft_id: 1, addr: "192.0.2.1:2377".parse().unwrap() });

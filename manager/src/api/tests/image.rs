@@ -5,8 +5,9 @@ use std::sync::Arc;
 use weft_proto::object::Data;
 use weft_proto::spec::{Digest, ImageRef};
 use weft_proto::wire;
+use weft_proto::wire::control_server::Control;
 
-/// Registries that know one digest for every image; `None` while they do not answer.
+/// Registries that return one digest for every image; `None` while they are unreachable.
 #[derive(Debug, Default)]
 struct Registries(Mutex<Option<Digest>>);
 
@@ -23,7 +24,7 @@ fn digest_of(service: &wire::Service) -> &str {
 }
 
 #[tokio::test]
-async fn only_another_image_or_other_tasks_get_another_digest() {
+async fn digest_changes_only_with_a_new_image_or_replaced_tasks() {
     let mut house = house(vec![]);
     let registries = Arc::new(Registries::default());
     house.control = house.control.with_images(Some(registries.clone()));
@@ -55,7 +56,7 @@ async fn only_another_image_or_other_tasks_get_another_digest() {
 }
 
 #[tokio::test]
-async fn the_same_image_is_looked_for_again_if_the_caller_names_it_again() {
+async fn same_image_is_resolved_again_on_request() {
     let mut house = house(vec![]);
     let registries = Arc::new(Registries::default());
     house.control = house.control.with_images(Some(registries.clone()));

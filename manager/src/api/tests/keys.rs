@@ -25,7 +25,7 @@ async fn get(house: &House) -> wire::GetKeysResponse {
 }
 
 #[tokio::test]
-async fn a_new_key_is_asked_for_once_however_often_before_it_is_made() {
+async fn repeated_rotation_requests_create_one_key() {
     let house = house(Vec::new());
     assert_eq!(get(&house).await.epochs, []);
     for _ in 0..2 {
@@ -45,7 +45,7 @@ async fn while_a_key_is_distributed_it_is_the_new_one() {
 }
 
 #[tokio::test]
-async fn how_old_keys_get_can_be_changed_within_reason() {
+async fn rotation_interval_can_be_changed_within_bounds() {
     let house = house(Vec::new());
     let hour = 3_600_000;
     let changed = update(&house, false, Some(hour)).await.unwrap();
@@ -58,7 +58,7 @@ async fn how_old_keys_get_can_be_changed_within_reason() {
 }
 
 #[tokio::test]
-async fn keys_are_told_by_number_and_never_shown() {
+async fn keys_are_listed_by_epoch_and_never_revealed() {
     let ring = key_ring(&[(4, KeyPhase::Active), (5, KeyPhase::Distributing)]);
     let key = ring.epochs[1].key.expose().to_vec();
     let house = house(vec![ring.into()]);
@@ -87,7 +87,7 @@ async fn a_network_is_encrypted_only_where_a_node_can_do_that() {
         let answer = house.control.create_network(Request::new(request)).await?;
         Ok(answer.into_inner().network.unwrap().spec.unwrap().encrypted)
     };
-    // A public key alone is no promise.
+    // A public key alone does not mean that the node supports encryption.
     let mut able = node(1);
     able.tunnel_key = Some(tunnel_key(1));
     let refusal = create(house(vec![able.clone().into()])).await;

@@ -62,7 +62,7 @@ async fn one_task_is_named_by_slot_or_identifier() {
 }
 
 #[tokio::test]
-async fn a_service_without_tasks_says_so_in_its_logs() {
+async fn logs_of_a_service_without_tasks_have_a_note() {
     let house = some_tasks();
     let lines = read(&house, of("svc7")).await.unwrap();
     assert!(lines[0].note.contains("no task"), "{lines:?}");
@@ -70,7 +70,7 @@ async fn a_service_without_tasks_says_so_in_its_logs() {
 }
 
 #[tokio::test]
-async fn logs_of_nothing_known_are_refused() {
+async fn logs_of_an_unknown_target_are_rejected() {
     let house = some_tasks();
     let unknown = read(&house, of("svc9")).await;
     refused(unknown, Code::NotFound, &["no service \"svc9\"", "svc1"]);

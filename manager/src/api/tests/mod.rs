@@ -1,4 +1,4 @@
-//! The calls over a store in memory.
+//! Tests the control API over an in-memory store.
 
 mod access;
 mod ca;
@@ -72,7 +72,7 @@ impl Clock for Hands {
     }
 }
 
-/// Node 1 answers and leads; it is alone unless a test says otherwise.
+/// Node 1 serves requests and is the leader; by default it is the only manager.
 #[derive(Default)]
 struct FakeMembers(Mutex<Vec<ManagerMember>>);
 
@@ -126,7 +126,7 @@ fn house(objects: Vec<Object>) -> House {
     House { fake, logs, members, clock, control }
 }
 
-/// Asserts the code and that the text has every part.
+/// Asserts the status code, and that the message contains every part.
 #[track_caller]
 fn refused<T>(answer: Result<T, Status>, code: Code, parts: &[&str]) {
     let Err(status) = answer else {
@@ -179,7 +179,7 @@ impl House {
     }
 }
 
-/// A spec of service `svc<n>` with networks, by name or identifier, and published ports.
+/// A spec of service `svc<n>` with networks, by name or ID, and published ports.
 fn spec(n: u8, networks: &[&str], ports: &[(u32, u32)]) -> wire::ServiceSpec {
     let mut spec = wire::ServiceSpec::from(&fixture::service(n, 2).spec);
     spec.task.as_mut().unwrap().networks = networks

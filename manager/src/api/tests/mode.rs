@@ -19,7 +19,7 @@ impl House {
         Ok(answer.into_inner().service.unwrap())
     }
 
-    /// The orchestrator says how far the change of `svc1` is.
+    /// Sets the update state of `svc1`, as the orchestrator would.
     fn roll(&self, state: UpdateState) {
         let view = self.fake.view();
         let mut service = Service::clone(view.services().next().unwrap());
@@ -59,7 +59,7 @@ fn job() -> wire::ServiceSpec {
 }
 
 #[tokio::test]
-async fn what_means_nothing_in_a_mode_is_refused_and_says_why() {
+async fn options_unsupported_in_a_mode_are_rejected_with_a_reason() {
     let house = house(vec![network(1).into()]);
     let refuse = async |change: &dyn Fn(&mut wire::ServiceSpec), part: &str| {
         let mut spec = job();
@@ -93,7 +93,7 @@ async fn what_means_nothing_in_a_mode_is_refused_and_says_why() {
 }
 
 #[tokio::test]
-async fn a_job_begins_a_run_when_it_is_made_and_when_its_tasks_change() {
+async fn job_starts_a_run_when_created_and_when_its_tasks_change() {
     let house = house(vec![]);
     let made = house.create(job()).await.unwrap();
     assert_eq!(made.run.unwrap().iteration, 1);
@@ -125,7 +125,7 @@ async fn a_service_keeps_its_mode() {
 }
 
 #[tokio::test]
-async fn a_change_rolls_over_and_can_be_rolled_back_but_not_the_scale() {
+async fn update_can_be_rolled_back_but_scaling_cannot() {
     let house = house(vec![]);
     let made = house.create(forced(0)).await.unwrap();
     assert_eq!((state(&made), made.previous), (None, None));
@@ -150,7 +150,7 @@ async fn a_change_rolls_over_and_can_be_rolled_back_but_not_the_scale() {
 }
 
 #[tokio::test]
-async fn what_never_came_to_its_end_is_nothing_to_return_to() {
+async fn unfinished_update_is_not_a_rollback_target() {
     let house = house(vec![]);
     house.create(forced(0)).await.unwrap();
     house.update("svc1", 0, forced(1)).await.unwrap();
@@ -165,7 +165,7 @@ async fn what_never_came_to_its_end_is_nothing_to_return_to() {
 }
 
 #[tokio::test]
-async fn an_update_of_nothing_resumes_a_paused_one_and_scaling_does_not() {
+async fn empty_update_resumes_a_paused_one_and_scaling_does_not() {
     let house = house(vec![]);
     house.create(forced(0)).await.unwrap();
     house.update("svc1", 0, forced(1)).await.unwrap();
@@ -191,7 +191,7 @@ async fn a_rollback_to_a_network_that_is_gone_is_refused() {
 }
 
 #[tokio::test]
-async fn a_list_says_how_many_tasks_there_should_be() {
+async fn list_reports_the_desired_task_count() {
     let (mut global, mut work) = (service(1, 0), service(2, 0));
     global.spec.mode = Mode::Global;
     work.spec.mode = Mode::ReplicatedJob { completions: 5, max_concurrent: 0 };
@@ -236,7 +236,7 @@ async fn a_list_says_how_many_tasks_there_should_be() {
 }
 
 #[tokio::test]
-async fn an_ended_task_says_what_becomes_of_its_slot() {
+async fn terminated_task_reports_what_happens_to_its_slot() {
     let mut svc = service(1, 1);
     svc.spec.task.restart.max_attempts = 2;
     let ended = task(1, &svc).on(&node(1)).state(TaskState::Failed);

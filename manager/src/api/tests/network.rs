@@ -35,7 +35,7 @@ async fn a_network_gets_a_subnet_and_an_identifier_of_its_own() {
     assert_eq!(names, ["back", "front"]);
 }
 
-/// As virtual machines have it, whose hypervisor translates their addresses.
+/// As on virtual machines behind the hypervisor's NAT.
 #[tokio::test]
 async fn a_network_gets_no_subnet_that_a_node_is_in_while_there_are_others() {
     let mut one = node(1);
@@ -54,7 +54,7 @@ async fn a_network_gets_no_subnet_that_a_node_is_in_while_there_are_others() {
 #[tokio::test]
 async fn two_managers_that_choose_the_same_subnet_end_with_two_subnets() {
     let house = house(Vec::new());
-    // network(1) has the first free subnet and the first free identifier.
+    // network(1) has the first free subnet and the first free ID.
     house.fake.rival(vec![Change::create(network(1))]);
     let made = house.create_network("front", "").await.unwrap();
     assert_eq!((made.vni, made.subnet.as_str()), (4098, "10.0.2.0/24"));
@@ -62,7 +62,7 @@ async fn two_managers_that_choose_the_same_subnet_end_with_two_subnets() {
 }
 
 #[tokio::test]
-async fn a_network_that_cannot_be_is_refused_before_the_log_sees_it() {
+async fn invalid_network_is_rejected_before_it_is_proposed() {
     let house = house(vec![network(1).into(), node(1).into()]);
     let create = |name: &'static str, subnet: &'static str| house.create_network(name, subnet);
     let taken = create("net1", "").await;
@@ -86,14 +86,14 @@ async fn a_network_that_cannot_be_is_refused_before_the_log_sees_it() {
 }
 
 #[tokio::test]
-async fn a_network_of_before_there_was_ipv6_stays_as_it_is_and_a_new_one_has_both() {
+async fn network_from_before_ipv6_is_unchanged_and_a_new_one_is_dual_stack() {
     let house = house(vec![network(1).into()]);
     let old = house.fake.view().network(network(1).id).cloned().unwrap();
     assert_eq!(old.subnet6, None);
     let made = house.create_network("new", "").await.unwrap();
     let subnet6 = made.subnet6;
     assert!(subnet6.starts_with("fd") && subnet6.ends_with("::/64"));
-    // Whoever knows of one subnet only sends that of IPv6 there.
+    // Older clients have one subnet field, and send an IPv6 subnet in it.
     let asked = house.create_network("asked", "fd34::/64").await.unwrap();
     assert_eq!((asked.subnet.as_str(), asked.subnet6.as_str()), ("10.0.3.0/24", "fd34::/64"));
     let twice = house.create_network("twice", "fd34::/60").await;
@@ -101,7 +101,7 @@ async fn a_network_of_before_there_was_ipv6_stays_as_it_is_and_a_new_one_has_bot
 }
 
 #[tokio::test]
-async fn a_network_in_use_stays_and_the_refusal_names_the_user() {
+async fn network_in_use_is_not_removed_and_the_error_names_its_user() {
     let house = house(vec![network(1).into()]);
     house.create(spec(1, &["net1"], &[])).await.unwrap();
     let used = house.control.remove_network(remove("net1")).await;
@@ -152,7 +152,7 @@ async fn a_task_on_a_node_that_is_down_locks_neither_network_nor_secret() {
 }
 
 #[tokio::test]
-async fn an_unused_network_is_removed_by_the_beginning_of_its_identifier() {
+async fn unused_network_is_removed_by_id_prefix() {
     let house = house(vec![network(1).into(), network(2).into()]);
     let id = network(1).id.to_string();
     let gone = house.control.remove_network(remove(&id)).await.unwrap();
@@ -164,7 +164,7 @@ async fn an_unused_network_is_removed_by_the_beginning_of_its_identifier() {
 }
 
 #[tokio::test]
-async fn a_network_that_gets_a_user_at_the_last_moment_stays() {
+async fn network_attached_concurrently_is_not_removed() {
     let mut user = service(1, 1);
     user.spec.task.networks =
         vec![NetworkRef { id: network(1).id, aliases: Vec::new(), address: None }];

@@ -94,7 +94,7 @@ async fn availability_and_labels_are_changed_and_nothing_else() {
 }
 
 #[tokio::test]
-async fn who_saw_an_older_version_of_a_node_does_not_overwrite_the_newer_one() {
+async fn node_update_with_a_stale_version_is_rejected() {
     let house = house(vec![node(1).into()]);
     let version = house.fake.view().node(node(1).id).unwrap().meta.version;
     let request = |version, availability: wire::Availability| wire::UpdateNodeRequest {
@@ -133,7 +133,7 @@ async fn a_bad_change_of_a_node_is_refused() {
 }
 
 #[tokio::test]
-async fn nodes_of_one_host_name_are_told_apart_and_the_answering_one_is_self() {
+async fn duplicate_host_names_are_ambiguous_and_self_is_the_serving_manager() {
     let mut twin = node(2);
     twin.description.hostname = "n1".to_owned();
     let mut old = node(1);
@@ -157,7 +157,7 @@ async fn nodes_of_one_host_name_are_told_apart_and_the_answering_one_is_self() {
 }
 
 #[tokio::test]
-async fn the_list_names_leader_answerer_and_members() {
+async fn list_names_leader_serving_manager_and_members() {
     let house = house(vec![node(2).into(), manager(1).into()]);
     let request = Request::new(wire::ListNodesRequest::default());
     let list = house.control.list_nodes(request).await.unwrap().into_inner();
@@ -181,7 +181,7 @@ async fn set_role(house: &House, target: &str, role: wire::NodeRole) -> Result<(
     update(house, request).await.map(drop)
 }
 
-/// Three managers and a worker; only these answer.
+/// Three managers and a worker; only these are reachable.
 fn three(answering: &[u16]) -> House {
     let nodes = [manager(1), manager(2), manager(3), node(4)];
     let house = house(nodes.map(Into::into).to_vec());
@@ -191,7 +191,7 @@ fn three(answering: &[u16]) -> House {
 }
 
 #[tokio::test]
-async fn promotion_says_what_a_node_is_to_be_and_gives_it_no_raft_id_yet() {
+async fn promotion_sets_the_desired_role_but_no_raft_id_yet() {
     let house = three(&[1, 2, 3]);
     set_role(&house, "n4", wire::NodeRole::Manager).await.unwrap();
     let node = house.fake.view().node(node(4).id).cloned().unwrap();
@@ -221,7 +221,7 @@ async fn a_node_of_an_older_release_manages_only_what_it_can_read() {
 }
 
 #[tokio::test]
-async fn demotion_is_refused_when_the_rest_could_not_decide_and_counts_those_under_way() {
+async fn demotion_that_loses_quorum_is_rejected_counting_pending_demotions() {
     let house = three(&[1, 2]);
     refused(
         set_role(&house, "n2", wire::NodeRole::Worker).await,
@@ -243,7 +243,7 @@ async fn demotion_is_refused_when_the_rest_could_not_decide_and_counts_those_und
 }
 
 #[tokio::test]
-async fn a_manager_on_its_way_out_is_promoted_only_when_it_is_out() {
+async fn manager_being_demoted_is_promoted_only_afterwards() {
     let house = three(&[1, 2, 3]);
     set_role(&house, "n3", wire::NodeRole::Worker).await.unwrap();
     refused(
@@ -265,7 +265,7 @@ async fn revoke(house: &House, target: &str) -> Result<String, Status> {
 }
 
 #[tokio::test]
-async fn a_node_is_revoked_whatever_it_does_and_a_manager_only_with_a_margin() {
+async fn node_is_revoked_in_any_state_but_a_manager_only_if_quorum_remains() {
     let nodes = [manager(1), manager(2), manager(3), node(4)];
     let house = house(nodes.map(Into::into).to_vec());
     revoke(&house, "n4").await.unwrap();

@@ -8,7 +8,7 @@ fn networks(stale: bool, min_revision: u64) -> Request<wire::ListNetworksRequest
 }
 
 #[tokio::test]
-async fn a_list_says_what_it_shows_and_who_shows_it() {
+async fn list_reports_its_revision_and_manager() {
     let house = house(vec![fixture::network(1).into(), fixture::node(1).into()]);
     let answer = house.control.list_networks(networks(false, 0)).await;
     let shown = answer.unwrap().into_inner().shown.unwrap();
@@ -19,7 +19,7 @@ async fn a_list_says_what_it_shows_and_who_shows_it() {
 }
 
 #[tokio::test]
-async fn a_stale_list_asks_nobody_and_is_never_older_than_asked_for() {
+async fn stale_list_is_local_and_respects_the_minimum_revision() {
     let house = house(vec![fixture::network(1).into()]);
     for (stale, min, fresh_reads) in [(true, 0, 0), (true, 1, 0), (false, 0, 1)] {
         let answer = house.control.list_networks(networks(stale, min)).await;

@@ -15,7 +15,7 @@ fn create_network(id: &str) -> Request<wire::CreateNetworkRequest> {
     })
 }
 
-/// Another manager over the same log, which does not hear of any change any more.
+/// A second manager on the same log whose replica no longer receives changes.
 fn sleepy(house: &House) -> ControlService {
     house.fake.fall_behind();
     ControlService::new(
@@ -29,7 +29,7 @@ fn sleepy(house: &House) -> ControlService {
 }
 
 #[tokio::test]
-async fn a_creation_that_is_sent_again_answers_with_the_same_object() {
+async fn retried_creation_returns_the_same_object() {
     let house = house(Vec::new());
     let first = house
         .control
@@ -60,7 +60,7 @@ async fn a_creation_that_is_sent_again_answers_with_the_same_object() {
 #[tokio::test]
 async fn managers_that_get_the_same_creation_at_the_same_time_make_one_object() {
     let house = house(Vec::new());
-    // Decides on a state without the service, whoever was first.
+    // Decides on a state without the service, regardless of which call was first.
     let other = sleepy(&house);
     let first = house.control.create_service(create_service(1, "r1")).await;
     let second = other.create_service(create_service(1, "r1")).await;
@@ -72,7 +72,7 @@ async fn managers_that_get_the_same_creation_at_the_same_time_make_one_object() 
 }
 
 #[tokio::test]
-async fn an_object_that_was_removed_since_is_not_made_again() {
+async fn retried_creation_does_not_recreate_a_removed_object() {
     let house = house(Vec::new());
     let made = house.control.create_service(create_service(1, "r1")).await;
     let id = made.unwrap().into_inner().service.unwrap().id;
@@ -132,7 +132,7 @@ async fn an_update_that_is_sent_again_is_done_once_although_the_version_has_move
 }
 
 #[tokio::test]
-async fn a_write_asks_the_leader_nothing_unless_it_would_be_refused() {
+async fn write_needs_a_linearizable_read_only_before_rejecting() {
     let house = house(Vec::new());
     house.control.create_service(create_service(1, "")).await.unwrap();
     assert_eq!(house.fake.fresh_reads(), 0);
@@ -141,7 +141,7 @@ async fn a_write_asks_the_leader_nothing_unless_it_would_be_refused() {
 }
 
 #[tokio::test]
-async fn a_removal_that_is_sent_again_answers_as_done() {
+async fn retried_removal_succeeds() {
     let house = house(vec![
         fixture::service(1, 2).into(),
         fixture::service(2, 2).into(),
@@ -158,7 +158,8 @@ async fn a_removal_that_is_sent_again_answers_as_done() {
         let removed = house.control.remove_service(rm(&id, "r1")).await;
         assert_eq!(removed.unwrap().into_inner().service_id, id);
     }
-    // Another request for the same, and the same name of another call, are not done.
+    // Neither another request ID for the same call nor the same ID for another call counts as a
+    // retry.
     let other = house.control.remove_service(rm(&id, "r2")).await;
     refused(other, Code::NotFound, &[]);
     house.control.remove_service(rm("svc2", "r3")).await.unwrap();
@@ -175,7 +176,7 @@ async fn a_removal_that_is_sent_again_answers_as_done() {
 }
 
 #[tokio::test]
-async fn a_token_is_rotated_once_however_often_it_is_asked_for() {
+async fn retried_token_rotation_rotates_once() {
     let house = super::cluster::real_house();
     let rotate = |id: &str| {
         Request::new(wire::GetJoinTokenRequest {

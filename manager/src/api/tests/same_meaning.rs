@@ -1,5 +1,5 @@
-//! A change does what it says and no more, for services of every kind: written otherwise, a spec restarts
-//! nothing and runs nothing, and neither do settings that the tasks meet already.
+//! Tests that no-op updates have no effect, for services of every kind: an equivalent spec neither
+//! restarts nor runs tasks, and neither do settings that the tasks already satisfy.
 
 use crate::api::service;
 use crate::fixture;
@@ -14,7 +14,7 @@ use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 use weft_proto::{CommandId, wire};
 
-/// A cluster of two nodes and two networks whose agents do at once what they are told.
+/// A cluster of two nodes and two networks whose agents apply their assignments immediately.
 struct Cluster {
     state: State,
     ids: u128,

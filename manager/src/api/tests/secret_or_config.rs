@@ -121,11 +121,11 @@ async fn a_secret_goes_in_and_its_data_never_comes_out() {
 }
 
 #[tokio::test]
-async fn the_data_of_a_config_is_in_the_answer_to_its_name_only() {
+async fn config_data_is_returned_only_when_requested_by_name() {
     let house = house(vec![]);
     let config = wire::MaterialKind::Config;
     house.make(config, "site", "listen 80", false).await.unwrap();
-    // Names of secrets are others.
+    // Secrets have their own namespace.
     house.secret("site", "x").await.unwrap();
     for (target, shown) in [("", ""), ("site", "listen 80")] {
         let target = target.to_owned();
@@ -140,7 +140,7 @@ async fn the_data_of_a_config_is_in_the_answer_to_its_name_only() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_kept_is_refused_by_name() {
+async fn invalid_secrets_and_configs_are_rejected_by_name() {
     let house = house(vec![]);
     house.secret("pw", "x").await.unwrap();
     let before = house.fake.proposals();
@@ -160,7 +160,7 @@ async fn what_cannot_be_kept_is_refused_by_name() {
 }
 
 #[tokio::test]
-async fn a_service_has_the_present_version_and_another_one_rolls_it_over() {
+async fn service_uses_the_current_version_and_a_new_one_rolls_out() {
     let house = house(vec![]);
     house.secret("pw", "one").await.unwrap();
     house.create(with_secret(1, "pw")).await.unwrap();
@@ -176,7 +176,7 @@ async fn a_service_has_the_present_version_and_another_one_rolls_it_over() {
     assert_eq!(service.previous.unwrap().task.files[0].version, 1);
     assert!(!service.update.unwrap().state.has_ended());
 
-    // The way back has the data of before, as long as it may be gone.
+    // The previous data is kept for as long as a rollback can use it.
     let request = wire::RollbackServiceRequest {
         target: "svc1".to_owned(),
         ..wire::RollbackServiceRequest::default()
@@ -188,7 +188,7 @@ async fn a_service_has_the_present_version_and_another_one_rolls_it_over() {
     assert_eq!(secret.versions[&1].data.bytes(), b"one");
     assert_eq!(secret.versions[&2].data.bytes(), b"two");
 
-    // Another change of the service says nothing about the secret.
+    // An unrelated update of the service does not specify the secret's version.
     let mut spec = wire::ServiceSpec::from(&house.stored(1).spec);
     spec.task.as_mut().unwrap().env = vec!["A=b".to_owned()];
     house.update("svc1", 0, spec).await.unwrap();
@@ -268,7 +268,7 @@ async fn a_task_whose_daemon_is_only_away_keeps_its_secret() {
 }
 
 #[tokio::test]
-async fn uses_that_cannot_be_are_refused() {
+async fn invalid_references_are_rejected() {
     let house = house(vec![]);
     house.secret("a", "x").await.unwrap();
     house.secret("b", "x").await.unwrap();
@@ -322,7 +322,7 @@ async fn placeholders_are_checked_where_they_are_written() {
 }
 
 #[test]
-fn people_of_a_stack_have_its_secrets_and_no_others() {
+fn stack_users_see_only_the_secrets_of_their_stack() {
     let labelled = |stack: &str| [(STACK_LABEL.to_owned(), stack.to_owned())];
     let (mut own, other) = (secret(1, 1), secret(2, 1));
     own.spec.labels.extend(labelled("shop"));
@@ -351,7 +351,7 @@ fn people_of_a_stack_have_its_secrets_and_no_others() {
         &["registry.example.com", "without this limit"],
     );
 
-    // A service of somebody else uses it: it gets the new version, and is not named.
+    // A service of another stack uses it: it gets the new version, but is not named.
     let update = |target| secret_or_config::update(&state, &shop, kind, target, &data);
     let updated = update("pw1").unwrap();
     assert_eq!((updated.changes.len(), updated.outcome.services.len()), (2, 0));
@@ -404,7 +404,7 @@ async fn labels_and_data_change_together_or_not_at_all() {
 }
 
 #[tokio::test]
-async fn secrets_that_the_cluster_made_for_itself_are_not_for_people() {
+async fn internal_secrets_are_hidden_from_users() {
     let name = "weft.acme.account";
     let mut own = secret(1, 1);
     own.spec.name = name.parse().unwrap();

@@ -97,7 +97,7 @@ async fn a_service_may_choose_its_address_and_keeps_it_until_it_asks_for_another
 }
 
 #[tokio::test]
-async fn a_service_that_cannot_be_is_refused_before_the_log_sees_it() {
+async fn invalid_service_is_rejected_before_it_is_proposed() {
     let house = house(vec![network(1).into()]);
     house.create(spec(1, &[], &[(8080, 80)])).await.unwrap();
     let before = house.fake.proposals();
@@ -142,7 +142,7 @@ async fn a_service_that_cannot_be_is_refused_before_the_log_sees_it() {
 }
 
 #[tokio::test]
-async fn a_full_network_is_told_to_the_user() {
+async fn exhausted_network_is_reported() {
     let mut small = network(1);
     small.subnet = "10.0.1.0/29".parse().unwrap();
     let house = house(vec![small.into()]);
@@ -154,7 +154,7 @@ async fn a_full_network_is_told_to_the_user() {
 }
 
 #[tokio::test]
-async fn a_network_that_goes_at_the_last_moment_is_noticed() {
+async fn concurrently_removed_network_is_detected() {
     let house = two_networks();
     let net = house.fake.view().network(network(1).id).unwrap().clone();
     house.fake.rival(vec![Change::remove((*net).clone())]);
@@ -164,7 +164,7 @@ async fn a_network_that_goes_at_the_last_moment_is_noticed() {
 }
 
 #[tokio::test]
-async fn two_services_that_choose_the_same_numbers_end_with_two() {
+async fn concurrent_services_get_different_addresses_and_ports() {
     let house = two_networks();
     let mut rival = service(9, 1);
     rival.vips.insert(network(1).id, "10.0.1.2".parse().unwrap());
@@ -190,7 +190,7 @@ async fn an_update_keeps_addresses_and_ports_that_are_still_asked_for() {
 }
 
 #[tokio::test]
-async fn an_update_of_what_was_not_looked_at_is_refused() {
+async fn update_with_a_stale_version_is_rejected() {
     let house = two_networks();
     let made = house.create(spec(1, &[], &[])).await.unwrap();
     let version = made.meta.unwrap().version;
@@ -211,7 +211,7 @@ async fn an_update_of_what_was_not_looked_at_is_refused() {
 }
 
 #[tokio::test]
-async fn no_service_takes_the_ways_to_the_machines_themselves() {
+async fn reserved_and_ssh_ports_cannot_be_published() {
     let mut manager = node(1);
     manager.manager = Some(ManagerStatus { raft_id: 1, addr: "192.0.2.1:2390".parse().unwrap() });
     let house = house(vec![manager.into()]);
@@ -287,7 +287,7 @@ async fn a_list_counts_tasks_that_run_and_are_wanted() {
 }
 
 #[tokio::test]
-async fn without_a_leader_the_caller_is_told_so() {
+async fn missing_leader_is_reported_to_the_caller() {
     let house = two_networks();
     house.fake.fail(ProposeError::NoLeader("test".to_owned()));
     let lost = house.create(spec(1, &[], &[])).await;
@@ -295,9 +295,9 @@ async fn without_a_leader_the_caller_is_told_so() {
     assert!(house.create(spec(1, &[], &[])).await.is_ok(), "asked again");
 }
 
-/// Each task has its spec in it, and so has a change of it.
+/// Each task contains its spec, and so does each change of a task.
 #[tokio::test]
-async fn a_service_is_spread_anew_however_many_of_its_tasks_move() {
+async fn rebalancing_works_for_any_number_of_moving_tasks() {
     let nodes = [node(1), node(2)];
     let mut web = service(1, 60);
     web.spec.task.env = vec![format!("A={}", "x".repeat(100_000))];

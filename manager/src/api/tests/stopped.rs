@@ -69,7 +69,7 @@ async fn nothing_is_stopped_while_a_manager_would_start_it_again() {
 }
 
 #[tokio::test]
-async fn a_service_can_begin_stopped() {
+async fn service_can_be_created_stopped() {
     let house = house(vec![]);
     let created = house.create_stopped().await.unwrap();
     assert!(created.stopped);

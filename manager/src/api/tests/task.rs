@@ -58,14 +58,14 @@ async fn tasks_of_a_removed_service_are_shown_with_their_node_only() {
 }
 
 #[tokio::test]
-async fn tasks_of_nothing_known_are_refused() {
+async fn tasks_of_an_unknown_target_are_rejected() {
     let house = some_tasks();
     refused(list(&house, "svc8", "").await, Code::NotFound, &["svc1"]);
     refused(list(&house, "", "n3").await, Code::NotFound, &["n1, n2"]);
 }
 
 #[tokio::test]
-async fn tasks_say_until_when_they_wait() {
+async fn waiting_tasks_report_their_deadline() {
     let mut svc = service(1, 3);
     let mut drained = node(2);
     drained.spec.availability = weft_proto::spec::Availability::Drain;

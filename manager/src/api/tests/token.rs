@@ -76,7 +76,7 @@ async fn waiting(house: &House) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn the_secret_is_told_once_and_the_state_cannot_tell_it() {
+async fn secret_is_returned_once_and_not_stored() {
     let house = real_house();
     house.clock.0.store(5_000, Ordering::Relaxed);
     let made = create(&house, order()).await.unwrap();
@@ -90,18 +90,18 @@ async fn the_secret_is_told_once_and_the_state_cannot_tell_it() {
     assert_eq!(kept.expires, Some(Timestamp::from_millis(65_000)));
     assert_eq!((kept.uses_left, kept.used, kept.approve), (Some(3), 0, true));
     assert_eq!(kept.labels.get("zone").map(String::as_str), Some("a"));
-    // Neither lists nor watchers get what it is recognised by, nor logs the secret.
+    // Lists and watches do not expose the digest, and logs do not contain the secret.
     assert!(shown.sha256.is_empty() && list(&house).await[0].sha256.is_empty());
     let secret = token.secret().as_bytes().to_vec();
     let whole = weft_proto::command::StoreSnapshot::encode(&house.fake.view().to_snapshot());
     assert!(!whole.windows(secret.len()).any(|part| part == secret));
-    // The end of the text is the secret and a checksum; before it stands what every token says.
+    // The token ends with the secret and a checksum; the part before is common to all tokens.
     let end = &made.token.as_bytes()[made.token.len() - 36..];
     assert!(!whole.windows(end.len()).any(|part| part == end));
 }
 
 #[tokio::test]
-async fn what_no_token_can_be_is_refused() {
+async fn invalid_token_requests_are_rejected() {
     let house = real_house();
     let bad = |change: fn(&mut wire::CreateJoinTokenRequest)| {
         let mut order = order();
@@ -133,7 +133,7 @@ async fn tokens_are_removed_by_name_or_identifier_and_bounded_in_number() {
     }
     let more = create(&house, order()).await;
     refused(more, Code::FailedPrecondition, &["1024", "join-token rm"]);
-    // A day after they expired they go by themselves, when another one is made.
+    // A day after they expire, creating another token removes them.
     let day = Duration::from_secs(24 * 3600 + 120);
     let day = u64::try_from(day.as_millis()).unwrap();
     house.clock.0.store(day, Ordering::Relaxed);
@@ -142,7 +142,7 @@ async fn tokens_are_removed_by_name_or_identifier_and_bounded_in_number() {
 }
 
 #[tokio::test]
-async fn a_waiting_machine_is_let_in_with_the_labels_of_its_token() {
+async fn accepted_node_gets_the_labels_of_its_token() {
     let house = real_house();
     let token = create(&house, order()).await.unwrap().made.unwrap().id;
     wait(&house, &token, 7);
@@ -161,7 +161,7 @@ async fn a_waiting_machine_is_let_in_with_the_labels_of_its_token() {
 }
 
 #[tokio::test]
-async fn an_address_that_was_given_away_meanwhile_speaks_against_whoever_waits() {
+async fn pending_node_is_not_accepted_if_its_address_was_taken() {
     let house = real_house();
     let token = create(&house, order()).await.unwrap().made.unwrap().id;
     wait(&house, &token, 7);

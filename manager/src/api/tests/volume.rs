@@ -81,7 +81,7 @@ async fn a_volume_is_created_once_and_never_with_other_options() {
 }
 
 #[tokio::test]
-async fn what_is_in_use_stays_and_says_who_uses_it() {
+async fn volume_in_use_is_not_removed_and_the_error_names_its_users() {
     let runs = task(1, &db()).on(&node(2)).state(TaskState::Running);
     let house =
         house(vec![node(1).into(), node(2).into(), db().into(), runs.into(), volume("db").into()]);
@@ -107,7 +107,7 @@ async fn a_removed_volume_frees_its_name_and_its_node_deletes_the_data() {
     let mut away = node(2);
     away.status.state = NodeState::Down;
     let house = house(vec![node(1).into(), away.into(), db().into(), volume("db").into()]);
-    // Its service waits for a node that is gone for good.
+    // Its service waits for a node that is permanently lost.
     let removed = house.remove_volume("db", true).await.unwrap();
     assert!(removed.notes[0].contains("deleted when the node is back"), "{:?}", removed.notes);
     let view = house.fake.store().view();
@@ -118,7 +118,7 @@ async fn a_removed_volume_frees_its_name_and_its_node_deletes_the_data() {
 }
 
 #[tokio::test]
-async fn a_node_with_data_that_is_missed_is_removed_by_force_only() {
+async fn node_with_needed_data_is_removed_by_force_only() {
     let mut away = node(2);
     away.status.state = NodeState::Down;
     let house = house(vec![node(1).into(), away.into(), db().into(), volume("db").into()]);
@@ -156,7 +156,7 @@ async fn an_older_manager_would_lose_volumes_so_there_are_none() {
 }
 
 #[test]
-fn people_of_a_stack_do_not_learn_the_names_of_services_of_others() {
+fn stack_users_do_not_learn_the_service_names_of_other_stacks() {
     let mut shared = volume("shop_data");
     shared.spec.labels = Labels::from([(STACK_LABEL.to_owned(), "shop".to_owned())]);
     let mut other = db();

@@ -38,7 +38,7 @@ fn relabel(house: &House, label: &str) {
 }
 
 #[tokio::test]
-async fn a_watcher_sees_all_there_is_and_then_each_version_of_each_object_once() {
+async fn watcher_gets_a_snapshot_and_then_each_version_once() {
     let house = house(vec![fixture::network(1).into()]);
     let mut events = watch(&house, 0, &[]).await;
     let Event::Snapshot(snapshot) = next(&mut events).await else {
@@ -46,7 +46,7 @@ async fn a_watcher_sees_all_there_is_and_then_each_version_of_each_object_once()
     };
     assert_eq!((snapshot.revision, snapshot.objects.len()), (1, 2));
     assert!(snapshot.last);
-    // All of this happens before the watcher looks again.
+    // All of this happens before the watcher polls again.
     for label in ["a", "b", "c"] {
         relabel(&house, label);
     }
@@ -98,7 +98,7 @@ async fn a_watcher_resumes_where_another_one_ended() {
 }
 
 #[tokio::test]
-async fn secrets_stay_where_they_are() {
+async fn watch_events_contain_no_secrets() {
     let house = house(Vec::new());
     let mut events = watch(&house, 0, &[wire::ObjectKind::Cluster]).await;
     let Event::Snapshot(snapshot) = next(&mut events).await else {
@@ -136,7 +136,7 @@ fn cluster_of(object: wire::Object) -> Option<wire::Cluster> {
 }
 
 #[tokio::test]
-async fn only_the_kinds_asked_for_are_told() {
+async fn only_requested_kinds_are_sent() {
     let house = house(vec![fixture::network(1).into(), fixture::service(1, 1).into()]);
     let mut events = watch(&house, 0, &[wire::ObjectKind::Network]).await;
     let Event::Snapshot(snapshot) = next(&mut events).await else {
@@ -153,7 +153,7 @@ async fn only_the_kinds_asked_for_are_told() {
 }
 
 #[tokio::test]
-async fn who_falls_out_of_the_history_is_told_and_gets_a_new_snapshot() {
+async fn watcher_that_falls_out_of_the_history_gets_a_new_snapshot() {
     let house = house(vec![fixture::network(1).into()]);
     let mut events = watch(&house, 0, &[]).await;
     assert!(matches!(next(&mut events).await, Event::Snapshot(_)));
@@ -185,7 +185,7 @@ async fn an_idle_watcher_learns_the_revision() {
 }
 
 #[tokio::test]
-async fn who_waits_for_a_revision_hears_of_it_at_once_although_its_change_is_left_out() {
+async fn awaited_revision_is_reported_immediately_even_if_its_change_is_filtered() {
     let house = house(vec![fixture::network(1).into()]);
     house.fake.write(vec![Change::create(fixture::node(7))]);
     let waiting = |until_revision| {
@@ -205,7 +205,7 @@ async fn who_waits_for_a_revision_hears_of_it_at_once_although_its_change_is_lef
 }
 
 #[tokio::test]
-async fn who_asks_since_a_time_gets_the_changes_after_it_without_a_snapshot() {
+async fn watch_since_a_time_gets_later_changes_without_a_snapshot() {
     let house = house(vec![fixture::network(1).into()]);
     relabel(&house, "a");
     relabel(&house, "b");
@@ -225,7 +225,7 @@ async fn who_asks_since_a_time_gets_the_changes_after_it_without_a_snapshot() {
 }
 
 #[tokio::test]
-async fn a_revision_that_never_was_is_answered_by_everything_anew() {
+async fn unknown_revision_causes_a_resync() {
     let house = house(vec![fixture::network(1).into()]);
     let mut events = watch(&house, 900, &[]).await;
     let Event::Resync(resync) = next(&mut events).await else {
@@ -235,10 +235,10 @@ async fn a_revision_that_never_was_is_answered_by_everything_anew() {
     assert!(matches!(next(&mut events).await, Event::Snapshot(_)));
 }
 
-/// A manager that starts has a state that is behind its own log until it hears from a leader. With
-/// no majority for longer than the patience, it gave watchers that state: they went back in time.
+/// A restarted manager's state lags behind its own log until it hears from a leader. Sending that
+/// state to watchers while there is no quorum would take them back in time.
 #[tokio::test]
-async fn a_manager_that_hears_nobody_tells_a_watcher_nothing_of_the_past() {
+async fn isolated_manager_sends_no_stale_state_to_a_watcher() {
     let house = house(vec![fixture::network(1).into()]);
     house.fake.cut_off(true);
     let mut events = watch(&house, 2, &[]).await;
@@ -253,7 +253,7 @@ async fn a_manager_that_hears_nobody_tells_a_watcher_nothing_of_the_past() {
 }
 
 #[tokio::test]
-async fn a_large_state_comes_in_portions() {
+async fn large_snapshot_is_sent_in_chunks() {
     let objects = (1..=250u16).map(|n| {
         let mut node = fixture::node(n);
         node.status.message = "x".repeat(4096);

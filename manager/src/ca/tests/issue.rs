@@ -103,7 +103,7 @@ async fn many_nodes_that_join_at_once_all_join() {
 }
 
 #[tokio::test]
-async fn a_token_that_is_none_is_called_what_it_is() {
+async fn malformed_token_is_reported_as_such() {
     let house = house();
     let good = house.token(Role::Worker);
     let issue = |token: &str| {
@@ -193,7 +193,7 @@ async fn addresses_that_no_node_can_have_are_refused() {
 }
 
 #[tokio::test]
-async fn an_address_of_a_living_node_is_refused_with_its_name() {
+async fn address_of_a_live_node_is_rejected_with_its_name() {
     let house = house();
     let other = node_of(&house, &house.join(2, Role::Worker).await);
     let mut request = house.request(3, Role::Worker);
@@ -213,7 +213,7 @@ async fn an_address_of_a_living_node_is_refused_with_its_name() {
 }
 
 #[tokio::test]
-async fn a_machine_whose_answer_was_lost_joins_again_and_leaves_no_ghost() {
+async fn rejoin_after_a_lost_response_leaves_no_stale_node() {
     let house = house();
     let lost = node_of(&house, &house.join(2, Role::Worker).await);
     let again = node_of(&house, &house.join(2, Role::Worker).await);

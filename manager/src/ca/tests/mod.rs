@@ -53,7 +53,7 @@ fn params(now: SystemTime) -> BootstrapParams {
     }
 }
 
-/// Every cluster and node of the tests gets another identifier.
+/// Every cluster and node of the tests gets another ID.
 fn ids() -> impl Fn() -> u128 + Send + Sync + 'static {
     static NEXT: AtomicU64 = AtomicU64::new(1000);
     || u128::from(NEXT.fetch_add(1, Ordering::Relaxed))
@@ -117,7 +117,7 @@ fn csr(key: &PrivateKey) -> Vec<u8> {
     certificate_request(key).unwrap()
 }
 
-/// Asserts the code and that the text has every part.
+/// Asserts the status code, and that the message contains every part.
 #[track_caller]
 fn refused<T>(answer: Result<T, Status>, code: Code, parts: &[&str]) {
     let Err(status) = answer else {

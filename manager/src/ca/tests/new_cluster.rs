@@ -37,13 +37,13 @@ fn the_tokens_of_a_new_cluster_are_for_their_roles_and_pin_its_root() {
 }
 
 #[test]
-fn a_founding_shows_no_secret_in_debug() {
+fn bootstrap_shows_no_secret_in_debug() {
     let shown = format!("{:?}", found(now()));
     assert!(!shown.contains("WFTKN") && !shown.contains("PRIVATE"), "{shown}");
 }
 
 #[test]
-fn a_founder_needs_an_address_that_others_can_reach() {
+fn first_manager_needs_a_reachable_address() {
     let mut unspecified = params(now());
     unspecified.advertise_addr = "0.0.0.0:2377".parse().unwrap();
     let mut portless = params(now());

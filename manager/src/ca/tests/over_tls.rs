@@ -20,7 +20,8 @@ use weft_proto::wire::control_client::ControlClient;
 use weft_proto::wire::peer_client::PeerClient;
 use weft_proto::{Role, wire};
 
-/// A manager that listens until the set is dropped, its root, and a good request of a worker.
+/// A manager that listens until the set is dropped, its root CA, and a valid join request of a
+/// worker.
 struct Manager {
     addr: SocketAddr,
     root: RootCert,
@@ -83,7 +84,7 @@ async fn a_machine_joins_renews_and_may_do_nothing_else() {
 }
 
 #[tokio::test]
-async fn a_machine_with_the_token_of_another_root_sends_it_to_nobody() {
+async fn token_is_not_sent_to_a_manager_with_another_root() {
     let manager = manager().await;
     let elsewhere = enrol_channel(manager.addr, RootDigest::from_bytes([7; 32]));
     let status = CaClient::new(elsewhere).issue(manager.request).await.unwrap_err();

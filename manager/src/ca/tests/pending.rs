@@ -23,7 +23,7 @@ fn accept_first(house: &House, token: &str) {
 }
 
 #[tokio::test]
-async fn who_waits_gets_no_certificate_until_a_person_lets_it_in() {
+async fn pending_node_gets_no_certificate_until_approved() {
     let house = house();
     let token = approving(&house, Role::Manager);
     let key = PrivateKey::generate().unwrap();
@@ -53,7 +53,7 @@ async fn who_waits_gets_no_certificate_until_a_person_lets_it_in() {
     let chain = CertificateChain::from_der(joined.chain_der).unwrap();
     let own = Credentials::new(key, chain, root).unwrap();
     assert_eq!(own.identity().node.to_string(), joined.node_id);
-    // A lost response is repeated until the node was heard of.
+    // A lost response is repeated until the node's agent has connected.
     assert!(house.issue(asks.clone()).await.is_ok());
     let id = joined.node_id.parse().unwrap();
     let mut node = Node::clone(house.fake.view().node(id).unwrap());
@@ -63,18 +63,18 @@ async fn who_waits_gets_no_certificate_until_a_person_lets_it_in() {
 }
 
 #[tokio::test]
-async fn who_waits_is_known_by_its_key_and_not_by_what_it_says() {
+async fn pending_node_is_identified_by_its_key() {
     let house = house();
     let token = approving(&house, Role::Worker);
     let honest = house.issue(request(&house, 2, &token)).await.unwrap();
     accept_first(&house, &token);
-    // Another key, the same name and address: it must wait for itself.
+    // Another key with the same name and address needs its own approval.
     let other = house.issue(request(&house, 3, &token)).await.unwrap();
     assert!(other.waits && other.node_id != honest.node_id);
 }
 
 #[tokio::test]
-async fn who_is_rejected_is_told_and_stays_rejected() {
+async fn rejected_node_is_notified_and_stays_rejected() {
     let house = house();
     let token = approving(&house, Role::Worker);
     let asks = request(&house, 2, &token);
@@ -91,7 +91,7 @@ async fn who_is_rejected_is_told_and_stays_rejected() {
 }
 
 #[tokio::test]
-async fn so_many_wait_and_no_more_and_those_of_yesterday_are_forgotten() {
+async fn pending_nodes_are_limited_and_expire_after_a_day() {
     let house = house();
     let token = approving(&house, Role::Worker);
     assert!(house.issue(request(&house, 2, &token)).await.unwrap().waits);
@@ -116,7 +116,7 @@ async fn so_many_wait_and_no_more_and_those_of_yesterday_are_forgotten() {
 }
 
 #[tokio::test]
-async fn an_accepted_node_that_was_removed_before_it_came_is_told_so() {
+async fn accepted_node_removed_before_it_polls_gets_an_error() {
     let house = house();
     let token = approving(&house, Role::Worker);
     let asks = request(&house, 2, &token);
@@ -129,7 +129,7 @@ async fn an_accepted_node_that_was_removed_before_it_came_is_told_so() {
 }
 
 #[tokio::test]
-async fn a_damaged_request_does_not_wait() {
+async fn malformed_request_is_not_queued() {
     let house = house();
     let token = approving(&house, Role::Worker);
     let mut asks = request(&house, 2, &token);

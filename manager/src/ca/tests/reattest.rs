@@ -39,7 +39,7 @@ fn again(house: &House, was: &Credentials, token: Role) -> (PrivateKey, wire::Is
 }
 
 #[tokio::test]
-async fn a_member_with_a_token_and_its_old_key_gets_a_new_certificate_and_stays_itself() {
+async fn member_with_a_token_and_its_old_key_keeps_its_identity() {
     let house = house();
     let was = joined(&house).await;
     let before = house.fake.view().nodes().count();
@@ -51,7 +51,7 @@ async fn a_member_with_a_token_and_its_old_key_gets_a_new_certificate_and_stays_
 }
 
 #[tokio::test]
-async fn neither_the_wrong_token_nor_a_strangers_key_nor_a_removed_node_is_let_in() {
+async fn wrong_token_foreign_key_and_removed_node_are_rejected() {
     let house = house();
     let was = joined(&house).await;
     let (_, request) = again(&house, &was, Role::Manager);
@@ -70,7 +70,7 @@ async fn neither_the_wrong_token_nor_a_strangers_key_nor_a_removed_node_is_let_i
 }
 
 #[tokio::test]
-async fn what_is_issued_follows_the_change_of_the_root() {
+async fn issued_certificates_follow_root_rotation() {
     let house = house();
     let was = joined(&house).await;
     let new = weft_pki::Root::create(house.cluster().id, now()).unwrap();
@@ -100,7 +100,7 @@ async fn what_is_issued_follows_the_change_of_the_root() {
 
 /// Two concurrent steps: a decision based on the old state is made again.
 #[tokio::test]
-async fn a_machine_that_joins_while_a_step_is_taken_gets_the_certificate_of_the_step() {
+async fn join_during_a_rotation_step_gets_the_certificate_of_that_step() {
     let house = house();
     let new = weft_pki::Root::create(house.cluster().id, now()).unwrap();
     let spreading = rotation::begin(&house.cluster(), &new, now()).unwrap();

@@ -69,7 +69,7 @@ async fn a_removed_node_gets_no_new_certificate() {
 }
 
 #[tokio::test]
-async fn nobody_renews_without_an_identity_of_this_cluster() {
+async fn renewal_requires_an_identity_of_this_cluster() {
     let house = house();
     let node = joined(&house).await;
     let anonymous = renew(&house, None, fresh_csr()).await;

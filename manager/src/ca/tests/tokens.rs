@@ -49,7 +49,7 @@ fn later(after: Duration) -> Timestamp {
 }
 
 #[tokio::test]
-async fn a_use_is_taken_with_the_enrolment_and_the_last_one_is_the_last() {
+async fn join_consumes_a_use_until_none_is_left() {
     let house = house();
     let token = make(&house, Role::Worker, |token| token.uses_left = Some(2));
     for n in [2, 3] {
@@ -91,7 +91,7 @@ async fn a_failed_enrolment_takes_no_use() {
 }
 
 #[tokio::test]
-async fn an_expired_or_removed_token_admits_nobody() {
+async fn expired_or_removed_token_is_rejected() {
     let house = house();
     let hour = Duration::from_secs(3600);
     let good = make(&house, Role::Worker, |t| t.expires = Some(later(hour)));
@@ -107,7 +107,7 @@ async fn an_expired_or_removed_token_admits_nobody() {
 }
 
 #[tokio::test]
-async fn a_standing_token_that_is_rotated_meanwhile_admits_no_worker() {
+async fn concurrently_rotated_default_token_admits_no_worker() {
     let house = house();
     let request = house.request(2, Role::Worker);
     let mut cluster = house.cluster();
@@ -213,11 +213,12 @@ fn of_a_million_bad_tokens_none_is_accepted() {
                     bytes[at] = b"0123456789abcdefghijklmnopqrstuvwxyz_"[dice.below(37)];
                 }
                 let bad = String::from_utf8(bytes).unwrap();
-                // A change may put the same characters there again.
+                // A mutation may restore the original characters.
                 bad != *text && JoinToken::parse(&bad).is_ok_and(|token| admits(&token))
             }
             1 => JoinToken::parse(&text[..dice.below(text.len())]).is_ok(),
-            // The rest are whole, with good checksums. Secrets: invented, or one bit of a good one.
+            // The rest are well-formed, with valid checksums. Their secrets are random, or one bit
+            // off a valid one.
             2 => {
                 let mut secret: [u8; 18] = token.secret().as_bytes().try_into().unwrap();
                 secret[dice.below(18)] ^= 1 << dice.below(8);

@@ -124,7 +124,7 @@ fn a_node_without_tasks_sees_the_routing_mesh_only() {
 }
 
 #[test]
-fn a_task_on_its_way_out_keeps_its_networks_until_it_has_ended() {
+fn stopping_task_keeps_its_networks_until_it_terminates() {
     let stopping = world_with(|object| {
         if let Object::Task(task) = object {
             task.desired = DesiredState::Remove;
@@ -161,7 +161,7 @@ fn a_service_is_known_by_name_aliases_and_virtual_address() {
 }
 
 #[test]
-fn an_endpoint_says_where_packets_for_it_go() {
+fn endpoint_has_the_destination_of_its_packets() {
     let seen = endpoint(&state(world()), 1, 12).unwrap();
     assert_eq!(seen.name, "svc1.2");
     assert_eq!(seen.addr.to_string(), "10.0.1.12");
@@ -171,7 +171,7 @@ fn an_endpoint_says_where_packets_for_it_go() {
 }
 
 #[test]
-fn only_a_task_that_runs_and_shall_run_on_a_node_in_reach_takes_connections() {
+fn only_a_running_wanted_task_on_a_reachable_node_is_ready() {
     type Break = fn(&mut Object);
     let breaks: [Break; 3] = [
         |object| {

@@ -1,4 +1,4 @@
-//! Tests which nodes are told of HTTP routes, and of their secrets.
+//! Tests which nodes receive HTTP routes and their secrets.
 
 use crate::dispatcher::assignments_for;
 use crate::fixture::*;
@@ -99,7 +99,7 @@ fn only_nodes_that_serve_a_route_know_it_and_its_private_key() {
 }
 
 #[test]
-fn nodes_that_do_not_meet_the_settings_are_told_nothing() {
+fn nodes_excluded_by_the_settings_get_no_routes() {
     let state = world(|object| {
         if let Object::Cluster(cluster) = object {
             cluster.settings.http.nodes = vec!["node.hostname==n2".parse().unwrap()];
@@ -126,7 +126,7 @@ fn a_task_that_is_to_stop_gets_no_new_requests() {
 }
 
 #[test]
-fn an_ordered_certificate_goes_where_its_hosts_are_served_and_its_proof_everywhere() {
+fn acme_certificate_goes_to_its_routers_and_its_challenge_to_all() {
     let hosts = ["c.example.com".to_owned()].into();
     let challenge = AcmeChallenge {
         host: "c.example.com".to_owned(),

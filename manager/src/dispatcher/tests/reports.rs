@@ -58,7 +58,7 @@ async fn until_running(fake: &Fake, n: u128) {
 }
 
 #[test]
-fn a_node_speaks_for_its_own_tasks_only() {
+fn node_reports_only_for_its_own_tasks() {
     let (fake, _, _) = world(1);
     let forged = (node_id(2), task_id(1));
     let report = |state| Report { session: 1, status: status(state) };
@@ -73,7 +73,7 @@ fn a_node_speaks_for_its_own_tasks_only() {
 }
 
 #[test]
-fn a_task_that_waits_may_say_for_what_without_another_state() {
+fn waiting_task_may_update_its_message_without_a_state_change() {
     let (node, service) = (node(1), service(1, 1));
     let waiting = |state| task(7, &service).on(&node).state(state).into();
     let told = |state, message: &str| {
@@ -93,7 +93,7 @@ fn a_task_that_waits_may_say_for_what_without_another_state() {
 }
 
 #[test]
-fn texts_are_cut_at_a_character_and_times_ahead_are_now() {
+fn strings_are_truncated_and_future_times_are_clamped() {
     let long = TaskStatus {
         at: Timestamp::from_millis(5_000),
         message: "ä".repeat(5_000),
@@ -122,7 +122,7 @@ fn a_wrong_clock_of_a_node_does_not_matter() {
 }
 
 #[test]
-fn what_is_no_report_is_not_read() {
+fn malformed_report_is_ignored() {
     let mut other = wire_report(status(TaskState::Running));
     other.task_id = "web.1".to_owned();
     assert_eq!(read(other, None, Timestamp::default()), None);
@@ -164,7 +164,7 @@ async fn reports_of_many_tasks_are_one_transaction() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_progress_of_a_task_travels_with_the_state_that_follows_soon() {
+async fn intermediate_status_is_coalesced_with_the_next_one() {
     let (fake, sessions, reporter) = world(1);
     let handle = sessions.register(node_id(1), 0);
     let say =
@@ -182,7 +182,7 @@ async fn the_progress_of_a_task_travels_with_the_state_that_follows_soon() {
 }
 
 #[tokio::test]
-async fn a_task_that_changed_meanwhile_holds_up_no_other() {
+async fn conflict_on_one_task_does_not_block_others() {
     let (fake, sessions, reporter) = world(2);
     let handle = sessions.register(node_id(1), 0);
     fake.rival(|state| {
@@ -205,7 +205,7 @@ async fn a_task_that_changed_meanwhile_holds_up_no_other() {
 }
 
 #[tokio::test]
-async fn reports_that_do_not_fit_into_one_transaction_go_in_halves() {
+async fn oversized_batch_of_reports_is_halved() {
     let (fake, sessions, reporter) = world(64);
     let handle = sessions.register(node_id(1), 0);
     fake.fail(ProposeError::TooLarge("test".to_owned()));

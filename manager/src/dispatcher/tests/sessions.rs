@@ -94,7 +94,7 @@ async fn a_secret_travels_to_the_nodes_of_its_tasks_and_to_no_other() {
         }
     };
     assert!(has(&told));
-    // The next thing that the other one hears of comes after it, and it has heard nothing of it.
+    // The other node's next delta is for a later revision, and does not contain the secret.
     bed.fake.write(vec![Change::create(node(3))]);
     loop {
         let ToAgent::Assignments(step) = without.hear().await else {
@@ -109,7 +109,7 @@ async fn a_secret_travels_to_the_nodes_of_its_tasks_and_to_no_other() {
 }
 
 #[tokio::test]
-async fn revisions_without_news_are_told_too() {
+async fn revisions_without_changes_are_sent_too() {
     let bed = Bed::new(world()).await;
     let (mut agent, ..) = bed.session(&node(2)).await;
     bed.fake.store.advance(9);
@@ -119,13 +119,13 @@ async fn revisions_without_news_are_told_too() {
 }
 
 #[tokio::test]
-async fn an_agent_hears_of_new_managers() {
+async fn agent_is_sent_new_managers() {
     let bed = Bed::new(world()).await;
     let (mut agent, ..) = bed.session(&node(2)).await;
     let mut second = Node::clone(bed.fake.store.view().node(node_id(2)).unwrap());
     second.manager = Some(ManagerStatus { raft_id: 2, addr: "192.0.2.2:2377".parse().unwrap() });
     bed.fake.write(vec![Change::update(second)]);
-    // It is itself the new one, and hears that first.
+    // It is the new manager itself, and is sent its role first.
     assert!(matches!(agent.hear().await, ToAgent::Standing(standing) if standing.raft_id == 2));
     let managers: Vec<_> =
         agent.assignments().await.managers.iter().map(ToString::to_string).collect();
@@ -142,7 +142,7 @@ async fn a_reported_status_becomes_state_and_that_of_a_foreign_task_does_not() {
 }
 
 #[tokio::test]
-async fn what_a_node_says_about_itself_becomes_state() {
+async fn node_description_is_recorded() {
     let bed = Bed::new(world()).await;
     let mut new = node(2);
     new.description.version = "9.9.9".to_owned();
@@ -164,7 +164,7 @@ async fn what_a_node_says_about_itself_becomes_state() {
 }
 
 #[tokio::test]
-async fn a_node_may_say_something_else_of_itself_while_its_session_goes_on() {
+async fn node_may_update_its_description_during_a_session() {
     let bed = Bed::new(world()).await;
     let (agent, ..) = bed.session(&node(2)).await;
     let mut new = node(2);
@@ -180,7 +180,7 @@ async fn a_node_may_say_something_else_of_itself_while_its_session_goes_on() {
 }
 
 #[tokio::test]
-async fn a_node_that_got_an_older_program_back_is_told_nothing_that_it_cannot_read() {
+async fn downgraded_node_is_sent_nothing_that_it_cannot_read() {
     let bed = Bed::new(world()).await;
     let routes = |step: &Assignments| {
         step.upserts.iter().any(|piece| matches!(piece, Assignment::HttpRouter(_)))
@@ -223,7 +223,7 @@ async fn a_node_is_written_again_when_the_last_older_manager_is_upgraded() {
 }
 
 #[tokio::test]
-async fn what_a_second_machine_said_of_a_node_does_not_outlast_it() {
+async fn description_from_a_duplicate_machine_is_overwritten() {
     let bed = Bed::new(world()).await;
     let (agent, ..) = bed.session(&node(2)).await;
     let described = || Node::clone(bed.fake.store.view().node(node_id(2)).unwrap());
@@ -233,9 +233,9 @@ async fn what_a_second_machine_said_of_a_node_does_not_outlast_it() {
         if round > 0 && node.description.hostname == own {
             return;
         }
-        // The first may come before what the agent said is state.
+        // The first write may come before the agent's description is recorded.
         if round % 10 == 0 {
-            // Another manager has believed it.
+            // Another manager has accepted it.
             node.description.hostname = format!("thief-{round}");
             bed.fake.write(vec![Change::update(node)]);
         }
@@ -246,7 +246,7 @@ async fn what_a_second_machine_said_of_a_node_does_not_outlast_it() {
 }
 
 #[tokio::test]
-async fn a_session_that_does_not_last_gives_the_node_no_other_name_or_place() {
+async fn short_session_does_not_change_host_name_or_address() {
     let bed = Bed::new(world()).await;
     let mut other = node(2);
     other.description.hostname = "thief".to_owned();
@@ -273,7 +273,7 @@ async fn a_second_session_of_a_node_ends_the_first() {
 }
 
 #[tokio::test]
-async fn silence_ends_a_session_and_frees_its_place() {
+async fn missed_heartbeats_close_and_unregister_a_session() {
     let bed = Bed::new(world()).await;
     let (mut agent, ..) = bed.session(&node(2)).await;
     assert!(bed.sessions.holds(node_id(2)));
@@ -282,7 +282,7 @@ async fn silence_ends_a_session_and_frees_its_place() {
 }
 
 #[tokio::test]
-async fn heartbeats_keep_a_session_and_say_what_was_applied() {
+async fn heartbeats_keep_a_session_and_report_the_applied_revision() {
     let bed = Bed::new(world()).await;
     let (agent, ..) = bed.session(&node(2)).await;
     for _ in 0..12 {
@@ -317,7 +317,7 @@ async fn a_node_that_is_removed_loses_its_session() {
 }
 
 #[tokio::test]
-async fn a_session_begins_with_an_acceptable_hello() {
+async fn session_starts_with_a_valid_hello() {
     let bed = Bed::new(world()).await;
     let mut agent = bed.dial(Some(&node(2))).await.unwrap();
     agent.say(beat(1)).await;
@@ -333,7 +333,7 @@ async fn a_session_begins_with_an_acceptable_hello() {
 }
 
 #[tokio::test]
-async fn when_the_manager_stops_agents_are_told_at_once() {
+async fn agents_are_notified_immediately_when_the_manager_stops() {
     let mut bed = Bed::new(world()).await;
     let (mut agent, ..) = bed.session(&node(2)).await;
     bed.shutdown.cancel();
@@ -351,7 +351,7 @@ fn certificate(n: u8) -> FromAgent {
 }
 
 #[tokio::test]
-async fn what_a_node_holds_is_written_down_and_it_is_told_what_it_should_hold() {
+async fn node_certificate_is_recorded_and_the_policy_is_sent() {
     let bed = Bed::new(world()).await;
     let (mut agent, _, _) = bed.session(&node(2)).await;
     let held = |bed: &Bed| {
@@ -370,7 +370,7 @@ async fn what_a_node_holds_is_written_down_and_it_is_told_what_it_should_hold() 
         }
     };
     assert_eq!(policy.trusted_der, [vec![1]]);
-    // Said again, to this manager or another one, it is nothing new.
+    // Repeating it, to this manager or another one, changes nothing.
     agent.say(certificate(6)).await;
     let (mut again, _, _) = bed.session(&node(2)).await;
     again.say(certificate(6)).await;
@@ -383,7 +383,7 @@ async fn what_a_node_holds_is_written_down_and_it_is_told_what_it_should_hold() 
     assert_eq!(bed.fake.proposals(), proposals);
 }
 
-/// The hello of an agent that drew this number.
+/// The hello of an agent with this instance number.
 fn hello_of(node: &Node, instance: u64) -> FromAgent {
     let FromAgent::Hello(hello) = hello(node) else {
         panic!("no hello");
@@ -392,7 +392,7 @@ fn hello_of(node: &Node, instance: u64) -> FromAgent {
 }
 
 #[tokio::test]
-async fn a_second_machine_with_one_identity_is_refused_while_the_first_one_answers() {
+async fn duplicate_identity_is_rejected_while_the_first_agent_responds() {
     let bed = Bed::new(world()).await;
     let mut first = bed.dial(Some(&node(2))).await.unwrap();
     first.say(hello_of(&node(2), 7)).await;
@@ -418,10 +418,10 @@ async fn a_second_machine_with_one_identity_is_refused_while_the_first_one_answe
 }
 
 #[tokio::test]
-async fn an_agent_that_comes_back_or_starts_again_gets_its_place() {
+async fn reconnected_or_restarted_agent_replaces_its_session() {
     let bed = Bed::new(world()).await;
-    // The same agent over another connection, whose old one is half open; then one that drew
-    // another number, after a restart, while the old session says nothing any more.
+    // First the same agent on a new connection while the old one is half open; then a restarted
+    // agent with another instance number while the old session is unresponsive.
     for instance in [7, 7, 8] {
         let mut agent = bed.dial(Some(&node(2))).await.unwrap();
         agent.say(hello_of(&node(2), instance)).await;
@@ -436,7 +436,7 @@ async fn an_agent_that_comes_back_or_starts_again_gets_its_place() {
 }
 
 #[tokio::test]
-async fn an_agent_that_the_leader_wants_refused_loses_its_session_and_gets_no_other() {
+async fn agent_rejected_by_the_leader_loses_its_session_and_gets_no_other() {
     let bed = Bed::new(world()).await;
     let mut agent = bed.dial(Some(&node(2))).await.unwrap();
     agent.say(hello_of(&node(2), 8)).await;
@@ -454,14 +454,14 @@ async fn an_agent_that_the_leader_wants_refused_loses_its_session_and_gets_no_ot
     let mut again = bed.dial(Some(&node(2))).await.unwrap();
     again.say(hello_of(&node(2), 8)).await;
     assert_eq!(again.next().await.unwrap_err().code(), Code::AlreadyExists);
-    // The honest one is not concerned.
+    // The legitimate agent is not affected.
     let mut honest = bed.dial(Some(&node(2))).await.unwrap();
     honest.say(hello_of(&node(2), 7)).await;
     assert!(matches!(honest.hear().await, ToAgent::Welcome(_)));
 }
 
 #[tokio::test]
-async fn agents_are_asked_to_move_but_for_the_managers_own_and_nobody_twice() {
+async fn move_requests_skip_the_managers_own_agent_and_are_not_repeated() {
     let bed = Bed::new(world()).await;
     let (mut own, ..) = bed.session(&node(1)).await;
     let (mut other, ..) = bed.session(&node(2)).await;
@@ -485,7 +485,7 @@ async fn agents_are_asked_to_move_but_for_the_managers_own_and_nobody_twice() {
 }
 
 #[tokio::test]
-async fn a_manager_that_stops_asks_all_to_go_elsewhere_and_waits_for_it() {
+async fn stopping_manager_moves_all_agents_and_waits_for_them() {
     let bed = Bed::new(world()).await;
     let (mut agent, ..) = bed.session(&node(2)).await;
     let to = ["192.0.2.3:2377".parse().unwrap()];
@@ -499,7 +499,7 @@ async fn a_manager_that_stops_asks_all_to_go_elsewhere_and_waits_for_it() {
 }
 
 #[tokio::test]
-async fn a_connection_is_followed_by_the_agent_that_holds_a_session_here() {
+async fn trace_is_run_by_the_agent_that_holds_a_session_here() {
     let bed = Bed::new(world()).await;
     let (mut agent, ..) = bed.session(&node(2)).await;
     let question = wire::TraceRequest { name: "web".to_owned(), ..wire::TraceRequest::default() };

@@ -24,8 +24,8 @@ fn worker(n: u16) -> Node {
     worker
 }
 
-/// Every one of a thousand agents that lost their manager comes to this one in the same moment, and
-/// each is told all that is its own.
+/// A thousand agents that lost their manager connect to this one at the same moment, and each
+/// receives all its assignments.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_thousand_agents_that_come_at_once_are_all_served() {
     let workers: Vec<Node> = (1..=AGENTS).map(worker).collect();
@@ -40,7 +40,7 @@ async fn a_thousand_agents_that_come_at_once_are_all_served() {
     for worker in workers {
         let (bed, served) = (Arc::clone(&bed), Arc::clone(&served));
         agents.spawn(async move {
-            // Who is not served in time comes again, as agents do.
+            // An agent that times out reconnects, as real agents do.
             let all = loop {
                 match snapshot(&bed, &worker).await {
                     Ok(all) => break all,
@@ -65,7 +65,7 @@ async fn a_thousand_agents_that_come_at_once_are_all_served() {
     eventually("agents that left hold no session", left).await;
 }
 
-/// What an agent is told first.
+/// Returns the first assignments that an agent receives.
 async fn snapshot(bed: &Bed, worker: &Node) -> Result<wire::Assignments, Status> {
     let mut agent = bed.introduce(worker).await?;
     loop {

@@ -1,4 +1,4 @@
-//! Test bed: a dispatcher on loopback, scripted agents, and a log in memory.
+//! Test harness: a dispatcher on loopback, scripted agents, and an in-memory log.
 
 use crate::access::AccessBroker;
 use crate::dispatcher::{Dispatcher, DispatcherConfig, SessionTimings};
@@ -160,7 +160,7 @@ impl Bed {
         Bed { fake, sessions, logs, traces, shutdown, run: Some(run), addr, _end: end.drop_guard() }
     }
 
-    /// A connection of a node's agent that says nothing yet.
+    /// Opens an agent's connection without sending anything.
     pub(crate) async fn dial(&self, node: Option<&Node>) -> Result<Agent, Status> {
         let mut client = DispatcherClient::connect(format!("http://{}", self.addr)).await.unwrap();
         let (say, words) = mpsc::channel(16);
@@ -173,7 +173,8 @@ impl Bed {
         Ok(Agent { say, hear })
     }
 
-    /// A session that begins with its hello, as agents begin theirs. What it hears ends with it.
+    /// Opens a session and sends the hello, as agents do. The received messages end when the
+    /// session does.
     pub(crate) async fn introduce(
         &self,
         node: &Node,
@@ -207,7 +208,7 @@ impl Bed {
     }
 }
 
-/// What the TLS listener does: puts the caller's identity beside the request.
+/// Adds the caller's identity to the request, as the TLS listener does.
 fn identified(mut request: Request<()>, remote: SocketAddr) -> Request<()> {
     let node = request.metadata().get("test-node").map(|id| NodeIdentity {
         cluster: ClusterId::from_entropy(1),
@@ -227,7 +228,7 @@ pub(crate) fn hello(node: &Node) -> FromAgent {
     })
 }
 
-/// The far end of a session.
+/// The agent's end of a session.
 pub(crate) struct Agent {
     say: mpsc::Sender<wire::AgentMessage>,
     hear: Streaming<wire::ManagerMessage>,
@@ -255,7 +256,7 @@ impl Agent {
         step.try_into().unwrap()
     }
 
-    /// The next step that carries anything but a revision.
+    /// Returns the next delta that has more than a revision.
     pub(crate) async fn news(&mut self) -> Assignments {
         loop {
             let step = self.assignments().await;
@@ -277,7 +278,7 @@ impl Agent {
     }
 }
 
-/// Asks until it holds.
+/// Polls until the condition holds.
 pub(crate) async fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
     let wait = async {
         while !holds() {

@@ -19,7 +19,7 @@ use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 use weft_proto::{CommandId, NodeId};
 
-/// A state that changes, and what agents that follow it know.
+/// A changing state, and the assignments of the agents that follow it.
 struct World {
     store: Store,
     seen: View,
@@ -67,7 +67,7 @@ fn write(store: &Store, changes: Vec<Change>) {
     store.apply(index, &command).unwrap();
 }
 
-/// What an agent makes of what it is told.
+/// Applies assignments as an agent does.
 fn apply(known: &mut BTreeMap<AssignmentKey, Assignment>, told: Assignments) {
     if told.snapshot {
         known.clear();
@@ -83,7 +83,7 @@ fn base() -> Vec<Object> {
 }
 
 #[test]
-fn a_task_that_waits_for_a_node_is_told_to_nobody() {
+fn unassigned_task_is_sent_to_no_node() {
     let mut world = World::new(base());
     let (mut agent, snapshot) = world.agent(node_id(1));
     assert!(snapshot.snapshot);
@@ -95,7 +95,7 @@ fn a_task_that_waits_for_a_node_is_told_to_nobody() {
 }
 
 #[test]
-fn an_agent_hears_of_progress_even_when_nothing_is_new_for_it() {
+fn agent_is_sent_progress_even_without_changes() {
     let mut world = World::new(base());
     let (mut agent, _) = world.agent(node_id(1));
     write(&world.store, vec![Change::create(service(1, 1))]);
@@ -118,7 +118,7 @@ fn when_steps_are_no_longer_kept_everything_is_compared() {
     assert!(!delta.snapshot);
 }
 
-/// The data in what an agent was told.
+/// Returns the secret data in these assignments.
 fn secrets(told: &Assignments) -> Vec<String> {
     let records = told.upserts.iter().filter_map(|piece| match piece {
         Assignment::SecretOrConfig(record) => Some(&record.data),
@@ -157,7 +157,7 @@ fn a_node_has_the_data_of_a_secret_only_while_a_task_on_it_uses_it() {
     assert_eq!(secrets(&world.agent(node_id(1)).1), ["pw1 v2"], "a new session too");
     assert_eq!(secrets(&world.agent(node_id(2)).1), [""; 0]);
 
-    // It goes on while the task is stopping, and ends with it.
+    // The secret stays while the task is stopping, and is removed when it terminates.
     let set = |world: &World, change: fn(&mut Task)| {
         let mut task = Task::clone(world.store.view().task(task_id(7)).unwrap());
         change(&mut task);
@@ -330,7 +330,7 @@ fn change_of_routes(view: &View, n: u8, what: u8) -> Option<Change> {
     }
 }
 
-/// The changes of an event; none when there is nothing that it fits.
+/// Returns the changes for an event; empty if it does not apply.
 fn changes(view: &View, event: &Event, next: &mut u8) -> Vec<Change> {
     let a_task = |n: u8| {
         let tasks: Vec<_> = view.tasks().collect();

@@ -1,4 +1,5 @@
-//! A small cluster in which keys change every second, leaders die, nodes sleep and tasks move.
+//! Simulates a small cluster in which keys rotate every second, leaders crash, nodes are suspended
+//! and tasks move.
 
 use crate::fixture::*;
 use crate::keys::tests::*;
@@ -20,14 +21,14 @@ use weft_proto::{CommandId, NodeId, wire};
 const TICK: Duration = Duration::from_millis(100);
 /// Twelve minutes.
 const TICKS: u64 = 7_200;
-/// A pair whose nodes are awake and which is as old as this shares a key.
+/// After this many ticks, a pair of awake nodes must share a key.
 const HEALED: u64 = 30;
-/// After so long a sleeping node counts as down.
+/// A node that sleeps this long counts as down.
 const DOWN_AFTER: u64 = 50;
 const NODES: u16 = 5;
 const NETWORKS: u8 = 3;
 
-/// Chance that a seed decides.
+/// A seeded random number generator.
 struct Dice(u64);
 
 impl Dice {
@@ -66,15 +67,15 @@ struct World {
     replica: State,
     nodes: BTreeMap<u16, Known>,
     held: BTreeMap<NodeId, u64>,
-    /// Nobody leads until this tick.
+    /// There is no leader until this tick.
     office: u64,
-    /// Who was ever told a key.
+    /// The nodes that ever received each key.
     told: BTreeMap<[u8; 32], BTreeSet<NodeId>>,
     /// Since when two nodes share an encrypted network.
     pairs: BTreeMap<(u16, u16), u64>,
     next_task: u8,
     kills: u64,
-    /// New keys are used at once, as if all held them.
+    /// New keys are used immediately, as if all held them.
     hasty: bool,
 }
 
@@ -135,7 +136,7 @@ impl World {
 
     fn lead(&mut self) {
         if self.dice.one_in(150) {
-            // Dies, also between two phases; the next one has heard nothing.
+            // The leader crashes, possibly between two phases; its successor has no confirmations.
             self.kills += 1;
             self.held.clear();
             self.office = self.tick + 5 + self.dice.below(30);
@@ -144,7 +145,7 @@ impl World {
             return;
         }
         for (n, node) in &self.nodes {
-            // A node reports to some manager, which tells the leader, sooner or later.
+            // A node reports to some manager, which eventually forwards it to the leader.
             if node.asleep_until <= self.tick && node.seen.is_some() && !self.dice.one_in(3) {
                 let id = node_id((*n).into());
                 self.held.insert(id, node.epochs.newest);
@@ -235,7 +236,7 @@ impl World {
         }
     }
 
-    /// What a node is told in this tick, if it is told anything.
+    /// Sends nodes their assignments for this tick, if any.
     fn tell(&mut self) {
         for n in 1..=NODES {
             let sleeps = self.dice.one_in(600);
@@ -289,14 +290,14 @@ impl World {
                         for key in tunnel.keys.values() {
                             let told = self.told.entry(*key.expose()).or_default();
                             told.insert(id);
-                            // Of this very pair, and of nobody else.
+                            // The key belongs to this pair only.
                             assert!(told.iter().all(|end| [id, tunnel.node].contains(end)));
                         }
                     }
                     (AssignmentKey::Tunnel(peer), None) => _ = node.peers.remove(&peer),
                     other => panic!("{other:?}"),
                 }
-                // The keys that all others are made from are never among it.
+                // The master keys are never sent.
                 let bytes = piece
                     .map(|piece| wire::Assignment::from(&piece).encode_to_vec())
                     .unwrap_or_default();
@@ -352,7 +353,8 @@ proptest! {
         world.run();
         prop_assert!(world.kills > 10, "{} leaders died", world.kills);
         let ring = world.state.key_ring().unwrap();
-        // Every second, but for sleepers that are not down yet and times without a leader.
+        // One rotation per second, except while a sleeping node is not down yet or there is no
+        // leader.
         prop_assert!(ring.newest() > 150, "only {} keys", ring.newest());
         prop_assert!(!world.told.is_empty());
         prop_assert_eq!(world.state.hash(), world.replica.hash());

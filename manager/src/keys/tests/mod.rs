@@ -7,7 +7,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use weft_proto::object::{Network, Node, Task};
 use weft_proto::task_state::TaskState;
 
-/// A ready node that can encrypt, and told its public key.
+/// A ready node that supports encryption and has reported its public key.
 fn keyed(n: u16) -> Node {
     let mut node = node(n);
     node.description.encrypts = true;

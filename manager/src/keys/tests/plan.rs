@@ -13,7 +13,7 @@ use weft_proto::object::*;
 use weft_proto::time::Timestamp;
 use weft_proto::{CommandId, NodeId};
 
-/// A state whose time a test sets, and what its leader heard.
+/// A state with a controllable clock, and the confirmations that its leader has received.
 struct World {
     state: State,
     now: Timestamp,
@@ -61,12 +61,12 @@ impl World {
 
     fn plan(&self) -> Plan {
         let heard = KeyHolders { held: &self.held, listened: self.listened };
-        // Every key is another one.
+        // Every key is distinct.
         let number = u8::try_from(self.state.revision() % 251).unwrap();
         plan(&self.state, heard, self.now, || SecretKey::new([number; 32]))
     }
 
-    /// Plans until nothing is left to do; says which nodes are waited for.
+    /// Plans until nothing is left to do, and returns the awaited nodes.
     fn settle(&mut self) -> Vec<NodeId> {
         for _ in 0..10 {
             let plan = self.plan();
@@ -100,7 +100,7 @@ const A: KeyPhase = KeyPhase::Active;
 const R: KeyPhase = KeyPhase::Retired;
 
 #[test]
-fn there_are_no_keys_before_a_network_is_encrypted_or_somebody_asks() {
+fn no_keys_exist_until_a_network_is_encrypted_or_a_rotation_is_requested() {
     let mut world = World::of(vec![cluster().into(), network(1).into(), keyed(1).into()]);
     world.settle();
     assert_eq!(world.ring(), []);
@@ -116,7 +116,7 @@ fn there_are_no_keys_before_a_network_is_encrypted_or_somebody_asks() {
 }
 
 #[test]
-fn a_new_key_is_used_when_all_that_need_it_hold_it_and_the_old_one_is_known_for_a_while() {
+fn new_key_is_activated_once_all_hold_it_and_the_old_one_stays_valid_for_a_while() {
     let mut world = World::new();
     world.settle();
     world.pass(KEY_ROTATION - Duration::from_secs(1));
@@ -142,7 +142,7 @@ fn a_new_key_is_used_when_all_that_need_it_hold_it_and_the_old_one_is_known_for_
 }
 
 #[test]
-fn every_key_is_another_one() {
+fn every_key_is_distinct() {
     let mut world = World::new();
     let mut seen = Vec::new();
     for epoch in 1..20 {
@@ -159,7 +159,7 @@ fn every_key_is_another_one() {
 }
 
 #[test]
-fn nodes_that_are_down_or_have_no_tunnels_hold_nothing_up() {
+fn nodes_that_are_down_or_have_no_tunnels_do_not_block_rotation() {
     let mut world = World::new();
     let mut down = Node::clone(world.state.node(node_id(1)).unwrap());
     down.status.state = NodeState::Down;
@@ -173,7 +173,7 @@ fn nodes_that_are_down_or_have_no_tunnels_hold_nothing_up() {
 }
 
 #[test]
-fn a_node_that_never_answers_holds_it_up_only_for_so_long_and_a_new_leader_listens_first() {
+fn unresponsive_node_delays_rotation_for_a_limited_time_and_a_new_leader_waits_first() {
     let mut world = World::new();
     world.settle();
     world.pass(KEY_ROTATION);
@@ -201,7 +201,7 @@ fn a_clock_that_was_set_back_keeps_no_key_for_years() {
 }
 
 #[test]
-fn one_key_at_a_time_is_distributed_however_often_somebody_asks() {
+fn only_one_key_is_distributed_at_a_time() {
     let mut world = World::new();
     world.settle();
     let mut asked = Cluster::clone(world.state.cluster().unwrap());
@@ -219,12 +219,12 @@ fn one_key_at_a_time_is_distributed_however_often_somebody_asks() {
 }
 
 #[test]
-fn a_key_that_is_used_is_made_of_the_state_alone_whoever_leads() {
+fn active_key_depends_only_on_the_state() {
     let mut world = World::new();
     world.settle();
     world.pass(KEY_ROTATION);
     world.settle();
-    // The next leader heard nothing yet, and hears all of it again.
+    // The next leader starts without confirmations, and receives all of them again.
     let epochs = world.state.key_ring().unwrap().epochs.clone();
     world.held.clear();
     world.listened = Duration::ZERO;

@@ -69,7 +69,7 @@ fn a_node_has_tunnels_to_those_it_shares_an_encrypted_network_with() {
 }
 
 #[test]
-fn both_ends_are_told_the_same_keys_and_no_two_pairs_are() {
+fn both_ends_get_the_same_keys_and_pairs_differ() {
     let state = world(|_| {});
     let (one, two, three) = (told(&state, 1), told(&state, 2), told(&state, 3));
     assert_eq!(one[0].keys.keys().collect::<Vec<_>>(), [&1, &2]);
@@ -88,7 +88,7 @@ fn both_ends_are_told_the_same_keys_and_no_two_pairs_are() {
 }
 
 #[test]
-fn tunnels_end_with_what_they_are_for() {
+fn tunnels_are_removed_when_no_longer_needed() {
     let without = |change: fn(&mut Object)| peers(&world(change), 2);
     let ended = without(|object| {
         if let Object::Task(task) = object
@@ -117,7 +117,7 @@ fn tunnels_end_with_what_they_are_for() {
 }
 
 #[test]
-fn only_what_changed_is_told_anew() {
+fn only_changes_are_sent_again() {
     let old = world(|_| {});
     let keys = |new: &State, node: u128| -> Vec<AssignmentKey> {
         let of = |state| Tunnels::of(state, node_id(node));

@@ -4,7 +4,7 @@ use crate::orchestrator::tests::world::World;
 use proptest::prelude::*;
 use weft_proto::task_state::DesiredState;
 
-/// What people and machines do.
+/// Generates actions of users and machines.
 fn action() -> impl Strategy<Value = String> {
     let service = prop_oneof![Just("web"), Just("agent"), Just("sum"), Just("sweep")];
     let node = 1..4_u8;
@@ -35,7 +35,7 @@ fn action() -> impl Strategy<Value = String> {
     ]
 }
 
-/// The cluster without the names of its tasks.
+/// Returns the cluster's state without task names, for comparison.
 fn picture(world: &World) -> Vec<String> {
     let mut lines: Vec<String> = world
         .tasks()
@@ -60,7 +60,7 @@ fn picture(world: &World) -> Vec<String> {
     lines
 }
 
-/// In no slot do more than two tasks run: one that serves and one that takes its place.
+/// No slot runs more than two tasks: one that serves, and its replacement.
 fn crowded(world: &World) -> Option<String> {
     let tasks = world.tasks();
     let mut names: Vec<String> =

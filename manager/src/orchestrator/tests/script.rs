@@ -1,11 +1,12 @@
-//! Golden scripts: commands, `----`, and what they make happen. `WEFT_BLESS=1` writes the files anew.
+//! Runs golden scripts: commands, `----`, and their expected effects. `WEFT_BLESS=1` rewrites the
+//! files.
 
 use crate::orchestrator::tests::world::World;
 use std::path::PathBuf;
 
 const RULE: &str = "----";
 
-/// A paragraph: comments and commands, and what was expected of them.
+/// A paragraph of a script: comments and commands, and their expected output.
 struct Block {
     given: Vec<String>,
     expected: Vec<String>,
@@ -30,7 +31,7 @@ fn parse(text: &str) -> Vec<Block> {
         .collect()
 }
 
-/// What really happens, as a script.
+/// Runs a script and returns it with the actual output.
 fn play(text: &str) -> String {
     let mut world = World::new(false);
     let mut paragraphs = Vec::new();
@@ -56,7 +57,7 @@ fn scripts() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("src/orchestrator/scripts")
 }
 
-/// Those that there are, in order.
+/// Returns the names of all scripts, sorted.
 pub(super) fn names() -> Vec<String> {
     let mut names: Vec<String> = std::fs::read_dir(scripts())
         .unwrap()
@@ -80,7 +81,7 @@ pub(super) fn check(name: &str) {
         return;
     }
     panic!(
-        "{name}: what happened differs from the script (WEFT_BLESS=1 writes it anew)\n{}",
+        "{name}: the output differs from the script (WEFT_BLESS=1 rewrites it)\n{}",
         difference(&text, &played)
     );
 }

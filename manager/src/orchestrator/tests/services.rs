@@ -9,7 +9,7 @@ use weft_proto::spec::*;
 use weft_proto::task_state::*;
 use weft_proto::time::Timestamp;
 
-/// A cluster whose agents are played by the test.
+/// A cluster whose agents are simulated by the test.
 struct World {
     state: State,
     now: i64,
@@ -72,7 +72,7 @@ impl World {
         self.commit(vec![weft_proto::command::Change::update(task)]);
     }
 
-    /// Plays scheduler and agent: what is new runs on `node`, what is to end ends.
+    /// Simulates scheduler and agent: new tasks run on `node`, and tasks that should stop do.
     fn agents(&mut self, node: u128) {
         for task in self.tasks() {
             let now = Timestamp::from_millis(self.now);
@@ -133,7 +133,7 @@ fn a_service_gets_one_task_for_each_replica() {
 }
 
 #[test]
-fn scaling_down_takes_the_highest_slots_and_forgets_them() {
+fn scaling_down_deletes_the_highest_slots() {
     let mut world = three();
     world.service(scale(1));
     world.run(1);
@@ -380,7 +380,7 @@ fn the_history_of_a_slot_is_bounded() {
 }
 
 #[test]
-fn a_task_of_a_bad_spec_does_not_hold_up_the_next_update() {
+fn task_with_a_bad_spec_does_not_block_the_next_update() {
     let mut world = World::new(vec![service(1, 2).into()]);
     world.settle();
     world.service(|service| service.spec.task.force_update = 1);

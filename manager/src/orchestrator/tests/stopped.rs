@@ -1,4 +1,4 @@
-//! Services that are stopped, changed meanwhile, and started again.
+//! Services that are stopped, changed in the meantime, and started again.
 
 use crate::orchestrator::tests::world::World;
 
@@ -10,7 +10,7 @@ fn world(commands: &[&str]) -> World {
     world
 }
 
-/// What the next lines of a script would say.
+/// Runs more script commands and returns their output.
 fn after(world: &mut World, commands: &[&str], status: &str) -> String {
     for command in commands {
         world.act(command);
@@ -55,7 +55,7 @@ fn no_change_starts_a_stopped_service() {
 }
 
 #[test]
-fn a_stopped_schedule_makes_nothing_up() {
+fn stopped_schedule_skips_missed_runs() {
     let job = "service tidy mode=replicated-job schedule=*/10_*_*_*_*";
     let mut world = world(&["fate v1 completes after 10s", job, "tick 1m", "stop tidy"]);
     let runs = |world: &mut World, commands: &[&str]| {
@@ -71,7 +71,7 @@ fn a_stopped_schedule_makes_nothing_up() {
 }
 
 #[test]
-fn a_job_goes_on_with_what_it_has_not_completed() {
+fn restarted_job_continues_with_its_incomplete_slots() {
     let mut world = world(&["service sum mode=replicated-job replicas=2"]);
     let commands = ["complete sum.1", "stop sum", "tick 1m", "start sum"];
     let goes_on = after(&mut world, &commands, "sum");

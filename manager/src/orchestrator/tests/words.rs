@@ -9,7 +9,7 @@ use weft_proto::spec::*;
 use weft_proto::task_state::TaskState;
 
 impl World {
-    /// Does one line of a script.
+    /// Executes one line of a script.
     pub(super) fn act(&mut self, line: &str) {
         let words: Vec<&str> = line.split_whitespace().collect();
         let (verb, rest) = words.split_first().unwrap();
@@ -71,7 +71,7 @@ impl World {
                 self.stubborn.insert(id);
             }
             "failover" => self.failover(),
-            // Nobody leads and nobody works.
+            // Time passes without a leader or agents.
             "sleep" => {
                 self.now += millis(rest[0]);
                 return;
@@ -140,7 +140,7 @@ impl World {
         self.commit(vec![Change::create(service)]);
     }
 
-    /// `secret 1`: there is a secret pw1, or another version of it.
+    /// `secret 1`: creates the secret pw1, or a new version of it.
     fn secret(&mut self, number: &str) {
         let number: u8 = number.parse().unwrap();
         let Some(old) = self.state.secret_or_config(fixture::secret_or_config_id(number.into()))
@@ -165,7 +165,7 @@ impl World {
         self.commit(changes);
     }
 
-    /// `secret=1`: the present version of pw1.
+    /// `secret=1`: the current version of pw1.
     fn use_secrets(&self, spec: &mut ServiceSpec, words: &[&str]) {
         for word in words {
             if let Some(number) = word.strip_prefix("secret=") {
@@ -247,7 +247,7 @@ impl World {
     }
 }
 
-/// What a task is: its command, and its secrets in their versions: `v1+pw1:2`.
+/// Describes a task by its command and its secret versions: `v1+pw1:2`.
 pub(super) fn told(spec: &TaskSpec) -> String {
     let files = spec.files.iter().map(|file| format!("+{}:{}", file.name, file.version));
     [spec.command[0].clone()].into_iter().chain(files).collect()

@@ -1,5 +1,5 @@
-//! A small cluster in memory: a real state and orchestrator, and allocator, scheduler and agents that
-//! are played. Everything that happens is written down, with the time since the beginning.
+//! Simulates a small cluster in memory: a real state and orchestrator, with a fake allocator,
+//! scheduler and agents. Every event is logged with the time since the start.
 
 use crate::fixture;
 use crate::orchestrator::tests::words::told;
@@ -13,15 +13,15 @@ use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 use weft_proto::{CommandId, NodeId, TaskId};
 
-/// When every world begins: a full minute, so that schedules are easy to read.
+/// Start time of every simulation: a full minute, so that schedules are easy to read.
 const BEGIN: i64 = 60_000_000;
 
 /// What happens to tasks of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fate {
-    /// Ends with this code so long after it began to run.
+    /// Exits with this code, this long after it started running.
     Ends(i32, i64),
-    /// Its agent never gets further than to accept it.
+    /// Its agent accepts it but never starts it.
     Hangs,
 }
 
@@ -32,7 +32,7 @@ pub(super) struct World {
     /// Plans for everything each time, instead of what changed.
     everything: bool,
     orchestrator: Orchestrator,
-    /// When the orchestrator wants to look again.
+    /// When the orchestrator wants to run again.
     wake: Option<Timestamp>,
     changed: Vec<ObjectKey>,
     pub(super) fates: BTreeMap<String, Fate>,
@@ -96,6 +96,7 @@ impl World {
         self.state = applied.state;
     }
 
+    #[expect(clippy::wildcard_enum_match_arm, reason = "scripts show only tasks and services")]
     fn tell(&mut self, key: ObjectKey, after: &State) {
         match key {
             ObjectKey::Task(id) => {
@@ -109,14 +110,7 @@ impl World {
                     self.tell_service(&before, now);
                 }
             }
-            ObjectKey::Cluster
-            | ObjectKey::Node(_)
-            | ObjectKey::Network(_)
-            | ObjectKey::SecretOrConfig(..)
-            | ObjectKey::KeyRing
-            | ObjectKey::User(_)
-            | ObjectKey::JoinToken(_)
-            | ObjectKey::Volume(_) => {}
+            _ => {}
         }
     }
 
@@ -207,7 +201,7 @@ impl World {
         });
     }
 
-    /// One look of the orchestrator. True when it changed something.
+    /// Runs one round of the orchestrator. Returns true if it changed something.
     fn orchestrate(&mut self) -> bool {
         let changed = if self.everything { None } else { Some(self.changed.as_slice()) };
         self.orchestrator.sync(&self.state, changed);
@@ -227,7 +221,7 @@ impl World {
         busy
     }
 
-    /// Plays allocator and scheduler.
+    /// Simulates allocator and scheduler.
     fn place(&mut self) -> bool {
         let mut moved = false;
         for task in self.tasks() {
@@ -269,7 +263,7 @@ impl World {
             .map(|node| node.id)
     }
 
-    /// Plays the agents of nodes that are up.
+    /// Simulates the agents of nodes that are up.
     fn run(&mut self) -> bool {
         let mut moved = false;
         for task in self.tasks() {
@@ -309,7 +303,7 @@ impl World {
         moved
     }
 
-    /// Everybody works until nobody has anything to do at this moment.
+    /// Runs all components until none has work left at the current time.
     pub(super) fn settle(&mut self) {
         for _ in 0..500 {
             let mut busy = self.orchestrate();
@@ -322,14 +316,14 @@ impl World {
         panic!("never settles:\n{}", self.log.join("\n"));
     }
 
-    /// Planning for everything finds nothing that planning for what changed has missed.
+    /// Checks that a full plan finds nothing that incremental planning missed.
     fn verify(&self) {
         let missed = plan(&self.state, self.time(), &mut || fixture::task_id(1));
         assert_eq!(missed.changes, [], "{}", self.log.join("\n"));
         assert_eq!(self.wake, missed.wake_at, "{}", self.log.join("\n"));
     }
 
-    /// Lets time pass, from one moment at which something may happen to the next.
+    /// Advances the time from event to event.
     pub(super) fn pass(&mut self, millis: i64) {
         let end = self.now + millis;
         while self.now < end {

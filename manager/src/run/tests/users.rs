@@ -1,5 +1,5 @@
-//! Tests users over real connections: the rights of each role, and that a removal takes effect at
-//! once.
+//! Tests users over real connections: the permissions of each role, and that a removal takes effect
+//! immediately.
 
 use super::{World, founded};
 use crate::fixture;
@@ -81,7 +81,7 @@ fn create(spec: wire::ServiceSpec) -> wire::CreateServiceRequest {
 }
 
 #[tokio::test]
-async fn each_role_may_do_what_the_table_says_and_the_audit_log_names_who_did() {
+async fn each_role_has_the_permissions_of_the_table_and_is_audited() {
     let dir = tempfile::tempdir().unwrap();
     let world = founded(&dir.path().join("raft")).await;
     let (viewer_channel, _) = world.user("vera", UserRole::Viewer, "").await;
@@ -127,7 +127,7 @@ async fn each_role_may_do_what_the_table_says_and_the_audit_log_names_who_did() 
 }
 
 #[tokio::test]
-async fn a_user_who_was_removed_is_cut_and_another_of_her_name_is_somebody_else() {
+async fn removed_user_is_disconnected_and_a_new_user_of_that_name_is_distinct() {
     let dir = tempfile::tempdir().unwrap();
     let world = founded(&dir.path().join("raft")).await;
     let mut old = world.control_of("alice", UserRole::Operator, "").await;
@@ -162,7 +162,7 @@ async fn a_user_who_was_removed_is_cut_and_another_of_her_name_is_somebody_else(
 }
 
 #[tokio::test]
-async fn a_person_of_a_stack_sees_and_changes_nothing_else() {
+async fn stack_user_sees_and_changes_only_that_stack() {
     let dir = tempfile::tempdir().unwrap();
     let world = founded(&dir.path().join("raft")).await;
     let mut socket = world.socket();

@@ -29,15 +29,15 @@ macro_rules! golden {
 
 golden! {
     replicas_spread_over_nodes
-    every_reason_is_counted_and_told_with_its_amounts
+    every_reason_is_counted_and_reported_with_its_amounts
     lists_and_labels_keep_nodes_out
-    one_node_takes_no_more_than_the_most_per_node
+    max_replicas_per_node_is_respected
     generic_resources_are_counted_by_name
-    a_port_of_a_node_is_for_one_of_its_tasks
+    a_host_port_is_used_by_one_task_per_node
     tasks_spread_over_zones_then_over_racks
     a_full_zone_leaves_its_share_to_the_others
     load_by_reservations_decides_between_equal_spread
     a_node_where_tasks_fail_comes_last
     tasks_of_global_services_wait_for_their_own_node
-    ended_and_leaving_tasks_count_as_they_should
+    terminated_and_stopping_tasks_count_correctly
 }

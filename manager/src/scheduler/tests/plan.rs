@@ -43,7 +43,7 @@ fn replicas_spread_over_nodes() {
 }
 
 #[test]
-fn each_task_on_a_node_has_an_outside_address_of_its_own_in_the_nodes_slice() {
+fn each_task_gets_its_own_ingress_address_in_the_nodes_slice() {
     let web = service(1, 2);
     let tasks = placed([vec![node(7).into(), web.clone().into()], pending(&web, 2)].concat());
     let addrs: Vec<String> = tasks.iter().map(|t| t.ingress_addr.unwrap().to_string()).collect();
@@ -51,7 +51,7 @@ fn each_task_on_a_node_has_an_outside_address_of_its_own_in_the_nodes_slice() {
 }
 
 #[test]
-fn a_task_that_fits_nowhere_says_why() {
+fn unschedulable_task_has_a_reason() {
     let mut web = service(1, 1);
     web.spec.task.constraints = vec!["node.labels.disk==ssd".parse().unwrap()];
     let (mut down, mut drained) = (node(1), node(2));
@@ -67,7 +67,7 @@ fn a_task_that_fits_nowhere_says_why() {
 }
 
 #[test]
-fn an_image_goes_where_the_processor_is_the_one_that_it_is_made_for() {
+fn image_is_placed_on_a_supported_architecture() {
     let mut web = service(1, 1);
     let mut image = Image::of("a:1".parse().unwrap());
     image.processors = vec!["arm64".to_owned()];
@@ -91,7 +91,7 @@ fn an_image_goes_where_the_processor_is_the_one_that_it_is_made_for() {
 }
 
 #[test]
-fn one_failure_tells_that_an_image_is_not_made_for_a_kind_of_nodes() {
+fn one_failure_excludes_all_nodes_of_that_architecture() {
     let mut web = service(1, 1);
     web.spec.task = TaskSpec::of_image(Image::of("a:1".parse().unwrap())).into();
     let runs_images = |n| {

@@ -48,12 +48,12 @@ fn a_node_that_joined_gets_its_share_and_no_more_tasks_move_than_that_takes() {
 }
 
 #[test]
-fn who_asks_again_while_tasks_move_has_no_more_of_them_move() {
+fn repeated_rebalance_moves_no_more_tasks() {
     let (a, b) = (node(1), node(2));
     let web = service(1, 6);
     let mut six = tasks(&web, &[&a, &a, &a, &a, &a, &a]);
     assert_eq!(moved(&[&a, &b], &web, &six), [6, 5, 4]);
-    // Two were told, and the successor of one has its node.
+    // Two are marked as moving, and the replacement of one has its node.
     (six[5].moving, six[4].moving) = (true, true);
     six.push(task(7, &web).slot(6).on(&b).state(TaskState::Assigned));
     assert_eq!(moved(&[&a, &b], &web, &six), [4]);
@@ -91,7 +91,7 @@ fn groups_of_nodes_get_equal_shares_before_nodes_do() {
 }
 
 #[test]
-fn what_rolls_over_anyway_and_services_with_a_task_per_node_are_left_alone() {
+fn outdated_tasks_and_global_services_are_not_rebalanced() {
     let (a, b) = (node(1), node(2));
     let mut web = service(1, 3);
     let old = tasks(&web, &[&a, &a, &a]);
@@ -103,7 +103,8 @@ fn what_rolls_over_anyway_and_services_with_a_task_per_node_are_left_alone() {
 }
 
 proptest! {
-    /// Played through, a move goes to the node with the fewest, as the scheduler would have it.
+    /// Simulates the moves: each goes to the node with the fewest tasks, as the scheduler would
+    /// choose.
     #[test]
     fn afterwards_no_node_has_two_more_than_another(places in prop::collection::vec(0..5_usize, 0..40)) {
         let nodes = [1, 2, 3, 4, 5].map(node);

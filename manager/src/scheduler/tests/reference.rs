@@ -82,7 +82,7 @@ fn world() -> impl Strategy<Value = State> {
     })
 }
 
-/// What a node has given away so far.
+/// The resources of a node that are reserved so far.
 #[derive(Default)]
 struct Given {
     cpu: u64,

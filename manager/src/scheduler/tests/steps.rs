@@ -63,7 +63,7 @@ fn pending(n: u128, service: &Service) -> Task {
 }
 
 #[test]
-fn a_plan_that_did_not_become_state_holds_nothing() {
+fn uncommitted_plan_reserves_nothing() {
     let mut web = service(1, 1);
     web.spec.task.reservations.nano_cpus = 3_000_000_000;
     let objects: Vec<Object> =
@@ -77,7 +77,7 @@ fn a_plan_that_did_not_become_state_holds_nothing() {
 }
 
 #[test]
-fn a_task_that_waits_is_looked_at_only_when_there_may_be_room() {
+fn pending_task_is_retried_only_when_capacity_may_be_free() {
     let mut web = service(1, 2);
     web.spec.task.reservations.nano_cpus = 3_000_000_000;
     let first = pending(1, &web);
@@ -106,7 +106,7 @@ fn a_task_that_waits_is_looked_at_only_when_there_may_be_room() {
 }
 
 #[test]
-fn a_reason_that_waits_for_its_time_is_not_forgotten_when_something_else_happens() {
+fn throttled_reason_is_not_lost_on_unrelated_changes() {
     let mut edge = service(1, 1);
     edge.spec.task.constraints = vec!["node.labels.zone==a".parse().unwrap()];
     let mut unheard = node(1);
@@ -163,7 +163,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// The changes of a step; none when there is nothing that it fits.
+/// Returns the changes for a step; empty if it does not apply.
 fn changes(rig: &Rig, step: &Step, next: &mut u128) -> Vec<Change> {
     let view = rig.store.view();
     let a_task = |n: u8| {

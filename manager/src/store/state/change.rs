@@ -12,10 +12,10 @@ use weft_proto::task_state::DesiredState;
 /// Time for which applied commands are remembered to deduplicate retries, by the commands'
 /// timestamps: longer than proposers and the command line retry.
 const RECENT: Duration = Duration::from_secs(60);
-/// Fewest commands to remember, however old: hours of normal use, regardless of clocks.
+/// Minimum number of commands to remember, however old: hours of normal use, regardless of clocks.
 const RECENT_MIN: usize = 8192;
-/// Most commands to remember, to bound the memory: about 30 MB, reached after half a minute of
-/// thousands per second.
+/// Maximum number of commands to remember, to bound the memory: about 30 MB, reached after half a
+/// minute of thousands per second.
 const RECENT_MAX: usize = 131_072;
 
 impl State {

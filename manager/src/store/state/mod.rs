@@ -86,7 +86,7 @@ impl State {
         self.key_ring.as_ref()
     }
 
-    /// Returns all nodes, by id.
+    /// Returns all nodes, by ID.
     pub fn nodes(&self) -> impl Iterator<Item = &Arc<Node>> {
         self.nodes.values()
     }
@@ -117,12 +117,13 @@ impl State {
         self.removed.get(&id)
     }
 
-    /// Checks whether a task of a removed node may still use an address, although nobody holds it.
+    /// Checks whether a task of a removed node may still use an address, although no object holds
+    /// it.
     pub fn is_quarantined(&self, network: NetworkId, addr: IpAddr) -> bool {
         self.quarantined.contains_key(&(network, addr))
     }
 
-    /// Returns all networks, by id.
+    /// Returns all networks, by ID.
     pub fn networks(&self) -> impl Iterator<Item = &Arc<Network>> {
         self.networks.values()
     }
@@ -132,7 +133,7 @@ impl State {
         self.networks.get(&id)
     }
 
-    /// Returns all volumes, by id.
+    /// Returns all volumes, by ID.
     pub fn volumes(&self) -> impl Iterator<Item = &Arc<Volume>> {
         self.volumes.values()
     }
@@ -157,7 +158,7 @@ impl State {
         self.nodes().filter(manages).find(|node| !node.description.features.contains(&feature))
     }
 
-    /// Returns all services, by id.
+    /// Returns all services, by ID.
     pub fn services(&self) -> impl Iterator<Item = &Arc<Service>> {
         self.services.values()
     }
@@ -167,7 +168,7 @@ impl State {
         self.services.get(&id)
     }
 
-    /// Returns all tasks, by id.
+    /// Returns all tasks, by ID.
     pub fn tasks(&self) -> impl Iterator<Item = &Arc<Task>> {
         self.tasks.values()
     }
@@ -182,7 +183,7 @@ impl State {
         self.tasks.get(&id)
     }
 
-    /// Returns all users, by id.
+    /// Returns all users, by ID.
     pub fn users(&self) -> impl Iterator<Item = &Arc<User>> {
         self.users.values()
     }
@@ -192,7 +193,7 @@ impl State {
         self.users.get(&id)
     }
 
-    /// Returns all join tokens with limits of their own, by id.
+    /// Returns all join tokens with limits of their own, by ID.
     pub fn join_tokens(&self) -> impl Iterator<Item = &Arc<IssuedToken>> {
         self.join_tokens.values()
     }
@@ -202,7 +203,7 @@ impl State {
         self.join_tokens.get(&id)
     }
 
-    /// Returns all secrets and configs, by id.
+    /// Returns all secrets and configs, by ID.
     pub fn secrets_and_configs(&self) -> impl Iterator<Item = &Arc<SecretOrConfig>> {
         self.secrets_and_configs.values()
     }
@@ -228,7 +229,7 @@ impl State {
             .filter_map(|(_, task)| self.tasks.get(task))
     }
 
-    /// Returns the draining tasks: they are to stop as soon as no node sends to them any more.
+    /// Returns the draining tasks, which stop as soon as no node sends traffic to them.
     pub fn leaving(&self) -> impl Iterator<Item = &Arc<Task>> {
         self.leaving.iter().filter_map(|task| self.tasks.get(task))
     }
@@ -275,8 +276,9 @@ impl State {
     }
 
     /// Deduplicates the content of an object before it is stored. A task shares the spec of its
-    /// service instead of having a copy: a hundred thousand tasks hold one. A version of a secret
-    /// or config that comes without its data keeps what is stored, so nobody sends it twice.
+    /// service instead of having a copy, so a hundred thousand tasks hold one. A version of a
+    /// secret or config that arrives without its data keeps the stored data, which therefore never
+    /// has to be sent twice.
     pub(in crate::store) fn share(&self, object: Object) -> Object {
         match object {
             Object::Task(mut task) => {
@@ -346,7 +348,7 @@ impl State {
         }
     }
 
-    /// Returns all objects, by kind and identifier.
+    /// Returns all objects, by kind and ID.
     pub fn items(&self) -> impl Iterator<Item = Item> + '_ {
         self.cluster
             .iter()

@@ -1,5 +1,5 @@
-//! Finds what nodes of an older release would misread: a manager would drop fields that it does not
-//! know, and names of a new form look like damage to managers and agents.
+//! Finds the features that the state requires of a node's release. An older manager would drop
+//! unknown fields, and names of a newer form look like corruption to older managers and agents.
 
 use crate::store::state::State;
 use std::collections::BTreeSet;
@@ -10,8 +10,8 @@ use weft_proto::spec::{Constraint, NODE_IP, NetworkSpec, ServiceSpec, TaskSpec};
 use weft_routes::label_with_extended_units;
 
 impl State {
-    /// Returns a feature that is in use here, and that a node with only `known` ones must have to take
-    /// this role. Workers get no tasks that they cannot run, so theirs are fewer.
+    /// Returns a feature that is in use, is required for this role, and is not among the `known`
+    /// ones. Workers need fewer, since they get no tasks that they cannot run.
     pub fn lacked_by(&self, known: &BTreeSet<Feature>, role: Role) -> Option<Feature> {
         Feature::ALL
             .into_iter()
@@ -51,13 +51,13 @@ impl State {
                     || nodes.any(|node| !node.volume_removals.is_empty())
             }
             Feature::Access => false,
-            // Routes are labels, which every release keeps. Not so the settings, nor what keeps services
-            // from taking each other's routes.
+            // Routes are labels, which every release preserves. The settings and the record that
+            // prevents route conflicts are not.
             Feature::HttpRouting => {
                 let cluster = self.cluster();
                 cluster.is_some_and(|cluster| cluster.settings.http != HttpSettings::default())
                     || self.services().any(|service| service.routes.is_some())
-                    // An older manager would take them for secrets of people, and give them away.
+                    // An older manager would treat them as user secrets and expose them.
                     || self.secrets_and_configs().any(|secret| secret.acme.is_some())
             }
             // A manager that drops this would start them.
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_is_to_manage_counts_as_a_manager() {
+    fn node_being_promoted_counts_as_a_manager() {
         let mut old = fixture::node(1);
         old.description.features.clear();
         let older = |node: &weft_proto::object::Node| {
@@ -168,7 +168,7 @@ mod tests {
         let shown_by = [None, Some(Feature::HttpRouting)];
         assert_eq!(lacked(vec![account.into()]), shown_by);
 
-        // A manager that drops what a node has to delete would bring old data back.
+        // A manager that drops a node's pending removals would bring old data back.
         let mut deletes = fixture::node(1);
         deletes.volume_removals = [(weft_proto::VolumeId::FIRST, "db".to_owned())].into();
         let volumes = [None, Some(Feature::Volumes)];

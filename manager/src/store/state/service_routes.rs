@@ -1,4 +1,4 @@
-//! Reads the HTTP routes of services, once for each version of their labels.
+//! Parses the HTTP routes of services, once per version of their labels.
 
 use super::State;
 use std::sync::{Arc, OnceLock};
@@ -7,8 +7,8 @@ use weft_proto::object::Service;
 use weft_proto::spec::{Labels, ServiceSpec};
 use weft_routes::Reading;
 
-/// The labels of a service that describe HTTP routes. They are read when somebody asks for the first
-/// time, and not when they are stored: there a mistake of the reader would stop every manager.
+/// The labels of a service that describe HTTP routes. They are parsed lazily rather than when
+/// stored, where a parser bug would crash every manager.
 #[derive(Debug)]
 pub struct ServiceRoutes {
     labels: Labels,
@@ -42,7 +42,7 @@ impl ServiceRoutes {
         &self.ports
     }
 
-    /// Returns what the labels say.
+    /// Returns the parsed labels.
     pub fn read(&self) -> &Reading {
         self.reading.get_or_init(|| weft_routes::read(&self.labels, &self.ports))
     }
@@ -64,7 +64,7 @@ impl State {
         self.service_routes.iter().filter_map(|(id, routes)| Some((self.services.get(id)?, routes)))
     }
 
-    /// Writes a service. What was read of its labels stays while they do.
+    /// Writes a service. Its parsed routes are kept if its labels are unchanged.
     pub(super) fn put_service(&mut self, service: Arc<Service>) {
         let new = ServiceRoutes::of(&service.spec);
         let known = self.service_routes.get(&service.id).zip(new.as_ref());
@@ -115,7 +115,8 @@ mod tests {
         assert_eq!(routes.labels(), &Labels::from([host]));
         assert_eq!(routed(&State::from_snapshot(state.to_snapshot())), ["svc1"]);
 
-        // What was read is kept while the labels stay, however often the service is written.
+        // The parsed routes are kept while the labels are unchanged, however often the service is
+        // written.
         let mut scaled = Service::clone(state.service(web.id).unwrap());
         scaled.spec.mode = weft_proto::spec::Mode::Replicated { replicas: 5 };
         let state = changed(&state, Change::update(scaled));

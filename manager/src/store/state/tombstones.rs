@@ -6,11 +6,12 @@ use weft_proto::NodeId;
 use weft_proto::object::RemovedNode;
 use weft_proto::time::Timestamp;
 
-/// Most tombstones. A removed node's certificate is refused while it has one, and a day of removals
-/// is far less. The oldest are dropped first, regardless of clocks.
+/// Maximum number of tombstones. A removed node's certificate is rejected while it has one, and a
+/// day of removals is far less. The oldest are dropped first, regardless of clocks.
 const MAX_TOMBSTONES: usize = 4096;
 
-/// Most removed nodes whose task addresses are quarantined, so that they are reused last.
+/// Maximum number of removed nodes whose task addresses are quarantined, so that they are reused
+/// last.
 const MAX_QUARANTINED_NODES: usize = 64;
 
 impl State {

@@ -80,7 +80,7 @@ fn check_node(facts: &Facts<'_>) -> Option<Finding> {
         return Some(Finding::problem(
             "node",
             format!("{host} is down"),
-            "call another node: each of them answers every published port",
+            "connect to another node: each of them serves every published port",
         ));
     }
     let front = match facts.seen.get(&facts.node.id)? {
@@ -91,7 +91,7 @@ fn check_node(facts: &Facts<'_>) -> Option<Finding> {
                     "{host} did not report its kernel state: {why}. The rest is based on what the \
                      managers know"
                 ),
-                format!("see whether the daemon runs on {host}: journalctl -u weft"),
+                format!("check that the daemon is running on {host}: journalctl -u weft"),
             );
         }
     };
@@ -108,8 +108,8 @@ fn check_node(facts: &Facts<'_>) -> Option<Finding> {
     if facts.node.spec.availability == Availability::Drain {
         return warning(
             format!(
-                "{host} is drained: it still answers, but reports to load balancers on /readyz \
-                 that it is not ready"
+                "{host} is drained: it still serves the port, but reports to load balancers on \
+                 /readyz that it is not ready"
             ),
             format!("weft node update --availability active {host}"),
         );
@@ -148,7 +148,7 @@ fn check_published(facts: &Facts<'_>) -> Option<Finding> {
         return Some(Finding::problem("published", says, remedy));
     };
     let name = &service.spec.name;
-    let says = if by_hosts {
+    let says = if *by_hosts {
         format!("{port} leads to port {target} of the task of {name} on the same node")
     } else {
         format!("{port} leads to port {target} of the tasks of {name}, on every node")
@@ -166,7 +166,10 @@ fn check_published(facts: &Facts<'_>) -> Option<Finding> {
         Finding::problem(
             "published",
             says,
-            format!("call {} at such an address, or publish the port without one", facts.host()),
+            format!(
+                "connect to {} at such an address, or publish the port without one",
+                facts.host()
+            ),
         )
     } else {
         Finding::ok("published", says)
@@ -180,7 +183,7 @@ fn check_firewall(facts: &Facts<'_>) -> Option<Finding> {
         Some(by) => Finding::problem(
             "firewall",
             format!("{by} on {host} drops packets from outside for tasks"),
-            format!("\"weft doctor\" on {host} says how to let it through"),
+            format!("\"weft doctor\" on {host} shows how to allow the traffic"),
         ),
         None => Finding::ok(
             "firewall",
@@ -200,7 +203,7 @@ fn check_tasks(facts: &Facts<'_>) -> Option<Finding> {
                 "no task of {name} is on {}, and in mode host nodes do not forward to others",
                 facts.host()
             ),
-            format!("call a node that has one: \"weft service ps {name}\""),
+            format!("connect to a node that has one: \"weft service ps {name}\""),
         ));
     }
     let service = ResolvedTarget::Service(Arc::clone(&port.service));

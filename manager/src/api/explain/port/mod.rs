@@ -22,13 +22,13 @@ use weft_proto::object::Node;
 use weft_proto::trace::{PortQuery, PortTrace};
 use weft_proto::{NodeId, wire};
 
-/// Most nodes of tasks to ask: for a larger service these tell enough.
+/// Maximum number of backend nodes to query; for a larger service, this sample is enough.
 const MOST_NODES: usize = 16;
 
-/// Findings per node, or why it did not answer.
+/// Findings per node, or why it did not respond.
 type Seen = BTreeMap<NodeId, Result<PortTrace, String>>;
 
-/// Has the entry node and the nodes of the tasks trace the port, and diagnoses the results.
+/// Traces the port on the entry node and on the nodes of the tasks, and diagnoses the results.
 pub(in crate::api) async fn published_port(
     api: &ControlService,
     request: Request<wire::ExplainPortRequest>,
@@ -63,7 +63,7 @@ pub(in crate::api) async fn published_port(
 }
 
 impl ControlService {
-    /// Asks all nodes concurrently.
+    /// Queries all nodes concurrently.
     async fn trace_nodes(&self, called: &Node, order: &PortQuery, backends: &[Backend]) -> Seen {
         let mut orders: BTreeMap<NodeId, PortQuery> = backends
             .iter()
@@ -75,7 +75,7 @@ impl ControlService {
         orders.insert(called.id, *order);
         let asked = orders.into_iter().map(async |(node, order)| {
             let Some(tracing) = &self.tracing else {
-                return (node, Err("this manager asks no nodes".to_owned()));
+                return (node, Err("this manager does not support tracing".to_owned()));
             };
             let trace = tracing.trace_port(node, order).await;
             (node, trace.map_err(|why| why.to_string()))
@@ -84,7 +84,7 @@ impl ControlService {
     }
 }
 
-/// Finds a node by name, identifier, or an address that clients connect to.
+/// Finds a node by name, ID, or an address that clients connect to.
 fn find_entry_node(state: &State, target: &str) -> Result<Arc<Node>, ApiError> {
     let Ok(addr) = target.parse::<IpAddr>() else {
         return lookup::node(state, target);

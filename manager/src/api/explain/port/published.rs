@@ -17,14 +17,14 @@ pub(super) struct Published {
     pub(super) target: u16,
     /// Network whose addresses the port is limited to; `None` for all addresses.
     pub(super) address: Option<IpNet>,
-    /// True for mode `host`: only the nodes of its tasks answer, each for its own task.
+    /// True for mode `host`: only the nodes of its tasks serve the port, each for its own task.
     pub(super) by_hosts: bool,
 }
 
 impl Published {
-    /// Finds the service behind a port of this node; `None` when nobody publishes it. A task on the
-    /// node itself takes precedence when another service has the port on the routing mesh, which a
-    /// rollback can lead to.
+    /// Finds the service behind a port of this node; `None` if it is not published. A task on the
+    /// node itself takes precedence over another service that has the port on the routing mesh,
+    /// which can happen after a rollback.
     pub(super) fn of(state: &State, node: &Node, order: &PortQuery) -> Option<Published> {
         let here = |service: &Service| {
             let mut tasks = state.tasks_of_service(service.id);

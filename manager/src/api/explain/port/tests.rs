@@ -117,7 +117,7 @@ impl World {
 }
 
 #[test]
-fn what_works_has_a_verdict_for_every_hop_and_shows_every_way() {
+fn healthy_port_has_a_finding_for_every_hop_and_lists_every_path() {
     let (verdict, rows) = World::new().judged();
     assert_eq!(verdict.broken(), None);
     let about: Vec<&str> = verdict.0.iter().map(|found| found.about.as_str()).collect();
@@ -128,7 +128,7 @@ fn what_works_has_a_verdict_for_every_hop_and_shows_every_way() {
 }
 
 #[test]
-fn a_node_that_is_down_answers_nobody_and_one_that_is_drained_does() {
+fn down_node_does_not_serve_the_port_but_drained_node_does() {
     let mut world = World::new();
     world.nodes[0].spec.availability = Availability::Drain;
     let (verdict, _) = world.judged();
@@ -139,7 +139,7 @@ fn a_node_that_is_down_answers_nobody_and_one_that_is_drained_does() {
 }
 
 #[test]
-fn a_port_that_nobody_publishes_is_told_from_one_of_the_other_protocol() {
+fn unpublished_port_is_distinguished_from_one_of_the_other_protocol() {
     let mut world = World::new();
     world.order.port = 8081;
     world.names("published", &["nobody publishes 8081/tcp", "--publish-add"]);
@@ -149,7 +149,7 @@ fn a_port_that_nobody_publishes_is_told_from_one_of_the_other_protocol() {
 }
 
 #[test]
-fn a_port_that_is_answered_in_one_network_only_is_told_of_whoever_calls_elsewhere() {
+fn port_limited_to_a_subnet_is_reported_for_other_addresses() {
     let mut world = World::new();
     world.web.ports[0].address = Some("192.168.56.0/24".parse().unwrap());
     assert_eq!(world.judged().0.broken(), None);
@@ -181,7 +181,7 @@ fn a_port_in_mode_host_leads_only_to_the_task_of_the_same_node() {
 }
 
 #[test]
-fn a_node_answers_for_its_own_task_first_where_another_service_has_the_port_on_all_nodes() {
+fn local_host_mode_task_takes_precedence_over_the_routing_mesh() {
     let world = World::new();
     let mut db = fixture::service(2, 1);
     let task = fixture::task(9, &db).on(&world.nodes[0]);
@@ -189,7 +189,7 @@ fn a_node_answers_for_its_own_task_first_where_another_service_has_the_port_on_a
     objects.push(world.web.clone().into());
     objects.extend(world.nodes.iter().cloned().map(Into::into));
     let mut snapshot = fixture::state(objects).to_snapshot();
-    // Only a rollback leads to this; nobody could ask for it.
+    // Only a rollback can cause this; the API rejects it.
     db.spec.task.host_ports =
         vec![HostPort { protocol: Protocol::Tcp, target: 80, published: 8080, address: None }];
     snapshot.objects.retain(|object| object.key() != Object::from(db.clone()).key());
@@ -211,7 +211,7 @@ fn a_firewall_of_another_program_is_named() {
 }
 
 #[test]
-fn rules_that_are_gone_and_rules_that_leave_out_a_task_are_named() {
+fn missing_rules_and_missing_backends_are_reported() {
     let mut world = World::new();
     world.on(1).to.truncate(1);
     world.names("balancer", &["nothing from 8080/tcp to svc1.2"]);
@@ -220,7 +220,7 @@ fn rules_that_are_gone_and_rules_that_leave_out_a_task_are_named() {
 }
 
 #[test]
-fn what_is_broken_on_the_tasks_node_is_named_there() {
+fn fault_on_the_node_of_a_task_is_attributed_to_that_node() {
     let mut world = World::new();
     // The entry node only sees that nothing comes back.
     world.on(1).ways[1].reached = ProbeResult::Silent;
@@ -232,7 +232,7 @@ fn what_is_broken_on_the_tasks_node_is_named_there() {
 }
 
 #[test]
-fn a_program_that_listens_elsewhere_is_named_by_its_own_node_also_for_datagrams() {
+fn program_on_another_port_is_reported_by_its_node_also_for_udp() {
     let mut world = World::new();
     world.on(2).ways[0].reached = ProbeResult::Refuses;
     world.names("port", &["svc1.2", "port 80"]);
@@ -242,7 +242,7 @@ fn a_program_that_listens_elsewhere_is_named_by_its_own_node_also_for_datagrams(
 }
 
 #[test]
-fn a_node_that_cannot_be_asked_leaves_what_managers_know() {
+fn unreachable_node_falls_back_to_the_managers_state() {
     let mut world = World::new();
     let id = world.nodes[0].id;
     world.seen.insert(id, Err("it does not answer".to_owned()));
@@ -257,7 +257,7 @@ fn a_node_that_cannot_be_asked_leaves_what_managers_know() {
 }
 
 #[test]
-fn a_node_is_meant_by_its_name_and_by_the_addresses_that_clients_call() {
+fn entry_node_is_found_by_name_or_address() {
     let mut world = World::new();
     world.nodes[1].description.ipv6_addrs = vec!["2001:db8::2".parse().unwrap()];
     let state = world.state();
