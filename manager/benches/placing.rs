@@ -38,12 +38,12 @@ impl Bench {
             changes,
             actor: None,
         };
-        let begun = cpu();
+        let started = cpu();
         let bytes = command.encode();
         self.bytes += bytes.len();
         let command = Command::decode(&bytes).unwrap();
         self.store.apply(index, &command).unwrap();
-        self.applying += cpu() - begun;
+        self.applying += cpu() - started;
     }
 
     fn write_all(&mut self, mut changes: Vec<Change>) {
@@ -65,10 +65,10 @@ impl Bench {
                 *ids += 1;
                 TaskId::from_entropy(ids.wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835))
             };
-            let begun = cpu();
+            let started = cpu();
             let now = Timestamp::from_millis(1);
             let round = self.planner.round(&view, changed.as_deref(), now, &mut new_id);
-            self.planning += cpu() - begun;
+            self.planning += cpu() - started;
             if round.changes.is_empty() {
                 return;
             }
@@ -125,11 +125,11 @@ fn memory_and_restart() {
     let snapshot = bench.store.view().to_snapshot().encode();
     drop(bench);
     let empty = resident();
-    let begun = cpu();
+    let started = cpu();
     let decoded = StoreSnapshot::decode(&snapshot).unwrap();
-    let read = cpu() - begun;
+    let read = cpu() - started;
     let state = State::from_snapshot(decoded);
-    let restored = cpu() - begun;
+    let restored = cpu() - started;
     println!(
         "100000 tasks: snapshot {} bytes/task, decoded in {read:.2} s, restored in {restored:.2} s",
         snapshot.len() / 100_000

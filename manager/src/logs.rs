@@ -39,7 +39,7 @@ pub struct LogQuery {
 
 impl LogQuery {
     /// Returns how long a line waits for earlier lines from other nodes; shorter when following.
-    fn patience(&self) -> Duration {
+    fn merge_delay(&self) -> Duration {
         Duration::from_millis(if self.follow { 200 } else { 2_000 })
     }
 }

@@ -103,7 +103,7 @@ fn plan_departure(
                 name,
                 &quorum::departing_managers(state, members),
             )
-            .map_err(|why| Status::failed_precondition(why.to_string()))?;
+            .map_err(|reason| Status::failed_precondition(reason.to_string()))?;
             changes.extend(quorum::serialize_removals(state));
         }
         let loss = volumes::without_node(state, id);
@@ -121,7 +121,7 @@ fn plan_departure(
 
 fn plan_announcement(state: &State, id: NodeId, addr: SocketAddr) -> Result<Decision<()>, Status> {
     let node = find(state, id)?;
-    check_advertise(addr).map_err(|why| Status::invalid_argument(why.to_string()))?;
+    check_advertise(addr).map_err(|reason| Status::invalid_argument(reason.to_string()))?;
     let taken = state.nodes().find(|other| {
         other.id != id
             && other.status.state != NodeState::Down
@@ -221,8 +221,8 @@ impl Membership for MembershipService {
                                               IP:PORT, such as 192.0.2.1:2377"
             ))
         })?;
-        let answer = MembershipService::announce(self, node, addr).await?;
+        let response = MembershipService::announce(self, node, addr).await?;
         tracing::info!(%node, %addr, "manager announced its address");
-        Ok(Response::new(answer))
+        Ok(Response::new(response))
     }
 }

@@ -86,16 +86,16 @@ impl Peer for PeerService {
         &self,
         request: Request<wire::ProposeRequest>,
     ) -> Result<Response<wire::ProposeResponse>, Status> {
-        let answer = self.proposer.serve_proposal(request.into_inner()).await?;
-        Ok(Response::new(answer))
+        let response = self.proposer.serve_proposal(request.into_inner()).await?;
+        Ok(Response::new(response))
     }
 
     async fn propose_many(
         &self,
         request: Request<wire::ProposeManyRequest>,
     ) -> Result<Response<wire::ProposeManyResponse>, Status> {
-        let answer = self.proposer.serve_proposals(request.into_inner()).await;
-        Ok(Response::new(answer))
+        let response = self.proposer.serve_proposals(request.into_inner()).await;
+        Ok(Response::new(response))
     }
 
     async fn read_index(
@@ -161,9 +161,9 @@ impl Peer for PeerService {
         &self,
         request: Request<wire::RelayTraceRequest>,
     ) -> Result<Response<wire::RelayTraceResponse>, Status> {
-        let (node, question) = read_trace(request.into_inner())
+        let (node, query) = read_trace(request.into_inner())
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
-        let trace = match self.traces.ask(node, question).await {
+        let trace = match self.traces.ask(node, query).await {
             Ok(trace) => Some(trace),
             Err(NoTrace::NoSession) => None,
             Err(error @ NoTrace::Silent) => {
@@ -215,6 +215,6 @@ impl Peer for PeerService {
 fn read_trace(wire: wire::RelayTraceRequest) -> Result<(NodeId, wire::TraceRequest), ConvertError> {
     let node =
         wire.node_id.parse().map_err(|_| ConvertError::at("node_id", "is not a valid ID"))?;
-    let question = wire.request.ok_or_else(|| ConvertError::at("request", "is missing"))?;
-    Ok((node, question))
+    let query = wire.request.ok_or_else(|| ConvertError::at("request", "is missing"))?;
+    Ok((node, query))
 }

@@ -89,10 +89,10 @@ mod tests {
     use super::*;
 
     fn members(answering: &[bool]) -> Vec<ManagerMember> {
-        let member = |(n, answers): (usize, &bool)| ManagerMember {
+        let member = |(n, responses): (usize, &bool)| ManagerMember {
             node_id: format!("m{}", n + 1),
             voter: true,
-            reachable: *answers,
+            reachable: *responses,
             agents: 0,
             ..ManagerMember::default()
         };
@@ -126,13 +126,13 @@ mod tests {
 
     #[test]
     fn manager_needed_for_quorum_stays_and_the_error_has_the_numbers() {
-        let why = go(&[true, true, false], "m2").unwrap_err();
+        let reason = go(&[true, true, false], "m2").unwrap_err();
         assert!(
-            why.starts_with(
+            reason.starts_with(
                 "without m2 there is no quorum: 2/3 managers are reachable now, and 1/2 would be \
                  without it"
             ),
-            "{why}"
+            "{reason}"
         );
         assert!(go(&[true, true, true, false, false], "m1").is_err());
         assert!(go(&[true], "m1").unwrap_err().contains("the last manager"));

@@ -86,12 +86,12 @@ impl RequestContext {
             Origin::Remote(addr) => addr.to_string(),
             Origin::Socket => format!("socket of {}", audit_summary::node(state, here, changes)),
         };
-        let said = self.summary.lock().clone();
+        let reported = self.summary.lock().clone();
         Actor {
             identity: cut(self.identity.lock().clone()),
             origin: cut(origin),
             call: cut(self.call.clone()),
-            summary: cut(said.unwrap_or_else(|| audit_summary::of(state, changes))),
+            summary: cut(reported.unwrap_or_else(|| audit_summary::of(state, changes))),
         }
     }
 }

@@ -3,13 +3,13 @@
 mod announce_addr;
 mod autolock;
 mod bulk_channels;
+mod downgrade_guard;
 mod host_names;
 mod manager_peers;
 mod presence_report;
+mod previous_root;
 mod rekey;
-mod release_mark;
 mod revocation;
-mod user_roots;
 
 pub use presence_report::PresenceReporter;
 
@@ -318,7 +318,7 @@ impl Manager {
         tasks.spawn(async move { dispatcher.run().await });
         let reporter =
             PresenceReporter::new(&raft, &store, &proposer, &presence, &liveness, &balance);
-        let record = move |answer| peers.record_report(answer, Instant::now());
+        let record = move |response| peers.record_report(response, Instant::now());
         tasks.spawn(reporter.run(record, stop.clone()));
         tasks.spawn(announce_addr::keep(
             store.clone(),
@@ -331,7 +331,7 @@ impl Manager {
         let (locked, locked_seen) = watch::channel(0);
         let (seen, held) = (store.clone(), config.vault.clone());
         tasks.spawn(autolock::follow(seen, proposer.clone(), held, locked, followed, stop.clone()));
-        tasks.spawn(release_mark::follow(store.clone(), config.dir.clone(), stop.clone()));
+        tasks.spawn(downgrade_guard::follow(store.clone(), config.dir.clone(), stop.clone()));
         let retire = rekey::retire(config.dir, raft.clone(), config.vault, stop.clone());
         tasks.spawn(retire);
         tasks.spawn(revocation::follow(
@@ -342,7 +342,7 @@ impl Manager {
             stop.clone(),
         ));
         let live = config.credentials;
-        tasks.spawn(user_roots::follow(store.clone(), live, stop.clone()));
+        tasks.spawn(previous_root::follow(store.clone(), live, stop.clone()));
         let loops = ControlLoops {
             raft: raft.clone(),
             store,
@@ -536,7 +536,7 @@ impl Directory for Store {
         let mut views = self.subscribe();
         Box::pin(async move {
             let same = |view: &State| {
-                current_grant(view, &user).is_some_and(|now| now.same_rights(&grant))
+                current_grant(view, &user).is_some_and(|now| now.same_permissions(&grant))
             };
             if views.wait_for(|view| !same(view)).await.is_err() {
                 // This manager is shutting down, which ends all streams anyway.

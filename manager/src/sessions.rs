@@ -13,14 +13,14 @@ use weft_proto::wire::manager_message::Kind as ToAgent;
 use weft_proto::{NodeId, wire};
 
 /// Maximum messages queued for a slow agent, in addition to its assignments.
-const QUEUED: usize = 64;
+const MAX_QUEUED: usize = 64;
 /// How long a rejected second agent is reported: long enough for the report to reach the leader.
-const TOLD_FOR: Duration = Duration::from_secs(10);
+const REPORTED_FOR: Duration = Duration::from_secs(10);
 /// An agent that is still connected this long after a request to move has failed to move.
-const ASK_AGAIN: Duration = Duration::from_secs(15);
+const MOVE_RETRY_AFTER: Duration = Duration::from_secs(15);
 
 /// Poll period while agents move away.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How long an agent with a duplicate identity is rejected.
 const REFUSED_FOR: Duration = Duration::from_secs(600);
@@ -61,7 +61,7 @@ struct Entry {
 
 /// The session that carries a message.
 #[derive(Debug)]
-pub(crate) struct Carrier {
+pub(crate) struct SentOn {
     /// The agent's response arrives on this session.
     pub(crate) session: u64,
     /// Cancelled when the session closes, after which no response arrives.
@@ -100,7 +100,7 @@ impl SessionRegistry {
     pub fn heard(&self) -> Vec<wire::Heard> {
         let now = Instant::now();
         let mut sessions = self.sessions.lock();
-        let recent = |at: &Instant| now.saturating_duration_since(*at) < TOLD_FOR;
+        let recent = |at: &Instant| now.saturating_duration_since(*at) < REPORTED_FOR;
         sessions.duplicates.retain(|_, at| recent(at));
         let heard = |(node, entry): (&NodeId, &Entry)| wire::Heard {
             node_id: node.to_string(),
@@ -136,11 +136,11 @@ impl SessionRegistry {
     pub fn ask_to_move(&self, own: NodeId, to: &[String], within: Duration) {
         let now = Instant::now();
         let mut sessions = self.sessions.lock();
-        let lately = |at: &Instant| now.saturating_duration_since(*at) < ASK_AGAIN;
+        let recently = |at: &Instant| now.saturating_duration_since(*at) < MOVE_RETRY_AFTER;
         let free = sessions
             .active
             .iter_mut()
-            .filter(|(node, entry)| **node != own && !entry.asked.as_ref().is_some_and(lately));
+            .filter(|(node, entry)| **node != own && !entry.asked.as_ref().is_some_and(recently));
         for ((node, entry), addr) in free.zip(to) {
             tracing::info!(%node, to = addr, "asking this agent to move");
             entry.request_move(vec![addr.clone()], within);
@@ -156,18 +156,18 @@ impl SessionRegistry {
         }
         let gone = async {
             while self.count() > 0 {
-                tokio::time::sleep(LOOK).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         };
         drop(tokio::time::timeout(within, gone).await);
     }
 
     /// Queues a message for a node's agent, and returns the session that carries it.
-    pub(crate) fn send(&self, node: NodeId, message: ToAgent) -> Result<Carrier, SendError> {
+    pub(crate) fn send(&self, node: NodeId, message: ToAgent) -> Result<SentOn, SendError> {
         let sessions = self.sessions.lock();
         let entry = sessions.active.get(&node).ok_or(SendError::NotConnected)?;
         match entry.messages.try_send(message) {
-            Ok(()) => Ok(Carrier { session: entry.session, ended: entry.ended.clone() }),
+            Ok(()) => Ok(SentOn { session: entry.session, ended: entry.ended.clone() }),
             Err(mpsc::error::TrySendError::Closed(_)) => Err(SendError::NotConnected),
             Err(mpsc::error::TrySendError::Full(_)) => Err(SendError::Busy),
         }
@@ -228,7 +228,7 @@ impl SessionRegistry {
     /// Registers a session, and ends an older one of the same node.
     pub(crate) fn register(self: &Arc<Self>, node: NodeId, instance: u64) -> SessionHandle {
         let [replaced, duplicate, ended] = [(); 3].map(|()| CancellationToken::new());
-        let (sender, messages) = mpsc::channel(QUEUED);
+        let (sender, messages) = mpsc::channel(MAX_QUEUED);
         let mut sessions = self.sessions.lock();
         sessions.last += 1;
         let session = sessions.last;

@@ -183,11 +183,11 @@ impl Vault {
 
     fn write(&self, keys: &KeySet, lock: Option<&UnlockKey>) -> Result<(), KeyFileError> {
         let locked = lock.map(|key| self.locked(key)).transpose()?;
-        let way: &dyn KeyWrap = match &locked {
+        let path: &dyn KeyWrap = match &locked {
             Some(locked) => locked,
             None => &PlainKeyWrap,
         };
-        keys.write(&self.path, way)
+        keys.write(&self.path, path)
     }
 
     fn locked(&self, key: &UnlockKey) -> Result<UnlockKeyWrap, KeyFileError> {

@@ -1,7 +1,7 @@
 //! Requests streams into tasks from the agents connected to this manager.
 
 use crate::access::{AgentLink, Frames, NoAccess};
-use crate::sessions::{Carrier, SendError, SessionRegistry};
+use crate::sessions::{SendError, SentOn, SessionRegistry};
 use futures::StreamExt;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ use weft_proto::wire::manager_message::Kind as ToAgent;
 use weft_proto::{NodeId, wire};
 
 /// Timeout for an agent to open its stream; allows for a handshake on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(10);
+const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Matches the streams that agents open with pending requests. Clones share their state.
 #[derive(Clone, Debug, Default)]
@@ -55,12 +55,12 @@ impl AccessBroker {
         tokio::select! {
             // The agent responds on another connection, so a closed session alone is not a failure.
             biased;
-            link = timeout(PATIENCE, link) => link.ok().and_then(Result::ok).ok_or(NoAccess::Silent),
+            link = timeout(OPEN_TIMEOUT, link) => link.ok().and_then(Result::ok).ok_or(NoAccess::Silent),
             () = lost(&carrier) => Err(NoAccess::NoSession),
         }
     }
 
-    fn request(&self, node: NodeId) -> Result<(oneshot::Receiver<AgentLink>, Carrier), NoAccess> {
+    fn request(&self, node: NodeId) -> Result<(oneshot::Receiver<AgentLink>, SentOn), NoAccess> {
         // Hold the lock until the request is registered: the agent may respond immediately.
         let mut open = self.open.lock();
         open.last += 1;
@@ -83,7 +83,7 @@ impl AccessBroker {
     /// # Errors
     /// No such request is pending.
     pub(crate) async fn answer(&self, node: NodeId, mut frames: Frames) -> Result<Frames, Status> {
-        let first = timeout(PATIENCE, frames.next())
+        let first = timeout(OPEN_TIMEOUT, frames.next())
             .await
             .map_err(|_| Status::deadline_exceeded("timed out waiting for the first frame"))?;
         let Some(Kind::Request(id)) = first.transpose()?.and_then(|frame| frame.kind) else {
@@ -94,7 +94,7 @@ impl AccessBroker {
         let waiting = {
             let mut open = self.open.lock();
             // An agent may only respond to requests for its own node.
-            let own = open.requests.get(&id).is_some_and(|(asked, _)| *asked == node);
+            let own = open.requests.get(&id).is_some_and(|(next_request, _)| *next_request == node);
             own.then(|| open.requests.remove(&id)).flatten()
         };
         let nobody = || Status::not_found("no request is pending for this stream");
@@ -107,11 +107,11 @@ impl AccessBroker {
 }
 
 /// Grace period for an agent to respond to a request sent just before its session closed.
-const AFTERWARDS: Duration = Duration::from_secs(1);
+const SESSION_GRACE: Duration = Duration::from_secs(1);
 
-async fn lost(carrier: &Carrier) {
+async fn lost(carrier: &SentOn) {
     carrier.ended.cancelled().await;
-    tokio::time::sleep(AFTERWARDS).await;
+    tokio::time::sleep(SESSION_GRACE).await;
 }
 
 #[cfg(test)]
@@ -121,14 +121,14 @@ mod tests {
     use crate::sessions::SessionHandle;
     use futures::stream;
 
-    async fn asked(session: &mut SessionHandle) -> u64 {
+    async fn next_request(session: &mut SessionHandle) -> u64 {
         let Some(ToAgent::Access(request)) = session.messages.recv().await else {
             panic!("nothing was asked");
         };
         request.id
     }
 
-    fn says(frames: Vec<Kind>) -> Frames {
+    fn stream_of(frames: Vec<Kind>) -> Frames {
         stream::iter(frames).map(|kind| Ok(kind.into())).chain(stream::pending()).boxed()
     }
 
@@ -136,14 +136,14 @@ mod tests {
     async fn stream_reaches_the_requester_and_only_from_the_target_node() {
         let broker = AccessBroker::default();
         let [mut one, _other] = [1, 2].map(|n| broker.sessions.register(node_id(n), 0));
-        let answer = async {
-            let id = asked(&mut one).await;
-            let forged = broker.answer(node_id(2), says(vec![Kind::Request(id)])).await;
+        let response = async {
+            let id = next_request(&mut one).await;
+            let forged = broker.answer(node_id(2), stream_of(vec![Kind::Request(id)])).await;
             assert_eq!(forged.err().unwrap().code(), tonic::Code::NotFound);
-            let frames = says(vec![Kind::Request(id), Kind::End(true)]);
+            let frames = stream_of(vec![Kind::Request(id), Kind::End(true)]);
             broker.answer(node_id(1), frames).await.unwrap()
         };
-        let (link, mut heard) = tokio::join!(broker.open(node_id(1)), answer);
+        let (link, mut heard) = tokio::join!(broker.open(node_id(1)), response);
         let mut link = link.unwrap();
         let first = link.from_agent.next().await.unwrap().unwrap();
         assert_eq!(first.kind, Some(Kind::End(true)));

@@ -17,14 +17,14 @@ use weft_proto::wire::peer_client::PeerClient;
 use weft_proto::{NodeId, wire};
 
 /// Timeout for other managers to report whether they hold a session.
-const ANSWERED_WITHIN: Duration = Duration::from_secs(3);
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 /// Timeout for another manager to open a stream; longer than it waits for its agent.
-const OPENED_WITHIN: Duration = Duration::from_secs(13);
+const OPEN_TIMEOUT: Duration = Duration::from_secs(13);
 /// How long to retry a node without a session. An agent that lost its manager has reconnected by
 /// then.
-const LOOK_FOR: Duration = Duration::from_secs(3);
+const RETRY_FOR: Duration = Duration::from_secs(3);
 /// Interval between those retries.
-const LOOK_AGAIN: Duration = Duration::from_millis(200);
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Connections to the other managers.
 pub trait AccessPeers: Send + Sync {
@@ -50,7 +50,7 @@ impl fmt::Debug for ClusterAccess {
 }
 
 /// Another manager's response to a session lookup.
-enum Found {
+enum SessionLookup {
     Here(NodeId),
     NotThere,
     /// Its release does not implement the RPC.
@@ -69,10 +69,10 @@ impl ClusterAccess {
     /// # Errors
     /// The agent cannot be reached.
     pub async fn open(&self, node: NodeId) -> Result<AgentLink, NoAccess> {
-        let until = Instant::now() + LOOK_FOR;
+        let until = Instant::now() + RETRY_FOR;
         loop {
             match self.try_open(node).await {
-                Err(NoAccess::NoSession) if Instant::now() < until => sleep(LOOK_AGAIN).await,
+                Err(NoAccess::NoSession) if Instant::now() < until => sleep(RETRY_INTERVAL).await,
                 outcome => return outcome,
             }
         }
@@ -83,18 +83,18 @@ impl ClusterAccess {
             Err(NoAccess::NoSession) => {}
             outcome => return outcome,
         }
-        let mut asked: FuturesUnordered<_> = self
+        let mut requested: FuturesUnordered<_> = self
             .peers
             .channels()
             .into_iter()
             .map(|(manager, channel)| find(manager, channel, node))
             .collect();
         let mut older = None;
-        while let Some(found) = asked.next().await {
+        while let Some(found) = requested.next().await {
             match found {
-                Found::Here(manager) => return self.relayed(manager, node).await,
-                Found::Older(manager) => older = Some(manager),
-                Found::NotThere => {}
+                SessionLookup::Here(manager) => return self.relayed(manager, node).await,
+                SessionLookup::Older(manager) => older = Some(manager),
+                SessionLookup::NotThere => {}
             }
         }
         Err(older.map_or(NoAccess::NoSession, NoAccess::OlderManager))
@@ -106,8 +106,8 @@ impl ClusterAccess {
         let (to_agent, queue) = mpsc::channel(FRAMES);
         // The new channel cannot be full.
         let _ = to_agent.try_send(Kind::NodeId(node.to_string()).into());
-        let answer = client.relay_access(ReceiverStream::new(queue));
-        match timeout(OPENED_WITHIN, answer).await {
+        let response = client.relay_access(ReceiverStream::new(queue));
+        match timeout(OPEN_TIMEOUT, response).await {
             Ok(Ok(frames)) => Ok(AgentLink { to_agent, from_agent: frames.into_inner().boxed() }),
             Ok(Err(status)) if status.code() == Code::DeadlineExceeded => Err(NoAccess::Silent),
             Ok(Err(_)) => Err(NoAccess::NoSession),
@@ -116,13 +116,13 @@ impl ClusterAccess {
     }
 }
 
-async fn find(manager: NodeId, channel: Channel, node: NodeId) -> Found {
+async fn find(manager: NodeId, channel: Channel, node: NodeId) -> SessionLookup {
     let mut client = PeerClient::new(channel);
     let request = wire::FindSessionRequest { node_id: node.to_string() };
-    match timeout(ANSWERED_WITHIN, client.find_session(request)).await {
-        Ok(Ok(answer)) if answer.get_ref().here => Found::Here(manager),
-        Ok(Err(status)) if status.code() == Code::Unimplemented => Found::Older(manager),
+    match timeout(LOOKUP_TIMEOUT, client.find_session(request)).await {
+        Ok(Ok(response)) if response.get_ref().here => SessionLookup::Here(manager),
+        Ok(Err(status)) if status.code() == Code::Unimplemented => SessionLookup::Older(manager),
         // A manager that is down holds no sessions either.
-        Ok(_) | Err(_) => Found::NotThere,
+        Ok(_) | Err(_) => SessionLookup::NotThere,
     }
 }

@@ -12,7 +12,7 @@ use weft_proto::wire::access_frame::Kind;
 use weft_proto::wire::{AccessEnded, AccessFrame};
 
 /// Grace period for the client to close a finished stream.
-const FAREWELL: Duration = Duration::from_secs(2);
+const CLOSE_GRACE: Duration = Duration::from_secs(2);
 
 /// Relays frames in both directions. Returns the agent's final frame, or `None` if the client
 /// disconnected, `cut` resolved, or the agent was lost. The remaining side is notified.
@@ -20,19 +20,19 @@ const FAREWELL: Duration = Duration::from_secs(2);
 /// A frame is either forwarded immediately or not read, so a slow side blocks no other stream. Both
 /// sides must respect their window; otherwise their data would fill shared connections.
 pub async fn relay(
-    mut person: Frames,
-    to_person: mpsc::Sender<Result<AccessFrame, Status>>,
+    mut client: Frames,
+    to_client: mpsc::Sender<Result<AccessFrame, Status>>,
     mut link: AgentLink,
     cut: impl Future<Output = Status>,
 ) -> Option<AccessEnded> {
     let (mut up, mut down) = (FlowMeter::default(), FlowMeter::default());
     let mut waiting = None;
     let mut cut = pin!(cut);
-    let why = loop {
+    let reason = loop {
         tokio::select! {
-            () = to_person.closed() => return None,
-            why = &mut cut => break why,
-            frame = person.next(), if waiting.is_none() => {
+            () = to_client.closed() => return None,
+            reason = &mut cut => break reason,
+            frame = client.next(), if waiting.is_none() => {
                 // A client signals end of input with a frame, so a closed stream means that it
                 // disconnected.
                 let frame = frame?.ok()?;
@@ -63,22 +63,22 @@ pub async fn relay(
                     None
                 };
                 // The window of a well-behaved agent always fits into the queue.
-                if to_person.try_send(Ok(frame)).is_err() {
+                if to_client.try_send(Ok(frame)).is_err() {
                     break refused(Overflow);
                 }
                 if ended.is_some() {
-                    drop(to_person);
+                    drop(to_client);
                     // Dropping a request before its end resets the stream, which would discard the
                     // last frames.
-                    let left = async { while let Some(Ok(_)) = person.next().await {} };
-                    drop(timeout(FAREWELL, left).await);
+                    let left = async { while let Some(Ok(_)) = client.next().await {} };
+                    drop(timeout(CLOSE_GRACE, left).await);
                     return ended;
                 }
             }
         }
     };
     // A client that does not read is disconnected anyway.
-    let _ = to_person.try_send(Err(why));
+    let _ = to_client.try_send(Err(reason));
     None
 }
 
@@ -99,23 +99,23 @@ mod tests {
     use weft_proto::access::{FRAMES, WINDOW};
 
     /// A relay with both of its ends.
-    struct Bed {
-        person: mpsc::Sender<Result<AccessFrame, Status>>,
-        at_person: mpsc::Receiver<Result<AccessFrame, Status>>,
+    struct TestBed {
+        client: mpsc::Sender<Result<AccessFrame, Status>>,
+        at_client: mpsc::Receiver<Result<AccessFrame, Status>>,
         agent: mpsc::Sender<Result<AccessFrame, Status>>,
         at_agent: mpsc::Receiver<AccessFrame>,
         relay: JoinHandle<Option<AccessEnded>>,
     }
 
-    fn bed(cut: impl Future<Output = Status> + Send + 'static) -> Bed {
-        let (person, from_person) = mpsc::channel(FRAMES);
-        let (to_person, at_person) = mpsc::channel(FRAMES);
+    fn bed(cut: impl Future<Output = Status> + Send + 'static) -> TestBed {
+        let (client, from_client) = mpsc::channel(FRAMES);
+        let (to_client, at_client) = mpsc::channel(FRAMES);
         let (agent, from_agent) = mpsc::channel(FRAMES);
         let (to_agent, at_agent) = mpsc::channel(FRAMES);
         let link = AgentLink { to_agent, from_agent: ReceiverStream::new(from_agent).boxed() };
-        let from_person = ReceiverStream::new(from_person).boxed();
-        let relay = tokio::spawn(relay(from_person, to_person, link, cut));
-        Bed { person, at_person, agent, at_agent, relay }
+        let from_client = ReceiverStream::new(from_client).boxed();
+        let relay = tokio::spawn(relay(from_client, to_client, link, cut));
+        TestBed { client, at_client, agent, at_agent, relay }
     }
 
     fn chunk() -> AccessFrame {
@@ -125,16 +125,16 @@ mod tests {
     #[tokio::test]
     async fn frames_pass_in_order_and_the_end_is_returned() {
         let mut bed = bed(pending());
-        bed.person.send(Ok(chunk())).await.unwrap();
-        bed.person.send(Ok(Kind::End(true).into())).await.unwrap();
+        bed.client.send(Ok(chunk())).await.unwrap();
+        bed.client.send(Ok(Kind::End(true).into())).await.unwrap();
         assert_eq!(bed.at_agent.recv().await, Some(chunk()));
         assert_eq!(bed.at_agent.recv().await, Some(Kind::End(true).into()));
         let ended = AccessEnded { code: 3, message: String::new() };
         bed.agent.send(Ok(chunk())).await.unwrap();
         let last = AccessFrame::from(Kind::Ended(ended.clone()));
         bed.agent.send(Ok(last.clone())).await.unwrap();
-        assert_eq!(bed.at_person.recv().await.unwrap().unwrap(), chunk());
-        assert_eq!(bed.at_person.recv().await.unwrap().unwrap(), last);
+        assert_eq!(bed.at_client.recv().await.unwrap().unwrap(), chunk());
+        assert_eq!(bed.at_client.recv().await.unwrap().unwrap(), last);
         assert_eq!(bed.relay.await.unwrap(), Some(ended));
         assert_eq!(bed.at_agent.recv().await, None);
     }
@@ -142,7 +142,7 @@ mod tests {
     #[tokio::test]
     async fn agent_is_notified_when_the_client_disconnects() {
         let mut bed = bed(pending());
-        drop(bed.person);
+        drop(bed.client);
         assert_eq!(bed.at_agent.recv().await, None);
         assert_eq!(bed.relay.await.unwrap(), None);
     }
@@ -161,7 +161,7 @@ mod tests {
         assert_eq!(bed.at_agent.recv().await, None);
         assert_eq!(bed.relay.await.unwrap(), None);
         let all: Vec<_> =
-            stream::poll_fn(|context| bed.at_person.poll_recv(context)).collect().await;
+            stream::poll_fn(|context| bed.at_client.poll_recv(context)).collect().await;
         let last = all.last().unwrap().as_ref().unwrap_err();
         assert_eq!(last.message(), "no more");
     }
@@ -170,9 +170,9 @@ mod tests {
     async fn side_that_exceeds_its_window_is_disconnected() {
         let mut bed = bed(pending());
         for _ in 0..=WINDOW {
-            bed.person.send(Ok(chunk())).await.unwrap();
+            bed.client.send(Ok(chunk())).await.unwrap();
         }
-        let refused = bed.at_person.recv().await.unwrap().unwrap_err();
+        let refused = bed.at_client.recv().await.unwrap().unwrap_err();
         assert_eq!(refused.code(), tonic::Code::ResourceExhausted);
         assert_eq!(bed.relay.await.unwrap(), None);
     }
@@ -181,7 +181,7 @@ mod tests {
     async fn lost_agent_is_reported_to_the_client() {
         let mut bed = bed(pending());
         drop(bed.agent);
-        let lost = bed.at_person.recv().await.unwrap().unwrap_err();
+        let lost = bed.at_client.recv().await.unwrap().unwrap_err();
         assert!(lost.message().contains("was lost"), "{lost}");
     }
 }

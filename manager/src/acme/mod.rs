@@ -3,17 +3,17 @@
 //! `plan` decides what to order and when, and `record` stores the outcome; both are pure. The
 //! leader executes the orders one at a time.
 
-mod authority;
-mod client;
+mod error;
+mod http_client;
 mod plan;
-mod reason;
+mod protocol;
 mod record;
 
 #[cfg(test)]
 mod tests;
 
-pub use authority::{Authority, Issued, Order};
-pub use client::{AuthorityClients, HttpsClients, NoAuthorities};
+pub use error::{Challenge, OrderError};
+pub use http_client::{AuthorityClients, HttpsClients, NoAuthorities};
 pub use plan::{Plan, awaited, plan};
-pub use reason::{OrderError, Proof};
+pub use protocol::{AcmeClient, Issued, Order};
 pub use record::{account_change, begin, directory, end};

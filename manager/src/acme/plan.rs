@@ -2,7 +2,7 @@
 //! Pure.
 
 use crate::acme::record::directory;
-use crate::http_routing::{certificate_secret, cluster_of_edge, ordered_by};
+use crate::http_routing::{certificate_secret, cluster_of_router, ordered_by};
 use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,7 +16,7 @@ use weft_proto::{NodeId, SecretOrConfigId};
 /// recommends.
 const RENEW_AT: u32 = 3;
 /// Maximum orders per `PERIOD`. Let's Encrypt allows 300 per account in three hours.
-const ORDERS: usize = 200;
+const MAX_ORDERS: usize = 200;
 const PERIOD: Duration = Duration::from_secs(3 * 3600);
 
 /// What to do about the certificates of HTTP routes.
@@ -67,7 +67,7 @@ pub fn plan(state: &State, now: Timestamp, new_id: &mut dyn FnMut() -> SecretOrC
         return plan;
     }
     if let Some((at, id)) = due.into_iter().min() {
-        let at = at.max(room_at(tried, now));
+        let at = at.max(next_order_at(tried, now));
         plan.order = (at <= now).then_some(id);
         plan.wake_at = Some(at);
     }
@@ -116,12 +116,12 @@ fn kept_until(certificate: &AcmeCertificate) -> Timestamp {
 }
 
 /// Returns when the rate limit allows another order.
-fn room_at(mut tried: Vec<Timestamp>, now: Timestamp) -> Timestamp {
+fn next_order_at(mut tried: Vec<Timestamp>, now: Timestamp) -> Timestamp {
     tried.retain(|at| at.after(PERIOD) > now);
     tried.sort_unstable();
     tried
         .len()
-        .checked_sub(ORDERS)
+        .checked_sub(MAX_ORDERS)
         .and_then(|more| tried.get(more))
         .map_or_else(Timestamp::default, |at| at.after(PERIOD))
 }
@@ -134,7 +134,7 @@ pub fn awaited(state: &State, applied: &BTreeMap<NodeId, u64>, revision: u64) ->
     let behind = state
         .nodes()
         .filter(|node| node.status.state == NodeState::Ready)
-        .filter(|node| cluster_of_edge(state, node.id).is_some())
+        .filter(|node| cluster_of_router(state, node.id).is_some())
         .find(|node| behind(&node.id))?;
     Some(behind.description.hostname.clone())
 }

@@ -1,8 +1,8 @@
 //! Records the progress of orders, so that a new leader keeps the backoff and stays within rate
 //! limits. Pure.
 
-use crate::acme::authority::Issued;
-use crate::acme::reason::OrderError;
+use crate::acme::error::OrderError;
+use crate::acme::protocol::Issued;
 use crate::http_routing::{account_secret, find_account};
 use crate::store::State;
 use std::collections::BTreeMap;
@@ -20,9 +20,9 @@ use weft_proto::time::Timestamp;
 const LETS_ENCRYPT: &str = "https://acme-v02.api.letsencrypt.org/directory";
 /// Backoff after each attempt, in minutes; the last value repeats. Let's Encrypt allows five failed
 /// validations per host name and hour.
-const PAUSES: [u64; 5] = [1, 10, 30, 120, 360];
+const BACKOFF_MINUTES: [u64; 5] = [1, 10, 30, 120, 360];
 /// Backoff after the CA reported a rate limit.
-const LIMITED: Duration = Duration::from_secs(3600);
+const RATE_LIMIT_BACKOFF: Duration = Duration::from_secs(3600);
 /// The backoff is capped at the lifetime divided by this, for certificates that last only minutes.
 const PART_OF_LIFETIME: u32 = 10;
 
@@ -45,8 +45,8 @@ pub fn begin(certificate: &mut AcmeCertificate, directory: &str, now: Timestamp)
 
 fn pause(certificate: &AcmeCertificate) -> Duration {
     let attempt = usize::try_from(certificate.attempts).unwrap_or(usize::MAX);
-    let last = PAUSES.len() - 1;
-    let minutes = PAUSES.get(attempt.saturating_sub(1).min(last));
+    let last = BACKOFF_MINUTES.len() - 1;
+    let minutes = BACKOFF_MINUTES.get(attempt.saturating_sub(1).min(last));
     let pause = Duration::from_secs(60 * minutes.copied().unwrap_or_default());
     let lifetime = certificate.valid.map(|(begin, end)| end.since(begin));
     lifetime.map_or(pause, |lifetime| pause.min(lifetime / PART_OF_LIFETIME))
@@ -68,7 +68,7 @@ pub fn end(secret: &mut SecretOrConfig, result: &Result<Issued, OrderError>, now
         }
         Err(error) => {
             if matches!(error, OrderError::Limited(_)) {
-                certificate.retry_at = certificate.retry_at.max(now.after(LIMITED));
+                certificate.retry_at = certificate.retry_at.max(now.after(RATE_LIMIT_BACKOFF));
             }
             certificate.error = error.to_string();
         }

@@ -74,14 +74,14 @@ fn each_set_of_hosts_gets_one_certificate_once_there_is_an_account() {
     assert_eq!(plan_at(&state(off), 0), Plan::default());
     let planned = plan_at(&world(services()), 0);
     assert_eq!(planned.order, None);
-    let [Change::Put { object: Object::SecretOrConfig(made), .. }] = &planned.changes[..] else {
+    let [Change::Put { object: Object::SecretOrConfig(created), .. }] = &planned.changes[..] else {
         panic!("{planned:?}");
     };
-    assert_eq!(of(made).hosts.len(), 2);
+    assert_eq!(of(created).hosts.len(), 2);
     let mut then = services();
-    then.push(made.clone().into());
+    then.push(created.clone().into());
     let planned = plan_at(&world(then), 0);
-    assert_eq!((planned.changes, planned.order), (vec![], Some(made.id)));
+    assert_eq!((planned.changes, planned.order), (vec![], Some(created.id)));
 }
 
 #[test]
@@ -118,19 +118,19 @@ fn certificate_from_another_ca_is_replaced_immediately() {
     });
     let state = world(vec![routed(1, "a.test"), trial.clone().into()]);
     assert_eq!(plan_at(&state, 5).order, Some(trial.id));
-    let mut begun = of(&trial).clone();
-    begin(&mut begun, CA, at(5));
-    assert_eq!((begun.attempts, begun.directory.as_str()), (1, CA));
+    let mut started = of(&trial).clone();
+    begin(&mut started, CA, at(5));
+    assert_eq!((started.attempts, started.directory.as_str()), (1, CA));
 }
 
 #[test]
 fn new_leader_backs_off_after_an_interrupted_order() {
     let mut known = certificate(1, &["a.test"], |known| begin(known, CA, at(10)));
-    let begun = |known: &SecretOrConfig, seconds| {
+    let started = |known: &SecretOrConfig, seconds| {
         let state = world(vec![routed(1, "a.test"), known.clone().into()]);
         plan_at(&state, seconds).order.is_some()
     };
-    assert!(!begun(&known, 69) && begun(&known, 70));
+    assert!(!started(&known, 69) && started(&known, 70));
 
     // Each failure increases the backoff: the CA counts them.
     let failed = Err(OrderError::Refused("port 80 is closed".to_owned()));

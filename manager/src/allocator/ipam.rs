@@ -145,9 +145,9 @@ fn from_number(subnet: IpNet, number: u128) -> IpAddr {
 /// the cluster's pools. Never one that contains a node's address, since tasks could not reach that
 /// node. Avoids, if possible, subnets that any node is connected to, since tasks could not reach
 /// those hosts.
-pub fn choose_subnet(state: &State, asked: Option<IpNet>) -> Result<IpNet, AllocateError> {
+pub fn choose_subnet(state: &State, requested: Option<IpNet>) -> Result<IpNet, AllocateError> {
     let settings = &state.cluster().ok_or(AllocateError::NoCluster)?.settings;
-    if let Some(subnet) = asked {
+    if let Some(subnet) = requested {
         return check_subnet(state, settings, subnet).map(|()| subnet);
     }
     let free = || {

@@ -20,7 +20,7 @@ pub use ipam::{check_address, choose_address, choose_subnet, choose_subnet6};
 pub use number::{choose_node_number, choose_vni};
 pub use plan::{Allocator, plan, plan_services};
 pub use port::{GivenPorts, check_host_ports, choose_ports};
-pub use removed_network::forgotten_networks;
+pub use removed_network::unused_removed_networks;
 pub use vip::{Vips, choose_vips};
 
 use ipnet::{IpNet, Ipv6Net};

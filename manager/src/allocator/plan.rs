@@ -120,11 +120,13 @@ impl Allocator {
         let ready: Vec<_> =
             self.services.difference(others).filter_map(|id| state.service(*id)).collect();
         let networks = &mut self.networks;
-        let mut give = |network: &Network, asked: Option<IpAddr>| {
+        let mut give = |network: &Network, requested: Option<IpAddr>| {
             let pool = networks.entry(network.id).or_default();
-            let addr = match asked {
-                Some(asked) if pool.given.contains(&asked) => return None,
-                Some(asked) => check_address(&state, network, asked).ok().map(|()| asked)?,
+            let addr = match requested {
+                Some(requested) if pool.given.contains(&requested) => return None,
+                Some(requested) => {
+                    check_address(&state, network, requested).ok().map(|()| requested)?
+                }
                 None => {
                     let addr =
                         choose_address_after(&state, network, &pool.given, pool.last).ok()?;

@@ -15,7 +15,7 @@ pub type GivenPorts = BTreeMap<(Protocol, u16), Name>;
 pub fn choose_ports(
     state: &State,
     service: ServiceId,
-    asked: &[Port],
+    requested: &[Port],
     keep: &[Port],
     given: &GivenPorts,
 ) -> Result<Vec<Port>, AllocateError> {
@@ -28,7 +28,7 @@ pub fn choose_ports(
     let mut chosen: Vec<Port> = Vec::new();
     // Explicit numbers first, so that an automatic one never takes one that the same spec names.
     let (named, open): (Vec<&Port>, Vec<&Port>) =
-        asked.iter().partition(|port| port.published.is_some());
+        requested.iter().partition(|port| port.published.is_some());
     for port in named {
         if let Some(published) = port.published
             && let Some(holder) = taken(port.protocol, published)
@@ -61,9 +61,9 @@ pub fn choose_ports(
 pub fn check_host_ports(
     state: &State,
     service: ServiceId,
-    asked: &[HostPort],
+    requested: &[HostPort],
 ) -> Result<(), AllocateError> {
-    asked
+    requested
         .iter()
         .filter_map(|port| taken(state, service, port.protocol, port.published, false))
         .next()

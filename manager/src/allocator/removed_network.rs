@@ -8,7 +8,7 @@ use weft_proto::object::Network;
 
 /// Returns the deletions of networks that a user removed while tasks on nodes that were down still
 /// used them, and that have no user left.
-pub fn forgotten_networks(state: &State) -> Vec<Change> {
+pub fn unused_removed_networks(state: &State) -> Vec<Change> {
     // This runs every round. Most attached tasks hold an address, so a scan of all tasks is rarely
     // needed.
     let mut removed = state
@@ -48,7 +48,7 @@ mod tests {
         }];
         let lost = task(1, &svc).on(&node(1)).state(TaskState::Running);
         let forgotten = |network: Network, task: weft_proto::object::Task| {
-            forgotten_networks(&state(vec![network.into(), task.into()])).len()
+            unused_removed_networks(&state(vec![network.into(), task.into()])).len()
         };
         assert_eq!(forgotten(network(1).removed(), lost.clone()), 0);
         let ended = lost.state(TaskState::Shutdown);
@@ -56,6 +56,6 @@ mod tests {
         assert_eq!(forgotten(network(1), ended), 0, "nobody removed it");
         // The store would reject the whole round.
         let on_it = state(vec![network(1).removed().into(), svc.into()]);
-        assert_eq!(forgotten_networks(&on_it), []);
+        assert_eq!(unused_removed_networks(&on_it), []);
     }
 }

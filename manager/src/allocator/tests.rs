@@ -96,10 +96,10 @@ fn subnets_avoid_networks_nodes_and_the_ingress_pool() {
     let full: State = state([base.clone(), vec![third.into()]].concat());
     assert_eq!(choose_subnet(&full, None), Err(AllocateError::Subnets { prefix: 24 }));
 
-    let asked = |text: &str| choose_subnet(&full, Some(text.parse().unwrap()));
-    assert!(matches!(asked("10.0.2.0/24"), Err(AllocateError::SubnetHoldsNode { .. })));
-    assert!(matches!(asked("10.255.9.0/24"), Err(AllocateError::SubnetInIngress { .. })));
-    assert!(asked("172.20.0.0/16").is_ok());
+    let requested = |text: &str| choose_subnet(&full, Some(text.parse().unwrap()));
+    assert!(matches!(requested("10.0.2.0/24"), Err(AllocateError::SubnetHoldsNode { .. })));
+    assert!(matches!(requested("10.255.9.0/24"), Err(AllocateError::SubnetInIngress { .. })));
+    assert!(requested("172.20.0.0/16").is_ok());
 }
 
 fn asked6(subnet6: Option<&str>) -> NetworkSpec {
@@ -131,7 +131,7 @@ fn ipv6_subnets_come_from_the_configured_pools_until_exhausted() {
     cluster.settings.address_pools = vec!["fd12::/62".parse().unwrap()];
     let mut objects = vec![Object::from(cluster), near.into()];
     let subnet = "10.0.9.0/24".parse().unwrap();
-    let choose = |state: &State, asked| choose_subnet6(state, &asked6(asked), subnet);
+    let choose = |state: &State, requested| choose_subnet6(state, &asked6(requested), subnet);
     for (n, free) in [(2, "fd12:0:0:2::/64"), (3, "fd12:0:0:3::/64")] {
         let chosen = choose(&state(objects.clone()), None);
         assert_eq!(chosen, Ok(Some(free.parse().unwrap())));
@@ -140,10 +140,10 @@ fn ipv6_subnets_come_from_the_configured_pools_until_exhausted() {
         objects.push(next.into());
     }
     let full = state(objects);
-    let said = |asked| choose(&full, asked).unwrap_err().to_string();
-    assert!(said(None).contains("--ipv6=false"), "{}", said(None));
-    assert!(said(Some("fd12:0:0:1::/64")).contains("fd12:0:0:1::9, the address of node n1"));
-    assert!(said(Some("fd34::/121")).contains("fd34::/121 is smaller than 10.0.9.0/24"));
+    let reported = |requested| choose(&full, requested).unwrap_err().to_string();
+    assert!(reported(None).contains("--ipv6=false"), "{}", reported(None));
+    assert!(reported(Some("fd12:0:0:1::/64")).contains("fd12:0:0:1::9, the address of node n1"));
+    assert!(reported(Some("fd34::/121")).contains("fd34::/121 is smaller than 10.0.9.0/24"));
     assert_eq!(choose(&full, Some("fd34::/120")), Ok(Some("fd34::/120".parse().unwrap())));
 }
 
@@ -154,9 +154,9 @@ fn automatic_ports_skip_what_is_taken_and_stay_when_the_service_changes() {
     let mut other = service(1, 1);
     other.ports = vec![port(80, Some(30000))];
     let state = state(vec![other.into()]);
-    let asked = [port(80, None), port(81, Some(30001)), port(82, None)];
+    let requested = [port(80, None), port(81, Some(30001)), port(82, None)];
     let given = GivenPorts::new();
-    let chosen = choose_ports(&state, service_id(2), &asked, &[], &given).unwrap();
+    let chosen = choose_ports(&state, service_id(2), &requested, &[], &given).unwrap();
     let numbers: BTreeSet<_> = chosen.iter().map(|p| (p.target, p.published)).collect();
     assert_eq!(numbers, BTreeSet::from([(80, Some(30002)), (81, Some(30001)), (82, Some(30003))]));
     let kept =
@@ -219,13 +219,13 @@ fn requested_address_must_be_in_range_and_free() {
     let mut web = attached(1);
     web.vips = [(network_id(1), "10.0.1.9".parse().unwrap())].into();
     let state = state(vec![network(1).into(), web.into()]);
-    let asked = |addr: &str| check_address(&state, &network(1), addr.parse().unwrap());
-    assert_eq!(asked("10.0.1.200"), Ok(()));
+    let requested = |addr: &str| check_address(&state, &network(1), addr.parse().unwrap());
+    assert_eq!(requested("10.0.1.200"), Ok(()));
     for outside in ["10.0.2.5", "10.0.1.0", "10.0.1.1", "10.0.1.255", "fd00::5"] {
-        let error = asked(outside).unwrap_err().to_string();
+        let error = requested(outside).unwrap_err().to_string();
         assert!(error.contains("from 10.0.1.2 to 10.0.1.254"), "{error}");
     }
-    let error = asked("10.0.1.9").unwrap_err().to_string();
+    let error = requested("10.0.1.9").unwrap_err().to_string();
     assert!(error.contains("in use by service"), "{error}");
 }
 
@@ -247,9 +247,9 @@ fn addresses_come_from_the_range_and_skip_reserved_ones() {
     let full = choose_address(&state, &ranged, &given).unwrap_err();
     assert!(full.to_string().contains("10.0.1.8/30"), "{full}");
 
-    let asked = |addr: &str| check_address(&state, &ranged, addr.parse().unwrap());
-    assert_eq!(asked("10.0.1.100"), Ok(()));
-    let error = asked("10.0.1.9").unwrap_err().to_string();
+    let requested = |addr: &str| check_address(&state, &ranged, addr.parse().unwrap());
+    assert_eq!(requested("10.0.1.100"), Ok(()));
+    let error = requested("10.0.1.9").unwrap_err().to_string();
     assert!(error.contains("reserved for printer"), "{error}");
 }
 
@@ -286,13 +286,13 @@ fn rolled_back_service_gets_the_address_in_its_spec() {
 #[test]
 fn services_rolled_back_in_one_round_get_different_ports_and_addresses() {
     let port = |published| Port { protocol: Protocol::Tcp, target: 80, published, address: None };
-    let asked: Option<IpAddr> = Some("10.0.1.200".parse().unwrap());
+    let requested: Option<IpAddr> = Some("10.0.1.200".parse().unwrap());
     let [mut web, mut db, mut mail] = [1, 2, 3].map(attached);
     web.spec.ports = vec![port(None), port(Some(30_002))];
     db.spec.ports = vec![port(None)];
     mail.spec.ports = vec![port(Some(30_000))];
-    web.spec.task.networks[0].address = asked;
-    db.spec.task.networks[0].address = asked;
+    web.spec.task.networks[0].address = requested;
+    db.spec.task.networks[0].address = requested;
     let start = state(vec![network(1).into(), web.into(), db.into(), mail.into()]);
     let command = weft_proto::command::Command {
         id: weft_proto::CommandId::from_entropy(1),
@@ -308,11 +308,11 @@ fn services_rolled_back_in_one_round_get_different_ports_and_addresses() {
         let address = service.vips.get(&network_id(1)).copied();
         (ports.collect::<Vec<_>>(), address)
     };
-    assert_eq!(has(1), (vec![30_002, 30_000], asked));
+    assert_eq!(has(1), (vec![30_002, 30_000], requested));
     assert_eq!(has(2), (vec![30_001], None), "it waits for that address");
     let (ports, address) = has(3);
     assert_eq!(ports, [] as [u16; 0], "it waits for that port");
-    assert!(address.is_some_and(|address| Some(address) != asked));
+    assert!(address.is_some_and(|address| Some(address) != requested));
 }
 
 #[test]

@@ -15,8 +15,8 @@ pub type Vips = BTreeMap<NetworkId, IpAddr>;
 pub fn choose_vips(state: &State, spec: &ServiceSpec, keep: &Vips) -> Result<Vips, AllocateError> {
     match spec.endpoint_mode {
         EndpointMode::Dnsrr => {
-            let mut asked = spec.task.networks.iter().filter_map(|net| net.address);
-            return match asked.next() {
+            let mut requested = spec.task.networks.iter().filter_map(|net| net.address);
+            return match requested.next() {
                 Some(addr) => Err(AllocateError::NoVirtualAddress { addr }),
                 None => Ok(Vips::new()),
             };
@@ -28,15 +28,15 @@ pub fn choose_vips(state: &State, spec: &ServiceSpec, keep: &Vips) -> Result<Vip
         let kept = keep
             .get(&attachment.id)
             .copied()
-            .filter(|kept| attachment.address.is_none_or(|asked| asked == *kept));
+            .filter(|kept| attachment.address.is_none_or(|requested| requested == *kept));
         let vip = match (kept, attachment.address, state.network(attachment.id)) {
             (Some(kept), ..) => kept,
             // The networks were resolved against this state, so they exist.
             (None, _, None) => continue,
             (None, None, Some(network)) => choose_address(state, network, &BTreeSet::new())?,
-            (None, Some(asked), Some(network)) => {
-                check_address(state, network, asked)?;
-                asked
+            (None, Some(requested), Some(network)) => {
+                check_address(state, network, requested)?;
+                requested
             }
         };
         vips.insert(attachment.id, vip);

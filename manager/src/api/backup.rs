@@ -9,7 +9,7 @@ use weft_proto::time::Timestamp;
 use weft_proto::wire;
 
 /// Bytes per message.
-const PART: usize = 256 << 10;
+const CHUNK_BYTES: usize = 256 << 10;
 
 /// Encodes a backup of this view and splits it into messages.
 pub(super) async fn parts(
@@ -24,5 +24,5 @@ pub(super) async fn parts(
     })
     .await
     .map_err(|_| ApiError::Incomplete("state"))?;
-    Ok(bytes.chunks(PART).map(|part| Ok(wire::BackupPart { data: part.to_vec() })).collect())
+    Ok(bytes.chunks(CHUNK_BYTES).map(|part| Ok(wire::BackupPart { data: part.to_vec() })).collect())
 }

@@ -5,7 +5,7 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::block_in_place;
 
 /// Scanning this many tasks takes about a millisecond, a small fraction of a heartbeat interval.
-const MANY: usize = 1_000;
+const LARGE_TASK_COUNT: usize = 1_000;
 
 /// Runs a computation over the whole state. If the state is large, the runtime moves this thread's
 /// other work, especially heartbeats, to another thread in the meantime.
@@ -13,7 +13,7 @@ pub(super) fn block_in_place_if_large<T>(state: &State, make: impl FnOnce() -> T
     // A single-threaded runtime has no other thread to move it to.
     let flavor = Handle::try_current().map(|runtime| runtime.runtime_flavor());
     let others = matches!(flavor, Ok(RuntimeFlavor::MultiThread));
-    if others && state.count_tasks() > MANY { block_in_place(make) } else { make() }
+    if others && state.count_tasks() > LARGE_TASK_COUNT { block_in_place(make) } else { make() }
 }
 
 #[cfg(test)]
@@ -24,7 +24,7 @@ mod tests {
 
     fn large() -> State {
         let web = service(1, 1);
-        let tasks = 0..=u128::try_from(MANY).unwrap();
+        let tasks = 0..=u128::try_from(LARGE_TASK_COUNT).unwrap();
         state(tasks.map(|n| task(n, &web).into()).collect())
     }
 
@@ -32,8 +32,8 @@ mod tests {
     async fn long_computation_does_not_block_the_only_worker_thread() {
         let answering = tokio::spawn(async {
             block_in_place_if_large(&large(), || {
-                let (said, heard) = mpsc::channel();
-                tokio::spawn(async move { said.send(7) });
+                let (reported, heard) = mpsc::channel();
+                tokio::spawn(async move { reported.send(7) });
                 heard.recv()
             })
         });

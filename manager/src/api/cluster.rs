@@ -16,6 +16,14 @@ pub(super) fn get(state: &State) -> Result<Arc<Cluster>, ApiError> {
     state.cluster().cloned().ok_or(ApiError::Allocate(AllocateError::NoCluster))
 }
 
+/// Replaces the cluster object, unless it is unchanged.
+pub(super) fn replace(old: &Cluster, new: Cluster) -> Decision<()> {
+    Decision {
+        changes: if *old == new { Vec::new() } else { vec![Change::update(new)] },
+        outcome: (),
+    }
+}
+
 /// Returns the public part of the root CA.
 pub(super) fn root(cluster: &Cluster) -> Result<RootCert, ApiError> {
     let der = CertificateDer::from(cluster.root_certificate.clone());

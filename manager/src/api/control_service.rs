@@ -2,7 +2,7 @@
 
 use crate::access::{ClusterAccess, Tickets};
 use crate::api::error::ApiError;
-use crate::api::silent_registries::SilentRegistries;
+use crate::api::registry_timeout::RegistryTimeouts;
 use crate::api::{ImageRegistries, ManagerLocks, Members, Replica, image, lookup};
 use crate::entropy::Entropy;
 use crate::logs::LogSource;
@@ -21,7 +21,7 @@ use tonic::{Response, Status};
 use weft_proto::time::{Clock, Timestamp};
 use weft_proto::{CommandId, NodeId, ServiceId, wire};
 
-pub(super) type Answer<T> = Result<Response<T>, Status>;
+pub(super) type RpcResult<T> = Result<Response<T>, Status>;
 
 /// Implements the gRPC service `weft.v1.Control`, the same on every manager.
 pub struct ControlService {
@@ -34,7 +34,7 @@ pub struct ControlService {
     users: Option<Arc<UserService>>,
     pub(super) tracing: Option<ClusterTraces>,
     images: Option<Arc<dyn ImageRegistries>>,
-    silent_registries: SilentRegistries,
+    registry_timeouts: RegistryTimeouts,
     pub(super) locks: Option<Arc<dyn ManagerLocks>>,
     pub(super) access: Option<ClusterAccess>,
     pub(super) tickets: Tickets,
@@ -62,7 +62,7 @@ impl ControlService {
             users: None,
             tracing: None,
             images: None,
-            silent_registries: SilentRegistries::default(),
+            registry_timeouts: RegistryTimeouts::default(),
             locks: None,
             access: None,
             tickets: Tickets::default(),
@@ -118,7 +118,7 @@ impl ControlService {
             && let Some((image, reference)) = image::unresolved(&mut spec)
         {
             let view = self.view().await.ok();
-            let goes_on = kept.zip(view.as_deref()).is_some_and(|(target, view)| {
+            let keeps_image = kept.zip(view.as_deref()).is_some_and(|(target, view)| {
                 let Ok(old) = lookup::service(view, &Scope::current(), target) else {
                     return false;
                 };
@@ -127,13 +127,13 @@ impl ControlService {
                 task.force_update == force_update
                     && image.is_some_and(|old| old.digest.is_none() && old.reference == reference)
             });
-            if goes_on {
+            if keeps_image {
                 return spec;
             }
             let login = view.and_then(|view| image::login(&view, &reference));
-            let answer = images.find(&reference, login);
-            let answer = self.silent_registries.wait(reference.registry(), answer);
-            if let Some(Some(found)) = answer.await {
+            let response = images.find(&reference, login);
+            let response = self.registry_timeouts.wait(reference.registry(), response);
+            if let Some(Some(found)) = response.await {
                 image.digest = found.digest.to_string();
                 image.processors = found.processors;
             }

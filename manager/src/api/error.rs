@@ -1,7 +1,7 @@
 //! Defines the errors of the API and maps them to gRPC status codes.
 
 use crate::allocator::AllocateError;
-use crate::api::feasible::InfeasibleError;
+use crate::api::feasibility::InfeasibleError;
 use crate::api::http_routes::{RouteError, SettingsError};
 use crate::api::lookup::TargetError;
 use crate::api::secret_or_config::SecretOrConfigError;
@@ -68,7 +68,7 @@ pub(super) enum ApiError {
          the node again, remove it with \"weft node rm --force\", or choose another --subnet",
         nodes.iter().cloned().collect::<Vec<_>>().join(", ")
     )]
-    SubnetRests { subnet: IpNet, nodes: BTreeSet<String> },
+    SubnetQuarantined { subnet: IpNet, nodes: BTreeSet<String> },
     #[error(
         "network {0} cannot be encrypted: no node of this cluster supports encryption yet. \
          Nothing was created; with \"--opt encrypted=false\" its traffic between nodes is in \
@@ -87,14 +87,14 @@ pub(super) enum ApiError {
          to the service: publish another port, or limit it to certain addresses, as in \
          \"--publish address=192.0.2.0/24,published=22,target=22\""
     )]
-    PortOfSsh,
+    SshPort,
     #[error(
         "port {port}/{protocol} is published in both modes: in mode host only the task's node \
          serves it, in mode ingress every node does; choose one"
     )]
     PortInBothModes { port: u16, protocol: Protocol },
     #[error("{what} is not supported in mode {mode}: {why}")]
-    Meaningless { what: &'static str, mode: String, why: &'static str },
+    UnsupportedInMode { what: &'static str, mode: String, why: &'static str },
     #[error(
         "service {name} cannot change from mode {from} to {to}: remove it and create it again, or \
          create another service"
@@ -132,21 +132,21 @@ pub(super) enum ApiError {
         "volume {volume} cannot be removed, even with --force, while running tasks use it: scale \
          {users} to 0 or remove it first"
     )]
-    VolumeRuns { volume: String, users: String },
+    VolumeInRunningTask { volume: String, users: String },
     #[error(
         "node {node} has the only data of volume {}, and services are waiting for it: start the \
          node again, or discard the data with \"weft node rm --force {node}\"", volumes.join(", ")
     )]
     NodeHasVolumes { node: String, volumes: Vec<String> },
     #[error("only admins may change the role of a node")]
-    RolesAreForAdmins,
+    RoleChangeNeedsAdmin,
     #[error("service {name} has no previous spec to roll back to: {why}")]
     NoPrevious { name: Name, why: &'static str },
     #[error(
         "service {name} cannot be rolled back, because its network {network} was removed: create \
          one and change the service with \"weft service update\""
     )]
-    NoWayBack { name: Name, network: NetworkId },
+    RollbackImpossible { name: Name, network: NetworkId },
     #[error("service {0} cannot be renamed: create one with the new name and remove this one")]
     Rename(Name),
     #[error(
@@ -169,14 +169,14 @@ pub(super) enum ApiError {
          run `weft cluster leave` on it; if it is permanently lost, wait until it is down and \
          remove it with --force"
     )]
-    NodeManages { node: String },
+    NodeIsManager { node: String },
     #[error(
         "node {node} cannot revoke itself: run the command on another manager, or take this node out \
          with `weft cluster leave`"
     )]
     RevokesItself { node: String },
     #[error("an earlier attempt of this request succeeded, but the {0} was removed since")]
-    MadeAndGone(&'static str),
+    CreatedButRemoved(&'static str),
     #[error(
         "this manager is at revision {found} and has not reached {wanted}: use another manager, \
          or try again when it has caught up"
@@ -186,7 +186,7 @@ pub(super) enum ApiError {
         "node {node} is still being demoted: wait until `weft node ls` shows it as a worker, then \
          promote it again"
     )]
-    StillManages { node: String },
+    DemotionPending { node: String },
     #[error(transparent)]
     Infeasible(#[from] InfeasibleError),
     #[error(transparent)]
@@ -194,7 +194,7 @@ pub(super) enum ApiError {
     #[error(transparent)]
     HttpSettings(#[from] SettingsError),
     #[error(transparent)]
-    Enrol(#[from] CaError),
+    Enroll(#[from] CaError),
     #[error(
         "there are {0} join tokens already: remove some first (weft cluster join-token ls, weft cluster \
          join-token rm)"
@@ -230,13 +230,13 @@ impl From<ApiError> for Status {
             | ApiError::Field(_)
             | ApiError::TooLarge { .. }
             | ApiError::SubnetOverlaps { .. }
-            | ApiError::SubnetRests { .. }
+            | ApiError::SubnetQuarantined { .. }
             | ApiError::Infeasible(_)
             | ApiError::HttpSettings(_)
             | ApiError::PortReserved { .. }
-            | ApiError::PortOfSsh
+            | ApiError::SshPort
             | ApiError::PortInBothModes { .. }
-            | ApiError::Meaningless { .. }
+            | ApiError::UnsupportedInMode { .. }
             | ApiError::ModeChange { .. }
             | ApiError::Rename(_)
             | ApiError::CertificateTtl(_)
@@ -253,7 +253,7 @@ impl From<ApiError> for Status {
             ApiError::SecretOrConfig(error) => error.into(),
             ApiError::Allocate(error) => error.into(),
             ApiError::Propose(error) => error.into(),
-            ApiError::Enrol(error) => error.into(),
+            ApiError::Enroll(error) => error.into(),
             ApiError::NameTaken { .. } | ApiError::VolumeTaken(_) => Status::already_exists(text),
             ApiError::NetworkUsed { .. }
             | ApiError::NameTooNew { .. }
@@ -262,24 +262,24 @@ impl From<ApiError> for Status {
             | ApiError::CannotEncrypt(_)
             | ApiError::OlderManager { .. }
             | ApiError::VolumeUsed { .. }
-            | ApiError::VolumeRuns { .. }
+            | ApiError::VolumeInRunningTask { .. }
             | ApiError::NodeHasVolumes { .. }
             | ApiError::NotRunning(_)
             | ApiError::NoPrevious { .. }
-            | ApiError::NoWayBack { .. }
+            | ApiError::RollbackImpossible { .. }
             | ApiError::NodeNotDown { .. }
-            | ApiError::NodeManages { .. }
+            | ApiError::NodeIsManager { .. }
             | ApiError::RevokesItself { .. }
-            | ApiError::StillManages { .. }
+            | ApiError::DemotionPending { .. }
             | ApiError::Rotation(RotationError::UnderWay | RotationError::NotUnderWay)
             | ApiError::TooManyTokens(_)
             | ApiError::NotAutolocked
             | ApiError::QuorumLoss(_) => Status::failed_precondition(text),
             ApiError::OtherStack { .. }
             | ApiError::RootOnNode { .. }
-            | ApiError::RolesAreForAdmins => Status::permission_denied(text),
+            | ApiError::RoleChangeNeedsAdmin => Status::permission_denied(text),
             ApiError::Outdated { .. } | ApiError::ChangedMeanwhile { .. } => Status::aborted(text),
-            ApiError::MadeAndGone(_) => Status::not_found(text),
+            ApiError::CreatedButRemoved(_) => Status::not_found(text),
             ApiError::Behind { .. } | ApiError::ProgressUnknown => Status::unavailable(text),
             ApiError::Root(_)
             | ApiError::Token(_)

@@ -2,7 +2,7 @@
 //!
 //! During a rolling upgrade, an older manager would drop fields that it does not know. Names and
 //! constraints of a newer form would look like corruption in its log, and would make an older agent
-//! reject its assignments. [`State::lacked_by`] is the reverse check, for nodes that join.
+//! reject its assignments. [`State::missing_feature`] is the reverse check, for nodes that join.
 
 use crate::api::error::ApiError;
 use crate::store::{State, address_constraint, new_name_of_network, new_name_of_service};
@@ -107,7 +107,7 @@ fn check_managers(state: &State, feature: Feature) -> Result<(), ApiError> {
 
 /// Checks that a node supports every feature in use before it becomes a manager.
 pub(super) fn check_promotion(state: &State, node: &Node) -> Result<(), ApiError> {
-    let missing = state.lacked_by(&node.description.features, Role::Manager);
+    let missing = state.missing_feature(&node.description.features, Role::Manager);
     missing.map_or(Ok(()), |feature| Err(older_manager(node, feature)))
 }
 

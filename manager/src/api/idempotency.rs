@@ -6,7 +6,7 @@ use weft_proto::CommandId;
 use weft_proto::convert::ConvertError;
 
 /// Maximum length of a request ID, in bytes.
-const LONGEST: usize = 128;
+const MAX_LEN: usize = 128;
 
 /// Identifies a request that its caller may retry.
 #[derive(Clone, Copy, Debug)]
@@ -15,8 +15,8 @@ pub(super) struct RequestId<'a>(Option<&'a str>);
 impl<'a> RequestId<'a> {
     /// Reads the ID from the request; empty means none.
     pub(super) fn read(text: &'a str) -> Result<Self, ApiError> {
-        if text.len() > LONGEST {
-            let error = ConvertError::new(format!("has {} bytes, at most {LONGEST}", text.len()));
+        if text.len() > MAX_LEN {
+            let error = ConvertError::new(format!("has {} bytes, at most {MAX_LEN}", text.len()));
             return Err(ApiError::Field(error.within("request_id")));
         }
         Ok(RequestId(Some(text).filter(|text| !text.is_empty())))
@@ -69,7 +69,7 @@ mod tests {
         let none = RequestId::read("").unwrap();
         assert_eq!(none.command("create service"), None);
         assert_eq!(none.object("create service", || 7), 7);
-        let long = "x".repeat(LONGEST + 1);
+        let long = "x".repeat(MAX_LEN + 1);
         let error = RequestId::read(&long).unwrap_err().to_string();
         assert!(error.contains("request_id"), "{error}");
     }

@@ -1,7 +1,7 @@
 //! Rotates the keys of encrypted networks, and sets the interval of automatic rotation.
 
 use crate::api::error::ApiError;
-use crate::api::{cluster, to_api};
+use crate::api::{cluster, redact};
 use crate::propose::retry::Decision;
 use crate::store::State;
 use std::time::Duration;
@@ -21,7 +21,7 @@ pub(super) struct KeyUpdate {
 
 /// Holds the outcome of a change.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Decided {
+pub(super) struct KeyUpdateOutcome {
     /// Epoch of the newest key, once the leader has created it.
     pub(super) epoch: u64,
     /// Interval between rotations.
@@ -44,7 +44,7 @@ impl KeyUpdate {
     }
 
     /// Summarizes the change for the audit log.
-    pub(super) fn words(self) -> String {
+    pub(super) fn summary(self) -> String {
         let every = self.every.map(|every| format!("rotate every {every:?}"));
         let parts: Vec<String> =
             self.rotate.then(|| "rotate now".to_owned()).into_iter().chain(every).collect();
@@ -53,7 +53,7 @@ impl KeyUpdate {
 
     /// Requests a new key, which the leader then creates. While one is being distributed, that one
     /// counts as new.
-    pub(super) fn decide(self, state: &State) -> Result<Decision<Decided>, ApiError> {
+    pub(super) fn decide(self, state: &State) -> Result<Decision<KeyUpdateOutcome>, ApiError> {
         let old = cluster::get(state)?;
         let mut cluster = Cluster::clone(&old);
         let ring = state.key_ring();
@@ -63,7 +63,7 @@ impl KeyUpdate {
             cluster.keys_wanted = cluster.keys_wanted.max(newest + 1);
         }
         cluster.settings.key_rotation = self.every.unwrap_or(cluster.settings.key_rotation);
-        let outcome = Decided {
+        let outcome = KeyUpdateOutcome {
             epoch: newest.max(cluster.keys_wanted),
             every: cluster.settings.key_rotation,
         };
@@ -81,7 +81,7 @@ pub(super) fn get(state: &State, awaited: &[NodeId]) -> Result<wire::GetKeysResp
         awaited.iter().filter(|_| waiting).filter_map(|id| state.node(*id)).collect();
     let rotation = cluster::get(state)?.settings.key_rotation;
     Ok(wire::GetKeysResponse {
-        epochs: ring.map(|ring| to_api::epochs(ring)).unwrap_or_default(),
+        epochs: ring.map(|ring| redact::epochs(ring)).unwrap_or_default(),
         rotation_ms: u64::try_from(rotation.as_millis()).unwrap_or(u64::MAX),
         awaited_node_ids: nodes.iter().map(|node| node.id.to_string()).collect(),
         awaited_hostnames: nodes.iter().map(|node| node.description.hostname.clone()).collect(),

@@ -38,7 +38,7 @@ pub(super) fn query(
 }
 
 /// Explains why a service has no logs.
-pub(super) fn why_none(state: &State, followed: Followed) -> &'static str {
+pub(super) fn no_logs_reason(state: &State, followed: Followed) -> &'static str {
     let has_tasks = match followed {
         Followed::Service(service) => state.tasks_of_service(service).next().is_some(),
         Followed::Task(_) => true,

@@ -10,7 +10,7 @@ use weft_proto::object::{Network, Node, ObjectKey, SecretOrConfig, Service, Volu
 use weft_proto::spec::{Labels, STACK_LABEL, SecretOrConfigKind};
 
 /// Maximum number of candidates that an error lists.
-const SHOWN: usize = 5;
+const MAX_LISTED: usize = 5;
 
 /// Describes a target that does not identify a single object.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -165,11 +165,11 @@ pub(super) fn node(state: &State, target: &str) -> Result<Arc<Node>, ApiError> {
     if let (Some(one), Some(other)) = (same.next(), same.next())
         && !state.nodes().any(|node| node.id.as_str() == target)
     {
-        let told = [one, other]
+        let received = [one, other]
             .into_iter()
             .chain(same)
             .map(|node| format!("{} ({})", node.id, node.status.state));
-        let nodes = first_few(told.collect());
+        let nodes = first_few(received.collect());
         let hostname = shortened(target);
         return Err(TargetError::SameHostname { hostname, nodes }.into());
     }
@@ -247,8 +247,8 @@ fn hint(kind: &str, target: &str, mut names: Vec<String>) -> String {
 }
 
 fn first_few(mut texts: Vec<String>) -> String {
-    let more = texts.len().saturating_sub(SHOWN);
-    texts.truncate(SHOWN);
+    let more = texts.len().saturating_sub(MAX_LISTED);
+    texts.truncate(MAX_LISTED);
     let listed = texts.join(", ");
     if more == 0 { listed } else { format!("{listed} and {more} more") }
 }

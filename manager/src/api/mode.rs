@@ -21,9 +21,9 @@ pub(super) fn set_defaults(spec: &mut wire::ServiceSpec) {
 /// Rejects options that have no meaning in the spec's mode.
 pub(super) fn check(spec: &ServiceSpec) -> Result<(), ApiError> {
     let mode = spec.mode;
-    let meaningless = |what: &'static str, why: &'static str| {
+    let meaningless = |what: &'static str, reason: &'static str| {
         let mode = mode.to_string();
-        Err(ApiError::Meaningless { what, mode, why })
+        Err(ApiError::UnsupportedInMode { what, mode, why: reason })
     };
     if mode.is_job() && spec.task.restart.condition == RestartCondition::Any {
         return meaningless(

@@ -24,8 +24,8 @@ pub(super) fn create(
     spec: &NetworkSpec,
 ) -> Result<Decision<Network>, ApiError> {
     check_stack(scope, "network", &spec.labels)?;
-    if let Some(made) = state.network(id) {
-        return Ok(Decision { changes: Vec::new(), outcome: Network::clone(made) });
+    if let Some(created) = state.network(id) {
+        return Ok(Decision { changes: Vec::new(), outcome: Network::clone(created) });
     }
     feature_gate::check_network(state, spec)?;
     let taken = state.holder(&Claim::NetworkName(spec.name.folded()));
@@ -54,8 +54,8 @@ pub(super) fn create(
     for other in state.networks() {
         let overlap = network.overlap(other);
         if let Some((subnet, _)) = overlap.filter(|_| other.is_removed()) {
-            let nodes = holdouts(state, other.id);
-            return Err(ApiError::SubnetRests { subnet, nodes });
+            let nodes = down_nodes_with_tasks(state, other.id);
+            return Err(ApiError::SubnetQuarantined { subnet, nodes });
         }
         if let Some((subnet, theirs)) = overlap {
             return Err(ApiError::SubnetOverlaps {
@@ -94,7 +94,7 @@ pub(super) fn remove(
     if let Some((user, remedy)) = user(state, network.id) {
         return Err(ApiError::NetworkUsed { network: network.spec.name.clone(), user, remedy });
     }
-    let change = if holdouts(state, network.id).is_empty() {
+    let change = if down_nodes_with_tasks(state, network.id).is_empty() {
         Change::remove(Network::clone(&network))
     } else {
         Change::update(network.removed())
@@ -122,7 +122,7 @@ pub(super) fn restore(
 }
 
 /// Returns the host names of the nodes that are down with tasks on a network.
-fn holdouts(state: &State, id: NetworkId) -> BTreeSet<String> {
+fn down_nodes_with_tasks(state: &State, id: NetworkId) -> BTreeSet<String> {
     state
         .tasks()
         .filter(|task| task.spec.networks.iter().any(|net| net.id == id))

@@ -1,7 +1,7 @@
 //! Updates, promotes, demotes and removes nodes.
 
 use crate::api::error::ApiError;
-use crate::api::{feature_gate, lookup, size};
+use crate::api::{feature_gate, lookup, size_limit};
 use crate::propose::retry::Decision;
 use crate::quorum::{check_removal, departing_managers, serialize_removals};
 use crate::store::State;
@@ -18,14 +18,14 @@ const SELF: &str = "self";
 
 /// Holds the requested changes to a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Edit {
+pub(super) struct NodeEdit {
     availability: Option<Availability>,
     role: Option<Role>,
     add_labels: Labels,
     remove_labels: Vec<String>,
 }
 
-impl Edit {
+impl NodeEdit {
     /// Checks whether it drains the node.
     pub(super) fn drains(&self) -> bool {
         self.availability == Some(Availability::Drain)
@@ -91,7 +91,7 @@ pub(super) fn check_version(node: &Node, version: u64) -> Result<(), ApiError> {
 pub(super) fn update(
     state: &State,
     node: &Node,
-    edit: &Edit,
+    edit: &NodeEdit,
     members: &[wire::ManagerMember],
 ) -> Result<Decision<Node>, ApiError> {
     let mut new = node.clone();
@@ -107,7 +107,7 @@ pub(super) fn update(
     new.spec.labels.extend(edit.add_labels.clone());
     // Labels can still be removed from a node that has too many.
     if !edit.add_labels.is_empty() {
-        size::node(&new)?;
+        size_limit::node(&new)?;
     }
     if new != *node {
         changes.push(Change::update(new.clone()));
@@ -126,7 +126,7 @@ fn change_role(
     match (role, node.manager) {
         (Role::Manager, None) => feature_gate::check_promotion(state, node).map(|()| None),
         // Its Raft ID is retired; it gets a new one once it is a worker.
-        (Role::Manager, Some(_)) => Err(ApiError::StillManages { node: name }),
+        (Role::Manager, Some(_)) => Err(ApiError::DemotionPending { node: name }),
         // It was promoted but never became a manager.
         (Role::Worker, None) => Ok(None),
         (Role::Worker, Some(_)) => {
@@ -169,7 +169,7 @@ pub(super) fn remove(
     let down = node.status.state == NodeState::Down;
     let manages = node.manager.is_some() || node.spec.role == Role::Manager;
     if manages && !(down && force) {
-        return Err(ApiError::NodeManages { node: node.description.hostname.clone() });
+        return Err(ApiError::NodeIsManager { node: node.description.hostname.clone() });
     }
     if !down && !force {
         return Err(ApiError::NodeNotDown {
@@ -196,11 +196,11 @@ pub(super) fn remove(
 }
 
 /// Describes how draining this node affects the data of its tasks.
-pub(super) fn left_behind(state: &State, node: &Node) -> Vec<String> {
+pub(super) fn drain_notes(state: &State, node: &Node) -> Vec<String> {
     let host = &node.description.hostname;
     let notes = state.tasks_of_node(node.id).filter(|task| task.is_wanted()).filter_map(|task| {
         let name = task.name();
-        let (tied, declared) = (volumes::ties(state, task), volumes::declared(state, task));
+        let (tied, declared) = (volumes::pinning_volumes(state, task), volumes::declared(state, task));
         // Tasks of global services do not move.
         let service = state.service(task.service)?;
         match (tied.as_slice(), declared.as_slice()) {

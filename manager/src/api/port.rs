@@ -27,9 +27,9 @@ fn reserved(state: &State) -> BTreeSet<(Protocol, u16)> {
 }
 
 /// Checks whether the nodes need a TCP port for themselves.
-pub(super) fn is_of_nodes(state: &State, port: u16) -> bool {
-    let asked = (Protocol::Tcp, port);
-    asked == SSH || reserved(state).contains(&asked)
+pub(super) fn is_reserved(state: &State, port: u16) -> bool {
+    let requested = (Protocol::Tcp, port);
+    requested == SSH || reserved(state).contains(&requested)
 }
 
 /// Rejects reserved ports, the SSH port unless it is limited to certain addresses, and ports
@@ -44,14 +44,14 @@ pub(super) fn check(
         ports.iter().filter_map(|port| Some((port.protocol, port.published?))).collect();
     let hosts: Vec<_> = host_ports.iter().map(|port| (port.protocol, port.published)).collect();
     let all = || mesh.iter().chain(&hosts).copied();
-    if let Some((protocol, port)) = all().find(|asked| reserved.contains(asked)) {
+    if let Some((protocol, port)) = all().find(|requested| reserved.contains(requested)) {
         return Err(ApiError::PortReserved { port, protocol });
     }
     let mut everywhere = ports.iter().filter(|port| port.address.is_none());
     if everywhere.any(|port| (port.protocol, port.published) == (SSH.0, Some(SSH.1))) {
-        return Err(ApiError::PortOfSsh);
+        return Err(ApiError::SshPort);
     }
-    match mesh.iter().find(|asked| hosts.contains(asked)) {
+    match mesh.iter().find(|requested| hosts.contains(requested)) {
         None => Ok(()),
         Some((protocol, port)) => {
             Err(ApiError::PortInBothModes { port: *port, protocol: *protocol })

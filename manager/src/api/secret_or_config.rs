@@ -2,8 +2,8 @@
 
 use crate::api::error::ApiError;
 use crate::api::lookup::check_stack;
-use crate::api::{files, lookup};
-use crate::http_routing::{OWN_SECRETS, find_secret, named_secrets};
+use crate::api::{file_refs, lookup};
+use crate::http_routing::{INTERNAL_SECRET_PREFIX, find_secret, named_secrets};
 use crate::orchestrator::lost_with;
 use crate::propose::retry::Decision;
 use crate::request_context::Scope;
@@ -23,7 +23,7 @@ use weft_proto::time::Timestamp;
 /// Maximum versions of a secret or config in use at a time: every manager holds them in memory.
 const MAX_VERSIONS: usize = 16;
 /// Maximum number of services that an error names.
-const NAMED: usize = 5;
+const MAX_LISTED: usize = 5;
 
 /// Explains why a request about a secret or config is rejected.
 #[derive(Debug, thiserror::Error)]
@@ -38,7 +38,7 @@ pub(super) enum SecretOrConfigError {
     #[error("{kind} {name} already exists: change it with \"weft {kind} update {name}\"")]
     NameTaken { kind: SecretOrConfigKind, name: SecretOrConfigName },
     #[error(
-        "secret names that start with \"{OWN_SECRETS}\", like {name}, are reserved for ACME \
+        "secret names that start with \"{INTERNAL_SECRET_PREFIX}\", like {name}, are reserved for ACME \
          certificates: choose another one"
     )]
     Reserved { name: SecretOrConfigName },
@@ -63,7 +63,11 @@ pub(super) enum SecretOrConfigError {
         "service {service} cannot be rolled back, because its {kind} {name} was removed: create \
          it and change the service with \"weft service update\""
     )]
-    NoWayBack { service: weft_proto::Name, kind: SecretOrConfigKind, name: SecretOrConfigName },
+    RollbackImpossible {
+        service: weft_proto::Name,
+        kind: SecretOrConfigKind,
+        name: SecretOrConfigName,
+    },
     #[error(
         "{kind} {name} refers to {{{{{field}}}}}, which the service does not have: add it, or \
          remove the placeholder"
@@ -85,7 +89,7 @@ impl From<SecretOrConfigError> for Status {
             SecretOrConfigError::Used { .. }
             | SecretOrConfigError::TooManyVersions { .. }
             | SecretOrConfigError::VersionGone { .. }
-            | SecretOrConfigError::NoWayBack { .. } => Status::failed_precondition(text),
+            | SecretOrConfigError::RollbackImpossible { .. } => Status::failed_precondition(text),
         }
     }
 }
@@ -101,13 +105,14 @@ pub(super) fn create(
 ) -> Result<Decision<SecretOrConfig>, ApiError> {
     check_stack(scope, noun(kind), &spec.labels)?;
     check_login(scope, kind, spec)?;
-    if kind == SecretOrConfigKind::Secret && spec.name.as_str().starts_with(OWN_SECRETS) {
+    if kind == SecretOrConfigKind::Secret && spec.name.as_str().starts_with(INTERNAL_SECRET_PREFIX)
+    {
         let name = spec.name.clone();
         return Err(SecretOrConfigError::Reserved { name }.into());
     }
-    let made = state.secret_or_config(id);
-    if let Some(made) = made.filter(|made| scope.has(&made.spec.labels)) {
-        return Ok(Decision { changes: Vec::new(), outcome: SecretOrConfig::clone(made) });
+    let created = state.secret_or_config(id);
+    if let Some(created) = created.filter(|created| scope.has(&created.spec.labels)) {
+        return Ok(Decision { changes: Vec::new(), outcome: SecretOrConfig::clone(created) });
     }
     check(kind, spec, data)?;
     // The store allows names that differ only in case, because earlier releases created such pairs.
@@ -255,7 +260,7 @@ fn moved(
     for file in files.filter(|file| file.secret_or_config == secret_or_config.id) {
         file.version = secret_or_config.current();
     }
-    files::resolve_placeholders(state, &mut spec, Some(secret_or_config))?;
+    file_refs::resolve_placeholders(state, &mut spec, Some(secret_or_config))?;
     Ok(orchestrator::refreshed(state, service, spec))
 }
 
@@ -356,9 +361,9 @@ fn used(state: &State, scope: &Scope, id: SecretOrConfigId) -> Option<(String, &
         let user = "a service outside of your stack".to_owned();
         return Some((user, "ask a user who is not limited to a stack"));
     }
-    let more = names.len().saturating_sub(NAMED);
+    let more = names.len().saturating_sub(MAX_LISTED);
     let several = names.len() > 1;
-    names.truncate(NAMED);
+    names.truncate(MAX_LISTED);
     if !names.is_empty() {
         let noun = if several { "services" } else { "service" };
         let listed = names.join(", ");

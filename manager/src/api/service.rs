@@ -4,7 +4,8 @@ use crate::allocator::{GivenPorts, Vips, check_host_ports, choose_ports, choose_
 use crate::api::error::ApiError;
 use crate::api::lookup::check_stack;
 use crate::api::{
-    container, feasible, feature_gate, files, http_routes, image, lookup, mode, port, size,
+    container_options, feasibility, feature_gate, file_refs, http_routes, image, lookup, mode,
+    port, size_limit,
 };
 use crate::orchestrator::Count;
 use crate::propose::chunk::chunks;
@@ -49,11 +50,11 @@ fn create_as(
     spec: &wire::ServiceSpec,
     stopped: bool,
 ) -> Result<Decision<Service>, ApiError> {
-    if let Some(made) = state.service(id).filter(|made| scope.has(&made.spec.labels)) {
-        return Ok(Decision { changes: Vec::new(), outcome: Service::clone(made) });
+    if let Some(created) = state.service(id).filter(|created| scope.has(&created.spec.labels)) {
+        return Ok(Decision { changes: Vec::new(), outcome: Service::clone(created) });
     }
     let mut spec = read(state, scope, spec)?;
-    container::check(state, scope, &spec.task, None)?;
+    container_options::check(state, scope, &spec.task, None)?;
     own_networks_first(state, &mut spec);
     let taken = state.holder(&Claim::ServiceName(spec.name.folded()));
     if let Some(ObjectKey::Service(other)) = taken {
@@ -61,7 +62,7 @@ fn create_as(
         let other = state.service(other).map(|other| other.spec.name.clone());
         return Err(ApiError::NameTaken { kind: "service", name: other.unwrap_or(spec.name) });
     }
-    feasible::check(state, None, &spec)?;
+    feasibility::check(state, None, &spec)?;
     check_host_ports(state, id, &spec.task.host_ports)?;
     let mut changes = guards(state, &spec);
     let service = Service {
@@ -93,12 +94,12 @@ pub(super) fn update(
     let old = find_at_version(state, scope, target, version)?;
     let mut spec = read(state, scope, spec)?;
     image::keep_digest(&mut spec, &old.spec);
-    container::check(state, scope, &spec.task, Some(&old.spec.task))?;
+    container_options::check(state, scope, &spec.task, Some(&old.spec.task))?;
     if spec.name != old.spec.name {
         return Err(ApiError::Rename(old.spec.name.clone()));
     }
     mode::same_mode(&old, &spec)?;
-    feasible::check(state, Some(&old.spec), &spec)?;
+    feasibility::check(state, Some(&old.spec), &spec)?;
     write(state, scope, &old, orchestrator::updated(state, &old, spec))
 }
 
@@ -134,12 +135,12 @@ pub(super) fn rollback(
     let service = orchestrator::rolled_back(state, &old)
         .map_err(|none| ApiError::NoPrevious { name: old.spec.name.clone(), why: none.0 })?;
     check_stack(scope, "service", &service.spec.labels)?;
-    container::check(state, scope, &service.spec.task, Some(&old.spec.task))?;
+    container_options::check(state, scope, &service.spec.task, Some(&old.spec.task))?;
     let networks = &service.spec.task.networks;
     if let Some(gone) = networks.iter().find(|n| !orchestrator::is_there(state, n.id)) {
-        return Err(ApiError::NoWayBack { name: old.spec.name.clone(), network: gone.id });
+        return Err(ApiError::RollbackImpossible { name: old.spec.name.clone(), network: gone.id });
     }
-    files::check_files_exist(state, &service)?;
+    file_refs::check_files_exist(state, &service)?;
     write(state, scope, &old, service)
 }
 
@@ -195,8 +196,8 @@ fn write(
     check_host_ports(state, old.id, &service.spec.task.host_ports)?;
     let mut changes = guards(state, &service.spec);
     service.vips = choose_vips(state, &service.spec, &old.vips)?;
-    let (asked, given) = (&service.spec.ports, GivenPorts::new());
-    service.ports = choose_ports(state, old.id, asked, &old.ports, &given)?;
+    let (requested, given) = (&service.spec.ports, GivenPorts::new());
+    service.ports = choose_ports(state, old.id, requested, &old.ports, &given)?;
     service.routes = http_routes::check(state, scope, old.id, Some(old), &service.spec)?;
     if service == *old {
         changes.clear();
@@ -258,7 +259,7 @@ pub(super) fn listings(
 fn read(state: &State, scope: &Scope, spec: &wire::ServiceSpec) -> Result<ServiceSpec, ApiError> {
     let mut spec = spec.clone();
     mode::set_defaults(&mut spec);
-    files::resolve(state, scope, &mut spec)?;
+    file_refs::resolve(state, scope, &mut spec)?;
     let lookup = |target: &str| lookup::network(state, scope, target);
     host_network(&mut spec, |name| lookup(name).is_ok());
     let mut spec = resolve_networks(spec, |target| {
@@ -269,8 +270,8 @@ fn read(state: &State, scope: &Scope, spec: &wire::ServiceSpec) -> Result<Servic
     feature_gate::check_service(state, &spec)?;
     port::check(state, &spec.ports, &spec.task.host_ports)?;
     mode::check(&spec)?;
-    files::resolve_placeholders(state, &mut spec, None)?;
-    size::service(&spec)?;
+    file_refs::resolve_placeholders(state, &mut spec, None)?;
+    size_limit::service(&spec)?;
     Ok(spec)
 }
 
@@ -280,9 +281,9 @@ fn host_network(spec: &mut wire::ServiceSpec, is: impl Fn(&str) -> bool) {
     let Some(task) = &mut spec.task else {
         return;
     };
-    let asked = |network: &wire::NetworkAttachment| network.network_id == HOST_NETWORK;
-    if task.networks.iter().any(asked) && !is(HOST_NETWORK) {
-        task.networks.retain(|network| !asked(network));
+    let requested = |network: &wire::NetworkAttachment| network.network_id == HOST_NETWORK;
+    if task.networks.iter().any(requested) && !is(HOST_NETWORK) {
+        task.networks.retain(|network| !requested(network));
         task.options.get_or_insert_default().host_network = true;
     }
 }
@@ -313,6 +314,6 @@ fn guards(state: &State, spec: &ServiceSpec) -> Vec<Change> {
             let expect = state.version(key).map_or(Precondition::Any, Precondition::Version);
             Change::Guard { key, expect }
         })
-        .chain(files::guards(state, spec))
+        .chain(file_refs::guards(state, spec))
         .collect()
 }

@@ -45,13 +45,13 @@ impl TokenRequest {
         let texts = labels.iter().flat_map(|(key, value)| [key, value]);
         for text in texts.chain([&request.name]) {
             if text.len() > MAX_TEXT {
-                let why = format!("a value has {} bytes, at most {MAX_TEXT}", text.len());
-                return Err(ConvertError::new(why).within("name or labels").into());
+                let reason = format!("a value has {} bytes, at most {MAX_TEXT}", text.len());
+                return Err(ConvertError::new(reason).within("name or labels").into());
             }
         }
         if labels.len() > MAX_LABELS {
-            let why = format!("there are {}, at most {MAX_LABELS}", labels.len());
-            return Err(ConvertError::new(why).within("labels").into());
+            let reason = format!("there are {}, at most {MAX_LABELS}", labels.len());
+            return Err(ConvertError::new(reason).within("labels").into());
         }
         Ok(TokenRequest {
             role,

@@ -23,7 +23,7 @@ pub(super) fn create(
     spec: &VolumeSpec,
 ) -> Result<Decision<Volume>, ApiError> {
     check_stack(scope, "volume", &spec.labels)?;
-    check_reach(scope, spec)?;
+    check_stack_isolation(scope, spec)?;
     feature_gate::check_volumes(state)?;
     let same = |known: &VolumeSpec| {
         (known.driver(), &known.options) == (spec.driver(), &spec.options)
@@ -50,7 +50,7 @@ pub(super) fn create(
 
 /// Rejects volumes that would give stack users access to the data of others: options may name any
 /// directory or device.
-fn check_reach(scope: &Scope, spec: &VolumeSpec) -> Result<(), ApiError> {
+fn check_stack_isolation(scope: &Scope, spec: &VolumeSpec) -> Result<(), ApiError> {
     let Some(stack) = scope.only() else {
         return Ok(());
     };
@@ -134,7 +134,7 @@ pub(super) fn remove(
         }
         rest.copies.remove(id);
         if let Some(node) = node {
-            notes.extend(fate(&volume, node));
+            notes.extend(removal_note(&volume, node));
             if feature_gate::deletes_volumes(node) {
                 let mut node = Node::clone(node);
                 node.volume_removals.insert(volume.id, name.clone());
@@ -145,7 +145,7 @@ pub(super) fn remove(
     if rest.copies.is_empty() {
         changes.push(Change::remove(rest));
     } else if rest.copies == volume.copies {
-        return Err(ApiError::VolumeRuns {
+        return Err(ApiError::VolumeInRunningTask {
             volume: name.clone(),
             users: users.into_iter().collect::<Vec<_>>().join(", "),
         });
@@ -164,11 +164,11 @@ fn runs_with(state: &State, node: &Node, name: &str) -> bool {
         .any(|task| task.uses_volume(name, place))
 }
 
-fn fate(volume: &Volume, node: &Node) -> Option<String> {
+fn removal_note(volume: &Volume, node: &Node) -> Option<String> {
     let (name, host) = (&volume.spec.name, &node.description.hostname);
-    let answers = node.status.state == NodeState::Ready && !node.is_away();
+    let responses = node.status.state == NodeState::Ready && !node.is_away();
     let deletes = feature_gate::deletes_volumes(node);
-    match (volume.is_kept_by_node(), answers) {
+    match (volume.is_kept_by_node(), responses) {
         (false, _) => None,
         (true, _) if !deletes => {
             Some(format!("{name}: {host} runs an older release, so delete the data there manually"))

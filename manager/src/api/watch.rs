@@ -5,7 +5,7 @@
 //! falls out of the history gets a resync event and a new snapshot.
 
 use crate::api::Replica;
-use crate::api::to_api::object_to_api;
+use crate::api::redact::object_to_api;
 use crate::api::watch_filter::{WatchFilter, kind_of};
 use crate::propose::Proposer;
 use crate::store::{Delta, Item, Lagged, Store, View};
@@ -31,15 +31,15 @@ const PROGRESS: Duration = Duration::from_millis(if cfg!(test) { 100 } else { 5_
 /// stale state.
 const CATCH_UP: Duration = Duration::from_millis(if cfg!(test) { 200 } else { 10_000 });
 /// Number of changes read from the history at a time.
-const PORTION: usize = 64;
+const BATCH_SIZE: usize = 64;
 /// A chunk of a snapshot is sent once it has this many bytes.
 const SNAPSHOT_BYTES: usize = 256 << 10;
 
 /// Selects object kinds; empty means all.
 #[derive(Clone, Debug)]
-struct Wanted(BTreeSet<ObjectKind>);
+struct KindFilter(BTreeSet<ObjectKind>);
 
-impl Wanted {
+impl KindFilter {
     fn read(request: &wire::WatchRequest) -> Result<Self, Status> {
         let kinds = request.kinds.iter().map(|number| {
             ObjectKind::try_from(*number)
@@ -47,7 +47,7 @@ impl Wanted {
                 .filter(|kind| *kind != ObjectKind::Unspecified)
                 .ok_or_else(|| Status::invalid_argument(format!("unknown object kind {number}")))
         });
-        Ok(Wanted(kinds.collect::<Result<_, _>>()?))
+        Ok(KindFilter(kinds.collect::<Result<_, _>>()?))
     }
 
     fn all(&self) -> bool {
@@ -78,13 +78,13 @@ pub(super) fn events(
         store: replica.store.clone(),
         proposer,
         views: replica.store.subscribe(),
-        wanted: Wanted::read(request)?,
+        wanted: KindFilter::read(request)?,
         needs_resync: filter.is_limited() && resumes,
         filter,
         position: since,
         announced: request.since_revision,
         known: resumes.then(BTreeSet::new),
-        begun: resumes,
+        started: resumes,
         snapshot: None,
         deltas: VecDeque::new(),
         due: Instant::now() + PROGRESS,
@@ -105,7 +105,7 @@ struct Watcher {
     /// Knows the cluster's revision when this replica may be stale.
     proposer: Arc<dyn Proposer>,
     views: watch::Receiver<View>,
-    wanted: Wanted,
+    wanted: KindFilter,
     filter: WatchFilter,
     /// What the client saw before is unknown: it needs a full resync.
     needs_resync: bool,
@@ -116,7 +116,7 @@ struct Watcher {
     /// Objects already sent to a watcher without a snapshot; `None` for one with a snapshot.
     known: Option<BTreeSet<ObjectKey>>,
     /// True once the initial snapshot is sent, or not needed.
-    begun: bool,
+    started: bool,
     snapshot: Option<Snapshot>,
     deltas: VecDeque<Arc<Delta>>,
     /// Time of the next progress event.
@@ -144,11 +144,11 @@ impl Watcher {
                 .resync("a watch limited to a stack always resumes with a snapshot".to_owned());
         }
         loop {
-            if !self.begun {
+            if !self.started {
                 self.begin();
             }
-            if let Some(portion) = self.portion() {
-                return Event::Snapshot(portion);
+            if let Some(next_chunk) = self.next_chunk() {
+                return Event::Snapshot(next_chunk);
             }
             while let Some(delta) = self.deltas.pop_front() {
                 self.position = delta.revision;
@@ -159,7 +159,7 @@ impl Watcher {
             }
             // Read before the history, which then has every change up to this revision.
             let revision = self.views.borrow_and_update().revision();
-            match self.store.deltas_since(self.position, PORTION) {
+            match self.store.deltas_since(self.position, BATCH_SIZE) {
                 Ok(deltas) if !deltas.is_empty() => self.deltas = deltas.into(),
                 Ok(_) => {
                     if let Some(event) = self.wait(revision).await {
@@ -179,22 +179,22 @@ impl Watcher {
             revision: view.revision(),
             rest: items.collect::<Vec<_>>().into_iter(),
         });
-        self.begun = true;
+        self.started = true;
     }
 
-    fn portion(&mut self) -> Option<wire::WatchSnapshot> {
-        let portion = self.snapshot.as_mut()?.portion();
-        if portion.last {
+    fn next_chunk(&mut self) -> Option<wire::WatchSnapshot> {
+        let next_chunk = self.snapshot.as_mut()?.next_chunk();
+        if next_chunk.last {
             self.snapshot = None;
             self.known = None;
-            self.position = portion.revision;
-            self.announced = portion.revision;
+            self.position = next_chunk.revision;
+            self.announced = next_chunk.revision;
         }
-        Some(portion)
+        Some(next_chunk)
     }
 
     fn resync(&mut self, reason: String) -> Event {
-        self.begun = false;
+        self.started = false;
         Event::Resync(wire::WatchResync { since_revision: self.position, reason })
     }
 
@@ -265,7 +265,7 @@ impl Watcher {
 
 impl Snapshot {
     /// Returns the next chunk; the last one may be empty.
-    fn portion(&mut self) -> wire::WatchSnapshot {
+    fn next_chunk(&mut self) -> wire::WatchSnapshot {
         let mut objects = Vec::new();
         let mut bytes = 0;
         while bytes < SNAPSHOT_BYTES

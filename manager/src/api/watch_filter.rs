@@ -1,7 +1,7 @@
 //! Filters the events of a watch by the watcher's permissions: they see exactly what they could
 //! list.
 
-use crate::api::to_api::object_to_api;
+use crate::api::redact::object_to_api;
 use crate::request_context;
 use crate::request_context::{Grant, Scope};
 use crate::store::{Item, State, Step};

@@ -155,10 +155,10 @@ where
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.project();
-        let answer = std::task::ready!(this.call.poll(context));
+        let response = std::task::ready!(this.call.poll(context));
         let until = this.until.take();
-        Poll::Ready(answer.map(|answer| {
-            answer.map(|body| match until {
+        Poll::Ready(response.map(|response| {
+            response.map(|body| match until {
                 Some(until) => RevocableBody::until(body, until),
                 None => RevocableBody::unlimited(body),
             })

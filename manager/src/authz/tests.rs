@@ -229,8 +229,8 @@ fn denial_suggests_a_fix() {
     let denied = authorize("/weft.v1.Control/ListNodes", Caller::Worker).unwrap_err();
     assert!(denied.to_string().contains("run the command on a manager"));
     let denied = authorize("/weft.v1.Control/CreateService", VIEWER).unwrap_err();
-    let said = denied.to_string();
-    assert!(said.contains("users of role viewer: ask an operator"), "{said}");
+    let reported = denied.to_string();
+    assert!(reported.contains("users of role viewer: ask an operator"), "{reported}");
     let denied = authorize("/weft.v1.Control/GetJoinToken", OPERATOR).unwrap_err();
     assert!(denied.to_string().ends_with("ask an admin"), "{denied}");
     let denied = authorize("/weft.v1.Local/Init", ADMIN).unwrap_err();
@@ -312,8 +312,8 @@ async fn response_stream_closes_when_permissions_change() {
     });
     let layer = AuthorizeLayer::tls(Arc::new(AllBut(7)));
     let watch = by_user("/weft.v1.Control/Watch", "alice", 1);
-    let answer = layer.layer(inner).oneshot(watch).await.unwrap();
-    let mut body = std::pin::pin!(answer.into_body());
+    let response = layer.layer(inner).oneshot(watch).await.unwrap();
+    let mut body = std::pin::pin!(response.into_body());
     let frame = std::future::poll_fn(|context| body.as_mut().poll_frame(context)).await;
     let trailers = frame.unwrap().unwrap().into_trailers().unwrap();
     let status = Status::from_header_map(&trailers).unwrap();
@@ -414,8 +414,8 @@ async fn removed_node_gets_only_the_removal_error() {
         let inner = service_fn(|_: http::Request<()>| async {
             Ok::<_, Infallible>(http::Response::new(String::new()))
         });
-        let answer = layer.layer(inner).oneshot(of(6, &path, true)).await;
-        let status = Status::from_header_map(answer.unwrap().headers()).unwrap();
+        let response = layer.layer(inner).oneshot(of(6, &path, true)).await;
+        let status = Status::from_header_map(response.unwrap().headers()).unwrap();
         assert!(weft_pki::is_removed_status(&status), "{path}: {status}");
     }
 }

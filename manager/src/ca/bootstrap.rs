@@ -1,7 +1,7 @@
 //! Bootstraps a new cluster: creates its root CA, join tokens and first manager.
 
 use crate::ca::addr;
-use crate::ca::enrol::new_node;
+use crate::ca::enroll::new_node;
 use crate::ca::error::AddressError;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};

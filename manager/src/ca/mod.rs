@@ -7,11 +7,11 @@
 //! a digest and shown once.
 
 mod addr;
-mod admit;
 mod bootstrap;
 mod certify;
-mod enrol;
+mod enroll;
 mod error;
+mod join_token;
 mod pending;
 mod rate_limit;
 mod reattest;
@@ -23,7 +23,7 @@ mod tests;
 pub(crate) use addr::check_advertise;
 pub use bootstrap::{BootstrapError, BootstrapParams, BootstrappedCluster, bootstrap};
 pub use certify::{CertifyError, certify, certify_host};
-pub(crate) use enrol::new_node;
+pub(crate) use enroll::new_node;
 pub use error::AddressError;
 pub(crate) use error::CaError;
 pub(crate) use pending::{accept, reject};

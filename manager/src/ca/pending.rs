@@ -1,10 +1,10 @@
 //! Holds joining nodes until an administrator approves them. They are stored with their join token
 //! and keep no connection open: they poll any manager.
 
-use crate::ca::admit::used;
-use crate::ca::enrol::JoiningNode;
+use crate::ca::enroll::JoiningNode;
 use crate::ca::error::CaError;
-use crate::ca::{addr, enrol};
+use crate::ca::join_token::used;
+use crate::ca::{addr, enroll};
 use crate::propose::retry::Decision;
 use crate::store::State;
 use std::time::Duration;
@@ -54,7 +54,7 @@ pub(super) fn add(
     joining: JoiningNode,
     now: Timestamp,
 ) -> Result<Change, CaError> {
-    enrol::check_release(state, &joining.description, token.role)?;
+    enroll::check_release(state, &joining.description, token.role)?;
     addr::check_ingress(joining.data_addr, cluster.settings.ingress_pool)?;
     addr::check_networks(state, joining.data_addr)?;
     addr::earlier_attempts(
@@ -90,7 +90,7 @@ pub(crate) fn accept(
     pending: &PendingNode,
     now: Timestamp,
 ) -> Result<Decision<Node>, CaError> {
-    let cluster = enrol::cluster(state)?;
+    let cluster = enroll::cluster(state)?;
     let joining = JoiningNode {
         id: pending.id,
         description: pending.description.clone(),
@@ -99,7 +99,7 @@ pub(crate) fn accept(
         labels: token.labels.clone(),
         availability: pending.availability,
     };
-    let mut decision = enrol::enrol(state, &cluster, &joining, now)?;
+    let mut decision = enroll::enroll(state, &cluster, &joining, now)?;
     let mut token = token.clone();
     token.pending.retain(|node| node.id != pending.id);
     decision.changes.push(Change::update(token));

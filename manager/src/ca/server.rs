@@ -1,11 +1,11 @@
 //! Implements `weft.v1.Ca`: issues certificates to joining nodes and renews them.
 
-use crate::ca::admit::{Admission, admit};
-use crate::ca::enrol::JoiningNode;
+use crate::ca::enroll::JoiningNode;
 use crate::ca::error::CaError;
+use crate::ca::join_token::{Admission, admit};
 use crate::ca::rate_limit::{JOINS, RENEWALS, RateLimiter};
 use crate::ca::reattest::reattest;
-use crate::ca::{enrol, pending};
+use crate::ca::{enroll, pending};
 use crate::entropy::Entropy;
 use crate::managers::manager_addrs;
 use crate::propose::Proposer;
@@ -120,7 +120,7 @@ impl CaService {
         token: &JoinToken,
         request: &wire::IssueRequest,
     ) -> Result<(), CaError> {
-        let cluster = enrol::cluster(state)?;
+        let cluster = enroll::cluster(state)?;
         if pending::accepted(state, &request.csr_der)?.is_some() {
             return Ok(());
         }
@@ -157,7 +157,7 @@ impl CaService {
         if let Some(waits) = self.find_pending(state, token, request)? {
             return Ok(unchanged(waits));
         }
-        let cluster = enrol::cluster(state)?;
+        let cluster = enroll::cluster(state)?;
         if let Some(node) = pending::accepted(state, &request.csr_der)? {
             return self.certify(&cluster, node, request).map(unchanged);
         }
@@ -190,7 +190,7 @@ impl CaService {
         if let Some(issued) = issued {
             joining.labels = issued.labels.clone();
         }
-        let enrolled = enrol::enrol(state, &cluster, &joining, now)?;
+        let enrolled = enroll::enroll(state, &cluster, &joining, now)?;
         let changes = [guard, admission.consume(&cluster)].into_iter().chain(enrolled.changes);
         Ok(Decision {
             changes: changes.collect(),
@@ -239,7 +239,7 @@ impl CaService {
             self.renewal_limit.acquire(caller.node, Instant::now()).map_err(CaError::TooOften)?;
         }
         let view = self.proposer.fresh_view().await?;
-        let cluster = enrol::cluster(&view)?;
+        let cluster = enroll::cluster(&view)?;
         if caller.cluster != cluster.id {
             return Err(CaError::Stranger { node: caller.node, ours: cluster.id });
         }

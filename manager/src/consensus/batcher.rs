@@ -47,8 +47,8 @@ pub(super) fn batcher() -> (ProposalBatcher, BatchSender) {
 impl ProposalBatcher {
     /// Sends a command with the next batch. It is sent even if the caller goes away.
     pub(super) async fn send(&self, command: Vec<u8>) -> Attempt<Logged> {
-        let (answer, answered) = oneshot::channel();
-        let waiting = Pending { command, answer };
+        let (response, answered) = oneshot::channel();
+        let waiting = Pending { command, answer: response };
         let stopping = || Attempt::Fail(ProposeError::Stopping);
         if self.queue.send(waiting).await.is_err() {
             return stopping();
@@ -79,12 +79,12 @@ impl BatchSender {
                 while in_flight.next().await.is_some() {}
                 return;
             };
-            let (commands, answers) = self.fill(first, &mut carried_over);
+            let (commands, responses) = self.fill(first, &mut carried_over);
             let outcomes = send(commands);
             in_flight.push(async move {
-                for (answer, outcome) in answers.into_iter().zip(outcomes.await) {
+                for (response, outcome) in responses.into_iter().zip(outcomes.await) {
                     // The caller may have gone away.
-                    drop(answer.send(outcome));
+                    drop(response.send(outcome));
                 }
             });
         }
@@ -97,7 +97,7 @@ impl BatchSender {
     ) -> (Vec<Vec<u8>>, Vec<oneshot::Sender<Attempt<Logged>>>) {
         let mut bytes = first.command.len();
         let mut commands = vec![first.command];
-        let mut answers = vec![first.answer];
+        let mut responses = vec![first.answer];
         while commands.len() < MAX_COMMANDS
             && let Ok(more) = self.queue.try_recv()
         {
@@ -107,9 +107,9 @@ impl BatchSender {
                 break;
             }
             commands.push(more.command);
-            answers.push(more.answer);
+            responses.push(more.answer);
         }
-        (commands, answers)
+        (commands, responses)
     }
 }
 

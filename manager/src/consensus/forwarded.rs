@@ -39,9 +39,9 @@ impl ClusterProposer {
                 Err(Status::resource_exhausted(error.to_string()))
             }
             Some(Attempt::Fail(error)) => Err(Status::unavailable(error.to_string())),
-            Some(Attempt::Retry(why)) => {
+            Some(Attempt::Retry(reason)) => {
                 sleep(PAUSE).await;
-                Err(Status::unavailable(why))
+                Err(Status::unavailable(reason))
             }
             None => Err(Status::internal("a command has no outcome")),
         }
@@ -51,7 +51,7 @@ impl ClusterProposer {
     pub(crate) async fn serve_read_index(&self) -> Result<wire::ReadIndexResponse, Status> {
         match self.log().read_index().await {
             Attempt::Done(index) => Ok(wire::ReadIndexResponse { index }),
-            Attempt::Retry(why) => Err(Status::unavailable(why)),
+            Attempt::Retry(reason) => Err(Status::unavailable(reason)),
             Attempt::Fail(error) => Err(Status::unavailable(error.to_string())),
         }
     }
@@ -64,8 +64,8 @@ fn done(logged: Logged) -> wire::ProposeResponse {
 fn outcome(outcome: Attempt<Logged>) -> wire::ProposeOutcome {
     let kind = match outcome {
         Attempt::Done(logged) => Kind::Done(done(logged)),
-        Attempt::Retry(why) => Kind::Later(why),
-        Attempt::Fail(ProposeError::TooLarge(why)) => Kind::TooLarge(why),
+        Attempt::Retry(reason) => Kind::Later(reason),
+        Attempt::Fail(ProposeError::TooLarge(reason)) => Kind::TooLarge(reason),
         // This manager is stopping, but the others can serve the retry.
         Attempt::Fail(error) => Kind::Later(error.to_string()),
     };

@@ -44,8 +44,8 @@ impl LeaderClient {
         let mut peer = self.peer(leader);
         let call = peer.read_index(wire::ReadIndexRequest {});
         match self.call(leader, call).await {
-            Ok(answer) => Attempt::Done(answer.index),
-            Err(why) => Attempt::Retry(why),
+            Ok(response) => Attempt::Done(response.index),
+            Err(reason) => Attempt::Retry(reason),
         }
     }
 
@@ -79,6 +79,6 @@ impl LeaderClient {
 }
 
 fn describe_error(leader: Member, status: &Status) -> String {
-    let why = weft_pki::explain(status).unwrap_or_else(|| status.message().to_owned());
-    format!("{leader}: {why}")
+    let reason = weft_pki::explain(status).unwrap_or_else(|| status.message().to_owned());
+    format!("{leader}: {reason}")
 }

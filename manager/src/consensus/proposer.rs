@@ -162,8 +162,8 @@ impl ClusterProposer {
         let request = wire::ProposeManyRequest { commands };
         let mut peer = self.peer(leader);
         let outcomes = match self.leader_client.call(leader, peer.propose_many(request)).await {
-            Ok(answer) => answer.outcomes,
-            Err(why) => return vec![Attempt::Retry(why); count],
+            Ok(response) => response.outcomes,
+            Err(reason) => return vec![Attempt::Retry(reason); count],
         };
         let mut outcomes: Vec<_> = outcomes.into_iter().map(read_outcome).collect();
         // If responses are missing, the outcome of those commands is unknown.
@@ -171,13 +171,13 @@ impl ClusterProposer {
         outcomes
     }
 
-    /// Returns the Raft IDs of this member and of those that respond within `patience`.
-    pub async fn answering(&self, patience: Duration) -> Vec<u64> {
+    /// Returns the Raft IDs of this member and of those that respond within `max_wait`.
+    pub async fn answering(&self, max_wait: Duration) -> Vec<u64> {
         let status = self.raft.status().borrow().clone();
         let (me, members) = (status.me, status.members.into_values());
         let others: Vec<Member> = members.filter(|member| *member != me).collect();
-        let answers = |member| self.leader_client.answers(member);
-        let up = quorum_probe::answering(&others, answers, patience).await;
+        let responses = |member| self.leader_client.answers(member);
+        let up = quorum_probe::answering(&others, responses, max_wait).await;
         up.iter().chain([&me]).map(|member| member.raft_id.0).collect()
     }
 
@@ -210,7 +210,7 @@ impl ClusterProposer {
             match timeout_at(deadline, attempt()).await {
                 Ok(Attempt::Done(value)) => return Ok(value),
                 Ok(Attempt::Fail(err)) => return Err(err),
-                Ok(Attempt::Retry(why)) => last = why,
+                Ok(Attempt::Retry(reason)) => last = reason,
                 Err(_) => break,
             }
             // A new leader ends the delay early.
@@ -254,8 +254,8 @@ fn read_outcome(outcome: wire::ProposeOutcome) -> Attempt<Logged> {
         Some(OutcomeKind::Done(done)) => {
             Attempt::Done(Logged { index: done.index, result: done.result })
         }
-        Some(OutcomeKind::Later(why)) => Attempt::Retry(why),
-        Some(OutcomeKind::TooLarge(why)) => Attempt::Fail(ProposeError::TooLarge(why)),
+        Some(OutcomeKind::Later(reason)) => Attempt::Retry(reason),
+        Some(OutcomeKind::TooLarge(reason)) => Attempt::Fail(ProposeError::TooLarge(reason)),
         None => Attempt::Retry("cannot decode the leader's response".to_owned()),
     }
 }
@@ -293,8 +293,8 @@ mod tests {
         assert_eq!(outcome(Ok(7), false), Err(ProposeError::Unseen));
         let refused = Conflict { kind: ConflictKind::Taken, message: "it is taken".to_owned() };
         for seen in [true, false] {
-            let told = outcome(Err(refused.clone()), seen);
-            assert_eq!(told, Err(ProposeError::Conflict(refused.clone())));
+            let received = outcome(Err(refused.clone()), seen);
+            assert_eq!(received, Err(ProposeError::Conflict(refused.clone())));
         }
     }
 }

@@ -7,10 +7,10 @@ use weft_raft::{Member, RaftStatus};
 
 /// Time within which a majority must respond. It spans several elections, and users still get an
 /// error within two seconds.
-const PATIENCE: Duration = Duration::from_millis(1_500);
-/// Minimum timeout of a probe, even when `PATIENCE` has nearly expired.
-const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
-/// Delay before the first probe, and between probes after `PATIENCE`. Most requests finish sooner.
+const QUORUM_TIMEOUT: Duration = Duration::from_millis(1_500);
+/// Minimum timeout of a probe, even when `QUORUM_TIMEOUT` has nearly expired.
+const MIN_PROBE_TIMEOUT: Duration = Duration::from_millis(500);
+/// Delay before the first probe, and between probes after `QUORUM_TIMEOUT`. Most requests finish sooner.
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Members with a vote.
@@ -34,45 +34,45 @@ impl From<&RaftStatus> for Voters {
     }
 }
 
-/// Returns the members that respond within `patience`.
+/// Returns the members that respond within `max_wait`.
 pub(super) async fn answering<F>(
     members: &[Member],
-    answers: impl Fn(Member) -> F,
-    patience: Duration,
+    responses: impl Fn(Member) -> F,
+    max_wait: Duration,
 ) -> Vec<Member>
 where
     F: Future<Output = bool>,
 {
-    let asked = members.iter().map(|member| {
-        let answer = timeout(patience, answers(*member));
-        async move { (*member, answer.await == Ok(true)) }
+    let requested = members.iter().map(|member| {
+        let response = timeout(max_wait, responses(*member));
+        async move { (*member, response.await == Ok(true)) }
     });
-    join_all(asked).await.into_iter().filter_map(|(member, up)| up.then_some(member)).collect()
+    join_all(requested).await.into_iter().filter_map(|(member, up)| up.then_some(member)).collect()
 }
 
 /// Resolves when too few voters respond to elect a leader, with a message that gives their number.
 pub(super) async fn quorum_lost<F>(
     voters: impl Fn() -> Voters,
-    answers: impl Fn(Member) -> F,
+    responses: impl Fn(Member) -> F,
 ) -> String
 where
     F: Future<Output = bool>,
 {
-    let begun = Instant::now();
+    let started = Instant::now();
     let mut pause = PAUSE;
     loop {
         sleep(pause).await;
         let Voters { others, own } = voters();
-        let left = PATIENCE.saturating_sub(begun.elapsed());
-        let up = answering(&others, &answers, left.max(ANSWER_TIMEOUT)).await;
+        let left = QUORUM_TIMEOUT.saturating_sub(started.elapsed());
+        let up = answering(&others, &responses, left.max(MIN_PROBE_TIMEOUT)).await;
         let (all, up) = (others.len() + usize::from(own), up.len() + usize::from(own));
         let needed = all / 2 + 1;
         // Before it belongs to a cluster, a member knows no voters.
-        if all > 0 && up < needed && begun.elapsed() >= PATIENCE {
+        if all > 0 && up < needed && started.elapsed() >= QUORUM_TIMEOUT {
             return format!("{up}/{all} managers are reachable, and {needed} are needed");
         }
         // Probing again before then would not change the outcome.
-        pause = PATIENCE.saturating_sub(begun.elapsed()).max(PAUSE);
+        pause = QUORUM_TIMEOUT.saturating_sub(started.elapsed()).max(PAUSE);
     }
 }
 
@@ -95,16 +95,16 @@ mod tests {
     /// Returns the message, the milliseconds until it was produced, and the number of probes per
     /// member; `None` if the quorum is not reported lost.
     async fn lost(others: &[Other]) -> Option<(String, u128, usize)> {
-        let asked = Cell::new(0);
+        let requested = Cell::new(0);
         let member = |id: usize| Member {
             raft_id: RaftId(u64::try_from(id).unwrap()),
             node_id: NodeId::from_entropy(1),
             addr: "192.0.2.1:2377".parse().unwrap(),
         };
         let voters = || Voters { others: (0..others.len()).map(member).collect(), own: true };
-        let answers = |member: Member| {
+        let responses = |member: Member| {
             let other = others[usize::try_from(member.raft_id.0).unwrap()];
-            asked.set(asked.get() + 1);
+            requested.set(requested.get() + 1);
             async move {
                 match other {
                     Other::Answers => true,
@@ -113,17 +113,17 @@ mod tests {
                 }
             }
         };
-        let begun = Instant::now();
-        let lost = timeout(Duration::from_secs(60), quorum_lost(voters, answers)).await;
-        Some((lost.ok()?, begun.elapsed().as_millis(), asked.get() / others.len()))
+        let started = Instant::now();
+        let lost = timeout(Duration::from_secs(60), quorum_lost(voters, responses)).await;
+        Some((lost.ok()?, started.elapsed().as_millis(), requested.get() / others.len()))
     }
 
     #[tokio::test(start_paused = true)]
     async fn lost_quorum_is_reported_within_two_seconds() {
         use Other::*;
         for others in [[Refuses, Refuses], [Silent, Silent], [Silent, Refuses]] {
-            let (told, after, questions) = lost(&others).await.unwrap();
-            assert_eq!(told, "1/3 managers answer, and 2 are needed");
+            let (received, after, questions) = lost(&others).await.unwrap();
+            assert_eq!(received, "1/3 managers answer, and 2 are needed");
             assert!((1_500..2_000).contains(&after), "{others:?}: {after} ms");
             assert!(questions <= 2, "{others:?}: {questions} questions");
         }

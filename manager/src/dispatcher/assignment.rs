@@ -4,7 +4,7 @@
 use crate::dispatcher::http_routes;
 use crate::dispatcher::http_routes::ClusterRoutes;
 use crate::dispatcher::route_sync::RouteSync;
-use crate::http_routing::{ServiceCluster, cluster_of_edge};
+use crate::http_routing::{ServiceCluster, cluster_of_router};
 use crate::keys::Tunnels;
 use crate::store::{Claim, State};
 use crate::volumes;
@@ -38,7 +38,7 @@ pub fn assignments_for(view: &State, node: NodeId) -> BTreeMap<AssignmentKey, As
     let secrets_and_configs =
         secrets_and_configs.iter().filter_map(|of| secret_or_config(view, *of));
     let tunnels = Tunnels::of(view, node);
-    let cluster = cluster_of_edge(view, node);
+    let cluster = cluster_of_router(view, node);
     let routes = cluster.iter().flat_map(|cluster| http_routes::services(view, cluster));
     tasks(view, node)
         .chain(networks)

@@ -14,7 +14,7 @@ use weft_proto::{NodeId, wire};
 const MAX_TRUSTED: usize = 8;
 
 /// Certificate that the agent reported in this session; `None` if it is too old to report one.
-pub(super) type Said = watch::Sender<Option<NodeCertificate>>;
+pub(super) type ReportedCertificate = watch::Sender<Option<NodeCertificate>>;
 
 /// Parses a reported certificate; `None` if it is malformed.
 pub(super) fn read(wire: wire::NodeCertificate) -> Option<NodeCertificate> {
@@ -40,8 +40,8 @@ impl Policy {
             return None;
         }
         let now = weft_pki::policy(cluster);
-        let same = |said: &wire::CertificatePolicy| {
-            said.trusted_der == now.trusted_der && said.ttl_ms == now.ttl_ms
+        let same = |reported: &wire::CertificatePolicy| {
+            reported.trusted_der == now.trusted_der && reported.ttl_ms == now.ttl_ms
         };
         if self.said.as_ref().is_some_and(same) {
             return None;
@@ -53,22 +53,22 @@ impl Policy {
 
 /// Writes the reported certificate to the state, for as long as the session lasts.
 pub(super) async fn record(
-    mut said: watch::Receiver<Option<NodeCertificate>>,
+    mut reported: watch::Receiver<Option<NodeCertificate>>,
     proposer: &dyn Proposer,
     node: NodeId,
     retry: Duration,
 ) -> Infallible {
     loop {
-        let newest = said.borrow_and_update().clone();
+        let newest = reported.borrow_and_update().clone();
         let Some(certificate) = newest else {
-            if said.changed().await.is_err() {
+            if reported.changed().await.is_err() {
                 std::future::pending::<()>().await;
             }
             continue;
         };
         match write(proposer, node, &certificate).await {
             Ok(()) => {
-                if said.changed().await.is_err() {
+                if reported.changed().await.is_err() {
                     std::future::pending::<()>().await;
                 }
             }
@@ -118,15 +118,15 @@ mod tests {
     fn policy_is_sent_once_and_again_when_it_changes() {
         let fake = FakeProposer::new(vec![cluster().into()]);
         let mut policy = Policy::default();
-        let mut said = || {
+        let mut reported = || {
             let kind = policy.changed(&fake.view())?.kind;
             let Some(Kind::Certificates(policy)) = kind else {
                 panic!("{kind:?} instead of a policy");
             };
             Some(policy.trusted_der)
         };
-        assert_eq!(said(), Some(vec![vec![1]]));
-        assert_eq!(said(), None);
+        assert_eq!(reported(), Some(vec![vec![1]]));
+        assert_eq!(reported(), None);
         let mut cluster = cluster();
         cluster.next_raft_id += 1;
         let write = |cluster: weft_proto::object::Cluster| {
@@ -136,7 +136,7 @@ mod tests {
             }]);
         };
         write(cluster.clone());
-        assert_eq!(said(), None, "nothing of it changed");
+        assert_eq!(reported(), None, "nothing of it changed");
         cluster.rotation = Some(RootRotation {
             stage: RotationStage::Issuing,
             certificate: vec![2],
@@ -145,6 +145,6 @@ mod tests {
             started: weft_proto::time::Timestamp::default(),
         });
         write(cluster);
-        assert_eq!(said(), Some(vec![vec![2], vec![1]]), "the issuing one first");
+        assert_eq!(reported(), Some(vec![vec![2], vec![1]]), "the issuing one first");
     }
 }

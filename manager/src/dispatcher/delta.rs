@@ -7,7 +7,7 @@ use crate::dispatcher::assignment::{
 use crate::dispatcher::http_routes::RoutesDelta;
 use crate::dispatcher::{assignment, http_routes};
 use crate::http_routing::{
-    ServiceCluster, challenges, cluster_of_edge, users_of_certificate, users_of_secret,
+    ServiceCluster, challenges, cluster_of_router, users_of_certificate, users_of_secret,
 };
 use crate::keys::{encrypts_mesh, nodes_on};
 use crate::store::State;
@@ -214,7 +214,7 @@ impl DeltaBuilder<'_> {
         if old.map(|node| end(node)) != new.map(|node| end(node)) {
             self.ends.insert(id);
         }
-        if cluster_of_edge(self.old, id) != cluster_of_edge(self.new, id) {
+        if cluster_of_router(self.old, id) != cluster_of_router(self.new, id) {
             self.delta.routers.nodes.insert(id);
         }
         if old.map(|node| seen(node)) == new.map(|node| seen(node)) {

@@ -19,7 +19,7 @@ const MAX_ENTRIES: usize = 512;
 const MAX_CHANGES: usize = 65_536;
 /// Cost of a delta, as a multiple of its computation time: under load, 90% of the time is left for
 /// other work.
-const REST: u32 = 10;
+const COST_FACTOR: u32 = 10;
 
 /// Transition from one state to a later one.
 #[derive(Debug)]
@@ -77,9 +77,9 @@ impl DeltaLog {
         match &*known {
             Some((revision, common)) if *revision == view.revision() => Arc::clone(common),
             Some(_) | None => {
-                let made = Arc::new(CommonAssignments::of(view));
-                *known = Some((view.revision(), Arc::clone(&made)));
-                made
+                let created = Arc::new(CommonAssignments::of(view));
+                *known = Some((view.revision(), Arc::clone(&created)));
+                created
             }
         }
     }
@@ -91,9 +91,9 @@ impl DeltaLog {
         let mut pacer = Pacer::new(interval, Instant::now());
         loop {
             let view = views.borrow_and_update().clone();
-            let begun = Instant::now();
+            let started = Instant::now();
             self.step(view);
-            pacer.record(begun, begun.elapsed() * REST);
+            pacer.record(started, started.elapsed() * COST_FACTOR);
             sleep_until(pacer.next()).await;
             if views.changed().await.is_err() {
                 return;

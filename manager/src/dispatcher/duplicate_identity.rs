@@ -13,14 +13,14 @@ use tonic::Status;
 use weft_proto::NodeId;
 
 /// Poll period for heartbeats of the old session.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Error for the second machine.
 const DUPLICATE_IDENTITY: &str = "another machine holds a session with this node's identity and is responding: if this is a \
      copy of that machine, run `weft cluster leave --force` here and join it as a node of its \
      own; if it was not copied on purpose, its key was stolen: run `weft node revoke` on a manager";
 
-/// Waits, for at most `patience`, until a new session may replace the node's old one because that
+/// Waits, for at most `max_wait`, until a new session may replace the node's old one because that
 /// has closed or is unresponsive.
 ///
 /// # Errors
@@ -29,7 +29,7 @@ pub(super) async fn wait_for_takeover(
     registry: &SessionRegistry,
     node: NodeId,
     instance: u64,
-    patience: Duration,
+    max_wait: Duration,
 ) -> Result<(), Status> {
     let arrived = Instant::now();
     loop {
@@ -42,8 +42,8 @@ pub(super) async fn wait_for_takeover(
                 registry.report_duplicate(node);
                 return Err(already_connected());
             }
-            Some(_) if arrived.elapsed() >= patience => return Ok(()),
-            Some(_) => sleep(LOOK).await,
+            Some(_) if arrived.elapsed() >= max_wait => return Ok(()),
+            Some(_) => sleep(POLL_INTERVAL).await,
         }
     }
 }

@@ -5,7 +5,7 @@
 use crate::dispatcher::assignment::{Version, backend};
 use crate::dispatcher::delta::AssignmentChange;
 use crate::http_routing::{
-    ServiceCluster, challenges, cluster_of_edge, clusters_of, find_certificate, find_secret,
+    ServiceCluster, challenges, cluster_of_router, clusters_of, find_certificate, find_secret,
     named_secrets,
 };
 use crate::store::{ServiceRoutes, State};
@@ -20,7 +20,7 @@ use weft_routes::{ordered_hosts, ordered_name};
 
 /// Returns the settings of a node's router; `None` if the node does not route.
 pub(super) fn router(view: &State, node: NodeId) -> Option<Assignment> {
-    let service_cluster = cluster_of_edge(view, node)?;
+    let service_cluster = cluster_of_router(view, node)?;
     let settings = &view.cluster()?.settings.http;
     Some(Assignment::HttpRouter(HttpRouterRecord {
         port: settings.port,

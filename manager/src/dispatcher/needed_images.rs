@@ -9,23 +9,23 @@ use weft_proto::{NodeId, wire};
 pub(super) fn answer(
     state: &State,
     node: NodeId,
-    question: wire::ImageQuestion,
+    query: wire::ImageQuestion,
 ) -> wire::ManagerMessage {
-    let asked: BTreeSet<String> = question.names.into_iter().collect();
-    let answer = wire::ImageAnswer {
-        number: question.number,
-        needed: needed(state, node, &asked).into_iter().collect(),
+    let requested: BTreeSet<String> = query.names.into_iter().collect();
+    let response = wire::ImageAnswer {
+        number: query.number,
+        needed: needed(state, node, &requested).into_iter().collect(),
     };
-    wire::ManagerMessage { kind: Some(Kind::ImageAnswer(answer)) }
+    wire::ManagerMessage { kind: Some(Kind::ImageAnswer(response)) }
 }
 
 /// Returns the images that a service uses now, or would use after a rollback. A service counts if
 /// it has tasks on the node, even terminated ones, or no tasks anywhere, since it may start again.
-fn needed(state: &State, node: NodeId, asked: &BTreeSet<String>) -> BTreeSet<String> {
+fn needed(state: &State, node: NodeId, requested: &BTreeSet<String>) -> BTreeSet<String> {
     let mut needed = BTreeSet::new();
     for service in state.services() {
         let mut images = images(service);
-        images.retain(|image| asked.contains(image) && !needed.contains(image));
+        images.retain(|image| requested.contains(image) && !needed.contains(image));
         if !images.is_empty() && may_start_on(state, service, node) {
             needed.extend(images);
         }
@@ -72,9 +72,9 @@ mod tests {
         let mut running = task(1, &updated);
         running.node = Some(node_id(1));
         let state = state(vec![updated.into(), stopped.into(), running.into()]);
-        let asked = ["job:1", "old:1", "web:1", "web:2"].map(str::to_owned);
+        let requested = ["job:1", "old:1", "web:1", "web:2"].map(str::to_owned);
         let needed = |node| {
-            let needed = needed(&state, node_id(node), &asked.clone().into());
+            let needed = needed(&state, node_id(node), &requested.clone().into());
             needed.into_iter().collect::<Vec<_>>()
         };
         assert_eq!(needed(1), ["job:1", "web:1", "web:2"]);

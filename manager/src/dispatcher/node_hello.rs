@@ -105,9 +105,9 @@ impl NodeHello {
         })
     }
 
-    /// Returns the updated node; `None` if the node is gone, or if nothing changed and `anew` is
+    /// Returns the updated node; `None` if the node is gone, or if nothing changed and `force` is
     /// false.
-    fn change(&self, view: &State, node: NodeId, anew: bool) -> Option<Change> {
+    fn change(&self, view: &State, node: NodeId, force: bool) -> Option<Change> {
         let node = view.node(node)?;
         // Another node has this key: the files were copied, or the agent is malicious.
         let tunnel_key = self.tunnel_key.filter(|key| {
@@ -122,7 +122,7 @@ impl NodeHello {
         if !self.volumes_listed {
             description.volumes.clone_from(&node.description.volumes);
         }
-        if !anew
+        if !force
             && node.description == description
             && node.data_addr == data_addr
             && node.tunnel_key == tunnel_key
@@ -163,14 +163,14 @@ impl NodeHello {
         addr
     }
 
-    /// Writes the description to the state, retrying until it succeeds; with `anew`, even if it is
+    /// Writes the description to the state, retrying until it succeeds; with `force`, even if it is
     /// unchanged. The session continues in the meantime.
     async fn record(
         &self,
         proposer: &dyn Proposer,
         node: NodeId,
         timings: &SessionTimings,
-        anew: bool,
+        force: bool,
     ) {
         let mut proven = false;
         loop {
@@ -181,7 +181,7 @@ impl NodeHello {
                     proven = true;
                     continue;
                 }
-                Ok(view) => match self.change(&view, node, anew) {
+                Ok(view) => match self.change(&view, node, force) {
                     None => Ok(0),
                     Some(change) => proposer.propose(vec![change]).await,
                 },
@@ -216,10 +216,10 @@ pub(super) async fn withdraw_features(
     node: NodeId,
     timings: &SessionTimings,
 ) {
-    let able = &hello.description.features;
+    let supported = &hello.description.features;
     let view = proposer.local_view();
     let known = view.node(node);
-    if known.is_some_and(|known| !known.description.features.is_subset(able)) {
+    if known.is_some_and(|known| !known.description.features.is_subset(supported)) {
         let recorded = hello.record(proposer, node, timings, false);
         // The session starts even without a leader.
         drop(tokio::time::timeout(timings.heartbeat, recorded).await);
@@ -232,24 +232,24 @@ pub(super) async fn withdraw_features(
 /// that manager dropped unknown fields from its snapshot, and would treat this node as an older
 /// one.
 pub(super) async fn record(
-    mut said: watch::Receiver<NodeHello>,
+    mut reported: watch::Receiver<NodeHello>,
     proposer: &dyn Proposer,
     node: NodeId,
     timings: &SessionTimings,
 ) -> Infallible {
     let mut older = has_older_manager(&proposer.local_view());
     loop {
-        let newest = said.borrow_and_update().clone();
+        let newest = reported.borrow_and_update().clone();
         let kept = async {
-            let mut anew = false;
+            let mut force = false;
             loop {
-                newest.record(proposer, node, timings, anew).await;
-                anew = overwritten(proposer, node, timings, &mut older).await;
+                newest.record(proposer, node, timings, force).await;
+                force = overwritten(proposer, node, timings, &mut older).await;
             }
         };
         tokio::select! {
             // The session owns the sender, and cancels this future when it closes.
-            _ = said.changed() => {}
+            _ = reported.changed() => {}
             never = kept => match never {},
         }
     }
@@ -263,13 +263,13 @@ async fn overwritten(
     timings: &SessionTimings,
     older: &mut bool,
 ) -> bool {
-    let said = || {
+    let reported = || {
         let view = proposer.local_view();
         let node = view.node(node)?;
         Some((node.description.clone(), node.data_addr, node.tunnel_key))
     };
-    let before = said();
-    while said() == before {
+    let before = reported();
+    while reported() == before {
         tokio::time::sleep(timings.probation).await;
         if *older && !has_older_manager(&proposer.local_view()) {
             *older = false;
@@ -321,7 +321,7 @@ mod tests {
         ]);
         let known = view.node(two.id).unwrap();
         let moved = |addr: IpAddr| {
-            let said = NodeHello {
+            let reported = NodeHello {
                 description: two.description.clone(),
                 data_addr: addr,
                 tunnel_key: None,
@@ -329,7 +329,7 @@ mod tests {
                 volumes_listed: false,
                 instance: 0,
             };
-            said.address(&view, known)
+            reported.address(&view, known)
         };
         assert_eq!(moved(theirs), two.data_addr, "another node's");
         for tasks in ["10.0.1.7", "10.255.3.4"] {

@@ -53,19 +53,19 @@ mod tests {
         assert!(standing.changed(&node).is_none());
         node.spec.role = Role::Manager;
         node.meta.version = 7;
-        let told = standing.changed(&node).and_then(|message| message.kind);
+        let received = standing.changed(&node).and_then(|message| message.kind);
         let expected = wire::Standing {
             version: 7,
             role: wire::NodeRole::Manager.into(),
             raft_id: 0,
             drained: false,
         };
-        assert_eq!(told, Some(Kind::Standing(expected)));
+        assert_eq!(received, Some(Kind::Standing(expected)));
         node.meta.version = 8;
         assert!(standing.changed(&node).is_none());
         node.spec.availability = Availability::Drain;
-        let told = standing.changed(&node).and_then(|message| message.kind);
+        let received = standing.changed(&node).and_then(|message| message.kind);
         let drained = wire::Standing { version: 8, drained: true, ..expected };
-        assert_eq!(told, Some(Kind::Standing(drained)));
+        assert_eq!(received, Some(Kind::Standing(drained)));
     }
 }

@@ -66,7 +66,7 @@ pub(super) fn plan(view: &State, reports: &BTreeMap<ReportKey, Report>) -> Plan 
         };
         if on != *node {
             plan.foreign.push(*key);
-        } else if let Some(status) = news(&task.status, &report.status) {
+        } else if let Some(status) = updated_status(&task.status, &report.status) {
             let mut task = Task::clone(task);
             task.status = status;
             plan.changes.insert(*key, Change::update(task));
@@ -77,11 +77,12 @@ pub(super) fn plan(view: &State, reports: &BTreeMap<ReportKey, Report>) -> Plan 
 
 /// Returns the status after a report; `None` if nothing changed. A task that is not running yet may
 /// update its message without changing its state.
-fn news(known: &TaskStatus, told: &TaskStatus) -> Option<TaskStatus> {
-    if known.state.agent_may_report(told.state) {
-        return Some(told.clone());
+fn updated_status(known: &TaskStatus, received: &TaskStatus) -> Option<TaskStatus> {
+    if known.state.agent_may_report(received.state) {
+        return Some(received.clone());
     }
     let waits = (TaskState::Accepted..TaskState::Running).contains(&known.state);
-    let remark = known.state == told.state && known.message != told.message;
-    (waits && remark && told.at >= known.at).then(|| TaskStatus { at: known.at, ..told.clone() })
+    let remark = known.state == received.state && known.message != received.message;
+    (waits && remark && received.at >= known.at)
+        .then(|| TaskStatus { at: known.at, ..received.clone() })
 }

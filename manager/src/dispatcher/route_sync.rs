@@ -5,7 +5,7 @@ use crate::dispatcher::delta::AssignmentDelta;
 use crate::dispatcher::delta_log::DeltaEntry;
 use crate::dispatcher::http_routes;
 use crate::dispatcher::http_routes::ClusterRoutes;
-use crate::http_routing::{ServiceCluster, cluster_of_edge};
+use crate::http_routing::{ServiceCluster, cluster_of_router};
 use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,7 +24,7 @@ pub(super) struct RouteSync {
 impl RouteSync {
     /// Returns the route state of a node that has received all assignments of this state.
     pub(super) fn at(view: &State, node: NodeId) -> Self {
-        let cluster = cluster_of_edge(view, node);
+        let cluster = cluster_of_router(view, node);
         let secrets = cluster.as_ref().map(|cluster| http_routes::secrets(view, cluster));
         RouteSync { cluster, secrets: Arc::new(secrets.unwrap_or_default()) }
     }
@@ -35,13 +35,13 @@ impl RouteSync {
         node: NodeId,
         all: &BTreeMap<ServiceCluster, ClusterRoutes>,
     ) -> (Self, Vec<Assignment>) {
-        let cluster = cluster_of_edge(view, node);
+        let cluster = cluster_of_router(view, node);
         let routes = cluster.as_ref().and_then(|cluster| all.get(cluster));
         let services = routes.into_iter().flat_map(|routes| &routes.services);
         let router = http_routes::router(view, node);
-        let told = router.into_iter().chain(services.cloned()).collect();
+        let received = router.into_iter().chain(services.cloned()).collect();
         let secrets = routes.map(|routes| Arc::clone(&routes.secrets)).unwrap_or_default();
-        (RouteSync { cluster, secrets }, told)
+        (RouteSync { cluster, secrets }, received)
     }
 
     /// Adds what a step changes for the node. Returns true if its secrets may have changed.
@@ -58,7 +58,7 @@ impl RouteSync {
             if was != is {
                 pending.insert(AssignmentKey::HttpRouter, is);
             }
-            let cluster = cluster_of_edge(&step.new, node);
+            let cluster = cluster_of_router(&step.new, node);
             if cluster != self.cluster {
                 if let Some(lost) = &self.cluster {
                     let known = http_routes::services(&step.old, lost);

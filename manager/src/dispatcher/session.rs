@@ -23,7 +23,7 @@ use weft_proto::wire::manager_message::Kind as ToAgent;
 use weft_proto::{NodeId, wire};
 
 /// Missed heartbeats after which a session ends.
-const MISSED: u32 = 3;
+const MAX_MISSED_HEARTBEATS: u32 = 3;
 /// Maximum number of reports in one message: more than a node can have tasks.
 const MAX_REPORTS: usize = 16_384;
 
@@ -58,9 +58,9 @@ async fn run_session(
     };
     // Two heartbeat periods: one heartbeat may be late on a busy machine, and a second machine with
     // its identity would take over. An agent waits three periods for the welcome.
-    let patience = shared.timings.heartbeat * 5 / 2;
+    let max_wait = shared.timings.heartbeat * 5 / 2;
     let instance = hello.instance;
-    if let Err(refused) = wait_for_takeover(&shared.sessions, node, instance, patience).await {
+    if let Err(refused) = wait_for_takeover(&shared.sessions, node, instance, max_wait).await {
         return refused;
     }
     node_hello::withdraw_features(&hello, &*shared.proposer, node, &shared.timings).await;
@@ -77,7 +77,7 @@ async fn run_session(
         sync_state,
         standing: SentRole::default(),
         removals: SentRemovals::default(),
-        certificate: certificates::Said::default(),
+        certificate: certificates::ReportedCertificate::default(),
         policy: certificates::Policy::default(),
         handle,
         outbound,
@@ -87,9 +87,9 @@ async fn run_session(
 
 async fn read_hello(
     inbound: &mut Streaming<wire::AgentMessage>,
-    patience: Duration,
+    max_wait: Duration,
 ) -> Result<NodeHello, Status> {
-    let first = tokio::time::timeout(patience, inbound.message())
+    let first = tokio::time::timeout(max_wait, inbound.message())
         .await
         .map_err(|_| Status::deadline_exceeded("timed out waiting for hello"))??
         .ok_or_else(gone)?;
@@ -116,7 +116,7 @@ struct Session<'a> {
     sync_state: AgentSyncState,
     standing: SentRole,
     removals: SentRemovals,
-    certificate: certificates::Said,
+    certificate: certificates::ReportedCertificate,
     policy: certificates::Policy,
     handle: SessionHandle,
     outbound: &'a Outbound,
@@ -129,14 +129,14 @@ impl Session<'_> {
         mut views: watch::Receiver<View>,
         hello: NodeHello,
     ) -> Status {
-        let silence = self.shared.timings.heartbeat * MISSED;
+        let silence = self.shared.timings.heartbeat * MAX_MISSED_HEARTBEATS;
         let shared = Arc::clone(self.shared);
         let (introduced, itself) = watch::channel(hello);
         let recording = node_hello::record(itself, &*shared.proposer, self.node, &shared.timings);
         let mut recording = Box::pin(recording);
-        let said = self.certificate.subscribe();
+        let reported = self.certificate.subscribe();
         let retry = shared.timings.retry;
-        let certificate = certificates::record(said, &*shared.proposer, self.node, retry);
+        let certificate = certificates::record(reported, &*shared.proposer, self.node, retry);
         let mut certificate = Box::pin(certificate);
         let mut silent_at = Instant::now() + silence;
         // The state may have changed since the snapshot.
@@ -257,17 +257,17 @@ impl Session<'_> {
             Some(FromAgent::Trace(report)) => {
                 self.shared.traces.deliver(self.handle.session, report);
             }
-            Some(FromAgent::Certificate(said)) => match certificates::read(said) {
-                Some(said) => {
-                    self.certificate.send_replace(Some(said));
+            Some(FromAgent::Certificate(reported)) => match certificates::read(reported) {
+                Some(reported) => {
+                    self.certificate.send_replace(Some(reported));
                 }
                 None => tracing::warn!(node = %self.node, "malformed certificate"),
             },
             Some(FromAgent::KeysHeld(held)) => self.handle.holds_keys(held.epoch),
-            Some(FromAgent::ImageQuestion(question)) => {
-                let answer = needed_images::answer(&self.shared.store.view(), self.node, question);
+            Some(FromAgent::ImageQuestion(query)) => {
+                let response = needed_images::answer(&self.shared.store.view(), self.node, query);
                 // An agent too slow for this repeats its request.
-                let _ = self.outbound.try_send(Ok(answer));
+                let _ = self.outbound.try_send(Ok(response));
             }
             // Unknown messages of another version do not end the session.
             Some(FromAgent::Hello(_)) | None => {}

@@ -20,8 +20,8 @@ pub(super) async fn send_snapshot(
     // First, so that the agent knows which managers there are.
     let managers = managers(&views.borrow());
     outbound.send(Ok(welcome(shared, &managers))).await.ok()?;
-    let begun = tokio::select! {
-        begun = shared.snapshot_permits.acquire() => begun.ok()?,
+    let started = tokio::select! {
+        started = shared.snapshot_permits.acquire() => started.ok()?,
         () = outbound.closed() => return None,
     };
     let known = shared.store.view().revision();
@@ -32,6 +32,6 @@ pub(super) async fn send_snapshot(
     // A slow agent must not block others for long.
     let sent = tokio::time::timeout(shared.timings.hello, outbound.reserve_many(OUTBOX));
     drop(sent.await);
-    drop(begun);
+    drop(started);
     Some(sync_state)
 }

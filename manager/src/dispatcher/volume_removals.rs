@@ -34,21 +34,21 @@ mod tests {
     #[test]
     fn node_is_sent_its_pending_removals_until_they_are_done() {
         let (mut sent, mut node) = (SentRemovals::default(), node(1));
-        let mut told = |node: &Node| {
+        let mut received = |node: &Node| {
             let Kind::VolumeRemovals(removals) = sent.changed(node)?.kind? else {
                 panic!("another message");
             };
             Some(removals.volumes.len())
         };
-        assert_eq!(told(&node), None);
+        assert_eq!(received(&node), None);
         let id = VolumeId::from_entropy(1);
         node.volume_removals.insert(id, "db".to_owned());
-        assert_eq!(told(&node), Some(1));
-        assert_eq!(told(&node), None);
+        assert_eq!(received(&node), Some(1));
+        assert_eq!(received(&node), None);
         node.volume_removals.clear();
-        assert_eq!(told(&node), Some(0));
+        assert_eq!(received(&node), Some(0));
         node.description.features.clear();
         node.volume_removals.insert(id, "db".to_owned());
-        assert_eq!(told(&node), None, "an agent of an older release");
+        assert_eq!(received(&node), None, "an agent of an older release");
     }
 }

@@ -61,9 +61,10 @@ impl<'a> TrafficSources<'a> {
         let all = self.answers_for(task.service);
         let everywhere = self.state.nodes().filter(|_| all).map(|node| node.id);
         let clusters = http_routing::clusters_of(self.state, task.service);
-        let edges = clusters.iter().flat_map(|cluster| http_routing::edges(self.state, cluster));
+        let router_nodes =
+            clusters.iter().flat_map(|cluster| http_routing::router_nodes(self.state, cluster));
         let late = |id: &NodeId| self.progress(*id).is_some_and(|at| at < revision);
-        on_networks.chain(everywhere).chain(edges).filter(late).collect()
+        on_networks.chain(everywhere).chain(router_nodes).filter(late).collect()
     }
 
     /// Returns true if the service has published ports, which every node serves.
@@ -86,7 +87,7 @@ impl<'a> TrafficSources<'a> {
         if let Some(known) = self.of_routes.get(&cluster) {
             return *known;
         }
-        let slowest = self.slowest_of(http_routing::edges(self.state, &cluster));
+        let slowest = self.slowest_of(http_routing::router_nodes(self.state, &cluster));
         self.of_routes.insert(cluster, slowest);
         slowest
     }

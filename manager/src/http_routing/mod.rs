@@ -3,16 +3,16 @@
 //! Routes are service labels, parsed by the crate `weft-routes`. The dispatcher, connection
 //! draining and the API must agree on which nodes serve them.
 
-mod edges;
-mod ordered;
+mod acme;
+mod router_nodes;
 mod secrets;
 
 #[cfg(test)]
 mod tests;
 
-pub use edges::{NODE_LABEL, ServiceCluster, cluster_of_edge, clusters_of, edges};
-pub use ordered::{
-    OWN_SECRETS, account_secret, certificate_secret, challenges, find_account, find_certificate,
-    ordered_by, users_of_certificate,
+pub use acme::{
+    INTERNAL_SECRET_PREFIX, account_secret, certificate_secret, challenges, find_account,
+    find_certificate, ordered_by, users_of_certificate,
 };
+pub use router_nodes::{NODE_LABEL, ServiceCluster, cluster_of_router, clusters_of, router_nodes};
 pub use secrets::{find_secret, named_secrets, users_of_secret};

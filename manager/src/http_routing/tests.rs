@@ -26,14 +26,14 @@ fn nodes_route_for_one_service_cluster_if_the_settings_and_their_release_let_the
         state([Object::from(cluster)].into_iter().chain(nodes).collect())
     };
     let all = world(&[]);
-    let of = |state: &State, n| cluster_of_edge(state, node_id(n));
+    let of = |state: &State, n| cluster_of_router(state, node_id(n));
     let eu = Some("eu".to_owned());
     assert_eq!(of(&all, 1), Some(None));
     assert_eq!(of(&all, 2), Some(eu.clone()));
     assert_eq!(of(&all, 3), Some(None), "an empty label is none");
     assert_eq!(of(&all, 4), None, "its release does not know how");
-    assert_eq!(edges(&all, &eu).collect::<Vec<_>>(), [node_id(2)]);
-    assert_eq!(edges(&all, &None).count(), 2);
+    assert_eq!(router_nodes(&all, &eu).collect::<Vec<_>>(), [node_id(2)]);
+    assert_eq!(router_nodes(&all, &None).count(), 2);
     let some = world(&["node.hostname!=n1"]);
     assert_eq!(of(&some, 1), None, "it does not meet the constraint");
     assert_eq!(of(&some, 2), Some(eu));

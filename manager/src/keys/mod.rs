@@ -13,5 +13,5 @@ mod tunnels;
 #[cfg(test)]
 mod tests;
 
-pub use plan::{DISTRIBUTE_WITHIN, KeyHolders, Plan, RETIRED_FOR, RETIRED_MOST, plan};
+pub use plan::{DISTRIBUTION_TIMEOUT, KeyHolders, MAX_RETIRED, Plan, RETIRED_FOR, plan};
 pub use tunnels::{AssignmentChange, Tunnels, encrypts_mesh, nodes_on};

@@ -12,16 +12,16 @@ use weft_proto::time::Timestamp;
 
 /// Maximum wait for nodes that are up but do not confirm a new key. Confirmation normally takes
 /// under a second, and a node that is unresponsive for five seconds is down and not waited for.
-pub const DISTRIBUTE_WITHIN: Duration = Duration::from_secs(30);
+pub const DISTRIBUTION_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a new leader collects heartbeats before it concludes that a node lacks a key; as long
 /// as the failure detector takes to mark a node down.
-const LISTEN: Duration = Duration::from_secs(5);
+const LEADER_GRACE: Duration = Duration::from_secs(5);
 /// How long a key stays valid after it was last active: a WireGuard session ends after 180 s at
 /// most, so every node that is up has negotiated a new one since.
 pub const RETIRED_FOR: Duration = Duration::from_secs(180);
 /// Maximum retired keys kept, however fast keys rotate. One would suffice for nodes that see every
 /// rotation, since a key becomes active only when all hold it.
-pub const RETIRED_MOST: usize = 2;
+pub const MAX_RETIRED: usize = 2;
 
 /// Key confirmations that the leader has received.
 #[derive(Clone, Copy, Debug)]
@@ -74,7 +74,8 @@ pub fn plan(
     let mut awaited = Vec::new();
     match ring.distributing() {
         Some(next) => {
-            let late = distance(now, next.born) >= DISTRIBUTE_WITHIN && heard.listened >= LISTEN;
+            let late =
+                distance(now, next.born) >= DISTRIBUTION_TIMEOUT && heard.listened >= LEADER_GRACE;
             let holds = |id: &NodeId| heard.held.get(id).is_some_and(|held| *held >= next.number);
             awaited = tunnel_nodes(state).filter(|id| !holds(id)).collect();
             if awaited.is_empty() || late {
@@ -108,7 +109,7 @@ fn distance(one: Timestamp, other: Timestamp) -> Duration {
 /// Removes retired keys that are too old or too many.
 fn remove_retired(ring: &mut KeyRing, now: Timestamp) {
     let retired = |epoch: &&KeyEpoch| epoch.phase == KeyPhase::Retired;
-    let mut surplus = ring.epochs.iter().filter(retired).count().saturating_sub(RETIRED_MOST);
+    let mut surplus = ring.epochs.iter().filter(retired).count().saturating_sub(MAX_RETIRED);
     ring.epochs.retain(|epoch| {
         let many = surplus > 0;
         surplus = surplus.saturating_sub(1);
@@ -142,7 +143,7 @@ fn tunnel_nodes(state: &State) -> impl Iterator<Item = NodeId> {
 
 fn wake_at(ring: &KeyRing, rotation: Duration) -> Option<Timestamp> {
     let next = match ring.distributing() {
-        Some(next) => Some(next.born.after(DISTRIBUTE_WITHIN)),
+        Some(next) => Some(next.born.after(DISTRIBUTION_TIMEOUT)),
         None => ring.epochs.last().map(|newest| newest.born.after(rotation)),
     };
     ring.epochs

@@ -15,15 +15,15 @@ use weft_proto::spec::Availability;
 use weft_proto::{NodeId, wire};
 
 /// A manager that has not reported for this long (eight report periods) is ignored.
-const FRESH: Duration = Duration::from_secs(2);
+const REPORT_TTL: Duration = Duration::from_secs(2);
 /// How long a manager must have been reporting before agents move to or from it, so that a flapping
 /// manager causes no churn, and a new leader has reports from all of them first.
-const SETTLED: Duration = Duration::from_secs(5);
+const SETTLE_TIME: Duration = Duration::from_secs(5);
 /// Cooldown between two requests to one manager: longer than a move takes, so that its effect
 /// shows.
-const EVERY: Duration = Duration::from_secs(2);
+const MOVE_COOLDOWN: Duration = Duration::from_secs(2);
 /// Maximum number of agents that one manager is asked to move at a time.
-const AT_ONCE: usize = 32;
+const MAX_MOVES: usize = 32;
 /// Hysteresis: agents move away from a manager that exceeds its share by more than a fifth.
 const SLACK: usize = 5;
 
@@ -83,11 +83,11 @@ fn managers(state: &State) -> Vec<Manager> {
 }
 
 #[derive(Debug, Default)]
-struct AgentCounts(BTreeMap<NodeId, Holding>);
+struct AgentCounts(BTreeMap<NodeId, SessionCount>);
 
 /// Session count of one manager.
 #[derive(Clone, Copy, Debug)]
-struct Holding {
+struct SessionCount {
     agents: usize,
     /// Times of the first report since the last gap, and of the latest one.
     since: Instant,
@@ -101,18 +101,26 @@ struct Holding {
     sent: Option<Instant>,
 }
 
-impl Holding {
+impl SessionCount {
     fn new(now: Instant) -> Self {
-        Holding { agents: 0, since: now, at: now, asked: None, over: false, coming: 0, sent: None }
+        SessionCount {
+            agents: 0,
+            since: now,
+            at: now,
+            asked: None,
+            over: false,
+            coming: 0,
+            sent: None,
+        }
     }
 
     fn settled(&self, now: Instant) -> bool {
-        now.saturating_duration_since(self.since) >= SETTLED
+        now.saturating_duration_since(self.since) >= SETTLE_TIME
     }
 
     /// Returns the agents that it holds or will hold soon.
     fn load(&self, now: Instant) -> usize {
-        let on_their_way = self.sent.filter(|at| within(*at, EVERY, now));
+        let on_their_way = self.sent.filter(|at| within(*at, MOVE_COOLDOWN, now));
         self.agents + on_their_way.map_or(0, |_| self.coming)
     }
 }
@@ -123,7 +131,7 @@ fn within(at: Instant, span: Duration, now: Instant) -> bool {
 
 impl AgentCounts {
     fn all(&self) -> Vec<wire::ManagerAgents> {
-        let one = |(node, holding): (&NodeId, &Holding)| wire::ManagerAgents {
+        let one = |(node, holding): (&NodeId, &SessionCount)| wire::ManagerAgents {
             node_id: node.to_string(),
             agents: u32::try_from(holding.agents).unwrap_or(u32::MAX),
         };
@@ -139,8 +147,8 @@ impl AgentCounts {
         managers: &[Manager],
         now: Instant,
     ) -> Vec<SocketAddr> {
-        self.0.retain(|_, holding| within(holding.at, FRESH, now));
-        let mine = self.0.entry(manager).or_insert_with(|| Holding::new(now));
+        self.0.retain(|_, holding| within(holding.at, REPORT_TTL, now));
+        let mine = self.0.entry(manager).or_insert_with(|| SessionCount::new(now));
         (mine.agents, mine.at) = (agents, now);
         let settled = |node: NodeId| self.0.get(&node).filter(|holding| holding.settled(now));
         let here = managers.iter().filter_map(|one| Some((one, settled(one.node)?)));
@@ -165,17 +173,17 @@ impl AgentCounts {
             return Vec::new();
         };
         mine.over = agents > limit || (mine.over && agents > goal);
-        if !mine.over || mine.asked.is_some_and(|at| within(at, EVERY, now)) {
+        if !mine.over || mine.asked.is_some_and(|at| within(at, MOVE_COOLDOWN, now)) {
             return Vec::new();
         }
-        let count = agents.saturating_sub(goal).div_ceil(4).min(AT_ONCE);
-        let to = deal(count, open, (!drains).then_some(share));
+        let count = agents.saturating_sub(goal).div_ceil(4).min(MAX_MOVES);
+        let to = assign_targets(count, open, (!drains).then_some(share));
         if !to.is_empty() {
             mine.asked = Some(now);
         }
         for (node, _) in &to {
             if let Some(holding) = self.0.get_mut(node) {
-                let still = holding.sent.filter(|at| within(*at, EVERY, now));
+                let still = holding.sent.filter(|at| within(*at, MOVE_COOLDOWN, now));
                 holding.coming = still.map_or(0, |_| holding.coming) + 1;
                 holding.sent = Some(now);
             }
@@ -184,18 +192,18 @@ impl AgentCounts {
     }
 }
 
-/// Assigns `count` agents to the least loaded managers, none of them above `most`.
-fn deal(
+/// Assigns `count` agents to the least loaded managers, none of them above `max`.
+fn assign_targets(
     count: usize,
     mut open: Vec<(usize, NodeId, SocketAddr)>,
-    most: Option<usize>,
+    max: Option<usize>,
 ) -> Vec<(NodeId, SocketAddr)> {
     let mut to = Vec::new();
     for _ in 0..count {
         let Some((load, node, addr)) = open.iter_mut().min() else {
             break;
         };
-        if most.is_some_and(|most| *load >= most) {
+        if max.is_some_and(|max| *load >= max) {
             break;
         }
         *load += 1;
@@ -276,7 +284,7 @@ mod tests {
         world.seconds(60);
         assert_eq!(world.agents, [33, 33, 33]);
         assert_eq!(world.moved.iter().sum::<usize>(), 33, "nobody moves twice");
-        assert!(world.moved.iter().all(|moved| *moved <= AT_ONCE));
+        assert!(world.moved.iter().all(|moved| *moved <= MAX_MOVES));
     }
 
     #[test]
@@ -299,10 +307,10 @@ mod tests {
     fn many_agents_move_in_batches() {
         let mut world = World::new(&[3000, 0, 0]);
         world.seconds(7);
-        assert_eq!(world.agents[0], 3000 - AT_ONCE);
+        assert_eq!(world.agents[0], 3000 - MAX_MOVES);
         world.seconds(300);
         assert!(world.agents.iter().all(|held| *held == 1000), "{:?}", world.agents);
-        assert!(world.moved.iter().all(|moved| *moved <= AT_ONCE));
+        assert!(world.moved.iter().all(|moved| *moved <= MAX_MOVES));
     }
 
     #[test]

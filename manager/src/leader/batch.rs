@@ -12,7 +12,7 @@ use weft_proto::{CommandId, ServiceId};
 
 /// Maximum number of changes in one batch: a conflict in one of them costs the others another
 /// round.
-const CHANGES: usize = 1_000;
+const MAX_CHANGES: usize = 1_000;
 
 /// Changes that are committed together or not at all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -195,7 +195,7 @@ impl Iterator for Batches {
         while let Some(part) = next.take().or_else(|| self.part()) {
             changes += part.changes;
             bytes += part.bytes.len();
-            if !batch.0.is_empty() && (changes > CHANGES || bytes > BYTES) {
+            if !batch.0.is_empty() && (changes > MAX_CHANGES || bytes > BYTES) {
                 self.next = Some(part);
                 break;
             }
@@ -238,11 +238,11 @@ mod tests {
             .collect();
         let batches = all(&state, changes.clone());
         for batch in &batches {
-            assert!(batch.changes() <= CHANGES);
+            assert!(batch.changes() <= MAX_CHANGES);
             assert_eq!(batch.changes(), 2 * batch.0.len(), "both of a slot");
         }
-        let made: usize = batches.iter().map(|batch| decoded(batch).len()).sum();
-        assert_eq!(made, changes.len());
+        let created: usize = batches.iter().map(|batch| decoded(batch).len()).sum();
+        assert_eq!(created, changes.len());
         assert!(batches.len() <= 4, "{}", batches.len());
     }
 
@@ -273,17 +273,17 @@ mod tests {
     #[test]
     fn bad_unit_is_isolated_in_few_steps_and_all_others_are_committed() {
         let web = service(1, 1);
-        let (bad, mut tried, mut made) = (AtomicUnit::Slot(web.id, 700), 0, 0);
+        let (bad, mut tried, mut created) = (AtomicUnit::Slot(web.id, 700), 0, 0);
         let mut batches = Batches::new(&State::default(), news(&web, 1000), BTreeSet::new());
         while let Some(batch) = batches.next() {
             tried += 1;
             if !batch.0.iter().any(|part| part.unit == bad) {
-                made += batch.changes();
+                created += batch.changes();
             } else if let Some(alone) = batches.split(batch) {
                 assert_eq!(alone, bad);
             }
         }
-        assert_eq!(made, 999);
+        assert_eq!(created, 999);
         assert!(tried <= 21, "{tried}");
     }
 
@@ -303,14 +303,14 @@ mod tests {
         assert_eq!(kept(suppressed.next().unwrap()), expected);
 
         let mut refused = Batches::new(&State::default(), changes, BTreeSet::new());
-        let mut made = Vec::new();
+        let mut created = Vec::new();
         while let Some(batch) = refused.next() {
             if batch.0.iter().any(|part| part.unit == own) {
                 refused.split(batch);
             } else {
-                made.extend(kept(batch));
+                created.extend(kept(batch));
             }
         }
-        assert_eq!(made, expected);
+        assert_eq!(created, expected);
     }
 }

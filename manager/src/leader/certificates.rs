@@ -1,7 +1,7 @@
 //! Orders and renews the certificates of HTTP routes, one after another.
 
 use crate::acme;
-use crate::acme::{Authority, Issued, OrderError, Proof};
+use crate::acme::{AcmeClient, Challenge, Issued, OrderError};
 use crate::http_routing::find_account;
 use crate::leader::leadership::{LeaderTerm, Outcome};
 use instant_acme::HttpClient;
@@ -21,9 +21,9 @@ const RESYNC: Duration = Duration::from_secs(10);
 /// Minimum pause between rounds: certificates are not urgent, and each round scans all routes.
 const MIN_PAUSE: Duration = Duration::from_secs(1);
 /// Timeout of an order, after which others get their turn.
-const ORDER: Duration = Duration::from_secs(240);
+const ORDER_TIMEOUT: Duration = Duration::from_secs(240);
 /// Timeout for all routers to receive the challenges.
-const ROUTERS: Duration = Duration::from_secs(30);
+const CHALLENGE_SYNC_TIMEOUT: Duration = Duration::from_secs(30);
 /// Poll period during that wait.
 const POLL: Duration = Duration::from_millis(100);
 
@@ -56,7 +56,7 @@ impl LeaderTerm {
             return;
         };
         let now = self.loops.clock.timestamp();
-        let begun = self
+        let started = self
             .write(id, |secret| {
                 if let Some(AcmeRecord::Certificate(certificate)) = &mut secret.acme {
                     acme::begin(certificate, acme::directory(&settings), now);
@@ -64,10 +64,10 @@ impl LeaderTerm {
             })
             .await
             .and_then(|secret| secret.acme.clone());
-        let Some(AcmeRecord::Certificate(certificate)) = begun else {
+        let Some(AcmeRecord::Certificate(certificate)) = started else {
             return;
         };
-        let issued = timeout(ORDER, self.obtain(&settings, &certificate))
+        let issued = timeout(ORDER_TIMEOUT, self.obtain(&settings, &certificate))
             .await
             .unwrap_or(Err(OrderError::Slow));
         let hosts = &certificate.hosts;
@@ -93,18 +93,18 @@ impl LeaderTerm {
         certificate: &AcmeCertificate,
     ) -> Result<Issued, OrderError> {
         let authority = self.authority(settings).await?;
-        let proof = Proof::of_attempt(certificate.attempts);
+        let proof = Challenge::of_attempt(certificate.attempts);
         let mut order = authority.order(&certificate.hosts, proof).await?;
         let challenges = order.challenges().await?;
         if !challenges.is_empty() {
-            self.teach(challenges).await?;
+            self.publish_challenges(challenges).await?;
         }
-        order.prove().await?;
+        order.validate().await?;
         order.finish().await
     }
 
     /// Opens the cluster's ACME account, or creates one.
-    async fn authority(&mut self, settings: &HttpSettings) -> Result<Authority, OrderError> {
+    async fn authority(&mut self, settings: &HttpSettings) -> Result<AcmeClient, OrderError> {
         let client = self.client(settings).await?;
         let directory = acme::directory(settings);
         let email = settings.acme_email.as_deref().unwrap_or_default();
@@ -113,14 +113,14 @@ impl LeaderTerm {
         if let Some((secret, account)) = known
             && let Some(credentials) = secret.data()
         {
-            let authority = Authority::open(client, credentials).await?;
+            let authority = AcmeClient::open(client, credentials).await?;
             if account.email != email {
                 authority.set_email(email).await?;
                 self.change_account(|account| email.clone_into(&mut account.email)).await;
             }
             return Ok(authority);
         }
-        let (authority, credentials) = Authority::register(client, directory, email).await?;
+        let (authority, credentials) = AcmeClient::register(client, directory, email).await?;
         let account = AcmeAccount {
             directory: directory.to_owned(),
             email: email.to_owned(),
@@ -143,17 +143,22 @@ impl LeaderTerm {
     }
 
     /// Publishes the challenges to all routers, and waits until they have them.
-    async fn teach(&mut self, challenges: Vec<AcmeChallenge>) -> Result<(), OrderError> {
+    async fn publish_challenges(
+        &mut self,
+        challenges: Vec<AcmeChallenge>,
+    ) -> Result<(), OrderError> {
         let taught = self
             .change_account(|account| account.challenges.clone_from(&challenges))
             .await
             .ok_or(OrderError::Slow)?;
-        let (revision, begun) = (taught.meta.version, Instant::now());
+        let (revision, started) = (taught.meta.version, Instant::now());
         loop {
             let (view, applied) = (self.loops.store.view(), self.loops.liveness.applied());
             match acme::awaited(&view, &applied, revision) {
                 None => return Ok(()),
-                Some(node) if begun.elapsed() > ROUTERS => return Err(OrderError::Router(node)),
+                Some(node) if started.elapsed() > CHALLENGE_SYNC_TIMEOUT => {
+                    return Err(OrderError::Router(node));
+                }
                 Some(_) => sleep(POLL).await,
             }
         }

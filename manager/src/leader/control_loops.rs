@@ -88,13 +88,13 @@ impl ControlLoops {
             };
             tracing::info!(term, "this manager is now the leader");
             self.liveness.reset();
-            let (office, mut loops) = (LeaderTerm::new(self.clone(), term), JoinSet::new());
+            let (leader_term, mut loops) = (LeaderTerm::new(self.clone(), term), JoinSet::new());
             let running = async {
                 // Earlier loops, here or on another leader, may have left proposals that are in the
                 // log but not applied yet. Without the barrier, the loops would make the same
                 // decisions again.
-                office.barrier().await;
-                loops = office.spawn();
+                leader_term.barrier().await;
+                loops = leader_term.spawn();
                 loops.join_next().await
             };
             tokio::select! {
@@ -179,7 +179,7 @@ impl LeaderTerm {
                 full_resync = Instant::now();
             }
             seen = Some(view.revision());
-            let begun = Instant::now();
+            let started = Instant::now();
             let round;
             (planner, round) = match self.round(planner, &view, changed).await {
                 Ok(done) => done,
@@ -188,7 +188,7 @@ impl LeaderTerm {
                     return;
                 }
             };
-            self.loops.counts.rounds.observe(begun.elapsed());
+            self.loops.counts.rounds.observe(started.elapsed());
             match self.propose("tasks", &view, round.changes).await {
                 // Plans again immediately for what was just committed.
                 Outcome::Committed => continue,
@@ -200,7 +200,7 @@ impl LeaderTerm {
             }
             // Backpressure: if frequent changes keep triggering rounds without result, yield most
             // of the time.
-            sleep((begun.elapsed() * YIELD_FACTOR).min(MAX_PAUSE)).await;
+            sleep((started.elapsed() * YIELD_FACTOR).min(MAX_PAUSE)).await;
             let wait = round.wake_at.map_or(RESYNC, |at| {
                 at.since(self.loops.clock.timestamp()).clamp(Duration::from_millis(1), RESYNC)
             });
@@ -233,17 +233,17 @@ impl LeaderTerm {
         let mut since = Instant::now();
         let mut probes = MachineProbes::new(self.loops.machines.clone());
         loop {
-            let begun = Instant::now();
+            let started = Instant::now();
             sleep(LIVENESS).await;
             // Heartbeats that arrived during the stall are still unread or in transit.
-            if begun.elapsed() > LIVENESS + STALLED {
-                tracing::warn!(for_ = ?begun.elapsed(), "this manager was stalled");
+            if started.elapsed() > LIVENESS + STALLED {
+                tracing::warn!(for_ = ?started.elapsed(), "this manager was stalled");
                 since = Instant::now();
             }
             let view = self.loops.store.view();
             let liveness = &self.loops.liveness;
             probes.collect(liveness, Instant::now());
-            probes.ask(liveness.unheard(&view, since, Instant::now()));
+            probes.ask(liveness.nodes_to_probe(&view, since, Instant::now()));
             let now = self.loops.clock.timestamp();
             let changes = liveness.plan(&view, since, Instant::now(), now);
             self.propose("liveness", &view, changes).await;

@@ -13,7 +13,7 @@ const ALIVE: Duration = Duration::from_secs(3);
 /// leaves no active session behind.
 const CERTAIN_AFTER: Duration = Duration::from_secs(2);
 /// How long managers are instructed to reject an agent. They remember it for longer.
-const TOLD_FOR: Duration = Duration::from_secs(60);
+const REPORTED_FOR: Duration = Duration::from_secs(60);
 /// How long a node is marked after a duplicate was detected.
 const MARKED_FOR: Duration = Duration::from_secs(300);
 
@@ -74,7 +74,7 @@ impl DuplicateIdentities {
 
     /// Returns the agents that every manager must reject.
     pub(super) fn refused(&mut self, now: Instant) -> Vec<(NodeId, u64)> {
-        let recent = |at: Instant| now.saturating_duration_since(at) < TOLD_FOR;
+        let recent = |at: Instant| now.saturating_duration_since(at) < REPORTED_FOR;
         self.refused.retain(|_, at| recent(*at));
         self.refused.keys().copied().collect()
     }
@@ -95,10 +95,10 @@ impl Pair {
     /// the second started.
     fn certain(&self) -> Option<u64> {
         let second = self.second?;
-        let goes_on = second.heard >= second.begun + CERTAIN_AFTER;
+        let keeps_image = second.heard >= second.begun + CERTAIN_AFTER;
         let after = self.first.heard > second.begun + CERTAIN_AFTER / 2;
         let together = self.first.heard + ALIVE >= second.heard;
-        (goes_on && after && together).then_some(second.instance)
+        (keeps_image && after && together).then_some(second.instance)
     }
 }
 

@@ -17,13 +17,13 @@ const RESYNC: Duration = Duration::from_secs(10);
 impl LeaderTerm {
     /// Creates keys, distributes them before they are used, and removes retired ones.
     pub(super) async fn rotate_keys(mut self) {
-        let begun = Instant::now();
+        let started = Instant::now();
         let mut views = self.loops.store.subscribe();
         loop {
             let view = views.borrow_and_update().clone();
             let now = self.loops.clock.timestamp();
             let held = self.loops.liveness.held();
-            let heard = KeyHolders { held: &held, listened: begun.elapsed() };
+            let heard = KeyHolders { held: &held, listened: started.elapsed() };
             let new_key = || {
                 let (high, low) = (self.loops.entropy.bits(), self.loops.entropy.bits());
                 let mut key = zeroize::Zeroizing::new([0; weft_proto::key::KEY_LEN]);

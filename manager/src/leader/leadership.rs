@@ -65,15 +65,15 @@ impl LeaderTerm {
         let batches = Batches::new(state, changes, suppressed);
         let log = TermFencedLog { leader: self, name };
         let outcome = submit_all(&log, batches, in_flight).await;
-        let (anew, news) = self.rejected.record(state, outcome.refused, Instant::now());
-        for Rejection { owner, count, why } in news {
+        let (force, news) = self.rejected.record(state, outcome.refused, Instant::now());
+        for Rejection { owner, count, why: reason } in news {
             let what = state.describe(owner);
             tracing::warn!(
-                name, %what, count, %why,
+                name, %what, count, why = %reason,
                 "changes rejected by the store are skipped, and retried once a minute"
             );
         }
-        let outcome = if outcome.interrupted || anew {
+        let outcome = if outcome.interrupted || force {
             Outcome::Retry
         } else if outcome.written {
             Outcome::Committed

@@ -24,9 +24,9 @@ pub(crate) const DOWN_AFTER: Duration = Duration::from_secs(5);
 /// takes a little longer. Swarm mode and Nomad wait this long for every unresponsive node.
 pub(crate) const AWAY_FOR: Duration = Duration::from_secs(15);
 /// Time without a heartbeat after which the machine itself is probed: two periods.
-const ASK_AFTER: Duration = Duration::from_secs(2);
+const PROBE_AFTER: Duration = Duration::from_secs(2);
 /// How long a successful probe counts; probes are repeated continuously.
-const ANSWER_COUNTS: Duration = Duration::from_secs(3);
+const PROBE_VALID_FOR: Duration = Duration::from_secs(3);
 
 /// Last heartbeat of each node, with any manager. In memory: a new leader starts with a grace
 /// period for everyone.
@@ -110,7 +110,7 @@ impl Liveness {
     }
 
     /// Returns the ready nodes whose machines must be probed because their agents are unresponsive.
-    pub(super) fn unheard(
+    pub(super) fn nodes_to_probe(
         &self,
         state: &State,
         since: Instant,
@@ -122,7 +122,7 @@ impl Liveness {
             .filter(|n| n.status.state == NodeState::Ready)
             .filter(|node| {
                 let seen = seen.get(&node.id).copied().unwrap_or_default();
-                seen.silent_for(since, now) >= ASK_AFTER
+                seen.silent_for(since, now) >= PROBE_AFTER
             })
             .map(|node| (node.id, node.data_addr))
             .collect()
@@ -144,7 +144,7 @@ impl Liveness {
     }
 
     /// Records the progress that the leader reported.
-    pub fn tell_progress(&self, progress: Progress) {
+    pub fn set_leader_progress(&self, progress: Progress) {
         *self.told.lock() = Some(progress);
     }
 
@@ -155,7 +155,7 @@ impl Liveness {
     }
 
     /// Returns the progress that the leader last reported, if any, and triggers a refresh.
-    pub fn told_progress(&self) -> Option<Progress> {
+    pub fn leader_progress(&self) -> Option<Progress> {
         self.wanted.notify_one();
         self.told.lock().clone()
     }
@@ -256,11 +256,11 @@ impl Seen {
 
     fn presence(self, since: Instant, now: Instant) -> AgentPresence {
         let silent_for = self.silent_for(since, now);
-        let answers =
-            self.answered.is_some_and(|at| now.saturating_duration_since(at) < ANSWER_COUNTS);
+        let responses =
+            self.answered.is_some_and(|at| now.saturating_duration_since(at) < PROBE_VALID_FOR);
         match silent_for {
             silent if silent < DOWN_AFTER => AgentPresence::Heard,
-            silent if silent < AWAY_FOR && answers => AgentPresence::Away,
+            silent if silent < AWAY_FOR && responses => AgentPresence::Away,
             _ => AgentPresence::Silent,
         }
     }
@@ -327,7 +327,7 @@ mod tests {
         let start = Instant::now();
         let mut plan = |secs: u64| {
             let at = start + Duration::from_secs(secs);
-            if secs < 20 && !liveness.unheard(&now, start, at).is_empty() {
+            if secs < 20 && !liveness.nodes_to_probe(&now, start, at).is_empty() {
                 liveness.answered(node(1).id, at);
             }
             let changes = liveness.plan(&now, start, at, Timestamp::default());

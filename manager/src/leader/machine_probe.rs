@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout};
 use weft_proto::NodeId;
 
 /// Timeout of a probe. The kernel responds, so load on the machine does not matter.
-const PATIENCE: Duration = Duration::from_secs(1);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Checks whether machines are alive.
 pub trait MachineProbe: fmt::Debug + Send + Sync {
@@ -35,7 +35,7 @@ impl MachineProbe for TcpProbe {
     fn answers(&self, addr: IpAddr) -> BoxFuture<'static, bool> {
         let port = self.port;
         Box::pin(async move {
-            let connected = timeout(PATIENCE, TcpStream::connect((addr, port))).await;
+            let connected = timeout(PROBE_TIMEOUT, TcpStream::connect((addr, port))).await;
             match connected {
                 Ok(Ok(_)) => true,
                 Ok(Err(error)) => error.kind() == ErrorKind::ConnectionRefused,
@@ -71,7 +71,7 @@ impl MachineProbes {
     /// Probes the machines of these nodes.
     pub(super) fn ask(&mut self, nodes: Vec<(NodeId, IpAddr)>) {
         for (node, addr) in nodes {
-            if !self.asked.values().any(|asked| *asked == node) {
+            if !self.asked.values().any(|requested| *requested == node) {
                 let handle = self.asking.spawn(self.probe.answers(addr));
                 self.asked.insert(handle.id(), node);
             }
@@ -81,11 +81,11 @@ impl MachineProbes {
     /// Passes the results of finished probes to the failure detector.
     pub(super) fn collect(&mut self, liveness: &Liveness, now: Instant) {
         while let Some(ended) = self.asking.try_join_next_with_id() {
-            let (id, answers) = match ended {
+            let (id, responses) = match ended {
                 Ok(ended) => ended,
                 Err(broke) => (broke.id(), false),
             };
-            if let Some(node) = self.asked.remove(&id).filter(|_| answers) {
+            if let Some(node) = self.asked.remove(&id).filter(|_| responses) {
                 liveness.answered(node, now);
             }
         }

@@ -11,7 +11,7 @@ use weft_raft::{Member, RaftId, RaftStatus};
 
 /// A member that responded to the leader within this time counts as reachable. Longer than the
 /// pauses of a busy machine.
-pub const ANSWERS_WITHIN: Duration = Duration::from_secs(3);
+pub const REACHABLE_WITHIN: Duration = Duration::from_secs(3);
 
 /// One membership change.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -76,10 +76,12 @@ fn remove(
     let me = raft.me.raft_id;
     let gone = |id: &&RaftId| !wanted.contains_key(id);
     let mut others = raft.members.keys().filter(gone).filter(|id| **id != me);
-    if let Some(id) = others.find(|id| may_go(state, raft, **id, now)) {
+    if let Some(id) = others.find(|id| may_remove(state, raft, **id, now)) {
         return Some(MembershipStep::Remove(*id));
     }
-    if !raft.members.contains_key(&me) || wanted.contains_key(&me) || !may_go(state, raft, me, now)
+    if !raft.members.contains_key(&me)
+        || wanted.contains_key(&me)
+        || !may_remove(state, raft, me, now)
     {
         return None;
     }
@@ -95,7 +97,7 @@ fn remove(
 
 /// Returns true if a member may be removed. One that left always may. A demoted one stays until the
 /// others have a quorum without it: they had one when it was demoted, but may have lost it since.
-fn may_go(state: &State, raft: &RaftStatus, id: RaftId, now: Instant) -> bool {
+fn may_remove(state: &State, raft: &RaftStatus, id: RaftId, now: Instant) -> bool {
     let member = raft.members.get(&id);
     if member.is_none_or(|member| state.node(member.node_id).is_none())
         || !raft.voters.contains(&id)
@@ -113,10 +115,10 @@ fn answers(raft: &RaftStatus, id: RaftId, now: Instant) -> bool {
 
 /// Returns the members that recently responded to this leader, including itself.
 pub fn answering(raft: &RaftStatus, now: Instant) -> BTreeSet<u64> {
-    let lately = |at| now.saturating_duration_since(at) < ANSWERS_WITHIN;
+    let recently = |at| now.saturating_duration_since(at) < REACHABLE_WITHIN;
     raft.followers
         .iter()
-        .filter(|(_, follower)| follower.last_ack.is_some_and(lately))
+        .filter(|(_, follower)| follower.last_ack.is_some_and(recently))
         .map(|(id, _)| id.0)
         .chain([raft.me.raft_id.0])
         .collect()

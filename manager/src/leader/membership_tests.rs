@@ -122,7 +122,7 @@ fn demoted_leader_hands_over_to_the_best_reachable_voter() {
         || vec![manager(1, Role::Worker), manager(2, Role::Manager), manager(3, Role::Manager)];
     let all = raft(&[1, 2, 3], &[2, 3], now);
     assert_eq!(next(nodes(), &all, now), Some(MembershipStep::HandOver(RaftId(3))));
-    let late = now + ANSWERS_WITHIN;
+    let late = now + REACHABLE_WITHIN;
     assert_eq!(next(nodes(), &all, late), None, "nobody is in touch");
 }
 

@@ -28,6 +28,6 @@ pub use liveness::{Liveness, Progress};
 pub use loop_counts::LoopCounts;
 pub use machine_probe::{MachineProbe, NoMachines, TcpProbe};
 pub use membership::{
-    ANSWERS_WITHIN, MembershipStep, answering, current_leader, plan as plan_membership,
+    MembershipStep, REACHABLE_WITHIN, answering, current_leader, plan as plan_membership,
 };
 pub use planner::{Planner, Round};

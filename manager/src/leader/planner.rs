@@ -5,7 +5,7 @@
 //! A task gets its addresses and node in the round that creates it. That costs the log one change
 //! instead of three, and saves the latency of two commits.
 
-use crate::allocator::{Allocator, forgotten_networks};
+use crate::allocator::{Allocator, unused_removed_networks};
 use crate::orchestrator::Orchestrator;
 use crate::scheduler::Scheduler;
 use crate::store::{ChangeSet, State};
@@ -90,7 +90,7 @@ impl Planner {
         // After the tasks, which do not depend on them.
         changes.extend(complete.into_iter().map(Change::update));
         // Until then, no other network gets their subnets.
-        changes.extend(forgotten_networks(state));
+        changes.extend(unused_removed_networks(state));
         // Not urgent: a full resync is often enough.
         if whole {
             changes.extend(secret_or_config::forgotten(state));

@@ -148,9 +148,9 @@ fn a_removed_node_is_waited_for_no_more() {
     let gone = Change::remove(Node::clone(view.node(home).unwrap()));
     rig.write([vec![gone], loss.changes].concat());
     rig.settle();
-    let anew = rig.wanted(1);
-    assert_eq!(anew.status.state, TaskState::Running);
-    assert_eq!(rig.volume("db").home(anew.service, 1), anew.node);
+    let force = rig.wanted(1);
+    assert_eq!(force.status.state, TaskState::Running);
+    assert_eq!(rig.volume("db").home(force.service, 1), force.node);
 }
 
 #[test]

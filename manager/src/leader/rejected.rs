@@ -65,31 +65,31 @@ impl RejectedChanges {
     ) -> (bool, Vec<Rejection>) {
         let before = std::mem::take(&mut self.suspects);
         let mut refusals: BTreeMap<ObjectKey, Rejection> = BTreeMap::new();
-        for (unit, why) in refused {
+        for (unit, reason) in refused {
             let conflicts = match before.get(&unit) {
                 None => 1,
-                Some((last, conflicts)) if *last != why => conflicts + 1,
+                Some((last, conflicts)) if *last != reason => conflicts + 1,
                 Some(_) => MAX_CONFLICTS,
             };
             if conflicts < MAX_CONFLICTS {
-                self.suspects.insert(unit, (why, conflicts));
+                self.suspects.insert(unit, (reason, conflicts));
                 continue;
             }
             let owner = unit.owner();
             let suppressed =
                 Suppressed { until: now + SUPPRESSED_FOR, version: state.version(owner) };
             self.suppressed.insert(unit, suppressed);
-            let first = || Rejection { owner, count: 0, why };
+            let first = || Rejection { owner, count: 0, why: reason };
             refusals.entry(owner).or_insert_with(first).count += 1;
         }
         let fresh = |at: Instant| now.saturating_duration_since(at) < LOG_AGAIN_AFTER;
         self.logged.retain(|_, (_, at)| fresh(*at));
         let mut news: Vec<Rejection> = refusals.into_values().collect();
-        news.retain(|refusal| {
-            self.logged.get(&refusal.owner).is_none_or(|(why, _)| *why != refusal.why)
+        news.retain(|rejection| {
+            self.logged.get(&rejection.owner).is_none_or(|(reason, _)| *reason != rejection.why)
         });
-        for refusal in &news {
-            self.logged.insert(refusal.owner, (refusal.why.clone(), now));
+        for rejection in &news {
+            self.logged.insert(rejection.owner, (rejection.why.clone(), now));
         }
         (!self.suspects.is_empty(), news)
     }
@@ -132,8 +132,8 @@ mod tests {
         let state = state(vec![web.clone().into()]);
         let mut rejected = RejectedChanges::default();
         let mut lose = |n: u32| {
-            let why = format!("address 10.0.1.{n} is taken");
-            rejected.record(&state, vec![(AtomicUnit::Slot(web.id, 1), why)], now).0
+            let reason = format!("address 10.0.1.{n} is taken");
+            rejected.record(&state, vec![(AtomicUnit::Slot(web.id, 1), reason)], now).0
         };
         assert!((1..MAX_CONFLICTS).all(&mut lose));
         assert!(!lose(MAX_CONFLICTS));

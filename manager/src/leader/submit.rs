@@ -57,9 +57,9 @@ pub(super) async fn submit_all(
             BatchResult::Committed => outcome.written = true,
             // Waits for those in flight; starts no others.
             BatchResult::Retry => outcome.interrupted = true,
-            BatchResult::Rejected(why) => {
+            BatchResult::Rejected(reason) => {
                 let alone = batches.split(batch);
-                outcome.refused.extend(alone.map(|unit| (unit, why)));
+                outcome.refused.extend(alone.map(|unit| (unit, reason)));
             }
         }
     }
@@ -146,9 +146,9 @@ mod tests {
         let tasks = tasks.map(|(n, service)| Change::create(task(n, service)));
         let changes = [Change::update(web.clone()), Change::update(db.clone())];
         let outcome = write(&memory, [changes.to_vec(), tasks.to_vec()].concat(), 1).await;
-        let why = "port 30000/tcp belongs to service svc1".to_owned();
+        let reason = "port 30000/tcp belongs to service svc1".to_owned();
         let own = AtomicUnit::Object(weft_proto::object::ObjectKey::Service(db.id));
-        assert_eq!(outcome.refused, [(own, why)]);
+        assert_eq!(outcome.refused, [(own, reason)]);
         let state = memory.state.lock().clone();
         let with_tasks: BTreeSet<_> = state.tasks().map(|task| task.service).collect();
         assert_eq!(with_tasks, [web.id, mail.id].into());

@@ -108,7 +108,7 @@ impl LogBroker {
             !source.is_unread()
         });
         if !wanted && !chunk.end {
-            self.queries.tell_cancelled(node, id);
+            self.queries.send_cancel(node, id);
         }
         if own && chunk.end {
             open.queries.remove(&id);
@@ -136,7 +136,7 @@ impl LogBroker {
                 streams.push(lines);
             }
         }
-        let lines = in_order(streams, query.patience());
+        let lines = in_order(streams, query.merge_delay());
         stream::iter(claims).chain(lines).boxed()
     }
 }
@@ -146,7 +146,7 @@ impl Queries {
     pub(super) fn cancel(&self, id: u64) {
         let cancelled = self.open.lock().queries.remove(&id);
         if let Some((_, node, _)) = cancelled {
-            self.tell_cancelled(node, id);
+            self.send_cancel(node, id);
         }
     }
 
@@ -159,7 +159,7 @@ impl Queries {
 
     /// Sends a cancellation. If the agent's queue is full, that is repeated when it sends the next
     /// chunk.
-    fn tell_cancelled(&self, node: NodeId, id: u64) {
+    fn send_cancel(&self, node: NodeId, id: u64) {
         let cancel = wire::LogCancel { subscription: id };
         let _ = self.sessions.send(node, ToAgent::LogCancel(cancel));
     }

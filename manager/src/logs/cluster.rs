@@ -20,9 +20,9 @@ use weft_proto::{NodeId, wire};
 
 /// Timeout for other managers to claim the tasks of their agents: several round trips between
 /// sites.
-const CLAIMED_WITHIN: Duration = Duration::from_secs(1);
+const CLAIM_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for another manager to accept the call.
-const ANSWERED_WITHIN: Duration = Duration::from_secs(3);
+const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Connections to the other managers.
 pub trait Peers: Send + Sync {
@@ -99,7 +99,7 @@ impl LogSource for ClusterLogs {
             }
             streams.push(unreadable(search));
         }
-        let lines = in_order(streams, query.patience());
+        let lines = in_order(streams, query.merge_delay());
         match query.until_ms {
             0 => lines,
             // Agents of the first release do not know this limit.
@@ -118,8 +118,8 @@ fn relayed(
     let heard = Arc::clone(&search);
     let call = async move {
         let mut client = PeerClient::new(channel);
-        let answer = tokio::time::timeout(ANSWERED_WITHIN, client.relay_logs(request)).await;
-        match answer {
+        let response = tokio::time::timeout(CALL_TIMEOUT, client.relay_logs(request)).await;
+        match response {
             Ok(Ok(lines)) => lines.into_inner().boxed(),
             // Unclaimed tasks are reported by `unreadable`.
             Ok(Err(_)) | Err(_) => stream::empty().boxed(),
@@ -145,7 +145,7 @@ fn relayed(
 /// Yields a note for each node whose tasks no manager claims.
 fn unreadable(search: Arc<Search>) -> LogLines {
     let notes = async move {
-        let _ = tokio::time::timeout(CLAIMED_WITHIN, search.over.cancelled()).await;
+        let _ = tokio::time::timeout(CLAIM_TIMEOUT, search.over.cancelled()).await;
         stream::iter(search.notes())
     };
     notes.flatten_stream().boxed()
@@ -181,7 +181,7 @@ impl Search {
             .map(|(node, tasks)| {
                 let known = self.view.node(node);
                 let host = known.map_or(node.short(), |node| node.description.hostname.as_str());
-                let why = match known.map(|node| node.status.state) {
+                let reason = match known.map(|node| node.status.state) {
                     None => format!("node {host} was removed"),
                     Some(NodeState::Down) => format!("node {host} is down"),
                     Some(NodeState::Ready | NodeState::Unknown) => {
@@ -191,7 +191,7 @@ impl Search {
                 // A task that was replaced has the name of its successor.
                 let names: BTreeSet<String> = tasks.iter().map(|task| task.name()).collect();
                 let names = names.into_iter().collect::<Vec<_>>().join(", ");
-                note(node, format!("{why}: logs of {names} cannot be read"))
+                note(node, format!("{reason}: logs of {names} cannot be read"))
             })
             .collect()
     }

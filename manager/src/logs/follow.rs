@@ -17,7 +17,7 @@ use weft_proto::task_state::TaskState;
 use weft_proto::{ServiceId, TaskId, wire};
 
 /// Delay before a task's stream is resumed: an agent that lost its manager has another one by then.
-const AGAIN: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Tasks to follow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -108,7 +108,7 @@ impl Following {
                     changed.ok()?;
                     self.request_new_tasks();
                 }
-                () = due => self.ask_again(),
+                () = due => self.resume_due(),
             }
         }
     }
@@ -129,13 +129,13 @@ impl Following {
         };
         let view = self.views.borrow_and_update().clone();
         let tasks = view.tasks_of_service(service);
-        let begun: Vec<TaskId> = tasks
-            .filter(|task| has_begun(task) && !self.known.contains(&task.id))
+        let started: Vec<TaskId> = tasks
+            .filter(|task| has_started(task) && !self.known.contains(&task.id))
             .map(|task| task.id)
             .collect();
-        if !begun.is_empty() {
-            self.known.extend(&begun);
-            self.open(LogQuery { tasks: begun, follow: true, all: true, ..LogQuery::default() });
+        if !started.is_empty() {
+            self.known.extend(&started);
+            self.open(LogQuery { tasks: started, follow: true, all: true, ..LogQuery::default() });
         }
     }
 
@@ -177,12 +177,12 @@ impl Following {
     /// Schedules the tasks of an ended query that still run to be resumed.
     fn ended(&mut self, tasks: &[TaskId]) {
         let view = self.views.borrow().clone();
-        let at = Instant::now() + AGAIN;
-        let going_on = tasks.iter().filter(|task| goes_on(&view, **task));
+        let at = Instant::now() + RETRY_DELAY;
+        let going_on = tasks.iter().filter(|task| may_still_write(&view, **task));
         self.again.extend(going_on.map(|task| (*task, at)));
     }
 
-    fn ask_again(&mut self) {
+    fn resume_due(&mut self) {
         let now = Instant::now();
         let due: Vec<TaskId> =
             self.again.iter().filter(|(_, at)| **at <= now).map(|(task, _)| *task).collect();
@@ -203,11 +203,11 @@ impl Following {
 }
 
 /// Returns true if its node has created the task, so that there are logs to read.
-fn has_begun(task: &Task) -> bool {
+fn has_started(task: &Task) -> bool {
     task.node.is_some() && task.status.state >= TaskState::Starting
 }
 
-fn goes_on(view: &State, task: TaskId) -> bool {
+fn may_still_write(view: &State, task: TaskId) -> bool {
     view.task(task).is_some_and(|task| !task.status.state.is_terminal())
 }
 
@@ -236,8 +236,8 @@ mod tests {
     impl Agents {
         async fn asked(&self) -> (LogQuery, mpsc::UnboundedSender<wire::LogLine>) {
             for _ in 0..2000 {
-                if let Some(asked) = self.0.lock().pop() {
-                    return asked;
+                if let Some(requested) = self.0.lock().pop() {
+                    return requested;
                 }
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
@@ -311,9 +311,9 @@ mod tests {
         let agents = Arc::new(Agents::default());
         let mut lines = begin(&fake, &agents, &[1]);
         let (_, agent) = agents.asked().await;
-        for (at, said) in [(1, "a"), (2, "b"), (2, "c")] {
-            agent.send(line(1, at, said)).unwrap();
-            assert_eq!(text(&mut lines).await, said);
+        for (at, reported) in [(1, "a"), (2, "b"), (2, "c")] {
+            agent.send(line(1, at, reported)).unwrap();
+            assert_eq!(text(&mut lines).await, reported);
         }
         agent.send(note(SESSION_ENDED)).unwrap();
         drop(agent);
@@ -323,8 +323,8 @@ mod tests {
         });
         let (query, agent) = agents.asked().await;
         assert_eq!((query.since_ms, query.all), (2, true));
-        for (at, said) in [(2, "b"), (2, "c"), (2, "d"), (3, "e")] {
-            agent.send(line(1, at, said)).unwrap();
+        for (at, reported) in [(2, "b"), (2, "c"), (2, "d"), (3, "e")] {
+            agent.send(line(1, at, reported)).unwrap();
         }
         assert_eq!(reading.await.unwrap().0, ["d", "e"]);
     }

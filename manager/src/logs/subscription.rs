@@ -22,10 +22,10 @@ use crate::logs::broker::Queries;
 pub(super) const WINDOW: u32 = 16;
 /// Maximum chunks and bytes queued for a reader. Only agents of the first release, which have no
 /// flow control, reach this limit.
-pub(super) const WAITING: usize = 256;
-pub(super) const WAITING_BYTES: usize = 32 << 20;
+pub(super) const MAX_QUEUED_CHUNKS: usize = 256;
+pub(super) const MAX_QUEUED_BYTES: usize = 32 << 20;
 /// Delay before a grant is retried when the agent's queue was full.
-const AGAIN: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Note for a query whose session ended.
 pub(super) const SESSION_ENDED: &str = "the node's session ended: there may be more lines";
@@ -48,7 +48,7 @@ pub(super) struct Source {
 
 impl Source {
     pub(super) fn new(node: NodeId, tasks: BTreeMap<String, String>) -> (Source, Queue) {
-        let (lines, reader) = mpsc::channel(WAITING);
+        let (lines, reader) = mpsc::channel(MAX_QUEUED_CHUNKS);
         let waiting_bytes = Arc::default();
         let queue = Queue { lines: reader, waiting_bytes: Arc::clone(&waiting_bytes) };
         let source = Source { node, tasks, lines, waiting_bytes, dropped: 0 };
@@ -66,7 +66,7 @@ impl Source {
             lines.insert(0, note(self.node, lost));
         }
         let waiting = self.waiting_bytes.fetch_add(bytes, Ordering::Relaxed);
-        if waiting + bytes > WAITING_BYTES || self.lines.try_send((bytes, lines)).is_err() {
+        if waiting + bytes > MAX_QUEUED_BYTES || self.lines.try_send((bytes, lines)).is_err() {
             self.waiting_bytes.fetch_sub(bytes, Ordering::Relaxed);
             self.dropped += count;
         } else {
@@ -132,7 +132,7 @@ impl Reader {
             if queries.is_none_or(|queries| queries.grant(self.node, self.id, self.taken)) {
                 self.taken = 0;
             } else {
-                self.retry = Some(Box::pin(sleep(AGAIN)));
+                self.retry = Some(Box::pin(sleep(RETRY_DELAY)));
             }
         }
     }

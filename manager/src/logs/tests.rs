@@ -1,8 +1,8 @@
 //! Tests logs from an agent to a reader, over real sessions, through one manager and through two.
 
-use crate::dispatcher::tests::support::{Agent, Bed};
+use crate::dispatcher::tests::support::{Agent, TestBed};
 use crate::fixture::*;
-use crate::logs::subscription::{WAITING, WINDOW};
+use crate::logs::subscription::{MAX_QUEUED_CHUNKS, WINDOW};
 use crate::logs::{ClusterLogs, LogBroker, LogLines, LogQuery, LogSource, Peers};
 use futures::StreamExt;
 use std::sync::Arc;
@@ -106,19 +106,19 @@ impl Peers for NoPeers {
     }
 }
 
-fn alone(bed: &Bed) -> ClusterLogs {
+fn alone(bed: &TestBed) -> ClusterLogs {
     ClusterLogs::new(Arc::clone(&bed.logs), Arc::new(NoPeers))
 }
 
 #[tokio::test]
 async fn lines_come_from_the_agent_to_the_reader() {
-    let bed = Bed::new(world()).await;
+    let bed = TestBed::new(world()).await;
     let (mut agent, ..) = bed.session(&node(1)).await;
     let lines = alone(&bed).logs(query(&[1], false));
-    let asked = request(&mut agent).await;
-    assert_eq!(asked.task_ids, [task_id(1).to_string()]);
-    assert_eq!((asked.tail, asked.follow, asked.all), (10, false, false));
-    let id = asked.subscription;
+    let requested = request(&mut agent).await;
+    assert_eq!(requested.task_ids, [task_id(1).to_string()]);
+    assert_eq!((requested.tail, requested.follow, requested.all), (10, false, false));
+    let id = requested.subscription;
     agent.say(chunk(id, vec![line(1, "one"), line(1, "two")], false)).await;
     agent.say(chunk(id, vec![line(1, "three")], true)).await;
     let expected = ["svc1.1: one", "svc1.1: three", "svc1.1: two"];
@@ -127,7 +127,7 @@ async fn lines_come_from_the_agent_to_the_reader() {
 
 #[tokio::test]
 async fn a_reader_that_goes_away_ends_the_query_at_the_agent() {
-    let bed = Bed::new(world()).await;
+    let bed = TestBed::new(world()).await;
     let (mut agent, ..) = bed.session(&node(1)).await;
     let mut lines = alone(&bed).logs(query(&[1], true));
     let id = request(&mut agent).await.subscription;
@@ -142,7 +142,7 @@ async fn a_reader_that_goes_away_ends_the_query_at_the_agent() {
 
 #[tokio::test]
 async fn agent_sends_lines_only_for_its_own_tasks_and_queries() {
-    let bed = Bed::new(world()).await;
+    let bed = TestBed::new(world()).await;
     let (mut first, ..) = bed.session(&node(1)).await;
     let (mut second, ..) = bed.session(&node(2)).await;
     let mut lines = alone(&bed).logs(query(&[1], true));
@@ -167,42 +167,42 @@ async fn cancelled_or_silent(agent: &mut Agent) -> Option<u64> {
 
 #[tokio::test]
 async fn slow_reader_does_not_block_the_session_and_gets_a_note_about_dropped_lines() {
-    let bed = Bed::new(world()).await;
+    let bed = TestBed::new(world()).await;
     let mut session = bed.sessions.register(node_id(1), 0);
     let mut lines = alone(&bed).logs(query(&[1], true));
-    let Some(ToAgent::LogRequest(asked)) = session.messages.recv().await else {
+    let Some(ToAgent::LogRequest(requested)) = session.messages.recv().await else {
         panic!("no request");
     };
     let send = |text: &str| {
         let chunk = wire::LogChunk {
-            subscription: asked.subscription,
+            subscription: requested.subscription,
             lines: vec![line(1, text)],
             end: false,
         };
         bed.logs.deliver(node_id(1), session.session, chunk);
     };
-    for _ in 0..WAITING + 5 {
+    for _ in 0..MAX_QUEUED_CHUNKS + 5 {
         send("x");
     }
-    for _ in 0..WAITING {
+    for _ in 0..MAX_QUEUED_CHUNKS {
         assert_eq!(next(&mut lines).await.unwrap().line, b"x");
     }
     send("y");
-    let told = next(&mut lines).await.unwrap();
-    assert_eq!(told.note, "5 lines were left out: they came too fast");
+    let received = next(&mut lines).await.unwrap();
+    assert_eq!(received.note, "5 lines were left out: they came too fast");
     assert_eq!(next(&mut lines).await.unwrap().line, b"y");
 }
 
 #[tokio::test]
 async fn agent_gets_a_grant_when_half_of_its_window_is_consumed() {
-    let bed = Bed::new(world()).await;
+    let bed = TestBed::new(world()).await;
     let (mut agent, ..) = bed.session(&node(1)).await;
     let mut lines = alone(&bed).logs(query(&[1], true));
-    let asked = request(&mut agent).await;
-    assert_eq!(asked.window, WINDOW);
+    let requested = request(&mut agent).await;
+    assert_eq!(requested.window, WINDOW);
     for _ in 0..WINDOW {
         let lines = vec![line(1, "x")];
-        agent.say(chunk(asked.subscription, lines, false)).await;
+        agent.say(chunk(requested.subscription, lines, false)).await;
     }
     for _ in 0..WINDOW / 2 {
         next(&mut lines).await.unwrap();
@@ -213,12 +213,12 @@ async fn agent_gets_a_grant_when_half_of_its_window_is_consumed() {
         }
     };
     let granted = (credit.subscription, credit.chunks);
-    assert_eq!(granted, (asked.subscription, WINDOW / 2));
+    assert_eq!(granted, (requested.subscription, WINDOW / 2));
 }
 
 #[tokio::test]
 async fn the_logs_of_several_nodes_are_in_the_order_of_time() {
-    let bed = Bed::new(world()).await;
+    let bed = TestBed::new(world()).await;
     let (mut first, ..) = bed.session(&node(1)).await;
     let (mut second, ..) = bed.session(&node(2)).await;
     let lines = alone(&bed).logs(query(&[1, 2], false));
@@ -234,25 +234,25 @@ async fn the_logs_of_several_nodes_are_in_the_order_of_time() {
 
 #[tokio::test]
 async fn a_session_that_ends_ends_its_queries_with_a_note() {
-    let bed = Bed::new(world()).await;
+    let bed = TestBed::new(world()).await;
     let (mut agent, ..) = bed.session(&node(1)).await;
     let mut lines = alone(&bed).logs(query(&[1], true));
     request(&mut agent).await;
     drop(agent);
-    let told = next(&mut lines).await.unwrap();
-    assert!(told.note.contains("session ended"), "{told:?}");
+    let received = next(&mut lines).await.unwrap();
+    assert!(received.note.contains("session ended"), "{received:?}");
     assert_eq!(next(&mut lines).await, None);
 }
 
 #[tokio::test]
 async fn unreadable_logs_produce_a_note() {
-    let bed = Bed::new(world()).await;
-    let told = texts(alone(&bed).logs(query(&[2, 3], true))).await;
+    let bed = TestBed::new(world()).await;
+    let received = texts(alone(&bed).logs(query(&[2, 3], true))).await;
     let expected = [
         "node n2 holds no session with any manager: logs of svc1.2 cannot be read",
         "node n3 is down: logs of svc1.3 cannot be read",
     ];
-    assert_eq!(told, expected);
+    assert_eq!(received, expected);
 }
 
 /// The log relay of another manager's peer service.
@@ -340,7 +340,7 @@ impl Peers for OnePeer {
 
 #[tokio::test]
 async fn lines_of_agents_at_another_manager_are_relayed() {
-    let (here, there) = (Bed::new(world()).await, Bed::new(world()).await);
+    let (here, there) = (TestBed::new(world()).await, TestBed::new(world()).await);
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap();
     let relay = peer_server::PeerServer::new(Relay(Arc::clone(&there.logs)));

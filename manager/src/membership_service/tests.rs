@@ -86,9 +86,9 @@ async fn manager_needed_for_quorum_cannot_leave() {
 
 /// The role of node 2 after it has announced its address.
 async fn announced(world: &World, at: SocketAddr) -> wire::Standing {
-    let answer = world.service.announce(node(2).id, at).await.unwrap();
-    assert!(answer.unlock_key.is_empty(), "nothing is locked");
-    answer.standing.unwrap()
+    let response = world.service.announce(node(2).id, at).await.unwrap();
+    assert!(response.unlock_key.is_empty(), "nothing is locked");
+    response.standing.unwrap()
 }
 
 #[tokio::test]

@@ -160,14 +160,14 @@ where
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
         let this = self.project();
-        let answer = std::task::ready!(this.call.poll(context));
-        if let Ok(answer) = &answer {
+        let response = std::task::ready!(this.call.poll(context));
+        if let Ok(response) = &response {
             // A failed call has its status in the headers; a stream may still fail later.
-            let status = Status::from_header_map(answer.headers());
+            let status = Status::from_header_map(response.headers());
             let code = status.map_or(Code::Ok, |status| status.code());
             this.counts.record(this.path, code, this.begun.elapsed());
         }
-        Poll::Ready(answer)
+        Poll::Ready(response)
     }
 }
 
@@ -180,7 +180,7 @@ mod tests {
     #[tokio::test]
     async fn calls_are_counted_by_their_result_and_unknown_ones_are_not() {
         let counts = CallCounts::default();
-        let answer = async |request: http::Request<()>| {
+        let response = async |request: http::Request<()>| {
             let refused = request.uri().path().ends_with("RemoveNode");
             Ok::<_, Infallible>(if refused {
                 Status::permission_denied("no").into_http::<String>()
@@ -188,7 +188,7 @@ mod tests {
                 http::Response::new(String::new())
             })
         };
-        let mut service = counts.layer(service_fn(answer));
+        let mut service = counts.layer(service_fn(response));
         for method in ["ListNodes", "RemoveNode", "ListNodes", "Nonsense"] {
             let path = format!("/weft.v1.Control/{method}");
             let request = http::Request::get(path).body(()).unwrap();

@@ -143,7 +143,7 @@ mod tests {
     #[test]
     fn leader_reports_reachability_and_lag() {
         let now = Instant::now();
-        let answers = |n: u16| ManagerMember {
+        let responses = |n: u16| ManagerMember {
             node_id: fixture::node(n).id.to_string(),
             voter: true,
             leader: n == 1,
@@ -153,7 +153,7 @@ mod tests {
         let state = fixture::state(vec![fixture::node(1).into(), fixture::node(2).into()]);
         let status = status(3, Some(member(1)), now);
         let mut page = Page::default();
-        write(&mut page, &status, &[answers(1), answers(2)], &state, now);
+        write(&mut page, &status, &[responses(1), responses(2)], &state, now);
         let text = page.into_text();
         let id = member(2).node_id;
         let other = format!("{{manager=\"n2\",manager_id=\"{id}\"}}");

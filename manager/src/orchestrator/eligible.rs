@@ -24,8 +24,8 @@ pub(super) fn is_up(node: &Node) -> bool {
 /// is down, or its daemon is away.
 pub fn lost_with<'a>(state: &'a State, task: &Task) -> Option<&'a Arc<Node>> {
     let node = state.node(task.node?)?;
-    let answers = is_up(node) && !node.is_away();
-    (!answers && !task.status.state.is_terminal()).then_some(node)
+    let responses = is_up(node) && !node.is_away();
+    (!responses && !task.status.state.is_terminal()).then_some(node)
 }
 
 /// Returns why a task must leave its node; `None` if it stays.
@@ -37,8 +37,8 @@ pub(super) fn eviction(state: &State, task: &Task) -> Option<Eviction> {
         Some(node) => match node.spec.availability {
             Availability::Drain => Some(Eviction::MustMove("its node is drained".to_owned())),
             Availability::Active | Availability::Pause => {
-                let asked = task.moving.then_some(Eviction::Rebalanced);
-                spec_mismatch(node, &task.spec).map(Eviction::MustMove).or(asked)
+                let requested = task.moving.then_some(Eviction::Rebalanced);
+                spec_mismatch(node, &task.spec).map(Eviction::MustMove).or(requested)
             }
         },
     }
@@ -75,17 +75,17 @@ pub(super) enum NodeEligibility {
 }
 
 pub(super) fn node_eligibility(node: &Node, spec: &TaskSpec) -> NodeEligibility {
-    let why = match node.spec.availability {
+    let reason = match node.spec.availability {
         Availability::Drain => Some("its node is drained".to_owned()),
         Availability::Active | Availability::Pause => {
             let mut image = spec.image.iter();
             let wrong = image.any(|image| !image.runs_on(&node.description.arch));
-            let why = || "its image does not support its node's architecture".to_owned();
-            spec_mismatch(node, spec).or_else(|| wrong.then(why))
+            let reason = || "its image does not support its node's architecture".to_owned();
+            spec_mismatch(node, spec).or_else(|| wrong.then(reason))
         }
     };
-    match (why, node.status.state, node.spec.availability) {
-        (Some(why), _, _) => NodeEligibility::Exclude(why),
+    match (reason, node.status.state, node.spec.availability) {
+        (Some(reason), _, _) => NodeEligibility::Exclude(reason),
         (None, NodeState::Ready, Availability::Active) => NodeEligibility::Run,
         (None, _, _) => NodeEligibility::KeepRunning,
     }

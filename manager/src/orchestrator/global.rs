@@ -21,7 +21,7 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service) {
         match node_eligibility(node, &service.spec.task) {
             NodeEligibility::Run => slots.push(Slot { key: slot_key(node, 0), history }),
             NodeEligibility::KeepRunning => {}
-            NodeEligibility::Exclude(why) => stop_excluded(builder, &history, &why),
+            NodeEligibility::Exclude(reason) => stop_excluded(builder, &history, &reason),
         }
     }
     remove_tasks_of_removed_nodes(builder, &histories);
@@ -49,9 +49,9 @@ pub(super) fn slot_key(node: &Node, iteration: u64) -> SlotKey {
 }
 
 /// Stops tasks on a node that is not eligible any more. Their records stay.
-fn stop_excluded(builder: &mut PlanBuilder<'_>, history: &SlotHistory, why: &str) {
+fn stop_excluded(builder: &mut PlanBuilder<'_>, history: &SlotHistory, reason: &str) {
     for task in &history.tasks {
-        builder.end(task, DesiredState::Shutdown, why);
+        builder.end(task, DesiredState::Shutdown, reason);
     }
 }
 

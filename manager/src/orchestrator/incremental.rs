@@ -10,7 +10,7 @@ use weft_proto::{ServiceId, TaskId};
 
 /// Approximate limit of changes per plan. The store retains about this many recent changes; with
 /// more, every follower of the state needs a full resync, including the leader's own loops.
-const MOST: usize = 8_192;
+const MAX_CHANGES: usize = 8_192;
 
 /// Combines [`affected`], [`plan_dirty`](super::plan_dirty) and [`RequeueTimers`]. Its state is
 /// only a cache: a new instance starts with all services, and makes the same decisions.
@@ -54,7 +54,7 @@ impl Orchestrator {
         let first: BTreeSet<ServiceId> = services.iter().copied().collect();
         services.extend(dirty.services(&self.seen).difference(&first));
         dirty.merge(first.into_iter().collect());
-        let (mut plan, left) = plan_some(&self.seen, services, MOST, now, new_id);
+        let (mut plan, left) = plan_some(&self.seen, services, MAX_CHANGES, now, new_id);
         self.timers.planned(&dirty, &plan);
         self.left = left;
         plan.wake_at = self.timers.next();

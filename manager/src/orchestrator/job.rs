@@ -2,12 +2,12 @@
 
 use crate::orchestrator::eligible::{Eviction, NodeEligibility, eviction, is_up, node_eligibility};
 use crate::orchestrator::global::{histories_by_node, remove_tasks_of_removed_nodes, slot_key};
+use crate::orchestrator::in_place_update::update_in_place;
 use crate::orchestrator::plan_builder::{PlanBuilder, SlotKey};
 use crate::orchestrator::restart::{Restart, decide};
 use crate::orchestrator::schedule::{Tick, tick};
 use crate::orchestrator::slot_history::{SlotHistory, task_histories};
 use crate::orchestrator::slot_tasks::Slot;
-use crate::orchestrator::take_over::take_over;
 use crate::store::State;
 use std::collections::BTreeMap;
 use weft_proto::object::{JobRun, Node, Service, Task};
@@ -32,7 +32,7 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service) {
         Mode::Replicated { .. } | Mode::Global => return,
     };
     let histories = slots.iter_mut().map(|slot| &mut slot.history);
-    let taken_over = take_over(builder.state, service, histories);
+    let taken_over = update_in_place(builder.state, service, histories);
     let over = run.closed || all_ended(builder.state, &slots, run, now);
     let begins = match &service.spec.schedule {
         Some(schedule) => match tick(schedule, run, over, now) {
@@ -63,7 +63,7 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service) {
     if !begins {
         advance_run(builder, service, &slots, run);
     }
-    taken_over.into_iter().for_each(|task| builder.take_over(task));
+    taken_over.into_iter().for_each(|task| builder.update_in_place(task));
 }
 
 /// Returns true if nothing more happens in this run: each slot completed, failed permanently, or is
@@ -180,8 +180,8 @@ fn advance_run(builder: &mut PlanBuilder<'_>, service: &Service, slots: &[Slot],
         }
     }
     let room = match service.spec.mode {
-        Mode::ReplicatedJob { max_concurrent: most @ 1.., .. } => {
-            usize::try_from(most).unwrap_or(usize::MAX)
+        Mode::ReplicatedJob { max_concurrent: max @ 1.., .. } => {
+            usize::try_from(max).unwrap_or(usize::MAX)
         }
         Mode::ReplicatedJob { .. } | Mode::GlobalJob | Mode::Replicated { .. } | Mode::Global => {
             usize::MAX
@@ -209,11 +209,11 @@ fn next(builder: &mut PlanBuilder<'_>, service: &Service, slot: &Slot, run: JobR
     let mut active = false;
     let mut moved = false;
     for task in slot.history.wanted() {
-        let why = match eviction(state, task) {
+        let reason = match eviction(state, task) {
             // A global job's task waits for its node.
             Some(Eviction::Lost(_)) if slot.key.node.is_some() => None,
-            Some(Eviction::Lost(why)) => Some((why.to_owned(), false)),
-            Some(Eviction::MustMove(why)) => Some((why, true)),
+            Some(Eviction::Lost(reason)) => Some((reason.to_owned(), false)),
+            Some(Eviction::MustMove(reason)) => Some((reason, true)),
             // A running task may finish with its old spec.
             None if task.status.state < TaskState::Starting && task.spec != service.spec.task => {
                 Some(("the job was updated".to_owned(), true))
@@ -221,10 +221,10 @@ fn next(builder: &mut PlanBuilder<'_>, service: &Service, slot: &Slot, run: JobR
             // Tasks that finish are not rebalanced.
             Some(Eviction::Rebalanced) | None => None,
         };
-        match why {
-            Some((why, stops)) => {
+        match reason {
+            Some((reason, stops)) => {
                 moved |= stops && task.status.state >= TaskState::Assigned;
-                builder.end(task, DesiredState::Shutdown, &why);
+                builder.end(task, DesiredState::Shutdown, &reason);
             }
             None => active = true,
         }

@@ -23,6 +23,7 @@
 mod count;
 mod eligible;
 mod global;
+mod in_place_update;
 mod incremental;
 mod job;
 mod orphan;
@@ -38,7 +39,6 @@ mod slot_history;
 mod slot_tasks;
 mod spec_change;
 mod stopped;
-mod take_over;
 mod update;
 mod work_queue;
 
@@ -90,17 +90,17 @@ pub fn plan_dirty(
     plan_some(state, services, usize::MAX, now, new_id).0
 }
 
-/// Plans for services in this order until there are `most` changes. Returns the services left over.
+/// Plans for services in this order until there are `max` changes. Returns the services left over.
 fn plan_some(
     state: &State,
     services: Vec<ServiceId>,
-    most: usize,
+    max: usize,
     now: Timestamp,
     new_id: &mut dyn FnMut() -> TaskId,
 ) -> (Plan, Vec<ServiceId>) {
     let mut plan = Plan::default();
     let mut services = services.into_iter();
-    while plan.changes.len() < most
+    while plan.changes.len() < max
         && let Some(id) = services.next()
     {
         let mut builder = PlanBuilder::new(state, now, new_id);

@@ -9,7 +9,7 @@ use weft_proto::task_state::{DesiredState, TaskState};
 
 /// How long a node may be down before its tasks are orphaned and their addresses are free again. A
 /// day, as in swarmkit: until then the node may come back and stop them itself.
-const GIVE_UP: Duration = Duration::from_secs(24 * 3600);
+const ORPHAN_AFTER: Duration = Duration::from_secs(24 * 3600);
 
 pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: ServiceId) {
     let state = builder.state;
@@ -25,10 +25,10 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: ServiceId) {
         let Some(node) = task.node else {
             continue;
         };
-        let why = match state.node(node) {
+        let reason = match state.node(node) {
             None => "its node was removed",
             Some(node) if node.status.state == NodeState::Down => {
-                if !builder.is_due(node.status.since.after(GIVE_UP)) {
+                if !builder.is_due(node.status.since.after(ORPHAN_AFTER)) {
                     continue;
                 }
                 "its node was down for a day"
@@ -38,7 +38,7 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: ServiceId) {
         let mut task = Task::clone(task);
         task.status.state = TaskState::Orphaned;
         task.status.at = builder.now;
-        task.status.message = why.to_owned();
+        task.status.message = reason.to_owned();
         // However it terminated, its slot is free for another task.
         task.desired = task.desired.max(DesiredState::Shutdown);
         builder.put(task);

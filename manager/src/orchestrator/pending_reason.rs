@@ -1,11 +1,11 @@
 //! Explains what tasks wait for, and until when: a restart backoff, their turn in a rolling update,
 //! a replacement on another node.
 
+use crate::orchestrator::in_place_update::update_in_place;
 use crate::orchestrator::plan_builder::SlotKey;
 use crate::orchestrator::reconcile::MOVE_DEADLINE;
 use crate::orchestrator::slot_history::task_histories;
 use crate::orchestrator::slot_tasks::{OutdatedTask, ReplaceCause, Slot, SlotTasks};
-use crate::orchestrator::take_over::take_over;
 use crate::orchestrator::{restart, update};
 use crate::store::State;
 use std::collections::BTreeMap;
@@ -29,14 +29,14 @@ pub struct PendingReason {
 pub fn pending_reasons(state: &State, service: ServiceId) -> BTreeMap<TaskId, PendingReason> {
     let mut histories = task_histories(state, service);
     if let Some(service) = state.service(service) {
-        take_over(state, service, histories.values_mut());
+        update_in_place(state, service, histories.values_mut());
     }
     let mut reasons = BTreeMap::new();
     for history in histories.values() {
         if let Some(task) = history.ended() {
             let until = restart::due(history, task);
-            let why = restart::describe(history, task);
-            reasons.insert(task.id, PendingReason { why, until });
+            let reason = restart::describe(history, task);
+            reasons.insert(task.id, PendingReason { why: reason, until });
         }
     }
     let Some(service) = state.service(service).filter(|s| !s.spec.mode.is_job()) else {

@@ -84,7 +84,7 @@ impl<'a> PlanBuilder<'a> {
     }
 
     /// Updates a running task in place to the new spec of its service, unless the plan stops it.
-    pub(super) fn take_over(&mut self, task: Task) {
+    pub(super) fn update_in_place(&mut self, task: Task) {
         if !self.is_planned(&task) {
             self.put(task);
         }
@@ -95,10 +95,10 @@ impl<'a> PlanBuilder<'a> {
         self.edits.insert(task.id, Edit::Remove(task.clone()));
     }
 
-    /// Requests that a task stop. `why` is shown to users; empty if it exited on its own. A
+    /// Requests that a task stop. `reason` is shown to users; empty if it exited on its own. A
     /// terminated task that is not to be kept is deleted immediately: with all the specs of a long
     /// history, a change could exceed the limit of a log entry.
-    pub(super) fn end(&mut self, task: &Arc<Task>, desired: DesiredState, why: &str) {
+    pub(super) fn end(&mut self, task: &Arc<Task>, desired: DesiredState, reason: &str) {
         if task.desired >= desired || self.is_planned(task) {
             return;
         }
@@ -108,8 +108,8 @@ impl<'a> PlanBuilder<'a> {
         let mut task = Task::clone(task);
         task.desired = desired;
         task.released = !self.takes_traffic(&task);
-        if !why.is_empty() && !task.status.state.is_terminal() {
-            task.status.message = why.to_owned();
+        if !reason.is_empty() && !task.status.state.is_terminal() {
+            task.status.message = reason.to_owned();
         }
         self.put(task);
     }

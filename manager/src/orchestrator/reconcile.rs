@@ -2,11 +2,11 @@
 //! and performs rolling updates, limited by the update's parallelism.
 
 use crate::orchestrator::eligible::is_up;
+use crate::orchestrator::in_place_update::update_in_place;
 use crate::orchestrator::plan_builder::PlanBuilder;
 use crate::orchestrator::restart::{Restart, decide};
 use crate::orchestrator::slot_history::is_current;
 use crate::orchestrator::slot_tasks::{OutdatedTask, ReplaceCause, Slot, SlotTasks};
-use crate::orchestrator::take_over::take_over;
 use crate::orchestrator::update;
 use crate::orchestrator::update::UpdateProgress;
 use crate::volumes;
@@ -30,9 +30,9 @@ const MOVE_ATTEMPTS: usize = 2;
 pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service, mut slots: Vec<Slot>) {
     let paused = update::is_paused(service);
     let histories = slots.iter_mut().map(|slot| &mut slot.history);
-    let taken_over = take_over(builder.state, service, histories);
+    let taken_over = update_in_place(builder.state, service, histories);
     plan_slots(builder, service, &slots, paused);
-    taken_over.into_iter().for_each(|task| builder.take_over(task));
+    taken_over.into_iter().for_each(|task| builder.update_in_place(task));
 }
 
 fn plan_slots(builder: &mut PlanBuilder<'_>, service: &Service, slots: &[Slot], paused: bool) {
@@ -72,8 +72,8 @@ struct SlotReconciler<'a, 'b> {
 
 impl SlotReconciler<'_, '_> {
     fn reconcile(&mut self, slot: &Slot, tasks: &SlotTasks) -> Reconciled {
-        for (task, why) in &tasks.surplus {
-            self.builder.end(task, DesiredState::Shutdown, why);
+        for (task, reason) in &tasks.surplus {
+            self.builder.end(task, DesiredState::Shutdown, reason);
         }
         match (tasks.current.first(), tasks.outdated.is_empty()) {
             (Some(current), _) if current.status.state == TaskState::Running => {
@@ -112,11 +112,11 @@ impl SlotReconciler<'_, '_> {
         let Some(ended) = slot.ended(self.service, self.progress.paused) else {
             return Reconciled::AwaitsReplacement;
         };
-        let why = match ended.status.error.as_str() {
+        let reason = match ended.status.error.as_str() {
             "" => "it ended".to_owned(),
             error => error.to_owned(),
         };
-        self.enforce_move_deadline(slot, tasks, &why);
+        self.enforce_move_deadline(slot, tasks, &reason);
         match self.decide(slot, ended) {
             Restart::Now => {
                 self.create(slot);
@@ -186,23 +186,25 @@ impl SlotReconciler<'_, '_> {
 
     /// Stops tasks that must move and whose replacement does not run in time, so that every drain
     /// ends.
-    fn enforce_move_deadline(&mut self, slot: &Slot, tasks: &SlotTasks, why: &str) {
+    fn enforce_move_deadline(&mut self, slot: &Slot, tasks: &SlotTasks, reason: &str) {
         // Tasks that could stay do so until they are replaced, however long that takes.
         let must = |outdated: &&OutdatedTask| outdated.cause == ReplaceCause::MustMove;
         for outdated in tasks.outdated.iter().filter(must) {
             let due = self.move_deadline(slot, outdated);
             if self.builder.is_due(due) {
                 let minutes = MOVE_DEADLINE.as_secs() / 60;
-                let why =
-                    format!("{}, and no other one ran within {minutes} min: {why}", outdated.why);
-                self.builder.end(&outdated.task, DesiredState::Shutdown, &why);
+                let reason = format!(
+                    "{}, and no other one ran within {minutes} min: {reason}",
+                    outdated.why
+                );
+                self.builder.end(&outdated.task, DesiredState::Shutdown, &reason);
             }
         }
     }
 
     fn move_deadline(&self, slot: &Slot, outdated: &OutdatedTask) -> Timestamp {
         let node = outdated.task.node.and_then(|id| self.builder.state.node(id));
-        let told = node.map_or(self.builder.now, |node| node.meta.updated_at);
+        let received = node.map_or(self.builder.now, |node| node.meta.updated_at);
         let newer: Vec<&Arc<Task>> = slot
             .history
             .tasks
@@ -215,9 +217,9 @@ impl SlotReconciler<'_, '_> {
             Some(first) if failed.count() < MOVE_ATTEMPTS => {
                 first.meta.created_at.after(MOVE_GRACE)
             }
-            Some(_) | None => told,
+            Some(_) | None => received,
         };
-        told.after(MOVE_DEADLINE).max(grace)
+        received.after(MOVE_DEADLINE).max(grace)
     }
 
     /// Starts replacements, as many as the update's parallelism allows. Rebalanced tasks come last
@@ -240,8 +242,8 @@ impl SlotReconciler<'_, '_> {
             // Its data is on this node, so no other node can take it.
             let state = self.builder.state;
             let stays = tasks.outdated.iter().any(|outdated| {
-                let ties = volumes::ties(state, &outdated.task);
-                outdated.cause != ReplaceCause::SpecChanged && !ties.is_empty()
+                let pinning_volumes = volumes::pinning_volumes(state, &outdated.task);
+                outdated.cause != ReplaceCause::SpecChanged && !pinning_volumes.is_empty()
             });
             let ahead = moves && slot.key.node.is_none() || order == UpdateOrder::StartFirst;
             if ahead && !stays {

@@ -88,13 +88,13 @@ pub(super) fn describe(history: &SlotHistory, ended: &Task) -> String {
     if lost_with_node(ended) {
         return "starts again immediately".to_owned();
     }
-    let most = policy.max_attempts;
+    let max = policy.max_attempts;
     let used = attempts(history, ended, policy);
-    match (most, used >= most) {
+    match (max, used >= max) {
         (0, _) => format!("starts again {} after it exited", seconds(policy.delay)),
-        (_, true) => format!("not started again: {used} of {most} attempts used"),
+        (_, true) => format!("not started again: {used} of {max} attempts used"),
         (_, false) => format!(
-            "starts again {} after it exited, attempt {} of {most}",
+            "starts again {} after it exited, attempt {} of {max}",
             seconds(policy.delay),
             used.saturating_add(1)
         ),

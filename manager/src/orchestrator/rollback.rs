@@ -23,7 +23,7 @@ pub fn is_there(state: &State, network: NetworkId) -> bool {
     network.is_some_and(|network| !network.is_removed())
 }
 
-/// Starts an automatic rollback because of `why`. The allocator assigns addresses and ports that
+/// Starts an automatic rollback because of `reason`. The allocator assigns addresses and ports that
 /// the service does not have any more.
 ///
 /// # Errors
@@ -31,7 +31,7 @@ pub fn is_there(state: &State, network: NetworkId) -> bool {
 pub(super) fn automatic(
     state: &State,
     service: &Service,
-    why: &str,
+    reason: &str,
     now: Timestamp,
 ) -> Result<Service, String> {
     let previous = service.previous.as_deref().ok_or("there is no previous spec")?;
@@ -51,8 +51,9 @@ pub(super) fn automatic(
     let mut vips = service.vips.clone();
     let by_vip = spec.endpoint_mode == EndpointMode::Vip;
     vips.retain(|id, vip| {
-        let fits =
-            |net: &NetworkRef| net.id == *id && net.address.is_none_or(|asked| asked == *vip);
+        let fits = |net: &NetworkRef| {
+            net.id == *id && net.address.is_none_or(|requested| requested == *vip)
+        };
         by_vip && spec.task.networks.iter().any(fits)
     });
     let kept = |wanted: &Port| {
@@ -73,7 +74,7 @@ pub(super) fn automatic(
             state: UpdateState::RollingBack,
             started: now,
             ended: None,
-            message: why.to_owned(),
+            message: reason.to_owned(),
         }),
         ..service.clone()
     })

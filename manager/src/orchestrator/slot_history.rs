@@ -12,7 +12,7 @@ use weft_proto::task_state::{DesiredState, TaskState};
 
 /// How long after its stop grace period a task may fail to terminate before its slot continues
 /// without it. Its node is reachable, so this is an unkillable process or a stuck agent.
-const STUCK: Duration = Duration::from_secs(60);
+const STUCK_AFTER: Duration = Duration::from_secs(60);
 
 /// Tasks of one slot, oldest first.
 #[derive(Clone, Debug, Default)]
@@ -47,9 +47,9 @@ impl SlotHistory {
                 && node.is_some_and(|node| is_up(node));
             // A node that was away learns of it only now.
             let back = node.map_or(task.meta.updated_at, |node| node.status.since);
-            let told = task.meta.updated_at.max(back);
-            let patience = task.spec.stop_grace.saturating_add(STUCK);
-            stopping && !builder.is_due(told.after(patience))
+            let received = task.meta.updated_at.max(back);
+            let max_wait = task.spec.stop_grace.saturating_add(STUCK_AFTER);
+            stopping && !builder.is_due(received.after(max_wait))
         })
     }
 

@@ -9,7 +9,7 @@ use weft_proto::object::{Service, Task};
 use weft_proto::task_state::TaskState;
 
 /// Reason given to a task that could stay.
-const SPREAD_ANEW: &str = "its service is rebalanced";
+const REBALANCED: &str = "its service is rebalanced";
 
 #[derive(Clone, Debug)]
 pub(super) struct Slot {
@@ -62,14 +62,14 @@ impl Slot {
         for task in self.history.wanted() {
             let serves = task.status.state == TaskState::Running;
             let current = paused || is_current(task, service);
-            let (cause, why) = match eviction(state, task) {
-                Some(Eviction::Lost(why)) => {
-                    tasks.surplus.push((task.clone(), why.to_owned()));
+            let (cause, reason) = match eviction(state, task) {
+                Some(Eviction::Lost(reason)) => {
+                    tasks.surplus.push((task.clone(), reason.to_owned()));
                     continue;
                 }
-                Some(Eviction::MustMove(why)) => (ReplaceCause::MustMove, why),
+                Some(Eviction::MustMove(reason)) => (ReplaceCause::MustMove, reason),
                 Some(Eviction::Rebalanced) if current => {
-                    (ReplaceCause::Rebalanced, SPREAD_ANEW.to_owned())
+                    (ReplaceCause::Rebalanced, REBALANCED.to_owned())
                 }
                 None if current => {
                     tasks.current.push(task.clone());
@@ -79,7 +79,7 @@ impl Slot {
                     (ReplaceCause::SpecChanged, changed(service).to_owned())
                 }
             };
-            let outdated = OutdatedTask { task: task.clone(), cause, why };
+            let outdated = OutdatedTask { task: task.clone(), cause, why: reason };
             if serves {
                 tasks.outdated.push(outdated);
             } else {

@@ -105,16 +105,16 @@ pub fn refreshed(state: &State, old: &Service, spec: ServiceSpec) -> Service {
 pub fn rolled_back(state: &State, old: &Service) -> Result<Service, NoPrevious> {
     let update = old.update.as_ref().map(|status| status.state);
     let Some(previous) = old.previous.as_deref() else {
-        let why = match update {
+        let reason = match update {
             Some(state) if state.is_rollback() => "it was rolled back already",
             Some(_) | None => "it was not changed since it was created",
         };
-        return Err(NoPrevious(why));
+        return Err(NoPrevious(reason));
     };
     let mut service = old.clone();
     service.spec = restored(&old.spec, previous);
     // Toggles between two specs whose updates completed; forgets one that did not.
-    let ended_well = match update {
+    let succeeded = match update {
         None | Some(UpdateState::Completed | UpdateState::RollbackCompleted) => true,
         Some(
             UpdateState::Updating
@@ -123,7 +123,7 @@ pub fn rolled_back(state: &State, old: &Service) -> Result<Service, NoPrevious> 
             | UpdateState::RollbackPaused,
         ) => false,
     };
-    service.previous = ended_well.then(|| Box::new(old.spec.clone()));
+    service.previous = succeeded.then(|| Box::new(old.spec.clone()));
     if service.spec.mode.is_job() {
         service.run = run_after_change(state, old, &service.spec);
     } else {

@@ -18,9 +18,9 @@ use weft_proto::time::Timestamp;
 const START_DEADLINE: Duration = Duration::from_secs(10 * 60);
 /// Allowance for the time between creating and starting a task when its monitor period is checked.
 /// The state knows when a task was created and when it ended, not when it started to run.
-const START: Duration = Duration::from_secs(30);
+const START_ALLOWANCE: Duration = Duration::from_secs(30);
 /// Waits longer than this are shown in the update's status.
-const NOTABLE: Duration = Duration::from_secs(10);
+const REPORT_WAIT_AFTER: Duration = Duration::from_secs(10);
 
 /// State of an update in this round, with its limits.
 #[derive(Clone, Debug)]
@@ -82,9 +82,9 @@ pub(super) fn advance(
     if config.max_failure_ratio.is_exceeded_by(failed, slots.len())
         && config.failure_action != FailureAction::Continue
     {
-        let why =
+        let reason =
             format!("{failed} of {} tasks failed: {}", slots.len(), first.unwrap_or_default());
-        builder.service(handle_failure(builder, service, &status, config.failure_action, &why));
+        builder.service(handle_failure(builder, service, &status, config.failure_action, &reason));
         return None;
     }
     let mut open = 0_usize;
@@ -130,14 +130,14 @@ fn handle_failure(
     service: &Service,
     status: &UpdateStatus,
     action: FailureAction,
-    why: &str,
+    reason: &str,
 ) -> Service {
     let back = action == FailureAction::Rollback && !status.state.is_rollback();
-    let mut why = why.to_owned();
+    let mut reason = reason.to_owned();
     if back {
-        match rollback::automatic(builder.state, service, &why, builder.now) {
+        match rollback::automatic(builder.state, service, &reason, builder.now) {
             Ok(service) => return service,
-            Err(obstacle) => why = format!("{why}; not rolled back: {obstacle}"),
+            Err(obstacle) => reason = format!("{reason}; not rolled back: {obstacle}"),
         }
     }
     let mut service = service.clone();
@@ -149,7 +149,7 @@ fn handle_failure(
         },
         started: status.started,
         ended: Some(builder.now),
-        message: why,
+        message: reason,
     });
     service
 }
@@ -161,7 +161,7 @@ fn longest_wait(builder: &mut PlanBuilder<'_>, tasks: &[SlotTasks]) -> Option<St
         .filter_map(|tasks| tasks.current.first())
         .filter(|task| task.status.state <= TaskState::Pending)
         .min_by_key(|task| (task.meta.created_at, task.slot))?;
-    let due = oldest.meta.created_at.after(NOTABLE);
+    let due = oldest.meta.created_at.after(REPORT_WAIT_AFTER);
     builder.is_due(due).then(|| format!("waits for {}: {}", oldest.name(), oldest.status.message))
 }
 
@@ -221,12 +221,12 @@ impl UpdateMonitor<'_> {
         };
         let never_ran = task.status.exit_code.is_none();
         let life = task.status.at.since(task.meta.created_at);
-        let early = life <= self.config.monitor.saturating_add(START);
-        let for_good = || {
+        let early = life <= self.config.monitor.saturating_add(START_ALLOWANCE);
+        let permanently = || {
             let last = slot.history.ended().is_some_and(|ended| ended.id == task.id);
             last && decide(&slot.history, task, builder.now) == Restart::Never
         };
-        ended && (never_ran || early || for_good())
+        ended && (never_ran || early || permanently())
     }
 
     /// Returns true if the update has nothing more to do in this slot.

@@ -141,7 +141,7 @@ where
                 let view = Some(view);
                 return Ok(Idempotent::Applied(Committed { outcome, view }));
             }
-            Err(refusal) if fresh => return Err(refusal),
+            Err(rejection) if fresh => return Err(rejection),
             // Perhaps only because the local state is stale.
             Ok(_) | Err(_) => {}
         }

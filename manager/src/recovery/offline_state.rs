@@ -15,7 +15,7 @@ use weft_raft::{Dialer, Member, RaftId, RaftNode, force_new_cluster};
 
 /// Timeout for a lone member to elect itself and apply its log: an election, and ten thousand
 /// entries.
-const READY_WITHIN: Duration = Duration::from_secs(30);
+const READY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Explains why the state could not be read.
 #[derive(Debug, thiserror::Error)]
@@ -89,9 +89,9 @@ pub async fn read_offline_state(
             drop(timeout(Duration::from_millis(100), status.changed()).await);
         }
     };
-    let view = timeout(READY_WITHIN, complete).await;
+    let view = timeout(READY_TIMEOUT, complete).await;
     node.shutdown().await;
-    view.map_err(|_| OfflineStateError::NotReady(READY_WITHIN))
+    view.map_err(|_| OfflineStateError::NotReady(READY_TIMEOUT))
 }
 
 /// A dialer that always fails: there are no other members.

@@ -15,7 +15,7 @@ use weft_proto::{CommandId, NodeId, Role};
 /// 100,000 changes a second, reaching it without a backup would take four months; and it leaves
 /// room for 8,000 recoveries before programs that read revisions as floating point numbers lose
 /// precision.
-const JUMP: u64 = 1 << 40;
+const INDEX_JUMP: u64 = 1 << 40;
 
 /// Describes the manager that takes over.
 #[derive(Clone, Debug)]
@@ -87,7 +87,7 @@ pub fn take_over(
         .filter(|node| node.manager.is_some() || node.data_addr == recovering.data_addr)
         .map(|node| Node::clone(node))
         .collect();
-    let index = state.revision().saturating_add(JUMP);
+    let index = state.revision().saturating_add(INDEX_JUMP);
     let mut changes: Vec<Change> = fenced.iter().cloned().map(Change::remove).collect();
     changes.push(Change::update(cluster));
     changes.push(Change::Put {
@@ -213,7 +213,7 @@ mod tests {
     fn new_log_starts_beyond_any_index_of_the_old_one() {
         let old = three();
         let taken = take_over(&old, &recovering(1)).unwrap();
-        assert_eq!(taken.snapshot.revision, old.revision() + JUMP);
+        assert_eq!(taken.snapshot.revision, old.revision() + INDEX_JUMP);
         let new = State::from_snapshot(taken.snapshot);
         let again = take_over(&new, &recovering(1)).unwrap();
         assert_eq!(again.raft_id, 6, "and so every time");

@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 /// Maximum number of lines per [`PERIOD`]. A user or a broken program stays far below; further
 /// lines are only counted.
-const LINES: u32 = 20;
+const MAX_LINES: u32 = 20;
 /// Length of the window.
 const PERIOD: Duration = Duration::from_secs(10);
 
@@ -28,9 +28,9 @@ impl LogLimiter {
         let skipped = match window.as_mut() {
             Some(open) if !over(open) => {
                 open.lines = open.lines.saturating_add(1);
-                return (open.lines <= LINES).then_some(0);
+                return (open.lines <= MAX_LINES).then_some(0);
             }
-            Some(open) => open.lines.saturating_sub(LINES),
+            Some(open) => open.lines.saturating_sub(MAX_LINES),
             None => 0,
         };
         *window = Some(Window { since: now, lines: 1 });
@@ -46,9 +46,9 @@ mod tests {
     async fn flood_is_suppressed_and_counted_in_the_next_line() {
         let limiter = LogLimiter::default();
         let now = Instant::now();
-        let told = (0..1000).filter(|_| limiter.allow(now).is_some()).count();
-        assert_eq!(told, usize::try_from(LINES).unwrap());
-        assert_eq!(limiter.allow(now + PERIOD), Some(1000 - LINES));
+        let received = (0..1000).filter(|_| limiter.allow(now).is_some()).count();
+        assert_eq!(received, usize::try_from(MAX_LINES).unwrap());
+        assert_eq!(limiter.allow(now + PERIOD), Some(1000 - MAX_LINES));
         assert_eq!(limiter.allow(now + PERIOD), Some(0));
     }
 }

@@ -30,7 +30,7 @@ impl Grant {
     }
 
     /// Compares the permissions, but not the version.
-    pub fn same_rights(&self, other: &Grant) -> bool {
+    pub fn same_permissions(&self, other: &Grant) -> bool {
         (self.user, self.role, &self.stack) == (other.user, other.role, &other.stack)
     }
 }

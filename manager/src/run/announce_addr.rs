@@ -14,7 +14,7 @@ use weft_raft::{Dialer, Member, RaftNode};
 /// Interval between comparisons with the state.
 const PERIOD: Duration = Duration::from_secs(1);
 /// Timeout of one call to another manager.
-const ATTEMPT: Duration = Duration::from_secs(5);
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Announces `addr`, until `stop`, whenever the state has another address of this manager. The
 /// others cannot reach it under the new one before, so it has to call them.
@@ -40,8 +40,8 @@ pub(super) async fn keep(
             }
             tracing::info!(%addr, was = ?known, "this manager is reached at a new address");
             if leads {
-                if let Err(why) = own.announce(me.node_id, addr).await {
-                    tracing::warn!(%why, "could not announce the new address yet");
+                if let Err(reason) = own.announce(me.node_id, addr).await {
+                    tracing::warn!(why = %reason, "could not announce the new address yet");
                 }
                 continue;
             }
@@ -49,10 +49,10 @@ pub(super) async fn keep(
             for other in others.into_iter().filter(|other| other.raft_id != me.raft_id) {
                 let mut client = MembershipClient::new(dialer.channel(&other));
                 let request = wire::AnnounceRequest { advertise_addr: addr.to_string() };
-                match timeout(ATTEMPT, client.announce(request)).await {
+                match timeout(CALL_TIMEOUT, client.announce(request)).await {
                     Ok(Ok(_)) => break,
-                    Ok(Err(why)) => {
-                        tracing::warn!(%other, %why, "could not announce the new address yet");
+                    Ok(Err(reason)) => {
+                        tracing::warn!(%other, why = %reason, "could not announce the new address yet");
                     }
                     Err(_) => {
                         tracing::warn!(%other, "no response to the announcement of the new address")

@@ -23,7 +23,7 @@ const PERIOD: Duration = Duration::from_millis(500);
 
 /// How long to wait for the other managers: a few periods. One that is down catches up when it is
 /// back.
-const PATIENCE: Duration = Duration::from_secs(5);
+const FOLLOW_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Checks whether all managers have applied a change of the unlock key.
 pub(super) struct LockFollowers {
@@ -46,7 +46,7 @@ impl LockFollowers {
             let request = wire::FollowLockRequest { revision };
             match peer.follow_lock(request).await {
                 Ok(_) => true,
-                Err(refused) if cannot_say(&refused) => {
+                Err(refused) if is_unimplemented(&refused) => {
                     // It polls like any other manager, and will have applied the change by then.
                     sleep(PERIOD.saturating_mul(2)).await;
                     true
@@ -54,13 +54,13 @@ impl LockFollowers {
                 Err(_) => false,
             }
         };
-        let followed = timeout(PATIENCE, follows).await == Ok(true);
+        let followed = timeout(FOLLOW_TIMEOUT, follows).await == Ok(true);
         (!followed).then_some(member.node_id)
     }
 }
 
 /// Returns true if a manager's release does not implement the RPC.
-fn cannot_say(refused: &Status) -> bool {
+fn is_unimplemented(refused: &Status) -> bool {
     refused.code() == Code::Unimplemented
 }
 
@@ -68,11 +68,11 @@ fn cannot_say(refused: &Status) -> bool {
 impl ManagerLocks for LockFollowers {
     async fn behind(&self, revision: u64) -> Vec<NodeId> {
         let status = self.raft.status().borrow().clone();
-        let asked = status
+        let requested = status
             .members
             .values()
             .map(|member| self.late(*member, *member == status.me, revision));
-        join_all(asked).await.into_iter().flatten().collect()
+        join_all(requested).await.into_iter().flatten().collect()
     }
 }
 
@@ -114,12 +114,12 @@ pub(super) async fn follow(
                     locked.send_modify(|count| *count += 1);
                     locked_at.send_replace(view.revision());
                 }
-                Ok(Err(why)) => {
-                    let why = std::error::Error::source(&why)
-                        .map_or_else(|| why.to_string(), |cause| format!("{why}: {cause}"));
-                    tracing::error!(%why, "could not lock this manager's keys with the current unlock key");
+                Ok(Err(reason)) => {
+                    let reason = std::error::Error::source(&reason)
+                        .map_or_else(|| reason.to_string(), |cause| format!("{reason}: {cause}"));
+                    tracing::error!(why = %reason, "could not lock this manager's keys with the current unlock key");
                 }
-                Err(why) => tracing::error!(%why, "the disk I/O task failed"),
+                Err(reason) => tracing::error!(why = %reason, "the disk I/O task failed"),
             }
         }
     };
@@ -156,9 +156,9 @@ mod tests {
 
     #[test]
     fn manager_without_the_rpc_is_not_reported_as_late() {
-        assert!(cannot_say(&Status::unimplemented("unknown RPC")));
+        assert!(is_unimplemented(&Status::unimplemented("unknown RPC")));
         for late in [Status::unavailable("gone"), Status::deadline_exceeded("")] {
-            assert!(!cannot_say(&late));
+            assert!(!is_unimplemented(&late));
         }
     }
 

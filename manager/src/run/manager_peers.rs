@@ -2,7 +2,7 @@
 
 use crate::api::Members;
 use crate::consensus::ClusterProposer;
-use crate::leader::{ANSWERS_WITHIN, Liveness, answering, current_leader};
+use crate::leader::{Liveness, REACHABLE_WITHIN, answering, current_leader};
 use crate::logs::Peers;
 use crate::store::Store;
 use parking_lot::Mutex;
@@ -45,13 +45,13 @@ struct LeaderReport {
 
 impl ManagerPeers {
     /// Stores the leader's response to a presence report.
-    pub(super) fn record_report(&self, answer: PresenceResponse, now: Instant) {
+    pub(super) fn record_report(&self, response: PresenceResponse, now: Instant) {
         let mut report = self.last_report.lock();
         // Older leaders send no list; the leader itself is always reachable.
-        if !answer.answering.is_empty() {
-            report.answering = Some((now, answer.answering.into_iter().collect()));
+        if !response.answering.is_empty() {
+            report.answering = Some((now, response.answering.into_iter().collect()));
         }
-        let agents = answer.agents.into_iter();
+        let agents = response.agents.into_iter();
         report.agents = agents.map(|one| (one.node_id, one.agents)).collect();
     }
 }
@@ -64,7 +64,7 @@ impl ManagerPeers {
             return Some(answering(status, now));
         }
         let reported = self.last_report.lock().answering.clone();
-        let fresh = |at| now.saturating_duration_since(at) < ANSWERS_WITHIN;
+        let fresh = |at| now.saturating_duration_since(at) < REACHABLE_WITHIN;
         reported.filter(|(at, _)| fresh(*at)).map(|(_, heard)| heard)
     }
 }
@@ -108,7 +108,7 @@ impl Members for ManagerPeers {
         if self.raft.status().borrow().is_leader {
             return Some(self.liveness.applied());
         }
-        let reported = self.liveness.told_progress()?;
+        let reported = self.liveness.leader_progress()?;
         let view = self.store.view();
         Some(view.nodes().map(|node| node.id).map(|node| (node, reported.of(node))).collect())
     }

@@ -70,19 +70,19 @@ impl PresenceReporter {
     /// wants elsewhere. Each response goes to `record`.
     pub async fn run(self, record: impl Fn(wire::PresenceResponse), stop: CancellationToken) {
         loop {
-            let begun = Instant::now();
+            let started = Instant::now();
             tokio::select! {
                 () = stop.cancelled() => return,
                 () = sleep(PERIOD) => {}
                 () = self.progress_counts() => {}
             }
-            if begun.elapsed() > PERIOD + STALLED {
+            if started.elapsed() > PERIOD + STALLED {
                 continue;
             }
             let heard = self.presence.heard();
             let status = self.raft.status().borrow().clone();
             let own = status.me.node_id;
-            let answer = if status.is_leader {
+            let response = if status.is_leader {
                 let now = Instant::now();
                 self.liveness.heard(&heard, now);
                 self.presence.refuse(&self.liveness.refused(now));
@@ -94,11 +94,11 @@ impl PresenceReporter {
                 }
             } else {
                 let leader = status.leader.filter(|leader| *leader != status.me);
-                let answer = match leader {
+                let response = match leader {
                     Some(leader) => self.report(leader, heard).await,
                     None => None,
                 };
-                let Some(answer) = answer else {
+                let Some(response) = response else {
                     if let Some(answering) = self.answering_without(leader).await {
                         record(wire::PresenceResponse {
                             answering,
@@ -107,19 +107,21 @@ impl PresenceReporter {
                     }
                     continue;
                 };
-                let awaited = answer.keys_awaited.iter().filter_map(|node| node.parse().ok());
+                let awaited = response.keys_awaited.iter().filter_map(|node| node.parse().ok());
                 self.liveness.await_keys(awaited.collect());
-                self.presence.refuse(&answer.refused);
-                let behind = answer
+                self.presence.refuse(&response.refused);
+                let behind = response
                     .behind
                     .iter()
                     .filter_map(|one| Some((one.node_id.parse().ok()?, one.revision)));
-                self.liveness
-                    .tell_progress(Progress { all: answer.programmed, behind: behind.collect() });
-                answer
+                self.liveness.set_leader_progress(Progress {
+                    all: response.programmed,
+                    behind: behind.collect(),
+                });
+                response
             };
-            self.presence.ask_to_move(own, &answer.move_to, SPREAD);
-            record(answer);
+            self.presence.ask_to_move(own, &response.move_to, SPREAD);
+            record(response);
         }
     }
 
@@ -155,9 +157,9 @@ impl PresenceReporter {
         heard: Vec<wire::Heard>,
     ) -> Option<wire::PresenceResponse> {
         let mut peer = self.proposer.peer(leader);
-        let answer = timeout(TIMEOUT, peer.presence(wire::PresenceRequest { heard })).await;
-        match answer.ok()? {
-            Ok(answer) => Some(answer.into_inner()),
+        let response = timeout(TIMEOUT, peer.presence(wire::PresenceRequest { heard })).await;
+        match response.ok()? {
+            Ok(response) => Some(response.into_inner()),
             Err(status) => {
                 tracing::debug!(%leader, %status, "presence report failed; the next one follows");
                 None

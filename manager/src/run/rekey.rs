@@ -44,8 +44,8 @@ pub(super) async fn retire(
                         raft.build_snapshot().await;
                     }
                 }
-                Ok(Err(why)) => tracing::warn!(%why, "could not delete old data keys"),
-                Err(why) => tracing::error!(%why, "the disk I/O task failed"),
+                Ok(Err(reason)) => tracing::warn!(why = %reason, "could not delete old data keys"),
+                Err(reason) => tracing::error!(why = %reason, "the disk I/O task failed"),
             }
         }
     };

@@ -164,7 +164,7 @@ async fn missing_key_or_corrupt_log_error_explains_the_recovery() {
     let manager = Manager::start(settings(&raft, &credentials).await).await.unwrap();
     manager.bootstrap(founding.changes).await.unwrap();
     manager.shutdown().await;
-    let refusal = async || {
+    let rejection = async || {
         let again = Manager::start(settings(&raft, &credentials).await).await;
         let error = again.err().unwrap();
         assert!(error.must_rejoin(), "{error:?}");
@@ -181,7 +181,7 @@ async fn missing_key_or_corrupt_log_error_explains_the_recovery() {
     let key = crate::run::key_file(&raft);
     let kept = std::fs::read(&key).unwrap();
     std::fs::remove_file(&key).unwrap();
-    let error = refusal().await;
+    let error = rejection().await;
     assert!(matches!(error, crate::run::StartError::Keys { .. }), "{error:?}");
     assert!(!key.exists(), "no other key takes its place");
     std::fs::write(&key, kept).unwrap();
@@ -190,7 +190,7 @@ async fn missing_key_or_corrupt_log_error_explains_the_recovery() {
     let mut bytes = std::fs::read(&segment).unwrap();
     bytes[600] ^= 1;
     std::fs::write(&segment, &bytes).unwrap();
-    let error = refusal().await;
+    let error = rejection().await;
     assert!(matches!(error, crate::run::StartError::Damaged { .. }), "{error:?}");
 
     bytes[600] ^= 1;

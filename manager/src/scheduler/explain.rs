@@ -1,13 +1,13 @@
 //! Explains for `service ps` why a task is pending: counts nodes by the filter that they failed.
 
 use crate::scheduler::attribute;
-use crate::scheduler::filter::Refusal;
+use crate::scheduler::filter::FilterFailure;
 use std::collections::BTreeMap;
 use weft_proto::spec::{Protocol, TaskSpec};
 
 /// Counts of rejections by reason.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Refusals {
+pub(super) struct FilterFailures {
     counts: BTreeMap<Kind, Count>,
 }
 
@@ -20,7 +20,7 @@ enum Kind {
     Paused,
     Drained,
     Runtime(&'static str),
-    Processor,
+    Architecture,
     Release,
     Encryption,
     OldVolume(String),
@@ -40,10 +40,10 @@ struct Count {
     best: Option<(u64, String)>,
 }
 
-impl Refusals {
+impl FilterFailures {
     /// Counts a node that rejected the task.
-    pub(super) fn add(&mut self, hostname: &str, refusal: &Refusal) {
-        let (kind, free) = split(refusal);
+    pub(super) fn add(&mut self, hostname: &str, rejection: &FilterFailure) {
+        let (kind, free) = split(rejection);
         let count = self.counts.entry(kind).or_default();
         count.nodes += 1;
         if let Some(free) = free
@@ -65,25 +65,25 @@ impl Refusals {
 }
 
 /// Formats the reason why a task that is meant for one node waits for it.
-pub(super) fn of_its_node(hostname: &str, refusal: &Refusal, spec: &TaskSpec) -> String {
-    format!("its node {hostname} {}", predicate(refusal, spec))
+pub(super) fn of_its_node(hostname: &str, rejection: &FilterFailure, spec: &TaskSpec) -> String {
+    format!("its node {hostname} {}", predicate(rejection, spec))
 }
 
 /// Formats the reason why a task waits for the nodes that have its volume, by their host names.
 pub(super) fn of_its_volume(
     volume: &str,
-    refusals: &[(String, Refusal)],
+    refusals: &[(String, FilterFailure)],
     spec: &TaskSpec,
 ) -> String {
     match refusals {
-        [(hostname, refusal)] => format!(
+        [(hostname, rejection)] => format!(
             "{FOR_VOLUME}{hostname}, which has volume {volume} and {}",
-            predicate(refusal, spec)
+            predicate(rejection, spec)
         ),
         several => {
             let reasons: Vec<String> = several
                 .iter()
-                .map(|(hostname, refusal)| format!("{hostname} {}", predicate(refusal, spec)))
+                .map(|(hostname, rejection)| format!("{hostname} {}", predicate(rejection, spec)))
                 .collect();
             let names: Vec<&str> = several.iter().map(|(name, _)| name.as_str()).collect();
             format!(
@@ -99,8 +99,8 @@ pub(super) fn of_its_volume(
 pub(super) const FOR_VOLUME: &str = "waits for node ";
 
 /// Formats why a node cannot run a task as a predicate: `is down`.
-fn predicate(refusal: &Refusal, spec: &TaskSpec) -> String {
-    let (kind, free) = split(refusal);
+fn predicate(rejection: &FilterFailure, spec: &TaskSpec) -> String {
+    let (kind, free) = split(rejection);
     match (&kind, free) {
         (Kind::Cpu | Kind::Memory | Kind::Generic(_), Some(free)) => {
             let wanted = wanted(&kind, spec);
@@ -134,25 +134,25 @@ pub(super) fn shape(message: &str) -> String {
     shape.chars().filter(|c| !c.is_ascii_digit()).collect()
 }
 
-fn split(refusal: &Refusal) -> (Kind, Option<u64>) {
-    match refusal {
-        Refusal::Unknown => (Kind::Unknown, None),
-        Refusal::Down => (Kind::Down, None),
-        Refusal::Away => (Kind::Away, None),
-        Refusal::Paused => (Kind::Paused, None),
-        Refusal::Drained => (Kind::Drained, None),
-        Refusal::Runtime(name) => (Kind::Runtime(name.0), None),
-        Refusal::Processor => (Kind::Processor, None),
-        Refusal::Release => (Kind::Release, None),
-        Refusal::Encryption => (Kind::Encryption, None),
-        Refusal::OldVolume(name) => (Kind::OldVolume(name.clone()), None),
-        Refusal::Constraint(at) => (Kind::Constraint(*at), None),
-        Refusal::MaxPerNode => (Kind::MaxPerNode, None),
-        Refusal::Cpu { free } => (Kind::Cpu, Some(*free)),
-        Refusal::Memory { free } => (Kind::Memory, Some(*free)),
-        Refusal::Generic { name, free } => (Kind::Generic(name.clone()), Some(*free)),
-        Refusal::HostPort(protocol, port) => (Kind::HostPort(*protocol, *port), None),
-        Refusal::IngressAddresses => (Kind::IngressAddresses, None),
+fn split(rejection: &FilterFailure) -> (Kind, Option<u64>) {
+    match rejection {
+        FilterFailure::Unknown => (Kind::Unknown, None),
+        FilterFailure::Down => (Kind::Down, None),
+        FilterFailure::Away => (Kind::Away, None),
+        FilterFailure::Paused => (Kind::Paused, None),
+        FilterFailure::Drained => (Kind::Drained, None),
+        FilterFailure::Runtime(name) => (Kind::Runtime(name.0), None),
+        FilterFailure::Architecture => (Kind::Architecture, None),
+        FilterFailure::Release => (Kind::Release, None),
+        FilterFailure::Encryption => (Kind::Encryption, None),
+        FilterFailure::OldVolume(name) => (Kind::OldVolume(name.clone()), None),
+        FilterFailure::Constraint(at) => (Kind::Constraint(*at), None),
+        FilterFailure::MaxPerNode => (Kind::MaxPerNode, None),
+        FilterFailure::Cpu { free } => (Kind::Cpu, Some(*free)),
+        FilterFailure::Memory { free } => (Kind::Memory, Some(*free)),
+        FilterFailure::Generic { name, free } => (Kind::Generic(name.clone()), Some(*free)),
+        FilterFailure::HostPort(protocol, port) => (Kind::HostPort(*protocol, *port), None),
+        FilterFailure::IngressAddresses => (Kind::IngressAddresses, None),
     }
 }
 
@@ -182,7 +182,7 @@ fn state(kind: &Kind, spec: &TaskSpec) -> String {
         Kind::Drained => "drained".to_owned(),
         Kind::Runtime("container") => "without a container engine".to_owned(),
         Kind::Runtime(name) => format!("without the {name} runtime"),
-        Kind::Processor => {
+        Kind::Architecture => {
             let image = spec.image.as_ref();
             match image.filter(|image| !image.processors.is_empty()) {
                 Some(image) => {
@@ -197,9 +197,9 @@ fn state(kind: &Kind, spec: &TaskSpec) -> String {
         Kind::Constraint(at) => {
             spec.constraints.get(*at).map_or_else(|| "not matching".to_owned(), attribute::describe)
         }
-        Kind::MaxPerNode => match spec.max_per_node.map_or(0, |most| most.get()) {
+        Kind::MaxPerNode => match spec.max_per_node.map_or(0, |max| max.get()) {
             1 => "with 1 task of the service, the most per node".to_owned(),
-            most => format!("with {most} tasks of the service, the most per node"),
+            max => format!("with {max} tasks of the service, the most per node"),
         },
         Kind::Cpu | Kind::Memory | Kind::Generic(_) => format!("short of {}", wanted(kind, spec)),
         Kind::HostPort(protocol, port) => format!("with port {port}/{protocol} in use by a task"),
@@ -221,7 +221,7 @@ fn wanted(kind: &Kind, spec: &TaskSpec) -> String {
         | Kind::Paused
         | Kind::Drained
         | Kind::Runtime(_)
-        | Kind::Processor
+        | Kind::Architecture
         | Kind::Release
         | Kind::Encryption
         | Kind::OldVolume(_)
@@ -242,7 +242,7 @@ fn amount(kind: &Kind, number: u64) -> String {
         | Kind::Paused
         | Kind::Drained
         | Kind::Runtime(_)
-        | Kind::Processor
+        | Kind::Architecture
         | Kind::Release
         | Kind::Encryption
         | Kind::OldVolume(_)

@@ -8,7 +8,7 @@ use weft_proto::spec::{Availability, Protocol, TaskSpec};
 
 /// Reason why a node cannot run a task, in display order.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Refusal {
+pub(super) enum FilterFailure {
     /// Has not connected since it joined.
     Unknown,
     Down,
@@ -18,7 +18,7 @@ pub(super) enum Refusal {
     Drained,
     Runtime(RuntimeName),
     /// The task's image does not support its architecture.
-    Processor,
+    Architecture,
     /// Its release does not support the task's mounts or container options.
     Release,
     /// The task is on an encrypted network, which the node does not support.
@@ -50,38 +50,45 @@ pub(super) struct RuntimeName(pub(super) &'static str);
 
 /// Filters by properties that do not depend on the node's load. `encrypted`: a network of the task
 /// is encrypted.
-pub(super) fn filter_node(info: &NodeInfo, spec: &TaskSpec, encrypted: bool) -> Option<Refusal> {
+pub(super) fn filter_node(
+    info: &NodeInfo,
+    spec: &TaskSpec,
+    encrypted: bool,
+) -> Option<FilterFailure> {
     let node = &info.node;
     match node.status.state {
-        NodeState::Ready if node.is_away() => return Some(Refusal::Away),
+        NodeState::Ready if node.is_away() => return Some(FilterFailure::Away),
         NodeState::Ready => {}
-        NodeState::Unknown => return Some(Refusal::Unknown),
-        NodeState::Down => return Some(Refusal::Down),
+        NodeState::Unknown => return Some(FilterFailure::Unknown),
+        NodeState::Down => return Some(FilterFailure::Down),
     }
     match node.spec.availability {
         Availability::Active => {}
-        Availability::Pause => return Some(Refusal::Paused),
-        Availability::Drain => return Some(Refusal::Drained),
+        Availability::Pause => return Some(FilterFailure::Paused),
+        Availability::Drain => return Some(FilterFailure::Drained),
     }
     if !node.description.runtimes.contains(&spec.runtime) {
-        return Some(Refusal::Runtime(RuntimeName(spec.runtime.name())));
+        return Some(FilterFailure::Runtime(RuntimeName(spec.runtime.name())));
     }
     let mut image = spec.image.iter();
     if image.any(|image| !image.runs_on(&node.description.arch)) {
-        return Some(Refusal::Processor);
+        return Some(FilterFailure::Architecture);
     }
     if spec.needs_task_options() && !node.description.features.contains(&Feature::TaskOptions) {
-        return Some(Refusal::Release);
+        return Some(FilterFailure::Release);
     }
     if encrypted && !node.description.encrypts {
-        return Some(Refusal::Encryption);
+        return Some(FilterFailure::Encryption);
     }
-    spec.constraints.iter().position(|constraint| !node.meets(constraint)).map(Refusal::Constraint)
+    spec.constraints
+        .iter()
+        .position(|constraint| !node.meets(constraint))
+        .map(FilterFailure::Constraint)
 }
 
 /// Filters nodes on which a task would find the data of a volume that was removed.
-pub(super) fn filter_volumes(info: &NodeInfo, task: &Task) -> Option<Refusal> {
-    task.doomed_volume(&info.node).map(|name| Refusal::OldVolume(name.to_owned()))
+pub(super) fn filter_volumes(info: &NodeInfo, task: &Task) -> Option<FilterFailure> {
+    task.doomed_volume(&info.node).map(|name| FilterFailure::OldVolume(name.to_owned()))
 }
 
 /// Filters by the free resources of the node.
@@ -89,29 +96,29 @@ pub(super) fn filter_capacity(
     info: &NodeInfo,
     service: ServiceId,
     spec: &TaskSpec,
-) -> Option<Refusal> {
-    if let Some(most) = spec.max_per_node
-        && info.of_service(service) >= usize::try_from(most.get()).unwrap_or(usize::MAX)
+) -> Option<FilterFailure> {
+    if let Some(max) = spec.max_per_node
+        && info.of_service(service) >= usize::try_from(max.get()).unwrap_or(usize::MAX)
     {
-        return Some(Refusal::MaxPerNode);
+        return Some(FilterFailure::MaxPerNode);
     }
     let free = info.free();
     if spec.reservations.nano_cpus > free.nano_cpus {
         let free = free.nano_cpus;
-        return Some(Refusal::Cpu { free });
+        return Some(FilterFailure::Cpu { free });
     }
     if spec.reservations.memory_bytes > free.memory_bytes {
         let free = free.memory_bytes;
-        return Some(Refusal::Memory { free });
+        return Some(FilterFailure::Memory { free });
     }
     let short =
         spec.reserved_generic.iter().find(|(name, wanted)| **wanted > info.free_generic(name));
     if let Some((name, _)) = short {
-        return Some(Refusal::Generic { name: name.clone(), free: info.free_generic(name) });
+        return Some(FilterFailure::Generic { name: name.clone(), free: info.free_generic(name) });
     }
     let mut ports = spec.host_ports.iter().map(|port| (port.protocol, port.published));
     if let Some((protocol, port)) = ports.find(|port| info.has_port(*port)) {
-        return Some(Refusal::HostPort(protocol, port));
+        return Some(FilterFailure::HostPort(protocol, port));
     }
-    info.ingress_addr().is_none().then_some(Refusal::IngressAddresses)
+    info.ingress_addr().is_none().then_some(FilterFailure::IngressAddresses)
 }

@@ -74,11 +74,11 @@ impl NodeIndex {
     }
 
     /// Returns the architectures of nodes on which the task's image turned out to be unsupported.
-    pub(super) fn wrong_processors(&self, task: &Task) -> BTreeSet<String> {
+    pub(super) fn unsupported_archs(&self, task: &Task) -> BTreeSet<String> {
         self.nodes
             .values()
             .filter(|_| task.spec.image.is_some())
-            .filter(|info| info.has_wrong_processor(task.service, &task.spec))
+            .filter(|info| info.has_unsupported_arch(task.service, &task.spec))
             .map(|info| info.node.description.arch.clone())
             .collect()
     }

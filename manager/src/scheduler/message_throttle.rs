@@ -6,12 +6,12 @@ use std::time::Duration;
 use weft_proto::object::Task;
 use weft_proto::time::Timestamp;
 
-/// Minimum time between two different reasons; longer when many tasks wait: `EACH` for each of
+/// Minimum time between two different reasons; longer when many tasks wait: `INTERVAL_PER_TASK` for each of
 /// them, so that all together cause a thousand writes per second.
-const ANOTHER: Duration = Duration::from_secs(1);
-const EACH: Duration = Duration::from_millis(1);
+const NEW_REASON_INTERVAL: Duration = Duration::from_secs(1);
+const INTERVAL_PER_TASK: Duration = Duration::from_millis(1);
 /// Minimum time between two messages that differ only in numbers.
-const NUMBERS: Duration = Duration::from_secs(60);
+const NEW_NUMBERS_INTERVAL: Duration = Duration::from_secs(60);
 
 /// When to write a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,9 +31,14 @@ pub(super) fn due(task: &Task, reason: &str, waiting: usize) -> Due {
     if !is_reason(present) {
         return Due::Now;
     }
-    let crowd = EACH.saturating_mul(u32::try_from(waiting).unwrap_or(u32::MAX));
-    let pause = if explain::shape(present) == explain::shape(reason) { NUMBERS } else { ANOTHER };
-    Due::At(task.meta.updated_at.after(pause.max(crowd)))
+    let tasks_on_node =
+        INTERVAL_PER_TASK.saturating_mul(u32::try_from(waiting).unwrap_or(u32::MAX));
+    let pause = if explain::shape(present) == explain::shape(reason) {
+        NEW_NUMBERS_INTERVAL
+    } else {
+        NEW_REASON_INTERVAL
+    };
+    Due::At(task.meta.updated_at.after(pause.max(tasks_on_node)))
 }
 
 /// Returns true if the scheduler wrote the message, not an earlier stage.

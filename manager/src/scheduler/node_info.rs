@@ -16,7 +16,7 @@ use weft_proto::{ServiceId, Shared, TaskId};
 const FAILURE_WINDOW: Duration = Duration::from_secs(5 * 60);
 /// Number of failed tasks of one service and spec that rank a node behind all others. Lower than
 /// the history limit of a slot, so that a single replica can reach it.
-const FAILURES: usize = 3;
+const MAX_FAILURES: usize = 3;
 
 /// Task that failed on the node.
 #[derive(Clone, Debug)]
@@ -190,12 +190,12 @@ impl NodeInfo {
         };
         let speaks =
             |failure: &&Failure| now.since(failure.at) < FAILURE_WINDOW && failure.spec == *spec;
-        failures.iter().filter(speaks).count() >= FAILURES
+        failures.iter().filter(speaks).count() >= MAX_FAILURES
     }
 
     /// Returns true if the image of this service and spec turned out not to support this node's
     /// architecture.
-    pub(super) fn has_wrong_processor(&self, service: ServiceId, spec: &Shared<TaskSpec>) -> bool {
+    pub(super) fn has_unsupported_arch(&self, service: ServiceId, spec: &Shared<TaskSpec>) -> bool {
         self.failures
             .get(&service)
             .into_iter()

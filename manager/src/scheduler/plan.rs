@@ -1,9 +1,9 @@
 //! Assigns pending tasks to the best node, or records why none is suitable.
 
-use crate::scheduler::choose::{RankedNodes, TaskGroup};
 use crate::scheduler::filter::filter_capacity;
 use crate::scheduler::index::NodeIndex;
 use crate::scheduler::node_info::NodeInfo;
+use crate::scheduler::ranking::{RankedNodes, TaskGroup};
 use crate::scheduler::{explain, message_throttle};
 use crate::store::State;
 use crate::volumes;
@@ -138,14 +138,14 @@ impl Scheduler {
                 .for_each(|task| volumes.record(task));
         }
         let encrypted = self.seen.networks().filter(|net| net.spec.encrypted);
-        let doomed = self
+        let pending_removals = self
             .index
             .iter()
             .filter(|_| needed)
             .flat_map(|info| info.node.volume_removals.values().cloned())
             .collect();
         let mut round = Round {
-            doomed,
+            pending_removals,
             volumes,
             encrypted: encrypted.map(|net| net.id).collect(),
             index: &mut self.index,
@@ -169,7 +169,7 @@ struct Round<'a> {
     /// `None` if no task can have any.
     volumes: Option<VolumeTable<'a>>,
     /// Names of volumes that some node still has to delete.
-    doomed: BTreeSet<String>,
+    pending_removals: BTreeSet<String>,
     /// Encrypted networks.
     encrypted: BTreeSet<NetworkId>,
     waiting: usize,
@@ -190,7 +190,7 @@ impl Round<'_> {
                     (None, Some(home))
                         if home != Home::Anywhere
                             || mounts_volume(task)
-                            || self.declared_doomed(task) =>
+                            || self.declared_is_being_removed(task) =>
                     {
                         self.place_at_home(task, &home);
                     }
@@ -228,12 +228,12 @@ impl Round<'_> {
     }
 
     /// Checks whether a volume that the image declared for the task's slot is still to be deleted somewhere.
-    fn declared_doomed(&self, task: &Task) -> bool {
-        if self.doomed.is_empty() || task.spec.image.is_none() {
+    fn declared_is_being_removed(&self, task: &Task) -> bool {
+        if self.pending_removals.is_empty() || task.spec.image.is_none() {
             return false;
         }
         let own = format!("{}-", task.volume_prefix());
-        self.doomed.iter().any(|name| name.starts_with(&own))
+        self.pending_removals.iter().any(|name| name.starts_with(&own))
     }
 
     fn record(&mut self, task: &Task) {
@@ -247,9 +247,9 @@ impl Round<'_> {
             service: task.service,
             spec: task.spec.clone(),
             encrypted: self.is_encrypted(task),
-            single: (!self.doomed.is_empty()).then(|| task.clone()),
+            single: (!self.pending_removals.is_empty()).then(|| task.clone()),
             home,
-            wrong_processors: self.index.wrong_processors(task),
+            unsupported_archs: self.index.unsupported_archs(task),
             now: self.now,
         }
     }
@@ -258,7 +258,7 @@ impl Round<'_> {
     fn place_at_home(&mut self, task: &Task, home: &Home) {
         let nodes = match home {
             Home::Anywhere => None,
-            Home::On(nodes, _) | Home::Rather(nodes) => Some(nodes.clone()),
+            Home::On(nodes, _) | Home::Prefer(nodes) => Some(nodes.clone()),
             Home::Nowhere(both) => {
                 let reason = self.apart(both);
                 return self.wait(task, &reason);
@@ -275,16 +275,16 @@ impl Round<'_> {
         match home {
             // Its image declares volumes, and running without their data is better than not
             // running.
-            Home::Rather(_) => self.place_at_home(task, &Home::Anywhere),
+            Home::Prefer(_) => self.place_at_home(task, &Home::Anywhere),
             Home::On(nodes, volume) => {
                 let refusals: Vec<_> = nodes
                     .iter()
                     .filter_map(|node| self.index.get(*node))
                     .filter_map(|info| {
-                        let refusal = wanted
+                        let rejection = wanted
                             .refusal(info)
                             .or_else(|| filter_capacity(info, task.service, &task.spec));
-                        Some((info.node.description.hostname.clone(), refusal?))
+                        Some((info.node.description.hostname.clone(), rejection?))
                     })
                     .collect();
                 let reason = explain::of_its_volume(volume, &refusals, &task.spec);
@@ -314,12 +314,12 @@ impl Round<'_> {
             return;
         };
         let wanted = self.group(task, None);
-        let refusal =
+        let rejection =
             wanted.refusal(info).or_else(|| filter_capacity(info, task.service, &task.spec));
-        match refusal {
-            Some(refusal) => {
+        match rejection {
+            Some(rejection) => {
                 let hostname = &info.node.description.hostname;
-                let reason = explain::of_its_node(hostname, &refusal, &task.spec);
+                let reason = explain::of_its_node(hostname, &rejection, &task.spec);
                 self.wait(task, &reason);
             }
             None => {

@@ -2,8 +2,8 @@
 //! descheduler).
 
 use crate::scheduler::attribute;
-use crate::scheduler::choose::{RankedNodes, TaskGroup};
 use crate::scheduler::index::NodeIndex;
+use crate::scheduler::ranking::{RankedNodes, TaskGroup};
 use crate::store::State;
 use crate::volumes;
 use std::borrow::Cow;
@@ -33,13 +33,14 @@ pub fn misplaced(state: &State, service: &Service, now: Timestamp) -> Vec<Arc<Ta
         encrypted: encrypted.any(|network| spec.networks.iter().any(|n| n.id == network.id)),
         single: None,
         home: None,
-        wrong_processors: BTreeSet::new(),
+        unsupported_archs: BTreeSet::new(),
         now,
     };
     // Tasks with data on their node stay there.
     let mut tasks = state.tasks_of_service(service.id);
     let has_data = |task: &Arc<Task>| {
-        !volumes::ties(state, task).is_empty() || !volumes::declared(state, task).is_empty()
+        !volumes::pinning_volumes(state, task).is_empty()
+            || !volumes::declared(state, task).is_empty()
     };
     if tasks.any(has_data) {
         return Vec::new();
@@ -81,7 +82,7 @@ impl Spread {
     /// Moves one task to a better node; `None` if no move makes the spread more even.
     fn improve(&mut self) -> Option<Arc<Task>> {
         let mut nodes: Vec<NodeId> = self.stay.keys().copied().collect();
-        nodes.sort_by_key(|id| Reverse(self.crowd(*id)));
+        nodes.sort_by_key(|id| Reverse(self.tasks_on_node(*id)));
         // With preferences, the best task to move may not be on the fullest node.
         let worth_trying = if self.wanted.spec.preferences.is_empty() { 1 } else { nodes.len() };
         nodes.into_iter().take(worth_trying).find_map(|node| self.move_from(node))
@@ -133,7 +134,7 @@ impl Spread {
             }
             path.push((&*preference.key, here));
         }
-        from != to && self.crowd(to) <= self.crowd(from)
+        from != to && self.tasks_on_node(to) <= self.tasks_on_node(from)
     }
 
     /// Counts the service's tasks on nodes with these values.
@@ -151,7 +152,7 @@ impl Spread {
     }
 
     /// Counts the service's tasks on a node.
-    fn crowd(&self, node: NodeId) -> usize {
+    fn tasks_on_node(&self, node: NodeId) -> usize {
         let info = self.index.get(node);
         info.map_or(0, |info| info.of_service(self.wanted.service))
     }

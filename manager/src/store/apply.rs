@@ -1,7 +1,7 @@
 //! Applies commands to the state, deterministically on every replica.
 
 use crate::store::item::Item;
-use crate::store::routes_change;
+use crate::store::route_conflicts;
 use crate::store::state::State;
 use crate::store::unique_claims::{Claim, claims_of};
 use weft_proto::VolumeId;
@@ -146,7 +146,7 @@ fn apply_change(
         Change::Put { object, expect } => {
             let key = object.key();
             check(state, key, expect)?;
-            let object = routes_change::settle(state, revision, object)?;
+            let object = route_conflicts::settle(state, revision, object)?;
             let created_at = state.item(key).map_or(at, |old| old.meta().created_at);
             let meta = Meta { version: revision, created_at, updated_at: at };
             let item = Item::from(stamped(state.share(object), at).with_meta(meta));

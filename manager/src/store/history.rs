@@ -9,10 +9,10 @@ use weft_proto::time::Timestamp;
 
 /// Maximum number of transactions to keep: minutes of normal use, or a second of the highest load.
 /// A watcher that lags further behind gets a new snapshot, which is smaller than so many changes.
-const TRANSACTIONS: usize = 4096;
+const MAX_TRANSACTIONS: usize = 4096;
 /// Maximum number of object versions in them, so that large transactions do not fill the memory: at
 /// most some tens of MB.
-const VERSIONS: usize = 32_768;
+const MAX_VERSIONS: usize = 32_768;
 
 /// Lists the objects that a revision changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -85,7 +85,7 @@ impl History {
                 before,
             }),
         });
-        while self.kept.len() > TRANSACTIONS || self.versions > VERSIONS {
+        while self.kept.len() > MAX_TRANSACTIONS || self.versions > MAX_VERSIONS {
             let Some(oldest) = self.kept.pop_front() else {
                 return;
             };

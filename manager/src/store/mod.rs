@@ -9,7 +9,7 @@ mod audit;
 mod hash;
 mod history;
 mod item;
-mod routes_change;
+mod route_conflicts;
 mod state;
 mod unique_claims;
 mod watch;

@@ -1,6 +1,6 @@
 //! Sends trace requests to the agents connected to this manager, and returns their responses.
 
-use crate::sessions::{Carrier, SendError, SessionRegistry};
+use crate::sessions::{SendError, SentOn, SessionRegistry};
 use crate::trace::NoTrace;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -13,7 +13,7 @@ use weft_proto::{NodeId, wire};
 
 /// Timeout for a trace whose probes all time out: six seconds for DNS, four to connect, and a
 /// margin for a busy machine.
-const PATIENCE: Duration = Duration::from_secs(15);
+const TRACE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Routes traces to sessions. Clones share them.
 #[derive(Clone, Debug, Default)]
@@ -45,14 +45,14 @@ impl TraceBroker {
     pub async fn ask(
         &self,
         node: NodeId,
-        question: wire::TraceRequest,
+        query: wire::TraceRequest,
     ) -> Result<wire::Trace, NoTrace> {
-        let (answer, carrier) = self.send(node, question)?;
+        let (response, carrier) = self.send(node, query)?;
         tokio::select! {
             // A response counts even if the session closed right after it.
             biased;
-            answer = timeout(PATIENCE, answer) => {
-                answer.ok().and_then(Result::ok).ok_or(NoTrace::Silent)
+            response = timeout(TRACE_TIMEOUT, response) => {
+                response.ok().and_then(Result::ok).ok_or(NoTrace::Silent)
             }
             () = carrier.ended.cancelled() => Err(NoTrace::Silent),
         }
@@ -61,22 +61,22 @@ impl TraceBroker {
     fn send(
         &self,
         node: NodeId,
-        question: wire::TraceRequest,
-    ) -> Result<(oneshot::Receiver<wire::Trace>, Carrier), NoTrace> {
+        query: wire::TraceRequest,
+    ) -> Result<(oneshot::Receiver<wire::Trace>, SentOn), NoTrace> {
         // Hold the lock until the trace is registered: the agent may respond immediately.
         let mut open = self.open.lock();
         open.last += 1;
         let id = open.last;
-        let request = ToAgent::Trace(wire::TraceRequest { id, ..question });
+        let request = ToAgent::Trace(wire::TraceRequest { id, ..query });
         let carrier = self.sessions.send(node, request).map_err(|error| match error {
             SendError::NotConnected => NoTrace::NoSession,
             SendError::Busy => NoTrace::Silent,
         })?;
-        let (waiting, answer) = oneshot::channel();
+        let (waiting, response) = oneshot::channel();
         // Drop traces whose callers have gone away.
         open.traces.retain(|_, (_, waiting)| !waiting.is_closed());
         open.traces.insert(id, (carrier.session, waiting));
-        Ok((answer, carrier))
+        Ok((response, carrier))
     }
 
     /// Delivers a response that an agent sent on its session.
@@ -119,7 +119,7 @@ mod tests {
     async fn only_the_queried_session_can_respond() {
         let broker = TraceBroker::default();
         let [mut one, other] = [1, 2].map(|n| broker.sessions.register(node_id(n), 0));
-        let answer = async {
+        let response = async {
             let request = asked(&mut one).await;
             assert_eq!(request.name, "web");
             let report =
@@ -127,7 +127,7 @@ mod tests {
             broker.deliver(other.session, report(666));
             broker.deliver(one.session, report(7));
         };
-        let (answered, ()) = tokio::join!(broker.ask(node_id(1), question()), answer);
+        let (answered, ()) = tokio::join!(broker.ask(node_id(1), question()), response);
         assert_eq!(answered, Ok(trace(7)));
     }
 

@@ -15,7 +15,7 @@ use weft_proto::wire::peer_client::PeerClient;
 use weft_proto::{NodeId, wire};
 
 /// Timeout; longer than another manager waits for an agent.
-const PATIENCE: Duration = Duration::from_secs(18);
+const TRACE_TIMEOUT: Duration = Duration::from_secs(18);
 
 /// Traces through the agents of this manager, and through the others.
 pub struct ClusterTraces {
@@ -46,15 +46,15 @@ impl ClusterTraces {
     }
 
     /// Queries a node, through whichever manager holds its session.
-    async fn ask<T>(&self, node: NodeId, question: wire::TraceRequest) -> Result<T, NoTrace>
+    async fn ask<T>(&self, node: NodeId, query: wire::TraceRequest) -> Result<T, NoTrace>
     where
         T: TryFrom<wire::Trace, Error = ConvertError>,
     {
-        let answer = match self.broker.ask(node, question.clone()).await {
-            Err(NoTrace::NoSession) => self.through_others(node, question).await,
-            answer => answer,
+        let response = match self.broker.ask(node, query.clone()).await {
+            Err(NoTrace::NoSession) => self.through_others(node, query).await,
+            response => response,
         };
-        answer?.try_into().map_err(|error| {
+        response?.try_into().map_err(|error| {
             tracing::warn!(%node, %error, "malformed trace");
             NoTrace::Silent
         })
@@ -63,19 +63,18 @@ impl ClusterTraces {
     async fn through_others(
         &self,
         node: NodeId,
-        question: wire::TraceRequest,
+        query: wire::TraceRequest,
     ) -> Result<wire::Trace, NoTrace> {
-        let request =
-            wire::RelayTraceRequest { node_id: node.to_string(), request: Some(question) };
-        let mut asked: FuturesUnordered<_> = self
+        let request = wire::RelayTraceRequest { node_id: node.to_string(), request: Some(query) };
+        let mut requested: FuturesUnordered<_> = self
             .peers
             .channels()
             .into_iter()
             .map(|(_, channel)| relayed(channel, request.clone()))
             .collect();
         let mut last = NoTrace::NoSession;
-        while let Some(answer) = asked.next().await {
-            match answer {
+        while let Some(response) = requested.next().await {
+            match response {
                 Ok(trace) => return Ok(trace),
                 Err(NoTrace::Silent) => last = NoTrace::Silent,
                 Err(NoTrace::NoSession) => {}
@@ -90,8 +89,8 @@ async fn relayed(
     request: wire::RelayTraceRequest,
 ) -> Result<wire::Trace, NoTrace> {
     let mut client = PeerClient::new(channel);
-    match timeout(PATIENCE, client.relay_trace(request)).await {
-        Ok(Ok(answer)) => answer.into_inner().trace.ok_or(NoTrace::NoSession),
+    match timeout(TRACE_TIMEOUT, client.relay_trace(request)).await {
+        Ok(Ok(response)) => response.into_inner().trace.ok_or(NoTrace::NoSession),
         Ok(Err(status)) if status.code() == tonic::Code::DeadlineExceeded => Err(NoTrace::Silent),
         // A manager that is down holds no sessions either.
         Ok(Err(_)) | Err(_) => Err(NoTrace::NoSession),

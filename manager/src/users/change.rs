@@ -88,10 +88,10 @@ fn read_ttl(millis: u64) -> Result<Duration, UserError> {
         return Ok(ttl);
     }
     let hours = |ttl: &Duration| ttl.as_secs() / 3600;
-    let (least, most) = (TTLS.start().as_secs() / 60, hours(TTLS.end()) / 24);
+    let (least, max) = (TTLS.start().as_secs() / 60, hours(TTLS.end()) / 24);
     Err(UserError::Field(ConvertError::at(
         "ttl",
-        format!("invalid certificate lifetime {} s: expected {least}m to {most}d", ttl.as_secs()),
+        format!("invalid certificate lifetime {} s: expected {least}m to {max}d", ttl.as_secs()),
     )))
 }
 

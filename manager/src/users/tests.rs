@@ -21,7 +21,7 @@ impl Clock for Stopped {
     }
 }
 
-fn house() -> (Arc<FakeProposer>, UserService) {
+fn harness() -> (Arc<FakeProposer>, UserService) {
     let fake = Arc::new(FakeProposer::default());
     let founded = bootstrap(BootstrapParams {
         settings: defaults::settings(),
@@ -54,8 +54,8 @@ fn key() -> PrivateKey {
 }
 
 #[track_caller]
-fn refused<T>(answer: Result<T, Status>, code: Code, parts: &[&str]) {
-    let Err(status) = answer else {
+fn refused<T>(response: Result<T, Status>, code: Code, parts: &[&str]) {
+    let Err(status) = response else {
         panic!("it was not refused");
     };
     assert_eq!(status.code(), code, "{status}");
@@ -72,12 +72,12 @@ fn digest(certificate: &wire::UserCertificate) -> KeyDigest {
 
 #[tokio::test]
 async fn user_gets_a_certificate_for_their_key_and_renews_it_with_the_same_key() {
-    let (fake, users) = house();
+    let (fake, users) = harness();
     let alices = key();
     let wanted = request("alice", wire::UserRole::Operator, &alices);
-    let made = users.create(&wanted, None).await.unwrap();
-    let user = User::try_from(made.user.unwrap()).unwrap();
-    let certificate = made.certificate.unwrap();
+    let created = users.create(&wanted, None).await.unwrap();
+    let user = User::try_from(created.user.unwrap()).unwrap();
+    let certificate = created.certificate.unwrap();
     assert_eq!((user.role, &user.stack), (UserRole::Operator, &None));
     assert_eq!(digest(&certificate), user.key);
     assert_eq!(certificate.manager_addrs, ["192.0.2.1:2377"]);
@@ -96,12 +96,12 @@ async fn user_gets_a_certificate_for_their_key_and_renews_it_with_the_same_key()
     let others = certificate_request(&key()).unwrap();
     refused(users.renew(&proof, &others).await, Code::InvalidArgument, &["another key", "alice"]);
     // An admin replaces the user's key, which invalidates the old one.
-    let anew = wire::UpdateUserRequest {
+    let force = wire::UpdateUserRequest {
         target: "alice".to_owned(),
         csr_der: others.clone(),
         ..wire::UpdateUserRequest::default()
     };
-    let given = users.update(&anew, None).await.unwrap();
+    let given = users.update(&force, None).await.unwrap();
     let user = User::try_from(given.user.unwrap()).unwrap();
     assert_eq!(digest(&given.certificate.unwrap()), user.key);
     assert_ne!(user.key, proof.key);
@@ -118,19 +118,19 @@ async fn user_gets_a_certificate_for_their_key_and_renews_it_with_the_same_key()
 
 #[tokio::test]
 async fn retried_request_creates_one_user_and_each_response_has_a_certificate() {
-    let (fake, users) = house();
+    let (fake, users) = harness();
     let wanted = request("alice", wire::UserRole::Viewer, &key());
     let named = Some((CommandId::from_entropy(5), 6));
     let first = users.create(&wanted, named).await.unwrap();
     let again = users.create(&wanted, named).await.unwrap();
     assert_eq!(fake.view().users().count(), 1);
-    let key_of = |made: wire::CreateUserResponse| digest(&made.certificate.unwrap());
+    let key_of = |created: wire::CreateUserResponse| digest(&created.certificate.unwrap());
     assert_eq!(key_of(first), key_of(again));
 }
 
 #[tokio::test]
 async fn invalid_user_is_rejected_with_the_field() {
-    let (fake, users) = house();
+    let (fake, users) = harness();
     let good = request("alice", wire::UserRole::Operator, &key());
     let with = |change: &dyn Fn(&mut wire::CreateUserRequest)| {
         let mut request = good.clone();
@@ -164,7 +164,7 @@ async fn invalid_user_is_rejected_with_the_field() {
 
 #[tokio::test]
 async fn permissions_can_be_changed_but_an_admin_cannot_be_limited_to_a_stack() {
-    let (_, users) = house();
+    let (_, users) = harness();
     let mut wanted = request("carol", wire::UserRole::Operator, &key());
     wanted.stack = "shop".to_owned();
     users.create(&wanted, None).await.unwrap();
@@ -183,7 +183,7 @@ async fn permissions_can_be_changed_but_an_admin_cannot_be_limited_to_a_stack() 
 
 #[tokio::test]
 async fn users_are_bounded() {
-    let (fake, users) = house();
+    let (fake, users) = harness();
     let user = |n: usize| User {
         meta: weft_proto::object::Meta::default(),
         id: UserId::from_entropy(n.try_into().unwrap()),

@@ -7,12 +7,12 @@
 //! service, and several replicas that share a name spread over the nodes. Global services have a
 //! task, and data, on each node.
 
-mod forget;
-mod slots;
+mod cleanup;
+mod image_declared;
 mod table;
 mod users;
 
-pub use forget::{Loss, tidy, without_node};
+pub use cleanup::{Loss, tidy, without_node};
 pub use table::{Home, VolumeTable};
 pub use users::users;
 
@@ -25,7 +25,7 @@ use weft_proto::spec::{MountSource, TaskSpec, VolumeSource, VolumeSpec, is_kept_
 
 /// Returns the nodes that had a volume of this name before the cluster recorded it.
 pub fn existing(state: &State, name: &str) -> BTreeMap<NodeId, VolumeCopy> {
-    let reported = slots::reported_by(state).remove(name);
+    let reported = image_declared::reported_by(state).remove(name);
     reported.into_iter().flatten().map(|node| (node, VolumeCopy::default())).collect()
 }
 
@@ -44,17 +44,17 @@ pub fn declared(state: &State, task: &Task) -> Vec<String> {
         return Vec::new();
     };
     let prefix = format!("{}-", task.volume_prefix());
-    let asked: Vec<String> = task.volumes(None).into_iter().map(|(name, _)| name).collect();
+    let requested: Vec<String> = task.volumes(None).into_iter().map(|(name, _)| name).collect();
     node.description
         .volumes
         .iter()
-        .filter(|name| name.starts_with(&prefix) && !asked.contains(name))
+        .filter(|name| name.starts_with(&prefix) && !requested.contains(name))
         .cloned()
         .collect()
 }
 
 /// Returns the names of the volumes that pin a task to their node.
-pub fn ties(state: &State, task: &Task) -> Vec<String> {
+pub fn pinning_volumes(state: &State, task: &Task) -> Vec<String> {
     task.volumes(None)
         .into_iter()
         .filter(|(name, source)| is_kept(state, name, source))
@@ -88,8 +88,8 @@ pub fn with_drivers(state: &State, task: &Task) -> Task {
         .map(|(name, source)| {
             let silent = source.driver.is_none() && source.driver_options.is_empty();
             let volume = state.volume_named(&name).filter(|_| silent)?;
-            let says = volume.spec.driver.is_some() || !volume.spec.options.is_empty();
-            says.then(|| volume.spec.clone())
+            let message = volume.spec.driver.is_some() || !volume.spec.options.is_empty();
+            message.then(|| volume.spec.clone())
         })
         .collect();
     if known.iter().all(Option::is_none) {

@@ -1,8 +1,8 @@
 //! Finds the nodes where a task has its data, and records where new data is created.
 
 use crate::store::State;
+use crate::volumes::image_declared::reported_by;
 use crate::volumes::is_kept;
-use crate::volumes::slots::reported_by;
 use aws_lc_rs::digest::{SHA256, digest};
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,7 +22,7 @@ pub enum Home {
     On(BTreeSet<NodeId>, String),
     /// Preferably on one of these nodes. Its image declares volumes that the user did not request,
     /// and a stateless service must not wait for a dead node.
-    Rather(BTreeSet<NodeId>),
+    Prefer(BTreeSet<NodeId>),
     /// On no node: two of its volumes are on different ones.
     Nowhere([(String, BTreeSet<NodeId>); 2]),
 }
@@ -75,7 +75,7 @@ impl<'a> VolumeTable<'a> {
         }
         match found {
             Some((nodes, name)) => Home::On(nodes, name),
-            None => self.declared(task).map_or(Home::Anywhere, Home::Rather),
+            None => self.declared(task).map_or(Home::Anywhere, Home::Prefer),
         }
     }
 

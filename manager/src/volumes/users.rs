@@ -1,7 +1,7 @@
 //! Lists who uses a volume.
 
 use crate::store::State;
-use crate::volumes::slots::owner;
+use crate::volumes::image_declared::owner;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use weft_proto::object::{Meta, Node, NodeState, Service, Task, TaskStatus};
@@ -45,8 +45,8 @@ pub fn users(state: &State, sees: impl Fn(&Labels) -> bool) -> BTreeMap<String, 
     for task in live {
         let node = task.node.and_then(|id| state.node(id));
         // A task that should stop, on a node that is down, is assumed to use nothing.
-        let answers = |node: &Node| node.status.state != NodeState::Down && !node.is_away();
-        let Some(node) = node.filter(|node| task.is_wanted() || answers(node)) else {
+        let responses = |node: &Node| node.status.state != NodeState::Down && !node.is_away();
+        let Some(node) = node.filter(|node| task.is_wanted() || responses(node)) else {
             continue;
         };
         let place = (node.id, node.description.hostname.as_str());

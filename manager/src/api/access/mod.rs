@@ -1,18 +1,18 @@
 //! Serves `weft exec`, `weft cp` and `weft forward`: finds the task, writes the audit record, and
 //! connects the client to the task's agent.
 
-mod record;
-mod rights;
+mod audit;
+mod revocation;
 mod target;
 
 use crate::access::{AgentLink, Frames, NoAccess, relay};
-use crate::api::control_service::{Answer, ControlService};
+use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::error::ApiError;
 use crate::request_context::Scope;
 use crate::store::State;
+use audit::AccessRecord;
 use futures::StreamExt;
-use record::AccessRecord;
-use rights::CallerRights;
+use revocation::CallerPermissions;
 use std::sync::Arc;
 use std::time::Duration;
 use target::{check_node, running_task};
@@ -28,10 +28,10 @@ use weft_proto::wire::access_frame::Kind;
 use weft_proto::{NodeId, wire};
 
 /// Timeout for the first frame of a stream.
-const FIRST_FRAME: Duration = Duration::from_secs(10);
+const FIRST_FRAME_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The client side of a stream into a task.
-pub(in crate::api) struct Person {
+pub(in crate::api) struct AccessClient {
     /// Frames from the client.
     pub(in crate::api) frames: Frames,
     /// The authenticated user; `None` for root on a manager.
@@ -42,17 +42,20 @@ pub(in crate::api) struct Person {
 pub(super) async fn open(
     api: &ControlService,
     request: Request<Streaming<wire::AccessFrame>>,
-) -> Answer<Frames> {
+) -> RpcResult<Frames> {
     let proof = peer_of(request.extensions()).and_then(|peer| peer.user);
     let frames = request.into_inner().boxed();
-    let answer = api.open_access(Person { frames, proof }).await?;
-    Ok(Response::new(answer))
+    let response = api.open_access(AccessClient { frames, proof }).await?;
+    Ok(Response::new(response))
 }
 
 impl ControlService {
     /// Implements [`open`] independently of the transport.
-    pub(in crate::api) async fn open_access(&self, mut person: Person) -> Result<Frames, Status> {
-        let first = timeout(FIRST_FRAME, person.frames.next())
+    pub(in crate::api) async fn open_access(
+        &self,
+        mut client: AccessClient,
+    ) -> Result<Frames, Status> {
+        let first = timeout(FIRST_FRAME_TIMEOUT, client.frames.next())
             .await
             .map_err(|_| Status::deadline_exceeded("timed out waiting for the first frame"))?;
         let Some(Kind::Start(start)) = first.transpose()?.and_then(|frame| frame.kind) else {
@@ -61,9 +64,9 @@ impl ControlService {
         let target = start.target.clone();
         let order = AccessOrder::try_from(start).map_err(ApiError::Field)?;
         match &order {
-            AccessOrder::Forward(ports) => self.forward(person, &target, ports).await,
+            AccessOrder::Forward(ports) => self.forward(client, &target, ports).await,
             AccessOrder::Connect { port, ticket } => {
-                self.connect(person, &order, *port, ticket).await
+                self.connect(client, &order, *port, ticket).await
             }
             AccessOrder::Exec(_)
             | AccessOrder::ReadFiles { .. }
@@ -73,7 +76,7 @@ impl ControlService {
                 let link = self.link(&view, &task, node).await?;
                 let record = AccessRecord::begin(self, &task, &order).await?;
                 let unlimited = CancellationToken::new();
-                self.begin(person, link, &task, &order, unlimited, Some(record)).await
+                self.begin(client, link, &task, &order, unlimited, Some(record)).await
             }
         }
     }
@@ -81,7 +84,7 @@ impl ControlService {
     /// Permits connections to ports for as long as the stream is open.
     async fn forward(
         &self,
-        mut person: Person,
+        mut client: AccessClient,
         target: &str,
         ports: &[u16],
     ) -> Result<Frames, Status> {
@@ -97,32 +100,32 @@ impl ControlService {
             ticket: ticket.id().to_owned(),
             source: None,
         });
-        let (to_person, answer) = mpsc::channel(FRAMES);
-        let rights = CallerRights::current(person.proof.as_deref(), task.id);
+        let (to_client, response) = mpsc::channel(FRAMES);
+        let permissions = CallerPermissions::current(client.proof.as_deref(), task.id);
         let (store, stop) = (self.replica.store.clone(), self.replica.stop.clone());
         tokio::spawn(async move {
             let began = Instant::now();
             // The queue is empty, and a disconnected client is noticed below.
-            let _ = to_person.try_send(Ok(begun.into()));
-            let left = async { while let Some(Ok(_)) = person.frames.next().await {} };
+            let _ = to_client.try_send(Ok(begun.into()));
+            let left = async { while let Some(Ok(_)) = client.frames.next().await {} };
             tokio::select! {
-                () = to_person.closed() => {}
+                () = to_client.closed() => {}
                 () = left => {}
                 // A client that does not read is disconnected anyway.
-                why = rights.cut_off(&store, &stop) => drop(to_person.try_send(Err(why))),
+                why = permissions.cut_off(&store, &stop) => drop(to_client.try_send(Err(why))),
             }
             // The record may have to wait for a leader.
-            drop((ticket, to_person));
+            drop((ticket, to_client));
             record.end(began.elapsed(), Some(&wire::AccessEnded::default())).await;
         });
-        Ok(ReceiverStream::new(answer).boxed())
+        Ok(ReceiverStream::new(response).boxed())
     }
 
     /// Opens a connection for a port forward. Each one goes to a currently running task, so a
     /// forward survives updates of its service.
     async fn connect(
         &self,
-        person: Person,
+        client: AccessClient,
         order: &AccessOrder,
         port: u16,
         ticket: &str,
@@ -137,7 +140,7 @@ impl ControlService {
             self.tickets.recorded(ticket, task.id);
         }
         let link = self.link(&view, &task, node).await?;
-        self.begin(person, link, &task, order, ended, None).await
+        self.begin(client, link, &task, order, ended, None).await
     }
 
     async fn link(&self, state: &State, task: &Task, node: NodeId) -> Result<AgentLink, Status> {
@@ -167,7 +170,7 @@ impl ControlService {
     /// cancelled.
     async fn begin(
         &self,
-        person: Person,
+        client: AccessClient,
         link: AgentLink,
         task: &Task,
         order: &AccessOrder,
@@ -180,23 +183,23 @@ impl ControlService {
         });
         // If the agent is gone, the relay reports it.
         let _ = link.to_agent.send(start.into()).await;
-        let (to_person, answer) = mpsc::channel(FRAMES);
-        let rights = CallerRights::current(person.proof.as_deref(), task.id);
+        let (to_client, response) = mpsc::channel(FRAMES);
+        let permissions = CallerPermissions::current(client.proof.as_deref(), task.id);
         let (store, stop) = (self.replica.store.clone(), self.replica.stop.clone());
         tokio::spawn(async move {
-            let began = Instant::now();
+            let started = Instant::now();
             let cut = async {
                 tokio::select! {
-                    why = rights.cut_off(&store, &stop) => why,
+                    why = permissions.cut_off(&store, &stop) => why,
                     () = ended.cancelled() => Status::cancelled("the port forward was closed"),
                 }
             };
-            let ended = relay(person.frames, to_person, link, cut).await;
+            let ended = relay(client.frames, to_client, link, cut).await;
             if let Some(record) = record {
-                record.end(began.elapsed(), ended.as_ref()).await;
+                record.end(started.elapsed(), ended.as_ref()).await;
             }
         });
-        Ok(ReceiverStream::new(answer).boxed())
+        Ok(ReceiverStream::new(response).boxed())
     }
 }
 

@@ -55,11 +55,11 @@ fn single_task(
         return Ok(task);
     }
     let id = find_task(state, scope, target).map_err(|error| better_error(no_service, error))?;
-    let task = state.task(id).ok_or(ApiError::MadeAndGone("task"))?;
+    let task = state.task(id).ok_or(ApiError::CreatedButRemoved("task"))?;
     if !runs(task) {
         let (name, now) = (task.name(), task.status.state);
-        let why = format!("{name} does not run: its state is {now}");
-        return Err(ApiError::NotRunning(why));
+        let reason = format!("{name} does not run: its state is {now}");
+        return Err(ApiError::NotRunning(reason));
     }
     Ok(Arc::clone(task))
 }

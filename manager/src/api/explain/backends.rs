@@ -71,7 +71,7 @@ pub(super) fn backends(
         Backend {
             hostname: node.map_or_else(String::new, |node| node.description.hostname.clone()),
             addrs: at(&task),
-            out: reason_out(state, &task),
+            out: exclusion_reason(state, &task),
             task,
         }
     };
@@ -79,26 +79,26 @@ pub(super) fn backends(
 }
 
 /// Explains why a task takes no new connections.
-fn reason_out(state: &State, task: &Task) -> Option<String> {
+fn exclusion_reason(state: &State, task: &Task) -> Option<String> {
     let status = &task.status;
-    let said = match (status.error.as_str(), status.message.as_str()) {
+    let reported = match (status.error.as_str(), status.message.as_str()) {
         ("", "") => String::new(),
         ("", message) => format!(": {message}"),
         (error, _) => format!(": {error}"),
     };
     if status.state.is_terminal() {
-        return Some(format!("it ended ({}){said}", status.state));
+        return Some(format!("it ended ({}){reported}", status.state));
     }
     if task.desired != DesiredState::Running {
         return Some("it is shutting down, and only keeps existing connections".to_owned());
     }
     let Some(node) = task.node.and_then(|node| state.node(node)) else {
-        return Some(format!("it has no node yet{said}"));
+        return Some(format!("it has no node yet{reported}"));
     };
     if node.status.state == NodeState::Down {
         let host = &node.description.hostname;
         return Some(format!("its node {host} is down"));
     }
     // A failing readiness check keeps it in this state.
-    (status.state < TaskState::Running).then(|| format!("it is {}{said}", status.state))
+    (status.state < TaskState::Running).then(|| format!("it is {}{reported}", status.state))
 }

@@ -20,9 +20,9 @@ use weft_proto::wire::explain_response::Backend as Row;
 pub(super) struct Facts<'a> {
     pub(super) state: &'a State,
     /// Task that opens the connection.
-    pub(super) asking: &'a Task,
+    pub(super) source: &'a Task,
     /// Requested name and port.
-    pub(super) order: &'a ConnectionQuery,
+    pub(super) query: &'a ConnectionQuery,
     /// Object that the name resolves to.
     pub(super) target: ResolvedTarget,
     /// Kernel state reported by the task's node, or why there is none.
@@ -34,13 +34,13 @@ pub(super) struct Facts<'a> {
 impl Facts<'_> {
     /// Returns the host name of the connecting task's node.
     pub(super) fn host(&self) -> &str {
-        let node = self.asking.node.and_then(|node| self.state.node(node));
+        let node = self.source.node.and_then(|node| self.state.node(node));
         node.map_or("no node", |node| &node.description.hostname)
     }
 
     /// Returns the networks that both ends are attached to.
     fn common(&self) -> BTreeSet<NetworkId> {
-        let own = networks_of(self.asking);
+        let own = networks_of(self.source);
         own.intersection(&self.target.networks()).copied().collect()
     }
 
@@ -99,12 +99,12 @@ pub(super) fn is_problem(finding: &Finding) -> bool {
 
 fn rows(facts: &Facts<'_>, backends: &[Backend]) -> Vec<Row> {
     let trace = facts.seen.as_ref().ok();
-    let ways = trace.map_or([].as_slice(), |trace| &trace.ways);
-    backends.iter().map(|backend| row(backend, ways)).collect()
+    let paths = trace.map_or([].as_slice(), |trace| &trace.ways);
+    backends.iter().map(|backend| row(backend, paths)).collect()
 }
 
 /// Converts a backend and its network path for the response.
-pub(super) fn row(backend: &Backend, ways: &[NetworkPath]) -> Row {
+pub(super) fn row(backend: &Backend, paths: &[NetworkPath]) -> Row {
     let addr = backend.addrs.first().map(ToString::to_string);
     Row {
         task_id: backend.task.id.to_string(),
@@ -113,16 +113,16 @@ pub(super) fn row(backend: &Backend, ways: &[NetworkPath]) -> Row {
         addr: addr.unwrap_or_default(),
         takes: backend.out.is_none(),
         why: backend.out.clone().unwrap_or_default(),
-        way: kernel::describe_path(ways, backend),
+        way: kernel::describe_path(paths, backend),
     }
 }
 
 /// Checks that the connecting task runs.
 fn check_caller(facts: &Facts<'_>) -> Option<Finding> {
-    let (task, status) = (facts.asking, &facts.asking.status);
+    let (task, status) = (facts.source, &facts.source.status);
     let name = task.name();
     let see = format!("see \"weft service ps {}\"", task.service_name);
-    let problem = |says| Some(Finding::problem("task", says, see.clone()));
+    let problem = |message| Some(Finding::problem("task", message, see.clone()));
     let Some(node) = task.node.and_then(|node| facts.state.node(node)) else {
         return problem(format!("{name} has no node yet: {}", status.message));
     };
@@ -141,8 +141,8 @@ fn check_caller(facts: &Facts<'_>) -> Option<Finding> {
 
 /// Checks that both ends share a network. Tasks reach each other over common networks only.
 fn check_networks(facts: &Facts<'_>) -> Option<Finding> {
-    let own = networks_of(facts.asking);
-    let (task, other) = (facts.asking.name(), facts.target.name());
+    let own = networks_of(facts.source);
+    let (task, other) = (facts.source.name(), facts.target.name());
     if matches!(facts.target, ResolvedTarget::Nothing) {
         let mut networks = own.iter().filter_map(|id| facts.state.network(*id));
         let internal = !own.is_empty() && networks.all(|network| network.spec.internal);
@@ -152,7 +152,7 @@ fn check_networks(facts: &Facts<'_>) -> Option<Finding> {
                 format!(
                     "{} is not a service or task, and {task} is on internal networks only ({}): \
                      it can neither resolve nor reach anything outside",
-                    facts.order.name,
+                    facts.query.name,
                     facts.names(&own)
                 ),
                 "check the name with \"weft service ls\", or put the task on a network that is \
@@ -163,11 +163,11 @@ fn check_networks(facts: &Facts<'_>) -> Option<Finding> {
     let common = facts.common();
     if !common.is_empty() {
         let on = facts.names(&common);
-        let says = format!("{task} and {other} are both on {on}");
-        return Some(Finding::ok("network", says));
+        let message = format!("{task} and {other} are both on {on}");
+        return Some(Finding::ok("network", message));
     }
     let theirs = facts.target.networks();
-    let says = format!(
+    let message = format!(
         "{task} is on {}, {other} on {}: without a common network the name does not resolve, and \
          there is no route",
         facts.names(&own),
@@ -176,23 +176,23 @@ fn check_networks(facts: &Facts<'_>) -> Option<Finding> {
     let remedy = match theirs.first().and_then(|id| facts.state.network(*id)) {
         Some(network) => format!(
             "weft service update --network-add {} {}",
-            network.spec.name, facts.asking.service_name
+            network.spec.name, facts.source.service_name
         ),
         None => "put both services on one network".to_owned(),
     };
-    Some(Finding::problem("network", says, remedy))
+    Some(Finding::problem("network", message, remedy))
 }
 
 /// Checks that the node responded, and that its kernel has applied the latest changes.
 fn check_node(facts: &Facts<'_>) -> Option<Finding> {
-    let (host, task) = (facts.host(), facts.asking.name());
+    let (host, task) = (facts.host(), facts.source.name());
     let trace = match &facts.seen {
         Ok(trace) => trace,
-        Err(why) => {
+        Err(reason) => {
             return Some(Finding::warning(
                 "node",
                 format!(
-                    "{host} did not report its kernel state: {why}. The rest is based on what the \
+                    "{host} did not report its kernel state: {reason}. The rest is based on what the \
                      managers know"
                 ),
                 format!("check that the daemon is running on {host}: journalctl -u weft"),
@@ -210,19 +210,19 @@ fn check_node(facts: &Facts<'_>) -> Option<Finding> {
         ));
     }
     let at = trace.applied;
-    let says = format!("the kernel of {host} is at revision {at}");
+    let message = format!("the kernel of {host} is at revision {at}");
     let newest = latest_revision(facts);
     Some(if at < newest {
         Finding::warning(
             "node",
-            format!("{says}, and {} changed at {newest}", facts.target.name()),
+            format!("{message}, and {} changed at {newest}", facts.target.name()),
             format!(
                 "if this persists, see what its daemon waits for, on {host}: journalctl -u \
                      weft"
             ),
         )
     } else {
-        Finding::ok("node", says)
+        Finding::ok("node", message)
     })
 }
 
@@ -243,9 +243,9 @@ fn latest_revision(facts: &Facts<'_>) -> u64 {
 
 /// Checks the response of the task's DNS resolver.
 fn check_dns(facts: &Facts<'_>) -> Option<Finding> {
-    let (name, host) = (&facts.order.name, facts.host());
+    let (name, host) = (&facts.query.name, facts.host());
     let known = !matches!(facts.target, ResolvedTarget::Nothing);
-    let problem = |says: String, remedy: String| Some(Finding::problem("name", says, remedy));
+    let problem = |message: String, remedy: String| Some(Finding::problem("name", message, remedy));
     match &facts.seen.as_ref().ok()?.answer {
         NameAnswer::Found(addrs)
             if !known && let Some(network) = unassigned_network(facts, addrs) =>
@@ -272,7 +272,7 @@ fn check_dns(facts: &Facts<'_>) -> Option<Finding> {
         NameAnswer::Found(addrs) => {
             let addrs: Vec<String> = addrs.iter().map(ToString::to_string).collect();
             let addrs = addrs.join(", ");
-            let says = match (known, addrs == *name) {
+            let message = match (known, addrs == *name) {
                 (true, true) => format!("{name} belongs to {}", facts.target.name()),
                 (true, false) => format!("{name} resolves to {addrs}, of {}", facts.target.name()),
                 (false, _) => format!(
@@ -280,7 +280,7 @@ fn check_dns(facts: &Facts<'_>) -> Option<Finding> {
                      {host}, with its address; they are not tested here"
                 ),
             };
-            Some(Finding::ok("name", says))
+            Some(Finding::ok("name", message))
         }
         // The backend check reports the reason.
         NameAnswer::NoAddress if known => Some(Finding::warning(
@@ -300,12 +300,14 @@ fn check_dns(facts: &Facts<'_>) -> Option<Finding> {
             ),
             "check the names with \"weft service ls\"".to_owned(),
         ),
-        NameAnswer::Failed(why) if known => problem(
-            format!("the resolver of the task is not responding: {why}"),
+        NameAnswer::Failed(reason) if known => problem(
+            format!("the resolver of the task is not responding: {reason}"),
             format!("see the log of the daemon on {host}: journalctl -u weft"),
         ),
-        NameAnswer::Failed(why) => problem(
-            format!("{name} is not a service or task, and {host} cannot resolve it outside: {why}"),
+        NameAnswer::Failed(reason) => problem(
+            format!(
+                "{name} is not a service or task, and {host} cannot resolve it outside: {reason}"
+            ),
             format!("check that the resolvers in /etc/resolv.conf of {host} respond"),
         ),
     }
@@ -324,7 +326,7 @@ fn unassigned_network(facts: &Facts<'_>, addrs: &[IpAddr]) -> Option<String> {
 /// Checks whether the requested port is published on the routing mesh.
 fn is_published(facts: &Facts<'_>) -> bool {
     let claim = |port| Claim::PublishedPort(Protocol::Tcp, port);
-    let port = facts.order.port;
+    let port = facts.query.port;
     port.is_some_and(|port| facts.state.holder(&claim(port)).is_some())
 }
 
@@ -332,9 +334,9 @@ fn is_published(facts: &Facts<'_>) -> bool {
 /// such as that of each virtual machine's own router, identifies none of them.
 fn node_at(facts: &Facts<'_>, addrs: &[IpAddr]) -> Option<String> {
     let mut nodes = facts.state.nodes().filter(|node| {
-        let said = &node.description;
-        let ipv4 = said.ipv4_nets.iter().map(|net| IpAddr::V4(net.addr()));
-        let ipv6 = said.ipv6_addrs.iter().copied().map(IpAddr::V6);
+        let reported = &node.description;
+        let ipv4 = reported.ipv4_nets.iter().map(|net| IpAddr::V4(net.addr()));
+        let ipv6 = reported.ipv6_addrs.iter().copied().map(IpAddr::V6);
         [node.data_addr].into_iter().chain(ipv4).chain(ipv6).any(|own| addrs.contains(&own))
     });
     let first = nodes.next()?;
@@ -351,7 +353,7 @@ pub(super) fn check_backends(target: &ResolvedTarget, backends: &[Backend]) -> F
         ResolvedTarget::Nothing => String::new(),
     };
     let see = format!("see \"weft service ps {service}\" and \"weft service logs {service}\"");
-    let problem = |says, remedy| Finding::problem("backends", says, remedy);
+    let problem = |message, remedy| Finding::problem("backends", message, remedy);
     match (target, backends, taking) {
         (ResolvedTarget::Service(stopped), _, 0) if stopped.stopped => {
             problem(format!("{name} is stopped"), format!("weft service start {service}"))
@@ -359,24 +361,24 @@ pub(super) fn check_backends(target: &ResolvedTarget, backends: &[Backend]) -> F
         (ResolvedTarget::Task(_), [_], 1) => {
             Finding::ok("backends", format!("{name} takes new connections"))
         }
-        (ResolvedTarget::Task(_), [Backend { out: Some(why), .. }], _) => {
-            problem(format!("{name} takes no new connections: {why}"), see)
+        (ResolvedTarget::Task(_), [Backend { out: Some(reason), .. }], _) => {
+            problem(format!("{name} takes no new connections: {reason}"), see)
         }
         (_, [], _) => {
             problem(format!("{name} has no tasks"), format!("weft service scale {service}=1"))
         }
         (_, all, 0) => {
-            let why = all.iter().find_map(|one| {
-                let why = one.out.as_ref()?;
-                Some(format!("{}: {why}", one.task.name()))
+            let reason = all.iter().find_map(|one| {
+                let reason = one.out.as_ref()?;
+                Some(format!("{}: {reason}", one.task.name()))
             });
-            let (count, why) = (all.len(), why.unwrap_or_default());
-            let says = format!("{name}: none of {count} tasks takes new connections; {why}");
-            problem(says, see)
+            let (count, reason) = (all.len(), reason.unwrap_or_default());
+            let message = format!("{name}: none of {count} tasks takes new connections; {reason}");
+            problem(message, see)
         }
         (_, all, taking) => {
-            let says = format!("{name}: {taking} of {} tasks take new connections", all.len());
-            Finding::ok("backends", says)
+            let message = format!("{name}: {taking} of {} tasks take new connections", all.len());
+            Finding::ok("backends", message)
         }
     }
 }

@@ -29,15 +29,15 @@ fn check_balancer(
 ) -> Finding {
     let (host, addr) = (facts.host(), balancer.addr);
     if !balancer.intact {
-        let says = format!(
+        let message = format!(
             "the rules on {host} that balance {addr} for {} are missing or were changed",
-            facts.asking.name()
+            facts.source.name()
         );
-        return Finding::problem("balancer", says, restore_hint(host));
+        return Finding::problem("balancer", message, restore_hint(host));
     }
     // A task without an address of this family is not one of its backends.
-    let able = |one: &&Backend| one.addrs.iter().any(|own| own.is_ipv4() == addr.is_ipv4());
-    let backends: Vec<&Backend> = backends.iter().filter(able).collect();
+    let supported = |one: &&Backend| one.addrs.iter().any(|own| own.is_ipv4() == addr.is_ipv4());
+    let backends: Vec<&Backend> = backends.iter().filter(supported).collect();
     let expected = LoadBalancer {
         host,
         by: balancer.by.to_string(),
@@ -66,10 +66,10 @@ pub(super) struct LoadBalancer<'a> {
 impl LoadBalancer<'_> {
     /// Compares the backends that do `get` connections with those that should.
     pub(super) fn compare(&self, backends: &[&Backend], get: impl Fn(&Backend) -> bool) -> Finding {
-        let LoadBalancer { host, by, from, applied, ways } = self;
+        let LoadBalancer { host, by, from, applied, ways: paths } = self;
         // The node ejects unresponsive backends on its own. The path check reports that.
         let silent =
-            |one: &Backend| paths_to(ways, one).any(|way| way.reached == ProbeResult::Silent);
+            |one: &Backend| paths_to(paths, one).any(|path| path.reached == ProbeResult::Silent);
         let (taking, others): (Vec<&Backend>, Vec<_>) =
             backends.iter().partition(|one| one.out.is_none());
         let missing: Vec<_> = taking.into_iter().filter(|one| !get(one) && !silent(one)).collect();
@@ -79,18 +79,18 @@ impl LoadBalancer<'_> {
             names.join(", ")
         };
         if missing.iter().any(|one| one.task.meta.version <= *applied) {
-            let says = format!(
+            let message = format!(
                 "{by} on {host} sends nothing from {from} to {}, although it should",
                 names(&missing)
             );
-            return Finding::problem("balancer", says, restore_hint(host));
+            return Finding::problem("balancer", message, restore_hint(host));
         }
-        let late = |says: String| {
-            let says = format!(
-                "{says}: {host} is at revision {applied} and has not applied the \
+        let late = |message: String| {
+            let message = format!(
+                "{message}: {host} is at revision {applied} and has not applied the \
                                 change yet"
             );
-            Finding::warning("balancer", says, "try again in a moment")
+            Finding::warning("balancer", message, "try again in a moment")
         };
         if !missing.is_empty() {
             return late(format!("{by} sends nothing to {} yet", names(&missing)));
@@ -99,11 +99,11 @@ impl LoadBalancer<'_> {
             return late(format!("{by} still sends to {}", names(&surplus)));
         }
         let count = backends.iter().filter(|one| get(one)).count();
-        let says = match count {
+        let message = match count {
             1 => format!("{by} on {host} sends {from} to 1 task"),
             _ => format!("{by} on {host} balances {from} over {count} tasks"),
         };
-        Finding::ok("balancer", says)
+        Finding::ok("balancer", message)
     }
 }
 
@@ -112,47 +112,47 @@ pub(super) fn check_paths(facts: &Facts<'_>, trace: &Trace, backends: &[Backend]
     let mut found = Vec::new();
     let mut good = BTreeSet::new();
     let mut without_ipv6 = BTreeSet::new();
-    let (host, port) = (facts.host(), facts.order.port);
+    let (host, port) = (facts.host(), facts.query.port);
     let data = facts.state.data_ports();
     for backend in backends.iter().filter(|one| one.out.is_none()) {
-        let ways: Vec<&NetworkPath> = paths_to(&trace.ways, backend).collect();
-        let answers = ways.iter().any(|way| way.reached == ProbeResult::Answers);
-        let only_ipv4 = |way: &NetworkPath| {
-            answers
-                && way.to.is_ipv6()
-                && way.lacks.is_empty()
-                && way.reached == ProbeResult::Refuses
+        let paths: Vec<&NetworkPath> = paths_to(&trace.ways, backend).collect();
+        let responses = paths.iter().any(|path| path.reached == ProbeResult::Answers);
+        let only_ipv4 = |path: &NetworkPath| {
+            responses
+                && path.to.is_ipv6()
+                && path.lacks.is_empty()
+                && path.reached == ProbeResult::Refuses
         };
-        let fault = ways.iter().find_map(|way| {
-            if only_ipv4(way) {
+        let fault = paths.iter().find_map(|path| {
+            if only_ipv4(path) {
                 without_ipv6.insert(backend.task.name());
                 return None;
             }
-            missing_parts("way", host, way, backend)
-                .or_else(|| connect_failure(data, host, port, way, backend))
+            missing_parts("way", host, path, backend)
+                .or_else(|| connect_failure(data, host, port, path, backend))
         });
         match fault {
             Some(fault) => found.push(fault),
-            None if ways.is_empty() => {}
+            None if paths.is_empty() => {}
             None => _ = good.insert(backend.task.name()),
         }
     }
     if !good.is_empty() {
         let names = join_names(good);
-        let says = match port {
+        let message = match port {
             Some(port) => format!("connected to port {port} of {names}"),
             None => format!("packets go to {names} and back"),
         };
-        found.push(Finding::ok("way", says));
+        found.push(Finding::ok("way", message));
     }
     if let (Some(port), false) = (port, without_ipv6.is_empty()) {
-        let says = format!(
+        let message = format!(
             "{} listens on port {port} over IPv4 only: IPv6 connections are refused, and most \
              clients fall back to IPv4",
             join_names(without_ipv6)
         );
         let remedy = "make the program listen on ::, which accepts both";
-        found.push(Finding::warning("port", says, remedy));
+        found.push(Finding::warning("port", message, remedy));
     }
     found
 }
@@ -165,31 +165,31 @@ pub(super) fn join_names(names: BTreeSet<String>) -> String {
 
 /// Selects the paths to one backend: one per IP family.
 pub(super) fn paths_to<'a>(
-    ways: &'a [NetworkPath],
+    paths: &'a [NetworkPath],
     backend: &Backend,
 ) -> impl Iterator<Item = &'a NetworkPath> {
-    ways.iter().filter(|way| backend.is_at(&way.to))
+    paths.iter().filter(|path| backend.is_at(&path.to))
 }
 
 /// Reports the parts of a path that the kernel of `host` lacks; `about` names the hop.
 pub(super) fn missing_parts(
     about: &str,
     host: &str,
-    way: &NetworkPath,
+    path: &NetworkPath,
     backend: &Backend,
 ) -> Option<Finding> {
-    if way.lacks.is_empty() {
+    if path.lacks.is_empty() {
         return None;
     }
-    let lacks: Vec<String> = way.lacks.iter().map(ToString::to_string).collect();
-    let says = format!(
+    let lacks: Vec<String> = path.lacks.iter().map(ToString::to_string).collect();
+    let message = format!(
         "the kernel of {host} lacks parts of the path to {} on {} ({}): {}",
         backend.task.name(),
         backend.hostname,
-        way.to,
+        path.to,
         lacks.join(", ")
     );
-    Some(Finding::problem(about, says, restore_hint(host)))
+    Some(Finding::problem(about, message, restore_hint(host)))
 }
 
 /// Reports why a connection attempt from `host` failed.
@@ -197,11 +197,11 @@ pub(super) fn connect_failure(
     data: DataPorts,
     host: &str,
     port: Option<u16>,
-    way: &NetworkPath,
+    path: &NetworkPath,
     backend: &Backend,
 ) -> Option<Finding> {
     let (task, there) = (backend.task.name(), &backend.hostname);
-    match way.reached {
+    match path.reached {
         ProbeResult::Answers => None,
         ProbeResult::Refuses => {
             let port = port?;
@@ -217,11 +217,11 @@ pub(super) fn connect_failure(
         }
         ProbeResult::Unsent => Some(Finding::problem(
             "way",
-            format!("{host} cannot send anything to {task} ({})", way.to),
+            format!("{host} cannot send anything to {task} ({})", path.to),
             restore_hint(host),
         )),
         ProbeResult::Silent => {
-            let remedy = match way.tunnel {
+            let remedy = match path.tunnel {
                 None => format!(
                     "both are on {host}: check the firewall rules of other programs \
                                  there"
@@ -237,8 +237,8 @@ pub(super) fn connect_failure(
                     )
                 }
             };
-            let says = format!("nothing comes back from {task} on {there} ({})", way.to);
-            Some(Finding::problem("way", says, remedy))
+            let message = format!("nothing comes back from {task} on {there} ({})", path.to);
+            Some(Finding::problem("way", message, remedy))
         }
     }
 }
@@ -252,12 +252,12 @@ pub(super) fn restore_hint(host: &str) -> String {
 }
 
 /// Describes the path to a backend: local or tunneled, encrypted or not, and its MTU.
-pub(super) fn describe_path(ways: &[NetworkPath], backend: &Backend) -> String {
-    let Some(way) = paths_to(ways, backend).next() else {
+pub(super) fn describe_path(paths: &[NetworkPath], backend: &Backend) -> String {
+    let Some(path) = paths_to(paths, backend).next() else {
         return String::new();
     };
-    let mtu = way.mtu;
-    match way.tunnel {
+    let mtu = path.mtu;
+    match path.tunnel {
         None => format!("on the same node, packets of {mtu} bytes"),
         Some(tunnel) => {
             let clear = "in clear text".to_owned();

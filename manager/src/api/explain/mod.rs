@@ -15,7 +15,7 @@ mod tests;
 
 pub(super) use port::published_port;
 
-use crate::api::control_service::{Answer, ControlService};
+use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::error::ApiError;
 use crate::api::logs::find_task;
 use crate::request_context::Scope;
@@ -32,26 +32,26 @@ use weft_proto::wire;
 
 /// Timeout of a linearizable read. A missing leader may be the reason for the call, so this
 /// manager's local state is the fallback.
-const FRESH_WITHIN: Duration = Duration::from_secs(2);
+const READ_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Traces the connection on the task's node, and diagnoses the result.
 pub(super) async fn connection(
     api: &ControlService,
     request: Request<wire::ExplainRequest>,
-) -> Answer<wire::ExplainResponse> {
+) -> RpcResult<wire::ExplainResponse> {
     let request = request.into_inner();
     let (view, leaderless) = api.newest_view().await;
     let scope = Scope::current();
-    let asking = find_task(&view, &scope, &request.task).map_err(ApiError::from)?;
-    let asking = view.task(asking).ok_or(ApiError::MadeAndGone("task"))?;
-    let order = wire::TraceRequest {
-        task_id: asking.id.to_string(),
+    let source = find_task(&view, &scope, &request.task).map_err(ApiError::from)?;
+    let source = view.task(source).ok_or(ApiError::CreatedButRemoved("task"))?;
+    let query = wire::TraceRequest {
+        task_id: source.id.to_string(),
         name: request.name.trim().to_owned(),
         port: request.port,
         ..wire::TraceRequest::default()
     };
-    let order = ConnectionQuery::try_from(order).map_err(ApiError::Field)?;
-    let target = resolve(&view, &scope, asking, &order.name);
+    let query = ConnectionQuery::try_from(query).map_err(ApiError::Field)?;
+    let target = resolve(&view, &scope, source, &query.name);
     // A user limited to a stack must learn nothing outside it, not even that a name exists.
     if let (Some(stack), ResolvedTarget::Nothing) = (scope.only(), &target) {
         let problem = format!("is not a service or task of stack {stack}");
@@ -59,15 +59,15 @@ pub(super) async fn connection(
     }
     let facts = Facts {
         state: &view,
-        asking,
-        order: &order,
+        source,
+        query: &query,
         target,
-        seen: api.trace(&view, asking, &order).await,
+        seen: api.trace(&view, source, &query).await,
         leaderless,
     };
     let (findings, backends) = diagnose(&facts);
     Ok(Response::new(wire::ExplainResponse {
-        task: asking.name(),
+        task: source.name(),
         findings: findings.iter().map(Into::into).collect(),
         backends,
     }))
@@ -76,7 +76,7 @@ pub(super) async fn connection(
 impl ControlService {
     /// Returns the newest state available, and whether it may be stale.
     async fn newest_view(&self) -> (View, bool) {
-        match timeout(FRESH_WITHIN, self.view()).await {
+        match timeout(READ_TIMEOUT, self.view()).await {
             Ok(Ok(view)) => (view, false),
             Ok(Err(_)) | Err(_) => (self.replica.store.view(), true),
         }
@@ -86,10 +86,10 @@ impl ControlService {
         &self,
         state: &State,
         task: &Task,
-        order: &ConnectionQuery,
+        query: &ConnectionQuery,
     ) -> Result<Trace, String> {
         let node = task.node.and_then(|node| state.node(node)).ok_or("it has no node")?;
         let tracing = self.tracing.as_ref().ok_or("this manager does not support tracing")?;
-        tracing.trace(node.id, order.clone()).await.map_err(|why| why.to_string())
+        tracing.trace(node.id, query.clone()).await.map_err(|reason| reason.to_string())
     }
 }

@@ -66,14 +66,14 @@ fn has_address(state: &State, addresses: &BTreeMap<NetworkId, IpAddr>, addr: IpA
         .any(|own| own == addr)
 }
 
-/// Resolves `name` for the task `asking`, as its resolver does: on the first of its networks that
+/// Resolves `name` for the task `source`, as its resolver does: on the first of its networks that
 /// has the name. A name on none of them is looked up in the whole cluster, to explain why it does
 /// not resolve. Objects outside the scope are treated as absent.
-pub(super) fn resolve(state: &State, scope: &Scope, asking: &Task, name: &str) -> ResolvedTarget {
+pub(super) fn resolve(state: &State, scope: &Scope, source: &Task, name: &str) -> ResolvedTarget {
     let name = name.trim_end_matches('.').to_ascii_lowercase();
     let found = match name.parse::<IpAddr>() {
         Ok(addr) => by_address(state, addr),
-        Err(_) => by_name(state, asking, &name),
+        Err(_) => by_name(state, source, &name),
     };
     let visible = match &found {
         ResolvedTarget::Service(service) => scope.has(&service.spec.labels),
@@ -92,8 +92,8 @@ fn by_address(state: &State, addr: IpAddr) -> ResolvedTarget {
     newest(state.tasks().filter(|task| has_address(state, &task.addresses, addr)))
 }
 
-fn by_name(state: &State, asking: &Task, name: &str) -> ResolvedTarget {
-    let own = || asking.spec.networks.iter().map(|network| network.id);
+fn by_name(state: &State, source: &Task, name: &str) -> ResolvedTarget {
+    let own = || source.spec.networks.iter().map(|network| network.id);
     let found = own()
         .find_map(|network| on_network(state, network, name))
         .or_else(|| {
@@ -180,7 +180,7 @@ mod tests {
 
     /// `svc1` has alias `db` on network 1 and `svc2` on network 2. Returns what `name` resolves to
     /// for `svc3`, attached to these networks in this order.
-    fn reached(order: &[u8], name: &str) -> String {
+    fn reached(query: &[u8], name: &str) -> String {
         let on = |n: u8, networks: &[u8], alias: Option<&str>| {
             let mut service = fixture::service(n, 1);
             let networks = networks.iter().map(|network| NetworkRef {
@@ -192,7 +192,7 @@ mod tests {
             service
         };
         let (mine, other) = (on(1, &[1], Some("db")), on(2, &[2], Some("db")));
-        let asks = on(3, order, None);
+        let asks = on(3, query, None);
         let node = fixture::node(1);
         let task = |n: u8, service: &Service, hostname: &str| {
             let mut task = fixture::task(n.into(), service).on(&node).state(TaskState::Running);
@@ -201,8 +201,8 @@ mod tests {
             task.addresses = networks.map(|on| (on.id, [10, 0, 1, n].into())).collect();
             task
         };
-        let asking = task(3, &asks, "asking");
-        let tasks = [task(1, &mine, "db-{{.Task.Slot}}"), asking.clone()];
+        let source = task(3, &asks, "asking");
+        let tasks = [task(1, &mine, "db-{{.Task.Slot}}"), source.clone()];
         let mut objects: Vec<Object> = vec![
             fixture::network(1).into(),
             fixture::network(2).into(),
@@ -213,7 +213,7 @@ mod tests {
         ];
         objects.extend(tasks.map(Object::from));
         let state = fixture::state(objects);
-        resolve(&state, &Scope::default(), &asking, name).name()
+        resolve(&state, &Scope::default(), &source, name).name()
     }
 
     #[test]

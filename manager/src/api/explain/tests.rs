@@ -24,7 +24,7 @@ struct World {
     ask: Service,
     web: Service,
     tasks: Vec<Task>,
-    order: ConnectionQuery,
+    query: ConnectionQuery,
     seen: Result<Trace, String>,
 }
 
@@ -55,7 +55,7 @@ impl World {
         let ask = on(fixture::service(1, 1), 1);
         let mut web = on(fixture::service(2, 2), 1);
         web.vips.insert(fixture::network_id(1), VIP.into());
-        let way = |last, tunnel| NetworkPath {
+        let path = |last, tunnel| NetworkPath {
             to: ip(last),
             mtu: 1390,
             lacks: Vec::new(),
@@ -73,7 +73,7 @@ impl World {
             nodes,
             ask,
             web,
-            order: ConnectionQuery {
+            query: ConnectionQuery {
                 task: fixture::task_id(1),
                 name: "svc2".to_owned(),
                 port: Some(80),
@@ -88,7 +88,7 @@ impl World {
                     intact: true,
                     to: vec![ip(2), ip(3)],
                 }],
-                ways: vec![way(2, None), way(3, Some(tunnel))],
+                ways: vec![path(2, None), path(3, Some(tunnel))],
             }),
         }
     }
@@ -103,12 +103,12 @@ impl World {
         objects.extend(self.nodes.iter().cloned().map(Into::into));
         objects.extend(self.tasks.iter().cloned().map(Into::into));
         let state = fixture::state(objects);
-        let asking = state.task(self.order.task).unwrap();
+        let source = state.task(self.query.task).unwrap();
         let facts = Facts {
             state: &state,
-            asking,
-            order: &self.order,
-            target: resolve(&state, &Scope::default(), asking, &self.order.name),
+            source,
+            query: &self.query,
+            target: resolve(&state, &Scope::default(), source, &self.query.name),
             seen: self.seen.clone(),
             leaderless: false,
         };
@@ -185,9 +185,9 @@ fn each_excluded_backend_has_a_reason() {
     ending.desired = DesiredState::Shutdown;
     world.tasks.push(ending);
     let (_, rows) = world.judged();
-    let why: Vec<&str> = rows.iter().map(|row| row.why.as_str()).collect();
-    assert_eq!(why[0], "");
-    assert!(why[1].contains("n2 is down") && why[2].contains("shutting down"), "{why:?}");
+    let reason: Vec<&str> = rows.iter().map(|row| row.why.as_str()).collect();
+    assert_eq!(reason[0], "");
+    assert!(reason[1].contains("n2 is down") && reason[2].contains("shutting down"), "{reason:?}");
 }
 
 #[test]
@@ -232,11 +232,11 @@ fn ejected_backend_is_reported_by_the_path_check() {
 #[test]
 fn a_program_that_listens_on_another_port_is_reached_and_refuses() {
     let mut world = World::new();
-    for way in &mut world.trace().ways {
-        way.reached = ProbeResult::Refuses;
+    for path in &mut world.trace().ways {
+        path.reached = ProbeResult::Refuses;
     }
     world.names("port", &["port 80", "service logs svc2"]);
-    world.order.port = None;
+    world.query.port = None;
     assert_eq!(world.judged().0.broken(), None);
 }
 
@@ -249,9 +249,9 @@ fn ipv6_paths_are_checked_and_an_ipv4_only_program_is_reported() {
     }
     let ip6 = |last: u8| -> IpAddr { format!("fd00:1::{last:x}").parse().unwrap() };
     for at in [0, 1] {
-        let mut way = world.trace().ways[at].clone();
-        way.to = ip6([2, 3][at]);
-        world.trace().ways.push(way);
+        let mut path = world.trace().ways[at].clone();
+        path.to = ip6([2, 3][at]);
+        world.trace().ways.push(path);
     }
     world.trace().balancers[0].addr = ip6(100);
     world.trace().balancers[0].to = vec![ip6(2), ip6(3)];
@@ -261,7 +261,7 @@ fn ipv6_paths_are_checked_and_an_ipv4_only_program_is_reported() {
     assert!(deaf.says.starts_with("svc2.3 listens on port 80 over IPv4"), "{deaf:?}");
     world.trace().ways[3].reached = ProbeResult::Silent;
     world.names("way", &["svc2.3 on n2 (fd00:1::3)"]);
-    world.order.name = "fd00:1::64".to_owned();
+    world.query.name = "fd00:1::64".to_owned();
     world.names("way", &["svc2.3"]);
 }
 
@@ -290,7 +290,7 @@ fn unknown_name_is_distinguished_from_one_missing_in_the_resolver() {
     let mut world = World::new();
     world.trace().answer = NameAnswer::NoSuchName;
     world.names("name", &["although managers do"]);
-    world.order.name = "wbe".to_owned();
+    world.query.name = "wbe".to_owned();
     world.names("name", &["wbe does not exist"]);
     world.networks[0].spec.internal = true;
     world.names("network", &["internal networks only"]);
@@ -299,10 +299,10 @@ fn unknown_name_is_distinguished_from_one_missing_in_the_resolver() {
 #[test]
 fn unassigned_network_address_is_not_treated_as_external() {
     let mut world = World::new();
-    world.order.name = "10.0.2.77".to_owned();
+    world.query.name = "10.0.2.77".to_owned();
     world.trace().answer = NameAnswer::Found(vec![IpAddr::from([10, 0, 2, 77])]);
     world.names("name", &["network net2", "no task has it"]);
-    world.order.name = "192.0.2.7".to_owned();
+    world.query.name = "192.0.2.7".to_owned();
     world.trace().answer = NameAnswer::Found(vec![IpAddr::from([192, 0, 2, 7])]);
     assert_eq!(world.judged().0.broken(), None);
 }
@@ -311,7 +311,7 @@ fn unassigned_network_address_is_not_treated_as_external() {
 fn node_address_is_reported_as_closed_to_tasks() {
     let mut world = World::new();
     let addr = IpAddr::from([192, 0, 2, 7]);
-    world.order.name = addr.to_string();
+    world.query.name = addr.to_string();
     world.trace().answer = NameAnswer::Found(vec![addr]);
     world.nodes[1].description.ipv4_nets = vec!["192.0.2.7/24".parse().unwrap()];
     world.names("name", &["address of node n2", "published ports only"]);

@@ -1,14 +1,14 @@
 //! Handles the RPC that lists the audit log.
 
 use crate::api::audit;
-use crate::api::control_service::{Answer, ControlService};
+use crate::api::control_service::{ControlService, RpcResult};
 use tonic::{Request, Response};
 use weft_proto::wire;
 
 pub(in crate::api) async fn list(
     api: &ControlService,
     request: Request<wire::ListAuditRequest>,
-) -> Answer<wire::ListAuditResponse> {
+) -> RpcResult<wire::ListAuditResponse> {
     let request = request.into_inner();
     let stale = request.stale;
     let view = api.read(Some(wire::ReadOptions { stale, min_revision: 0 })).await?;

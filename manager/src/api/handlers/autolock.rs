@@ -1,7 +1,7 @@
 //! Handles the autolock RPCs: `SetAutolock` and `GetUnlockKey`.
 
 use crate::api::autolock;
-use crate::api::control_service::{Answer, ControlService};
+use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::error::ApiError;
 use crate::request_context;
 use crate::store::{State, View};
@@ -13,7 +13,7 @@ use weft_proto::{NodeId, wire};
 pub(in crate::api) async fn set(
     api: &ControlService,
     request: Request<wire::SetAutolockRequest>,
-) -> Answer<wire::SetAutolockResponse> {
+) -> RpcResult<wire::SetAutolockResponse> {
     let on = request.get_ref().autolock;
     let fresh = UnlockKey::random().map_err(ApiError::Token)?;
     request_context::set_summary(if on { "turned autolock on" } else { "turned autolock off" });
@@ -29,7 +29,7 @@ pub(in crate::api) async fn set(
 pub(in crate::api) async fn unlock_key(
     api: &ControlService,
     request: Request<wire::GetUnlockKeyRequest>,
-) -> Answer<wire::GetUnlockKeyResponse> {
+) -> RpcResult<wire::GetUnlockKeyResponse> {
     let mut behind = Vec::new();
     let key = if request.get_ref().rotate {
         let fresh = UnlockKey::random().map_err(ApiError::Token)?;

@@ -1,6 +1,6 @@
 //! Handles the RPCs that show and rotate the root CA.
 
-use crate::api::control_service::{Answer, ControlService};
+use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::idempotency::RequestId;
 use crate::api::{ca, cluster};
 use crate::propose::retry::Consistency;
@@ -12,7 +12,7 @@ use weft_proto::wire;
 pub(in crate::api) async fn get(
     api: &ControlService,
     _: Request<wire::GetCaRequest>,
-) -> Answer<wire::GetCaResponse> {
+) -> RpcResult<wire::GetCaResponse> {
     let view = api.view().await?;
     Ok(Response::new(ca::show(&view)?))
 }
@@ -21,7 +21,7 @@ pub(in crate::api) async fn get(
 pub(in crate::api) async fn rotate(
     api: &ControlService,
     request: Request<wire::RotateCaRequest>,
-) -> Answer<wire::RotateCaResponse> {
+) -> RpcResult<wire::RotateCaResponse> {
     let request = request.into_inner();
     let id = RequestId::read(&request.request_id)?.command("rotate ca");
     if request.abort {

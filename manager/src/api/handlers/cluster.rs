@@ -1,8 +1,8 @@
 //! Handles the RPCs for the cluster as a whole: settings, state hash and backup.
 
-use crate::api::control_service::{Answer, ControlService};
+use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::idempotency::RequestId;
-use crate::api::{backup, ca, cluster};
+use crate::api::{backup, cluster, cluster_settings};
 use crate::propose::retry::Consistency;
 use crate::request_context;
 use crate::store::State;
@@ -15,7 +15,7 @@ use weft_proto::{Hex, wire};
 pub(in crate::api) async fn get(
     api: &ControlService,
     request: Request<wire::GetClusterRequest>,
-) -> Answer<wire::GetClusterResponse> {
+) -> RpcResult<wire::GetClusterResponse> {
     let view = api.read(request.into_inner().read).await?;
     let cluster = cluster::get(&view)?;
     Ok(Response::new(wire::GetClusterResponse {
@@ -35,11 +35,11 @@ pub(in crate::api) async fn get(
 pub(in crate::api) async fn update(
     api: &ControlService,
     request: Request<wire::UpdateClusterRequest>,
-) -> Answer<wire::UpdateClusterResponse> {
+) -> RpcResult<wire::UpdateClusterResponse> {
     let request = request.into_inner();
     let id = RequestId::read(&request.request_id)?.command("update cluster");
-    request_context::set_summary(ca::summary(&request));
-    let decide = |state: &State| ca::update(state, &request);
+    request_context::set_summary(cluster_settings::summary(&request));
+    let decide = |state: &State| cluster_settings::update(state, &request);
     api.transact_idempotent(id, Consistency::Linearizable, decide).await?;
     tracing::info!(ttl_ms = request.certificate_ttl_ms, "cluster updated");
     Ok(Response::new(wire::UpdateClusterResponse {}))
@@ -48,7 +48,7 @@ pub(in crate::api) async fn update(
 pub(in crate::api) async fn state_hash(
     api: &ControlService,
     request: Request<wire::StateHashRequest>,
-) -> Answer<wire::StateHashResponse> {
+) -> RpcResult<wire::StateHashResponse> {
     let view = api.replica.wait_for_revision(request.get_ref().revision).await?;
     let revision = view.revision();
     let hash = tokio::task::spawn_blocking(move || view.hash())
@@ -64,7 +64,7 @@ pub(in crate::api) async fn state_hash(
 pub(in crate::api) async fn backup(
     api: &ControlService,
     request: Request<wire::BackupRequest>,
-) -> Answer<BoxStream<'static, Result<wire::BackupPart, Status>>> {
+) -> RpcResult<BoxStream<'static, Result<wire::BackupPart, Status>>> {
     let taken_at = Timestamp::from_millis(request.get_ref().at_ms);
     let view = api.view().await?;
     tracing::info!(revision = view.revision(), "backup started");

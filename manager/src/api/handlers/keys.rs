@@ -1,6 +1,6 @@
 //! Handles the RPCs that show and rotate the keys of encrypted networks.
 
-use crate::api::control_service::{Answer, ControlService};
+use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::error::ApiError;
 use crate::api::idempotency::RequestId;
 use crate::api::{cluster, keys};
@@ -13,23 +13,23 @@ use weft_proto::wire;
 pub(in crate::api) async fn get(
     api: &ControlService,
     request: Request<wire::GetKeysRequest>,
-) -> Answer<wire::GetKeysResponse> {
+) -> RpcResult<wire::GetKeysResponse> {
     let view = api.read(request.into_inner().read).await?;
-    let mut answer = keys::get(&view, &api.members.keys_awaited())?;
-    answer.shown = api.shown(&view);
-    Ok(Response::new(answer))
+    let mut response = keys::get(&view, &api.members.keys_awaited())?;
+    response.shown = api.shown(&view);
+    Ok(Response::new(response))
 }
 
 /// Rotates the keys of encrypted networks, or changes how often they rotate.
 pub(in crate::api) async fn update(
     api: &ControlService,
     request: Request<wire::UpdateKeysRequest>,
-) -> Answer<wire::UpdateKeysResponse> {
+) -> RpcResult<wire::UpdateKeysResponse> {
     let request = request.into_inner();
     let update = keys::KeyUpdate::read(&request)?;
     let id = RequestId::read(&request.request_id)?.command("update keys");
     let decide = |state: &State| {
-        request_context::set_summary(update.words());
+        request_context::set_summary(update.summary());
         update.decide(state)
     };
     let (decided, view) =
@@ -40,7 +40,7 @@ pub(in crate::api) async fn update(
             let cluster = cluster::get(&view)?;
             (cluster.keys_wanted, cluster.settings.key_rotation)
         }
-        (None, None) => return Err(ApiError::MadeAndGone("change").into()),
+        (None, None) => return Err(ApiError::CreatedButRemoved("change").into()),
     };
     tracing::info!(epoch, ?every, rotate = request.rotate, "data-plane keys updated");
     Ok(Response::new(wire::UpdateKeysResponse {

@@ -1,6 +1,6 @@
 //! Handles the RPCs that create, list and remove networks.
 
-use crate::api::control_service::{Answer, ControlService, removed_id};
+use crate::api::control_service::{ControlService, RpcResult, removed_id};
 use crate::api::error::ApiError;
 use crate::api::idempotency::RequestId;
 use crate::api::network;
@@ -17,7 +17,7 @@ use weft_proto::{NetworkId, wire};
 pub(in crate::api) async fn create(
     api: &ControlService,
     request: Request<wire::CreateNetworkRequest>,
-) -> Answer<wire::CreateNetworkResponse> {
+) -> RpcResult<wire::CreateNetworkResponse> {
     let request = request.into_inner();
     let name = RequestId::read(&request.request_id)?;
     let spec = request.spec.ok_or(ApiError::Incomplete("network spec"))?;
@@ -35,14 +35,14 @@ pub(in crate::api) async fn create(
     let network = view
         .and_then(|view| view.network(id).cloned())
         .or(decided.map(Arc::new))
-        .ok_or(ApiError::MadeAndGone("network"))?;
+        .ok_or(ApiError::CreatedButRemoved("network"))?;
     Ok(Response::new(wire::CreateNetworkResponse { network: Some((&*network).into()) }))
 }
 
 pub(in crate::api) async fn list(
     api: &ControlService,
     request: Request<wire::ListNetworksRequest>,
-) -> Answer<wire::ListNetworksResponse> {
+) -> RpcResult<wire::ListNetworksResponse> {
     let request = request.into_inner();
     let view = api.read(request.read).await?;
     let networks = network::list(&view, &Scope::current(), &request.target)?;
@@ -56,7 +56,7 @@ pub(in crate::api) async fn list(
 pub(in crate::api) async fn remove(
     api: &ControlService,
     request: Request<wire::RemoveNetworkRequest>,
-) -> Answer<wire::RemoveNetworkResponse> {
+) -> RpcResult<wire::RemoveNetworkResponse> {
     let wire::RemoveNetworkRequest { target, request_id } = request.into_inner();
     let id = RequestId::read(&request_id)?.command("remove network");
     let scope = Scope::current();

@@ -1,6 +1,6 @@
 //! Handles the RPCs that list, update and remove nodes.
 
-use crate::api::control_service::{Answer, ControlService, removed_id};
+use crate::api::control_service::{ControlService, RpcResult, removed_id};
 use crate::api::error::ApiError;
 use crate::api::idempotency::RequestId;
 use crate::api::{node, token};
@@ -15,7 +15,7 @@ use weft_proto::wire;
 pub(in crate::api) async fn list(
     api: &ControlService,
     request: Request<wire::ListNodesRequest>,
-) -> Answer<wire::ListNodesResponse> {
+) -> RpcResult<wire::ListNodesResponse> {
     let view = api.read(request.into_inner().read).await?;
     let nodes = node::list(&view);
     Ok(Response::new(wire::ListNodesResponse {
@@ -31,12 +31,12 @@ pub(in crate::api) async fn list(
 pub(in crate::api) async fn update(
     api: &ControlService,
     request: Request<wire::UpdateNodeRequest>,
-) -> Answer<wire::UpdateNodeResponse> {
+) -> RpcResult<wire::UpdateNodeResponse> {
     let request = request.into_inner();
     if request.role.is_some() && !may_change_members() {
-        return Err(ApiError::RolesAreForAdmins.into());
+        return Err(ApiError::RoleChangeNeedsAdmin.into());
     }
-    let edit = node::Edit::read(&request)?;
+    let edit = node::NodeEdit::read(&request)?;
     let id = RequestId::read(&request.request_id)?.command("update node");
     let this = api.members.this_node();
     // Several nodes may share a host name, which only a linearizable read shows.
@@ -46,7 +46,7 @@ pub(in crate::api) async fn update(
             let node = node::find(state, &request.target, this)?;
             node::check_version(&node, request.version)?;
             if edit.drains() {
-                notes = node::left_behind(state, &node);
+                notes = node::drain_notes(state, &node);
             }
             node::update(state, &node, &edit, &api.members.members())
         })
@@ -58,7 +58,7 @@ pub(in crate::api) async fn update(
             view.and_then(|view| view.node(node.id).cloned()).unwrap_or_else(|| Arc::new(node))
         }
         (None, Some(view)) => node::find(&view, &request.target, this)?,
-        (None, None) => return Err(ApiError::MadeAndGone("change").into()),
+        (None, None) => return Err(ApiError::CreatedButRemoved("change").into()),
     };
     Ok(Response::new(wire::UpdateNodeResponse { node: Some((&*node).into()), notes }))
 }
@@ -66,7 +66,7 @@ pub(in crate::api) async fn update(
 pub(in crate::api) async fn remove(
     api: &ControlService,
     request: Request<wire::RemoveNodeRequest>,
-) -> Answer<wire::RemoveNodeResponse> {
+) -> RpcResult<wire::RemoveNodeResponse> {
     let request = request.into_inner();
     let this = api.members.this_node();
     let id = RequestId::read(&request.request_id)?.command("remove node");

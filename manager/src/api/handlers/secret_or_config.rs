@@ -1,6 +1,6 @@
 //! Handles the RPCs for secrets and configs, which differ only in their kind.
 
-use crate::api::control_service::{Answer, ControlService, removed_id};
+use crate::api::control_service::{ControlService, RpcResult, removed_id};
 use crate::api::error::ApiError;
 use crate::api::idempotency::RequestId;
 use crate::api::secret_or_config::noun;
@@ -18,7 +18,7 @@ pub(in crate::api) async fn create(
     api: &ControlService,
     kind: SecretOrConfigKind,
     request: Request<wire::CreateMaterialRequest>,
-) -> Answer<wire::CreateMaterialResponse> {
+) -> RpcResult<wire::CreateMaterialResponse> {
     let request = request.into_inner();
     let data = Data::new(request.data);
     let name = RequestId::read(&request.request_id)?;
@@ -36,7 +36,7 @@ pub(in crate::api) async fn create(
     let secret_or_config = view
         .and_then(|view| view.secret_or_config(id).map(|m| SecretOrConfig::clone(m)))
         .or(decided)
-        .ok_or(ApiError::MadeAndGone(noun(kind)))?;
+        .ok_or(ApiError::CreatedButRemoved(noun(kind)))?;
     Ok(Response::new(wire::CreateMaterialResponse { material: Some(shown(secret_or_config)) }))
 }
 
@@ -45,7 +45,7 @@ pub(in crate::api) async fn update(
     api: &ControlService,
     kind: SecretOrConfigKind,
     mut request: Request<wire::UpdateMaterialRequest>,
-) -> Answer<wire::UpdateMaterialResponse> {
+) -> RpcResult<wire::UpdateMaterialResponse> {
     let Some(given) = request.get_mut().labels.take() else {
         return update_data(api, kind, request, None).await;
     };
@@ -69,7 +69,7 @@ pub(in crate::api) async fn update(
     let object = stored
         .map(|stored| SecretOrConfig::clone(&stored))
         .or(decided)
-        .ok_or(ApiError::MadeAndGone("change"))?;
+        .ok_or(ApiError::CreatedButRemoved("change"))?;
     Ok(Response::new(wire::UpdateMaterialResponse {
         material: Some((&object.without_data()).into()),
         services: Vec::new(),
@@ -81,7 +81,7 @@ async fn update_data(
     kind: SecretOrConfigKind,
     request: Request<wire::UpdateMaterialRequest>,
     labels: Option<&Labels>,
-) -> Answer<wire::UpdateMaterialResponse> {
+) -> RpcResult<wire::UpdateMaterialResponse> {
     let request = request.into_inner();
     let data = Data::new(request.data);
     let id = RequestId::read(&request.request_id)?.command(update_call(kind));
@@ -113,7 +113,7 @@ async fn update_data(
                 .map(|service| service.spec.name.to_string());
             (SecretOrConfig::clone(&found), users.collect())
         }
-        (None, None) => return Err(ApiError::MadeAndGone("change").into()),
+        (None, None) => return Err(ApiError::CreatedButRemoved("change").into()),
     };
     Ok(Response::new(wire::UpdateMaterialResponse {
         material: Some(shown(secret_or_config)),
@@ -125,7 +125,7 @@ pub(in crate::api) async fn list(
     api: &ControlService,
     kind: SecretOrConfigKind,
     request: Request<wire::ListMaterialsRequest>,
-) -> Answer<wire::ListMaterialsResponse> {
+) -> RpcResult<wire::ListMaterialsResponse> {
     let request = request.into_inner();
     let view = api.read(request.read).await?;
     let listed = secret_or_config::list(&view, &Scope::current(), kind, &request.target)?;
@@ -143,7 +143,7 @@ pub(in crate::api) async fn remove(
     api: &ControlService,
     kind: SecretOrConfigKind,
     request: Request<wire::RemoveMaterialRequest>,
-) -> Answer<wire::RemoveMaterialResponse> {
+) -> RpcResult<wire::RemoveMaterialResponse> {
     let wire::RemoveMaterialRequest { target, request_id } = request.into_inner();
     let id = RequestId::read(&request_id)?.command(remove_call(kind));
     let scope = Scope::current();

@@ -1,10 +1,10 @@
 //! Handles the RPCs that create, list, update, roll back, stop, start and remove services.
 
 use crate::api::blocking::block_in_place_if_large;
-use crate::api::control_service::{Answer, ControlService, removed_id};
+use crate::api::control_service::{ControlService, RpcResult, removed_id};
 use crate::api::error::ApiError;
 use crate::api::idempotency::RequestId;
-use crate::api::{applied_endpoints, http_routes, lookup, service, taken_names};
+use crate::api::{applied_endpoints, dns_conflicts, http_routes, lookup, service};
 use crate::propose::retry::Consistency;
 use crate::request_context;
 use crate::request_context::Scope;
@@ -19,7 +19,7 @@ use weft_proto::{CommandId, Name, ServiceId, wire};
 pub(in crate::api) async fn create(
     api: &ControlService,
     request: Request<wire::CreateServiceRequest>,
-) -> Answer<wire::CreateServiceResponse> {
+) -> RpcResult<wire::CreateServiceResponse> {
     create_as(api, request.into_inner(), false).await
 }
 
@@ -27,7 +27,7 @@ pub(in crate::api) async fn create(
 pub(in crate::api) async fn create_stopped(
     api: &ControlService,
     request: Request<wire::CreateServiceRequest>,
-) -> Answer<wire::CreateServiceResponse> {
+) -> RpcResult<wire::CreateServiceResponse> {
     create_as(api, request.into_inner(), true).await
 }
 
@@ -35,7 +35,7 @@ async fn create_as(
     api: &ControlService,
     request: wire::CreateServiceRequest,
     stopped: bool,
-) -> Answer<wire::CreateServiceResponse> {
+) -> RpcResult<wire::CreateServiceResponse> {
     let name = RequestId::read(&request.request_id)?;
     let spec = request.spec.ok_or(ApiError::Incomplete("service spec"))?;
     let spec = api.with_digest(spec, None).await;
@@ -58,7 +58,7 @@ async fn create_as(
         .as_ref()
         .and_then(|view| view.service(id).cloned())
         .or(decided.map(Arc::new))
-        .ok_or(ApiError::MadeAndGone("service"))?;
+        .ok_or(ApiError::CreatedButRemoved("service"))?;
     let warnings = view.map(|view| warnings(&view, &scope, &service));
     Ok(Response::new(wire::CreateServiceResponse {
         service: Some((&*service).into()),
@@ -69,7 +69,7 @@ async fn create_as(
 pub(in crate::api) async fn list(
     api: &ControlService,
     request: Request<wire::ListServicesRequest>,
-) -> Answer<wire::ListServicesResponse> {
+) -> RpcResult<wire::ListServicesResponse> {
     let request = request.into_inner();
     let view = api.read(request.read).await?;
     let scope = Scope::current();
@@ -95,7 +95,7 @@ pub(in crate::api) async fn list(
 pub(in crate::api) async fn update(
     api: &ControlService,
     request: Request<wire::UpdateServiceRequest>,
-) -> Answer<wire::UpdateServiceResponse> {
+) -> RpcResult<wire::UpdateServiceResponse> {
     let request = request.into_inner();
     let id = RequestId::read(&request.request_id)?.command("update service");
     let spec = request.spec.ok_or(ApiError::Incomplete("service spec"))?;
@@ -115,7 +115,7 @@ pub(in crate::api) async fn update(
                 .unwrap_or_else(|| Arc::new(service))
         }
         (None, Some(view)) => lookup::service(view, &scope, target)?,
-        (None, None) => return Err(ApiError::MadeAndGone("change").into()),
+        (None, None) => return Err(ApiError::CreatedButRemoved("change").into()),
     };
     let mut warnings = view.map(|view| warnings(&view, &scope, &service)).unwrap_or_default();
     warnings.extend(service::stopped_warning(&service));
@@ -149,21 +149,21 @@ async fn rebalance(api: &ControlService, service: &Service) -> Result<usize, Api
 pub(in crate::api) async fn programmed(
     api: &ControlService,
     request: Request<wire::GetProgrammedRequest>,
-) -> Answer<wire::GetProgrammedResponse> {
+) -> RpcResult<wire::GetProgrammedResponse> {
     let request = request.into_inner();
     let view = api.read(request.read).await?;
     let applied = api.applied().ok_or(ApiError::ProgressUnknown)?;
     let scope = Scope::current();
-    let mut answer = applied_endpoints::behind(&view, &scope, &request.service, &applied)?;
-    answer.shown = api.shown(&view);
-    Ok(Response::new(answer))
+    let mut response = applied_endpoints::behind(&view, &scope, &request.service, &applied)?;
+    response.shown = api.shown(&view);
+    Ok(Response::new(response))
 }
 
 /// Rolls a service back to the spec before its last update.
 pub(in crate::api) async fn rollback(
     api: &ControlService,
     request: Request<wire::RollbackServiceRequest>,
-) -> Answer<wire::RollbackServiceResponse> {
+) -> RpcResult<wire::RollbackServiceResponse> {
     let request = request.into_inner();
     let id = RequestId::read(&request.request_id)?.command("roll back service");
     let (target, version) = (&*request.target, request.version);
@@ -178,7 +178,7 @@ pub(in crate::api) async fn rollback(
                 .unwrap_or_else(|| Arc::new(service))
         }
         (None, Some(view)) => lookup::service(&view, &scope, target)?,
-        (None, None) => return Err(ApiError::MadeAndGone("change").into()),
+        (None, None) => return Err(ApiError::CreatedButRemoved("change").into()),
     };
     Ok(Response::new(wire::RollbackServiceResponse { service: Some((&*service).into()) }))
 }
@@ -187,7 +187,7 @@ pub(in crate::api) async fn rollback(
 pub(in crate::api) async fn stop(
     api: &ControlService,
     request: Request<wire::StopServiceRequest>,
-) -> Answer<wire::StopServiceResponse> {
+) -> RpcResult<wire::StopServiceResponse> {
     let wire::StopServiceRequest { target, request_id } = request.into_inner();
     let id = RequestId::read(&request_id)?.command("stop service");
     let service = Some(set_stopped(api, &target, id, true).await?);
@@ -198,7 +198,7 @@ pub(in crate::api) async fn stop(
 pub(in crate::api) async fn start(
     api: &ControlService,
     request: Request<wire::StartServiceRequest>,
-) -> Answer<wire::StartServiceResponse> {
+) -> RpcResult<wire::StartServiceResponse> {
     let wire::StartServiceRequest { target, request_id } = request.into_inner();
     let id = RequestId::read(&request_id)?.command("start service");
     let service = Some(set_stopped(api, &target, id, false).await?);
@@ -221,7 +221,7 @@ async fn set_stopped(
         (Some(view), None) => Some(lookup::service(&view, &scope, target)?),
         (None, _) => None,
     };
-    let service = stored.or(decided.map(Arc::new)).ok_or(ApiError::MadeAndGone("change"))?;
+    let service = stored.or(decided.map(Arc::new)).ok_or(ApiError::CreatedButRemoved("change"))?;
     Ok((&*service).into())
 }
 
@@ -229,7 +229,7 @@ async fn set_stopped(
 pub(in crate::api) async fn remove(
     api: &ControlService,
     request: Request<wire::RemoveServiceRequest>,
-) -> Answer<wire::RemoveServiceResponse> {
+) -> RpcResult<wire::RemoveServiceResponse> {
     let wire::RemoveServiceRequest { target, request_id } = request.into_inner();
     let id = RequestId::read(&request_id)?.command("remove service");
     let scope = Scope::current();
@@ -243,8 +243,8 @@ pub(in crate::api) async fn remove(
 /// Returns warnings about the last change of a service.
 fn warnings(state: &State, scope: &Scope, service: &Service) -> Vec<String> {
     let mut warnings = Vec::new();
-    if taken_names::may_have_changed(service) {
-        warnings.extend(taken_names::warnings(state, scope, service));
+    if dns_conflicts::may_have_changed(service) {
+        warnings.extend(dns_conflicts::warnings(state, scope, service));
     }
     if http_routes::may_have_changed(service) {
         warnings.extend(http_routes::warnings(state, scope, service));

@@ -1,7 +1,7 @@
 //! Handles the RPCs that list tasks and stream their logs.
 
 use crate::api::blocking::block_in_place_if_large;
-use crate::api::control_service::{Answer, ControlService};
+use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::error::ApiError;
 use crate::api::{logs, lookup, node, task};
 use crate::logs::follow;
@@ -17,7 +17,7 @@ use weft_proto::{TaskId, wire};
 pub(in crate::api) async fn list(
     api: &ControlService,
     request: Request<wire::ListTasksRequest>,
-) -> Answer<wire::ListTasksResponse> {
+) -> RpcResult<wire::ListTasksResponse> {
     let request = request.into_inner();
     let view = api.read(request.read).await?;
     let scope = Scope::current();
@@ -30,7 +30,7 @@ pub(in crate::api) async fn list(
         target => Some(node::find(&view, target, api.members.this_node())?.id),
     };
     let shown = api.shown(&view);
-    let answer = block_in_place_if_large(&view, || {
+    let response = block_in_place_if_large(&view, || {
         let (mut tasks, mut waits) = task::list_with_waits(&view, service, node);
         tasks.retain(|task| task::in_scope(&view, &scope, task));
         let listed: BTreeSet<TaskId> = tasks.iter().map(|task| task.id).collect();
@@ -43,13 +43,13 @@ pub(in crate::api) async fn list(
             shown,
         }
     });
-    Ok(Response::new(answer))
+    Ok(Response::new(response))
 }
 
 pub(in crate::api) async fn logs(
     api: &ControlService,
     request: Request<wire::ServiceLogsRequest>,
-) -> Answer<BoxStream<'static, Result<wire::LogLine, Status>>> {
+) -> RpcResult<BoxStream<'static, Result<wire::LogLine, Status>>> {
     // Logs are needed most when there is no leader, so fall back to the tasks in the local state.
     let request = request.into_inner();
     let fresh = api.read(request.read).await;
@@ -61,7 +61,7 @@ pub(in crate::api) async fn logs(
         ..wire::LogLine::default()
     });
     let nothing_yet = query.tasks.is_empty().then(|| wire::LogLine {
-        note: logs::why_none(&view, followed).to_owned(),
+        note: logs::no_logs_reason(&view, followed).to_owned(),
         ..wire::LogLine::default()
     });
     let lines = match (query.follow, query.tasks.is_empty()) {

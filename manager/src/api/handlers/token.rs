@@ -1,9 +1,9 @@
 //! Handles the RPCs for join tokens and for approving pending nodes.
 
-use crate::api::control_service::{Answer, ControlService};
+use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::error::ApiError;
 use crate::api::idempotency::RequestId;
-use crate::api::to_api::token_to_api;
+use crate::api::redact::token_to_api;
 use crate::api::{cluster, token};
 use crate::managers::manager_addrs;
 use crate::propose::retry::Consistency;
@@ -18,7 +18,7 @@ use weft_proto::{Role, wire};
 pub(in crate::api) async fn get(
     api: &ControlService,
     request: Request<wire::GetJoinTokenRequest>,
-) -> Answer<wire::GetJoinTokenResponse> {
+) -> RpcResult<wire::GetJoinTokenResponse> {
     let request = request.into_inner();
     let role = role(request.role)?;
     let view = if request.rotate {
@@ -51,23 +51,23 @@ pub(in crate::api) async fn get(
 pub(in crate::api) async fn create(
     api: &ControlService,
     request: Request<wire::CreateJoinTokenRequest>,
-) -> Answer<wire::CreateJoinTokenResponse> {
+) -> RpcResult<wire::CreateJoinTokenResponse> {
     let request = request.into_inner();
     let order = token::TokenRequest::read(role(request.role)?, request)?;
     let secret = TokenSecret::random().map_err(ApiError::Token)?;
     let now = api.now();
     let create = |state: &State| token::create(state, &order, &secret, now);
     let done = api.transact(create).await?;
-    let made = done.outcome;
-    tracing::info!(token = %made.token.id, role = %made.token.role, name = made.token.name, "join token created");
+    let created = done.outcome;
+    tracing::info!(token = %created.token.id, role = %created.token.role, name = created.token.name, "join token created");
     let view = match done.view {
         Some(view) => view,
         None => api.view().await?,
     };
-    let stored = view.join_token(made.token.id);
+    let stored = view.join_token(created.token.id);
     Ok(Response::new(wire::CreateJoinTokenResponse {
-        token: made.text,
-        made: Some(token_to_api(stored.map_or(&made.token, |token| &**token))),
+        token: created.text,
+        made: Some(token_to_api(stored.map_or(&created.token, |token| &**token))),
         manager_addrs: manager_addrs(&view).iter().map(ToString::to_string).collect(),
     }))
 }
@@ -76,7 +76,7 @@ pub(in crate::api) async fn create(
 pub(in crate::api) async fn list(
     api: &ControlService,
     _: Request<wire::ListJoinTokensRequest>,
-) -> Answer<wire::ListJoinTokensResponse> {
+) -> RpcResult<wire::ListJoinTokensResponse> {
     let tokens = token::list(&*api.view().await?);
     Ok(Response::new(wire::ListJoinTokensResponse {
         tokens: tokens.iter().map(|token| token_to_api(token)).collect(),
@@ -88,7 +88,7 @@ pub(in crate::api) async fn list(
 pub(in crate::api) async fn remove(
     api: &ControlService,
     request: Request<wire::RemoveJoinTokenRequest>,
-) -> Answer<wire::RemoveJoinTokenResponse> {
+) -> RpcResult<wire::RemoveJoinTokenResponse> {
     let target = request.into_inner().target;
     let remove = |state: &State| token::remove(state, &target);
     let id = api.transact(remove).await?.outcome;
@@ -100,7 +100,7 @@ pub(in crate::api) async fn remove(
 pub(in crate::api) async fn decide_node(
     api: &ControlService,
     request: Request<wire::DecideNodeRequest>,
-) -> Answer<wire::DecideNodeResponse> {
+) -> RpcResult<wire::DecideNodeResponse> {
     let wire::DecideNodeRequest { target, accept } = request.into_inner();
     let now = api.now();
     let decide = |state: &State| {

@@ -1,6 +1,6 @@
 //! Handles the RPCs that create, list, update, remove and renew users.
 
-use crate::api::control_service::{Answer, ControlService};
+use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::idempotency::RequestId;
 use crate::users::UserService;
 use tonic::{Request, Response, Status};
@@ -10,7 +10,7 @@ use weft_proto::wire;
 pub(in crate::api) async fn create(
     api: &ControlService,
     request: Request<wire::CreateUserRequest>,
-) -> Answer<wire::CreateUserResponse> {
+) -> RpcResult<wire::CreateUserResponse> {
     let request = request.into_inner();
     let name = RequestId::read(&request.request_id)?;
     let call = "create user";
@@ -21,7 +21,7 @@ pub(in crate::api) async fn create(
 pub(in crate::api) async fn list(
     api: &ControlService,
     request: Request<wire::ListUsersRequest>,
-) -> Answer<wire::ListUsersResponse> {
+) -> RpcResult<wire::ListUsersResponse> {
     let request = request.into_inner();
     let stale = request.stale;
     let view = api.read(Some(wire::ReadOptions { stale, min_revision: 0 })).await?;
@@ -32,7 +32,7 @@ pub(in crate::api) async fn list(
 pub(in crate::api) async fn update(
     api: &ControlService,
     request: Request<wire::UpdateUserRequest>,
-) -> Answer<wire::UpdateUserResponse> {
+) -> RpcResult<wire::UpdateUserResponse> {
     let request = request.into_inner();
     let id = RequestId::read(&request.request_id)?.command("update user");
     Ok(Response::new(api.users()?.update(&request, id).await?))
@@ -41,7 +41,7 @@ pub(in crate::api) async fn update(
 pub(in crate::api) async fn remove(
     api: &ControlService,
     request: Request<wire::RemoveUserRequest>,
-) -> Answer<wire::RemoveUserResponse> {
+) -> RpcResult<wire::RemoveUserResponse> {
     let target = request.into_inner().target;
     Ok(Response::new(api.users()?.remove(&target).await?))
 }
@@ -49,11 +49,11 @@ pub(in crate::api) async fn remove(
 pub(in crate::api) async fn renew(
     api: &ControlService,
     request: Request<wire::RenewUserRequest>,
-) -> Answer<wire::RenewUserResponse> {
+) -> RpcResult<wire::RenewUserResponse> {
     let caller = peer_of(request.extensions())
         .and_then(|peer| peer.user)
         .ok_or_else(|| Status::unauthenticated("only users can renew their certificate"))?;
     let request = request.into_inner();
-    let answer = api.users()?.renew(&caller, &request.csr_der).await?;
-    Ok(Response::new(answer))
+    let response = api.users()?.renew(&caller, &request.csr_der).await?;
+    Ok(Response::new(response))
 }

@@ -1,7 +1,7 @@
 //! Handles the RPCs that create, list and remove volumes.
 
 use crate::api::blocking::block_in_place_if_large;
-use crate::api::control_service::{Answer, ControlService};
+use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::error::ApiError;
 use crate::api::idempotency::RequestId;
 use crate::api::volume;
@@ -17,7 +17,7 @@ use weft_proto::{VolumeId, wire};
 pub(in crate::api) async fn create(
     api: &ControlService,
     request: Request<wire::CreateVolumeRequest>,
-) -> Answer<wire::CreateVolumeResponse> {
+) -> RpcResult<wire::CreateVolumeResponse> {
     let request = request.into_inner();
     let name = RequestId::read(&request.request_id)?;
     let call = "create volume";
@@ -35,7 +35,7 @@ pub(in crate::api) async fn create(
     let volume = view
         .and_then(|view| view.volume(id).map(|found| Volume::clone(found)))
         .or(decided)
-        .ok_or(ApiError::MadeAndGone("volume"))?;
+        .ok_or(ApiError::CreatedButRemoved("volume"))?;
     tracing::info!(id = %volume.id, name = %spec.name, "volume created");
     Ok(Response::new(wire::CreateVolumeResponse { volume: Some((&volume).into()) }))
 }
@@ -44,7 +44,7 @@ pub(in crate::api) async fn create(
 pub(in crate::api) async fn list(
     api: &ControlService,
     request: Request<wire::ListVolumesRequest>,
-) -> Answer<wire::ListVolumesResponse> {
+) -> RpcResult<wire::ListVolumesResponse> {
     let request = request.into_inner();
     let view = api.read(request.read).await?;
     let scope = Scope::current();
@@ -59,7 +59,7 @@ pub(in crate::api) async fn list(
 pub(in crate::api) async fn remove(
     api: &ControlService,
     request: Request<wire::RemoveVolumeRequest>,
-) -> Answer<wire::RemoveVolumeResponse> {
+) -> RpcResult<wire::RemoveVolumeResponse> {
     let wire::RemoveVolumeRequest { target, force, request_id } = request.into_inner();
     let id = RequestId::read(&request_id)?.command("remove volume");
     let scope = Scope::current();

@@ -1,6 +1,6 @@
 //! Handles the RPC that streams changes of the state.
 
-use crate::api::control_service::{Answer, ControlService};
+use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::watch;
 use futures::StreamExt;
 use futures::stream::BoxStream;
@@ -10,7 +10,7 @@ use weft_proto::wire;
 pub(in crate::api) async fn events(
     api: &ControlService,
     request: Request<wire::WatchRequest>,
-) -> Answer<BoxStream<'static, Result<wire::WatchEvent, Status>>> {
+) -> RpcResult<BoxStream<'static, Result<wire::WatchEvent, Status>>> {
     let events = watch::events(&api.replica, api.proposer.clone(), request.get_ref())?;
     Ok(Response::new(events.boxed()))
 }

@@ -19,7 +19,7 @@ use weft_proto::{ServiceId, wire};
 use weft_routes::{Certificate, Conflict, Problem, Reading, Route};
 
 /// Maximum number of problems that an error lists.
-const SHOWN: usize = 5;
+const MAX_LISTED: usize = 5;
 
 /// Why the routes of a service are rejected.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -72,7 +72,7 @@ pub(super) fn check(
     };
     let current = old.and_then(|old| ServiceRoutes::of(&old.spec));
     if let (Some(old), Some(current)) = (old, &current)
-        && current.says_the_same(&new)
+        && current.same_routes(&new)
     {
         return Ok(old.routes);
     }
@@ -105,8 +105,8 @@ fn check_labels(reading: &Reading, stored: &[&Reading]) -> Result<(), RouteError
     if texts.is_empty() {
         return Ok(());
     }
-    let more = texts.len().saturating_sub(SHOWN);
-    texts.truncate(SHOWN);
+    let more = texts.len().saturating_sub(MAX_LISTED);
+    texts.truncate(MAX_LISTED);
     if more > 0 {
         texts.push(format!("and {more} more"));
     }

@@ -13,7 +13,7 @@ use weft_proto::{Name, wire};
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(in crate::api) enum SettingsError {
     #[error("HTTP routes cannot have port {0}: the nodes themselves use it; choose another one")]
-    PortOfNodes(u16),
+    ReservedPort(u16),
     #[error(
         "HTTP routes cannot have port {port}: service {service} publishes it; choose another one, \
          or remove it from the service first"
@@ -42,8 +42,8 @@ pub(in crate::api) fn read(
         if [old.port, old.tls_port].contains(&port) {
             continue;
         }
-        if port::is_of_nodes(state, port) {
-            return Err(SettingsError::PortOfNodes(port).into());
+        if port::is_reserved(state, port) {
+            return Err(SettingsError::ReservedPort(port).into());
         }
         if let Some(service) = publisher(state, port) {
             let service = service.spec.name.clone();

@@ -11,17 +11,17 @@ use weft_proto::object::{ObjectKey, Service};
 use weft_proto::spec::{Protocol, ServiceSpec};
 
 /// Maximum number of warnings about one service.
-const SHOWN: usize = 5;
+const MAX_LISTED: usize = 5;
 
 /// Checks whether the last update of a service may have changed its routes or ports, so that
 /// warnings are not repeated on every update.
 pub(in crate::api) fn may_have_changed(service: &Service) -> bool {
-    let says = |spec: &ServiceSpec| {
+    let message = |spec: &ServiceSpec| {
         let ports = (spec.ports.clone(), spec.task.host_ports.clone());
         (spec.labels.clone(), ports)
     };
     let before = service.previous.as_deref();
-    before.is_none_or(|before| says(before) != says(&service.spec))
+    before.is_none_or(|before| message(before) != message(&service.spec))
 }
 
 /// Returns warnings about the routes of a service, and about published ports that collide with the
@@ -57,8 +57,8 @@ pub(in crate::api) fn warnings(state: &State, scope: &Scope, service: &Service) 
             ));
         }
     }
-    let more = warnings.len().saturating_sub(SHOWN);
-    warnings.truncate(SHOWN);
+    let more = warnings.len().saturating_sub(MAX_LISTED);
+    warnings.truncate(MAX_LISTED);
     if more > 0 {
         warnings.push(format!("{more} more warnings about HTTP routes"));
     }
@@ -94,7 +94,7 @@ fn of_routes(
         }
     }
     for cluster in http_routing::clusters_of(state, service.id) {
-        if http_routing::edges(state, &cluster).next().is_none() {
+        if http_routing::router_nodes(state, &cluster).next().is_none() {
             warnings.push(match cluster {
                 Some(name) => format!(
                     "no node serves service cluster {name}: add nodes with \"weft node update \

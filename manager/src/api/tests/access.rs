@@ -1,8 +1,8 @@
 //! Tests access to tasks, from a client through the API to a scripted agent.
 
 use crate::access::{AccessBroker, AccessPeers, ClusterAccess, Frames};
-use crate::api::access::Person;
-use crate::api::tests::{House, house, refused};
+use crate::api::access::AccessClient;
+use crate::api::tests::{Harness, harness, refused};
 use crate::fixture::{TaskFixture, node, node_id, service, task, task_id};
 use crate::request_context;
 use crate::request_context::{Origin, RequestContext};
@@ -36,36 +36,36 @@ impl AccessPeers for NoPeers {
 }
 
 /// Task 1 runs on node 1, whose agent is connected.
-struct Bed {
-    house: House,
+struct TestBed {
+    harness: Harness,
     broker: AccessBroker,
     session: SessionHandle,
 }
 
-fn bed() -> Bed {
+fn bed() -> TestBed {
     let web = service(1, 1);
     let task = task(1, &web).on(&node(1)).state(TaskState::Running);
-    let mut house = house(vec![web.into(), node(1).into(), task.into()]);
+    let mut harness = harness(vec![web.into(), node(1).into(), task.into()]);
     let sessions = Arc::new(SessionRegistry::default());
     let broker = AccessBroker::new(Arc::clone(&sessions));
     let access = ClusterAccess::new(broker.clone(), Arc::new(NoPeers));
-    house.control = house.control.with_access(access);
+    harness.control = harness.control.with_access(access);
     let session = sessions.register(node_id(1), 0);
-    Bed { house, broker, session }
+    TestBed { harness, broker, session }
 }
 
 type Sender = mpsc::Sender<Result<AccessFrame, Status>>;
 
 /// Opens a stream as root on a manager.
-async fn ask(house: &House, target: &str, start: Start) -> (Result<Frames, Status>, Sender) {
+async fn ask(harness: &Harness, target: &str, start: Start) -> (Result<Frames, Status>, Sender) {
     let (say, frames) = mpsc::channel(8);
     let start = Kind::Start(wire::AccessStart { target: target.to_owned(), kind: Some(start) });
     say.send(Ok(start.into())).await.unwrap();
-    let person = Person { frames: ReceiverStream::new(frames).boxed(), proof: None };
+    let client = AccessClient { frames: ReceiverStream::new(frames).boxed(), proof: None };
     let path = "/weft.v1.Control/Access";
     let context = RequestContext::new("local/uid/0".to_owned(), Origin::Socket, path);
-    let answer = request_context::serve(Some(context), house.control.open_access(person)).await;
-    (answer, say)
+    let response = request_context::serve(Some(context), harness.control.open_access(client)).await;
+    (response, say)
 }
 
 fn exec(words: &[&str]) -> Start {
@@ -93,8 +93,8 @@ async fn next(frames: &mut Frames) -> Kind {
     frame.expect("nothing comes").unwrap().unwrap().kind.unwrap()
 }
 
-async fn audited(house: &House, wanted: &str) {
-    let mut views = house.fake.store().subscribe();
+async fn audited(harness: &Harness, wanted: &str) {
+    let mut views = harness.fake.store().subscribe();
     let is_there =
         views.wait_for(|view| view.audit().any(|record| record.actor.summary.contains(wanted)));
     let found = tokio::time::timeout(CEILING, is_there).await;
@@ -104,10 +104,10 @@ async fn audited(house: &House, wanted: &str) {
 #[tokio::test]
 async fn a_command_reaches_the_agent_and_both_ends_are_in_the_audit_log() {
     let mut bed = bed();
-    let asked = ask(&bed.house, "svc1", exec(&["pg_dump", "shop"]));
-    let ((answer, _say), (agent, mut heard)) =
-        tokio::join!(asked, agent(&mut bed.session, &bed.broker));
-    let mut answer = answer.unwrap();
+    let requested = ask(&bed.harness, "svc1", exec(&["pg_dump", "shop"]));
+    let ((response, _say), (agent, mut heard)) =
+        tokio::join!(requested, agent(&mut bed.session, &bed.broker));
+    let mut response = response.unwrap();
     let Kind::Start(start) = next(&mut heard).await else {
         panic!("no start");
     };
@@ -116,12 +116,12 @@ async fn a_command_reaches_the_agent_and_both_ends_are_in_the_audit_log() {
         panic!("no command");
     };
     assert_eq!(order.environment, ["PASSWORD=hunter2"]);
-    audited(&bed.house, "exec in svc1.1 began: -e PASSWORD pg_dump shop").await;
+    audited(&bed.harness, "exec in svc1.1 began: -e PASSWORD pg_dump shop").await;
     let ended = Kind::Ended(wire::AccessEnded { code: 3, message: String::new() });
     agent.send(Ok(ended.clone().into())).await.unwrap();
-    assert_eq!(next(&mut answer).await, ended);
-    audited(&bed.house, "exec in svc1.1 ended with exit code 3 after").await;
-    let view = bed.house.fake.view();
+    assert_eq!(next(&mut response).await, ended);
+    audited(&bed.harness, "exec in svc1.1 ended with exit code 3 after").await;
+    let view = bed.harness.fake.view();
     let record = view.audit().last().unwrap();
     assert_eq!(record.actor.identity, "local/uid/0");
     assert_eq!(record.actor.call, "Control/Access");
@@ -130,13 +130,13 @@ async fn a_command_reaches_the_agent_and_both_ends_are_in_the_audit_log() {
 #[tokio::test]
 async fn client_disconnect_reaches_the_agent_and_the_audit_log() {
     let mut bed = bed();
-    let asked = ask(&bed.house, "svc1.1", exec(&["sleep", "9"]));
-    let ((answer, say), (_agent, mut heard)) =
-        tokio::join!(asked, agent(&mut bed.session, &bed.broker));
+    let requested = ask(&bed.harness, "svc1.1", exec(&["sleep", "9"]));
+    let ((response, say), (_agent, mut heard)) =
+        tokio::join!(requested, agent(&mut bed.session, &bed.broker));
     assert!(matches!(next(&mut heard).await, Kind::Start(_)));
-    drop((answer, say));
+    drop((response, say));
     assert!(heard.next().await.is_none());
-    audited(&bed.house, "exec in svc1.1 was cut off after").await;
+    audited(&bed.harness, "exec in svc1.1 was cut off after").await;
 }
 
 #[tokio::test]
@@ -144,36 +144,36 @@ async fn a_connection_needs_a_forwarding_that_is_open() {
     let mut bed = bed();
     let connect =
         |ticket: &str, port| Start::Connect(wire::ConnectStart { port, ticket: ticket.to_owned() });
-    let (none, _) = ask(&bed.house, "", connect("", 80)).await;
+    let (none, _) = ask(&bed.harness, "", connect("", 80)).await;
     refused(none, Code::FailedPrecondition, &["port 80 is not forwarded"]);
     let ports = wire::ForwardStart { ports: vec![80] };
-    let (forwarding, _say) = ask(&bed.house, "svc1", Start::Forward(ports)).await;
+    let (forwarding, _say) = ask(&bed.harness, "svc1", Start::Forward(ports)).await;
     let mut forwarding = forwarding.unwrap();
-    let Kind::Begun(begun) = next(&mut forwarding).await else {
+    let Kind::Begun(started) = next(&mut forwarding).await else {
         panic!("no ticket");
     };
-    assert_eq!(begun.task_name, "svc1.1");
-    let (other, _) = ask(&bed.house, "", connect(&begun.ticket, 22)).await;
+    assert_eq!(started.task_name, "svc1.1");
+    let (other, _) = ask(&bed.harness, "", connect(&started.ticket, 22)).await;
     refused(other, Code::FailedPrecondition, &["port 22"]);
-    let asked = ask(&bed.house, "", connect(&begun.ticket, 80));
-    let ((answer, _say), (_agent, mut heard)) =
-        tokio::join!(asked, agent(&mut bed.session, &bed.broker));
-    let mut answer = answer.unwrap();
+    let requested = ask(&bed.harness, "", connect(&started.ticket, 80));
+    let ((response, _say), (_agent, mut heard)) =
+        tokio::join!(requested, agent(&mut bed.session, &bed.broker));
+    let mut response = response.unwrap();
     assert!(matches!(next(&mut heard).await, Kind::Start(_)));
     drop(forwarding);
-    let cut = answer.next().await.unwrap().unwrap_err();
+    let cut = response.next().await.unwrap().unwrap_err();
     assert_eq!(cut.message(), "the forwarding has ended");
     assert!(heard.next().await.is_none());
-    audited(&bed.house, "forward to svc1.1 ended after").await;
+    audited(&bed.harness, "forward to svc1.1 ended after").await;
 }
 
 #[tokio::test]
 async fn access_is_denied_if_it_cannot_be_audited() {
     let mut bed = bed();
-    bed.house.fake.fail(crate::propose::ProposeError::NoLeader("test".to_owned()));
-    let asked = ask(&bed.house, "svc1", exec(&["true"]));
-    let ((answer, _), (_agent, mut heard)) =
-        tokio::join!(asked, agent(&mut bed.session, &bed.broker));
-    refused(answer, Code::Unavailable, &[]);
+    bed.harness.fake.fail(crate::propose::ProposeError::NoLeader("test".to_owned()));
+    let requested = ask(&bed.harness, "svc1", exec(&["true"]));
+    let ((response, _), (_agent, mut heard)) =
+        tokio::join!(requested, agent(&mut bed.session, &bed.broker));
+    refused(response, Code::Unavailable, &[]);
     assert!(heard.next().await.is_none(), "the agent got no command");
 }

@@ -1,5 +1,5 @@
 use crate::api::ManagerLocks;
-use crate::api::tests::{House, house, refused};
+use crate::api::tests::{Harness, harness, refused};
 use crate::ca::{BootstrapParams, bootstrap};
 use crate::fixture::node;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use weft_proto::wire::control_server::Control;
 use weft_proto::{NodeId, Role, defaults, wire};
 
 /// A harness whose cluster has a real root CA and real tokens.
-pub(super) fn real_house() -> House {
+pub(super) fn harness_with_ca() -> Harness {
     let founding = BootstrapParams {
         unlock_key: None,
         description: node(1).description,
@@ -23,7 +23,7 @@ pub(super) fn real_house() -> House {
         cluster: 77,
         node: 78,
     };
-    let house = house(Vec::new());
+    let harness = harness(Vec::new());
     let founded = bootstrap(founding).unwrap();
     let changes = founded.changes.into_iter().map(|change| match change {
         Change::Put { object, .. } if object.key() == ObjectKey::Cluster => {
@@ -31,61 +31,61 @@ pub(super) fn real_house() -> House {
         }
         other @ (Change::Put { .. } | Change::Delete { .. } | Change::Guard { .. }) => other,
     });
-    house.fake.write(changes.collect());
-    house
+    harness.fake.write(changes.collect());
+    harness
 }
 
 async fn token(
-    house: &House,
+    harness: &Harness,
     role: wire::NodeRole,
     rotate: bool,
 ) -> Result<wire::GetJoinTokenResponse, Status> {
     let request =
         wire::GetJoinTokenRequest { request_id: String::new(), role: role.into(), rotate };
-    let answer = house.control.get_join_token(Request::new(request)).await?;
-    Ok(answer.into_inner())
+    let response = harness.control.get_join_token(Request::new(request)).await?;
+    Ok(response.into_inner())
 }
 
 #[tokio::test]
 async fn a_token_is_for_its_role_and_comes_with_the_managers_addresses() {
-    let house = real_house();
-    for (asked, role) in
+    let harness = harness_with_ca();
+    for (requested, role) in
         [(wire::NodeRole::Worker, Role::Worker), (wire::NodeRole::Manager, Role::Manager)]
     {
-        let answer = token(&house, asked, false).await.unwrap();
-        assert_eq!(JoinToken::parse(&answer.token).unwrap().role(), role);
-        assert_eq!(answer.manager_addrs, ["192.0.2.1:2377"]);
+        let response = token(&harness, requested, false).await.unwrap();
+        assert_eq!(JoinToken::parse(&response.token).unwrap().role(), role);
+        assert_eq!(response.manager_addrs, ["192.0.2.1:2377"]);
     }
-    let unsaid = token(&house, wire::NodeRole::Unspecified, false).await;
+    let unsaid = token(&harness, wire::NodeRole::Unspecified, false).await;
     refused(unsaid, Code::InvalidArgument, &["role", "worker or manager"]);
 }
 
 #[tokio::test]
 async fn a_rotated_token_differs_in_its_secret_only_and_leaves_the_other_role_alone() {
-    let house = real_house();
-    let old = token(&house, wire::NodeRole::Worker, false).await.unwrap();
-    let other = token(&house, wire::NodeRole::Manager, false).await.unwrap();
-    let new = token(&house, wire::NodeRole::Worker, true).await.unwrap();
+    let harness = harness_with_ca();
+    let old = token(&harness, wire::NodeRole::Worker, false).await.unwrap();
+    let other = token(&harness, wire::NodeRole::Manager, false).await.unwrap();
+    let new = token(&harness, wire::NodeRole::Worker, true).await.unwrap();
     let (old, new) = (JoinToken::parse(&old.token).unwrap(), JoinToken::parse(&new.token).unwrap());
     assert_eq!(old.root(), new.root());
     assert_eq!(old.cluster(), new.cluster());
     assert!(!new.verifier().verify(old.secret()));
-    let again = token(&house, wire::NodeRole::Worker, false).await.unwrap();
+    let again = token(&harness, wire::NodeRole::Worker, false).await.unwrap();
     let again = JoinToken::parse(&again.token).unwrap();
     assert!(new.verifier().verify(again.secret()), "it is stored");
-    let same = token(&house, wire::NodeRole::Manager, false).await.unwrap();
+    let same = token(&harness, wire::NodeRole::Manager, false).await.unwrap();
     assert_eq!(same.token, other.token);
 }
 
 #[tokio::test]
 async fn the_cluster_shows_its_digest_and_members_and_no_secret() {
-    let house = real_house();
+    let harness = harness_with_ca();
     let request = Request::new(wire::GetClusterRequest::default());
-    let shown = house.control.get_cluster(request).await.unwrap().into_inner();
-    let worker = token(&house, wire::NodeRole::Worker, false).await.unwrap();
+    let shown = harness.control.get_cluster(request).await.unwrap().into_inner();
+    let worker = token(&harness, wire::NodeRole::Worker, false).await.unwrap();
     let digest = JoinToken::parse(&worker.token).unwrap().root().to_string();
     assert_eq!(shown.root_digest, digest);
-    assert_eq!(shown.revision, house.fake.view().revision());
+    assert_eq!(shown.revision, harness.fake.view().revision());
     assert_eq!(shown.members.len(), 1);
     let text = format!("{shown:?}");
     assert!(!text.contains("WFTKN") && !text.contains("PRIVATE"), "{text}");
@@ -104,14 +104,14 @@ impl ManagerLocks for OneBehind {
 
 #[tokio::test]
 async fn autolock_change_reports_lagging_managers() {
-    let mut house = house(vec![node(1).into(), node(2).into()]);
-    house.control = house.control.with_locks(Arc::new(OneBehind));
+    let mut harness = harness(vec![node(1).into(), node(2).into()]);
+    harness.control = harness.control.with_locks(Arc::new(OneBehind));
     let request = wire::SetAutolockRequest { autolock: true };
-    let answer = house.control.set_autolock(Request::new(request)).await;
-    assert_eq!(answer.unwrap().into_inner().behind, ["n2"]);
+    let response = harness.control.set_autolock(Request::new(request)).await;
+    assert_eq!(response.unwrap().into_inner().behind, ["n2"]);
     for (rotate, behind) in [(false, 0), (true, 1)] {
         let request = wire::GetUnlockKeyRequest { rotate };
-        let answer = house.control.get_unlock_key(Request::new(request)).await;
-        assert_eq!(answer.unwrap().into_inner().behind.len(), behind);
+        let response = harness.control.get_unlock_key(Request::new(request)).await;
+        assert_eq!(response.unwrap().into_inner().behind.len(), behind);
     }
 }

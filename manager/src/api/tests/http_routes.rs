@@ -1,6 +1,6 @@
 //! Tests errors and warnings for the HTTP routes of services.
 
-use crate::api::tests::{House, house, refused, spec};
+use crate::api::tests::{Harness, harness, refused, spec};
 use crate::fixture::{node, secret, service};
 use crate::request_context;
 use crate::request_context::{Grant, Origin, RequestContext};
@@ -36,75 +36,75 @@ fn stored(n: u8, pairs: Pairs<'_>) -> Service {
     service
 }
 
-fn edge() -> House {
-    house(vec![node(1).into()])
+fn edge() -> Harness {
+    harness(vec![node(1).into()])
 }
 
-async fn warnings(house: &House, spec: wire::ServiceSpec) -> Vec<String> {
+async fn warnings(harness: &Harness, spec: wire::ServiceSpec) -> Vec<String> {
     let request =
         wire::CreateServiceRequest { spec: Some(spec), ..wire::CreateServiceRequest::default() };
-    let answer = house.control.create_service(Request::new(request)).await;
-    answer.unwrap().into_inner().warnings
+    let response = harness.control.create_service(Request::new(request)).await;
+    response.unwrap().into_inner().warnings
 }
 
 #[tokio::test]
 async fn unsupported_labels_are_rejected_by_name() {
-    let house = edge();
+    let harness = edge();
     let slip = labelled(1, &[("weft.http.hots", "shop.example.com"), PORT]);
-    refused(house.create(slip).await, Code::InvalidArgument, &["weft.http.hots"]);
+    refused(harness.create(slip).await, Code::InvalidArgument, &["weft.http.hots"]);
     let cert = [HOST, PORT, ("weft.http.tls", "pw1")];
     let parts = ["secret pw1", "weft secret create pw1"];
-    refused(house.create(labelled(1, &cert)).await, Code::NotFound, &parts);
-    house.fake.write(vec![Change::create(secret(1, 1))]);
-    house.create(labelled(1, &cert)).await.unwrap();
+    refused(harness.create(labelled(1, &cert)).await, Code::NotFound, &parts);
+    harness.fake.write(vec![Change::create(secret(1, 1))]);
+    harness.create(labelled(1, &cert)).await.unwrap();
     let ordered = [HOST, PORT, ("weft.http.tls", "auto")];
-    let ordered = house.create(labelled(2, &ordered)).await;
+    let ordered = harness.create(labelled(2, &ordered)).await;
     refused(ordered, Code::InvalidArgument, &["does not order"]);
 }
 
 #[tokio::test]
 async fn a_route_has_one_owner_who_is_named() {
-    let house = edge();
-    house.create(labelled(1, &[HOST, PORT])).await.unwrap();
+    let harness = edge();
+    harness.create(labelled(1, &[HOST, PORT])).await.unwrap();
     let taken = ["shop.example.com", "service svc1"];
-    let second = house.create(labelled(2, &[HOST, PORT])).await;
+    let second = harness.create(labelled(2, &[HOST, PORT])).await;
     refused(second, Code::AlreadyExists, &taken);
     let below = [HOST, PORT, ("weft.http.path", "/api")];
-    house.create(labelled(2, &below)).await.unwrap();
-    let moved = house.update("svc2", 0, labelled(2, &[HOST, PORT])).await;
+    harness.create(labelled(2, &below)).await.unwrap();
+    let moved = harness.update("svc2", 0, labelled(2, &[HOST, PORT])).await;
     refused(moved, Code::AlreadyExists, &taken);
     // Its owner can still be updated.
     let mut scaled = labelled(1, &[HOST, PORT]);
     scaled.replicated.as_mut().unwrap().replicas = 5;
-    house.update("svc1", 0, scaled).await.unwrap();
+    harness.update("svc1", 0, scaled).await.unwrap();
 }
 
 #[tokio::test]
 async fn concurrent_services_do_not_both_get_a_route() {
-    let house = edge();
+    let harness = edge();
     let rival = |n, pairs| {
         let mut rival = stored(n, pairs);
-        rival.routes = Some(RoutesChange::Checked(house.fake.view().revision()));
+        rival.routes = Some(RoutesChange::Checked(harness.fake.view().revision()));
         vec![Change::create(rival)]
     };
-    house.fake.rival(rival(9, &[HOST, PORT]));
-    let late = house.create(labelled(1, &[HOST, PORT])).await;
+    harness.fake.rival(rival(9, &[HOST, PORT]));
+    let late = harness.create(labelled(1, &[HOST, PORT])).await;
     refused(late, Code::AlreadyExists, &["service svc9"]);
-    assert_eq!(house.fake.view().services().count(), 1);
+    assert_eq!(harness.fake.view().services().count(), 1);
 
     // A different route causes only a retry, not a conflict.
     let other = [("weft.http.host", "other.example.com"), PORT];
-    house.fake.rival(rival(8, &other));
+    harness.fake.rival(rival(8, &other));
     let own = [("weft.http.host", "own.example.com"), PORT];
-    let before = house.fake.proposals();
-    house.create(labelled(1, &own)).await.unwrap();
-    assert_eq!(house.fake.proposals(), before + 2);
+    let before = harness.fake.proposals();
+    harness.create(labelled(1, &own)).await.unwrap();
+    assert_eq!(harness.fake.proposals(), before + 2);
 }
 
 #[tokio::test]
 async fn what_an_earlier_release_stored_can_be_sent_back() {
     let wrong = [("weft.http.hots", "a.example.com"), PORT];
-    let house = house(vec![
+    let harness = harness(vec![
         node(1).into(),
         stored(1, &wrong).into(),
         stored(2, &[HOST, PORT]).into(),
@@ -113,17 +113,17 @@ async fn what_an_earlier_release_stored_can_be_sent_back() {
     for (n, pairs) in [(1, &wrong), (3, &[HOST, PORT])] {
         let mut scaled = labelled(n, pairs);
         scaled.replicated.as_mut().unwrap().replicas = 7;
-        house.update(&format!("svc{n}"), 0, scaled).await.unwrap();
+        harness.update(&format!("svc{n}"), 0, scaled).await.unwrap();
     }
     let worse = [wrong[0], PORT, ("weft.http.pot", "1")];
-    let worse = house.update("svc1", 0, labelled(1, &worse)).await;
+    let worse = harness.update("svc1", 0, labelled(1, &worse)).await;
     refused(worse, Code::InvalidArgument, &["weft.http.pot"]);
 }
 
 #[tokio::test]
 async fn stack_user_learns_nothing_about_other_stacks() {
     let theirs = stored(1, &[HOST, PORT]);
-    let house = house(vec![node(1).into(), theirs.into(), secret(1, 1).into()]);
+    let harness = harness(vec![node(1).into(), theirs.into(), secret(1, 1).into()]);
     let grant = Grant {
         user: UserId::from_entropy(1),
         version: 1,
@@ -134,7 +134,7 @@ async fn stack_user_learns_nothing_about_other_stacks() {
         let path = "/weft.v1.Control/CreateService";
         let context = RequestContext::new("user/ada".to_owned(), Origin::Socket, path);
         let all = [pairs, &[(STACK_LABEL, "shop")]].concat();
-        let call = house.create(labelled(2, &all));
+        let call = harness.create(labelled(2, &all));
         request_context::serve(Some(context.granted(grant.clone())), call).await
     };
     let taken = create(&[HOST, PORT]).await;
@@ -160,33 +160,33 @@ async fn stack_user_learns_nothing_about_other_stacks() {
 
 #[tokio::test]
 async fn unserved_routes_produce_warnings() {
-    let house = edge();
-    let says = |warnings: &[String], part: &str| {
+    let harness = edge();
+    let message = |warnings: &[String], part: &str| {
         let found = warnings.iter().any(|warning| warning.contains(part));
         assert!(found, "{warnings:?} do not say {part:?}");
     };
-    assert_eq!(warnings(&house, labelled(1, &[HOST, PORT])).await, [""; 0]);
+    assert_eq!(warnings(&harness, labelled(1, &[HOST, PORT])).await, [""; 0]);
     let elsewhere =
         [("weft.http.host", "eu.example.com"), PORT, ("weft.http.service-cluster", "eu")];
-    let told = warnings(&house, labelled(2, &elsewhere)).await;
-    says(&told, "http.cluster=eu");
+    let received = warnings(&harness, labelled(2, &elsewhere)).await;
+    message(&received, "http.cluster=eu");
     let on_80 = spec(3, &[], &[(80, 80)]);
-    says(&warnings(&house, on_80).await, "port 80 is also that of HTTP routes");
+    message(&warnings(&harness, on_80).await, "port 80 is also that of HTTP routes");
     let late = [("weft.http.host", "late.example.com"), PORT];
-    let told = warnings(&house, labelled(4, &late)).await;
-    says(&told, "port 80 is published by service svc3");
+    let received = warnings(&harness, labelled(4, &late)).await;
+    message(&received, "port 80 is published by service svc3");
 }
 
-async fn set(house: &House, http: wire::HttpSettings) -> Result<(), Status> {
+async fn set(harness: &Harness, http: wire::HttpSettings) -> Result<(), Status> {
     let request =
         wire::UpdateClusterRequest { http: Some(http), ..wire::UpdateClusterRequest::default() };
-    house.control.update_cluster(Request::new(request)).await.map(|_| ())
+    harness.control.update_cluster(Request::new(request)).await.map(|_| ())
 }
 
 #[tokio::test]
 async fn settings_with_conflicting_ports_are_rejected() {
-    let house = edge();
-    house.create(spec(1, &[], &[(8080, 80)])).await.unwrap();
+    let harness = edge();
+    harness.create(spec(1, &[], &[(8080, 80)])).await.unwrap();
     let port = |port| wire::HttpSettings { port, ..wire::HttpSettings::default() };
     for (settings, part) in [
         (port(2377), "the nodes themselves use it"),
@@ -194,7 +194,7 @@ async fn settings_with_conflicting_ports_are_rejected() {
         (port(8080), "service svc1 publishes it"),
         (port(443), "the port of HTTP"),
     ] {
-        refused(set(&house, settings).await, Code::InvalidArgument, &[part]);
+        refused(set(&harness, settings).await, Code::InvalidArgument, &[part]);
     }
     let acme = |change: fn(&mut wire::HttpSettings)| {
         let mut settings = wire::HttpSettings::default();
@@ -206,10 +206,10 @@ async fn settings_with_conflicting_ports_are_rejected() {
         (acme(|acme| acme.acme_directory = "x".to_owned()), "https://"),
         (acme(|acme| acme.acme_root = "x".to_owned()), "PEM"),
     ] {
-        refused(set(&house, settings).await, Code::InvalidArgument, &[part]);
+        refused(set(&harness, settings).await, Code::InvalidArgument, &[part]);
     }
-    set(&house, port(8000)).await.unwrap();
-    let view = house.fake.view();
+    set(&harness, port(8000)).await.unwrap();
+    let view = harness.fake.view();
     assert_eq!(view.cluster().unwrap().settings.http.port, 8000);
 }
 
@@ -218,13 +218,13 @@ async fn older_manager_blocks_settings_but_not_routes() {
     let mut old: Node = node(1);
     old.description.features.remove(&Feature::HttpRouting);
     old.manager = Some(ManagerStatus { raft_id: 1, addr: "192.0.2.1:2377".parse().unwrap() });
-    let house = house(vec![old.into(), node(2).into()]);
+    let harness = harness(vec![old.into(), node(2).into()]);
     let settings = wire::HttpSettings { port: 8000, ..wire::HttpSettings::default() };
-    let refusal = set(&house, settings).await;
-    refused(refusal, Code::FailedPrecondition, &["n1", "HTTP routing"]);
-    let told = warnings(&house, labelled(1, &[HOST, PORT])).await;
-    assert!(told.iter().any(|text| text.contains("manager n1")), "{told:?}");
-    let view = house.fake.view();
-    let made = view.services().next().unwrap();
-    assert_eq!(made.routes, None, "it could not read that in the log");
+    let rejection = set(&harness, settings).await;
+    refused(rejection, Code::FailedPrecondition, &["n1", "HTTP routing"]);
+    let received = warnings(&harness, labelled(1, &[HOST, PORT])).await;
+    assert!(received.iter().any(|text| text.contains("manager n1")), "{received:?}");
+    let view = harness.fake.view();
+    let created = view.services().next().unwrap();
+    assert_eq!(created.routes, None, "it could not read that in the log");
 }

@@ -1,5 +1,5 @@
 use crate::api::ImageRegistries;
-use crate::api::tests::{house, spec};
+use crate::api::tests::{harness, spec};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use weft_proto::object::Data;
@@ -25,58 +25,58 @@ fn digest_of(service: &wire::Service) -> &str {
 
 #[tokio::test]
 async fn digest_changes_only_with_a_new_image_or_replaced_tasks() {
-    let mut house = house(vec![]);
+    let mut harness = harness(vec![]);
     let registries = Arc::new(Registries::default());
-    house.control = house.control.with_images(Some(registries.clone()));
-    let mut asked = spec(1, &[], &[]);
-    let task = asked.task.as_mut().unwrap();
+    harness.control = harness.control.with_images(Some(registries.clone()));
+    let mut requested = spec(1, &[], &[]);
+    let task = requested.task.as_mut().unwrap();
     task.command.clear();
     task.set_runtime(wire::Runtime::Container);
     task.image = Some(wire::Image { reference: "nginx:1.27".to_owned(), ..wire::Image::default() });
-    let made = house.create(asked.clone()).await.unwrap();
-    assert_eq!(digest_of(&made), "");
+    let created = harness.create(requested.clone()).await.unwrap();
+    assert_eq!(digest_of(&created), "");
 
     let digest = format!("sha256:{}", "0123456789abcdef".repeat(4));
     *registries.0.lock() = Some(digest.parse().unwrap());
-    asked.replicated.as_mut().unwrap().replicas = 5;
-    let scaled = house.update("svc1", 0, asked.clone()).await.unwrap();
+    requested.replicated.as_mut().unwrap().replicas = 5;
+    let scaled = harness.update("svc1", 0, requested.clone()).await.unwrap();
     assert_eq!(digest_of(&scaled), "", "its tasks go on");
 
-    let mut forced = asked.clone();
+    let mut forced = requested.clone();
     forced.task.as_mut().unwrap().force_update = 1;
-    let forced = house.update("svc1", 0, forced).await.unwrap();
+    let forced = harness.update("svc1", 0, forced).await.unwrap();
     assert_eq!(digest_of(&forced), digest, "its tasks are replaced anyway");
 
     let digest = format!("sha256:{}", "fedcba9876543210".repeat(4));
     *registries.0.lock() = Some(digest.parse().unwrap());
-    let image = asked.task.as_mut().unwrap().image.as_mut().unwrap();
+    let image = requested.task.as_mut().unwrap().image.as_mut().unwrap();
     image.reference = "nginx:1.28".to_owned();
-    let other = house.update("svc1", 0, asked).await.unwrap();
+    let other = harness.update("svc1", 0, requested).await.unwrap();
     assert_eq!(digest_of(&other), digest);
 }
 
 #[tokio::test]
 async fn same_image_is_resolved_again_on_request() {
-    let mut house = house(vec![]);
+    let mut harness = harness(vec![]);
     let registries = Arc::new(Registries::default());
-    house.control = house.control.with_images(Some(registries.clone()));
-    let mut asked = spec(1, &[], &[]);
-    let task = asked.task.as_mut().unwrap();
+    harness.control = harness.control.with_images(Some(registries.clone()));
+    let mut requested = spec(1, &[], &[]);
+    let task = requested.task.as_mut().unwrap();
     task.command.clear();
     task.set_runtime(wire::Runtime::Container);
     task.image = Some(wire::Image { reference: "nginx:1.27".to_owned(), ..wire::Image::default() });
-    house.create(asked.clone()).await.unwrap();
+    harness.create(requested.clone()).await.unwrap();
     let digest = format!("sha256:{}", "0123456789abcdef".repeat(4));
     *registries.0.lock() = Some(digest.parse().unwrap());
     let request = |resolve_image| wire::UpdateServiceRequest {
         target: "svc1".to_owned(),
-        spec: Some(asked.clone()),
+        spec: Some(requested.clone()),
         resolve_image,
         ..wire::UpdateServiceRequest::default()
     };
     for (resolve_image, found) in [(false, ""), (true, digest.as_str())] {
         let request = tonic::Request::new(request(resolve_image));
-        let answer = house.control.update_service(request).await.unwrap();
-        assert_eq!(digest_of(&answer.into_inner().service.unwrap()), found);
+        let response = harness.control.update_service(request).await.unwrap();
+        assert_eq!(digest_of(&response.into_inner().service.unwrap()), found);
     }
 }

@@ -1,4 +1,4 @@
-use crate::api::tests::{House, house, refused};
+use crate::api::tests::{Harness, harness, refused};
 use crate::fixture::{key_ring, node, tunnel_key};
 use tonic::{Code, Request, Status};
 use weft_proto::object::KeyPhase;
@@ -6,7 +6,7 @@ use weft_proto::wire;
 use weft_proto::wire::control_server::Control;
 
 async fn update(
-    house: &House,
+    harness: &Harness,
     rotate: bool,
     every_ms: Option<u64>,
 ) -> Result<wire::UpdateKeysResponse, Status> {
@@ -15,45 +15,47 @@ async fn update(
         rotation_ms: every_ms,
         ..wire::UpdateKeysRequest::default()
     };
-    let answer = house.control.update_keys(Request::new(request)).await?;
-    Ok(answer.into_inner())
+    let response = harness.control.update_keys(Request::new(request)).await?;
+    Ok(response.into_inner())
 }
 
-async fn get(house: &House) -> wire::GetKeysResponse {
+async fn get(harness: &Harness) -> wire::GetKeysResponse {
     let request = Request::new(wire::GetKeysRequest::default());
-    house.control.get_keys(request).await.unwrap().into_inner()
+    harness.control.get_keys(request).await.unwrap().into_inner()
 }
 
 #[tokio::test]
 async fn repeated_rotation_requests_create_one_key() {
-    let house = house(Vec::new());
-    assert_eq!(get(&house).await.epochs, []);
+    let harness = harness(Vec::new());
+    assert_eq!(get(&harness).await.epochs, []);
     for _ in 0..2 {
-        assert_eq!(update(&house, true, None).await.unwrap().epoch, 1);
+        assert_eq!(update(&harness, true, None).await.unwrap().epoch, 1);
     }
-    assert_eq!(house.fake.view().cluster().unwrap().keys_wanted, 1);
-    house.fake.write(vec![weft_proto::command::Change::create(key_ring(&[(1, KeyPhase::Active)]))]);
-    assert_eq!(update(&house, true, None).await.unwrap().epoch, 2);
+    assert_eq!(harness.fake.view().cluster().unwrap().keys_wanted, 1);
+    harness
+        .fake
+        .write(vec![weft_proto::command::Change::create(key_ring(&[(1, KeyPhase::Active)]))]);
+    assert_eq!(update(&harness, true, None).await.unwrap().epoch, 2);
 }
 
 #[tokio::test]
 async fn while_a_key_is_distributed_it_is_the_new_one() {
     let ring = key_ring(&[(4, KeyPhase::Active), (5, KeyPhase::Distributing)]);
-    let house = house(vec![ring.into()]);
-    assert_eq!(update(&house, true, None).await.unwrap().epoch, 5);
-    assert_eq!(house.fake.view().cluster().unwrap().keys_wanted, 0);
+    let harness = harness(vec![ring.into()]);
+    assert_eq!(update(&harness, true, None).await.unwrap().epoch, 5);
+    assert_eq!(harness.fake.view().cluster().unwrap().keys_wanted, 0);
 }
 
 #[tokio::test]
 async fn rotation_interval_can_be_changed_within_bounds() {
-    let house = house(Vec::new());
+    let harness = harness(Vec::new());
     let hour = 3_600_000;
-    let changed = update(&house, false, Some(hour)).await.unwrap();
+    let changed = update(&harness, false, Some(hour)).await.unwrap();
     assert_eq!((changed.epoch, changed.rotation_ms), (0, hour));
-    assert_eq!(get(&house).await.rotation_ms, hour);
+    assert_eq!(get(&harness).await.rotation_ms, hour);
     for wrong in [0, 999, 31 * 24 * hour] {
-        let refusal = update(&house, false, Some(wrong)).await;
-        refused(refusal, Code::InvalidArgument, &["1s to 30 days"]);
+        let rejection = update(&harness, false, Some(wrong)).await;
+        refused(rejection, Code::InvalidArgument, &["1s to 30 days"]);
     }
 }
 
@@ -61,21 +63,21 @@ async fn rotation_interval_can_be_changed_within_bounds() {
 async fn keys_are_listed_by_epoch_and_never_revealed() {
     let ring = key_ring(&[(4, KeyPhase::Active), (5, KeyPhase::Distributing)]);
     let key = ring.epochs[1].key.expose().to_vec();
-    let house = house(vec![ring.into()]);
-    let epochs = get(&house).await.epochs;
+    let harness = harness(vec![ring.into()]);
+    let epochs = get(&harness).await.epochs;
     let numbers: Vec<_> = epochs.iter().map(|epoch| epoch.number).collect();
     assert_eq!(numbers, [4, 5]);
     assert!(epochs.iter().all(|epoch| epoch.key.is_empty()));
-    let view = house.fake.view();
+    let view = harness.fake.view();
     for item in view.items() {
-        let shown = prost::Message::encode_to_vec(&crate::api::to_api::object_to_api(&item));
+        let shown = prost::Message::encode_to_vec(&crate::api::redact::object_to_api(&item));
         assert!(!shown.windows(key.len()).any(|window| window == key));
     }
 }
 
 #[tokio::test]
 async fn a_network_is_encrypted_only_where_a_node_can_do_that() {
-    let create = |house: House| async move {
+    let create = |harness: Harness| async move {
         let request = wire::CreateNetworkRequest {
             spec: Some(wire::NetworkSpec {
                 name: "safe".to_owned(),
@@ -84,15 +86,15 @@ async fn a_network_is_encrypted_only_where_a_node_can_do_that() {
             }),
             ..wire::CreateNetworkRequest::default()
         };
-        let answer = house.control.create_network(Request::new(request)).await?;
-        Ok(answer.into_inner().network.unwrap().spec.unwrap().encrypted)
+        let response = harness.control.create_network(Request::new(request)).await?;
+        Ok(response.into_inner().network.unwrap().spec.unwrap().encrypted)
     };
     // A public key alone does not mean that the node supports encryption.
-    let mut able = node(1);
-    able.tunnel_key = Some(tunnel_key(1));
-    let refusal = create(house(vec![able.clone().into()])).await;
+    let mut supported = node(1);
+    supported.tunnel_key = Some(tunnel_key(1));
+    let rejection = create(harness(vec![supported.clone().into()])).await;
     let words = ["cannot be encrypted", "Nothing was created"];
-    refused(refusal, Code::FailedPrecondition, &words);
-    able.description.encrypts = true;
-    assert!(create(house(vec![able.into()])).await.unwrap());
+    refused(rejection, Code::FailedPrecondition, &words);
+    supported.description.encrypts = true;
+    assert!(create(harness(vec![supported.into()])).await.unwrap());
 }

@@ -1,4 +1,4 @@
-use crate::api::tests::{House, house, refused};
+use crate::api::tests::{Harness, harness, refused};
 use crate::fixture::{TaskFixture, node, service, task, task_id};
 use crate::logs::LogQuery;
 use futures::StreamExt;
@@ -7,9 +7,9 @@ use weft_proto::wire;
 use weft_proto::wire::control_server::Control;
 use weft_proto::wire::{LogLine, ServiceLogsRequest};
 
-fn some_tasks() -> House {
+fn some_tasks() -> Harness {
     let svc = service(1, 3);
-    house(vec![
+    harness(vec![
         svc.clone().into(),
         service(7, 1).into(),
         node(1).into(),
@@ -19,8 +19,11 @@ fn some_tasks() -> House {
     ])
 }
 
-async fn read(house: &House, request: wire::ServiceLogsRequest) -> Result<Vec<LogLine>, Status> {
-    let stream = house.control.service_logs(Request::new(request)).await?;
+async fn read(
+    harness: &Harness,
+    request: wire::ServiceLogsRequest,
+) -> Result<Vec<LogLine>, Status> {
+    let stream = harness.control.service_logs(Request::new(request)).await?;
     let lines: Vec<_> = stream.into_inner().collect().await;
     lines.into_iter().collect()
 }
@@ -31,12 +34,12 @@ fn of(target: &str) -> ServiceLogsRequest {
 
 #[tokio::test]
 async fn the_logs_of_a_service_are_those_of_its_tasks_that_had_a_node() {
-    let house = some_tasks();
+    let harness = some_tasks();
     let request = ServiceLogsRequest { follow: true, since_ms: 5, ..of("svc1") };
-    let stream = house.control.service_logs(Request::new(request)).await;
+    let stream = harness.control.service_logs(Request::new(request)).await;
     let lines: Vec<_> = stream.unwrap().into_inner().take(2).collect().await;
     assert!(lines.iter().all(Result::is_ok), "{lines:?}");
-    let asked = house.logs.0.lock().pop().unwrap();
+    let requested = harness.logs.0.lock().pop().unwrap();
     let expected = LogQuery {
         tasks: vec![task_id(1), task_id(2)],
         follow: true,
@@ -45,17 +48,17 @@ async fn the_logs_of_a_service_are_those_of_its_tasks_that_had_a_node() {
         since_ms: 5,
         until_ms: 0,
     };
-    assert_eq!(asked, expected);
+    assert_eq!(requested, expected);
     let all = ServiceLogsRequest { all: true, ..of("svc1") };
-    read(&house, all).await.unwrap();
-    assert!(house.logs.0.lock().pop().unwrap().all);
+    read(&harness, all).await.unwrap();
+    assert!(harness.logs.0.lock().pop().unwrap().all);
 }
 
 #[tokio::test]
 async fn one_task_is_named_by_slot_or_identifier() {
-    let house = some_tasks();
+    let harness = some_tasks();
     for target in ["svc1.2", task_id(2).as_str()] {
-        let lines = read(&house, of(target)).await.unwrap();
+        let lines = read(&harness, of(target)).await.unwrap();
         assert_eq!(lines[0].task_id, task_id(2).to_string());
         assert_eq!(lines.len(), 1);
     }
@@ -63,16 +66,16 @@ async fn one_task_is_named_by_slot_or_identifier() {
 
 #[tokio::test]
 async fn logs_of_a_service_without_tasks_have_a_note() {
-    let house = some_tasks();
-    let lines = read(&house, of("svc7")).await.unwrap();
+    let harness = some_tasks();
+    let lines = read(&harness, of("svc7")).await.unwrap();
     assert!(lines[0].note.contains("no task"), "{lines:?}");
-    assert!(house.logs.0.lock().is_empty());
+    assert!(harness.logs.0.lock().is_empty());
 }
 
 #[tokio::test]
 async fn logs_of_an_unknown_target_are_rejected() {
-    let house = some_tasks();
-    let unknown = read(&house, of("svc9")).await;
+    let harness = some_tasks();
+    let unknown = read(&harness, of("svc9")).await;
     refused(unknown, Code::NotFound, &["no service \"svc9\"", "svc1"]);
-    refused(read(&house, of("")).await, Code::InvalidArgument, &["service"]);
+    refused(read(&harness, of("")).await, Code::InvalidArgument, &["service"]);
 }

@@ -3,7 +3,9 @@
 mod access;
 mod ca;
 mod cluster;
+mod equivalent_specs;
 mod http_routes;
+mod idempotency;
 mod image;
 mod keys;
 mod logs;
@@ -11,8 +13,6 @@ mod mode;
 mod network;
 mod node;
 mod reads;
-mod requests;
-mod same_meaning;
 mod secret_or_config;
 mod service;
 mod stopped;
@@ -40,11 +40,11 @@ use weft_proto::wire::{LogLine, ManagerMember};
 use weft_proto::{NodeId, wire};
 
 /// A manager's API over a state in memory.
-struct House {
+struct Harness {
     fake: Arc<FakeProposer>,
     logs: Arc<FakeLogs>,
     members: Arc<FakeMembers>,
-    clock: Arc<Hands>,
+    clock: Arc<FakeClock>,
     control: ControlService,
 }
 
@@ -64,9 +64,9 @@ impl LogSource for FakeLogs {
 
 /// A clock that stands still until a test moves it; in milliseconds of Unix time.
 #[derive(Debug, Default)]
-struct Hands(AtomicU64);
+struct FakeClock(AtomicU64);
 
-impl Clock for Hands {
+impl Clock for FakeClock {
     fn now(&self) -> SystemTime {
         SystemTime::UNIX_EPOCH + Duration::from_millis(self.0.load(Ordering::Relaxed))
     }
@@ -84,11 +84,11 @@ impl Members for FakeMembers {
         Some(fixture::node_id(1))
     }
     fn members(&self) -> Vec<ManagerMember> {
-        let told = self.0.lock().clone();
-        if told.is_empty() {
+        let received = self.0.lock().clone();
+        if received.is_empty() {
             return vec![member(1, true)];
         }
-        told
+        received
     }
 }
 
@@ -106,7 +106,7 @@ fn member(n: u16, reachable: bool) -> ManagerMember {
 }
 
 /// The cluster and these objects.
-fn house(objects: Vec<Object>) -> House {
+fn harness(objects: Vec<Object>) -> Harness {
     let mut all = vec![Object::Cluster(fixture::cluster())];
     all.extend(objects);
     let fake = Arc::new(FakeProposer::new(all));
@@ -114,7 +114,7 @@ fn house(objects: Vec<Object>) -> House {
     let next = AtomicU64::new(1000);
     let ids = move || u128::from(next.fetch_add(1, Ordering::Relaxed));
     let members = Arc::new(FakeMembers::default());
-    let clock = Arc::new(Hands::default());
+    let clock = Arc::new(FakeClock::default());
     let control = ControlService::new(
         fake.clone(),
         Arc::new(ids),
@@ -123,13 +123,13 @@ fn house(objects: Vec<Object>) -> House {
         members.clone(),
         Replica { store: fake.store(), stop: CancellationToken::new() },
     );
-    House { fake, logs, members, clock, control }
+    Harness { fake, logs, members, clock, control }
 }
 
 /// Asserts the status code, and that the message contains every part.
 #[track_caller]
-fn refused<T>(answer: Result<T, Status>, code: Code, parts: &[&str]) {
-    let Err(status) = answer else {
+fn refused<T>(response: Result<T, Status>, code: Code, parts: &[&str]) {
+    let Err(status) = response else {
         panic!("it was not refused");
     };
     assert_eq!(status.code(), code, "{status}");
@@ -139,14 +139,14 @@ fn refused<T>(answer: Result<T, Status>, code: Code, parts: &[&str]) {
     }
 }
 
-impl House {
+impl Harness {
     async fn create(&self, spec: wire::ServiceSpec) -> Result<wire::Service, Status> {
         let request = wire::CreateServiceRequest {
             spec: Some(spec),
             ..wire::CreateServiceRequest::default()
         };
-        let answer = self.control.create_service(Request::new(request)).await?;
-        Ok(answer.into_inner().service.unwrap())
+        let response = self.control.create_service(Request::new(request)).await?;
+        Ok(response.into_inner().service.unwrap())
     }
 
     async fn update(
@@ -161,8 +161,8 @@ impl House {
             spec: Some(spec),
             ..wire::UpdateServiceRequest::default()
         };
-        let answer = self.control.update_service(Request::new(request)).await?;
-        Ok(answer.into_inner().service.unwrap())
+        let response = self.control.update_service(Request::new(request)).await?;
+        Ok(response.into_inner().service.unwrap())
     }
 
     async fn create_network(&self, name: &str, subnet: &str) -> Result<wire::Network, Status> {
@@ -174,8 +174,8 @@ impl House {
             }),
             ..wire::CreateNetworkRequest::default()
         };
-        let answer = self.control.create_network(Request::new(request)).await?;
-        Ok(answer.into_inner().network.unwrap())
+        let response = self.control.create_network(Request::new(request)).await?;
+        Ok(response.into_inner().network.unwrap())
     }
 }
 

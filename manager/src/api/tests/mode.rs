@@ -1,4 +1,4 @@
-use crate::api::tests::{House, house, refused, spec};
+use crate::api::tests::{Harness, harness, refused, spec};
 use crate::fixture::{TaskFixture, network, node, service, task};
 use tonic::{Code, Request, Status};
 use weft_proto::command::{Change, Precondition};
@@ -9,14 +9,14 @@ use weft_proto::time::Timestamp;
 use weft_proto::wire;
 use weft_proto::wire::control_server::Control;
 
-impl House {
+impl Harness {
     async fn rollback(&self, target: &str) -> Result<wire::Service, Status> {
         let request = wire::RollbackServiceRequest {
             target: target.to_owned(),
             ..wire::RollbackServiceRequest::default()
         };
-        let answer = self.control.rollback_service(Request::new(request)).await?;
-        Ok(answer.into_inner().service.unwrap())
+        let response = self.control.rollback_service(Request::new(request)).await?;
+        Ok(response.into_inner().service.unwrap())
     }
 
     /// Sets the update state of `svc1`, as the orchestrator would.
@@ -60,11 +60,11 @@ fn job() -> wire::ServiceSpec {
 
 #[tokio::test]
 async fn options_unsupported_in_a_mode_are_rejected_with_a_reason() {
-    let house = house(vec![network(1).into()]);
+    let harness = harness(vec![network(1).into()]);
     let refuse = async |change: &dyn Fn(&mut wire::ServiceSpec), part: &str| {
         let mut spec = job();
         change(&mut spec);
-        refused(house.create(spec).await, Code::InvalidArgument, &[part]);
+        refused(harness.create(spec).await, Code::InvalidArgument, &[part]);
     };
     let any = |spec: &mut wire::ServiceSpec| {
         let restart = spec.task.as_mut().unwrap().restart.as_mut().unwrap();
@@ -89,60 +89,60 @@ async fn options_unsupported_in_a_mode_are_rejected_with_a_reason() {
         spec.task.as_mut().unwrap().max_per_node = 1;
     };
     refuse(&bounded, "one task on every node").await;
-    assert_eq!(house.fake.proposals(), 0);
+    assert_eq!(harness.fake.proposals(), 0);
 }
 
 #[tokio::test]
 async fn job_starts_a_run_when_created_and_when_its_tasks_change() {
-    let house = house(vec![]);
-    let made = house.create(job()).await.unwrap();
-    assert_eq!(made.run.unwrap().iteration, 1);
-    let made = Service::try_from(made).unwrap();
-    let condition = made.spec.task.restart.condition;
+    let harness = harness(vec![]);
+    let created = harness.create(job()).await.unwrap();
+    assert_eq!(created.run.unwrap().iteration, 1);
+    let created = Service::try_from(created).unwrap();
+    let condition = created.spec.task.restart.condition;
     assert_eq!(condition, RestartCondition::OnFailure, "a job that ended well is done");
 
     let mut more = job();
     more.replicated_job.as_mut().unwrap().completions = 5;
-    let more = house.update("svc1", 0, more).await.unwrap();
+    let more = harness.update("svc1", 0, more).await.unwrap();
     assert_eq!(more.run.unwrap().iteration, 1);
     let mut other = job();
     other.task.as_mut().unwrap().force_update = 1;
-    let other = house.update("svc1", 0, other).await.unwrap();
+    let other = harness.update("svc1", 0, other).await.unwrap();
     assert_eq!(other.run.unwrap().iteration, 2);
     assert_eq!(other.update, None);
 }
 
 #[tokio::test]
 async fn a_service_keeps_its_mode() {
-    let house = house(vec![]);
-    house.create(spec(1, &[], &[])).await.unwrap();
+    let harness = harness(vec![]);
+    harness.create(spec(1, &[], &[])).await.unwrap();
     let mut global = spec(1, &[], &[]);
     global.replicated = None;
     global.global = Some(wire::GlobalMode {});
     let parts = ["from mode replicated", "to global", "create it again"];
-    let answer = house.update("svc1", 0, global).await;
-    refused(answer, Code::InvalidArgument, &parts);
+    let response = harness.update("svc1", 0, global).await;
+    refused(response, Code::InvalidArgument, &parts);
 }
 
 #[tokio::test]
 async fn update_can_be_rolled_back_but_scaling_cannot() {
-    let house = house(vec![]);
-    let made = house.create(forced(0)).await.unwrap();
-    assert_eq!((state(&made), made.previous), (None, None));
-    let never = house.rollback("svc1").await;
+    let harness = harness(vec![]);
+    let created = harness.create(forced(0)).await.unwrap();
+    assert_eq!((state(&created), created.previous), (None, None));
+    let never = harness.rollback("svc1").await;
     refused(never, Code::FailedPrecondition, &["no previous spec", "not changed since"]);
 
-    let changed = house.update("svc1", 0, forced(1)).await.unwrap();
+    let changed = harness.update("svc1", 0, forced(1)).await.unwrap();
     assert_eq!(state(&changed), Some(wire::update_status::State::Updating));
     assert_eq!(force(changed.previous.as_ref()), Some(0));
-    house.roll(UpdateState::Completed);
+    harness.roll(UpdateState::Completed);
     let mut scaled = forced(1);
     scaled.replicated = Some(wire::ReplicatedMode { replicas: 7 });
-    let scaled = house.update("svc1", 0, scaled).await.unwrap();
+    let scaled = harness.update("svc1", 0, scaled).await.unwrap();
     assert_eq!(state(&scaled), Some(wire::update_status::State::Completed));
     assert_eq!(force(scaled.previous.as_ref()), Some(0));
 
-    let back = house.rollback("svc1").await.unwrap();
+    let back = harness.rollback("svc1").await.unwrap();
     assert_eq!(state(&back), Some(wire::update_status::State::RollingBack));
     assert_eq!(force(back.spec.as_ref()), Some(0));
     assert_eq!(back.spec.unwrap().replicated.unwrap().replicas, 7);
@@ -151,43 +151,43 @@ async fn update_can_be_rolled_back_but_scaling_cannot() {
 
 #[tokio::test]
 async fn unfinished_update_is_not_a_rollback_target() {
-    let house = house(vec![]);
-    house.create(forced(0)).await.unwrap();
-    house.update("svc1", 0, forced(1)).await.unwrap();
-    house.roll(UpdateState::Paused);
-    let again = house.update("svc1", 0, forced(2)).await.unwrap();
+    let harness = harness(vec![]);
+    harness.create(forced(0)).await.unwrap();
+    harness.update("svc1", 0, forced(1)).await.unwrap();
+    harness.roll(UpdateState::Paused);
+    let again = harness.update("svc1", 0, forced(2)).await.unwrap();
     assert_eq!(force(again.previous.as_ref()), Some(0));
-    house.roll(UpdateState::Paused);
-    let back = house.rollback("svc1").await.unwrap();
+    harness.roll(UpdateState::Paused);
+    let back = harness.rollback("svc1").await.unwrap();
     assert_eq!(force(back.spec.as_ref()), Some(0));
     assert_eq!(back.previous, None);
-    refused(house.rollback("svc1").await, Code::FailedPrecondition, &["rolled back already"]);
+    refused(harness.rollback("svc1").await, Code::FailedPrecondition, &["rolled back already"]);
 }
 
 #[tokio::test]
 async fn empty_update_resumes_a_paused_one_and_scaling_does_not() {
-    let house = house(vec![]);
-    house.create(forced(0)).await.unwrap();
-    house.update("svc1", 0, forced(1)).await.unwrap();
-    house.roll(UpdateState::Paused);
+    let harness = harness(vec![]);
+    harness.create(forced(0)).await.unwrap();
+    harness.update("svc1", 0, forced(1)).await.unwrap();
+    harness.roll(UpdateState::Paused);
     let mut scaled = forced(1);
     scaled.replicated = Some(wire::ReplicatedMode { replicas: 7 });
-    let scaled = house.update("svc1", 0, scaled).await.unwrap();
+    let scaled = harness.update("svc1", 0, scaled).await.unwrap();
     assert_eq!(state(&scaled), Some(wire::update_status::State::Paused));
-    let resumed = house.update("svc1", 0, scaled.spec.unwrap()).await.unwrap();
+    let resumed = harness.update("svc1", 0, scaled.spec.unwrap()).await.unwrap();
     assert_eq!(state(&resumed), Some(wire::update_status::State::Updating));
     assert_eq!(resumed.update.unwrap().started_ms, 0, "the leader says when");
 }
 
 #[tokio::test]
 async fn a_rollback_to_a_network_that_is_gone_is_refused() {
-    let house = house(vec![network(1).into()]);
-    house.create(spec(1, &["net1"], &[])).await.unwrap();
-    house.update("svc1", 0, spec(1, &[], &[])).await.unwrap();
+    let harness = harness(vec![network(1).into()]);
+    harness.create(spec(1, &["net1"], &[])).await.unwrap();
+    harness.update("svc1", 0, spec(1, &[], &[])).await.unwrap();
     let gone = wire::RemoveNetworkRequest { request_id: String::new(), target: "net1".to_owned() };
-    house.control.remove_network(Request::new(gone)).await.unwrap();
-    let answer = house.rollback("svc1").await;
-    refused(answer, Code::FailedPrecondition, &["was removed", "service update"]);
+    harness.control.remove_network(Request::new(gone)).await.unwrap();
+    let response = harness.rollback("svc1").await;
+    refused(response, Code::FailedPrecondition, &["was removed", "service update"]);
 }
 
 #[tokio::test]
@@ -209,7 +209,7 @@ async fn list_reports_the_desired_task_count() {
         task.iteration = iteration;
         task
     };
-    let house = house(vec![
+    let harness = harness(vec![
         node(1).into(),
         node(2).into(),
         down.into(),
@@ -222,7 +222,7 @@ async fn list_reports_the_desired_task_count() {
         work.into(),
     ]);
     let all = wire::ListServicesRequest::default();
-    let numbers: Vec<_> = house
+    let numbers: Vec<_> = harness
         .control
         .list_services(Request::new(all))
         .await
@@ -240,9 +240,9 @@ async fn terminated_task_reports_what_happens_to_its_slot() {
     let mut svc = service(1, 1);
     svc.spec.task.restart.max_attempts = 2;
     let ended = task(1, &svc).on(&node(1)).state(TaskState::Failed);
-    let house = house(vec![node(1).into(), svc.into(), ended.into()]);
+    let harness = harness(vec![node(1).into(), svc.into(), ended.into()]);
     let all = wire::ListTasksRequest::default();
-    let tasks = house.control.list_tasks(Request::new(all)).await.unwrap().into_inner().tasks;
+    let tasks = harness.control.list_tasks(Request::new(all)).await.unwrap().into_inner().tasks;
     let message = &tasks[0].status.as_ref().unwrap().message;
     assert_eq!(message, "starts again 5 s after its end, attempt 1 of 2");
 }

@@ -1,4 +1,4 @@
-use crate::api::tests::{house, refused, spec};
+use crate::api::tests::{harness, refused, spec};
 use crate::fixture::{TaskFixture, file, network, node, secret, service, task};
 use tonic::{Code, Request};
 use weft_proto::command::Change;
@@ -17,14 +17,14 @@ fn remove(target: &str) -> Request<wire::RemoveNetworkRequest> {
 
 #[tokio::test]
 async fn a_network_gets_a_subnet_and_an_identifier_of_its_own() {
-    let house = house(vec![node(1).into()]);
-    let one = house.create_network("front", "").await.unwrap();
-    let two = house.create_network("back", "").await.unwrap();
+    let harness = harness(vec![node(1).into()]);
+    let one = harness.create_network("front", "").await.unwrap();
+    let two = harness.create_network("back", "").await.unwrap();
     assert_eq!((one.vni, two.vni), (4097, 4098));
     assert_eq!(one.subnet, "10.0.1.0/24");
     assert_eq!(two.subnet, "10.0.2.0/24");
     assert!(one.meta.unwrap().version > 0, "as it is stored");
-    let listed = house
+    let listed = harness
         .control
         .list_networks(Request::new(wire::ListNetworksRequest::default()))
         .await
@@ -40,31 +40,31 @@ async fn a_network_gets_a_subnet_and_an_identifier_of_its_own() {
 async fn a_network_gets_no_subnet_that_a_node_is_in_while_there_are_others() {
     let mut one = node(1);
     one.description.ipv4_nets = vec!["10.0.2.15/24".parse().unwrap()];
-    let house = house(vec![one.clone().into()]);
+    let harness = harness(vec![one.clone().into()]);
     for (name, subnet) in [("front", "10.0.1.0/24"), ("back", "10.0.3.0/24")] {
-        let made = house.create_network(name, "").await.unwrap();
-        assert_eq!(made.subnet, subnet);
+        let created = harness.create_network(name, "").await.unwrap();
+        assert_eq!(created.subnet, subnet);
     }
     one.description.ipv4_nets = vec!["10.0.2.15/8".parse().unwrap()];
-    let house = self::house(vec![one.into()]);
-    let made = house.create_network("front", "").await.unwrap();
-    assert_eq!(made.subnet, "10.0.1.0/24", "there is no other");
+    let harness = self::harness(vec![one.into()]);
+    let created = harness.create_network("front", "").await.unwrap();
+    assert_eq!(created.subnet, "10.0.1.0/24", "there is no other");
 }
 
 #[tokio::test]
 async fn two_managers_that_choose_the_same_subnet_end_with_two_subnets() {
-    let house = house(Vec::new());
+    let harness = harness(Vec::new());
     // network(1) has the first free subnet and the first free ID.
-    house.fake.rival(vec![Change::create(network(1))]);
-    let made = house.create_network("front", "").await.unwrap();
-    assert_eq!((made.vni, made.subnet.as_str()), (4098, "10.0.2.0/24"));
-    assert_eq!(house.fake.proposals(), 2);
+    harness.fake.rival(vec![Change::create(network(1))]);
+    let created = harness.create_network("front", "").await.unwrap();
+    assert_eq!((created.vni, created.subnet.as_str()), (4098, "10.0.2.0/24"));
+    assert_eq!(harness.fake.proposals(), 2);
 }
 
 #[tokio::test]
 async fn invalid_network_is_rejected_before_it_is_proposed() {
-    let house = house(vec![network(1).into(), node(1).into()]);
-    let create = |name: &'static str, subnet: &'static str| house.create_network(name, subnet);
+    let harness = harness(vec![network(1).into(), node(1).into()]);
+    let create = |name: &'static str, subnet: &'static str| harness.create_network(name, subnet);
     let taken = create("net1", "").await;
     refused(taken, Code::AlreadyExists, &["network net1", "another name"]);
     refused(
@@ -80,43 +80,46 @@ async fn invalid_network_is_rejected_before_it_is_proposed() {
         refused(create(name, subnet).await, Code::InvalidArgument, &[]);
     }
     let none = wire::CreateNetworkRequest::default();
-    let none = house.control.create_network(Request::new(none)).await;
+    let none = harness.control.create_network(Request::new(none)).await;
     refused(none, Code::InvalidArgument, &["network spec"]);
-    assert_eq!(house.fake.proposals(), 0);
+    assert_eq!(harness.fake.proposals(), 0);
 }
 
 #[tokio::test]
 async fn network_from_before_ipv6_is_unchanged_and_a_new_one_is_dual_stack() {
-    let house = house(vec![network(1).into()]);
-    let old = house.fake.view().network(network(1).id).cloned().unwrap();
+    let harness = harness(vec![network(1).into()]);
+    let old = harness.fake.view().network(network(1).id).cloned().unwrap();
     assert_eq!(old.subnet6, None);
-    let made = house.create_network("new", "").await.unwrap();
-    let subnet6 = made.subnet6;
+    let created = harness.create_network("new", "").await.unwrap();
+    let subnet6 = created.subnet6;
     assert!(subnet6.starts_with("fd") && subnet6.ends_with("::/64"));
     // Older clients have one subnet field, and send an IPv6 subnet in it.
-    let asked = house.create_network("asked", "fd34::/64").await.unwrap();
-    assert_eq!((asked.subnet.as_str(), asked.subnet6.as_str()), ("10.0.3.0/24", "fd34::/64"));
-    let twice = house.create_network("twice", "fd34::/60").await;
+    let requested = harness.create_network("asked", "fd34::/64").await.unwrap();
+    assert_eq!(
+        (requested.subnet.as_str(), requested.subnet6.as_str()),
+        ("10.0.3.0/24", "fd34::/64")
+    );
+    let twice = harness.create_network("twice", "fd34::/60").await;
     refused(twice, Code::InvalidArgument, &["fd34::/60 overlaps fd34::/64 of network asked"]);
 }
 
 #[tokio::test]
 async fn network_in_use_is_not_removed_and_the_error_names_its_user() {
-    let house = house(vec![network(1).into()]);
-    house.create(spec(1, &["net1"], &[])).await.unwrap();
-    let used = house.control.remove_network(remove("net1")).await;
+    let harness = harness(vec![network(1).into()]);
+    harness.create(spec(1, &["net1"], &[])).await.unwrap();
+    let used = harness.control.remove_network(remove("net1")).await;
     refused(used, Code::FailedPrecondition, &["net1", "service svc1"]);
 
     let request =
         wire::RemoveServiceRequest { request_id: String::new(), target: "svc1".to_owned() };
-    let removed = house.control.remove_service(Request::new(request)).await;
+    let removed = harness.control.remove_service(Request::new(request)).await;
     assert!(removed.is_ok());
     let mut stopping = service(1, 1);
     stopping.spec.task.networks =
         vec![NetworkRef { id: network(1).id, aliases: Vec::new(), address: None }];
     let stopping = task(1, &stopping).state(TaskState::Running);
-    house.fake.write(vec![Change::create(stopping)]);
-    let used = house.control.remove_network(remove("net1")).await;
+    harness.fake.write(vec![Change::create(stopping)]);
+    let used = harness.control.remove_network(remove("net1")).await;
     refused(used, Code::FailedPrecondition, &["task svc1.1", "when it has ended"]);
 }
 
@@ -130,36 +133,37 @@ async fn a_task_on_a_node_that_is_down_locks_neither_network_nor_secret() {
     lost.spec.task.networks =
         vec![NetworkRef { id: network(1).id, aliases: Vec::new(), address: None }];
     let lost = task(1, &lost).on(&down).state(TaskState::Running);
-    let house = house(vec![network(1).into(), down.into(), password.into(), lost.clone().into()]);
-    house.control.remove_network(remove("net1")).await.unwrap();
-    let gone = house.control.remove_network(remove("net1")).await;
+    let harness =
+        harness(vec![network(1).into(), down.into(), password.into(), lost.clone().into()]);
+    harness.control.remove_network(remove("net1")).await.unwrap();
+    let gone = harness.control.remove_network(remove("net1")).await;
     refused(gone, Code::NotFound, &["net1"]);
     // Its name is free, its addresses are not: the task may still use one.
-    let again = house.create_network("net1", "").await.unwrap();
+    let again = harness.create_network("net1", "").await.unwrap();
     assert_eq!((again.vni, again.subnet.as_str()), (4098, "10.0.2.0/24"));
-    let same = house.create_network("other", "10.0.1.0/24").await;
+    let same = harness.create_network("other", "10.0.1.0/24").await;
     refused(same, Code::InvalidArgument, &["10.0.1.0/24", "tasks on n1"]);
 
     let request = wire::RemoveMaterialRequest {
         target: "pw1".to_owned(),
         ..wire::RemoveMaterialRequest::default()
     };
-    let removed = house.control.remove_secret(Request::new(request)).await;
+    let removed = harness.control.remove_secret(Request::new(request)).await;
     assert!(removed.is_ok(), "{removed:?}");
-    let view = house.fake.view();
+    let view = harness.fake.view();
     let task = view.task(lost.id).unwrap();
     assert!(task.spec.files.is_empty() && task.status.state == TaskState::Running);
 }
 
 #[tokio::test]
 async fn unused_network_is_removed_by_id_prefix() {
-    let house = house(vec![network(1).into(), network(2).into()]);
+    let harness = harness(vec![network(1).into(), network(2).into()]);
     let id = network(1).id.to_string();
-    let gone = house.control.remove_network(remove(&id)).await.unwrap();
+    let gone = harness.control.remove_network(remove(&id)).await.unwrap();
     assert_eq!(gone.into_inner().network_id, id);
-    let again = house.control.remove_network(remove("net1")).await;
+    let again = harness.control.remove_network(remove("net1")).await;
     refused(again, Code::NotFound, &["\"net1\"", "net2"]);
-    let ambiguous = house.control.remove_network(remove("0000")).await;
+    let ambiguous = harness.control.remove_network(remove("0000")).await;
     assert!(ambiguous.is_ok(), "only one begins with it");
 }
 
@@ -174,11 +178,11 @@ async fn network_attached_concurrently_is_not_removed() {
     let lost = task(1, &user).on(&down).state(TaskState::Running);
     let nothing: Vec<Object> = vec![network(1).into()];
     for objects in [nothing.clone(), [nothing, vec![down.into(), lost.into()]].concat()] {
-        let house = house(objects);
-        house.fake.rival(vec![Change::create(user.clone())]);
-        let used = house.control.remove_network(remove("net1")).await;
+        let harness = harness(objects);
+        harness.fake.rival(vec![Change::create(user.clone())]);
+        let used = harness.control.remove_network(remove("net1")).await;
         refused(used, Code::FailedPrecondition, &["service svc1"]);
-        let view = house.fake.view();
+        let view = harness.fake.view();
         let there = view.network(network(1).id).unwrap();
         assert_eq!(there.spec, network(1).spec);
     }

@@ -1,4 +1,4 @@
-use crate::api::tests::{House, house, member, refused};
+use crate::api::tests::{Harness, harness, member, refused};
 use crate::fixture::node;
 use tonic::{Code, Request, Status};
 use weft_proto::object::{ManagerStatus, Node, NodeState};
@@ -20,20 +20,23 @@ fn manager(n: u16) -> Node {
     node
 }
 
-async fn remove(house: &House, target: &str, force: bool) -> Result<String, Status> {
+async fn remove(harness: &Harness, target: &str, force: bool) -> Result<String, Status> {
     let request = wire::RemoveNodeRequest {
         request_id: String::new(),
         target: target.to_owned(),
         force,
         revoke: false,
     };
-    let answer = house.control.remove_node(Request::new(request)).await?;
-    Ok(answer.into_inner().node_id)
+    let response = harness.control.remove_node(Request::new(request)).await?;
+    Ok(response.into_inner().node_id)
 }
 
-async fn update(house: &House, request: wire::UpdateNodeRequest) -> Result<wire::NodeSpec, Status> {
-    let answer = house.control.update_node(Request::new(request)).await?;
-    Ok(answer.into_inner().node.unwrap().spec.unwrap())
+async fn update(
+    harness: &Harness,
+    request: wire::UpdateNodeRequest,
+) -> Result<wire::NodeSpec, Status> {
+    let response = harness.control.update_node(Request::new(request)).await?;
+    Ok(response.into_inner().node.unwrap().spec.unwrap())
 }
 
 fn label(key: &str, value: &str) -> wire::Label {
@@ -42,61 +45,61 @@ fn label(key: &str, value: &str) -> wire::Label {
 
 #[tokio::test]
 async fn a_worker_is_removed_only_when_it_is_down_or_by_force() {
-    let house = house(vec![node(1).into(), down(node(2)).into(), node(3).into()]);
+    let harness = harness(vec![node(1).into(), down(node(2)).into(), node(3).into()]);
     refused(
-        remove(&house, "n1", false).await,
+        remove(&harness, "n1", false).await,
         Code::FailedPrecondition,
         &["node n1 is ready", "--force"],
     );
-    assert!(remove(&house, "n2", false).await.is_ok());
-    assert!(remove(&house, "n3", true).await.is_ok());
-    assert_eq!(house.fake.view().nodes().count(), 1);
-    let unknown = remove(&house, "n2", false).await;
+    assert!(remove(&harness, "n2", false).await.is_ok());
+    assert!(remove(&harness, "n3", true).await.is_ok());
+    assert_eq!(harness.fake.view().nodes().count(), 1);
+    let unknown = remove(&harness, "n2", false).await;
     refused(unknown, Code::NotFound, &["no node \"n2\"", "n1"]);
 }
 
 #[tokio::test]
 async fn a_manager_is_removed_only_when_it_is_down_and_by_force() {
-    let house = house(vec![manager(1).into(), down(manager(2)).into()]);
+    let harness = harness(vec![manager(1).into(), down(manager(2)).into()]);
     for (target, force) in [("n1", false), ("n1", true), ("n2", false)] {
         refused(
-            remove(&house, target, force).await,
+            remove(&harness, target, force).await,
             Code::FailedPrecondition,
             &["is a manager", "weft cluster leave"],
         );
     }
-    assert!(remove(&house, "n2", true).await.is_ok());
+    assert!(remove(&harness, "n2", true).await.is_ok());
 }
 
 #[tokio::test]
 async fn availability_and_labels_are_changed_and_nothing_else() {
-    let house = house(vec![node(1).into(), node(2).into()]);
+    let harness = harness(vec![node(1).into(), node(2).into()]);
     let request = wire::UpdateNodeRequest {
         target: "n2".to_owned(),
         availability: Some(wire::Availability::Drain.into()),
         add_labels: vec![label("disk", "ssd"), label("rack", "7")],
         ..wire::UpdateNodeRequest::default()
     };
-    let spec = update(&house, request.clone()).await.unwrap();
+    let spec = update(&harness, request.clone()).await.unwrap();
     assert_eq!(spec.availability(), wire::Availability::Drain);
     assert_eq!(spec.labels.len(), 2);
-    let before = house.fake.proposals();
-    update(&house, request).await.unwrap();
-    assert_eq!(house.fake.proposals(), before, "the same again writes nothing");
+    let before = harness.fake.proposals();
+    update(&harness, request).await.unwrap();
+    assert_eq!(harness.fake.proposals(), before, "the same again writes nothing");
     let request = wire::UpdateNodeRequest {
         target: "n2".to_owned(),
         remove_labels: vec!["rack".to_owned(), "never".to_owned()],
         ..wire::UpdateNodeRequest::default()
     };
-    let spec = update(&house, request).await.unwrap();
+    let spec = update(&harness, request).await.unwrap();
     assert_eq!(spec.availability(), wire::Availability::Drain);
     assert_eq!(spec.labels, [label("disk", "ssd")]);
 }
 
 #[tokio::test]
 async fn node_update_with_a_stale_version_is_rejected() {
-    let house = house(vec![node(1).into()]);
-    let version = house.fake.view().node(node(1).id).unwrap().meta.version;
+    let harness = harness(vec![node(1).into()]);
+    let version = harness.fake.view().node(node(1).id).unwrap().meta.version;
     let request = |version, availability: wire::Availability| wire::UpdateNodeRequest {
         target: "n1".to_owned(),
         availability: Some(availability.into()),
@@ -104,17 +107,17 @@ async fn node_update_with_a_stale_version_is_rejected() {
         ..wire::UpdateNodeRequest::default()
     };
     let first = request(version, wire::Availability::Pause);
-    update(&house, first).await.unwrap();
-    let late = update(&house, request(version, wire::Availability::Drain)).await;
+    update(&harness, first).await.unwrap();
+    let late = update(&harness, request(version, wire::Availability::Drain)).await;
     refused(late, Code::Aborted, &["node n1 was changed meanwhile"]);
     // Older clients send no version.
     let old = request(0, wire::Availability::Drain);
-    assert_eq!(update(&house, old).await.unwrap().availability(), wire::Availability::Drain);
+    assert_eq!(update(&harness, old).await.unwrap().availability(), wire::Availability::Drain);
 }
 
 #[tokio::test]
 async fn a_bad_change_of_a_node_is_refused() {
-    let house = house(vec![node(1).into()]);
+    let harness = harness(vec![node(1).into()]);
     let request = |availability, add_labels| wire::UpdateNodeRequest {
         target: "n1".to_owned(),
         availability,
@@ -122,14 +125,14 @@ async fn a_bad_change_of_a_node_is_refused() {
         ..wire::UpdateNodeRequest::default()
     };
     for number in [0, 99, -1] {
-        let bad = update(&house, request(Some(number), Vec::new())).await;
+        let bad = update(&harness, request(Some(number), Vec::new())).await;
         refused(bad, Code::InvalidArgument, &["availability"]);
     }
-    let bad = update(&house, request(None, vec![label("", "x")])).await;
+    let bad = update(&harness, request(None, vec![label("", "x")])).await;
     refused(bad, Code::InvalidArgument, &["labels[0]"]);
-    let bad = update(&house, request(None, vec![label("x", &"y".repeat(128 << 10))])).await;
+    let bad = update(&harness, request(None, vec![label("x", &"y".repeat(128 << 10))])).await;
     refused(bad, Code::InvalidArgument, &["node n1 is too large: 131", "fewer"]);
-    assert_eq!(house.fake.proposals(), 0);
+    assert_eq!(harness.fake.proposals(), 0);
 }
 
 #[tokio::test]
@@ -138,8 +141,8 @@ async fn duplicate_host_names_are_ambiguous_and_self_is_the_serving_manager() {
     twin.description.hostname = "n1".to_owned();
     let mut old = node(1);
     old.status.state = NodeState::Down;
-    let house = house(vec![old.into(), twin.into(), node(3).into()]);
-    let both = remove(&house, "n1", true).await;
+    let harness = harness(vec![old.into(), twin.into(), node(3).into()]);
+    let both = remove(&harness, "n1", true).await;
     refused(
         both,
         Code::InvalidArgument,
@@ -150,17 +153,17 @@ async fn duplicate_host_names_are_ambiguous_and_self_is_the_serving_manager() {
         availability: Some(wire::Availability::Pause.into()),
         ..wire::UpdateNodeRequest::default()
     };
-    update(&house, own).await.unwrap();
-    let view = house.fake.view();
+    update(&harness, own).await.unwrap();
+    let view = harness.fake.view();
     let changed = view.node(node(1).id).unwrap();
     assert_eq!(changed.spec.availability.to_string(), "pause");
 }
 
 #[tokio::test]
 async fn list_names_leader_serving_manager_and_members() {
-    let house = house(vec![node(2).into(), manager(1).into()]);
+    let harness = harness(vec![node(2).into(), manager(1).into()]);
     let request = Request::new(wire::ListNodesRequest::default());
-    let list = house.control.list_nodes(request).await.unwrap().into_inner();
+    let list = harness.control.list_nodes(request).await.unwrap().into_inner();
     let names: Vec<_> = list
         .nodes
         .iter()
@@ -172,32 +175,32 @@ async fn list_names_leader_serving_manager_and_members() {
     assert_eq!(list.members.len(), 1);
 }
 
-async fn set_role(house: &House, target: &str, role: wire::NodeRole) -> Result<(), Status> {
+async fn set_role(harness: &Harness, target: &str, role: wire::NodeRole) -> Result<(), Status> {
     let request = wire::UpdateNodeRequest {
         target: target.to_owned(),
         role: Some(role.into()),
         ..wire::UpdateNodeRequest::default()
     };
-    update(house, request).await.map(drop)
+    update(harness, request).await.map(drop)
 }
 
 /// Three managers and a worker; only these are reachable.
-fn three(answering: &[u16]) -> House {
+fn three(answering: &[u16]) -> Harness {
     let nodes = [manager(1), manager(2), manager(3), node(4)];
-    let house = house(nodes.map(Into::into).to_vec());
+    let harness = harness(nodes.map(Into::into).to_vec());
     let members = [1, 2, 3].map(|n| member(n, answering.contains(&n)));
-    *house.members.0.lock() = members.to_vec();
-    house
+    *harness.members.0.lock() = members.to_vec();
+    harness
 }
 
 #[tokio::test]
 async fn promotion_sets_the_desired_role_but_no_raft_id_yet() {
-    let house = three(&[1, 2, 3]);
-    set_role(&house, "n4", wire::NodeRole::Manager).await.unwrap();
-    let node = house.fake.view().node(node(4).id).cloned().unwrap();
+    let harness = three(&[1, 2, 3]);
+    set_role(&harness, "n4", wire::NodeRole::Manager).await.unwrap();
+    let node = harness.fake.view().node(node(4).id).cloned().unwrap();
     assert_eq!((node.spec.role, node.manager), (Role::Manager, None));
-    set_role(&house, "n4", wire::NodeRole::Worker).await.unwrap();
-    let bad = set_role(&house, "n4", wire::NodeRole::Unspecified).await;
+    set_role(&harness, "n4", wire::NodeRole::Worker).await.unwrap();
+    let bad = set_role(&harness, "n4", wire::NodeRole::Unspecified).await;
     refused(bad, Code::InvalidArgument, &["role"]);
 }
 
@@ -210,11 +213,11 @@ async fn a_node_of_an_older_release_manages_only_what_it_can_read() {
     spec.options.read_only = true;
     service.spec.task = spec.into();
     let nodes = || vec![manager(1).into(), old.clone().into()];
-    let plain = house(nodes());
+    let plain = harness(nodes());
     set_role(&plain, "n2", wire::NodeRole::Manager).await.unwrap();
-    let house = house([nodes(), vec![service.into()]].concat());
+    let harness = harness([nodes(), vec![service.into()]].concat());
     refused(
-        set_role(&house, "n2", wire::NodeRole::Manager).await,
+        set_role(&harness, "n2", wire::NodeRole::Manager).await,
         Code::FailedPrecondition,
         &["n2 runs", "container options", "upgrade it first"],
     );
@@ -222,21 +225,21 @@ async fn a_node_of_an_older_release_manages_only_what_it_can_read() {
 
 #[tokio::test]
 async fn demotion_that_loses_quorum_is_rejected_counting_pending_demotions() {
-    let house = three(&[1, 2]);
+    let harness = three(&[1, 2]);
     refused(
-        set_role(&house, "n2", wire::NodeRole::Worker).await,
+        set_role(&harness, "n2", wire::NodeRole::Worker).await,
         Code::FailedPrecondition,
         &["without n2 there is no quorum: 2/3 managers are reachable now, and 1/2"],
     );
-    assert_eq!(house.fake.proposals(), 0);
-    set_role(&house, "n3", wire::NodeRole::Worker).await.unwrap();
-    let view = house.fake.view();
+    assert_eq!(harness.fake.proposals(), 0);
+    set_role(&harness, "n3", wire::NodeRole::Worker).await.unwrap();
+    let view = harness.fake.view();
     let three = view.node(node(3).id).unwrap();
     assert!(three.manager.is_some(), "until the others have let it go");
     // It still votes, and is counted as gone.
-    set_role(&house, "n2", wire::NodeRole::Worker).await.unwrap();
+    set_role(&harness, "n2", wire::NodeRole::Worker).await.unwrap();
     refused(
-        set_role(&house, "n1", wire::NodeRole::Worker).await,
+        set_role(&harness, "n1", wire::NodeRole::Worker).await,
         Code::FailedPrecondition,
         &["n1 is the last manager"],
     );
@@ -244,39 +247,39 @@ async fn demotion_that_loses_quorum_is_rejected_counting_pending_demotions() {
 
 #[tokio::test]
 async fn manager_being_demoted_is_promoted_only_afterwards() {
-    let house = three(&[1, 2, 3]);
-    set_role(&house, "n3", wire::NodeRole::Worker).await.unwrap();
+    let harness = three(&[1, 2, 3]);
+    set_role(&harness, "n3", wire::NodeRole::Worker).await.unwrap();
     refused(
-        set_role(&house, "n3", wire::NodeRole::Manager).await,
+        set_role(&harness, "n3", wire::NodeRole::Manager).await,
         Code::FailedPrecondition,
         &["still being demoted"],
     );
 }
 
-async fn revoke(house: &House, target: &str) -> Result<String, Status> {
+async fn revoke(harness: &Harness, target: &str) -> Result<String, Status> {
     let request = wire::RemoveNodeRequest {
         request_id: String::new(),
         target: target.to_owned(),
         force: false,
         revoke: true,
     };
-    let answer = house.control.remove_node(Request::new(request)).await?;
-    Ok(answer.into_inner().node_id)
+    let response = harness.control.remove_node(Request::new(request)).await?;
+    Ok(response.into_inner().node_id)
 }
 
 #[tokio::test]
 async fn node_is_revoked_in_any_state_but_a_manager_only_if_quorum_remains() {
     let nodes = [manager(1), manager(2), manager(3), node(4)];
-    let house = house(nodes.map(Into::into).to_vec());
-    revoke(&house, "n4").await.unwrap();
-    refused(revoke(&house, "n1").await, Code::FailedPrecondition, &["itself", "another manager"]);
-    *house.members.0.lock() = vec![member(1, true), member(2, true), member(3, false)];
+    let harness = harness(nodes.map(Into::into).to_vec());
+    revoke(&harness, "n4").await.unwrap();
+    refused(revoke(&harness, "n1").await, Code::FailedPrecondition, &["itself", "another manager"]);
+    *harness.members.0.lock() = vec![member(1, true), member(2, true), member(3, false)];
     refused(
-        revoke(&house, "n2").await,
+        revoke(&harness, "n2").await,
         Code::FailedPrecondition,
         &["n2", "no quorum", "weft node promote"],
     );
-    *house.members.0.lock() = vec![member(1, true), member(2, true), member(3, true)];
-    revoke(&house, "n3").await.unwrap();
-    assert_eq!(house.fake.view().nodes().count(), 2);
+    *harness.members.0.lock() = vec![member(1, true), member(2, true), member(3, true)];
+    revoke(&harness, "n3").await.unwrap();
+    assert_eq!(harness.fake.view().nodes().count(), 2);
 }

@@ -1,5 +1,5 @@
 use crate::api::secret_or_config;
-use crate::api::tests::{House, house, refused, spec};
+use crate::api::tests::{Harness, harness, refused, spec};
 use crate::fixture::*;
 use crate::request_context::Scope;
 use prost::Message;
@@ -11,7 +11,7 @@ use weft_proto::task_state::TaskState;
 use weft_proto::wire;
 use weft_proto::wire::control_server::Control;
 
-impl House {
+impl Harness {
     async fn make(
         &self,
         kind: wire::MaterialKind,
@@ -28,13 +28,13 @@ impl House {
             data: data.as_bytes().to_vec(),
             request_id: String::new(),
         });
-        let answer = match kind {
+        let response = match kind {
             wire::MaterialKind::Config => self.control.create_config(request).await?,
             wire::MaterialKind::Secret | wire::MaterialKind::Unspecified => {
                 self.control.create_secret(request).await?
             }
         };
-        Ok(answer.into_inner().material.unwrap())
+        Ok(response.into_inner().material.unwrap())
     }
 
     async fn secret(&self, name: &str, data: &str) -> Result<wire::Material, Status> {
@@ -94,43 +94,43 @@ fn with_secret(n: u8, name: &str) -> wire::ServiceSpec {
 
 #[tokio::test]
 async fn a_secret_goes_in_and_its_data_never_comes_out() {
-    let house = house(vec![]);
-    let made = house.secret("db.pw", "hunter2").await.unwrap();
-    assert_eq!(made.versions[0].number, 1);
-    assert!(made.versions[0].at_ms > 0, "stamped when it became state");
+    let harness = harness(vec![]);
+    let created = harness.secret("db.pw", "hunter2").await.unwrap();
+    assert_eq!(created.versions[0].number, 1);
+    assert!(created.versions[0].at_ms > 0, "stamped when it became state");
     let list = |target: &str| {
         let target = target.to_owned();
         let request = wire::ListMaterialsRequest { target, read: None };
-        house.control.list_secrets(Request::new(request))
+        harness.control.list_secrets(Request::new(request))
     };
-    let renewed = house.renew("db.pw", "hunter3").await.unwrap();
-    let answers = [
-        made.encode_to_vec(),
+    let renewed = harness.renew("db.pw", "hunter3").await.unwrap();
+    let responses = [
+        created.encode_to_vec(),
         renewed.encode_to_vec(),
         list("").await.unwrap().into_inner().encode_to_vec(),
         list("db.pw").await.unwrap().into_inner().encode_to_vec(),
     ];
-    for answer in answers {
-        assert!(!answer.windows(6).any(|part| part == b"hunter"));
+    for response in responses {
+        assert!(!response.windows(6).any(|part| part == b"hunter"));
     }
     let data = |view: &crate::store::State| {
-        let id = made.id.parse().unwrap();
+        let id = created.id.parse().unwrap();
         view.secret_or_config(id).unwrap().data().unwrap().clone()
     };
-    assert_eq!(data(&house.fake.store().view()).bytes(), b"hunter3");
+    assert_eq!(data(&harness.fake.store().view()).bytes(), b"hunter3");
 }
 
 #[tokio::test]
 async fn config_data_is_returned_only_when_requested_by_name() {
-    let house = house(vec![]);
+    let harness = harness(vec![]);
     let config = wire::MaterialKind::Config;
-    house.make(config, "site", "listen 80", false).await.unwrap();
+    harness.make(config, "site", "listen 80", false).await.unwrap();
     // Secrets have their own namespace.
-    house.secret("site", "x").await.unwrap();
+    harness.secret("site", "x").await.unwrap();
     for (target, shown) in [("", ""), ("site", "listen 80")] {
         let target = target.to_owned();
         let request = Request::new(wire::ListMaterialsRequest { target, read: None });
-        let found = house.control.list_configs(request).await.unwrap().into_inner().materials;
+        let found = harness.control.list_configs(request).await.unwrap().into_inner().materials;
         let [listing] = found.as_slice() else {
             panic!("{} configs", found.len());
         };
@@ -141,37 +141,37 @@ async fn config_data_is_returned_only_when_requested_by_name() {
 
 #[tokio::test]
 async fn invalid_secrets_and_configs_are_rejected_by_name() {
-    let house = house(vec![]);
-    house.secret("pw", "x").await.unwrap();
-    let before = house.fake.proposals();
-    let taken = house.secret("pw", "y").await;
+    let harness = harness(vec![]);
+    harness.secret("pw", "x").await.unwrap();
+    let before = harness.fake.proposals();
+    let taken = harness.secret("pw", "y").await;
     refused(taken, Code::AlreadyExists, &["secret pw", "weft secret update pw"]);
-    refused(house.secret("e", "").await, Code::InvalidArgument, &["secret e has no data"]);
-    let large = house.secret("l", &"x".repeat((500 << 10) + 1)).await;
+    refused(harness.secret("e", "").await, Code::InvalidArgument, &["secret e has no data"]);
+    let large = harness.secret("l", &"x".repeat((500 << 10) + 1)).await;
     refused(large, Code::InvalidArgument, &["512001 bytes", "512000"]);
-    let name = house.secret("a/b", "x").await;
+    let name = harness.secret("a/b", "x").await;
     refused(name, Code::InvalidArgument, &["invalid name"]);
     let config = wire::MaterialKind::Config;
-    let unknown = house.make(config, "t", "{{.Node.Nope}}", true).await;
+    let unknown = harness.make(config, "t", "{{.Node.Nope}}", true).await;
     refused(unknown, Code::InvalidArgument, &["config t", "unknown placeholder {{.Node.Nope}}"]);
-    refused(house.renew("pw", "").await, Code::InvalidArgument, &["no data"]);
-    refused(house.renew("nope", "x").await, Code::NotFound, &["no secret \"nope\"", "pw"]);
-    assert_eq!(house.fake.proposals(), before);
+    refused(harness.renew("pw", "").await, Code::InvalidArgument, &["no data"]);
+    refused(harness.renew("nope", "x").await, Code::NotFound, &["no secret \"nope\"", "pw"]);
+    assert_eq!(harness.fake.proposals(), before);
 }
 
 #[tokio::test]
 async fn service_uses_the_current_version_and_a_new_one_rolls_out() {
-    let house = house(vec![]);
-    house.secret("pw", "one").await.unwrap();
-    house.create(with_secret(1, "pw")).await.unwrap();
-    let file = house.stored(1).spec.task.files[0].clone();
+    let harness = harness(vec![]);
+    harness.secret("pw", "one").await.unwrap();
+    harness.create(with_secret(1, "pw")).await.unwrap();
+    let file = harness.stored(1).spec.task.files[0].clone();
     assert_eq!((file.target.as_str(), file.mode, file.version), ("/run/secrets/pw", 0o444, 1));
 
-    let same = house.renew("pw", "one").await.unwrap();
-    assert_eq!((same.services.len(), house.pinned(1)), (0, 1), "nothing new");
-    let done = house.renew("pw", "two").await.unwrap();
+    let same = harness.renew("pw", "one").await.unwrap();
+    assert_eq!((same.services.len(), harness.pinned(1)), (0, 1), "nothing new");
+    let done = harness.renew("pw", "two").await.unwrap();
     assert_eq!(done.services, ["svc1"]);
-    let service = house.stored(1);
+    let service = harness.stored(1);
     assert_eq!(service.spec.task.files[0].version, 2);
     assert_eq!(service.previous.unwrap().task.files[0].version, 1);
     assert!(!service.update.unwrap().state.has_ended());
@@ -181,144 +181,148 @@ async fn service_uses_the_current_version_and_a_new_one_rolls_out() {
         target: "svc1".to_owned(),
         ..wire::RollbackServiceRequest::default()
     };
-    house.control.rollback_service(Request::new(request)).await.unwrap();
-    assert_eq!(house.pinned(1), 1);
-    let view = house.fake.store().view();
+    harness.control.rollback_service(Request::new(request)).await.unwrap();
+    assert_eq!(harness.pinned(1), 1);
+    let view = harness.fake.store().view();
     let secret = view.secrets_and_configs().next().unwrap();
     assert_eq!(secret.versions[&1].data.bytes(), b"one");
     assert_eq!(secret.versions[&2].data.bytes(), b"two");
 
     // An unrelated update of the service does not specify the secret's version.
-    let mut spec = wire::ServiceSpec::from(&house.stored(1).spec);
+    let mut spec = wire::ServiceSpec::from(&harness.stored(1).spec);
     spec.task.as_mut().unwrap().env = vec!["A=b".to_owned()];
-    house.update("svc1", 0, spec).await.unwrap();
-    assert_eq!(house.pinned(1), 1);
-    house.renew("pw", "three").await.unwrap();
-    assert_eq!(house.pinned(1), 3);
+    harness.update("svc1", 0, spec).await.unwrap();
+    assert_eq!(harness.pinned(1), 1);
+    harness.renew("pw", "three").await.unwrap();
+    assert_eq!(harness.pinned(1), 3);
 }
 
 #[tokio::test]
 async fn a_service_that_comes_while_a_secret_changes_is_not_left_behind() {
-    let house = house(vec![]);
-    house.secret("pw", "one").await.unwrap();
+    let harness = harness(vec![]);
+    harness.secret("pw", "one").await.unwrap();
     let secret = weft_proto::object::SecretOrConfig::clone(
-        house.fake.store().view().secrets_and_configs().next().unwrap(),
+        harness.fake.store().view().secrets_and_configs().next().unwrap(),
     );
     let mut late = service(1, 1);
     late.spec.task.files = vec![file(&secret, 1)];
-    house.fake.rival(vec![Change::create(late)]);
-    let done = house.renew("pw", "two").await.unwrap();
+    harness.fake.rival(vec![Change::create(late)]);
+    let done = harness.renew("pw", "two").await.unwrap();
     assert_eq!(done.services, ["svc1"], "found in the second attempt");
-    assert_eq!(house.pinned(1), 2);
+    assert_eq!(harness.pinned(1), 2);
 }
 
 #[tokio::test]
 async fn a_secret_in_use_cannot_be_removed() {
-    let house = house(vec![]);
-    let made = house.secret("pw", "one").await.unwrap();
-    house.create(with_secret(1, "pw")).await.unwrap();
-    house.create(with_secret(2, &made.id)).await.unwrap();
-    let used = house.remove_secret("pw").await;
+    let harness = harness(vec![]);
+    let created = harness.secret("pw", "one").await.unwrap();
+    harness.create(with_secret(1, "pw")).await.unwrap();
+    harness.create(with_secret(2, &created.id)).await.unwrap();
+    let used = harness.remove_secret("pw").await;
     refused(used, Code::FailedPrecondition, &["services svc1, svc2", "take it out"]);
-    let (one, two) = (house.stored(1), house.stored(2));
+    let (one, two) = (harness.stored(1), harness.stored(2));
     let stopping = task(7, &one).state(TaskState::Running);
-    house.fake.rival(vec![Change::create(stopping), Change::remove(one), Change::remove(two)]);
-    house.secret("other", "x").await.unwrap();
-    let used = house.remove_secret("pw").await;
+    harness.fake.rival(vec![Change::create(stopping), Change::remove(one), Change::remove(two)]);
+    harness.secret("other", "x").await.unwrap();
+    let used = harness.remove_secret("pw").await;
     refused(used, Code::FailedPrecondition, &["svc1.1", "still stopping"]);
-    house.remove_secret("other").await.unwrap();
+    harness.remove_secret("other").await.unwrap();
 }
 
 #[tokio::test]
 async fn a_certificate_of_a_route_cannot_be_removed() {
-    let house = house(vec![node(1).into()]);
-    house.secret("cert", "pem").await.unwrap();
+    let harness = harness(vec![node(1).into()]);
+    harness.secret("cert", "pem").await.unwrap();
     let label =
         |(key, value): (&str, &str)| wire::Label { key: key.to_owned(), value: value.to_owned() };
     let labels = [("host", "a.example.com"), ("port", "80"), ("tls", "cert")];
     let labels = labels.map(|(key, value)| label((&format!("weft.http.{key}"), value)));
     let routed = wire::ServiceSpec { labels: labels.into(), ..spec(1, &[], &[]) };
-    house.create(routed).await.unwrap();
-    let used = house.remove_secret("cert").await;
+    harness.create(routed).await.unwrap();
+    let used = harness.remove_secret("cert").await;
     refused(used, Code::FailedPrecondition, &["service svc1"]);
-    house.create(spec(2, &[], &[])).await.unwrap();
-    house.update("svc1", 0, spec(1, &[], &[])).await.unwrap();
-    house.remove_secret("cert").await.unwrap();
+    harness.create(spec(2, &[], &[])).await.unwrap();
+    harness.update("svc1", 0, spec(1, &[], &[])).await.unwrap();
+    harness.remove_secret("cert").await.unwrap();
 }
 
 #[tokio::test]
 async fn a_task_whose_daemon_is_only_away_keeps_its_secret() {
     let mut away = node(1);
     away.status.message = AGENT_AWAY.to_owned();
-    let house = house(vec![away.clone().into()]);
-    house.secret("pw", "one").await.unwrap();
-    house.create(with_secret(1, "pw")).await.unwrap();
-    let one = house.stored(1);
+    let harness = harness(vec![away.clone().into()]);
+    harness.secret("pw", "one").await.unwrap();
+    harness.create(with_secret(1, "pw")).await.unwrap();
+    let one = harness.stored(1);
     let running = task(7, &one).on(&away).state(TaskState::Running);
-    house.fake.write(vec![Change::create(running), Change::remove(one)]);
+    harness.fake.write(vec![Change::create(running), Change::remove(one)]);
     refused(
-        house.remove_secret("pw").await,
+        harness.remove_secret("pw").await,
         Code::FailedPrecondition,
         &["svc1.1", "still stopping"],
     );
-    let mut down = Node::clone(house.fake.view().node(away.id).unwrap());
+    let mut down = Node::clone(harness.fake.view().node(away.id).unwrap());
     down.status.state = NodeState::Down;
-    house.fake.write(vec![Change::update(down)]);
-    house.remove_secret("pw").await.unwrap();
+    harness.fake.write(vec![Change::update(down)]);
+    harness.remove_secret("pw").await.unwrap();
 }
 
 #[tokio::test]
 async fn invalid_references_are_rejected() {
-    let house = house(vec![]);
-    house.secret("a", "x").await.unwrap();
-    house.secret("b", "x").await.unwrap();
-    let unknown = house.create(with_secret(1, "nope")).await;
+    let harness = harness(vec![]);
+    harness.secret("a", "x").await.unwrap();
+    harness.secret("b", "x").await.unwrap();
+    let unknown = harness.create(with_secret(1, "nope")).await;
     refused(unknown, Code::NotFound, &["no secret \"nope\""]);
-    let config = house.create(using(1, wire::MaterialKind::Config, &["a"])).await;
+    let config = harness.create(using(1, wire::MaterialKind::Config, &["a"])).await;
     refused(config, Code::NotFound, &["no config \"a\""]);
     let mut twice = using(1, wire::MaterialKind::Secret, &["a", "b"]);
     twice.task.as_mut().unwrap().files[1].target = "a".to_owned();
-    let twice = house.create(twice).await;
+    let twice = harness.create(twice).await;
     refused(twice, Code::InvalidArgument, &["secret a and secret b", "/run/secrets/a"]);
     let mut climbs = with_secret(1, "a");
     climbs.task.as_mut().unwrap().files[0].target = "../../etc/passwd".to_owned();
-    let climbs = house.create(climbs).await;
+    let climbs = harness.create(climbs).await;
     refused(climbs, Code::InvalidArgument, &["files[0].target", ".."]);
     let mut gone = with_secret(1, "a");
     gone.task.as_mut().unwrap().files[0].version = 9;
-    refused(house.create(gone).await, Code::FailedPrecondition, &["version 9 of secret a"]);
+    refused(harness.create(gone).await, Code::FailedPrecondition, &["version 9 of secret a"]);
 }
 
 #[tokio::test]
 async fn placeholders_are_checked_where_they_are_written() {
-    let house = house(vec![]);
+    let harness = harness(vec![]);
     let config = wire::MaterialKind::Config;
     let text = "{{secret \"pw\"}} {{index .Service.Labels \"zone\"}} {{env \"LEVEL\"}}";
-    house.make(config, "site", text, true).await.unwrap();
-    house.secret("pw", "x").await.unwrap();
-    let mut asked = using(1, config, &["site"]);
+    harness.make(config, "site", text, true).await.unwrap();
+    harness.secret("pw", "x").await.unwrap();
+    let mut requested = using(1, config, &["site"]);
     refused(
-        house.create(asked.clone()).await,
+        harness.create(requested.clone()).await,
         Code::InvalidArgument,
         &["config site", "{{secret \"pw\"}}"],
     );
-    let task = asked.task.as_mut().unwrap();
+    let task = requested.task.as_mut().unwrap();
     task.files.extend(with_secret(1, "pw").task.unwrap().files);
-    refused(house.create(asked.clone()).await, Code::InvalidArgument, &["Service.Labels \"zone\""]);
+    refused(
+        harness.create(requested.clone()).await,
+        Code::InvalidArgument,
+        &["Service.Labels \"zone\""],
+    );
     let label =
         |key: &str, value: &str| wire::Label { key: key.to_owned(), value: value.to_owned() };
-    asked.labels = vec![label("zone", "z1"), label("other", "o")];
-    refused(house.create(asked.clone()).await, Code::InvalidArgument, &["env \"LEVEL\""]);
-    let task = asked.task.as_mut().unwrap();
+    requested.labels = vec![label("zone", "z1"), label("other", "o")];
+    refused(harness.create(requested.clone()).await, Code::InvalidArgument, &["env \"LEVEL\""]);
+    let task = requested.task.as_mut().unwrap();
     task.env = vec!["LEVEL=info".to_owned(), "HOST={{.Node.Hostname}}".to_owned()];
-    house.create(asked.clone()).await.unwrap();
-    let labels = house.stored(1).spec.task.template_labels.clone();
+    harness.create(requested.clone()).await.unwrap();
+    let labels = harness.stored(1).spec.task.template_labels.clone();
     assert_eq!(labels.len(), 1, "only what is asked for: {labels:?}");
     assert_eq!(labels["zone"], "z1");
 
     let mut env = spec(2, &[], &[]);
     env.task.as_mut().unwrap().env = vec!["P={{secret \"pw\"}}".to_owned()];
-    refused(house.create(env).await, Code::InvalidArgument, &["secrets and configs only"]);
+    refused(harness.create(env).await, Code::InvalidArgument, &["secrets and configs only"]);
 }
 
 #[test]
@@ -364,18 +368,18 @@ fn stack_users_see_only_the_secrets_of_their_stack() {
         &["outside of your stack"],
     );
 
-    for answer in [
+    for response in [
         update("pw2").map(|_| ()),
         remove("pw2").map(|_| ()),
         secret_or_config::list(&state, &shop, kind, "pw2").map(|_| ()),
     ] {
-        refused(answer.map_err(Status::from), Code::NotFound, &["pw2"]);
+        refused(response.map_err(Status::from), Code::NotFound, &["pw2"]);
     }
 }
 
 #[tokio::test]
 async fn labels_and_data_change_together_or_not_at_all() {
-    let house = house(vec![secret(1, 1).into()]);
+    let harness = harness(vec![secret(1, 1).into()]);
     let update = async |data: &[u8], stage: &str| {
         let label = wire::Label { key: "stage".to_owned(), value: stage.to_owned() };
         let request = wire::UpdateMaterialRequest {
@@ -384,23 +388,23 @@ async fn labels_and_data_change_together_or_not_at_all() {
             labels: Some(wire::MaterialLabels { labels: vec![label] }),
             request_id: String::new(),
         };
-        let answer = Control::update_secret(&house.control, Request::new(request)).await;
-        answer.map(|answer| answer.into_inner().material.unwrap())
+        let response = Control::update_secret(&harness.control, Request::new(request)).await;
+        response.map(|response| response.into_inner().material.unwrap())
     };
     let stored = || {
-        let view = house.fake.view();
+        let view = harness.fake.view();
         let secret = view.secret_or_config(secret_or_config_id(1)).unwrap();
         (secret.spec.labels.get("stage").cloned(), secret.current())
     };
     let too_large = vec![0; weft_proto::convert::MAX_SECRET_OR_CONFIG_BYTES + 1];
     refused(update(&too_large, "test").await, Code::InvalidArgument, &["too large"]);
     assert_eq!(stored(), (None, 1));
-    let proposals = house.fake.proposals();
+    let proposals = harness.fake.proposals();
     update(b"new", "test").await.unwrap();
     assert_eq!(stored(), (Some("test".to_owned()), 2));
     update(b"new", "live").await.unwrap();
     assert_eq!(stored(), (Some("live".to_owned()), 2), "the same data");
-    assert_eq!(house.fake.proposals(), proposals + 2);
+    assert_eq!(harness.fake.proposals(), proposals + 2);
 }
 
 #[tokio::test]
@@ -410,17 +414,17 @@ async fn internal_secrets_are_hidden_from_users() {
     own.spec.name = name.parse().unwrap();
     own.acme = Some(AcmeRecord::Account(AcmeAccount::default()));
     let id = own.id.to_string();
-    let house = house(vec![own.into()]);
+    let harness = harness(vec![own.into()]);
     for target in [name, &id] {
-        let mounted = house.create(with_secret(1, target)).await;
+        let mounted = harness.create(with_secret(1, target)).await;
         refused(mounted, Code::NotFound, &[target]);
-        refused(house.renew(target, "x").await, Code::NotFound, &[target]);
-        let removed = house.remove_secret(target).await;
+        refused(harness.renew(target, "x").await, Code::NotFound, &[target]);
+        let removed = harness.remove_secret(target).await;
         refused(removed, Code::NotFound, &[target]);
     }
     let request = wire::ListMaterialsRequest::default();
-    let listed = house.control.list_secrets(Request::new(request)).await;
+    let listed = harness.control.list_secrets(Request::new(request)).await;
     assert_eq!(listed.unwrap().into_inner().materials, []);
-    let taken = house.secret("weft.acme.mine", "x").await;
+    let taken = harness.secret("weft.acme.mine", "x").await;
     refused(taken, Code::InvalidArgument, &["choose another one"]);
 }

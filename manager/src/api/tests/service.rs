@@ -1,4 +1,4 @@
-use crate::api::tests::{House, house, refused, spec};
+use crate::api::tests::{Harness, harness, refused, spec};
 use crate::fixture::{TaskFixture, network, node, service, task};
 use crate::propose::ProposeError;
 use tonic::{Code, Request};
@@ -8,8 +8,8 @@ use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::wire;
 use weft_proto::wire::control_server::Control;
 
-fn two_networks() -> House {
-    house(vec![network(1).into(), network(2).into()])
+fn two_networks() -> Harness {
+    harness(vec![network(1).into(), network(2).into()])
 }
 
 fn vips(service: &wire::Service) -> Vec<String> {
@@ -22,71 +22,71 @@ fn published(service: &wire::Service) -> Vec<u32> {
 
 #[tokio::test]
 async fn a_service_gets_an_address_on_each_network_and_its_ports() {
-    let house = two_networks();
+    let harness = two_networks();
     let by_id = network(2).id.to_string();
-    let asked = spec(1, &["net1", &by_id], &[(8080, 80), (0, 81)]);
-    let made = house.create(asked).await.unwrap();
-    assert_eq!(vips(&made), ["10.0.1.2", "10.0.2.2"]);
-    assert_eq!(published(&made), [8080, 30000]);
-    assert!(made.meta.unwrap().version > 0, "as it is stored");
-    let stored = made.spec.unwrap().task.unwrap().networks;
+    let requested = spec(1, &["net1", &by_id], &[(8080, 80), (0, 81)]);
+    let created = harness.create(requested).await.unwrap();
+    assert_eq!(vips(&created), ["10.0.1.2", "10.0.2.2"]);
+    assert_eq!(published(&created), [8080, 30000]);
+    assert!(created.meta.unwrap().version > 0, "as it is stored");
+    let stored = created.spec.unwrap().task.unwrap().networks;
     assert_eq!(stored[0].network_id, network(1).id.to_string());
 }
 
 #[tokio::test]
 async fn a_service_needs_neither_network_nor_virtual_address() {
-    let house = two_networks();
-    let plain = house.create(spec(1, &[], &[])).await.unwrap();
+    let harness = two_networks();
+    let plain = harness.create(spec(1, &[], &[])).await.unwrap();
     assert!(plain.vips.is_empty());
     let mut dnsrr = spec(2, &["net1"], &[]);
     dnsrr.endpoint_mode = wire::EndpointMode::Dnsrr.into();
-    assert!(house.create(dnsrr).await.unwrap().vips.is_empty());
+    assert!(harness.create(dnsrr).await.unwrap().vips.is_empty());
 }
 
 #[tokio::test]
 async fn the_network_host_is_that_of_the_node_unless_there_is_one_of_this_name() {
-    let house = house(vec![node(1).into()]);
-    let made = house.create(spec(1, &["host"], &[])).await.unwrap();
-    let task = made.spec.unwrap().task.unwrap();
+    let harness = harness(vec![node(1).into()]);
+    let created = harness.create(spec(1, &["host"], &[])).await.unwrap();
+    let task = created.spec.unwrap().task.unwrap();
     assert!(task.networks.is_empty() && task.options.unwrap().host_network);
-    let published = house.create(spec(2, &["host"], &[(8080, 80)])).await;
+    let published = harness.create(spec(2, &["host"], &[(8080, 80)])).await;
     let text = published.unwrap_err().message().to_owned();
     assert!(text.contains("remove --publish"), "{text}");
 
     let mut own = network(1);
     own.spec.name = crate::fixture::name("host");
-    let house = super::house(vec![own.into()]);
-    let made = house.create(spec(1, &["host"], &[])).await.unwrap();
-    assert_eq!(vips(&made), ["10.0.1.2"]);
+    let harness = super::harness(vec![own.into()]);
+    let created = harness.create(spec(1, &["host"], &[])).await.unwrap();
+    assert_eq!(vips(&created), ["10.0.1.2"]);
 }
 
 #[tokio::test]
 async fn a_service_may_choose_its_address_and_keeps_it_until_it_asks_for_another() {
-    let house = two_networks();
+    let harness = two_networks();
     let with = |n, addr: &str| {
-        let mut asked = spec(n, &["net1"], &[]);
-        asked.task.as_mut().unwrap().networks[0].address = addr.to_owned();
-        asked
+        let mut requested = spec(n, &["net1"], &[]);
+        requested.task.as_mut().unwrap().networks[0].address = addr.to_owned();
+        requested
     };
-    let made = house.create(with(1, "10.0.1.200")).await.unwrap();
-    assert_eq!(vips(&made), ["10.0.1.200"]);
+    let created = harness.create(with(1, "10.0.1.200")).await.unwrap();
+    assert_eq!(vips(&created), ["10.0.1.200"]);
     refused(
-        house.create(with(2, "10.0.1.200")).await,
+        harness.create(with(2, "10.0.1.200")).await,
         Code::AlreadyExists,
         &["10.0.1.200", "net1", "service svc1"],
     );
     refused(
-        house.create(with(2, "10.0.2.7")).await,
+        harness.create(with(2, "10.0.2.7")).await,
         Code::InvalidArgument,
         &["10.0.2.7", "10.0.1.254"],
     );
     let mut nameless = with(2, "10.0.1.201");
     nameless.endpoint_mode = wire::EndpointMode::Dnsrr.into();
-    refused(house.create(nameless).await, Code::InvalidArgument, &["dnsrr", "ip=10.0.1.201"]);
-    let update = |asked: wire::ServiceSpec| {
-        house.control.update_service(Request::new(wire::UpdateServiceRequest {
+    refused(harness.create(nameless).await, Code::InvalidArgument, &["dnsrr", "ip=10.0.1.201"]);
+    let update = |requested: wire::ServiceSpec| {
+        harness.control.update_service(Request::new(wire::UpdateServiceRequest {
             target: "svc1".to_owned(),
-            spec: Some(asked),
+            spec: Some(requested),
             ..wire::UpdateServiceRequest::default()
         }))
     };
@@ -98,10 +98,10 @@ async fn a_service_may_choose_its_address_and_keeps_it_until_it_asks_for_another
 
 #[tokio::test]
 async fn invalid_service_is_rejected_before_it_is_proposed() {
-    let house = house(vec![network(1).into()]);
-    house.create(spec(1, &[], &[(8080, 80)])).await.unwrap();
-    let before = house.fake.proposals();
-    let create = |spec| house.create(spec);
+    let harness = harness(vec![network(1).into()]);
+    harness.create(spec(1, &[], &[(8080, 80)])).await.unwrap();
+    let before = harness.fake.proposals();
+    let create = |spec| harness.create(spec);
     let taken = create(spec(1, &[], &[])).await;
     refused(taken, Code::AlreadyExists, &["service svc1"]);
     refused(
@@ -136,77 +136,77 @@ async fn invalid_service_is_rejected_before_it_is_proposed() {
         &["service svc2 is too large: 131", "limit 131072", "weft config create"],
     );
     let none = wire::CreateServiceRequest::default();
-    let none = house.control.create_service(Request::new(none)).await;
+    let none = harness.control.create_service(Request::new(none)).await;
     refused(none, Code::InvalidArgument, &["service spec"]);
-    assert_eq!(house.fake.proposals(), before);
+    assert_eq!(harness.fake.proposals(), before);
 }
 
 #[tokio::test]
 async fn exhausted_network_is_reported() {
     let mut small = network(1);
     small.subnet = "10.0.1.0/29".parse().unwrap();
-    let house = house(vec![small.into()]);
+    let harness = harness(vec![small.into()]);
     for n in 1..=5 {
-        house.create(spec(n, &["net1"], &[])).await.unwrap();
+        harness.create(spec(n, &["net1"], &[])).await.unwrap();
     }
-    let full = house.create(spec(6, &["net1"], &[])).await;
+    let full = harness.create(spec(6, &["net1"], &[])).await;
     refused(full, Code::ResourceExhausted, &["net1", "no free address"]);
 }
 
 #[tokio::test]
 async fn concurrently_removed_network_is_detected() {
-    let house = two_networks();
-    let net = house.fake.view().network(network(1).id).unwrap().clone();
-    house.fake.rival(vec![Change::remove((*net).clone())]);
-    let late = house.create(spec(1, &["net1"], &[])).await;
+    let harness = two_networks();
+    let net = harness.fake.view().network(network(1).id).unwrap().clone();
+    harness.fake.rival(vec![Change::remove((*net).clone())]);
+    let late = harness.create(spec(1, &["net1"], &[])).await;
     refused(late, Code::NotFound, &["no network \"net1\""]);
-    assert_eq!(house.fake.view().services().count(), 0);
+    assert_eq!(harness.fake.view().services().count(), 0);
 }
 
 #[tokio::test]
 async fn concurrent_services_get_different_addresses_and_ports() {
-    let house = two_networks();
+    let harness = two_networks();
     let mut rival = service(9, 1);
     rival.vips.insert(network(1).id, "10.0.1.2".parse().unwrap());
-    house.fake.rival(vec![Change::create(rival)]);
-    let made = house.create(spec(1, &["net1"], &[])).await.unwrap();
-    assert_eq!(vips(&made), ["10.0.1.3"]);
+    harness.fake.rival(vec![Change::create(rival)]);
+    let created = harness.create(spec(1, &["net1"], &[])).await.unwrap();
+    assert_eq!(vips(&created), ["10.0.1.3"]);
 }
 
 #[tokio::test]
 async fn an_update_keeps_addresses_and_ports_that_are_still_asked_for() {
-    let house = two_networks();
-    house.create(spec(9, &["net1"], &[(0, 70)])).await.unwrap();
+    let harness = two_networks();
+    harness.create(spec(9, &["net1"], &[(0, 70)])).await.unwrap();
     let first = spec(1, &["net1"], &[(0, 80), (9000, 90)]);
-    let made = house.create(first).await.unwrap();
-    assert_eq!((vips(&made), published(&made)), (vec!["10.0.1.3".into()], vec![9000, 30001]));
+    let created = harness.create(first).await.unwrap();
+    assert_eq!((vips(&created), published(&created)), (vec!["10.0.1.3".into()], vec![9000, 30001]));
     let next = spec(1, &["net2", "net1"], &[(0, 80), (0, 81)]);
-    let updated = house.update("svc1", 0, next).await.unwrap();
+    let updated = harness.update("svc1", 0, next).await.unwrap();
     assert_eq!(vips(&updated), ["10.0.1.3", "10.0.2.2"]);
     assert_eq!(published(&updated), [30001, 30002]);
-    assert_eq!(updated.id, made.id);
-    let moved = house.update("svc1", 0, spec(1, &["net2"], &[])).await;
+    assert_eq!(updated.id, created.id);
+    let moved = harness.update("svc1", 0, spec(1, &["net2"], &[])).await;
     assert_eq!(vips(&moved.unwrap()), ["10.0.2.2"]);
 }
 
 #[tokio::test]
 async fn update_with_a_stale_version_is_rejected() {
-    let house = two_networks();
-    let made = house.create(spec(1, &[], &[])).await.unwrap();
-    let version = made.meta.unwrap().version;
+    let harness = two_networks();
+    let created = harness.create(spec(1, &[], &[])).await.unwrap();
+    let version = created.meta.unwrap().version;
     let mut scaled = spec(1, &[], &[]);
     scaled.replicated.as_mut().unwrap().replicas = 5;
-    let updated = house.update("svc1", version, scaled.clone()).await.unwrap();
+    let updated = harness.update("svc1", version, scaled.clone()).await.unwrap();
     assert_eq!(updated.spec.as_ref().unwrap().replicated.unwrap().replicas, 5);
-    let old = house.update("svc1", version, spec(1, &[], &[])).await;
+    let old = harness.update("svc1", version, spec(1, &[], &[])).await;
     refused(old, Code::Aborted, &["svc1", "weft service inspect svc1"]);
-    let unchanged = house.update("svc1", 0, scaled).await.unwrap();
+    let unchanged = harness.update("svc1", 0, scaled).await.unwrap();
     assert_eq!(unchanged.meta, updated.meta, "nothing to write");
-    let renamed = house.update("svc1", 0, spec(2, &[], &[])).await;
+    let renamed = harness.update("svc1", 0, spec(2, &[], &[])).await;
     refused(renamed, Code::InvalidArgument, &["cannot be renamed"]);
-    let unknown = house.update("svc7", 0, spec(7, &[], &[])).await;
+    let unknown = harness.update("svc7", 0, spec(7, &[], &[])).await;
     refused(unknown, Code::NotFound, &["svc1"]);
-    let reserved = house.update("svc1", 0, spec(1, &[], &[(2377, 1)])).await;
+    let reserved = harness.update("svc1", 0, spec(1, &[], &[(2377, 1)])).await;
     refused(reserved, Code::InvalidArgument, &["2377"]);
 }
 
@@ -214,53 +214,53 @@ async fn update_with_a_stale_version_is_rejected() {
 async fn reserved_and_ssh_ports_cannot_be_published() {
     let mut manager = node(1);
     manager.manager = Some(ManagerStatus { raft_id: 1, addr: "192.0.2.1:2390".parse().unwrap() });
-    let house = house(vec![manager.into()]);
-    let control = house.create(spec(1, &[], &[(2390, 80)])).await;
+    let harness = harness(vec![manager.into()]);
+    let control = harness.create(spec(1, &[], &[(2390, 80)])).await;
     refused(control, Code::InvalidArgument, &["2390/tcp"]);
     let mut ssh = spec(1, &[], &[(22, 22)]);
-    let everywhere = house.create(ssh.clone()).await;
+    let everywhere = harness.create(ssh.clone()).await;
     refused(everywhere, Code::InvalidArgument, &["SSH", "address="]);
     ssh.ports[0].address = "198.51.100.0/24".to_owned();
-    house.create(ssh).await.unwrap();
+    harness.create(ssh).await.unwrap();
 }
 
 #[tokio::test]
 async fn an_update_without_a_version_follows_a_concurrent_one() {
-    let house = two_networks();
-    let made = house.create(spec(1, &[], &[])).await.unwrap();
-    let id = made.id.parse().unwrap();
-    let mut other = Service::clone(house.fake.view().service(id).unwrap());
+    let harness = two_networks();
+    let created = harness.create(spec(1, &[], &[])).await.unwrap();
+    let id = created.id.parse().unwrap();
+    let mut other = Service::clone(harness.fake.view().service(id).unwrap());
     other.spec.labels.insert("a".to_owned(), "b".to_owned());
-    house.fake.rival(vec![Change::update(other)]);
+    harness.fake.rival(vec![Change::update(other)]);
     let mut scaled = spec(1, &[], &[]);
     scaled.replicated.as_mut().unwrap().replicas = 7;
-    let updated = house.update("svc1", 0, scaled).await.unwrap();
+    let updated = harness.update("svc1", 0, scaled).await.unwrap();
     assert_eq!(updated.spec.unwrap().replicated.unwrap().replicas, 7);
-    assert_eq!(house.fake.proposals(), 3);
+    assert_eq!(harness.fake.proposals(), 3);
 }
 
 #[tokio::test]
 async fn a_removed_service_is_gone_and_its_name_free() {
-    let house = two_networks();
-    let made = house.create(spec(1, &[], &[])).await.unwrap();
+    let harness = two_networks();
+    let created = harness.create(spec(1, &[], &[])).await.unwrap();
     let remove = || {
         Request::new(wire::RemoveServiceRequest {
             request_id: String::new(),
             target: "svc1".to_owned(),
         })
     };
-    let gone = house.control.remove_service(remove()).await.unwrap();
-    assert_eq!(gone.into_inner().service_id, made.id);
-    let again = house.control.remove_service(remove()).await;
+    let gone = harness.control.remove_service(remove()).await.unwrap();
+    assert_eq!(gone.into_inner().service_id, created.id);
+    let again = harness.control.remove_service(remove()).await;
     refused(again, Code::NotFound, &["no service \"svc1\""]);
-    assert!(house.create(spec(1, &[], &[])).await.is_ok());
+    assert!(harness.create(spec(1, &[], &[])).await.is_ok());
 }
 
 #[tokio::test]
 async fn a_list_counts_tasks_that_run_and_are_wanted() {
     let (svc, n1) = (service(1, 3), node(1));
     let running = |n| task(n, &svc).on(&n1).state(TaskState::Running);
-    let house = house(vec![
+    let harness = harness(vec![
         running(1).into(),
         running(2).desired(DesiredState::Shutdown).into(),
         task(3, &svc).into(),
@@ -270,7 +270,7 @@ async fn a_list_counts_tasks_that_run_and_are_wanted() {
     ]);
     let list = |target: &str| {
         let target = target.to_owned();
-        house.control.list_services(Request::new(wire::ListServicesRequest {
+        harness.control.list_services(Request::new(wire::ListServicesRequest {
             target,
             ..wire::ListServicesRequest::default()
         }))
@@ -288,11 +288,11 @@ async fn a_list_counts_tasks_that_run_and_are_wanted() {
 
 #[tokio::test]
 async fn missing_leader_is_reported_to_the_caller() {
-    let house = two_networks();
-    house.fake.fail(ProposeError::NoLeader("test".to_owned()));
-    let lost = house.create(spec(1, &[], &[])).await;
+    let harness = two_networks();
+    harness.fake.fail(ProposeError::NoLeader("test".to_owned()));
+    let lost = harness.create(spec(1, &[], &[])).await;
     refused(lost, Code::Unavailable, &["no leader ("]);
-    assert!(house.create(spec(1, &[], &[])).await.is_ok(), "asked again");
+    assert!(harness.create(spec(1, &[], &[])).await.is_ok(), "asked again");
 }
 
 /// Each task contains its spec, and so does each change of a task.
@@ -303,13 +303,13 @@ async fn rebalancing_works_for_any_number_of_moving_tasks() {
     web.spec.task.env = vec![format!("A={}", "x".repeat(100_000))];
     let mut objects = nodes.clone().map(Into::into).to_vec();
     objects.push(web.clone().into());
-    let house = house(objects);
+    let harness = harness(objects);
     let tasks = (1..=60).map(|n| {
         let task = task(n.into(), &web).slot(n).on(&nodes[0]);
         Change::create(task.state(TaskState::Running))
     });
-    house.fake.write(tasks.collect());
-    let moving = || house.fake.view().tasks().filter(|task| task.moving).count();
+    harness.fake.write(tasks.collect());
+    let moving = || harness.fake.view().tasks().filter(|task| task.moving).count();
     let spread = async || {
         let request = wire::UpdateServiceRequest {
             target: "svc1".to_owned(),
@@ -317,8 +317,8 @@ async fn rebalancing_works_for_any_number_of_moving_tasks() {
             rebalance: true,
             ..wire::UpdateServiceRequest::default()
         };
-        let answer = house.control.update_service(Request::new(request)).await;
-        answer.unwrap().into_inner().moving
+        let response = harness.control.update_service(Request::new(request)).await;
+        response.unwrap().into_inner().moving
     };
     assert_eq!(spread().await, 30);
     assert_eq!(moving(), 30);

@@ -1,42 +1,43 @@
-use crate::api::tests::{House, house, refused, spec};
+use crate::api::tests::{Harness, harness, refused, spec};
 use crate::fixture::{node, service};
 use tonic::{Code, Request, Status};
 use weft_proto::object::Feature;
 use weft_proto::wire::control_server::Control;
 use weft_proto::{Role, wire};
 
-impl House {
+impl Harness {
     async fn stop(&self, target: &str) -> Result<wire::Service, Status> {
         let request =
             wire::StopServiceRequest { target: target.to_owned(), request_id: String::new() };
-        let answer = Control::stop_service(&self.control, Request::new(request)).await?;
-        Ok(answer.into_inner().service.unwrap())
+        let response = Control::stop_service(&self.control, Request::new(request)).await?;
+        Ok(response.into_inner().service.unwrap())
     }
 
     async fn create_stopped(&self) -> Result<wire::Service, Status> {
         let request =
             wire::CreateServiceRequest { spec: Some(spec(7, &[], &[])), request_id: String::new() };
-        let answer = Control::create_stopped_service(&self.control, Request::new(request)).await?;
-        Ok(answer.into_inner().service.unwrap())
+        let response =
+            Control::create_stopped_service(&self.control, Request::new(request)).await?;
+        Ok(response.into_inner().service.unwrap())
     }
 
     async fn start(&self, target: &str) -> Result<wire::Service, Status> {
         let request =
             wire::StartServiceRequest { target: target.to_owned(), request_id: String::new() };
-        let answer = Control::start_service(&self.control, Request::new(request)).await?;
-        Ok(answer.into_inner().service.unwrap())
+        let response = Control::start_service(&self.control, Request::new(request)).await?;
+        Ok(response.into_inner().service.unwrap())
     }
 }
 
 #[tokio::test]
 async fn a_stopped_service_keeps_its_spec_and_stays_stopped_when_it_is_changed() {
-    let house = house(vec![service(1, 2).into()]);
-    let stopped = house.stop("svc1").await.unwrap();
+    let harness = harness(vec![service(1, 2).into()]);
+    let stopped = harness.stop("svc1").await.unwrap();
     assert!(stopped.stopped);
     assert_eq!(stopped.spec.unwrap().replicated.unwrap().replicas, 2);
-    let proposals = house.fake.proposals();
-    house.stop("svc1").await.unwrap();
-    assert_eq!(house.fake.proposals(), proposals, "it is stopped already");
+    let proposals = harness.fake.proposals();
+    harness.stop("svc1").await.unwrap();
+    assert_eq!(harness.fake.proposals(), proposals, "it is stopped already");
 
     let request = wire::UpdateServiceRequest {
         target: "svc1".to_owned(),
@@ -46,15 +47,17 @@ async fn a_stopped_service_keeps_its_spec_and_stays_stopped_when_it_is_changed()
         }),
         ..wire::UpdateServiceRequest::default()
     };
-    let updated =
-        Control::update_service(&house.control, Request::new(request)).await.unwrap().into_inner();
+    let updated = Control::update_service(&harness.control, Request::new(request))
+        .await
+        .unwrap()
+        .into_inner();
     assert!(updated.service.unwrap().stopped);
     assert!(updated.warnings[0].contains("weft service start svc1"));
 
-    let started = house.start("svc1").await.unwrap();
+    let started = harness.start("svc1").await.unwrap();
     assert!(!started.stopped);
     assert_eq!(started.spec.unwrap().replicated.unwrap().replicas, 5);
-    refused(house.stop("web").await, Code::NotFound, &["web"]);
+    refused(harness.stop("web").await, Code::NotFound, &["web"]);
 }
 
 #[tokio::test]
@@ -62,17 +65,17 @@ async fn nothing_is_stopped_while_a_manager_would_start_it_again() {
     let mut older = node(1);
     older.spec.role = Role::Manager;
     older.description.features.remove(&Feature::StoppedServices);
-    let house = house(vec![older.into(), service(1, 2).into()]);
+    let harness = harness(vec![older.into(), service(1, 2).into()]);
     let parts = ["n1", "stopped services"];
-    refused(house.stop("svc1").await, Code::FailedPrecondition, &parts);
-    refused(house.create_stopped().await, Code::FailedPrecondition, &parts);
+    refused(harness.stop("svc1").await, Code::FailedPrecondition, &parts);
+    refused(harness.create_stopped().await, Code::FailedPrecondition, &parts);
 }
 
 #[tokio::test]
 async fn service_can_be_created_stopped() {
-    let house = house(vec![]);
-    let created = house.create_stopped().await.unwrap();
+    let harness = harness(vec![]);
+    let created = harness.create_stopped().await.unwrap();
     assert!(created.stopped);
     let name = created.spec.unwrap().name;
-    assert!(!house.start(&name).await.unwrap().stopped);
+    assert!(!harness.start(&name).await.unwrap().stopped);
 }

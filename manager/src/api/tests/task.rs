@@ -1,4 +1,4 @@
-use crate::api::tests::{House, house, refused};
+use crate::api::tests::{Harness, harness, refused};
 use crate::fixture::{TaskFixture, node, service, task, task_id};
 use std::time::Duration;
 use tonic::{Code, Request, Status};
@@ -10,9 +10,9 @@ use weft_proto::wire;
 use weft_proto::wire::control_server::Control;
 
 /// Service 1 with three tasks on nodes 1 and 2, one of them old; task 9 of a service that is gone.
-fn some_tasks() -> House {
+fn some_tasks() -> Harness {
     let (svc, gone) = (service(1, 2), service(8, 1));
-    let house = house(vec![
+    let harness = harness(vec![
         svc.clone().into(),
         node(1).into(),
         node(2).into(),
@@ -21,19 +21,23 @@ fn some_tasks() -> House {
         task(9, &gone).on(&node(1)).into(),
     ]);
     let newer = task(3, &svc).slot(1).on(&node(2)).at(3_000);
-    house.fake.write(vec![Change::create(newer)]);
-    house
+    harness.fake.write(vec![Change::create(newer)]);
+    harness
 }
 
-async fn list(house: &House, service: &str, node: &str) -> Result<(Vec<String>, usize), Status> {
+async fn list(
+    harness: &Harness,
+    service: &str,
+    node: &str,
+) -> Result<(Vec<String>, usize), Status> {
     let request = wire::ListTasksRequest {
         service: service.to_owned(),
         node: node.to_owned(),
         ..wire::ListTasksRequest::default()
     };
-    let answer = house.control.list_tasks(Request::new(request)).await?.into_inner();
-    let ids = answer.tasks.into_iter().map(|task| task.id).collect();
-    Ok((ids, answer.nodes.len()))
+    let response = harness.control.list_tasks(Request::new(request)).await?.into_inner();
+    let ids = response.tasks.into_iter().map(|task| task.id).collect();
+    Ok((ids, response.nodes.len()))
 }
 
 fn ids(numbers: &[u128]) -> Vec<String> {
@@ -42,26 +46,26 @@ fn ids(numbers: &[u128]) -> Vec<String> {
 
 #[tokio::test]
 async fn tasks_of_a_service_come_by_slot_the_newest_first() {
-    let house = some_tasks();
-    let tasks = list(&house, "svc1", "").await.unwrap();
+    let harness = some_tasks();
+    let tasks = list(&harness, "svc1", "").await.unwrap();
     assert_eq!(tasks, (ids(&[3, 1, 2]), 2));
-    let on_node = list(&house, "svc1", "n2").await.unwrap();
+    let on_node = list(&harness, "svc1", "n2").await.unwrap();
     assert_eq!(on_node, (ids(&[3, 2]), 1));
 }
 
 #[tokio::test]
 async fn tasks_of_a_removed_service_are_shown_with_their_node_only() {
-    let house = some_tasks();
-    assert_eq!(list(&house, "", "").await.unwrap().0, ids(&[3, 1, 2]));
-    assert_eq!(list(&house, "", "n1").await.unwrap().0, ids(&[1, 9]));
-    assert_eq!(list(&house, "", "self").await.unwrap().0, ids(&[1, 9]));
+    let harness = some_tasks();
+    assert_eq!(list(&harness, "", "").await.unwrap().0, ids(&[3, 1, 2]));
+    assert_eq!(list(&harness, "", "n1").await.unwrap().0, ids(&[1, 9]));
+    assert_eq!(list(&harness, "", "self").await.unwrap().0, ids(&[1, 9]));
 }
 
 #[tokio::test]
 async fn tasks_of_an_unknown_target_are_rejected() {
-    let house = some_tasks();
-    refused(list(&house, "svc8", "").await, Code::NotFound, &["svc1"]);
-    refused(list(&house, "", "n3").await, Code::NotFound, &["n1, n2"]);
+    let harness = some_tasks();
+    refused(list(&harness, "svc8", "").await, Code::NotFound, &["svc1"]);
+    refused(list(&harness, "", "n3").await, Code::NotFound, &["n1, n2"]);
 }
 
 #[tokio::test]
@@ -85,24 +89,24 @@ async fn waiting_tasks_report_their_deadline() {
     new.status.at = Timestamp::from_millis(30_000);
     let objects = [failed, moves, old, new].map(Object::from).to_vec();
     let nodes = vec![svc.into(), node(1).into(), drained.into()];
-    let house = house([nodes, objects].concat());
+    let harness = harness([nodes, objects].concat());
     let request =
         wire::ListTasksRequest { service: "svc1".to_owned(), ..wire::ListTasksRequest::default() };
-    let answer = house.control.list_tasks(Request::new(request)).await.unwrap().into_inner();
-    let told = |n: u128| {
+    let response = harness.control.list_tasks(Request::new(request)).await.unwrap().into_inner();
+    let received = |n: u128| {
         let id = task_id(n).to_string();
-        let wait = answer.waits.iter().find(|wait| wait.task_id == id)?;
-        let task = answer.tasks.iter().find(|task| task.id == id)?;
+        let wait = response.waits.iter().find(|wait| wait.task_id == id)?;
+        let task = response.tasks.iter().find(|task| task.id == id)?;
         let message = task.status.as_ref()?.message.clone();
         Some((message, wait.until_ms))
     };
-    let (why, until) = told(1).unwrap();
-    assert!(why.contains("starts again 5 s after"), "{why}");
+    let (reason, until) = received(1).unwrap();
+    assert!(reason.contains("starts again 5 s after"), "{reason}");
     assert_eq!(until, 25_000);
-    let (why, until) = told(2).unwrap();
-    assert!(why.contains("its node is drained; serves until"), "{why}");
+    let (reason, until) = received(2).unwrap();
+    assert!(reason.contains("its node is drained; serves until"), "{reason}");
     assert!(until > 0);
     let turn = ("waits for its turn in the update".to_owned(), 90_000);
-    assert_eq!(told(3), Some(turn));
-    assert_eq!(told(4), None);
+    assert_eq!(received(3), Some(turn));
+    assert_eq!(received(4), None);
 }

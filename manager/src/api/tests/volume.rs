@@ -1,4 +1,4 @@
-use crate::api::tests::{House, house, refused};
+use crate::api::tests::{Harness, harness, refused};
 use crate::api::volume;
 use crate::fixture::{TaskFixture, node, node_id, service, service_id, task};
 use crate::request_context::Scope;
@@ -36,7 +36,7 @@ fn volume(name: &str) -> Volume {
     }
 }
 
-impl House {
+impl Harness {
     async fn create_volume(&self, name: &str, driver: &str) -> Result<String, Status> {
         let request = wire::CreateVolumeRequest {
             spec: Some(wire::VolumeSpec {
@@ -46,8 +46,8 @@ impl House {
             }),
             ..wire::CreateVolumeRequest::default()
         };
-        let answer = Control::create_volume(&self.control, Request::new(request)).await?;
-        Ok(answer.into_inner().volume.unwrap().id)
+        let response = Control::create_volume(&self.control, Request::new(request)).await?;
+        Ok(response.into_inner().volume.unwrap().id)
     }
 
     async fn remove_volume(
@@ -60,40 +60,45 @@ impl House {
             force,
             ..wire::RemoveVolumeRequest::default()
         };
-        let answer = Control::remove_volume(&self.control, Request::new(request)).await?;
-        Ok(answer.into_inner())
+        let response = Control::remove_volume(&self.control, Request::new(request)).await?;
+        Ok(response.into_inner())
     }
 }
 
 #[tokio::test]
 async fn a_volume_is_created_once_and_never_with_other_options() {
-    let house = house(vec![node(1).into()]);
-    let first = house.create_volume("db", "").await.unwrap();
-    assert_eq!(house.create_volume("db", "local").await.unwrap(), first);
+    let harness = harness(vec![node(1).into()]);
+    let first = harness.create_volume("db", "").await.unwrap();
+    assert_eq!(harness.create_volume("db", "local").await.unwrap(), first);
     refused(
-        house.create_volume("db", "rexray").await,
+        harness.create_volume("db", "rexray").await,
         Code::AlreadyExists,
         &["volume db already exists with another driver"],
     );
-    refused(house.create_volume("a/b", "").await, Code::InvalidArgument, &["is a path"]);
-    let unnamed = house.create_volume("", "").await.unwrap();
+    refused(harness.create_volume("a/b", "").await, Code::InvalidArgument, &["is a path"]);
+    let unnamed = harness.create_volume("", "").await.unwrap();
     assert_ne!(unnamed, first);
 }
 
 #[tokio::test]
 async fn volume_in_use_is_not_removed_and_the_error_names_its_users() {
     let runs = task(1, &db()).on(&node(2)).state(TaskState::Running);
-    let house =
-        house(vec![node(1).into(), node(2).into(), db().into(), runs.into(), volume("db").into()]);
+    let harness = harness(vec![
+        node(1).into(),
+        node(2).into(),
+        db().into(),
+        runs.into(),
+        volume("db").into(),
+    ]);
     let parts = ["in use by service svc1", "weft volume rm --force db"];
-    refused(house.remove_volume("db", false).await, Code::FailedPrecondition, &parts);
+    refused(harness.remove_volume("db", false).await, Code::FailedPrecondition, &parts);
     refused(
-        house.remove_volume("db", true).await,
+        harness.remove_volume("db", true).await,
         Code::FailedPrecondition,
         &["also with --force", "service svc1"],
     );
     let listed =
-        Control::list_volumes(&house.control, Request::new(wire::ListVolumesRequest::default()))
+        Control::list_volumes(&harness.control, Request::new(wire::ListVolumesRequest::default()))
             .await
             .unwrap()
             .into_inner()
@@ -106,35 +111,35 @@ async fn volume_in_use_is_not_removed_and_the_error_names_its_users() {
 async fn a_removed_volume_frees_its_name_and_its_node_deletes_the_data() {
     let mut away = node(2);
     away.status.state = NodeState::Down;
-    let house = house(vec![node(1).into(), away.into(), db().into(), volume("db").into()]);
+    let harness = harness(vec![node(1).into(), away.into(), db().into(), volume("db").into()]);
     // Its service waits for a node that is permanently lost.
-    let removed = house.remove_volume("db", true).await.unwrap();
+    let removed = harness.remove_volume("db", true).await.unwrap();
     assert!(removed.notes[0].contains("deleted when the node is back"), "{:?}", removed.notes);
-    let view = house.fake.store().view();
+    let view = harness.fake.store().view();
     assert_eq!(view.volumes().count(), 0);
     let removals = &view.node(node_id(2)).unwrap().volume_removals;
     assert_eq!(removals.values().collect::<Vec<_>>(), ["db"]);
-    refused(house.remove_volume("db", false).await, Code::NotFound, &["there is no volume"]);
+    refused(harness.remove_volume("db", false).await, Code::NotFound, &["there is no volume"]);
 }
 
 #[tokio::test]
 async fn node_with_needed_data_is_removed_by_force_only() {
     let mut away = node(2);
     away.status.state = NodeState::Down;
-    let house = house(vec![node(1).into(), away.into(), db().into(), volume("db").into()]);
+    let harness = harness(vec![node(1).into(), away.into(), db().into(), volume("db").into()]);
     let remove = |force| {
         let request = wire::RemoveNodeRequest {
             target: "n2".to_owned(),
             force,
             ..wire::RemoveNodeRequest::default()
         };
-        house.control.remove_node(Request::new(request))
+        harness.control.remove_node(Request::new(request))
     };
     let parts = ["only data of volume db", "weft node rm --force n2"];
     refused(remove(false).await, Code::FailedPrecondition, &parts);
     let removed = remove(true).await.unwrap().into_inner();
     assert_eq!(removed.lost_volumes, ["db"]);
-    assert_eq!(house.fake.store().view().volumes().count(), 0);
+    assert_eq!(harness.fake.store().view().volumes().count(), 0);
 }
 
 #[tokio::test]
@@ -142,17 +147,17 @@ async fn an_older_manager_would_lose_volumes_so_there_are_none() {
     let mut older = node(2);
     older.description.features.remove(&Feature::Volumes);
     older.manager = Some(ManagerStatus { raft_id: 2, addr: "192.0.2.2:2377".parse().unwrap() });
-    let house = house(vec![node(1).into(), older.clone().into()]);
+    let harness = harness(vec![node(1).into(), older.clone().into()]);
     refused(
-        house.create_volume("db", "").await,
+        harness.create_volume("db", "").await,
         Code::FailedPrecondition,
         &["n2 runs release 0.1.0, which does not know volumes", "upgrade it first"],
     );
-    let view = house.fake.store().view();
+    let view = harness.fake.store().view();
     let mut newer = Node::clone(view.node(older.id).unwrap());
     newer.description.features.insert(Feature::Volumes);
-    house.fake.write(vec![Change::update(newer)]);
-    house.create_volume("db", "").await.unwrap();
+    harness.fake.write(vec![Change::update(newer)]);
+    harness.create_volume("db", "").await.unwrap();
 }
 
 #[test]

@@ -7,14 +7,14 @@ use weft_proto::wire::watch_step::Kind as Step;
 
 type Events = BoxStream<'static, Result<wire::WatchEvent, Status>>;
 
-async fn watch(house: &House, since: u64, kinds: &[wire::ObjectKind]) -> Events {
+async fn watch(harness: &Harness, since: u64, kinds: &[wire::ObjectKind]) -> Events {
     let request = wire::WatchRequest {
         since_revision: since,
         kinds: kinds.iter().map(|kind| (*kind).into()).collect(),
         ..wire::WatchRequest::default()
     };
-    let answer = house.control.watch(Request::new(request)).await;
-    answer.unwrap().into_inner()
+    let response = harness.control.watch(Request::new(request)).await;
+    response.unwrap().into_inner()
 }
 
 async fn next(events: &mut Events) -> Event {
@@ -29,18 +29,18 @@ async fn change(events: &mut Events) -> wire::WatchChange {
     change
 }
 
-fn relabel(house: &House, label: &str) {
-    let view = house.fake.view();
+fn relabel(harness: &Harness, label: &str) {
+    let view = harness.fake.view();
     let mut network = view.network(fixture::network_id(1)).unwrap().as_ref().clone();
     let value = label.to_owned();
     network.spec.labels.insert("l".to_owned(), value);
-    house.fake.write(vec![Change::update(network)]);
+    harness.fake.write(vec![Change::update(network)]);
 }
 
 #[tokio::test]
 async fn watcher_gets_a_snapshot_and_then_each_version_once() {
-    let house = house(vec![fixture::network(1).into()]);
-    let mut events = watch(&house, 0, &[]).await;
+    let harness = harness(vec![fixture::network(1).into()]);
+    let mut events = watch(&harness, 0, &[]).await;
     let Event::Snapshot(snapshot) = next(&mut events).await else {
         panic!("no snapshot");
     };
@@ -48,10 +48,10 @@ async fn watcher_gets_a_snapshot_and_then_each_version_once() {
     assert!(snapshot.last);
     // All of this happens before the watcher polls again.
     for label in ["a", "b", "c"] {
-        relabel(&house, label);
+        relabel(&harness, label);
     }
-    house.fake.write(vec![Change::remove(
-        house.fake.view().network(fixture::network_id(1)).unwrap().as_ref().clone(),
+    harness.fake.write(vec![Change::remove(
+        harness.fake.view().network(fixture::network_id(1)).unwrap().as_ref().clone(),
     )]);
     for (label, revision) in [("a", 2), ("b", 3), ("c", 4)] {
         let change = change(&mut events).await;
@@ -76,11 +76,11 @@ async fn watcher_gets_a_snapshot_and_then_each_version_once() {
 
 #[tokio::test]
 async fn a_watcher_resumes_where_another_one_ended() {
-    let house = house(vec![fixture::network(1).into()]);
+    let harness = harness(vec![fixture::network(1).into()]);
     for label in ["a", "b", "c"] {
-        relabel(&house, label);
+        relabel(&harness, label);
     }
-    let mut events = watch(&house, 2, &[]).await;
+    let mut events = watch(&harness, 2, &[]).await;
     let first = change(&mut events).await;
     let label = |object: &wire::Object| match &object.kind {
         Some(wire::object::Kind::Network(network)) => {
@@ -93,35 +93,35 @@ async fn a_watcher_resumes_where_another_one_ended() {
     let second = change(&mut events).await;
     assert_eq!(second.revision, 4);
     assert!(second.steps[0].before.is_none(), "it knows the object now");
-    relabel(&house, "d");
+    relabel(&harness, "d");
     assert_eq!(change(&mut events).await.revision, 5);
 }
 
 #[tokio::test]
 async fn watch_events_contain_no_secrets() {
-    let house = house(Vec::new());
-    let mut events = watch(&house, 0, &[wire::ObjectKind::Cluster]).await;
+    let harness = harness(Vec::new());
+    let mut events = watch(&harness, 0, &[wire::ObjectKind::Cluster]).await;
     let Event::Snapshot(snapshot) = next(&mut events).await else {
         panic!("no snapshot");
     };
-    let mut told: Vec<wire::Cluster> = Vec::new();
-    told.extend(snapshot.objects.into_iter().filter_map(cluster_of));
+    let mut received: Vec<wire::Cluster> = Vec::new();
+    received.extend(snapshot.objects.into_iter().filter_map(cluster_of));
     let mut cluster = fixture::cluster();
-    assert_eq!(told[0].id, cluster.id.to_string());
-    cluster.meta = house.fake.view().cluster().unwrap().meta;
+    assert_eq!(received[0].id, cluster.id.to_string());
+    cluster.meta = harness.fake.view().cluster().unwrap().meta;
     cluster.next_raft_id = 9;
-    house.fake.write(vec![Change::update(cluster)]);
+    harness.fake.write(vec![Change::update(cluster)]);
     for step in change(&mut events).await.steps {
         if let Some(Step::Put(object)) = step.kind {
-            told.extend(cluster_of(object));
+            received.extend(cluster_of(object));
         }
     }
-    assert_eq!(told.len(), 2);
+    assert_eq!(received.len(), 2);
     let secrets = |cluster: &wire::Cluster| {
         let texts = [&cluster.root_key_pem, &cluster.worker_token, &cluster.manager_token];
         texts.map(String::is_empty)
     };
-    for cluster in &told {
+    for cluster in &received {
         assert_eq!(secrets(cluster), [true; 3]);
     }
     let all = wire::Cluster::from(&fixture::cluster());
@@ -137,28 +137,28 @@ fn cluster_of(object: wire::Object) -> Option<wire::Cluster> {
 
 #[tokio::test]
 async fn only_requested_kinds_are_sent() {
-    let house = house(vec![fixture::network(1).into(), fixture::service(1, 1).into()]);
-    let mut events = watch(&house, 0, &[wire::ObjectKind::Network]).await;
+    let harness = harness(vec![fixture::network(1).into(), fixture::service(1, 1).into()]);
+    let mut events = watch(&harness, 0, &[wire::ObjectKind::Network]).await;
     let Event::Snapshot(snapshot) = next(&mut events).await else {
         panic!("no snapshot");
     };
     assert_eq!(snapshot.objects.len(), 1);
-    house.fake.write(vec![Change::create(fixture::node(7))]);
-    relabel(&house, "a");
+    harness.fake.write(vec![Change::create(fixture::node(7))]);
+    relabel(&harness, "a");
     let change = change(&mut events).await;
     assert_eq!((change.previous, change.revision), (1, 3));
     let request = wire::WatchRequest { kinds: vec![77], ..wire::WatchRequest::default() };
-    let refusal = house.control.watch(Request::new(request)).await;
-    refused(refusal.map(|_| ()), Code::InvalidArgument, &["kind 77"]);
+    let rejection = harness.control.watch(Request::new(request)).await;
+    refused(rejection.map(|_| ()), Code::InvalidArgument, &["kind 77"]);
 }
 
 #[tokio::test]
 async fn watcher_that_falls_out_of_the_history_gets_a_new_snapshot() {
-    let house = house(vec![fixture::network(1).into()]);
-    let mut events = watch(&house, 0, &[]).await;
+    let harness = harness(vec![fixture::network(1).into()]);
+    let mut events = watch(&harness, 0, &[]).await;
     assert!(matches!(next(&mut events).await, Event::Snapshot(_)));
     for n in 0..4200 {
-        relabel(&house, &n.to_string());
+        relabel(&harness, &n.to_string());
     }
     let Event::Resync(resync) = next(&mut events).await else {
         panic!("no resync");
@@ -168,16 +168,16 @@ async fn watcher_that_falls_out_of_the_history_gets_a_new_snapshot() {
         panic!("no snapshot");
     };
     assert_eq!(snapshot.revision, 4201);
-    relabel(&house, "after");
+    relabel(&harness, "after");
     assert_eq!(change(&mut events).await.revision, 4202);
 }
 
 #[tokio::test]
 async fn an_idle_watcher_learns_the_revision() {
-    let house = house(vec![fixture::network(1).into()]);
-    let mut events = watch(&house, 0, &[wire::ObjectKind::Task]).await;
+    let harness = harness(vec![fixture::network(1).into()]);
+    let mut events = watch(&harness, 0, &[wire::ObjectKind::Task]).await;
     assert!(matches!(next(&mut events).await, Event::Snapshot(_)));
-    relabel(&house, "a");
+    relabel(&harness, "a");
     let Event::Progress(progress) = next(&mut events).await else {
         panic!("no progress");
     };
@@ -186,8 +186,8 @@ async fn an_idle_watcher_learns_the_revision() {
 
 #[tokio::test]
 async fn awaited_revision_is_reported_immediately_even_if_its_change_is_filtered() {
-    let house = house(vec![fixture::network(1).into()]);
-    house.fake.write(vec![Change::create(fixture::node(7))]);
+    let harness = harness(vec![fixture::network(1).into()]);
+    harness.fake.write(vec![Change::create(fixture::node(7))]);
     let waiting = |until_revision| {
         let request = wire::WatchRequest {
             since_revision: 1,
@@ -195,23 +195,23 @@ async fn awaited_revision_is_reported_immediately_even_if_its_change_is_filtered
             until_revision,
             since_ms: 0,
         };
-        let control = &house.control;
+        let control = &harness.control;
         async move { control.watch(Request::new(request)).await.unwrap().into_inner() }
     };
-    let told = waiting(2).await.next().now_or_never().unwrap().unwrap().unwrap().kind;
+    let received = waiting(2).await.next().now_or_never().unwrap().unwrap().unwrap().kind;
     let progress = wire::WatchProgress { revision: 2 };
-    assert_eq!(told, Some(Event::Progress(progress)));
+    assert_eq!(received, Some(Event::Progress(progress)));
     assert!(waiting(3).await.next().now_or_never().is_none());
 }
 
 #[tokio::test]
 async fn watch_since_a_time_gets_later_changes_without_a_snapshot() {
-    let house = house(vec![fixture::network(1).into()]);
-    relabel(&house, "a");
-    relabel(&house, "b");
+    let harness = harness(vec![fixture::network(1).into()]);
+    relabel(&harness, "a");
+    relabel(&harness, "b");
     let since = |since_ms| {
         let request = wire::WatchRequest { since_ms, ..wire::WatchRequest::default() };
-        let control = &house.control;
+        let control = &harness.control;
         async move { control.watch(Request::new(request)).await.unwrap().into_inner() }
     };
     let mut all = since(1_500).await;
@@ -220,14 +220,14 @@ async fn watch_since_a_time_gets_later_changes_without_a_snapshot() {
     assert!(first.steps[0].before.is_some());
     assert_eq!(change(&mut all).await.revision, 3);
     let mut none = since(i64::MAX).await;
-    relabel(&house, "c");
+    relabel(&harness, "c");
     assert_eq!(change(&mut none).await.revision, 4);
 }
 
 #[tokio::test]
 async fn unknown_revision_causes_a_resync() {
-    let house = house(vec![fixture::network(1).into()]);
-    let mut events = watch(&house, 900, &[]).await;
+    let harness = harness(vec![fixture::network(1).into()]);
+    let mut events = watch(&harness, 900, &[]).await;
     let Event::Resync(resync) = next(&mut events).await else {
         panic!("no resync");
     };
@@ -239,16 +239,16 @@ async fn unknown_revision_causes_a_resync() {
 /// state to watchers while there is no quorum would take them back in time.
 #[tokio::test]
 async fn isolated_manager_sends_no_stale_state_to_a_watcher() {
-    let house = house(vec![fixture::network(1).into()]);
-    house.fake.cut_off(true);
-    let mut events = watch(&house, 2, &[]).await;
-    while house.fake.fresh_reads() < 2 {
-        let told = tokio::time::timeout(Duration::from_millis(20), next(&mut events)).await;
-        assert!(told.is_err(), "{told:?}");
+    let harness = harness(vec![fixture::network(1).into()]);
+    harness.fake.cut_off(true);
+    let mut events = watch(&harness, 2, &[]).await;
+    while harness.fake.fresh_reads() < 2 {
+        let received = tokio::time::timeout(Duration::from_millis(20), next(&mut events)).await;
+        assert!(received.is_err(), "{received:?}");
     }
-    house.fake.cut_off(false);
-    relabel(&house, "known");
-    relabel(&house, "news");
+    harness.fake.cut_off(false);
+    relabel(&harness, "known");
+    relabel(&harness, "news");
     assert_eq!(change(&mut events).await.revision, 3);
 }
 
@@ -259,8 +259,8 @@ async fn large_snapshot_is_sent_in_chunks() {
         node.status.message = "x".repeat(4096);
         Object::Node(node)
     });
-    let house = house(objects.collect());
-    let mut events = watch(&house, 0, &[]).await;
+    let harness = harness(objects.collect());
+    let mut events = watch(&harness, 0, &[]).await;
     let (mut portions, mut objects) = (0, 0);
     loop {
         let Event::Snapshot(snapshot) = next(&mut events).await else {
@@ -278,15 +278,15 @@ async fn large_snapshot_is_sent_in_chunks() {
 
 #[tokio::test]
 async fn the_hash_of_a_state_names_its_revision_and_its_manager() {
-    let house = house(vec![fixture::network(1).into()]);
+    let harness = harness(vec![fixture::network(1).into()]);
     let hash = |revision| {
         let request = wire::StateHashRequest { revision };
-        house.control.state_hash(Request::new(request))
+        harness.control.state_hash(Request::new(request))
     };
     let first = hash(0).await.unwrap().into_inner();
     assert_eq!((first.revision, first.sha256.len()), (1, 64));
     assert_eq!(first.node_id, fixture::node_id(1).to_string());
-    relabel(&house, "a");
+    relabel(&harness, "a");
     let second = hash(2).await.unwrap().into_inner();
     assert_ne!(first.sha256, second.sha256);
     refused(hash(9).await, Code::Unavailable, &["revision 2", "reached 9"]);

@@ -35,7 +35,7 @@ fn now() -> SystemTime {
 }
 
 /// A cluster of one manager, and its certificate authority.
-struct House {
+struct Harness {
     fake: Arc<FakeProposer>,
     ca: CaService,
 }
@@ -63,19 +63,19 @@ fn found(at: SystemTime) -> BootstrappedCluster {
     bootstrap(params(at)).unwrap()
 }
 
-fn house() -> House {
-    house_of(found(now()).changes, now())
+fn harness() -> Harness {
+    harness_of(found(now()).changes, now())
 }
 
-fn house_of(changes: Vec<weft_proto::command::Change>, at: SystemTime) -> House {
+fn harness_of(changes: Vec<weft_proto::command::Change>, at: SystemTime) -> Harness {
     let fake = Arc::new(FakeProposer::default());
     fake.write(changes);
     let clock = Arc::new(Stopped(at));
     let ca = CaService::new(fake.clone(), clock, Arc::new(ids()));
-    House { fake, ca }
+    Harness { fake, ca }
 }
 
-impl House {
+impl Harness {
     fn cluster(&self) -> Cluster {
         Cluster::clone(self.fake.view().cluster().unwrap())
     }
@@ -119,8 +119,8 @@ fn csr(key: &PrivateKey) -> Vec<u8> {
 
 /// Asserts the status code, and that the message contains every part.
 #[track_caller]
-fn refused<T>(answer: Result<T, Status>, code: Code, parts: &[&str]) {
-    let Err(status) = answer else {
+fn refused<T>(response: Result<T, Status>, code: Code, parts: &[&str]) {
+    let Err(status) = response else {
         panic!("it was not refused");
     };
     assert_eq!(status.code(), code, "{status}");

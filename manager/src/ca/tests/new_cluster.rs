@@ -1,4 +1,4 @@
-use crate::ca::tests::{found, house_of, now, params};
+use crate::ca::tests::{found, harness_of, now, params};
 use crate::ca::{AddressError, BootstrapError, bootstrap};
 use weft_pki::JoinToken;
 use weft_proto::Role;
@@ -11,11 +11,11 @@ fn a_new_cluster_is_one_transaction_and_one_manager() {
     assert_eq!(own.role, Role::Manager);
     assert_eq!(founded.raft_id, 1);
     let token = founded.worker_token.clone();
-    let house = house_of(founded.changes, now());
-    let cluster = house.cluster();
+    let harness = harness_of(founded.changes, now());
+    let cluster = harness.cluster();
     assert_eq!((cluster.id, cluster.next_raft_id), (own.cluster, 2));
     assert_eq!(cluster.worker_token, token);
-    let view = house.fake.view();
+    let view = harness.fake.view();
     let node = view.node(own.node).unwrap();
     assert_eq!(node.manager.unwrap().raft_id, 1);
     assert_eq!(node.number.get(), 1);
@@ -26,7 +26,7 @@ fn a_new_cluster_is_one_transaction_and_one_manager() {
 fn the_tokens_of_a_new_cluster_are_for_their_roles_and_pin_its_root() {
     let founded = found(now());
     let root = founded.credentials.root().digest();
-    let cluster = house_of(founded.changes, now()).cluster();
+    let cluster = harness_of(founded.changes, now()).cluster();
     for (text, role) in
         [(cluster.worker_token, Role::Worker), (cluster.manager_token, Role::Manager)]
     {

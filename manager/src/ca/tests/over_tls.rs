@@ -2,7 +2,7 @@
 //! denied.
 
 use crate::authz::AuthorizeLayer;
-use crate::ca::tests::{csr, found, house_of, refused};
+use crate::ca::tests::{csr, found, harness_of, refused};
 use std::future::pending;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -35,16 +35,16 @@ async fn manager() -> Manager {
     let founded = found(at);
     let root = founded.credentials.root().clone();
     let live = LiveCredentials::new(founded.credentials).unwrap();
-    let house = house_of(founded.changes, at);
+    let harness = harness_of(founded.changes, at);
     let key = PrivateKey::generate().unwrap();
-    let mut request = house.request(2, Role::Worker);
+    let mut request = harness.request(2, Role::Worker);
     request.csr_der = csr(&key);
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap();
     let incoming = serve_incoming(listener, live, pending());
     let router = server()
         .layer(AuthorizeLayer::tls(Arc::new(crate::store::Store::default())))
-        .add_service(CaServer::new(house.ca));
+        .add_service(CaServer::new(harness.ca));
     let mut serving = JoinSet::new();
     serving.spawn(async move { router.serve_with_incoming(incoming).await.unwrap() });
     Manager { addr, root, request, key, _serving: serving }

@@ -51,9 +51,9 @@ fn world(change: impl Fn(&mut Object)) -> State {
 
 fn told(state: &State, node: u128) -> Option<HttpServiceRecord> {
     let key = AssignmentKey::HttpService(service_id(1));
-    let told = assignments_for(state, node_id(node)).remove(&key)?;
-    let Assignment::HttpService(record) = told else {
-        panic!("{told:?}");
+    let received = assignments_for(state, node_id(node)).remove(&key)?;
+    let Assignment::HttpService(record) = received else {
+        panic!("{received:?}");
     };
     Some(record)
 }

@@ -76,7 +76,7 @@ fn node_reports_only_for_its_own_tasks() {
 fn waiting_task_may_update_its_message_without_a_state_change() {
     let (node, service) = (node(1), service(1, 1));
     let waiting = |state| task(7, &service).on(&node).state(state).into();
-    let told = |state, message: &str| {
+    let received = |state, message: &str| {
         let fake = Fake::new(vec![node.clone().into(), waiting(state)]);
         let status = TaskStatus {
             message: message.to_owned(),
@@ -87,9 +87,9 @@ fn waiting_task_may_update_its_message_without_a_state_change() {
         let reports = [((node_id(1), task_id(7)), report)].into();
         plan(&fake.store.view(), &reports).changes.len()
     };
-    assert_eq!(told(TaskState::Starting, "waits until it listens"), 1);
-    assert_eq!(told(TaskState::Running, "again"), 0);
-    assert_eq!(told(TaskState::Failed, "again"), 0);
+    assert_eq!(received(TaskState::Starting, "waits until it listens"), 1);
+    assert_eq!(received(TaskState::Running, "again"), 0);
+    assert_eq!(received(TaskState::Failed, "again"), 0);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Tests sessions over a real connection.
 
-use super::support::{Bed, eventually, hello};
+use super::support::{TestBed, eventually, hello};
 use crate::fixture::*;
 use prost::Message;
 use std::collections::BTreeSet;
@@ -43,13 +43,13 @@ fn report(tasks: &[u128]) -> FromAgent {
     FromAgent::Status(wire::StatusReport { tasks, ..wire::StatusReport::default() })
 }
 
-fn state_of(bed: &Bed, n: u128) -> TaskState {
+fn state_of(bed: &TestBed, n: u128) -> TaskState {
     bed.fake.store.view().task(task_id(n)).unwrap().status.state
 }
 
 #[tokio::test]
 async fn a_session_brings_a_snapshot_and_then_what_changes() {
-    let bed = Bed::new(world()).await;
+    let bed = TestBed::new(world()).await;
     let (mut agent, welcome, snapshot) = bed.session(&node(2)).await;
     assert_eq!(welcome.heartbeat_period_ms, 300);
     assert_eq!(welcome.manager_addrs, ["192.0.2.1:2377"]);
@@ -75,7 +75,7 @@ async fn a_session_brings_a_snapshot_and_then_what_changes() {
 async fn a_secret_travels_to_the_nodes_of_its_tasks_and_to_no_other() {
     let mut objects = world();
     objects.push(secret(1, 1).into());
-    let bed = Bed::new(objects).await;
+    let bed = TestBed::new(objects).await;
     let (mut with, ..) = bed.session(&node(2)).await;
     let (mut without, _, snapshot) = bed.session(&node(1)).await;
     let has = |step: &weft_proto::assignment::Assignments| {
@@ -86,14 +86,14 @@ async fn a_secret_travels_to_the_nodes_of_its_tasks_and_to_no_other() {
     let mut third = task(3, &service(1, 2)).on(&node(2)).state(TaskState::Assigned);
     third.spec.files = vec![file(&secret(1, 1), 1)];
     bed.fake.write(vec![Change::create(third)]);
-    let told = loop {
+    let received = loop {
         if let ToAgent::Assignments(step) = with.hear().await
             && !step.upserts.is_empty()
         {
             break step.try_into().unwrap();
         }
     };
-    assert!(has(&told));
+    assert!(has(&received));
     // The other node's next delta is for a later revision, and does not contain the secret.
     bed.fake.write(vec![Change::create(node(3))]);
     loop {
@@ -110,7 +110,7 @@ async fn a_secret_travels_to_the_nodes_of_its_tasks_and_to_no_other() {
 
 #[tokio::test]
 async fn revisions_without_changes_are_sent_too() {
-    let bed = Bed::new(world()).await;
+    let bed = TestBed::new(world()).await;
     let (mut agent, ..) = bed.session(&node(2)).await;
     bed.fake.store.advance(9);
     let step = agent.assignments().await;
@@ -120,7 +120,7 @@ async fn revisions_without_changes_are_sent_too() {
 
 #[tokio::test]
 async fn agent_is_sent_new_managers() {
-    let bed = Bed::new(world()).await;
+    let bed = TestBed::new(world()).await;
     let (mut agent, ..) = bed.session(&node(2)).await;
     let mut second = Node::clone(bed.fake.store.view().node(node_id(2)).unwrap());
     second.manager = Some(ManagerStatus { raft_id: 2, addr: "192.0.2.2:2377".parse().unwrap() });
@@ -134,7 +134,7 @@ async fn agent_is_sent_new_managers() {
 
 #[tokio::test]
 async fn a_reported_status_becomes_state_and_that_of_a_foreign_task_does_not() {
-    let bed = Bed::new(world()).await;
+    let bed = TestBed::new(world()).await;
     let (agent, ..) = bed.session(&node(2)).await;
     agent.say(report(&[1, 2])).await;
     eventually("task 2 runs", || state_of(&bed, 2) == TaskState::Running).await;
@@ -143,7 +143,7 @@ async fn a_reported_status_becomes_state_and_that_of_a_foreign_task_does_not() {
 
 #[tokio::test]
 async fn node_description_is_recorded() {
-    let bed = Bed::new(world()).await;
+    let bed = TestBed::new(world()).await;
     let mut new = node(2);
     new.description.version = "9.9.9".to_owned();
     new.data_addr = "198.51.100.2".parse().unwrap();
@@ -165,7 +165,7 @@ async fn node_description_is_recorded() {
 
 #[tokio::test]
 async fn node_may_update_its_description_during_a_session() {
-    let bed = Bed::new(world()).await;
+    let bed = TestBed::new(world()).await;
     let (agent, ..) = bed.session(&node(2)).await;
     let mut new = node(2);
     for repairs in [1, 2] {
@@ -181,7 +181,7 @@ async fn node_may_update_its_description_during_a_session() {
 
 #[tokio::test]
 async fn downgraded_node_is_sent_nothing_that_it_cannot_read() {
-    let bed = Bed::new(world()).await;
+    let bed = TestBed::new(world()).await;
     let routes = |step: &Assignments| {
         step.upserts.iter().any(|piece| matches!(piece, Assignment::HttpRouter(_)))
     };
@@ -196,7 +196,7 @@ async fn downgraded_node_is_sent_nothing_that_it_cannot_read() {
 
 #[tokio::test]
 async fn a_node_is_written_again_when_the_last_older_manager_is_upgraded() {
-    let bed = Bed::new(world()).await;
+    let bed = TestBed::new(world()).await;
     let upgrade = |features: BTreeSet<Feature>| {
         let mut manager = Node::clone(bed.fake.store.view().node(node_id(1)).unwrap());
         manager.description.features = features;
@@ -224,7 +224,7 @@ async fn a_node_is_written_again_when_the_last_older_manager_is_upgraded() {
 
 #[tokio::test]
 async fn description_from_a_duplicate_machine_is_overwritten() {
-    let bed = Bed::new(world()).await;
+    let bed = TestBed::new(world()).await;
     let (agent, ..) = bed.session(&node(2)).await;
     let described = || Node::clone(bed.fake.store.view().node(node_id(2)).unwrap());
     let own = described().description.hostname;
@@ -247,7 +247,7 @@ async fn description_from_a_duplicate_machine_is_overwritten() {
 
 #[tokio::test]
 async fn short_session_does_not_change_host_name_or_address() {
-    let bed = Bed::new(world()).await;
+    let bed = TestBed::new(world()).await;
     let mut other = node(2);
     other.description.hostname = "thief".to_owned();
     other.data_addr = "198.51.100.2".parse().unwrap();
@@ -261,7 +261,7 @@ async fn short_session_does_not_change_host_name_or_address() {
 
 #[tokio::test]
 async fn a_second_session_of_a_node_ends_the_first() {
-    let bed = Bed::new(world()).await;
+    let bed = TestBed::new(world()).await;
     let (mut first, ..) = bed.session(&node(2)).await;
     let (second, ..) = bed.session(&node(2)).await;
     assert_eq!(first.ended().await.code(), Code::Aborted);
@@ -274,7 +274,7 @@ async fn a_second_session_of_a_node_ends_the_first() {
 
 #[tokio::test]
 async fn missed_heartbeats_close_and_unregister_a_session() {
-    let bed = Bed::new(world()).await;
+    let bed = TestBed::new(world()).await;
     let (mut agent, ..) = bed.session(&node(2)).await;
     assert!(bed.sessions.holds(node_id(2)));
     assert_eq!(agent.ended().await.code(), Code::DeadlineExceeded);
@@ -283,7 +283,7 @@ async fn missed_heartbeats_close_and_unregister_a_session() {
 
 #[tokio::test]
 async fn heartbeats_keep_a_session_and_report_the_applied_revision() {
-    let bed = Bed::new(world()).await;
+    let bed = TestBed::new(world()).await;
     let (agent, ..) = bed.session(&node(2)).await;
     for _ in 0..12 {
         agent.say(beat(1_000)).await;
@@ -299,7 +299,7 @@ async fn heartbeats_keep_a_session_and_report_the_applied_revision() {
 
 #[tokio::test]
 async fn only_nodes_of_the_cluster_get_a_session() {
-    let bed = Bed::new(world()).await;
+    let bed = TestBed::new(world()).await;
     let refused = bed.dial(None).await.err().unwrap();
     assert_eq!(refused.code(), Code::Unauthenticated);
     let refused = bed.dial(Some(&node(77))).await.err().unwrap();
@@ -309,7 +309,7 @@ async fn only_nodes_of_the_cluster_get_a_session() {
 
 #[tokio::test]
 async fn a_node_that_is_removed_loses_its_session() {
-    let bed = Bed::new(world()).await;
+    let bed = TestBed::new(world()).await;
     let (mut agent, ..) = bed.session(&node(2)).await;
     let gone = Node::clone(bed.fake.store.view().node(node_id(2)).unwrap());
     bed.fake.write(vec![Change::remove(gone)]);
@@ -318,7 +318,7 @@ async fn a_node_that_is_removed_loses_its_session() {
 
 #[tokio::test]
 async fn session_starts_with_a_valid_hello() {
-    let bed = Bed::new(world()).await;
+    let bed = TestBed::new(world()).await;
     let mut agent = bed.dial(Some(&node(2))).await.unwrap();
     agent.say(beat(1)).await;
     assert_eq!(agent.ended().await.code(), Code::InvalidArgument);
@@ -334,7 +334,7 @@ async fn session_starts_with_a_valid_hello() {
 
 #[tokio::test]
 async fn agents_are_notified_immediately_when_the_manager_stops() {
-    let mut bed = Bed::new(world()).await;
+    let mut bed = TestBed::new(world()).await;
     let (mut agent, ..) = bed.session(&node(2)).await;
     bed.shutdown.cancel();
     assert_eq!(agent.ended().await.code(), Code::Unavailable);
@@ -352,9 +352,9 @@ fn certificate(n: u8) -> FromAgent {
 
 #[tokio::test]
 async fn node_certificate_is_recorded_and_the_policy_is_sent() {
-    let bed = Bed::new(world()).await;
+    let bed = TestBed::new(world()).await;
     let (mut agent, _, _) = bed.session(&node(2)).await;
-    let held = |bed: &Bed| {
+    let held = |bed: &TestBed| {
         let view = bed.fake.store.view();
         let node = view.node(node_id(2)).unwrap();
         node.certificate.as_ref().map(|held| held.issuer.as_bytes()[0])
@@ -393,7 +393,7 @@ fn hello_of(node: &Node, instance: u64) -> FromAgent {
 
 #[tokio::test]
 async fn duplicate_identity_is_rejected_while_the_first_agent_responds() {
-    let bed = Bed::new(world()).await;
+    let bed = TestBed::new(world()).await;
     let mut first = bed.dial(Some(&node(2))).await.unwrap();
     first.say(hello_of(&node(2), 7)).await;
     assert!(matches!(first.hear().await, ToAgent::Welcome(_)));
@@ -405,21 +405,21 @@ async fn duplicate_identity_is_rejected_while_the_first_agent_responds() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    let answer = tokio::select! {
-        answer = second.next() => answer,
+    let response = tokio::select! {
+        response = second.next() => response,
         _ = beating => unreachable!("it beats for ever"),
     };
-    let refused = answer.unwrap_err();
+    let refused = response.unwrap_err();
     assert_eq!(refused.code(), Code::AlreadyExists, "{refused}");
     assert!(refused.message().contains("weft node revoke"), "{refused}");
     assert!(first.assignments().await.snapshot, "the first one goes on");
-    let told = bed.sessions.heard();
-    assert!(told.iter().any(|heard| heard.doubled && heard.instance == 7));
+    let received = bed.sessions.heard();
+    assert!(received.iter().any(|heard| heard.doubled && heard.instance == 7));
 }
 
 #[tokio::test]
 async fn reconnected_or_restarted_agent_replaces_its_session() {
-    let bed = Bed::new(world()).await;
+    let bed = TestBed::new(world()).await;
     // First the same agent on a new connection while the old one is half open; then a restarted
     // agent with another instance number while the old session is unresponsive.
     for instance in [7, 7, 8] {
@@ -437,7 +437,7 @@ async fn reconnected_or_restarted_agent_replaces_its_session() {
 
 #[tokio::test]
 async fn agent_rejected_by_the_leader_loses_its_session_and_gets_no_other() {
-    let bed = Bed::new(world()).await;
+    let bed = TestBed::new(world()).await;
     let mut agent = bed.dial(Some(&node(2))).await.unwrap();
     agent.say(hello_of(&node(2), 8)).await;
     assert!(matches!(agent.hear().await, ToAgent::Welcome(_)));
@@ -462,7 +462,7 @@ async fn agent_rejected_by_the_leader_loses_its_session_and_gets_no_other() {
 
 #[tokio::test]
 async fn move_requests_skip_the_managers_own_agent_and_are_not_repeated() {
-    let bed = Bed::new(world()).await;
+    let bed = TestBed::new(world()).await;
     let (mut own, ..) = bed.session(&node(1)).await;
     let (mut other, ..) = bed.session(&node(2)).await;
     let to = ["192.0.2.3:2377".to_owned(), "192.0.2.4:2377".to_owned()];
@@ -486,7 +486,7 @@ async fn move_requests_skip_the_managers_own_agent_and_are_not_repeated() {
 
 #[tokio::test]
 async fn stopping_manager_moves_all_agents_and_waits_for_them() {
-    let bed = Bed::new(world()).await;
+    let bed = TestBed::new(world()).await;
     let (mut agent, ..) = bed.session(&node(2)).await;
     let to = ["192.0.2.3:2377".parse().unwrap()];
     let moves = async {
@@ -500,11 +500,11 @@ async fn stopping_manager_moves_all_agents_and_waits_for_them() {
 
 #[tokio::test]
 async fn trace_is_run_by_the_agent_that_holds_a_session_here() {
-    let bed = Bed::new(world()).await;
+    let bed = TestBed::new(world()).await;
     let (mut agent, ..) = bed.session(&node(2)).await;
-    let question = wire::TraceRequest { name: "web".to_owned(), ..wire::TraceRequest::default() };
+    let query = wire::TraceRequest { name: "web".to_owned(), ..wire::TraceRequest::default() };
     let trace = wire::Trace { applied_revision: 1, ..wire::Trace::default() };
-    let answer = async {
+    let response = async {
         let id = loop {
             if let ToAgent::Trace(request) = agent.hear().await {
                 break request.id;
@@ -513,6 +513,6 @@ async fn trace_is_run_by_the_agent_that_holds_a_session_here() {
         let trace = Some(trace.clone());
         agent.say(FromAgent::Trace(wire::TraceReport { id, trace })).await;
     };
-    let (answered, ()) = tokio::join!(bed.traces.ask(node(2).id, question), answer);
+    let (answered, ()) = tokio::join!(bed.traces.ask(node(2).id, query), response);
     assert_eq!(answered, Ok(trace));
 }

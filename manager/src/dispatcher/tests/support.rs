@@ -110,7 +110,7 @@ impl Proposer for Fake {
 }
 
 /// A dispatcher that serves on loopback until dropped.
-pub(crate) struct Bed {
+pub(crate) struct TestBed {
     pub(crate) fake: Fake,
     pub(crate) sessions: Arc<SessionRegistry>,
     pub(crate) logs: Arc<LogBroker>,
@@ -121,8 +121,8 @@ pub(crate) struct Bed {
     _end: DropGuard,
 }
 
-impl Bed {
-    pub(crate) async fn new(objects: Vec<Object>) -> Bed {
+impl TestBed {
+    pub(crate) async fn new(objects: Vec<Object>) -> TestBed {
         let timings = SessionTimings {
             heartbeat: Duration::from_millis(300),
             progress: Duration::from_millis(100),
@@ -157,7 +157,16 @@ impl Bed {
         let server = tonic::transport::Server::builder().add_service(service);
         tokio::spawn(server.serve_with_incoming_shutdown(incoming, ended));
         let run = tokio::spawn(async move { dispatcher.run().await });
-        Bed { fake, sessions, logs, traces, shutdown, run: Some(run), addr, _end: end.drop_guard() }
+        TestBed {
+            fake,
+            sessions,
+            logs,
+            traces,
+            shutdown,
+            run: Some(run),
+            addr,
+            _end: end.drop_guard(),
+        }
     }
 
     /// Opens an agent's connection without sending anything.

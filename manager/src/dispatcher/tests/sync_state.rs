@@ -68,14 +68,14 @@ fn write(store: &Store, changes: Vec<Change>) {
 }
 
 /// Applies assignments as an agent does.
-fn apply(known: &mut BTreeMap<AssignmentKey, Assignment>, told: Assignments) {
-    if told.snapshot {
+fn apply(known: &mut BTreeMap<AssignmentKey, Assignment>, received: Assignments) {
+    if received.snapshot {
         known.clear();
     }
-    for key in told.removals {
+    for key in received.removals {
         known.remove(&key);
     }
-    known.extend(told.upserts.into_iter().map(|piece| (piece.key(), piece)));
+    known.extend(received.upserts.into_iter().map(|piece| (piece.key(), piece)));
 }
 
 fn base() -> Vec<Object> {
@@ -119,8 +119,8 @@ fn when_steps_are_no_longer_kept_everything_is_compared() {
 }
 
 /// Returns the secret data in these assignments.
-fn secrets(told: &Assignments) -> Vec<String> {
-    let records = told.upserts.iter().filter_map(|piece| match piece {
+fn secrets(received: &Assignments) -> Vec<String> {
+    let records = received.upserts.iter().filter_map(|piece| match piece {
         Assignment::SecretOrConfig(record) => Some(&record.data),
         Assignment::Task(_)
         | Assignment::Network(_)
@@ -151,9 +151,9 @@ fn a_node_has_the_data_of_a_secret_only_while_a_task_on_it_uses_it() {
     let assigned = task(7, &web).state(TaskState::Assigned).on(&node(1));
     write(&world.store, vec![Change::create(assigned)]);
     world.step();
-    let told = world.look(&mut one, false).unwrap();
-    assert_eq!(secrets(&told), ["pw1 v2"], "the version of its spec, and no other");
-    assert_eq!(world.look(&mut two, true).map(|told| secrets(&told)), Some(vec![]));
+    let received = world.look(&mut one, false).unwrap();
+    assert_eq!(secrets(&received), ["pw1 v2"], "the version of its spec, and no other");
+    assert_eq!(world.look(&mut two, true).map(|received| secrets(&received)), Some(vec![]));
     assert_eq!(secrets(&world.agent(node_id(1)).1), ["pw1 v2"], "a new session too");
     assert_eq!(secrets(&world.agent(node_id(2)).1), [""; 0]);
 
@@ -168,8 +168,8 @@ fn a_node_has_the_data_of_a_secret_only_while_a_task_on_it_uses_it() {
     assert_eq!(world.look(&mut one, false).unwrap().removals, []);
     set(&world, |task| task.status.state = TaskState::Shutdown);
     world.step();
-    let told = world.look(&mut one, false).unwrap();
-    assert_eq!(told.removals, [AssignmentKey::SecretOrConfig(secret.id, 2)]);
+    let received = world.look(&mut one, false).unwrap();
+    assert_eq!(received.removals, [AssignmentKey::SecretOrConfig(secret.id, 2)]);
     assert_eq!(secrets(&world.agent(node_id(1)).1), [""; 0]);
 }
 
@@ -189,10 +189,10 @@ fn a_new_certificate_reaches_the_nodes_that_route_without_an_update_of_the_servi
 
     write(&world.store, vec![next_version(&world.seen, 2).unwrap()]);
     world.step();
-    let told = world.look(&mut edge, false).unwrap();
-    assert_eq!(secrets(&told), ["renewed 2"]);
-    assert_eq!(told.removals, [AssignmentKey::SecretOrConfig(cert.id, 1)]);
-    assert_eq!(told.upserts.len(), 2, "and the service, which names its version");
+    let received = world.look(&mut edge, false).unwrap();
+    assert_eq!(secrets(&received), ["renewed 2"]);
+    assert_eq!(received.removals, [AssignmentKey::SecretOrConfig(cert.id, 1)]);
+    assert_eq!(received.upserts.len(), 2, "and the service, which names its version");
     assert_eq!(world.look(&mut other, false), None);
 }
 

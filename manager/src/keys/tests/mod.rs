@@ -1,5 +1,5 @@
-mod life;
 mod plan;
+mod simulation;
 mod tunnels;
 
 use crate::fixture::*;

@@ -2,7 +2,7 @@
 
 use crate::fixture::*;
 use crate::keys::tests::*;
-use crate::keys::{DISTRIBUTE_WITHIN, KeyHolders, Plan, RETIRED_FOR, plan};
+use crate::keys::{DISTRIBUTION_TIMEOUT, KeyHolders, Plan, RETIRED_FOR, plan};
 use crate::store::{State, apply};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -108,9 +108,9 @@ fn no_keys_exist_until_a_network_is_encrypted_or_a_rotation_is_requested() {
     world.settle();
     assert_eq!(world.ring(), [(1, A)]);
 
-    let mut asked = cluster();
-    asked.keys_wanted = 1;
-    let mut world = World::of(vec![asked.into()]);
+    let mut requested = cluster();
+    requested.keys_wanted = 1;
+    let mut world = World::of(vec![requested.into()]);
     world.settle();
     assert_eq!(world.ring(), [(1, A)]);
 }
@@ -179,7 +179,7 @@ fn unresponsive_node_delays_rotation_for_a_limited_time_and_a_new_leader_waits_f
     world.pass(KEY_ROTATION);
     world.settle();
     world.hold(1, 2);
-    world.pass(DISTRIBUTE_WITHIN - Duration::from_millis(1));
+    world.pass(DISTRIBUTION_TIMEOUT - Duration::from_millis(1));
     assert_eq!(world.settle(), [node_id(2)]);
     world.pass(Duration::from_millis(1));
     world.listened = Duration::from_secs(4);
@@ -204,9 +204,9 @@ fn a_clock_that_was_set_back_keeps_no_key_for_years() {
 fn only_one_key_is_distributed_at_a_time() {
     let mut world = World::new();
     world.settle();
-    let mut asked = Cluster::clone(world.state.cluster().unwrap());
-    asked.keys_wanted = 2;
-    world.write(vec![Change::update(asked)]);
+    let mut requested = Cluster::clone(world.state.cluster().unwrap());
+    requested.keys_wanted = 2;
+    world.write(vec![Change::update(requested)]);
     world.settle();
     assert_eq!(world.ring(), [(1, A), (2, D)]);
     world.pass(Duration::from_secs(1));

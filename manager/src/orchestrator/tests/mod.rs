@@ -1,10 +1,10 @@
 //! Tests scenarios as golden scripts (`../scripts/*.script`), and in code where that is simpler.
 
+mod commands;
 mod incremental;
 mod script;
 mod services;
 mod stopped;
-mod words;
 mod world;
 
 use crate::orchestrator::tests::script::check;

@@ -74,7 +74,7 @@ fn stopped_schedule_skips_missed_runs() {
 fn restarted_job_continues_with_its_incomplete_slots() {
     let mut world = world(&["service sum mode=replicated-job replicas=2"]);
     let commands = ["complete sum.1", "stop sum", "tick 1m", "start sum"];
-    let goes_on = after(&mut world, &commands, "sum");
-    let (first, _) = goes_on.split_once('\n').unwrap_or((&goes_on, ""));
+    let keeps_image = after(&mut world, &commands, "sum");
+    let (first, _) = keeps_image.split_once('\n').unwrap_or((&keeps_image, ""));
     assert_eq!(first, "sum (replicated-job): 1 run, 2 wanted, 1 completed");
 }

@@ -2,7 +2,7 @@
 //! scheduler and agents. Every event is logged with the time since the start.
 
 use crate::fixture;
-use crate::orchestrator::tests::words::told;
+use crate::orchestrator::tests::commands::told;
 use crate::orchestrator::{Orchestrator, plan};
 use crate::store::{State, apply};
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,7 +18,7 @@ const BEGIN: i64 = 60_000_000;
 
 /// What happens to tasks of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(super) enum Behavior {
     /// Exits with this code, this long after it started running.
     Ends(i32, i64),
     /// Its agent accepts it but never starts it.
@@ -35,7 +35,7 @@ pub(super) struct World {
     /// When the orchestrator wants to run again.
     wake: Option<Timestamp>,
     changed: Vec<ObjectKey>,
-    pub(super) fates: BTreeMap<String, Fate>,
+    pub(super) fates: BTreeMap<String, Behavior>,
     /// Nodes whose agents do nothing now.
     pub(super) held: BTreeSet<NodeId>,
     /// Tasks that do not stop.
@@ -67,7 +67,7 @@ impl World {
         Timestamp::from_millis(self.now)
     }
 
-    pub(super) fn say(&mut self, text: &str) {
+    pub(super) fn log_line(&mut self, text: &str) {
         let past = self.now - BEGIN;
         let at = format!("{}.{:01}s", past / 1000, past % 1000 / 100);
         self.log.push(format!("{at:>7}  {text}"));
@@ -90,43 +90,43 @@ impl World {
         let applied = apply(&self.state, self.state.revision() + 1, &command);
         applied.result.unwrap();
         for key in &applied.changed {
-            self.tell(*key, &applied.state);
+            self.log_change(*key, &applied.state);
         }
         self.changed.extend(applied.changed);
         self.state = applied.state;
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "scripts show only tasks and services")]
-    fn tell(&mut self, key: ObjectKey, after: &State) {
+    fn log_change(&mut self, key: ObjectKey, after: &State) {
         match key {
             ObjectKey::Task(id) => {
                 let before = self.state.task(id).map(|t| Task::clone(t));
                 let after = after.task(id).map(|t| Task::clone(t));
-                self.tell_task(before, after, id);
+                self.log_task(before, after, id);
             }
             ObjectKey::Service(id) => {
                 let before = self.state.service(id).cloned();
                 if let (Some(before), Some(now)) = (before, after.service(id)) {
-                    self.tell_service(&before, now);
+                    self.log_service(&before, now);
                 }
             }
             _ => {}
         }
     }
 
-    fn tell_task(&mut self, before: Option<Task>, after: Option<Task>, id: TaskId) {
+    fn log_task(&mut self, before: Option<Task>, after: Option<Task>, id: TaskId) {
         match (before, after) {
             (None, Some(task)) => {
                 let number = self.tags.len() + 1;
                 self.tags.insert(id, number);
                 let spec = told(&task.spec);
                 let tag = self.tag(&task);
-                self.say(&format!("{tag} made ({spec})"));
+                self.log_line(&format!("{tag} made ({spec})"));
             }
             (Some(old), Some(new)) => {
                 let tag = self.tag(&new);
                 if new.desired != old.desired && !old.status.state.is_terminal() {
-                    self.say(&format!("{tag} told to stop: {}", new.status.message));
+                    self.log_line(&format!("{tag} told to stop: {}", new.status.message));
                 }
                 let shown = new.status.state >= TaskState::Running;
                 if new.status.state != old.status.state && shown {
@@ -135,18 +135,18 @@ impl World {
                         Some(code) => format!(" (exit code {code})"),
                         None => String::new(),
                     };
-                    self.say(&format!("{tag} {} on {node}{error}", new.status.state));
+                    self.log_line(&format!("{tag} {} on {node}{error}", new.status.state));
                 }
             }
             (Some(old), None) if !old.status.state.is_terminal() => {
                 let tag = self.tag(&old);
-                self.say(&format!("{tag} forgotten"));
+                self.log_line(&format!("{tag} forgotten"));
             }
             (Some(_) | None, None) => {}
         }
     }
 
-    fn tell_service(&mut self, before: &Service, now: &Service) {
+    fn log_service(&mut self, before: &Service, now: &Service) {
         let name = now.spec.name.clone();
         let status = |s: &Service| s.update.clone().map(|u| (u.state, u.message));
         if let Some((state, message)) =
@@ -156,16 +156,16 @@ impl World {
                 "" => String::new(),
                 message => format!(" ({message})"),
             };
-            self.say(&format!("{name}: {state}{message}"));
+            self.log_line(&format!("{name}: {state}{message}"));
         }
         let (old, new) = (before.run, now.run);
         if old.map(|run| run.iteration) != new.map(|run| run.iteration) {
             let run = new.map_or(0, |run| run.iteration);
-            self.say(&format!("{name}: run {run} begins"));
+            self.log_line(&format!("{name}: run {run} begins"));
         }
         let skipped = |run: Option<JobRun>| run.and_then(|run| run.skipped);
         if skipped(new).is_some() && skipped(old) != skipped(new) {
-            self.say(&format!("{name}: a time of its schedule is passed over"));
+            self.log_line(&format!("{name}: a time of its schedule is passed over"));
         }
     }
 
@@ -283,7 +283,7 @@ impl World {
             }
             let fate = self.fates.get(&told(&task.spec)).copied();
             match (state, fate) {
-                (TaskState::Running, Some(Fate::Ends(code, after))) => {
+                (TaskState::Running, Some(Behavior::Ends(code, after))) => {
                     if task.status.at.as_millis() + after <= self.now {
                         let end = match code {
                             0 => TaskState::Complete,
@@ -293,7 +293,7 @@ impl World {
                         moved = true;
                     }
                 }
-                (TaskState::Running, _) | (_, Some(Fate::Hangs)) => {}
+                (TaskState::Running, _) | (_, Some(Behavior::Hangs)) => {}
                 _ => {
                     self.report(task.id, TaskState::Running, None);
                     moved = true;
@@ -341,8 +341,8 @@ impl World {
                 task.status.state == TaskState::Running && task.desired == DesiredState::Running
             })
             .filter_map(|task| match self.fates.get(&told(&task.spec)) {
-                Some(Fate::Ends(_, after)) => Some(task.status.at.as_millis() + after),
-                Some(Fate::Hangs) | None => None,
+                Some(Behavior::Ends(_, after)) => Some(task.status.at.as_millis() + after),
+                Some(Behavior::Hangs) | None => None,
             })
             .filter(|at| *at > self.now)
             .min()
@@ -352,6 +352,6 @@ impl World {
     /// A new leader: nothing is remembered but the state.
     pub(super) fn failover(&mut self) {
         self.orchestrator = Orchestrator::default();
-        self.say("another manager leads");
+        self.log_line("another manager leads");
     }
 }

@@ -210,7 +210,7 @@ async fn change_everything(world: &World) {
     change_cluster(&mut socket).await;
     change_people(world, &mut socket).await;
     change_tokens(&mut socket).await;
-    let_in(world, &mut socket).await;
+    approve_node(world, &mut socket).await;
     change_secrets_and_configs(&mut socket).await;
 }
 
@@ -258,16 +258,16 @@ async fn change_tokens(socket: &mut Socket) {
 }
 
 /// A node waits for approval, and gets it.
-async fn let_in(world: &World, socket: &mut Socket) {
+async fn approve_node(world: &World, socket: &mut Socket) {
     let create = wire::CreateJoinTokenRequest {
         role: wire::NodeRole::Worker.into(),
         name: "door".to_owned(),
         approve: true,
         ..wire::CreateJoinTokenRequest::default()
     };
-    let made = socket.create_join_token(create).await.unwrap();
+    let created = socket.create_join_token(create).await.unwrap();
     let key = PrivateKey::generate().unwrap();
-    let waits = world.ask_to_join(&made.into_inner().token, &key, 5).await;
+    let waits = world.ask_to_join(&created.into_inner().token, &key, 5).await;
     assert!(waits.waits);
     let accept = wire::DecideNodeRequest { target: waits.node_id, accept: true };
     socket.decide_node(accept).await.unwrap();
@@ -315,13 +315,13 @@ async fn change_people(world: &World, socket: &mut Socket) {
 
 #[tokio::test]
 async fn every_call_that_changes_something_leaves_a_record() {
-    let told: BTreeSet<String> = READS
+    let received: BTreeSet<String> = READS
         .iter()
         .copied()
         .chain(CHANGES.iter().map(|(call, _)| *call))
         .map(str::to_owned)
         .collect();
-    let untold: Vec<_> = calls().difference(&told).cloned().collect();
+    let untold: Vec<_> = calls().difference(&received).cloned().collect();
     assert!(untold.is_empty(), "say in READS or CHANGES what these do: {untold:?}");
     let dir = tempfile::tempdir().unwrap();
     let world = founded(&dir.path().join("raft")).await;
@@ -357,9 +357,9 @@ async fn every_call_that_changes_something_leaves_a_record() {
 }
 
 /// Nodes are numbered as they come.
-fn same(said: &str, expected: &str) -> bool {
+fn same(reported: &str, expected: &str) -> bool {
     let plain = |text: &str| text.replace("n3", "n2").replace("n4", "n2");
-    plain(said) == plain(expected)
+    plain(reported) == plain(expected)
 }
 
 async fn lock_managers(socket: &mut Socket) {

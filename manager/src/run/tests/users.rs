@@ -15,7 +15,7 @@ use weft_proto::wire::control_client::ControlClient;
 use weft_proto::wire::dispatcher_client::DispatcherClient;
 
 /// Longer than anything here takes, however busy the machine.
-const CEILING: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 impl World {
     /// A user, created through the daemon's Unix socket.
@@ -46,8 +46,8 @@ impl World {
 }
 
 #[track_caller]
-fn denied<T: std::fmt::Debug>(answer: Result<T, Status>, part: &str) {
-    let status = answer.unwrap_err();
+fn denied<T: std::fmt::Debug>(response: Result<T, Status>, part: &str) {
+    let status = response.unwrap_err();
     assert_eq!(status.code(), Code::PermissionDenied, "{status}");
     assert!(status.message().contains(part), "{status}");
 }
@@ -143,7 +143,7 @@ async fn removed_user_is_disconnected_and_a_new_user_of_that_name_is_distinct() 
             }
         }
     };
-    let end = tokio::time::timeout(CEILING, end).await.unwrap();
+    let end = tokio::time::timeout(TIMEOUT, end).await.unwrap();
     denied::<()>(Err(end), "rights of user alice");
     let list = wire::ListNodesRequest::default;
     denied(old.list_nodes(list()).await, "was removed");
@@ -214,14 +214,14 @@ async fn stack_user_sees_and_changes_only_that_stack() {
         ..wire::ServiceLogsRequest::default()
     };
     missing(Code::NotFound, carol.service_logs(logs).await.unwrap_err());
-    watches_her_own(&world, &mut carol).await;
-    uses_her_own(&world, &mut carol).await;
+    watches_own_stack(&world, &mut carol).await;
+    uses_own_secrets(&world, &mut carol).await;
     denied(carol.list_nodes(wire::ListNodesRequest::default()).await, "you are limited to shop");
     world.manager.shutdown().await;
 }
 
 /// Secrets of other stacks do not exist for the user, even if their names are guessed.
-async fn uses_her_own(world: &World, carol: &mut ControlClient<Channel>) {
+async fn uses_own_secrets(world: &World, carol: &mut ControlClient<Channel>) {
     for (name, stack) in [("db-root", None), ("shop-pass", Some("shop"))] {
         let secret = wire::CreateMaterialRequest {
             spec: Some(wire::MaterialSpec {
@@ -246,21 +246,21 @@ async fn uses_her_own(world: &World, carol: &mut ControlClient<Channel>) {
     for foreign in ["db-root", "nothing"] {
         let status = carol.create_service(with(foreign)).await.unwrap_err();
         assert_eq!(status.code(), Code::NotFound, "{status}");
-        let told = format!("there is no secret {foreign:?}: there are shop-pass");
-        assert_eq!(status.message(), told);
+        let received = format!("there is no secret {foreign:?}: there are shop-pass");
+        assert_eq!(status.message(), received);
     }
     carol.create_service(with("shop-pass")).await.unwrap();
 }
 
 /// A watch shows the user's stack only, not even changes of anything else.
-async fn watches_her_own(world: &World, carol: &mut ControlClient<Channel>) {
+async fn watches_own_stack(world: &World, carol: &mut ControlClient<Channel>) {
     let mut watch = carol.watch(wire::WatchRequest::default()).await.unwrap().into_inner();
     let mut seen = String::new();
     for change in [network(8, None), network(2, Some("shop"))] {
         world.socket().create_network(change).await.unwrap();
     }
     while !seen.contains("net2") {
-        let event = tokio::time::timeout(CEILING, watch.message()).await.unwrap();
+        let event = tokio::time::timeout(TIMEOUT, watch.message()).await.unwrap();
         seen += &format!("{event:?}");
     }
     assert!(seen.contains("svc1") && seen.contains("net1"), "{seen}");

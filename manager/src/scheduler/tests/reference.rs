@@ -36,7 +36,7 @@ fn some_node() -> impl Strategy<Value = Node> {
 
 fn some_service() -> impl Strategy<Value = Service> {
     (1..12_u32, 0..3_u64, 0..3_u64, 0..3_u32, 0..4_u8, any::<bool>()).prop_map(
-        |(replicas, cpu, gpu, most, prefer, constrained)| {
+        |(replicas, cpu, gpu, max, prefer, constrained)| {
             let mut some = service(1, replicas);
             let spec = &mut *some.spec.task;
             spec.reservations.nano_cpus = cpu * 500_000_000;
@@ -45,7 +45,7 @@ fn some_service() -> impl Strategy<Value = Service> {
                 0 => GenericResources::new(),
                 gpu => GenericResources::from([("gpu".to_owned(), gpu)]),
             };
-            spec.max_per_node = NonZeroU32::new(most);
+            spec.max_per_node = NonZeroU32::new(max);
             let keys = ["node.labels.zone", "node.labels.rack"];
             let keys = keys.iter().take(usize::from(prefer.min(2)));
             spec.preferences =
@@ -111,7 +111,7 @@ fn naive(state: &State) -> BTreeMap<weft_proto::TaskId, Option<NodeId>> {
             given.cpu + spec.reservations.nano_cpus <= all.nano_cpus
                 && given.memory + spec.reservations.memory_bytes <= all.memory_bytes
                 && given.gpu + gpu <= node.description.generic["gpu"]
-                && spec.max_per_node.is_none_or(|most| here < most.get() as usize)
+                && spec.max_per_node.is_none_or(|max| here < max.get() as usize)
         };
         let mut nodes: Vec<&Node> = state.nodes().map(AsRef::as_ref).filter(|n| may(n)).collect();
         for preference in &spec.preferences {

@@ -117,25 +117,25 @@ fn throttled_reason_is_not_lost_on_unrelated_changes() {
         edge.clone().into(),
         pending(1, &edge).into(),
     ]);
-    let told = |rig: &mut Rig| {
+    let received = |rig: &mut Rig| {
         let placed = rig.plan();
         rig.write(placed);
         rig.sync();
         let view = rig.store.view();
         view.task(task_id(1)).unwrap().status.message.clone()
     };
-    assert_eq!(told(&mut rig), "no suitable node: 1 not heard of yet");
+    assert_eq!(received(&mut rig), "no suitable node: 1 not heard of yet");
     let mut ready = Node::clone(rig.store.view().node(node_id(1)).unwrap());
     ready.status.state = NodeState::Ready;
     rig.write(vec![Change::update(ready)]);
     rig.sync();
-    assert_eq!(told(&mut rig), "no suitable node: 1 not heard of yet", "too soon");
+    assert_eq!(received(&mut rig), "no suitable node: 1 not heard of yet", "too soon");
     for n in 1..=10 {
         rig.write(vec![Change::create(network(n))]);
         rig.sync();
-        told(&mut rig);
+        received(&mut rig);
     }
-    assert_eq!(told(&mut rig), "no suitable node: 1 without label zone=a");
+    assert_eq!(received(&mut rig), "no suitable node: 1 without label zone=a");
 }
 
 #[derive(Clone, Debug)]
@@ -194,8 +194,8 @@ fn changes(rig: &Rig, step: &Step, next: &mut u128) -> Vec<Change> {
         Step::Remove(n) => a_task(*n).map(Change::remove),
         Step::Drain(n, drain) => view.node(node_id(u128::from(*n))).map(|node| {
             let mut node = Node::clone(node);
-            let asked = if *drain { Availability::Drain } else { Availability::Active };
-            node.spec.availability = asked;
+            let requested = if *drain { Availability::Drain } else { Availability::Active };
+            node.spec.availability = requested;
             Change::update(node)
         }),
         Step::NodeGone(n) => {

@@ -12,7 +12,7 @@ use weft_routes::label_with_extended_units;
 impl State {
     /// Returns a feature that is in use, is required for this role, and is not among the `known`
     /// ones. Workers need fewer, since they get no tasks that they cannot run.
-    pub fn lacked_by(&self, known: &BTreeSet<Feature>, role: Role) -> Option<Feature> {
+    pub fn missing_feature(&self, known: &BTreeSet<Feature>, role: Role) -> Option<Feature> {
         Feature::ALL
             .into_iter()
             .filter(|feature| match feature {
@@ -115,7 +115,7 @@ mod tests {
     /// What a node of the first release lacks for each role.
     fn lacked(objects: Vec<Object>) -> [Option<Feature>; 2] {
         let state = fixture::state(objects);
-        [Role::Worker, Role::Manager].map(|role| state.lacked_by(&BTreeSet::new(), role))
+        [Role::Worker, Role::Manager].map(|role| state.missing_feature(&BTreeSet::new(), role))
     }
 
     #[test]
@@ -176,6 +176,6 @@ mod tests {
 
         named.id = fixture::service_id(2);
         let state = fixture::state(vec![contained.into(), named.into()]);
-        assert_eq!(state.lacked_by(&Feature::ALL.into(), Role::Manager), None);
+        assert_eq!(state.missing_feature(&Feature::ALL.into(), Role::Manager), None);
     }
 }

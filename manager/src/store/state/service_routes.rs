@@ -48,7 +48,7 @@ impl ServiceRoutes {
     }
 
     /// Checks whether two services have the same routes.
-    pub fn says_the_same(&self, other: &Self) -> bool {
+    pub fn same_routes(&self, other: &Self) -> bool {
         (&self.labels, &self.ports) == (&other.labels, &other.ports)
     }
 }
@@ -68,7 +68,7 @@ impl State {
     pub(super) fn put_service(&mut self, service: Arc<Service>) {
         let new = ServiceRoutes::of(&service.spec);
         let known = self.service_routes.get(&service.id).zip(new.as_ref());
-        let same = known.is_some_and(|(known, new)| known.says_the_same(new));
+        let same = known.is_some_and(|(known, new)| known.same_routes(new));
         match new {
             Some(_) if same => {}
             Some(new) => self.service_routes.insert_mut(service.id, Arc::new(new)),

@@ -1,6 +1,6 @@
 //! Diagnoses a connection from outside to a published port, hop by hop.
 
-use super::{Published, Seen};
+use super::{NodeTraces, Published};
 use crate::api::explain::backends::Backend;
 use crate::api::explain::diagnose::{check_backends, is_problem, row, stale_warning};
 use crate::api::explain::kernel::{
@@ -26,13 +26,13 @@ pub(super) struct Facts<'a> {
     /// Address that the client connects to, if the request names one.
     pub(super) at: Option<IpAddr>,
     /// Requested port.
-    pub(super) order: PortQuery,
+    pub(super) query: PortQuery,
     /// Service that publishes the port.
     pub(super) published: Option<Published>,
     /// Tasks behind the port.
     pub(super) backends: Vec<Backend>,
     /// Findings of the nodes about their own kernels.
-    pub(super) seen: Seen,
+    pub(super) seen: NodeTraces,
     /// True while the managers have no leader: the state may be stale.
     pub(super) leaderless: bool,
 }
@@ -44,7 +44,7 @@ impl Facts<'_> {
 
     /// Formats the port, such as `8000/tcp`.
     fn port(&self) -> String {
-        format!("{}/{}", self.order.port, self.order.protocol)
+        format!("{}/{}", self.query.port, self.query.protocol)
     }
 
     /// Returns the findings of the node that the client connects to.
@@ -56,8 +56,8 @@ impl Facts<'_> {
 /// Checks the hops in the order in which the connection passes them, up to the first broken one,
 /// and lists the backends.
 pub(super) fn diagnose(facts: &Facts<'_>) -> (Vec<Finding>, Vec<Row>) {
-    let ways = facts.entry_trace().map_or([].as_slice(), |front| &front.ways);
-    let rows = facts.backends.iter().map(|backend| row(backend, ways)).collect();
+    let paths = facts.entry_trace().map_or([].as_slice(), |front| &front.ways);
+    let rows = facts.backends.iter().map(|backend| row(backend, paths)).collect();
     let mut found: Vec<Finding> = stale_warning(facts.leaderless).into_iter().collect();
     for hop in [check_node, check_published, check_firewall, check_tasks, check_balancer] {
         let finding = hop(facts);
@@ -75,7 +75,7 @@ pub(super) fn diagnose(facts: &Facts<'_>) -> (Vec<Finding>, Vec<Row>) {
 fn check_node(facts: &Facts<'_>) -> Option<Finding> {
     let host = facts.host();
     let see = format!("see its log on {host}: journalctl -u weft");
-    let warning = |says: String, remedy: String| Some(Finding::warning("node", says, remedy));
+    let warning = |message: String, remedy: String| Some(Finding::warning("node", message, remedy));
     if facts.node.status.state == NodeState::Down {
         return Some(Finding::problem(
             "node",
@@ -85,10 +85,10 @@ fn check_node(facts: &Facts<'_>) -> Option<Finding> {
     }
     let front = match facts.seen.get(&facts.node.id)? {
         Ok(front) => front,
-        Err(why) => {
+        Err(reason) => {
             return warning(
                 format!(
-                    "{host} did not report its kernel state: {why}. The rest is based on what the \
+                    "{host} did not report its kernel state: {reason}. The rest is based on what the \
                      managers know"
                 ),
                 format!("check that the daemon is running on {host}: journalctl -u weft"),
@@ -115,24 +115,24 @@ fn check_node(facts: &Facts<'_>) -> Option<Finding> {
         );
     }
     if at < newest {
-        let says =
+        let message =
             format!("the kernel of {host} is at revision {at}, and the port changed at {newest}");
-        return warning(says, format!("if this persists, {see}"));
+        return warning(message, format!("if this persists, {see}"));
     }
-    let says = format!("{host} is up, and its kernel is at revision {at}");
-    Some(Finding::ok("node", says))
+    let message = format!("{host} is up, and its kernel is at revision {at}");
+    Some(Finding::ok("node", message))
 }
 
 /// Checks that a service publishes the port, at this address.
 fn check_published(facts: &Facts<'_>) -> Option<Finding> {
-    let (port, number) = (facts.port(), facts.order.port);
-    let Some(Published { service, target, address, by_hosts }) = &facts.published else {
-        let by = |protocol| PortQuery { protocol, ..facts.order };
+    let (port, number) = (facts.port(), facts.query.port);
+    let Some(Published { service, target, address, host_mode }) = &facts.published else {
+        let by = |protocol| PortQuery { protocol, ..facts.query };
         let other = Protocol::ALL.into_iter().find_map(|protocol| {
             let other = Published::of(facts.state, facts.node, &by(protocol))?;
             Some((protocol, other))
         });
-        let (says, remedy) = match other {
+        let (message, remedy) = match other {
             Some((protocol, other)) => (
                 format!(
                     "nobody publishes {port}: {} publishes {number}/{protocol}",
@@ -145,18 +145,18 @@ fn check_published(facts: &Facts<'_>) -> Option<Finding> {
                 format!("weft service update --publish-add {number}:PORT SERVICE"),
             ),
         };
-        return Some(Finding::problem("published", says, remedy));
+        return Some(Finding::problem("published", message, remedy));
     };
     let name = &service.spec.name;
-    let says = if *by_hosts {
+    let message = if *host_mode {
         format!("{port} leads to port {target} of the task of {name} on the same node")
     } else {
         format!("{port} leads to port {target} of the tasks of {name}, on every node")
     };
     let Some(address) = address else {
-        return Some(Finding::ok("published", says));
+        return Some(Finding::ok("published", message));
     };
-    let says = format!("{says}, at addresses in {address} only");
+    let message = format!("{message}, at addresses in {address} only");
     // Clients from outside never connect to a loopback address.
     let passed_by = match facts.at {
         Some(at) => !address.contains(&at),
@@ -165,14 +165,14 @@ fn check_published(facts: &Facts<'_>) -> Option<Finding> {
     Some(if passed_by {
         Finding::problem(
             "published",
-            says,
+            message,
             format!(
                 "connect to {} at such an address, or publish the port without one",
                 facts.host()
             ),
         )
     } else {
-        Finding::ok("published", says)
+        Finding::ok("published", message)
     })
 }
 
@@ -196,7 +196,7 @@ fn check_firewall(facts: &Facts<'_>) -> Option<Finding> {
 fn check_tasks(facts: &Facts<'_>) -> Option<Finding> {
     let port = facts.published.as_ref()?;
     let name = &port.service.spec.name;
-    if port.by_hosts && facts.backends.is_empty() {
+    if port.host_mode && facts.backends.is_empty() {
         return Some(Finding::problem(
             "backends",
             format!(
@@ -214,11 +214,11 @@ fn check_tasks(facts: &Facts<'_>) -> Option<Finding> {
 fn check_balancer(facts: &Facts<'_>) -> Option<Finding> {
     let (host, front) = (facts.host(), facts.entry_trace()?);
     if !front.intact {
-        let says = format!(
+        let message = format!(
             "the rules on {host} that forward ports to tasks are missing or were \
                             changed"
         );
-        return Some(Finding::problem("balancer", says, restore_hint(host)));
+        return Some(Finding::problem("balancer", message, restore_hint(host)));
     }
     let balancer = LoadBalancer {
         host,
@@ -240,10 +240,10 @@ fn check_paths(facts: &Facts<'_>) -> Vec<Finding> {
     let (mut good, mut nodes) = (BTreeSet::new(), BTreeSet::new());
     for backend in facts.backends.iter().filter(|one| one.out.is_none()) {
         // The check of the balancer has reported a backend that the node does not know yet.
-        let Some(way) = paths_to(&front.ways, backend).next() else {
+        let Some(path) = paths_to(&front.ways, backend).next() else {
             continue;
         };
-        match fault(facts, way, port.target, backend) {
+        match fault(facts, path, port.target, backend) {
             Some(fault) => found.push(fault),
             None => {
                 good.insert(backend.task.name());
@@ -253,7 +253,7 @@ fn check_paths(facts: &Facts<'_>) -> Vec<Finding> {
     }
     if !good.is_empty() {
         let (host, nodes, good) = (facts.host(), join_names(nodes), join_names(good));
-        let protocol = facts.order.protocol;
+        let protocol = facts.query.protocol;
         found.extend([
             Finding::ok("way", format!("packets go from {host} to {good} and back")),
             Finding::ok("mesh", format!("it forwards to these tasks on {nodes}")),
@@ -265,11 +265,11 @@ fn check_paths(facts: &Facts<'_>) -> Vec<Finding> {
 
 /// Returns the first fault on the path to a backend. Findings of its own node come before failed
 /// attempts of the entry node, since they are closer to the cause.
-fn fault(facts: &Facts<'_>, way: &NetworkPath, target: u16, backend: &Backend) -> Option<Finding> {
+fn fault(facts: &Facts<'_>, path: &NetworkPath, target: u16, backend: &Backend) -> Option<Finding> {
     let (host, data) = (facts.host(), facts.state.data_ports());
-    if way.tunnel.is_none() {
-        return missing_parts("mesh", host, way, backend)
-            .or_else(|| connect_failure(data, host, Some(target), way, backend));
+    if path.tunnel.is_none() {
+        return missing_parts("mesh", host, path, backend)
+            .or_else(|| connect_failure(data, host, Some(target), path, backend));
     }
     let there = backend
         .task
@@ -277,8 +277,8 @@ fn fault(facts: &Facts<'_>, way: &NetworkPath, target: u16, backend: &Backend) -
         .and_then(|node| facts.seen.get(&node))
         .and_then(|seen| seen.as_ref().ok())
         .and_then(|seen| paths_to(&seen.ways, backend).next());
-    missing_parts("way", host, way, backend)
+    missing_parts("way", host, path, backend)
         .or_else(|| missing_parts("mesh", &backend.hostname, there?, backend))
         .or_else(|| connect_failure(data, &backend.hostname, Some(target), there?, backend))
-        .or_else(|| connect_failure(data, host, Some(target), way, backend))
+        .or_else(|| connect_failure(data, host, Some(target), path, backend))
 }

@@ -6,7 +6,7 @@ mod published;
 #[cfg(test)]
 mod tests;
 
-use crate::api::control_service::{Answer, ControlService};
+use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::error::ApiError;
 use crate::api::explain::backends::Backend;
 use crate::api::lookup;
@@ -23,18 +23,18 @@ use weft_proto::trace::{PortQuery, PortTrace};
 use weft_proto::{NodeId, wire};
 
 /// Maximum number of backend nodes to query; for a larger service, this sample is enough.
-const MOST_NODES: usize = 16;
+const MAX_NODES: usize = 16;
 
 /// Findings per node, or why it did not respond.
-type Seen = BTreeMap<NodeId, Result<PortTrace, String>>;
+type NodeTraces = BTreeMap<NodeId, Result<PortTrace, String>>;
 
 /// Traces the port on the entry node and on the nodes of the tasks, and diagnoses the results.
 pub(in crate::api) async fn published_port(
     api: &ControlService,
     request: Request<wire::ExplainPortRequest>,
-) -> Answer<wire::ExplainResponse> {
+) -> RpcResult<wire::ExplainResponse> {
     let request = request.into_inner();
-    let order = PortQuery::try_from(wire::PublishedPort {
+    let query = PortQuery::try_from(wire::PublishedPort {
         protocol: request.protocol,
         port: request.port,
         called: true,
@@ -42,14 +42,14 @@ pub(in crate::api) async fn published_port(
     .map_err(ApiError::Field)?;
     let (view, leaderless) = api.newest_view().await;
     let node = find_entry_node(&view, request.node.trim())?;
-    let published = Published::of(&view, &node, &order);
+    let published = Published::of(&view, &node, &query);
     let backends = published.as_ref().map_or_else(Vec::new, |port| port.backends(&view, &node));
     let facts = Facts {
-        seen: api.trace_nodes(&node, &order, &backends).await,
+        seen: api.trace_nodes(&node, &query, &backends).await,
         state: &view,
         node: &node,
         at: request.node.trim().parse().ok(),
-        order,
+        query,
         published,
         backends,
         leaderless,
@@ -64,23 +64,28 @@ pub(in crate::api) async fn published_port(
 
 impl ControlService {
     /// Queries all nodes concurrently.
-    async fn trace_nodes(&self, called: &Node, order: &PortQuery, backends: &[Backend]) -> Seen {
-        let mut orders: BTreeMap<NodeId, PortQuery> = backends
+    async fn trace_nodes(
+        &self,
+        called: &Node,
+        query: &PortQuery,
+        backends: &[Backend],
+    ) -> NodeTraces {
+        let mut queries: BTreeMap<NodeId, PortQuery> = backends
             .iter()
             .filter(|one| one.out.is_none())
             .filter_map(|one| one.task.node)
-            .take(MOST_NODES)
-            .map(|node| (node, PortQuery { called: false, ..*order }))
+            .take(MAX_NODES)
+            .map(|node| (node, PortQuery { called: false, ..*query }))
             .collect();
-        orders.insert(called.id, *order);
-        let asked = orders.into_iter().map(async |(node, order)| {
+        queries.insert(called.id, *query);
+        let requested = queries.into_iter().map(async |(node, query)| {
             let Some(tracing) = &self.tracing else {
                 return (node, Err("this manager does not support tracing".to_owned()));
             };
-            let trace = tracing.trace_port(node, order).await;
-            (node, trace.map_err(|why| why.to_string()))
+            let trace = tracing.trace_port(node, query).await;
+            (node, trace.map_err(|reason| reason.to_string()))
         });
-        join_all(asked).await.into_iter().collect()
+        join_all(requested).await.into_iter().collect()
     }
 }
 

@@ -18,20 +18,20 @@ pub(super) struct Published {
     /// Network whose addresses the port is limited to; `None` for all addresses.
     pub(super) address: Option<IpNet>,
     /// True for mode `host`: only the nodes of its tasks serve the port, each for its own task.
-    pub(super) by_hosts: bool,
+    pub(super) host_mode: bool,
 }
 
 impl Published {
     /// Finds the service behind a port of this node; `None` if it is not published. A task on the
     /// node itself takes precedence over another service that has the port on the routing mesh,
     /// which can happen after a rollback.
-    pub(super) fn of(state: &State, node: &Node, order: &PortQuery) -> Option<Published> {
+    pub(super) fn of(state: &State, node: &Node, query: &PortQuery) -> Option<Published> {
         let here = |service: &Service| {
             let mut tasks = state.tasks_of_service(service.id);
             tasks.any(|task| task.node == Some(node.id) && !task.status.state.is_terminal())
         };
-        let by_hosts = state.services().filter_map(|service| {
-            let wanted = (order.protocol, order.port);
+        let host_mode = state.services().filter_map(|service| {
+            let wanted = (query.protocol, query.port);
             let port = service
                 .spec
                 .task
@@ -42,29 +42,29 @@ impl Published {
                 service: Arc::clone(service),
                 target: port.target,
                 address: port.address,
-                by_hosts: true,
+                host_mode: true,
             })
         });
         // Several services may publish it, on different nodes.
-        let by_hosts = by_hosts.max_by_key(|port| here(&port.service));
-        let own = by_hosts.as_ref().is_some_and(|port| here(&port.service));
-        Published::by_mesh(state, order).filter(|_| !own).or(by_hosts)
+        let host_mode = host_mode.max_by_key(|port| here(&port.service));
+        let own = host_mode.as_ref().is_some_and(|port| here(&port.service));
+        Published::by_mesh(state, query).filter(|_| !own).or(host_mode)
     }
 
     /// Finds the service that publishes the port on the routing mesh.
-    fn by_mesh(state: &State, order: &PortQuery) -> Option<Published> {
-        let claim = Claim::PublishedPort(order.protocol, order.port);
+    fn by_mesh(state: &State, query: &PortQuery) -> Option<Published> {
+        let claim = Claim::PublishedPort(query.protocol, query.port);
         let Some(ObjectKey::Service(id)) = state.holder(&claim) else {
             return None;
         };
         let service = state.service(id)?;
-        let wanted = (order.protocol, Some(order.port));
+        let wanted = (query.protocol, Some(query.port));
         let port = service.ports.iter().find(|port| (port.protocol, port.published) == wanted)?;
         Some(Published {
             service: Arc::clone(service),
             target: port.target,
             address: port.address,
-            by_hosts: false,
+            host_mode: false,
         })
     }
 
@@ -74,7 +74,7 @@ impl Published {
         let mut backends = backends(state, &service, |task| {
             task.ingress_addr.map(IpAddr::V4).into_iter().collect()
         });
-        backends.retain(|one| !self.by_hosts || one.task.node == Some(node.id));
+        backends.retain(|one| !self.host_mode || one.task.node == Some(node.id));
         backends
     }
 }

@@ -1,7 +1,7 @@
 //! Injects one fault per test and checks which hop is reported.
 
 use super::diagnose::{Facts, diagnose};
-use super::{Published, Seen, find_entry_node};
+use super::{NodeTraces, Published, find_entry_node};
 use crate::api::explain::tests::names;
 use crate::fixture;
 use crate::fixture::TaskFixture;
@@ -22,21 +22,21 @@ struct World {
     tasks: Vec<Task>,
     /// The address that the client connects to, if given.
     at: Option<IpAddr>,
-    order: PortQuery,
-    seen: Seen,
+    query: PortQuery,
+    seen: NodeTraces,
 }
 
 fn at(slice: u8) -> IpAddr {
     IpAddr::from([10, 255, slice, 10])
 }
 
-fn trace(ways: Vec<NetworkPath>) -> PortTrace {
+fn trace(paths: Vec<NetworkPath>) -> PortTrace {
     PortTrace {
         applied: 1,
         intact: true,
         to: vec![SocketAddr::new(at(1), 80), SocketAddr::new(at(2), 80)],
         dropped_by: None,
-        ways,
+        ways: paths,
     }
 }
 
@@ -68,14 +68,14 @@ impl World {
         let front = trace(vec![way(1, None), way(2, Some(tunnel))]);
         World {
             tasks: vec![task(1, &nodes[0]), task(2, &nodes[1])],
-            seen: Seen::from([
+            seen: NodeTraces::from([
                 (nodes[0].id, Ok(front)),
                 (nodes[1].id, Ok(trace(vec![way(2, None)]))),
             ]),
             nodes,
             web,
             at: None,
-            order: PortQuery { protocol: Protocol::Tcp, port: 8080, called: true },
+            query: PortQuery { protocol: Protocol::Tcp, port: 8080, called: true },
         }
     }
 
@@ -95,13 +95,13 @@ impl World {
     fn judged(&self) -> (Findings, Vec<Row>) {
         let state = self.state();
         let node = &self.nodes[0];
-        let published = Published::of(&state, node, &self.order);
+        let published = Published::of(&state, node, &self.query);
         let backends = published.as_ref().map(|port| port.backends(&state, node));
         let (found, rows) = diagnose(&Facts {
             state: &state,
             node,
             at: self.at,
-            order: self.order,
+            query: self.query,
             published,
             backends: backends.unwrap_or_default(),
             seen: self.seen.clone(),
@@ -141,10 +141,10 @@ fn down_node_does_not_serve_the_port_but_drained_node_does() {
 #[test]
 fn unpublished_port_is_distinguished_from_one_of_the_other_protocol() {
     let mut world = World::new();
-    world.order.port = 8081;
+    world.query.port = 8081;
     world.names("published", &["nobody publishes 8081/tcp", "--publish-add"]);
-    world.order.port = 8080;
-    world.order.protocol = Protocol::Udp;
+    world.query.port = 8080;
+    world.query.protocol = Protocol::Udp;
     world.names("published", &["svc1 publishes 8080/tcp", "n1:8080/tcp"]);
 }
 
@@ -196,8 +196,8 @@ fn local_host_mode_task_takes_precedence_over_the_routing_mesh() {
     snapshot.objects.push(db.clone().into());
     let state = State::from_snapshot(snapshot);
     let whose = |n: usize| {
-        let published = Published::of(&state, &world.nodes[n], &world.order).unwrap();
-        (published.service.id, published.by_hosts)
+        let published = Published::of(&state, &world.nodes[n], &world.query).unwrap();
+        (published.service.id, published.host_mode)
     };
     assert_eq!(whose(0), (db.id, true));
     assert_eq!(whose(1), (world.web.id, false));

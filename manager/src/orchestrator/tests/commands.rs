@@ -1,6 +1,6 @@
 //! Implements the commands of scripts.
 
-use crate::orchestrator::tests::world::{Fate, World};
+use crate::orchestrator::tests::world::{Behavior, World};
 use crate::{fixture, orchestrator};
 use std::time::Duration;
 use weft_proto::command::Change;
@@ -35,7 +35,7 @@ impl World {
             }
             "rollback" => match orchestrator::rolled_back(&self.state, &self.service(rest[0])) {
                 Ok(new) => self.commit(vec![Change::update(new)]),
-                Err(error) => self.say(&format!("refused: {error}")),
+                Err(error) => self.log_line(&format!("refused: {error}")),
             },
             "stop" => {
                 let service = orchestrator::stopped(&self.service(rest[0]));
@@ -192,9 +192,9 @@ impl World {
     fn fate(&mut self, words: &[&str]) {
         let command = words[0].to_owned();
         let fate = match &words[1..] {
-            ["fails", "after", time] => Fate::Ends(1, millis(time)),
-            ["completes", "after", time] => Fate::Ends(0, millis(time)),
-            ["hangs"] => Fate::Hangs,
+            ["fails", "after", time] => Behavior::Ends(1, millis(time)),
+            ["completes", "after", time] => Behavior::Ends(0, millis(time)),
+            ["hangs"] => Behavior::Hangs,
             ["runs"] => {
                 self.fates.remove(&command);
                 return;

@@ -99,7 +99,7 @@ pub(super) fn check_release(
     description: &NodeDescription,
     role: Role,
 ) -> Result<(), CaError> {
-    match state.lacked_by(&description.features, role) {
+    match state.missing_feature(&description.features, role) {
         Some(feature) => Err(CaError::TooOld {
             version: description.version.clone(),
             what: feature.plain_words(),
@@ -110,7 +110,7 @@ pub(super) fn check_release(
 
 /// Creates the node object. A node with an advertise address becomes a manager, with a Raft ID that
 /// was never used before.
-pub(super) fn enrol(
+pub(super) fn enroll(
     state: &State,
     cluster: &Cluster,
     joining: &JoiningNode,

@@ -79,7 +79,7 @@ pub(super) fn check(
     let known =
         |constraint: &&Constraint| old.is_some_and(|old| old.task.constraints.contains(constraint));
     let mut new = spec.task.constraints.iter().filter(|c| !known(c));
-    if let Some(odd) = new.find(|constraint| cannot_be_met(state, constraint)) {
+    if let Some(odd) = new.find(|constraint| is_likely_typo(state, constraint)) {
         return Err(InfeasibleError::Constraint(odd.clone()).into());
     }
     let asks = |spec: &ServiceSpec| (spec.mode, spec.task.networks.clone());
@@ -123,7 +123,7 @@ fn check_resources(what: &'static str, amount: Resources) -> Result<(), Infeasib
 }
 
 /// Returns true if the constraint requires a label that no node has and that looks like a typo.
-fn cannot_be_met(state: &State, constraint: &Constraint) -> bool {
+fn is_likely_typo(state: &State, constraint: &Constraint) -> bool {
     let label = constraint.key.strip_prefix("node.labels.");
     label.is_some_and(|label| {
         let has = |label: &str| state.nodes().any(|n| n.spec.labels.contains_key(label));
@@ -198,14 +198,14 @@ mod tests {
 
     #[test]
     fn more_tasks_than_addresses_are_rejected() {
-        let asked = |replicas| {
+        let requested = |replicas| {
             refused(None, |spec| {
                 spec.mode = Mode::Replicated { replicas };
                 spec.task.networks = vec![net()];
             })
         };
-        assert_eq!(asked(252), "");
-        let many = asked(253);
+        assert_eq!(requested(252), "");
+        let many = requested(253);
         assert!(many.contains("net1 has 253 addresses") && many.contains("needs 254"), "{many}");
     }
 }

@@ -12,18 +12,18 @@ use weft_proto::{Hex, ServiceId};
 use weft_routes::{ordered_hosts, ordered_name};
 
 /// Name prefix of the secrets that the cluster creates for itself. They are hidden from users.
-pub const OWN_SECRETS: &str = "weft.acme.";
+pub const INTERNAL_SECRET_PREFIX: &str = "weft.acme.";
 
 /// Returns the name of the secret with the account.
 pub fn account_secret() -> String {
-    format!("{OWN_SECRETS}account")
+    format!("{INTERNAL_SECRET_PREFIX}account")
 }
 
 /// Returns the name of the secret with the certificate for these hosts. It is a hash, since the
 /// hosts may be longer than a name.
 pub fn certificate_secret(hosts: &BTreeSet<String>) -> String {
     let digest = digest(&SHA256, ordered_name(hosts).as_bytes());
-    format!("{OWN_SECRETS}{}", Hex(&digest.as_ref()[..16]))
+    format!("{INTERNAL_SECRET_PREFIX}{}", Hex(&digest.as_ref()[..16]))
 }
 
 fn find<'a>(state: &'a State, name: &str) -> Option<&'a Arc<SecretOrConfig>> {

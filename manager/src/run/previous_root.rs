@@ -37,7 +37,7 @@ fn accept(live: &LiveCredentials, der: Option<Vec<u8>>) {
         Ok(root) => live.accept_users_of(root).map_err(|error| error.to_string()),
         Err(error) => Err(error.to_string()),
     };
-    if let Err(why) = accepted {
-        tracing::warn!(why, "users with a certificate of the previous root are refused");
+    if let Err(reason) = accepted {
+        tracing::warn!(why = reason, "users with a certificate of the previous root are refused");
     }
 }

@@ -95,8 +95,8 @@ impl Cluster {
 
     fn create(&mut self, spec: &wire::ServiceSpec) {
         let id = fixture::service_id(1);
-        let made = service::create(&self.state, &Scope::default(), id, spec).unwrap();
-        self.commit(made.changes);
+        let created = service::create(&self.state, &Scope::default(), id, spec).unwrap();
+        self.commit(created.changes);
         self.settle();
     }
 
@@ -104,9 +104,9 @@ impl Cluster {
         let mut spec = wire::ServiceSpec::from(&self.service().spec);
         change(&mut spec);
         let name = self.service().spec.name.to_string();
-        let made = service::update(&self.state, &Scope::default(), &name, 0, &spec).unwrap();
-        if !made.changes.is_empty() {
-            self.commit(made.changes);
+        let created = service::update(&self.state, &Scope::default(), &name, 0, &spec).unwrap();
+        if !created.changes.is_empty() {
+            self.commit(created.changes);
         }
         self.settle();
     }

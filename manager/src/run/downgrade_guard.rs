@@ -19,7 +19,7 @@ pub(super) async fn follow(store: Arc<Store>, dir: PathBuf, stop: CancellationTo
     let work = async {
         loop {
             let view = views.borrow_and_update().clone();
-            if let Some(feature) = view.lacked_by(&BTreeSet::new(), Role::Manager) {
+            if let Some(feature) = view.missing_feature(&BTreeSet::new(), Role::Manager) {
                 let dir = dir.clone();
                 let marked =
                     tokio::task::spawn_blocking(move || weft_raft::refuse_older_releases(&dir));

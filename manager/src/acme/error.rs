@@ -4,9 +4,9 @@ use instant_acme::{ChallengeType, Error, Problem};
 use weft_proto::error_chain::sources;
 
 /// Prefix of ACME error types (RFC 8555, 6.7).
-const ERRORS: &str = "urn:ietf:params:acme:error:";
+const ERROR_PREFIX: &str = "urn:ietf:params:acme:error:";
 /// Maximum number of characters quoted from the CA's message.
-const SHOWN: usize = 300;
+const MAX_DETAIL_CHARS: usize = 300;
 
 /// Why an order failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -36,14 +36,14 @@ pub enum OrderError {
 
 /// The challenge with which the cluster proves control of a host name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Proof {
+pub enum Challenge {
     /// A resource served over plain HTTP (HTTP-01).
     Http,
     /// A TLS handshake (TLS-ALPN-01, RFC 8737).
     Tls,
 }
 
-impl Proof {
+impl Challenge {
     /// Returns the challenge for an attempt, counted from 1. Attempts alternate, since only one of
     /// the ports may be open.
     pub fn of_attempt(number: u32) -> Self {
@@ -71,19 +71,19 @@ impl Proof {
 }
 
 /// Explains why a host name failed validation.
-pub(super) fn unproven(proof: Proof, host: &str, problem: &Problem) -> OrderError {
-    let (port, said) = (proof.port(), said(problem));
+pub(super) fn validation_failed(proof: Challenge, host: &str, problem: &Problem) -> OrderError {
+    let (port, detail) = (proof.port(), detail(problem));
     OrderError::Refused(match kind(problem) {
         "dns" => format!(
-            "the certificate authority cannot resolve {host} in DNS ({said}): create an A or AAAA \
+            "the certificate authority cannot resolve {host} in DNS ({detail}): create an A or AAAA \
              record that points to this cluster"
         ),
         "caa" => format!(
-            "a CAA record in the DNS forbids certificates of this authority for {host} ({said}): change it, \
+            "a CAA record in the DNS forbids certificates of this authority for {host} ({detail}): change it, \
              or choose the authority that it names with \"weft cluster update --acme-directory URL\""
         ),
         _ => format!(
-            "port {port} of {host} does not lead to this cluster ({said}): check the DNS record, and \
+            "port {port} of {host} does not lead to this cluster ({detail}): check the DNS record, and \
              firewalls and load balancers in front"
         ),
     })
@@ -94,26 +94,26 @@ impl From<Error> for OrderError {
         let Error::Api(problem) = &error else {
             return Self::Unreachable(chain(&error));
         };
-        let said = said(problem);
+        let detail = detail(problem);
         match kind(problem) {
-            "rateLimited" => Self::Limited(said),
+            "rateLimited" => Self::Limited(detail),
             "accountDoesNotExist" => Self::UnknownAccount,
             "rejectedIdentifier" => Self::Refused(format!(
                 "the certificate authority does not issue certificates for these host names: \
-                 {said}"
+                 {detail}"
             )),
-            _ => Self::Refused(format!("the certificate authority rejected the request: {said}")),
+            _ => Self::Refused(format!("the certificate authority rejected the request: {detail}")),
         }
     }
 }
 
 fn kind(problem: &Problem) -> &str {
     let kind = problem.r#type.as_deref().unwrap_or_default();
-    kind.strip_prefix(ERRORS).unwrap_or(kind)
+    kind.strip_prefix(ERROR_PREFIX).unwrap_or(kind)
 }
 
 /// Returns the CA's message, sanitized for display.
-fn said(problem: &Problem) -> String {
+fn detail(problem: &Problem) -> String {
     let details = problem.subproblems.iter().map(|part| part.detail.as_ref());
     let details: Vec<&str> = std::iter::once(problem.detail.as_ref())
         .chain(details)
@@ -121,7 +121,7 @@ fn said(problem: &Problem) -> String {
         .map(String::as_str)
         .collect();
     let text = if details.is_empty() { kind(problem).to_owned() } else { details.join("; ") };
-    text.chars().filter(|c| !c.is_control()).take(SHOWN).collect()
+    text.chars().filter(|c| !c.is_control()).take(MAX_DETAIL_CHARS).collect()
 }
 
 /// Returns an error with its causes.
@@ -141,7 +141,7 @@ mod tests {
 
     fn problem(kind: &str, detail: &str) -> Problem {
         Problem {
-            r#type: Some(format!("{ERRORS}{kind}")),
+            r#type: Some(format!("{ERROR_PREFIX}{kind}")),
             detail: Some(detail.to_owned()),
             status: None,
             subproblems: Vec::new(),
@@ -150,17 +150,17 @@ mod tests {
 
     #[test]
     fn failed_validation_names_the_port() {
-        let said = |proof, kind| {
+        let detail = |proof, kind| {
             let problem = problem(kind, "connection refused");
-            unproven(proof, "shop.example.com", &problem).to_string()
+            validation_failed(proof, "shop.example.com", &problem).to_string()
         };
-        let http = said(Proof::Http, "connection");
+        let http = detail(Challenge::Http, "connection");
         let expected =
             "port 80 of shop.example.com does not lead to this cluster (connection refused)";
         assert!(http.starts_with(expected), "{http}");
-        assert!(said(Proof::Tls, "unauthorized").starts_with("port 443 of shop"));
-        assert!(said(Proof::Http, "dns").contains("create an A or AAAA record"));
-        assert!(said(Proof::Http, "caa").contains("--acme-directory"));
+        assert!(detail(Challenge::Tls, "unauthorized").starts_with("port 443 of shop"));
+        assert!(detail(Challenge::Http, "dns").contains("create an A or AAAA record"));
+        assert!(detail(Challenge::Http, "caa").contains("--acme-directory"));
     }
 
     #[test]
@@ -173,7 +173,7 @@ mod tests {
 
     #[test]
     fn attempts_alternate_between_the_ports() {
-        let proofs = [1, 2, 3].map(Proof::of_attempt);
-        assert_eq!(proofs, [Proof::Http, Proof::Tls, Proof::Http]);
+        let proofs = [1, 2, 3].map(Challenge::of_attempt);
+        assert_eq!(proofs, [Challenge::Http, Challenge::Tls, Challenge::Http]);
     }
 }

@@ -8,7 +8,7 @@ use weft_proto::object::Service;
 use weft_proto::{NetworkId, ServiceId};
 
 /// Maximum number of warnings about one service.
-const SHOWN: usize = 5;
+const MAX_LISTED: usize = 5;
 
 /// Maps the lowercase DNS names on a network to services. A service's own name resolves to it
 /// alone, an alias to all services that have it.
@@ -29,15 +29,15 @@ pub(super) fn warnings(state: &State, scope: &Scope, service: &Service) -> Vec<S
                     "{name} is a name on networks {first} and {second}: tasks of {} reach {} by \
                      it, and {} by {name}.{second}",
                     service.spec.name,
-                    called(state, scope, others),
-                    called(state, scope, holders),
+                    service_names(state, scope, others),
+                    service_names(state, scope, holders),
                 ));
             }
         }
         seen.push((network.id, names));
     }
-    let more = warnings.len().saturating_sub(SHOWN);
-    warnings.truncate(SHOWN);
+    let more = warnings.len().saturating_sub(MAX_LISTED);
+    warnings.truncate(MAX_LISTED);
     if more > 0 {
         warnings.push(format!("{more} more names are taken"));
     }
@@ -68,7 +68,7 @@ fn on_network(
         .collect();
     let mut warnings = Vec::new();
     if !shadowed.is_empty() {
-        let whose = called(state, scope, &shadowed);
+        let whose = service_names(state, scope, &shadowed);
         warnings.push(format!(
             "{own} is an alias of {whose} on network {on}: it leads to this service now"
         ));
@@ -84,7 +84,7 @@ fn on_network(
         if others.is_empty() {
             continue;
         }
-        let whose = called(state, scope, &others);
+        let whose = service_names(state, scope, &others);
         warnings.push(if names.get(&alias).is_some_and(|all| all.contains(&service.id)) {
             format!(
                 "alias {alias} belongs to {whose} on network {on} as well: it leads to all of them"
@@ -135,7 +135,7 @@ fn named(state: &State, network: NetworkId) -> String {
 }
 
 /// Names services for users. Those outside of the scope stay unnamed.
-fn called(state: &State, scope: &Scope, services: &BTreeSet<ServiceId>) -> String {
+fn service_names(state: &State, scope: &Scope, services: &BTreeSet<ServiceId>) -> String {
     services
         .iter()
         .filter_map(|id| state.service(*id))
@@ -187,7 +187,7 @@ mod tests {
             [""; 0],
             "on another network it is free"
         );
-        for (aliases, said) in [
+        for (aliases, reported) in [
             (
                 "DB",
                 "alias db belongs to service svc1 on network net1 as well: it leads to all of them",
@@ -195,7 +195,7 @@ mod tests {
             ("svc1", "alias svc1 has no effect on network net1: it is the name of service svc1"),
         ] {
             let second = service(2, &[(1, &[aliases])]);
-            assert_eq!(warned(&[alone.clone(), second]), [said]);
+            assert_eq!(warned(&[alone.clone(), second]), [reported]);
         }
         let before = service(1, &[(1, &["svc2"])]);
         assert_eq!(

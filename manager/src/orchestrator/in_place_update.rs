@@ -15,7 +15,7 @@ use weft_proto::task_state::TaskState;
 /// Applies the service's spec to the tasks that can be updated in place, lower slots first, and
 /// returns those that should run, which must be written. Terminated tasks are updated only in
 /// memory, so that the current restart policy applies to them.
-pub(super) fn take_over<'a>(
+pub(super) fn update_in_place<'a>(
     state: &State,
     service: &Service,
     histories: impl Iterator<Item = &'a mut SlotHistory>,
@@ -38,7 +38,8 @@ pub(super) fn take_over<'a>(
             let Some(node) = node.filter(|node| spec_mismatch(node, spec).is_none()) else {
                 continue;
             };
-            let room = nodes.entry(node.id).or_insert_with(|| NodeRoom::new(state, node, service));
+            let room =
+                nodes.entry(node.id).or_insert_with(|| NodeCapacity::new(state, node, service));
             if !room.fit(&task.spec, spec) {
                 continue;
             }
@@ -52,16 +53,16 @@ pub(super) fn take_over<'a>(
 }
 
 /// The capacity that a node has left for in-place updates.
-struct NodeRoom {
+struct NodeCapacity {
     free: Resources,
     generic: GenericResources,
     /// Tasks of the service that have the new spec.
     tasks: usize,
 }
 
-impl NodeRoom {
-    fn new(state: &State, node: &Node, service: &Service) -> NodeRoom {
-        let mut room = NodeRoom {
+impl NodeCapacity {
+    fn new(state: &State, node: &Node, service: &Service) -> NodeCapacity {
+        let mut room = NodeCapacity {
             free: node.description.resources,
             generic: node.description.generic.clone(),
             tasks: 0,
@@ -76,13 +77,13 @@ impl NodeRoom {
 
     /// Swaps the reservations of a task, if there is room for them.
     fn fit(&mut self, old: &TaskSpec, new: &TaskSpec) -> bool {
-        let most = new
+        let max = new
             .max_per_node
-            .map_or(usize::MAX, |most| usize::try_from(most.get()).unwrap_or(usize::MAX));
+            .map_or(usize::MAX, |max| usize::try_from(max.get()).unwrap_or(usize::MAX));
         let has = |free: u64, old: u64, new: u64| new <= old || new - old <= free;
         let (before, after) = (old.reservations, new.reservations);
         let of = |amounts: &GenericResources, name| amounts.get(name).copied().unwrap_or_default();
-        let fits = self.tasks < most
+        let fits = self.tasks < max
             && has(self.free.nano_cpus, before.nano_cpus, after.nano_cpus)
             && has(self.free.memory_bytes, before.memory_bytes, after.memory_bytes)
             && new.reserved_generic.iter().all(|(name, wanted)| {

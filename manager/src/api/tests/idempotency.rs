@@ -16,22 +16,22 @@ fn create_network(id: &str) -> Request<wire::CreateNetworkRequest> {
 }
 
 /// A second manager on the same log whose replica no longer receives changes.
-fn sleepy(house: &House) -> ControlService {
-    house.fake.fall_behind();
+fn stale_manager(harness: &Harness) -> ControlService {
+    harness.fake.fall_behind();
     ControlService::new(
-        house.fake.clone(),
+        harness.fake.clone(),
         Arc::new(|| 0),
-        house.clock.clone(),
-        house.logs.clone(),
+        harness.clock.clone(),
+        harness.logs.clone(),
         Arc::new(FakeMembers::default()),
-        Replica { store: house.fake.store(), stop: CancellationToken::new() },
+        Replica { store: harness.fake.store(), stop: CancellationToken::new() },
     )
 }
 
 #[tokio::test]
 async fn retried_creation_returns_the_same_object() {
-    let house = house(Vec::new());
-    let first = house
+    let harness = harness(Vec::new());
+    let first = harness
         .control
         .create_service(create_service(1, "r1"))
         .await
@@ -39,13 +39,13 @@ async fn retried_creation_returns_the_same_object() {
         .into_inner()
         .service
         .unwrap();
-    let again = house.control.create_service(create_service(1, "r1")).await;
+    let again = harness.control.create_service(create_service(1, "r1")).await;
     assert_eq!(again.unwrap().into_inner().service.unwrap(), first);
-    assert_eq!(house.fake.view().services().count(), 1);
-    let other = house.control.create_service(create_service(1, "r2")).await;
+    assert_eq!(harness.fake.view().services().count(), 1);
+    let other = harness.control.create_service(create_service(1, "r2")).await;
     refused(other, Code::AlreadyExists, &["svc1"]);
 
-    let first = house
+    let first = harness
         .control
         .create_network(create_network("r1"))
         .await
@@ -53,41 +53,41 @@ async fn retried_creation_returns_the_same_object() {
         .into_inner()
         .network
         .unwrap();
-    let again = house.control.create_network(create_network("r1")).await;
+    let again = harness.control.create_network(create_network("r1")).await;
     assert_eq!(again.unwrap().into_inner().network.unwrap(), first);
 }
 
 #[tokio::test]
 async fn managers_that_get_the_same_creation_at_the_same_time_make_one_object() {
-    let house = house(Vec::new());
+    let harness = harness(Vec::new());
     // Decides on a state without the service, regardless of which call was first.
-    let other = sleepy(&house);
-    let first = house.control.create_service(create_service(1, "r1")).await;
+    let other = stale_manager(&harness);
+    let first = harness.control.create_service(create_service(1, "r1")).await;
     let second = other.create_service(create_service(1, "r1")).await;
-    let id = |answer: Result<tonic::Response<wire::CreateServiceResponse>, Status>| {
-        answer.unwrap().into_inner().service.unwrap().id
+    let id = |response: Result<tonic::Response<wire::CreateServiceResponse>, Status>| {
+        response.unwrap().into_inner().service.unwrap().id
     };
     assert_eq!(id(first), id(second));
-    assert_eq!(house.fake.view().services().count(), 1);
+    assert_eq!(harness.fake.view().services().count(), 1);
 }
 
 #[tokio::test]
 async fn retried_creation_does_not_recreate_a_removed_object() {
-    let house = house(Vec::new());
-    let made = house.control.create_service(create_service(1, "r1")).await;
-    let id = made.unwrap().into_inner().service.unwrap().id;
-    let view = house.fake.view();
+    let harness = harness(Vec::new());
+    let created = harness.control.create_service(create_service(1, "r1")).await;
+    let id = created.unwrap().into_inner().service.unwrap().id;
+    let view = harness.fake.view();
     let service = view.service(id.parse().unwrap()).unwrap().as_ref().clone();
-    house.fake.write(vec![Change::remove(service)]);
-    let again = house.control.create_service(create_service(1, "r1")).await;
+    harness.fake.write(vec![Change::remove(service)]);
+    let again = harness.control.create_service(create_service(1, "r1")).await;
     refused(again, Code::NotFound, &["removed since"]);
-    assert_eq!(house.fake.view().services().count(), 0);
+    assert_eq!(harness.fake.view().services().count(), 0);
 }
 
 #[tokio::test]
 async fn a_creation_is_recognised_by_its_object_when_its_command_is_long_forgotten() {
-    let house = house(Vec::new());
-    let first = house
+    let harness = harness(Vec::new());
+    let first = harness
         .control
         .create_network(create_network("r1"))
         .await
@@ -95,16 +95,16 @@ async fn a_creation_is_recognised_by_its_object_when_its_command_is_long_forgott
         .into_inner()
         .network
         .unwrap();
-    let mut snapshot = house.fake.view().to_snapshot();
+    let mut snapshot = harness.fake.view().to_snapshot();
     snapshot.recent.clear();
-    house.fake.store().restore(crate::store::State::from_snapshot(snapshot));
-    let again = house.control.create_network(create_network("r1")).await;
+    harness.fake.store().restore(crate::store::State::from_snapshot(snapshot));
+    let again = harness.control.create_network(create_network("r1")).await;
     assert_eq!(again.unwrap().into_inner().network.unwrap(), first);
 }
 
 #[tokio::test]
 async fn an_update_that_is_sent_again_is_done_once_although_the_version_has_moved() {
-    let house = house(vec![fixture::service(1, 2).into()]);
+    let harness = harness(vec![fixture::service(1, 2).into()]);
     let update = |replicas, version, id: &str| {
         let mut spec = spec(1, &[], &[]);
         spec.replicated = Some(wire::ReplicatedMode { replicas });
@@ -116,8 +116,8 @@ async fn an_update_that_is_sent_again_is_done_once_although_the_version_has_move
             ..wire::UpdateServiceRequest::default()
         })
     };
-    let version = house.fake.view().service(fixture::service_id(1)).unwrap().meta.version;
-    let first = house
+    let version = harness.fake.view().service(fixture::service_id(1)).unwrap().meta.version;
+    let first = harness
         .control
         .update_service(update(5, version, "u1"))
         .await
@@ -125,24 +125,24 @@ async fn an_update_that_is_sent_again_is_done_once_although_the_version_has_move
         .into_inner()
         .service
         .unwrap();
-    let again = house.control.update_service(update(5, version, "u1")).await;
+    let again = harness.control.update_service(update(5, version, "u1")).await;
     assert_eq!(again.unwrap().into_inner().service.unwrap(), first);
-    let late = house.control.update_service(update(6, version, "u2")).await;
+    let late = harness.control.update_service(update(6, version, "u2")).await;
     refused(late, Code::Aborted, &["changed meanwhile"]);
 }
 
 #[tokio::test]
 async fn write_needs_a_linearizable_read_only_before_rejecting() {
-    let house = house(Vec::new());
-    house.control.create_service(create_service(1, "")).await.unwrap();
-    assert_eq!(house.fake.fresh_reads(), 0);
-    refused(house.control.create_service(create_service(1, "")).await, Code::AlreadyExists, &[]);
-    assert_eq!(house.fake.fresh_reads(), 1);
+    let harness = harness(Vec::new());
+    harness.control.create_service(create_service(1, "")).await.unwrap();
+    assert_eq!(harness.fake.fresh_reads(), 0);
+    refused(harness.control.create_service(create_service(1, "")).await, Code::AlreadyExists, &[]);
+    assert_eq!(harness.fake.fresh_reads(), 1);
 }
 
 #[tokio::test]
 async fn retried_removal_succeeds() {
-    let house = house(vec![
+    let harness = harness(vec![
         fixture::service(1, 2).into(),
         fixture::service(2, 2).into(),
         fixture::network(1).into(),
@@ -155,29 +155,29 @@ async fn retried_removal_succeeds() {
         })
     };
     for _ in 0..2 {
-        let removed = house.control.remove_service(rm(&id, "r1")).await;
+        let removed = harness.control.remove_service(rm(&id, "r1")).await;
         assert_eq!(removed.unwrap().into_inner().service_id, id);
     }
     // Neither another request ID for the same call nor the same ID for another call counts as a
     // retry.
-    let other = house.control.remove_service(rm(&id, "r2")).await;
+    let other = harness.control.remove_service(rm(&id, "r2")).await;
     refused(other, Code::NotFound, &[]);
-    house.control.remove_service(rm("svc2", "r3")).await.unwrap();
-    let by_name = house.control.remove_service(rm("svc2", "r3")).await;
+    harness.control.remove_service(rm("svc2", "r3")).await.unwrap();
+    let by_name = harness.control.remove_service(rm("svc2", "r3")).await;
     assert_eq!(by_name.unwrap().into_inner().service_id, "");
 
     let id = fixture::network_id(1).to_string();
     for _ in 0..2 {
         let request =
             wire::RemoveNetworkRequest { target: id.clone(), request_id: "r1".to_owned() };
-        let removed = house.control.remove_network(Request::new(request)).await;
+        let removed = harness.control.remove_network(Request::new(request)).await;
         assert_eq!(removed.unwrap().into_inner().network_id, id);
     }
 }
 
 #[tokio::test]
 async fn retried_token_rotation_rotates_once() {
-    let house = super::cluster::real_house();
+    let harness = super::cluster::harness_with_ca();
     let rotate = |id: &str| {
         Request::new(wire::GetJoinTokenRequest {
             role: wire::NodeRole::Worker.into(),
@@ -187,8 +187,8 @@ async fn retried_token_rotation_rotates_once() {
     };
     let mut tokens = Vec::new();
     for id in ["r1", "r1", "r2"] {
-        let answer = house.control.get_join_token(rotate(id)).await;
-        tokens.push(answer.unwrap().into_inner().token);
+        let response = harness.control.get_join_token(rotate(id)).await;
+        tokens.push(response.unwrap().into_inner().token);
     }
     assert_eq!(tokens[0], tokens[1]);
     assert_ne!(tokens[1], tokens[2]);

@@ -13,24 +13,24 @@ pub type ServiceCluster = Option<String>;
 
 /// Returns the service cluster whose routes a node serves. `None` if it routes no requests: the
 /// cluster's constraints exclude it, or its release does not support routing.
-pub fn cluster_of_edge(state: &State, node: NodeId) -> Option<ServiceCluster> {
+pub fn cluster_of_router(state: &State, node: NodeId) -> Option<ServiceCluster> {
     let node = state.node(node)?;
     let settings = &state.cluster()?.settings.http;
-    let able = node.description.features.contains(&Feature::HttpRouting);
-    let routes = able && settings.nodes.iter().all(|constraint| node.meets(constraint));
+    let supported = node.description.features.contains(&Feature::HttpRouting);
+    let routes = supported && settings.nodes.iter().all(|constraint| node.meets(constraint));
     let label = node.spec.labels.get(NODE_LABEL);
     routes.then(|| label.filter(|name| !name.is_empty()).cloned())
 }
 
 /// Returns the nodes that serve the routes of a service cluster.
-pub fn edges<'a>(
+pub fn router_nodes<'a>(
     state: &'a State,
     cluster: &'a ServiceCluster,
 ) -> impl Iterator<Item = NodeId> + 'a {
     state
         .nodes()
         .map(|node| node.id)
-        .filter(move |node| cluster_of_edge(state, *node).as_ref() == Some(cluster))
+        .filter(move |node| cluster_of_router(state, *node).as_ref() == Some(cluster))
 }
 
 /// Returns the service clusters that a service has routes in; none if it has no routes.

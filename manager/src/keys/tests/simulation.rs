@@ -29,9 +29,9 @@ const NODES: u16 = 5;
 const NETWORKS: u8 = 3;
 
 /// A seeded random number generator.
-struct Dice(u64);
+struct SeededRng(u64);
 
-impl Dice {
+impl SeededRng {
     fn next(&mut self) -> u64 {
         // xorshift64* (Vigna 2016).
         self.0 ^= self.0 >> 12;
@@ -60,7 +60,7 @@ struct Known {
 }
 
 struct World {
-    dice: Dice,
+    rng: SeededRng,
     tick: u64,
     state: State,
     /// The same commands, applied by another manager.
@@ -68,7 +68,7 @@ struct World {
     nodes: BTreeMap<u16, Known>,
     held: BTreeMap<NodeId, u64>,
     /// There is no leader until this tick.
-    office: u64,
+    leaderless_until: u64,
     /// The nodes that ever received each key.
     told: BTreeMap<[u8; 32], BTreeSet<NodeId>>,
     /// Since when two nodes share an encrypted network.
@@ -76,7 +76,7 @@ struct World {
     next_task: u8,
     kills: u64,
     /// New keys are used immediately, as if all held them.
-    hasty: bool,
+    skip_distribution: bool,
 }
 
 impl World {
@@ -95,18 +95,18 @@ impl World {
             awake_since: 0,
         };
         World {
-            dice: Dice(seed | 1),
+            rng: SeededRng(seed | 1),
             tick: 0,
             replica: state.clone(),
             state,
             nodes: (1..=NODES).map(|n| (n, known())).collect(),
             held: BTreeMap::new(),
-            office: 0,
+            leaderless_until: 0,
             told: BTreeMap::new(),
             pairs: BTreeMap::new(),
             next_task: 0,
             kills: 0,
-            hasty: false,
+            skip_distribution: false,
         }
     }
 
@@ -135,29 +135,29 @@ impl World {
     }
 
     fn lead(&mut self) {
-        if self.dice.one_in(150) {
+        if self.rng.one_in(150) {
             // The leader crashes, possibly between two phases; its successor has no confirmations.
             self.kills += 1;
             self.held.clear();
-            self.office = self.tick + 5 + self.dice.below(30);
+            self.leaderless_until = self.tick + 5 + self.rng.below(30);
         }
-        if self.tick < self.office {
+        if self.tick < self.leaderless_until {
             return;
         }
         for (n, node) in &self.nodes {
             // A node reports to some manager, which eventually forwards it to the leader.
-            if node.asleep_until <= self.tick && node.seen.is_some() && !self.dice.one_in(3) {
+            if node.asleep_until <= self.tick && node.seen.is_some() && !self.rng.one_in(3) {
                 let id = node_id((*n).into());
                 self.held.insert(id, node.epochs.newest);
             }
-            if self.hasty {
+            if self.skip_distribution {
                 self.held.insert(node_id((*n).into()), u64::MAX);
             }
         }
-        let listened = TICK * u32::try_from(self.tick - self.office).unwrap();
+        let listened = TICK * u32::try_from(self.tick - self.leaderless_until).unwrap();
         let heard = KeyHolders { held: &self.held, listened };
         let mut key = [0; 32];
-        key.fill_with(|| u8::try_from(self.dice.below(256)).unwrap());
+        key.fill_with(|| u8::try_from(self.rng.below(256)).unwrap());
         let now = self.now();
         let plan = plan(&self.state, heard, now, || SecretKey::new(key));
         self.write(plan.changes);
@@ -185,7 +185,7 @@ impl World {
 
     /// Tasks come and go, on networks that are encrypted and one that is not.
     fn move_tasks(&mut self) {
-        if !self.dice.one_in(60) {
+        if !self.rng.one_in(60) {
             return;
         }
         let tasks: Vec<Task> = self.state.tasks().map(|task| Task::clone(task)).collect();
@@ -193,15 +193,15 @@ impl World {
         let change = match tasks.iter().find(|task| ended(task)).cloned() {
             Some(old) => Change::remove(old),
             None if tasks.len() > 7 => {
-                let at = usize::try_from(self.dice.below(tasks.len() as u64)).unwrap();
+                let at = usize::try_from(self.rng.below(tasks.len() as u64)).unwrap();
                 let mut task = tasks[at].clone();
                 task.status.state = TaskState::Failed;
                 Change::update(task)
             }
             None => {
                 self.next_task = (self.next_task + 1) % 200;
-                let node = 1 + u16::try_from(self.dice.below(NODES.into())).unwrap();
-                let network = 1 + u8::try_from(self.dice.below(NETWORKS.into())).unwrap();
+                let node = 1 + u16::try_from(self.rng.below(NODES.into())).unwrap();
+                let network = 1 + u8::try_from(self.rng.below(NETWORKS.into())).unwrap();
                 Change::create(on(self.next_task, node, &[network]))
             }
         };
@@ -239,10 +239,10 @@ impl World {
     /// Sends nodes their assignments for this tick, if any.
     fn tell(&mut self) {
         for n in 1..=NODES {
-            let sleeps = self.dice.one_in(600);
-            let nap = 20 + self.dice.below(300);
-            let late = self.dice.one_in(3);
-            let restarts = self.dice.one_in(1500);
+            let sleeps = self.rng.one_in(600);
+            let nap = 20 + self.rng.below(300);
+            let late = self.rng.one_in(3);
+            let restarts = self.rng.one_in(1500);
             let tick = self.tick;
             let id = node_id(n.into());
             let node = self.nodes.get_mut(&n).unwrap();
@@ -288,10 +288,10 @@ impl World {
                     (AssignmentKey::Tunnel(_), Some(Assignment::Tunnel(tunnel))) => {
                         node.peers.insert(tunnel.node, tunnel.clone());
                         for key in tunnel.keys.values() {
-                            let told = self.told.entry(*key.expose()).or_default();
-                            told.insert(id);
+                            let received = self.told.entry(*key.expose()).or_default();
+                            received.insert(id);
                             // The key belongs to this pair only.
-                            assert!(told.iter().all(|end| [id, tunnel.node].contains(end)));
+                            assert!(received.iter().all(|end| [id, tunnel.node].contains(end)));
                         }
                     }
                     (AssignmentKey::Tunnel(peer), None) => _ = node.peers.remove(&peer),
@@ -365,6 +365,6 @@ proptest! {
 #[should_panic(expected = "tick")]
 fn without_the_wait_for_acknowledgements_two_nodes_would_share_no_key() {
     let mut world = World::new(7);
-    world.hasty = true;
+    world.skip_distribution = true;
     world.run();
 }

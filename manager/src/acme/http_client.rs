@@ -1,6 +1,6 @@
 //! Sends ACME requests, over HTTPS only.
 
-use crate::acme::reason::OrderError;
+use crate::acme::error::OrderError;
 use bytes::Bytes;
 use http::header::HOST;
 use http::{HeaderValue, Request, Uri};
@@ -22,9 +22,9 @@ use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 use tokio_util::task::AbortOnDropHandle;
 
 /// Timeout for a request, including its response.
-const LIMIT: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum response size in bytes; certificate chains take a few kilobytes.
-const ANSWER_MAX: usize = 1 << 20;
+const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
@@ -86,11 +86,11 @@ impl HttpClient for HttpsClient {
     ) -> Pin<Box<dyn Future<Output = Result<BytesResponse, Error>> + Send>> {
         let tls = self.0.clone();
         Box::pin(async move {
-            let asked = request.uri().clone();
-            timeout(LIMIT, send(tls, request))
+            let requested = request.uri().clone();
+            timeout(REQUEST_TIMEOUT, send(tls, request))
                 .await
                 .unwrap_or_else(|_| Err("request timed out".into()))
-                .map_err(|error| Error::Other(format!("{asked}: {error}").into()))
+                .map_err(|error| Error::Other(format!("{requested}: {error}").into()))
         })
     }
 }
@@ -115,6 +115,6 @@ async fn send(
     let path = uri.path_and_query().map_or("/", |path| path.as_str());
     *request.uri_mut() = Uri::try_from(path)?;
     let (parts, body) = sender.send_request(request).await?.into_parts();
-    let body = Limited::new(body, ANSWER_MAX).collect().await?.to_bytes();
+    let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await?.to_bytes();
     Ok(BytesResponse { parts, body: Box::new(body) })
 }

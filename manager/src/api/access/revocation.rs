@@ -13,17 +13,17 @@ use weft_proto::object::KeyDigest;
 /// The permissions that a stream started with. Revocation also closes the response
 /// ([`crate::authz`]), but only once the client reads it, and the client could still write.
 #[derive(Clone, Debug)]
-pub(super) struct CallerRights {
+pub(super) struct CallerPermissions {
     /// `None` for root on a manager.
     user: Option<(KeyDigest, Grant)>,
     task: TaskId,
 }
 
-impl CallerRights {
+impl CallerPermissions {
     /// Reads the permissions of the current request's caller.
     pub(super) fn current(proof: Option<&UserProof>, task: TaskId) -> Self {
         let key = proof.map(|proof| proof.key);
-        CallerRights { user: key.zip(request_context::grant()), task }
+        CallerPermissions { user: key.zip(request_context::grant()), task }
     }
 
     /// Checks whether the permissions are still valid.
@@ -33,7 +33,7 @@ impl CallerRights {
         };
         let same = state
             .user(grant.user)
-            .is_some_and(|known| known.key == *key && Grant::of(known).same_rights(grant));
+            .is_some_and(|known| known.key == *key && Grant::of(known).same_permissions(grant));
         // A service may be moved to another stack.
         let scope = grant.stack.clone().map_or_else(Scope::default, Scope::stack);
         let task = state.task(self.task);

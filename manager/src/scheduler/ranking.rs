@@ -1,8 +1,8 @@
 //! Ranks the nodes that passed the filters (scoring): even spread first, then load.
 
 use crate::scheduler::attribute;
-use crate::scheduler::explain::Refusals;
-use crate::scheduler::filter::{Refusal, filter_capacity, filter_node, filter_volumes};
+use crate::scheduler::explain::FilterFailures;
+use crate::scheduler::filter::{FilterFailure, filter_capacity, filter_node, filter_volumes};
 use crate::scheduler::index::NodeIndex;
 use crate::scheduler::node_info::NodeInfo;
 use std::cmp::Reverse;
@@ -27,17 +27,17 @@ pub(super) struct TaskGroup {
     pub(super) home: Option<BTreeSet<NodeId>>,
     /// Architectures that their image does not support, learned from failed tasks because the
     /// registry did not report them.
-    pub(super) wrong_processors: BTreeSet<String>,
+    pub(super) unsupported_archs: BTreeSet<String>,
     pub(super) now: Timestamp,
 }
 
 impl TaskGroup {
     /// Returns why a node cannot run the tasks, regardless of its load.
-    pub(super) fn refusal(&self, info: &NodeInfo) -> Option<Refusal> {
+    pub(super) fn refusal(&self, info: &NodeInfo) -> Option<FilterFailure> {
         let arch = &info.node.description.arch;
-        let wrong = self.wrong_processors.contains(arch);
+        let wrong = self.unsupported_archs.contains(arch);
         filter_node(info, &self.spec, self.encrypted)
-            .or_else(|| wrong.then_some(Refusal::Processor))
+            .or_else(|| wrong.then_some(FilterFailure::Architecture))
             .or_else(|| filter_volumes(info, self.single.as_ref()?))
     }
 
@@ -69,7 +69,7 @@ pub(super) struct RankedNodes {
     wanted: TaskGroup,
     tree: Tree,
     /// Reasons why the other nodes are not eligible.
-    pub(super) refusals: Refusals,
+    pub(super) refusals: FilterFailures,
 }
 
 /// Nodes, grouped by spread preferences.
@@ -91,11 +91,11 @@ struct Group {
 
 impl RankedNodes {
     pub(super) fn new(index: &NodeIndex, wanted: TaskGroup) -> RankedNodes {
-        let mut refusals = Refusals::default();
+        let mut refusals = FilterFailures::default();
         let mut suitable = Vec::new();
         for info in index.iter().filter(|info| wanted.is_home(info.node.id)) {
             match wanted.refusal(info) {
-                Some(refusal) => refusals.add(&info.node.description.hostname, &refusal),
+                Some(rejection) => refusals.add(&info.node.description.hostname, &rejection),
                 None => suitable.push(info),
             }
         }
@@ -138,7 +138,7 @@ impl Tree {
         &mut self,
         index: &mut NodeIndex,
         wanted: &TaskGroup,
-        refusals: &mut Refusals,
+        refusals: &mut FilterFailures,
         give: &mut dyn FnMut(&NodeInfo) -> Task,
     ) -> Option<Task> {
         match self {
@@ -150,8 +150,8 @@ impl Tree {
                     continue;
                 };
                 // A node that is full for one task of the group is full for all of them.
-                if let Some(refusal) = filter_capacity(info, wanted.service, &wanted.spec) {
-                    refusals.add(&info.node.description.hostname, &refusal);
+                if let Some(rejection) = filter_capacity(info, wanted.service, &wanted.spec) {
+                    refusals.add(&info.node.description.hostname, &rejection);
                     PeekMut::pop(best);
                     continue;
                 }

@@ -180,7 +180,7 @@ pub(super) fn check_files_exist(state: &State, service: &Service) -> Result<(), 
     });
     match gone {
         None => Ok(()),
-        Some(file) => Err(SecretOrConfigError::NoWayBack {
+        Some(file) => Err(SecretOrConfigError::RollbackImpossible {
             service: service.spec.name.clone(),
             kind: file.kind,
             name: file.name.clone(),

@@ -1,6 +1,6 @@
 //! Tests many agents connecting at once (thundering herd).
 
-use crate::dispatcher::tests::support::{Bed, eventually};
+use crate::dispatcher::tests::support::{TestBed, eventually};
 use crate::fixture::*;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
@@ -35,7 +35,7 @@ async fn a_thousand_agents_that_come_at_once_are_all_served() {
         objects.push(mine.on(worker).state(TaskState::Assigned).into());
         objects.push(worker.clone().into());
     }
-    let bed = Arc::new(Bed::new(objects).await);
+    let bed = Arc::new(TestBed::new(objects).await);
     let (served, mut agents) = (Arc::new(AtomicUsize::new(0)), tokio::task::JoinSet::new());
     for worker in workers {
         let (bed, served) = (Arc::clone(&bed), Arc::clone(&served));
@@ -66,7 +66,7 @@ async fn a_thousand_agents_that_come_at_once_are_all_served() {
 }
 
 /// Returns the first assignments that an agent receives.
-async fn snapshot(bed: &Bed, worker: &Node) -> Result<wire::Assignments, Status> {
+async fn snapshot(bed: &TestBed, worker: &Node) -> Result<wire::Assignments, Status> {
     let mut agent = bed.introduce(worker).await?;
     loop {
         let message = agent.message().await?.ok_or_else(|| Status::unknown("closed"))?;

@@ -1,6 +1,6 @@
 //! Implements the client side of the ACME protocol.
 
-use crate::acme::reason::{OrderError, Proof, unproven};
+use crate::acme::error::{Challenge, OrderError, validation_failed};
 use instant_acme::{
     Account, AuthorizationStatus, Error, HttpClient, Identifier, NewAccount, NewOrder, OrderStatus,
     RetryPolicy,
@@ -19,18 +19,18 @@ use zeroize::Zeroizing;
 
 /// Polling policy while the CA validates challenges and issues the certificate. The CA sets the
 /// retry interval.
-const PATIENCE: RetryPolicy = RetryPolicy::new().timeout(Duration::from_secs(90));
+const POLL_POLICY: RetryPolicy = RetryPolicy::new().timeout(Duration::from_secs(90));
 
 /// The cluster's ACME account.
-pub struct Authority(Account);
+pub struct AcmeClient(Account);
 
-impl fmt::Debug for Authority {
+impl fmt::Debug for AcmeClient {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Authority").field(&self.0.id()).finish()
     }
 }
 
-impl Authority {
+impl AcmeClient {
     /// Creates an account and returns its credentials. The user agreed to the CA's terms by
     /// configuring the e-mail address.
     ///
@@ -75,7 +75,11 @@ impl Authority {
     ///
     /// # Errors
     /// The CA rejects the request or is unreachable.
-    pub async fn order(&self, hosts: &BTreeSet<String>, proof: Proof) -> Result<Order, OrderError> {
+    pub async fn order(
+        &self,
+        hosts: &BTreeSet<String>,
+        proof: Challenge,
+    ) -> Result<Order, OrderError> {
         let hosts: Vec<Identifier> = hosts.iter().cloned().map(Identifier::Dns).collect();
         let order = self.0.new_order(&NewOrder::new(&hosts)).await?;
         Ok(Order { order, proof })
@@ -89,7 +93,7 @@ fn contact(email: &str) -> String {
 /// An order that the CA accepted.
 pub struct Order {
     order: instant_acme::Order,
-    proof: Proof,
+    proof: Challenge,
 }
 
 impl fmt::Debug for Order {
@@ -132,7 +136,7 @@ impl Order {
     ///
     /// # Errors
     /// A host name does not point to this cluster, or the CA is unreachable.
-    pub async fn prove(&mut self) -> Result<(), OrderError> {
+    pub async fn validate(&mut self) -> Result<(), OrderError> {
         let mut authorizations = self.order.authorizations();
         while let Some(authorization) = authorizations.next().await {
             let mut authorization = authorization?;
@@ -142,7 +146,7 @@ impl Order {
                 challenge.set_ready().await?;
             }
         }
-        match self.order.poll_ready(&PATIENCE).await {
+        match self.order.poll_ready(&POLL_POLICY).await {
             Ok(OrderStatus::Ready) => Ok(()),
             Ok(_) | Err(Error::Api(_)) => Err(self.refusal().await),
             Err(error) => Err(error.into()),
@@ -159,7 +163,7 @@ impl Order {
             let mut challenges = authorization.challenges.iter();
             if let Some(problem) = challenges.find_map(|challenge| challenge.error.as_ref()) {
                 let host = authorization.identifier().to_string();
-                return unproven(self.proof, &host, problem);
+                return validation_failed(self.proof, &host, problem);
             }
         }
         OrderError::Refused(
@@ -173,7 +177,7 @@ impl Order {
     /// The CA rejects the request or is unreachable.
     pub async fn finish(mut self) -> Result<Issued, OrderError> {
         let key = Zeroizing::new(self.order.finalize().await?);
-        let chain = self.order.poll_certificate(&PATIENCE).await?;
+        let chain = self.order.poll_certificate(&POLL_POLICY).await?;
         let valid = validity(&chain).ok_or_else(|| {
             OrderError::Refused("the certificate authority sent a malformed certificate".to_owned())
         })?;

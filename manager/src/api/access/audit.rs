@@ -19,7 +19,7 @@ use weft_proto::{CommandId, TaskId};
 /// Attempts to record the outcome: about ten minutes, which outlasts an election.
 const ATTEMPTS: u32 = 40;
 /// Delay between attempts; each attempt itself waits for a leader.
-const PAUSE: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// An access to a task whose start is in the audit log.
 pub(super) struct AccessRecord {
@@ -28,7 +28,7 @@ pub(super) struct AccessRecord {
     id: CommandId,
     task: TaskId,
     caller: Option<RequestContext>,
-    words: UseWords,
+    words: AccessSummary,
 }
 
 impl AccessRecord {
@@ -39,7 +39,7 @@ impl AccessRecord {
         task: &Task,
         order: &AccessOrder,
     ) -> Result<Self, ApiError> {
-        let words = UseWords::of(order, &task.name());
+        let words = AccessSummary::of(order, &task.name());
         request_context::set_summary(words.begun());
         control.proposer.propose(no_change(task.id)).await?;
         Ok(AccessRecord {
@@ -62,7 +62,7 @@ impl AccessRecord {
                     Ok(_) => return,
                     Err(error) => tracing::debug!(%error, "audit record delayed"),
                 }
-                sleep(PAUSE).await;
+                sleep(RETRY_DELAY).await;
             }
             tracing::error!(%summary, "audit record dropped: no leader for too long");
         };
@@ -77,7 +77,7 @@ fn no_change(task: TaskId) -> Vec<Change> {
 
 /// Describes an access for the audit log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct UseWords {
+struct AccessSummary {
     /// As in `exec in db.1`.
     what: String,
     /// As in `pg_dump shop`.
@@ -86,12 +86,13 @@ struct UseWords {
     has_code: bool,
 }
 
-impl UseWords {
+impl AccessSummary {
     fn of(order: &AccessOrder, task: &str) -> Self {
-        let words = |what: String, details: String| UseWords { what, details, has_code: false };
+        let words =
+            |what: String, details: String| AccessSummary { what, details, has_code: false };
         match order {
             AccessOrder::Exec(order) => {
-                UseWords { has_code: true, ..words(format!("exec in {task}"), command(order)) }
+                AccessSummary { has_code: true, ..words(format!("exec in {task}"), command(order)) }
             }
             AccessOrder::Forward(ports) => {
                 let ports: Vec<String> = ports.iter().map(ToString::to_string).collect();
@@ -167,7 +168,7 @@ mod tests {
             user: Some("postgres".to_owned()),
             ..ExecOrder::default()
         });
-        let words = UseWords::of(&order, "db.1");
+        let words = AccessSummary::of(&order, "db.1");
         let typed = r#"-u postgres -e PGPASSWORD sh -c "echo hi\u{1b}[2J""#;
         assert_eq!(words.begun(), format!("exec in db.1 began: {typed}"));
         assert_eq!(
@@ -182,11 +183,11 @@ mod tests {
 
     #[test]
     fn ports_and_files_are_recorded() {
-        let forward = UseWords::of(&AccessOrder::Forward(vec![80, 443]), "web.1");
+        let forward = AccessSummary::of(&AccessOrder::Forward(vec![80, 443]), "web.1");
         assert_eq!(forward.begun(), "forward to web.1 began: port 80, 443");
         let read =
             AccessOrder::ReadFiles { path: "/etc/my file".to_owned(), prefix: String::new() };
-        let read = UseWords::of(&read, "web.1");
+        let read = AccessSummary::of(&read, "web.1");
         let minute = Duration::from_secs(61);
         let text = |code| read.ended(minute, Some(&ended(code)));
         assert_eq!(text(0), r#"cp from web.1 ended after 1m1s: "/etc/my file""#);

@@ -1,7 +1,7 @@
 //! Removes volume records that refer to deleted nodes and services.
 
 use crate::store::State;
-use crate::volumes::slots::adopt;
+use crate::volumes::image_declared::adopt;
 use crate::volumes::users;
 use std::collections::BTreeMap;
 use weft_proto::command::Change;

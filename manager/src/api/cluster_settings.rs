@@ -1,0 +1,62 @@
+//! Updates the cluster's settings: certificate lifetime, routing mesh encryption and HTTP routing.
+
+use crate::api::error::ApiError;
+use crate::api::{cluster, http_routes};
+use crate::propose::retry::Decision;
+use crate::store::State;
+use std::time::Duration;
+use weft_proto::object::Cluster;
+use weft_proto::{defaults, wire};
+
+/// Applies the requested cluster settings.
+pub(super) fn update(
+    state: &State,
+    request: &wire::UpdateClusterRequest,
+) -> Result<Decision<()>, ApiError> {
+    let old = cluster::get(state)?;
+    if request.version != 0 && request.version != old.meta.version {
+        return Err(ApiError::ChangedMeanwhile {
+            what: "the cluster".to_owned(),
+            found: old.meta.version,
+            expected: request.version,
+        });
+    }
+    let mut cluster = Cluster::clone(&old);
+    if let Some(millis) = request.certificate_ttl_ms {
+        cluster.settings.certificate_ttl = read_ttl(millis, request.development)?;
+    }
+    if let Some(encrypted) = request.ingress_encrypted {
+        cluster.settings.ingress_encrypted = encrypted;
+    }
+    if let Some(http) = &request.http {
+        cluster.settings.http = http_routes::read_settings(state, &old.settings.http, http)?;
+    }
+    Ok(cluster::replace(&old, cluster))
+}
+
+/// Summarizes a settings update for the audit log.
+pub(super) fn summary(request: &wire::UpdateClusterRequest) -> String {
+    let life = request
+        .certificate_ttl_ms
+        .map(|millis| format!("set the certificate lifetime to {} s", millis / 1000));
+    let mesh = request.ingress_encrypted.map(|encrypted| {
+        let how = if encrypted { "on" } else { "off" };
+        format!("turned encryption of the routing mesh {how}")
+    });
+    let routes = request.http.as_ref().map(|_| "changed the settings of HTTP routing".to_owned());
+    let reported: Vec<_> = life.into_iter().chain(mesh).chain(routes).collect();
+    if reported.is_empty() {
+        return "changed nothing".to_owned();
+    }
+    reported.join(", ")
+}
+
+fn read_ttl(millis: u64, development: bool) -> Result<Duration, ApiError> {
+    let ttl = Duration::from_millis(millis);
+    let allowed = if development {
+        defaults::CERTIFICATE_TTL_DEVELOPMENT..=*defaults::CERTIFICATE_TTLS.end()
+    } else {
+        defaults::CERTIFICATE_TTLS
+    };
+    if allowed.contains(&ttl) { Ok(ttl) } else { Err(ApiError::CertificateTtl(ttl)) }
+}
