@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn versions_are_kept_for_specs_rollbacks_and_live_tasks_and_forgotten_then() {
+    fn versions_are_kept_only_for_specs_rollbacks_and_live_tasks() {
         let secret_or_config = secret(1, 5);
         let mut web = service(1, 1);
         web.spec.task.files = vec![file(&secret_or_config, 5)];

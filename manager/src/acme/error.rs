@@ -168,7 +168,7 @@ mod tests {
         let of = |kind| OrderError::from(Error::Api(problem(kind, "too\nmany")));
         assert_eq!(of("rateLimited"), OrderError::Limited("toomany".to_owned()));
         assert_eq!(of("accountDoesNotExist"), OrderError::UnknownAccount);
-        assert!(of("malformed").to_string().ends_with("refuses: toomany"));
+        assert!(of("malformed").to_string().ends_with("rejected the request: toomany"));
     }
 
     #[test]

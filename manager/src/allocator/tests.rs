@@ -140,10 +140,10 @@ fn ipv6_subnets_come_from_the_configured_pools_until_exhausted() {
         objects.push(next.into());
     }
     let full = state(objects);
-    let reported = |requested| choose(&full, requested).unwrap_err().to_string();
-    assert!(reported(None).contains("--ipv6=false"), "{}", reported(None));
-    assert!(reported(Some("fd12:0:0:1::/64")).contains("fd12:0:0:1::9, the address of node n1"));
-    assert!(reported(Some("fd34::/121")).contains("fd34::/121 is smaller than 10.0.9.0/24"));
+    let error_of = |requested| choose(&full, requested).unwrap_err().to_string();
+    assert!(error_of(None).contains("--ipv6=false"), "{}", error_of(None));
+    assert!(error_of(Some("fd12:0:0:1::/64")).contains("fd12:0:0:1::9, the address of node n1"));
+    assert!(error_of(Some("fd34::/121")).contains("fd34::/121 is smaller than 10.0.9.0/24"));
     assert_eq!(choose(&full, Some("fd34::/120")), Ok(Some("fd34::/120".parse().unwrap())));
 }
 

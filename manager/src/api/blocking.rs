@@ -32,8 +32,8 @@ mod tests {
     async fn long_computation_does_not_block_the_only_worker_thread() {
         let answering = tokio::spawn(async {
             block_in_place_if_large(&large(), || {
-                let (reported, heard) = mpsc::channel();
-                tokio::spawn(async move { reported.send(7) });
+                let (sender, heard) = mpsc::channel();
+                tokio::spawn(async move { sender.send(7) });
                 heard.recv()
             })
         });

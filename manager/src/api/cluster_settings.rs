@@ -44,11 +44,11 @@ pub(super) fn summary(request: &wire::UpdateClusterRequest) -> String {
         format!("turned encryption of the routing mesh {how}")
     });
     let routes = request.http.as_ref().map(|_| "changed the settings of HTTP routing".to_owned());
-    let reported: Vec<_> = life.into_iter().chain(mesh).chain(routes).collect();
-    if reported.is_empty() {
+    let parts: Vec<_> = life.into_iter().chain(mesh).chain(routes).collect();
+    if parts.is_empty() {
         return "changed nothing".to_owned();
     }
-    reported.join(", ")
+    parts.join(", ")
 }
 
 fn read_ttl(millis: u64, development: bool) -> Result<Duration, ApiError> {

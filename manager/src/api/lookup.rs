@@ -165,11 +165,11 @@ pub(super) fn node(state: &State, target: &str) -> Result<Arc<Node>, ApiError> {
     if let (Some(one), Some(other)) = (same.next(), same.next())
         && !state.nodes().any(|node| node.id.as_str() == target)
     {
-        let received = [one, other]
+        let candidates = [one, other]
             .into_iter()
             .chain(same)
             .map(|node| format!("{} ({})", node.id, node.status.state));
-        let nodes = first_few(received.collect());
+        let nodes = first_few(candidates.collect());
         let hostname = shortened(target);
         return Err(TargetError::SameHostname { hostname, nodes }.into());
     }

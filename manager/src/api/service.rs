@@ -281,9 +281,9 @@ fn host_network(spec: &mut wire::ServiceSpec, is: impl Fn(&str) -> bool) {
     let Some(task) = &mut spec.task else {
         return;
     };
-    let requested = |network: &wire::NetworkAttachment| network.network_id == HOST_NETWORK;
-    if task.networks.iter().any(requested) && !is(HOST_NETWORK) {
-        task.networks.retain(|network| !requested(network));
+    let is_host = |network: &wire::NetworkAttachment| network.network_id == HOST_NETWORK;
+    if task.networks.iter().any(is_host) && !is(HOST_NETWORK) {
+        task.networks.retain(|network| !is_host(network));
         task.options.get_or_insert_default().host_network = true;
     }
 }

@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_listed_cannot_be_watched() {
+    fn watch_shows_only_listable_objects() {
         let state = fixture::state(Vec::new());
         let node = item(fixture::node(1).into());
         let network = item(fixture::network(1).into());

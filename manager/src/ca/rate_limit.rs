@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn sources_take_bounded_memory_and_are_forgotten() {
+    async fn sources_take_bounded_memory_and_are_evicted() {
         let (limiter, begin) = joins();
         for n in 0..100_000 {
             // One every 50 ms, so that none is rejected because of the total rate.

@@ -123,7 +123,7 @@ mod tests {
         use Other::*;
         for others in [[Refuses, Refuses], [Silent, Silent], [Silent, Refuses]] {
             let (received, after, questions) = lost(&others).await.unwrap();
-            assert_eq!(received, "1/3 managers answer, and 2 are needed");
+            assert_eq!(received, "1/3 managers are reachable, and 2 are needed");
             assert!((1_500..2_000).contains(&after), "{others:?}: {after} ms");
             assert!(questions <= 2, "{others:?}: {questions} questions");
         }

@@ -77,12 +77,12 @@ pub(super) fn plan(view: &State, reports: &BTreeMap<ReportKey, Report>) -> Plan 
 
 /// Returns the status after a report; `None` if nothing changed. A task that is not running yet may
 /// update its message without changing its state.
-fn updated_status(known: &TaskStatus, received: &TaskStatus) -> Option<TaskStatus> {
-    if known.state.agent_may_report(received.state) {
-        return Some(received.clone());
+fn updated_status(known: &TaskStatus, reported: &TaskStatus) -> Option<TaskStatus> {
+    if known.state.agent_may_report(reported.state) {
+        return Some(reported.clone());
     }
     let waits = (TaskState::Accepted..TaskState::Running).contains(&known.state);
-    let remark = known.state == received.state && known.message != received.message;
-    (waits && remark && received.at >= known.at)
-        .then(|| TaskStatus { at: known.at, ..received.clone() })
+    let remark = known.state == reported.state && known.message != reported.message;
+    (waits && remark && reported.at >= known.at)
+        .then(|| TaskStatus { at: known.at, ..reported.clone() })
 }

@@ -39,9 +39,9 @@ impl RouteSync {
         let routes = cluster.as_ref().and_then(|cluster| all.get(cluster));
         let services = routes.into_iter().flat_map(|routes| &routes.services);
         let router = http_routes::router(view, node);
-        let received = router.into_iter().chain(services.cloned()).collect();
+        let assignments = router.into_iter().chain(services.cloned()).collect();
         let secrets = routes.map(|routes| Arc::clone(&routes.secrets)).unwrap_or_default();
-        (RouteSync { cluster, secrets }, received)
+        (RouteSync { cluster, secrets }, assignments)
     }
 
     /// Adds what a step changes for the node. Returns true if its secrets may have changed.

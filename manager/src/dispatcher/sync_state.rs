@@ -195,8 +195,8 @@ impl AgentSyncState {
             .map(|(id, version)| AssignmentKey::SecretOrConfig(*id, *version));
         pending.extend(gone.map(|key| (key, None)));
         let gained = used.difference(&self.secrets_and_configs);
-        let received = gained.filter_map(|of| secret_or_config(view, *of));
-        pending.extend(received.map(|piece| (piece.key(), Some(piece))));
+        let records = gained.filter_map(|of| secret_or_config(view, *of));
+        pending.extend(records.map(|piece| (piece.key(), Some(piece))));
         self.secrets_and_configs = used;
     }
 

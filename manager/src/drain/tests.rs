@@ -139,7 +139,7 @@ fn a_node_that_is_down_or_has_not_appeared_yet_is_not_waited_for() {
 }
 
 #[test]
-fn a_node_that_a_new_leader_has_not_heard_yet_is_waited_for() {
+fn node_that_has_not_reported_to_a_new_leader_is_waited_for() {
     let world = World::new();
     let plan = plan(&world.state(), &BTreeMap::new());
     assert!(plan.changes.is_empty());

@@ -154,7 +154,7 @@ fn a_removed_node_is_waited_for_no_more() {
 }
 
 #[test]
-fn two_services_that_begin_at_once_with_one_volume_share_its_data() {
+fn services_started_together_with_one_volume_share_its_data() {
     let services = [1, 2].map(|n| with_volume(n, 1, Some("shared")));
     let rig = cluster_of(4, &services);
     let nodes: BTreeSet<_> = rig.tasks().iter().map(|task| task.node).collect();

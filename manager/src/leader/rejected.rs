@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_race_that_is_won_the_next_time_is_forgotten() {
+    fn conflict_count_resets_after_a_success() {
         let (web, now) = (service(1, 2), Instant::now());
         let state = state(vec![web.clone().into()]);
         let mut rejected = RejectedChanges::default();

@@ -126,7 +126,7 @@ async fn lines_come_from_the_agent_to_the_reader() {
 }
 
 #[tokio::test]
-async fn a_reader_that_goes_away_ends_the_query_at_the_agent() {
+async fn dropped_reader_cancels_the_query_at_the_agent() {
     let bed = TestBed::new(world()).await;
     let (mut agent, ..) = bed.session(&node(1)).await;
     let mut lines = alone(&bed).logs(query(&[1], true));
@@ -189,7 +189,7 @@ async fn slow_reader_does_not_block_the_session_and_gets_a_note_about_dropped_li
     }
     send("y");
     let received = next(&mut lines).await.unwrap();
-    assert_eq!(received.note, "5 lines were left out: they came too fast");
+    assert_eq!(received.note, "5 lines were dropped: they came too fast");
     assert_eq!(next(&mut lines).await.unwrap().line, b"y");
 }
 

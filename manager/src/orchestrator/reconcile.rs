@@ -204,7 +204,7 @@ impl SlotReconciler<'_, '_> {
 
     fn move_deadline(&self, slot: &Slot, outdated: &OutdatedTask) -> Timestamp {
         let node = outdated.task.node.and_then(|id| self.builder.state.node(id));
-        let received = node.map_or(self.builder.now, |node| node.meta.updated_at);
+        let node_changed_at = node.map_or(self.builder.now, |node| node.meta.updated_at);
         let newer: Vec<&Arc<Task>> = slot
             .history
             .tasks
@@ -217,9 +217,9 @@ impl SlotReconciler<'_, '_> {
             Some(first) if failed.count() < MOVE_ATTEMPTS => {
                 first.meta.created_at.after(MOVE_GRACE)
             }
-            Some(_) | None => received,
+            Some(_) | None => node_changed_at,
         };
-        received.after(MOVE_DEADLINE).max(grace)
+        node_changed_at.after(MOVE_DEADLINE).max(grace)
     }
 
     /// Starts replacements, as many as the update's parallelism allows. Rebalanced tasks come last

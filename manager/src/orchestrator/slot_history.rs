@@ -47,9 +47,9 @@ impl SlotHistory {
                 && node.is_some_and(|node| is_up(node));
             // A node that was away learns of it only now.
             let back = node.map_or(task.meta.updated_at, |node| node.status.since);
-            let received = task.meta.updated_at.max(back);
+            let notified_at = task.meta.updated_at.max(back);
             let max_wait = task.spec.stop_grace.saturating_add(STUCK_AFTER);
-            stopping && !builder.is_due(received.after(max_wait))
+            stopping && !builder.is_due(notified_at.after(max_wait))
         })
     }
 

@@ -11,15 +11,16 @@ const MAX_LISTED: usize = 4;
 
 /// Summarizes `changes` to `state`: `created service web`, `changed node n2: availability drain`.
 pub(super) fn of(state: &State, changes: &[Change]) -> String {
-    let mut reported: Vec<String> = changes.iter().filter_map(|one| step(state, one)).collect();
+    let mut summary_parts: Vec<String> =
+        changes.iter().filter_map(|one| step(state, one)).collect();
     // The cluster object's counters change along with other objects; that is only worth mentioning
     // alone.
-    if reported.len() > 1 {
-        reported.retain(|step| step != CLUSTER);
+    if summary_parts.len() > 1 {
+        summary_parts.retain(|step| step != CLUSTER);
     }
-    let more = reported.len().saturating_sub(MAX_LISTED);
-    reported.truncate(MAX_LISTED);
-    let mut summary = reported.join(", ");
+    let more = summary_parts.len().saturating_sub(MAX_LISTED);
+    summary_parts.truncate(MAX_LISTED);
+    let mut summary = summary_parts.join(", ");
     if more > 0 {
         // Writing to a string cannot fail.
         let _ = write!(summary, " and {more} more");
@@ -68,75 +69,75 @@ fn name(item: &Item) -> String {
 
 /// Names the changed fields where that is short, else nothing.
 fn detail(old: &Item, new: &Object) -> String {
-    let reported = match (old, new) {
+    let summary_parts = match (old, new) {
         (Item::Node(old), Object::Node(new)) => of_node(old, new),
         (Item::Service(old), Object::Service(new)) => of_service(old, new),
         (Item::User(old), Object::User(new)) => of_user(old, new),
         _ => Vec::new(),
     };
-    if reported.is_empty() {
+    if summary_parts.is_empty() {
         return String::new();
     }
-    format!(": {}", reported.join(", "))
+    format!(": {}", summary_parts.join(", "))
 }
 
 fn of_node(old: &Node, new: &Node) -> Vec<String> {
-    let mut reported = Vec::new();
+    let mut summary_parts = Vec::new();
     if old.spec.availability != new.spec.availability {
-        reported.push(format!("availability {}", new.spec.availability));
+        summary_parts.push(format!("availability {}", new.spec.availability));
     }
     if old.spec.role != new.spec.role {
-        reported.push(format!("role {}", new.spec.role));
+        summary_parts.push(format!("role {}", new.spec.role));
     }
     if old.spec.labels != new.spec.labels {
-        reported.push("labels".to_owned());
+        summary_parts.push("labels".to_owned());
     }
     if old.manager != new.manager
         && let Some(manager) = new.manager
     {
-        reported.push(format!("manager at {}", manager.addr));
+        summary_parts.push(format!("manager at {}", manager.addr));
     }
-    reported
+    summary_parts
 }
 
 fn of_service(old: &Service, new: &Service) -> Vec<String> {
-    let mut reported = Vec::new();
+    let mut summary_parts = Vec::new();
     if old.stopped != new.stopped {
         let word = if new.stopped { "stopped" } else { "started" };
-        reported.push(word.to_owned());
+        summary_parts.push(word.to_owned());
     }
     if let (Some(from), Some(to)) = (old.spec.mode.slots(), new.spec.mode.slots())
         && from != to
     {
-        reported.push(format!("from {from} to {to} replicas"));
+        summary_parts.push(format!("from {from} to {to} replicas"));
     }
     if old.spec.task != new.spec.task {
-        reported.push("tasks".to_owned());
+        summary_parts.push("tasks".to_owned());
     }
     if old.spec.ports != new.spec.ports {
-        reported.push("ports".to_owned());
+        summary_parts.push("ports".to_owned());
     }
     if old.spec.labels != new.spec.labels {
-        reported.push("labels".to_owned());
+        summary_parts.push("labels".to_owned());
     }
-    reported
+    summary_parts
 }
 
 fn of_user(old: &User, new: &User) -> Vec<String> {
-    let mut reported = Vec::new();
+    let mut summary_parts = Vec::new();
     if old.role != new.role {
-        reported.push(format!("role {}", new.role));
+        summary_parts.push(format!("role {}", new.role));
     }
     if old.stack != new.stack {
-        reported.push(match &new.stack {
+        summary_parts.push(match &new.stack {
             Some(stack) => format!("only stack {stack}"),
             None => "no stack".to_owned(),
         });
     }
     if old.expires != new.expires {
-        reported.push("certificate renewed".to_owned());
+        summary_parts.push("certificate renewed".to_owned());
     }
-    reported
+    summary_parts
 }
 
 /// Returns a node's host name, from the state or from the changes that create it.
@@ -163,28 +164,28 @@ mod tests {
     fn changes_are_summarized_in_plain_english() {
         let state =
             state(vec![cluster().into(), node(1).into(), network(1).into(), service(1, 2).into()]);
-        let reported = |changes: Vec<Change>| of(&state, &changes);
+        let summarize = |changes: Vec<Change>| of(&state, &changes);
         let counted = Change::update(cluster());
-        assert_eq!(reported(vec![counted.clone()]), "changed the cluster");
+        assert_eq!(summarize(vec![counted.clone()]), "changed the cluster");
         let joined = vec![counted, Change::create(node(2))];
         let host = node(2).description.hostname;
-        assert_eq!(reported(joined), format!("created node {host}"));
-        assert_eq!(reported(vec![Change::remove(network(1))]), "removed network net1");
+        assert_eq!(summarize(joined), format!("created node {host}"));
+        assert_eq!(summarize(vec![Change::remove(network(1))]), "removed network net1");
         let mut drained = node(1);
         drained.spec.availability = Availability::Drain;
         let host = node(1).description.hostname;
         assert_eq!(
-            reported(vec![Change::update(drained)]),
+            summarize(vec![Change::update(drained)]),
             format!("changed node {host}: availability drain")
         );
         let mut scaled = service(1, 2);
         scaled.spec.mode = weft_proto::spec::Mode::Replicated { replicas: 5 };
         assert_eq!(
-            reported(vec![Change::update(scaled)]),
+            summarize(vec![Change::update(scaled)]),
             "changed service svc1: from 2 to 5 replicas"
         );
         let many = (2..9).map(|n| Change::create(network(n))).collect();
-        assert!(reported(many).ends_with("created network net5 and 3 more"));
-        assert_eq!(reported(Vec::new()), "");
+        assert!(summarize(many).ends_with("created network net5 and 3 more"));
+        assert_eq!(summarize(Vec::new()), "");
     }
 }

@@ -46,8 +46,8 @@ mod tests {
     async fn flood_is_suppressed_and_counted_in_the_next_line() {
         let limiter = LogLimiter::default();
         let now = Instant::now();
-        let received = (0..1000).filter(|_| limiter.allow(now).is_some()).count();
-        assert_eq!(received, usize::try_from(MAX_LINES).unwrap());
+        let logged = (0..1000).filter(|_| limiter.allow(now).is_some()).count();
+        assert_eq!(logged, usize::try_from(MAX_LINES).unwrap());
         assert_eq!(limiter.allow(now + PERIOD), Some(1000 - MAX_LINES));
         assert_eq!(limiter.allow(now + PERIOD), Some(0));
     }

@@ -8,14 +8,14 @@ const LOCAL: [&str; 3] = ["127.0.0.1", "::1", "localhost"];
 
 /// Returns the host name of a node, its addresses, and `others`.
 pub(super) fn host_names(node: &Node, others: &[String]) -> BTreeSet<String> {
-    let received = &node.description;
-    let ipv4 = received.ipv4_nets.iter().map(|net| net.addr().to_string());
-    let ipv6 = received.ipv6_addrs.iter().map(ToString::to_string);
+    let description = &node.description;
+    let ipv4 = description.ipv4_nets.iter().map(|net| net.addr().to_string());
+    let ipv6 = description.ipv6_addrs.iter().map(ToString::to_string);
     let control = node.manager.map(|manager| manager.addr.ip().to_string());
     LOCAL
         .map(str::to_owned)
         .into_iter()
-        .chain([received.hostname.clone(), node.data_addr.to_string()])
+        .chain([description.hostname.clone(), node.data_addr.to_string()])
         .chain(others.iter().cloned())
         .chain(control)
         .chain(ipv4)

@@ -227,7 +227,7 @@ fn tombstone_survives_snapshots_and_quarantines_its_addresses() {
 }
 
 #[test]
-fn no_task_begins_with_a_volume_that_was_removed_meanwhile() {
+fn no_task_is_placed_with_a_concurrently_removed_volume() {
     let mut service = service(1, 1);
     let mut spec = task_spec();
     spec.mounts = vec![Mount {

@@ -81,24 +81,24 @@ pub(super) fn backends(
 /// Explains why a task takes no new connections.
 fn exclusion_reason(state: &State, task: &Task) -> Option<String> {
     let status = &task.status;
-    let reported = match (status.error.as_str(), status.message.as_str()) {
+    let detail = match (status.error.as_str(), status.message.as_str()) {
         ("", "") => String::new(),
         ("", message) => format!(": {message}"),
         (error, _) => format!(": {error}"),
     };
     if status.state.is_terminal() {
-        return Some(format!("it ended ({}){reported}", status.state));
+        return Some(format!("it ended ({}){detail}", status.state));
     }
     if task.desired != DesiredState::Running {
         return Some("it is shutting down, and only keeps existing connections".to_owned());
     }
     let Some(node) = task.node.and_then(|node| state.node(node)) else {
-        return Some(format!("it has no node yet{reported}"));
+        return Some(format!("it has no node yet{detail}"));
     };
     if node.status.state == NodeState::Down {
         let host = &node.description.hostname;
         return Some(format!("its node {host} is down"));
     }
     // A failing readiness check keeps it in this state.
-    (status.state < TaskState::Running).then(|| format!("it is {}{reported}", status.state))
+    (status.state < TaskState::Running).then(|| format!("it is {}{detail}", status.state))
 }

@@ -16,12 +16,12 @@ const MAX_LISTED: usize = 5;
 /// Checks whether the last update of a service may have changed its routes or ports, so that
 /// warnings are not repeated on every update.
 pub(in crate::api) fn may_have_changed(service: &Service) -> bool {
-    let message = |spec: &ServiceSpec| {
+    let routing_fields = |spec: &ServiceSpec| {
         let ports = (spec.ports.clone(), spec.task.host_ports.clone());
         (spec.labels.clone(), ports)
     };
     let before = service.previous.as_deref();
-    before.is_none_or(|before| message(before) != message(&service.spec))
+    before.is_none_or(|before| routing_fields(before) != routing_fields(&service.spec))
 }
 
 /// Returns warnings about the routes of a service, and about published ports that collide with the

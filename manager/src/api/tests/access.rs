@@ -162,7 +162,7 @@ async fn a_connection_needs_a_forwarding_that_is_open() {
     assert!(matches!(next(&mut heard).await, Kind::Start(_)));
     drop(forwarding);
     let cut = response.next().await.unwrap().unwrap_err();
-    assert_eq!(cut.message(), "the forwarding has ended");
+    assert_eq!(cut.message(), "the port forward was closed");
     assert!(heard.next().await.is_none());
     audited(&bed.harness, "forward to svc1.1 ended after").await;
 }

@@ -59,7 +59,7 @@ async fn unsupported_labels_are_rejected_by_name() {
     harness.create(labelled(1, &cert)).await.unwrap();
     let ordered = [HOST, PORT, ("weft.http.tls", "auto")];
     let ordered = harness.create(labelled(2, &ordered)).await;
-    refused(ordered, Code::InvalidArgument, &["does not order"]);
+    refused(ordered, Code::InvalidArgument, &["ACME is not enabled"]);
 }
 
 #[tokio::test]
@@ -102,7 +102,7 @@ async fn concurrent_services_do_not_both_get_a_route() {
 }
 
 #[tokio::test]
-async fn what_an_earlier_release_stored_can_be_sent_back() {
+async fn labels_stored_by_an_earlier_release_are_accepted_again() {
     let wrong = [("weft.http.hots", "a.example.com"), PORT];
     let harness = harness(vec![
         node(1).into(),
@@ -161,20 +161,20 @@ async fn stack_user_learns_nothing_about_other_stacks() {
 #[tokio::test]
 async fn unserved_routes_produce_warnings() {
     let harness = edge();
-    let message = |warnings: &[String], part: &str| {
+    let assert_warns = |warnings: &[String], part: &str| {
         let found = warnings.iter().any(|warning| warning.contains(part));
         assert!(found, "{warnings:?} do not say {part:?}");
     };
     assert_eq!(warnings(&harness, labelled(1, &[HOST, PORT])).await, [""; 0]);
     let elsewhere =
         [("weft.http.host", "eu.example.com"), PORT, ("weft.http.service-cluster", "eu")];
-    let received = warnings(&harness, labelled(2, &elsewhere)).await;
-    message(&received, "http.cluster=eu");
+    let warned = warnings(&harness, labelled(2, &elsewhere)).await;
+    assert_warns(&warned, "http.cluster=eu");
     let on_80 = spec(3, &[], &[(80, 80)]);
-    message(&warnings(&harness, on_80).await, "port 80 is also that of HTTP routes");
+    assert_warns(&warnings(&harness, on_80).await, "port 80 is also used for HTTP routes");
     let late = [("weft.http.host", "late.example.com"), PORT];
-    let received = warnings(&harness, labelled(4, &late)).await;
-    message(&received, "port 80 is published by service svc3");
+    let warned = warnings(&harness, labelled(4, &late)).await;
+    assert_warns(&warned, "port 80 is published by service svc3");
 }
 
 async fn set(harness: &Harness, http: wire::HttpSettings) -> Result<(), Status> {

@@ -85,7 +85,7 @@ async fn retried_creation_does_not_recreate_a_removed_object() {
 }
 
 #[tokio::test]
-async fn a_creation_is_recognised_by_its_object_when_its_command_is_long_forgotten() {
+async fn retried_creation_is_recognized_by_its_object_after_its_command_expired() {
     let harness = harness(Vec::new());
     let first = harness
         .control

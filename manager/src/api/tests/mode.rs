@@ -73,7 +73,7 @@ async fn options_unsupported_in_a_mode_are_rejected_with_a_reason() {
     refuse(&any, "use on-failure or none").await;
     let published =
         |spec: &mut wire::ServiceSpec| spec.ports = super::spec(1, &[], &[(80, 80)]).ports;
-    refuse(&published, "its tasks end").await;
+    refuse(&published, "its tasks exit").await;
     let global = |spec: &mut wire::ServiceSpec| {
         spec.replicated_job = None;
         spec.global = Some(wire::GlobalMode {});
@@ -99,7 +99,7 @@ async fn job_starts_a_run_when_created_and_when_its_tasks_change() {
     assert_eq!(created.run.unwrap().iteration, 1);
     let created = Service::try_from(created).unwrap();
     let condition = created.spec.task.restart.condition;
-    assert_eq!(condition, RestartCondition::OnFailure, "a job that ended well is done");
+    assert_eq!(condition, RestartCondition::OnFailure, "a job that succeeded is done");
 
     let mut more = job();
     more.replicated_job.as_mut().unwrap().completions = 5;
@@ -244,5 +244,5 @@ async fn terminated_task_reports_what_happens_to_its_slot() {
     let all = wire::ListTasksRequest::default();
     let tasks = harness.control.list_tasks(Request::new(all)).await.unwrap().into_inner().tasks;
     let message = &tasks[0].status.as_ref().unwrap().message;
-    assert_eq!(message, "starts again 5 s after its end, attempt 1 of 2");
+    assert_eq!(message, "starts again 5 s after it exited, attempt 1 of 2");
 }

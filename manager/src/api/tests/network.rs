@@ -120,7 +120,7 @@ async fn network_in_use_is_not_removed_and_the_error_names_its_user() {
     let stopping = task(1, &stopping).state(TaskState::Running);
     harness.fake.write(vec![Change::create(stopping)]);
     let used = harness.control.remove_network(remove("net1")).await;
-    refused(used, Code::FailedPrecondition, &["task svc1.1", "when it has ended"]);
+    refused(used, Code::FailedPrecondition, &["task svc1.1", "when it has stopped"]);
 }
 
 #[tokio::test]

@@ -93,7 +93,7 @@ fn with_secret(n: u8, name: &str) -> wire::ServiceSpec {
 }
 
 #[tokio::test]
-async fn a_secret_goes_in_and_its_data_never_comes_out() {
+async fn secret_data_is_never_returned() {
     let harness = harness(vec![]);
     let created = harness.secret("db.pw", "hunter2").await.unwrap();
     assert_eq!(created.versions[0].number, 1);
@@ -219,7 +219,7 @@ async fn a_secret_in_use_cannot_be_removed() {
     harness.create(with_secret(1, "pw")).await.unwrap();
     harness.create(with_secret(2, &created.id)).await.unwrap();
     let used = harness.remove_secret("pw").await;
-    refused(used, Code::FailedPrecondition, &["services svc1, svc2", "take it out"]);
+    refused(used, Code::FailedPrecondition, &["services svc1, svc2", "remove it from"]);
     let (one, two) = (harness.stored(1), harness.stored(2));
     let stopping = task(7, &one).state(TaskState::Running);
     harness.fake.rival(vec![Change::create(stopping), Change::remove(one), Change::remove(two)]);

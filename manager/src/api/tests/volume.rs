@@ -95,7 +95,7 @@ async fn volume_in_use_is_not_removed_and_the_error_names_its_users() {
     refused(
         harness.remove_volume("db", true).await,
         Code::FailedPrecondition,
-        &["also with --force", "service svc1"],
+        &["even with --force", "service svc1"],
     );
     let listed =
         Control::list_volumes(&harness.control, Request::new(wire::ListVolumesRequest::default()))
@@ -151,7 +151,7 @@ async fn an_older_manager_would_lose_volumes_so_there_are_none() {
     refused(
         harness.create_volume("db", "").await,
         Code::FailedPrecondition,
-        &["n2 runs release 0.1.0, which does not know volumes", "upgrade it first"],
+        &["n2 runs release 0.1.0, which does not support volumes", "upgrade it first"],
     );
     let view = harness.fake.store().view();
     let mut newer = Node::clone(view.node(older.id).unwrap());

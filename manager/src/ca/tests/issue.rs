@@ -42,7 +42,7 @@ async fn a_worker_joins_with_a_certificate_of_its_own() {
 }
 
 #[tokio::test]
-async fn every_manager_gets_a_raft_id_that_nobody_had() {
+async fn every_manager_gets_an_unused_raft_id() {
     let harness = harness();
     let two = harness.join(2, Role::Manager).await;
     assert_eq!((two.raft_id, two.role()), (2, wire::NodeRole::Manager));

@@ -239,7 +239,7 @@ async fn reports_wait_until_there_is_a_leader() {
 }
 
 #[tokio::test]
-async fn without_a_leader_reports_of_an_ended_session_are_forgotten() {
+async fn without_a_leader_reports_of_a_closed_session_are_dropped() {
     let (fake, sessions, reporter) = world(2);
     let handle = sessions.register(node_id(1), 0);
     fake.fail(ProposeError::NoLeader("test".to_owned()));

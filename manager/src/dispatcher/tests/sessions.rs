@@ -153,7 +153,7 @@ async fn node_description_is_recorded() {
         vec![Change::update(node)]
     });
     let _session = bed.session(&new).await;
-    eventually("the node is described anew", || {
+    eventually("the node has a new description", || {
         let view = bed.fake.store.view();
         let node = view.node(node_id(2)).unwrap();
         node.description == new.description && node.data_addr == new.data_addr

@@ -180,7 +180,7 @@ fn a_failed_task_is_replaced_in_its_slot_after_the_delay() {
 }
 
 #[test]
-fn a_task_lost_with_its_node_is_replaced_at_once_and_uses_no_attempt() {
+fn task_lost_with_its_node_is_replaced_immediately_and_uses_no_attempt() {
     let mut web = service(1, 1);
     web.spec.task.restart.max_attempts = 1;
     let mut world = World::new(vec![node(1).into(), web.into()]);
@@ -243,7 +243,7 @@ fn attempts_are_bounded_when_the_policy_says_so() {
 }
 
 #[test]
-fn tasks_of_a_dead_node_are_replaced_at_once_and_stopped_when_it_returns() {
+fn tasks_of_a_dead_node_are_replaced_immediately_and_stopped_when_it_returns() {
     let mut world = three();
     world.node(1, |node| node.status.state = NodeState::Down);
     world.run(2);
@@ -350,7 +350,7 @@ fn tasks_that_never_had_a_node_vanish_with_their_service() {
 }
 
 #[test]
-fn removing_a_service_stops_its_tasks_and_then_forgets_them() {
+fn removing_a_service_stops_its_tasks_and_then_deletes_them() {
     let mut world = three();
     let gone = Service::clone(world.state.services().next().unwrap());
     world.commit(vec![weft_proto::command::Change::remove(gone)]);

@@ -144,7 +144,7 @@ async fn removed_user_is_disconnected_and_a_new_user_of_that_name_is_distinct() 
         }
     };
     let end = tokio::time::timeout(TIMEOUT, end).await.unwrap();
-    denied::<()>(Err(end), "rights of user alice");
+    denied::<()>(Err(end), "permissions of user alice");
     let list = wire::ListNodesRequest::default;
     denied(old.list_nodes(list()).await, "was removed");
     let mut new = world.control_of("alice", UserRole::Viewer, "").await;

@@ -84,7 +84,7 @@ fn image_is_placed_on_a_supported_architecture() {
     };
     assert_eq!(
         objects(&arm)[0].status.message,
-        "no suitable node: 2 not arm64, which the image is made for"
+        "no suitable node: 2 not arm64, which the image is built for"
     );
     arm.description.arch = "aarch64".to_owned();
     assert_eq!(objects(&arm)[0].node, Some(node_id(2)));
@@ -111,7 +111,7 @@ fn one_failure_excludes_all_nodes_of_that_architecture() {
     let mut arm = runs_images(3);
     assert_eq!(
         place(&web, &arm)[0].status.message,
-        "no suitable node: 3 with a processor that the image is not made for"
+        "no suitable node: 3 with an architecture that the image does not support"
     );
     arm.description.arch = "aarch64".to_owned();
     assert_eq!(place(&web, &arm)[0].node, Some(node_id(3)));

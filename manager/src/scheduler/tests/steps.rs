@@ -124,12 +124,12 @@ fn throttled_reason_is_not_lost_on_unrelated_changes() {
         let view = rig.store.view();
         view.task(task_id(1)).unwrap().status.message.clone()
     };
-    assert_eq!(received(&mut rig), "no suitable node: 1 not heard of yet");
+    assert_eq!(received(&mut rig), "no suitable node: 1 not connected yet");
     let mut ready = Node::clone(rig.store.view().node(node_id(1)).unwrap());
     ready.status.state = NodeState::Ready;
     rig.write(vec![Change::update(ready)]);
     rig.sync();
-    assert_eq!(received(&mut rig), "no suitable node: 1 not heard of yet", "too soon");
+    assert_eq!(received(&mut rig), "no suitable node: 1 not connected yet", "too soon");
     for n in 1..=10 {
         rig.write(vec![Change::create(network(n))]);
         rig.sync();

@@ -135,13 +135,13 @@ fn check_published(facts: &Facts<'_>) -> Option<Finding> {
         let (message, remedy) = match other {
             Some((protocol, other)) => (
                 format!(
-                    "nobody publishes {port}: {} publishes {number}/{protocol}",
+                    "no service publishes {port}: {} publishes {number}/{protocol}",
                     other.service.spec.name
                 ),
                 format!("ask for {}:{number}/{protocol}", facts.host()),
             ),
             None => (
-                format!("nobody publishes {port}"),
+                format!("no service publishes {port}"),
                 format!("weft service update --publish-add {number}:PORT SERVICE"),
             ),
         };

@@ -142,7 +142,7 @@ fn down_node_does_not_serve_the_port_but_drained_node_does() {
 fn unpublished_port_is_distinguished_from_one_of_the_other_protocol() {
     let mut world = World::new();
     world.query.port = 8081;
-    world.names("published", &["nobody publishes 8081/tcp", "--publish-add"]);
+    world.names("published", &["no service publishes 8081/tcp", "--publish-add"]);
     world.query.port = 8080;
     world.query.protocol = Protocol::Udp;
     world.names("published", &["svc1 publishes 8080/tcp", "n1:8080/tcp"]);
