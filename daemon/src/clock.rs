@@ -1,9 +1,9 @@
-//! The real clock, for code that takes a plain function.
+//! Provides the system clock as a plain function.
 
 use std::time::SystemTime;
 use weft_proto::time::{Clock, SystemClock};
 
-/// Current time, for functions that take a plain function as clock.
+/// Returns the current time.
 pub(crate) fn wall_clock() -> SystemTime {
     SystemClock.now()
 }

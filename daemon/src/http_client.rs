@@ -1,4 +1,4 @@
-//! Sends one HTTP request over an open connection, and reads a small answer.
+//! Sends one HTTP request over an open connection, and reads a small response.
 
 use anyhow::bail;
 use http::{HeaderMap, Request, StatusCode};
@@ -9,7 +9,7 @@ use std::future::poll_fn;
 use std::pin::Pin;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-/// Answer of a server.
+/// A buffered HTTP response.
 #[derive(Debug)]
 pub(crate) struct Answer {
     pub(crate) status: StatusCode,
@@ -17,10 +17,10 @@ pub(crate) struct Answer {
     pub(crate) body: Vec<u8>,
 }
 
-/// Sends a request, and reads an answer of at most `body_max` bytes.
+/// Sends a request, and reads a response with a body of at most `body_max` bytes.
 ///
 /// # Errors
-/// The server does not answer, or with more.
+/// The server does not respond, or the body is too large.
 pub(crate) async fn exchange(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     request: Request<String>,
@@ -38,7 +38,7 @@ pub(crate) async fn exchange(
     };
     tokio::select! {
         answer = converse => answer,
-        // It ends after the answer, unless it fails.
+        // The connection finishes only after the response, unless it fails.
         Err(error) = connection => Err(error.into()),
     }
 }
@@ -50,7 +50,7 @@ async fn read(mut body: Incoming, body_max: usize) -> anyhow::Result<Vec<u8>> {
             bytes.extend_from_slice(&data);
         }
         if bytes.len() > body_max {
-            bail!("the answer is longer than {body_max} bytes");
+            bail!("the response is longer than {body_max} bytes");
         }
     }
     Ok(bytes)

@@ -1,5 +1,9 @@
-//! Puts the `weft` binary together: the daemon, which hosts a worker and perhaps a manager, its
-//! child processes, and the command line. No other crate knows client, manager and worker.
+//! Assembles the `weft` binary: the daemon, its child processes, and the command line. This is the
+//! only crate that depends on client, manager and worker.
+//!
+//! `command` parses the command line and dispatches it. `node` is the daemon's life cycle: it hosts
+//! a worker and, on managers, a manager. `control_socket` and `docker_api` are the daemon's
+//! listeners.
 #![forbid(unsafe_code)]
 
 mod clock;
@@ -17,9 +21,9 @@ use weft_runtime::engine::oci;
 use weft_runtime::shim;
 use weft_worker::network::encryption;
 
-/// Runs the process as its arguments say.
+/// Runs the subcommand given on the command line.
 pub fn main() -> ExitCode {
-    // Before anything else: these become processes of a task, and must be single-threaded then.
+    // Dispatch these first: they become task processes, and must be single-threaded.
     let mut args = std::env::args_os().skip(1).peekable();
     match args.peek().and_then(|verb| verb.to_str()) {
         Some(verb) if shim::SUBCOMMANDS.contains(&verb) => shim::main(args, clock::wall_clock),

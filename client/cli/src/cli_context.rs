@@ -26,8 +26,8 @@ pub struct ConnectionArgs {
         hide_env_values = true
     )]
     socket: Option<PathBuf>,
-    /// Context to use for a remote cluster; `local` is the socket [default: set with `weft context
-    /// use`]
+    /// Name of the context to use; `local` selects the daemon socket [default: set with `weft
+    /// context use`]
     #[arg(
         long,
         global = true,
@@ -75,12 +75,13 @@ impl CliContext {
         format!("cli-{:032x}", rand::random::<u128>())
     }
 
-    /// Contexts of this user.
+    /// Opens the current user's context store.
     pub(crate) fn contexts(&self) -> Result<Contexts, ContextError> {
         self.config_dir.clone().map(Contexts::new).ok_or(ContextError::NoDirectory)
     }
 
-    /// Returns the context in use: the named one, or the current one unless a socket was named.
+    /// Returns the active context: the one given with `--context`, or else the current one unless
+    /// `--socket` was given.
     pub(crate) fn context_in_use(&self) -> Result<Option<(Name, Bundle)>, ContextError> {
         let name = match (&self.connection.context, &self.connection.socket) {
             (Some(name), _) => Some(name.clone()).filter(|name| name.as_str() != LOCAL),
@@ -95,12 +96,12 @@ impl CliContext {
         Ok(Some((name, bundle)))
     }
 
-    /// Names of the contexts; none if they cannot be read.
+    /// Returns the names of all contexts, or an empty list if they cannot be read.
     fn context_names(&self) -> Vec<Name> {
         self.contexts().and_then(|contexts| contexts.names()).unwrap_or_default()
     }
 
-    /// Socket of this machine's daemon.
+    /// Returns the path of the local daemon's socket.
     pub fn socket(&self) -> PathBuf {
         self.connection.socket.clone().unwrap_or_else(weft_client::default_socket)
     }

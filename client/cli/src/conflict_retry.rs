@@ -1,12 +1,12 @@
-//! Repeats changes that read a service first, when somebody else changed it in between.
+//! Retries read-modify-write changes to a service after a version conflict.
 
 use weft_client::RequestError;
 
-/// Most attempts: each one that fails means that another change was made.
+/// Maximum number of attempts. Each failed attempt means that a concurrent change succeeded.
 const ATTEMPTS: u32 = 32;
 
-/// Makes a change, again on what is there then while the service was changed meanwhile. An update in
-/// progress also writes how far it is.
+/// Runs a change, and repeats it on the latest version after each conflict. Conflicts are common
+/// during a rolling update, which records its progress in the service.
 pub(crate) async fn until_current<T>(
     mut change: impl AsyncFnMut() -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
@@ -28,7 +28,8 @@ mod tests {
     use super::*;
     use tonic::Status;
 
-    /// How often a change is tried whose first attempts end like this, and whether it is made.
+    /// Returns the number of attempts and whether the change succeeded, if the first attempts fail
+    /// with this status.
     async fn tried(refusals: u32, with: fn(&'static str) -> Status) -> (u32, bool) {
         let mut attempts = 0;
         let done = until_current(async || {
@@ -44,7 +45,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_a_change_that_came_too_late_is_repeated() {
+    async fn only_a_version_conflict_is_retried() {
         assert_eq!(tried(0, Status::aborted).await, (1, true));
         assert_eq!(tried(5, Status::aborted).await, (6, true));
         assert_eq!(tried(99, Status::aborted).await, (ATTEMPTS, false));

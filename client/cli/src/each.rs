@@ -1,19 +1,19 @@
-//! Runs a command for several objects: it does what it can, and tells the failures at the end.
+//! Runs a command for several targets, continues after failures, and reports them all at the end.
 
 use crate::error::{Interrupted, message};
 use std::io;
 use weft_client::RequestError;
 
-/// Failures of a command about several objects.
+/// The failures of a command with several targets.
 #[derive(Debug, thiserror::Error)]
 #[error("{}", .0.join("\nweft: "))]
 struct Failures(Vec<String>);
 
-/// Runs `one` for each target, also after failures.
+/// Runs `one` for each target, continuing after failures.
 ///
 /// # Errors
-/// All failures, one per line. A failure that would meet the other targets too, such as a missing
-/// leader, ends the command.
+/// All failures, one per line. A failure that would affect every target, such as a missing leader,
+/// aborts the command.
 pub(crate) async fn each<T>(
     targets: impl IntoIterator<Item = T>,
     mut one: impl AsyncFnMut(T) -> anyhow::Result<()>,
@@ -43,7 +43,7 @@ pub(crate) fn all(failures: Vec<String>) -> anyhow::Result<()> {
     }
 }
 
-/// Joins the results of two steps, of which the second was taken after failures of the first.
+/// Combines the results of two steps, where the second ran despite failures in the first.
 pub(crate) fn both(first: anyhow::Result<()>, second: anyhow::Result<()>) -> anyhow::Result<()> {
     if let (Err(first), Err(_)) = (&first, &second) {
         eprintln!("{}", message(first));
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_that_is_missing_does_not_spare_the_others() {
+    async fn a_missing_target_does_not_stop_the_others() {
         let gone = |name: &str| Status::not_found(format!("there is no {name}"));
         let (done, told) = tried(&[("a", gone("a")), ("c", gone("c"))]).await;
         assert_eq!(done, ["b", "d"]);
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nothing_is_tried_again_and_again_without_a_leader() {
+    async fn remaining_targets_are_skipped_without_a_leader() {
         let failures =
             [("b", Status::not_found("there is no b")), ("c", Status::unavailable("no leader"))];
         let (done, told) = tried(&failures).await;

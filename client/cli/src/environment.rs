@@ -11,7 +11,7 @@ pub(crate) fn config_dir() -> Option<PathBuf> {
     set("WEFT_CONFIG").map(PathBuf::from).or_else(|| Some(conventional()?.join("weft")))
 }
 
-/// Files in which Docker and Podman keep the user's logins at image registries.
+/// Returns the files in which Docker and Podman store the user's registry credentials.
 pub(crate) fn login_files() -> Vec<PathBuf> {
     let set = |name| variable(name).filter(|value| !value.is_empty());
     let dir = |name| set(name).map(PathBuf::from);

@@ -1,4 +1,4 @@
-//! Reports the error that ends a command, and chooses the exit code.
+//! Prints a command's error and chooses the exit code.
 
 use std::io;
 use std::process::ExitCode;
@@ -12,8 +12,8 @@ pub(crate) struct Interrupted(pub(crate) String);
 /// Exit code that shells use for SIGINT.
 const INTERRUPTED: u8 = 130;
 
-/// Prints an error and returns the exit code: 1 for failures (clap exits with 2 for invalid command
-/// lines before).
+/// Prints an error and returns the exit code, normally 1. Usage errors never get here: clap exits
+/// with 2.
 pub fn report(error: &anyhow::Error) -> ExitCode {
     // `weft ... | head` is not a failure.
     let pipe = |error: &io::Error| error.kind() == io::ErrorKind::BrokenPipe;

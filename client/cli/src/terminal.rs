@@ -1,10 +1,11 @@
-//! Hands the terminal over to a program elsewhere: raw mode, and its size.
+//! Controls the local terminal for a remote command: raw mode and window size.
 
 use rustix::termios::{OptionalActions, Termios, tcgetattr, tcgetwinsize, tcsetattr};
 use std::io;
 use weft_proto::access::TerminalSize;
 
-/// The terminal in raw mode: all keys go to the program. Dropping it restores the former mode.
+/// The terminal in raw mode, in which all input goes to the remote command. Dropping it restores
+/// the previous mode.
 #[derive(Debug)]
 pub(crate) struct RawTerminal(Termios);
 
@@ -21,12 +22,12 @@ impl RawTerminal {
 
 impl Drop for RawTerminal {
     fn drop(&mut self) {
-        // A terminal that is gone has no mode.
+        // The terminal may already be gone.
         let _ = tcsetattr(io::stdin(), OptionalActions::Now, &self.0);
     }
 }
 
-/// Size that programs expect if there is none to be found.
+/// Fallback size if the real one is unknown.
 const USUAL: TerminalSize = TerminalSize { rows: 24, columns: 80 };
 
 /// Returns the size of the terminal that shows standard output.
@@ -34,6 +35,6 @@ pub(crate) fn size() -> TerminalSize {
     let found = tcgetwinsize(io::stdout())
         .or_else(|_| tcgetwinsize(io::stdin()))
         .map(|size| TerminalSize { rows: size.ws_row, columns: size.ws_col });
-    // Serial lines do not know theirs.
+    // Serial consoles report a size of zero.
     found.ok().filter(|size| size.rows > 0 && size.columns > 0).unwrap_or(USUAL)
 }

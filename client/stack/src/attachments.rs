@@ -1,4 +1,4 @@
-//! Reads which networks a service is on, and under which names it is found there.
+//! Reads a service's network attachments and aliases.
 
 use crate::field::{Field, Fields, nearest};
 use crate::networks::{DEFAULT, Network};
@@ -20,7 +20,7 @@ pub(crate) fn read(
     let task = spec.task.get_or_insert_default();
     if mode.is_some_and(is_host) {
         if let Some(field) = field {
-            field.refuse("network_mode: host and networks exclude each other: remove one");
+            field.refuse("network_mode: host and networks are mutually exclusive: remove one");
         }
         task.options.get_or_insert_default().host_network = true;
         return;
@@ -51,7 +51,8 @@ pub(crate) fn read(
         if scope.networks.get(key).is_some_and(Network::is_of_nodes) {
             if count > 1 {
                 entry.refuse(format!(
-                    "a service on the network of its node is on no other: remove the others, or {key}"
+                    "a service on the host network cannot join other networks: remove the others, \
+                     or {key}"
                 ));
             }
             task.options.get_or_insert_default().host_network = true;
@@ -94,7 +95,7 @@ fn options(entry: Field<'_>, dnsrr: bool, attachment: &mut wire::NetworkAttachme
         attachment.address = address.map(|addr| addr.to_string()).unwrap_or_default();
     }
     if let Some(field) = fields.get("ipv6_address") {
-        field.hint("the cluster chooses IPv6 addresses, so this one is not used");
+        field.hint("IPv6 addresses are allocated by the cluster, so this one is ignored");
     }
     fields.skip(&[
         "driver_opts",
@@ -107,18 +108,18 @@ fn options(entry: Field<'_>, dnsrr: bool, attachment: &mut wire::NetworkAttachme
     fields.finish();
 }
 
-/// Reads `network_mode`, and returns true if tasks are to have the network of their node.
+/// Reads `network_mode`, and returns true if the tasks use the host network.
 fn is_host(field: Field<'_>) -> bool {
     let mode = field.text().unwrap_or_default();
     match mode {
         "bridge" | "default" | "" | "host" => {}
         "none" => field.refuse(
-            "a service without network is not supported: remove network_mode, and put it on a \
-             network of its own with internal: true",
+            "a service without a network is not supported: remove network_mode, and attach it to \
+             a separate network with internal: true",
         ),
         other => field.refuse(format!(
-            "tasks cannot join the network of {other}: remove network_mode, put both services on a \
-             network, and connect to the other one by its name"
+            "tasks cannot join the network of {other}: remove network_mode, attach both services \
+             to a network, and connect to the other one by name"
         )),
     }
     mode == "host"

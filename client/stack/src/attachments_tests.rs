@@ -25,7 +25,7 @@ fn services_are_found_by_their_short_name() {
 }
 
 #[test]
-fn an_undeclared_network_is_refused() {
+fn an_undeclared_network_is_rejected() {
     let error = service("networks: [backend]").unwrap_err();
     assert!(error.contains("network backend is not declared: add backend: to networks"), "{error}");
     let near = stack("services: {a: {image: a, networks: [frontend]}}\nnetworks: {front-end: {}}");
@@ -35,7 +35,7 @@ fn an_undeclared_network_is_refused() {
 }
 
 #[test]
-fn a_service_has_the_network_of_its_node_as_compose_and_as_docker_write_it() {
+fn the_host_network_is_accepted_in_compose_and_swarm_syntax() {
     let (spec, hints) = service("network_mode: host\nports: [\"9100:9100\"]").unwrap();
     let task = spec.task.unwrap();
     assert!(task.options.unwrap().host_network);

@@ -1,12 +1,12 @@
-//! Names the keys of a stack file in which two specs of a service differ.
+//! Compares two specs of a service, and reports the differences as stack file keys.
 
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use weft_proto::spec::ServiceSpec;
 
-/// Keys of specs, and those of stack files for the same. The first one that fits counts; what has no
-/// row has the same name in both.
+/// Maps spec keys to stack file keys. The first match wins; unlisted keys have the same name in
+/// both.
 const KEYS: &[(&str, &str)] = &[
     ("labels", "deploy.labels"),
     ("mode.replicated.replicas", "deploy.replicas"),
@@ -47,13 +47,13 @@ const KEYS: &[(&str, &str)] = &[
     ("task", ""),
 ];
 
-/// Keys of specs that repeat others.
+/// Spec keys that duplicate others.
 const COPIES: [&str; 3] =
     ["labels.com.docker.stack.image", "task.image.processors", "task.template_labels"];
 
-/// Names what differs between the spec of a service that exists and its new one, by the keys of stack
-/// files: `deploy.replicas: 2 -> 5`. Only numbers, and the image, are shown with their values: others
-/// may contain passwords.
+/// Lists the differences between a service's current and new spec as stack file keys:
+/// `deploy.replicas: 2 -> 5`. Values are shown only for numbers and the image, since others may
+/// contain passwords.
 pub fn changes(old: &ServiceSpec, new: &ServiceSpec) -> Vec<String> {
     let (old, new) = (leaves(old), leaves(new));
     let mut changes = Vec::new();
@@ -77,7 +77,7 @@ pub fn changes(old: &ServiceSpec, new: &ServiceSpec) -> Vec<String> {
     changes
 }
 
-/// Values of a spec, by their keys in a stack file.
+/// Returns the values of a spec by stack file key.
 fn leaves(spec: &ServiceSpec) -> BTreeMap<String, Value> {
     let mut leaves = BTreeMap::new();
     // Specs contain nothing that JSON cannot express.
@@ -92,7 +92,7 @@ fn collect(path: &str, value: Value, leaves: &mut BTreeMap<String, Value>) {
         path => format!("{path}.{key}"),
     };
     match value {
-        // Copies of what is told already.
+        // Duplicates of keys that are already reported.
         _ if COPIES.contains(&path) => {}
         Value::Null => {}
         Value::Object(map) if !map.contains_key("nanos") => {
@@ -101,7 +101,7 @@ fn collect(path: &str, value: Value, leaves: &mut BTreeMap<String, Value>) {
             }
         }
         Value::Array(items) if items.is_empty() => {}
-        // Each has a name, so that only those are told that differ.
+        // Items are keyed by name, so that only the changed ones are reported.
         Value::Array(items) if matches!(path, "task.env" | "task.mounts" | "task.files") => {
             for item in items {
                 let (name, value) = match &item {
@@ -131,7 +131,7 @@ fn collect(path: &str, value: Value, leaves: &mut BTreeMap<String, Value>) {
     }
 }
 
-/// Key of a stack file for a key of a spec.
+/// Converts a spec key to a stack file key.
 fn key(path: &str) -> String {
     for (spec, file) in KEYS {
         let Some(rest) = path.strip_prefix(spec) else {
@@ -141,14 +141,14 @@ fn key(path: &str) -> String {
             Some(rest) if file.is_empty() => return rest.to_owned(),
             Some(_) => return format!("{file}{rest}"),
             None if rest.is_empty() => return (*file).to_owned(),
-            // A longer word.
+            // The prefix matched only part of a key.
             None => {}
         }
     }
     path.to_owned()
 }
 
-/// Formats a value that is certainly no secret.
+/// Formats a value, unless it could be a secret.
 fn show(name: &str, value: &Value) -> Option<String> {
     match value {
         Value::String(text) => (name == "image").then(|| text.clone()),
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn every_change_is_told_by_its_key_in_the_file() {
+    fn every_change_is_reported_by_its_key_in_the_file() {
         for (old, new, expected) in [
             ("", "", vec![]),
             ("deploy: {replicas: 2}", "deploy: {replicas: 5}", vec!["deploy.replicas: 2 -> 5"]),

@@ -1,4 +1,4 @@
-//! Checks specs as managers will, so that a fault is told with its place in the file.
+//! Validates specs as managers will, so that errors are reported with their location in the file.
 
 use crate::report::Report;
 use crate::service::Service;
@@ -6,14 +6,14 @@ use weft_proto::convert::ConvertError;
 use weft_proto::spec::ServiceSpec;
 use weft_proto::{NetworkId, SecretOrConfigId};
 
-/// Refuses a service whose spec managers would refuse.
+/// Rejects a service whose spec managers would reject.
 pub(crate) fn check(service: &Service, report: &Report) {
     if let Err(error) = read(service) {
         report.refuse(&service.place, format!("service {}: {error}", service.name));
     }
 }
 
-/// Reads the spec, with any identifiers in place of names.
+/// Converts the spec, with placeholder IDs in place of names.
 fn read(service: &Service) -> Result<ServiceSpec, ConvertError> {
     let mut spec = service.spec.clone();
     let task = spec.task.get_or_insert_default();

@@ -1,4 +1,4 @@
-//! Reads how a service's containers are isolated, and what they have of their node.
+//! Reads a service's container options: isolation and access to the host.
 
 use crate::field::{Field, Fields, amount};
 use crate::labels;
@@ -7,20 +7,20 @@ use crate::yaml::Content;
 use std::net::IpAddr;
 use weft_proto::wire;
 
-/// Labels that proxies read from services. Docker's own wait for them in vain here, too.
+/// Labels that proxies read from services. As in Swarm, they have no effect on containers.
 const SERVICE_LABELS: [&str; 5] =
     ["weft.http.", "traefik.", "com.docker.lb.", "com.docker.ucp.mesh.http", "com.df."];
 
-/// Driver of log options without one, as in Docker.
+/// Default driver for log options, as in Docker.
 const LOG_DRIVER: &str = "json-file";
 
-/// Log drivers that Docker brings along.
+/// Docker's built-in log drivers.
 const LOG_DRIVERS: [&str; 10] = [
     "awslogs", "fluentd", "gcplogs", "gelf", "journald", LOG_DRIVER, "local", "none", "splunk",
     "syslog",
 ];
 
-/// Reads the keys about containers.
+/// Reads the container keys.
 pub(crate) fn read(fields: &mut Fields<'_>, scope: &Scope<'_>) -> wire::ContainerOptions {
     let init = fields.get("init").map(Field::flag);
     let mut flag = |key| fields.get(key).is_some_and(Field::flag);
@@ -68,7 +68,7 @@ pub(crate) fn read(fields: &mut Fields<'_>, scope: &Scope<'_>) -> wire::Containe
     }
 }
 
-/// Reads `pids_limit`, of which -1 means no limit.
+/// Reads `pids_limit`, where -1 means unlimited.
 fn pids(fields: &mut Fields<'_>) -> u32 {
     let field = fields.get("pids_limit").filter(|field| field.node.text() != Some("-1"));
     field.and_then(|field| field.parse(amount::count)).unwrap_or_default()
@@ -150,8 +150,8 @@ fn extra_hosts(field: Field<'_>) -> Vec<wire::ExtraHost> {
         match bare.parse::<IpAddr>() {
             Ok(addr) => hosts.push(wire::ExtraHost { name, addr: addr.to_string() }),
             Err(_) if addr == "host-gateway" => item.hint(format!(
-                "{name} will be unknown, since a cluster has no single host: write the address of \
-                 the node that you mean"
+                "{name} will not resolve, since a cluster has no single host: specify the address \
+                 of a node"
             )),
             Err(_) => item.refuse(format!("invalid address {addr:?} of {name}: expected an IP")),
         }
@@ -167,7 +167,8 @@ fn log_driver(field: Field<'_>) -> wire::LogDriver {
         && !LOG_DRIVERS.contains(&name)
     {
         driver.hint(format!(
-            "Docker has no log driver {name} of its own: every node that runs this needs its plugin"
+            "Docker has no built-in log driver {name}: every node that runs this service needs \
+             the plugin"
         ));
     }
     let options = fields.get("options").map(labels::read).unwrap_or_default();

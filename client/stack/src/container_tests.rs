@@ -47,7 +47,7 @@ fn every_option_reaches_the_container() {
 }
 
 #[test]
-fn an_option_that_nobody_gave_is_left_to_the_image() {
+fn omitted_options_keep_the_image_defaults() {
     let plain = options("");
     assert_eq!(plain.labels.len(), 1);
     let stack = plain.labels[0].clone();
@@ -59,7 +59,7 @@ fn an_option_that_nobody_gave_is_left_to_the_image() {
 }
 
 #[test]
-fn labels_that_proxies_read_belong_to_the_service() {
+fn proxy_labels_belong_on_the_service() {
     let (spec, hints) = service("labels: [traefik.enable=true, a=b]").unwrap();
     assert!(hints[0].contains("move it to deploy.labels"), "{hints:?}");
     let labels = spec.task.unwrap().options.unwrap().labels;
@@ -69,7 +69,7 @@ fn labels_that_proxies_read_belong_to_the_service() {
 }
 
 #[test]
-fn a_host_without_an_address_is_told() {
+fn a_host_without_an_address_is_reported() {
     let (_, hints) = service("extra_hosts: ['host.docker.internal:host-gateway']").unwrap();
     assert!(hints[0].contains("host.docker.internal will be unknown"), "{hints:?}");
     for text in ["[lonely]", "['a:b']"] {
@@ -78,7 +78,7 @@ fn a_host_without_an_address_is_told() {
 }
 
 #[test]
-fn options_without_effect_are_told_and_those_that_isolate_are_refused() {
+fn ignored_options_get_a_hint_and_unsupported_isolation_is_rejected() {
     for key in
         ["pid: host", "ipc: host", "cpu_shares: 5", "container_name: a", "logging: {driver: loki}"]
     {

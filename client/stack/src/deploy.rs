@@ -1,4 +1,4 @@
-//! Reads `deploy`: mode, replicas, placement, resources, updates; and the older keys for the same.
+//! Reads `deploy` (mode, replicas, placement, resources, updates) and the equivalent legacy keys.
 
 use crate::field::{Field, Fields, amount};
 use crate::labels;
@@ -9,7 +9,7 @@ use weft_proto::{defaults, wire};
 /// Label by which swarm-cronjob finds the services that it starts.
 const CRON_LABEL: &str = "swarm.cronjob.schedule";
 
-/// Reads the keys about deployment into `spec`.
+/// Reads the deployment keys into `spec`.
 pub(crate) fn read(fields: &mut Fields<'_>, spec: &mut wire::ServiceSpec) {
     let scale = scale(fields);
     let old_restart = fields.get("restart").and_then(restart);
@@ -40,8 +40,8 @@ pub(crate) fn read(fields: &mut Fields<'_>, spec: &mut wire::ServiceSpec) {
         spec.labels = labels::read(field);
         if spec.labels.iter().any(|label| label.key == CRON_LABEL) {
             field.hint(
-                "a schedule needs no other program here: use mode: replicated-job, and \"weft service \
-                 update --schedule CRON\"",
+                "schedules are built in, so swarm-cronjob is not needed: use mode: \
+                 replicated-job, and \"weft service update --schedule CRON\"",
             );
         }
     }
@@ -92,7 +92,7 @@ fn mode(
     }
 }
 
-/// Reads `restart` of a service, which counts where `deploy.restart_policy` is missing.
+/// Reads a service's `restart`, which applies if `deploy.restart_policy` is missing.
 fn restart(field: Field<'_>) -> Option<wire::RestartPolicy> {
     let (condition, attempts) = field.parse(|text| {
         let (name, attempts) = text.split_once(':').unwrap_or((text, "0"));
@@ -169,7 +169,7 @@ fn update(field: Field<'_>, default: &weft_proto::spec::UpdateConfig) -> wire::U
 }
 
 fn thousandths(text: &str) -> Result<u32, &'static str> {
-    // Billionths, as for CPUs: exact.
+    // Parse exactly, in billionths, as for CPUs.
     let ratio = amount::nano_cpus(text).map_err(|_| "expected a ratio from 0 to 1, e.g. 0.3")?;
     u32::try_from(ratio / 1_000_000)
         .ok()
@@ -233,7 +233,7 @@ fn generic_resource(item: Field<'_>) -> Option<wire::GenericResource> {
     Some(wire::GenericResource { name: kind?.to_owned(), count: value? })
 }
 
-/// Reads a reserved device, which is a GPU in practice: it is counted as a generic resource.
+/// Reads a device reservation, in practice a GPU, as a generic resource.
 fn device(item: Field<'_>) -> Option<wire::GenericResource> {
     let mut fields = item.fields();
     let capabilities = fields.get("capabilities").map(Field::texts).unwrap_or_default();
@@ -244,8 +244,8 @@ fn device(item: Field<'_>) -> Option<wire::GenericResource> {
     fields.finish();
     let name = capabilities.first()?.clone();
     item.hint(format!(
-        "this reserves the generic resource {name}: give it to nodes that have one, and its device \
-         to the service with devices"
+        "this reserves the generic resource {name}: advertise it on the nodes that have one, and \
+         pass the device to the service with devices"
     ));
     let named = u64::try_from(ids.len()).unwrap_or_default();
     Some(wire::GenericResource { name, count: count.unwrap_or(named.max(1)) })

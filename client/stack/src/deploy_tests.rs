@@ -27,7 +27,7 @@ fn all_four_modes_are_known() {
 }
 
 #[test]
-fn restart_is_the_policy_where_there_is_no_other() {
+fn restart_applies_without_a_restart_policy() {
     let restart = |keys: &str| service(keys).unwrap().0.task.unwrap().restart;
     let condition = |keys: &str| restart(keys).unwrap().condition();
     assert_eq!(restart(""), None);
@@ -43,7 +43,7 @@ fn restart_is_the_policy_where_there_is_no_other() {
 }
 
 #[test]
-fn updates_are_as_written_with_docker_s_defaults() {
+fn update_config_uses_dockers_defaults() {
     let update = spec("{update_config: {delay: 10s}}").update.unwrap();
     assert_eq!((update.parallelism, update.delay_ms), (1, 10_000));
     assert_eq!(update.failure_action(), wire::FailureAction::Pause);
@@ -96,7 +96,7 @@ fn a_gpu_is_counted_as_a_generic_resource() {
 }
 
 #[test]
-fn a_misspelt_key_is_refused_with_the_nearest_one() {
+fn a_misspelled_key_is_rejected_with_a_suggestion() {
     let error = refusal("deploy:\n  replcas: 2");
     assert_eq!(error, "1.yml:5:7: unknown key \"replcas\" in deploy: did you mean replicas?");
 }

@@ -1,4 +1,4 @@
-//! Reads the environment of a service, with its files of variables.
+//! Reads the environment of a service, including its env files.
 
 use crate::field::{Field, Fields};
 use crate::scope::Scope;
@@ -6,10 +6,10 @@ use crate::yaml::Content;
 use crate::{source, variables};
 use std::io;
 
-/// Variables in the order in which they were given last.
+/// Variables, ordered by their last definition.
 type Environment = Vec<(String, String)>;
 
-/// Reads `env_file` and `environment`, of which the latter wins, as `NAME=value`.
+/// Reads `env_file` and `environment` as `NAME=value` entries; `environment` wins.
 pub(crate) fn read(fields: &mut Fields<'_>, scope: &Scope<'_>) -> Vec<String> {
     let mut env = Environment::new();
     let files = fields.get("env_file").map(Field::one_or_more);
@@ -23,7 +23,7 @@ pub(crate) fn read(fields: &mut Fields<'_>, scope: &Scope<'_>) -> Vec<String> {
         if let Some(value) = value.or_else(|| scope.values.get(&pair.node.place, name)) {
             put(&mut env, name, value);
         } else if get(&env, name).is_none() {
-            let text = format!("{name} has no value here, so the service gets none");
+            let text = format!("{name} has no value here, so it is not set in the service");
             scope.report.hint(&pair.node.place, text);
         }
     }
@@ -77,7 +77,7 @@ fn file(file: Field<'_>, scope: &Scope<'_>, env: &mut Environment) {
     match entries {
         Ok(entries) => {
             for entry in entries {
-                // Lines may refer to earlier ones, also to those of other files.
+                // Lines may refer to earlier variables, including those of earlier files.
                 let here = |name: &str| {
                     scope.values.get(&field.node.place, name).or_else(|| get(env, name))
                 };
@@ -90,7 +90,7 @@ fn file(file: Field<'_>, scope: &Scope<'_>, env: &mut Environment) {
     }
 }
 
-/// Checks whether the lines of a file are taken as they are, with quotes and dollar signs.
+/// Reports whether the file's lines are taken literally, including quotes and dollar signs.
 fn is_raw(format: Field<'_>) -> bool {
     let known = |text: &str| (text == "raw").then_some(()).ok_or("expected raw");
     format.parse(known).is_some()

@@ -1,4 +1,4 @@
-//! Reads secrets and configs: where their data comes from, and where tasks find them.
+//! Reads secrets and configs: their data sources and their paths in tasks.
 
 use crate::field::{Field, amount, nearest};
 use crate::labels;
@@ -22,7 +22,7 @@ pub struct File {
     pub kind: SecretOrConfigKind,
     /// Spec, with the name in the cluster.
     pub spec: wire::MaterialSpec,
-    /// Its data; `None`: it exists already, and does not belong to the stack.
+    /// The data; `None` for an external secret or config.
     pub data: Option<Data>,
     /// Where it is declared.
     pub place: Place,
@@ -53,7 +53,7 @@ fn file(entry: Field<'_>, kind: SecretOrConfigKind, stack: &str, values: Values<
     }
     if let Some(driver) = fields.get("driver") {
         driver.refuse(format!(
-            "secrets of other stores are not supported: remove the driver, and create the {kind} \
+            "external secret stores are not supported: remove the driver, and create the {kind} \
              with \"weft {kind} create {} FILE\" and external: true",
             name.text
         ));
@@ -69,7 +69,7 @@ fn file(entry: Field<'_>, kind: SecretOrConfigKind, stack: &str, values: Values<
         [source] if !name.external => source.text().and_then(|text| data(*source, text, values)),
         [source, ..] if name.external => {
             source.refuse(format!(
-                "external: true and {} exclude each other: remove one",
+                "external: true and {} are mutually exclusive: remove one",
                 source.name
             ));
             None
@@ -125,7 +125,7 @@ fn data(source: Field<'_>, text: &str, values: Values<'_>) -> Option<Data> {
 fn check_size(entry: Field<'_>, kind: SecretOrConfigKind, data: &Data) {
     let name = entry.name;
     if data.bytes().is_empty() {
-        entry.refuse(format!("{kind} {name} is empty: fill it, or remove it"));
+        entry.refuse(format!("{kind} {name} is empty: add content, or remove it"));
     }
     if data.bytes().len() > MAX_SECRET_OR_CONFIG_BYTES {
         entry.refuse(format!(
@@ -180,7 +180,7 @@ fn reference(
         source.refuse(format!("{kind} {name} is not declared: {remedy}"));
         return None;
     };
-    // Tasks find it under its name in the file, not under that in the cluster.
+    // The default target is the name in the file, not the name in the cluster.
     let target = match reference.target.as_str() {
         "" => name,
         target => target,

@@ -2,7 +2,7 @@ use crate::fixture::{service, stack};
 use weft_proto::spec::DOCKER_STACK_LABEL;
 
 #[test]
-fn data_comes_from_files_variables_and_the_file_itself() {
+fn data_comes_from_a_file_a_variable_or_inline_content() {
     let stack = stack(
         "services: {web: {image: a}}\n\
          secrets: {a: {file: ./pw.txt}, b: {environment: TOKEN}, c: {external: true}, \
@@ -23,13 +23,13 @@ fn data_comes_from_files_variables_and_the_file_itself() {
     ];
     let expected = expected
         .map(|(kind, name, data, template)| (kind.to_owned(), name, data.to_owned(), template));
-    // Nobody uses the external one.
+    // No service uses the external one.
     assert_eq!(files.collect::<Vec<_>>(), expected);
     assert!(stack.files[0].spec.labels.iter().any(|label| label.key == DOCKER_STACK_LABEL));
 }
 
 #[test]
-fn services_find_them_under_their_name_in_the_file() {
+fn the_default_target_is_the_name_in_the_file() {
     let (_, _) = service("").unwrap();
     let stack = stack(
         "services: {web: {image: a, secrets: [pw, {source: out, target: /k, uid: '103', gid: 5, \
@@ -53,7 +53,7 @@ fn services_find_them_under_their_name_in_the_file() {
 }
 
 #[test]
-fn what_has_no_data_is_refused_with_its_remedy() {
+fn missing_data_is_rejected_with_a_fix() {
     for (secret, text) in [
         ("{file: gone.txt}", "1.yml:2:22: cannot read /srv/gone.txt"),
         ("{environment: GONE}", "GONE has no value"),

@@ -1,4 +1,4 @@
-//! Short ways to trees and stacks, for tests.
+//! Test helpers that build trees and stacks.
 
 use crate::report::Report;
 use crate::variables::Variables;
@@ -17,7 +17,7 @@ pub(crate) fn tree(text: &str) -> Node {
     report.finish(node).unwrap().0.unwrap()
 }
 
-/// Variables of the machine.
+/// Fake environment variables.
 pub(crate) fn environment(name: &str) -> Option<String> {
     let value = match name {
         "HOME" => "/root",
@@ -27,7 +27,7 @@ pub(crate) fn environment(name: &str) -> Option<String> {
     Some(value.to_owned())
 }
 
-/// Files of the machine.
+/// Fake filesystem.
 pub(crate) fn files(path: &Path) -> io::Result<Vec<u8>> {
     let text: &[u8] = match path.to_str() {
         Some("/srv/.env") => b"FROM_FILE=yes\nTOKEN=not this one\n",
@@ -41,10 +41,10 @@ pub(crate) fn files(path: &Path) -> io::Result<Vec<u8>> {
     Ok(text.to_vec())
 }
 
-/// The machine with [`environment`] and [`files`].
+/// Sources backed by [`environment`] and [`files`].
 pub(crate) const SOURCES: Sources<'static> = Sources { environment: &environment, read: &files };
 
-/// Reads files as `1.yml`, `2.yml`, ... in folder `/srv`.
+/// Reads files as `1.yml`, `2.yml`, ... in the directory `/srv`.
 pub(crate) fn project(texts: &[&str]) -> Result<Project, String> {
     let files: Vec<SourceFile> = texts
         .iter()
@@ -57,12 +57,12 @@ pub(crate) fn project(texts: &[&str]) -> Result<Project, String> {
     Project::read(&files, Path::new("/srv"), SOURCES, false).map_err(|error| error.to_string())
 }
 
-/// Reads stack `shop` out of one file.
+/// Parses one file as stack `shop`.
 pub(crate) fn stack(text: &str) -> Result<Stack, String> {
     project(&[text])?.stack("shop", &[], SOURCES).map_err(|error| error.to_string())
 }
 
-/// Reads the only service of a stack, given its keys beside `image`.
+/// Parses a stack with a single service, given its keys other than `image`.
 pub(crate) fn service(keys: &str) -> Result<(wire::ServiceSpec, Vec<String>), String> {
     let keys: String = keys.lines().map(|line| format!("    {line}\n")).collect();
     let mut stack = stack(&format!("services:\n  web:\n    image: nginx\n{keys}"))?;

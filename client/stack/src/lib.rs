@@ -1,9 +1,9 @@
-//! Reads Compose and stack files and translates them to Weft's specs. Knows no cluster: what it
-//! needs from the machine is handed in.
+//! Reads Compose and stack files and translates them to Weft's specs. It never contacts a cluster,
+//! and the caller provides the environment and the filesystem.
 //!
-//! [`Project::read`] merges files and replaces variables. [`Project::stack`] translates the result
-//! into networks, secrets, configs and services, in the order in which they can be created. Every
-//! [`Problem`] has its file, line and column, and the remedy.
+//! [`Project::read`] merges files and interpolates variables. [`Project::stack`] translates the
+//! result into networks, secrets, configs and services, in the order in which they can be created.
+//! Every [`Problem`] has a file, line and column, and suggests a fix.
 #![forbid(unsafe_code)]
 
 mod attachments;

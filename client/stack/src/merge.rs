@@ -1,4 +1,4 @@
-//! Merges stack files as Docker Compose does: later files win, lists are joined.
+//! Merges stack files as Docker Compose does: later files win, and lists are concatenated.
 
 use crate::report::Report;
 use crate::yaml::{Content, Entry, Merging, Node};
@@ -7,21 +7,21 @@ use crate::{mounts, ports};
 /// How the values of a key are merged.
 #[derive(Clone, Copy)]
 enum Rule {
-    /// Maps by key, lists one behind the other.
+    /// Merge maps by key, and concatenate lists.
     Join,
-    /// The later value.
+    /// Use the later value.
     Replace,
-    /// Maps, of which the options are for their driver alone.
+    /// Merge maps whose options apply only to their own driver.
     Driver,
-    /// `NAME=value` in lists, or maps: by name.
+    /// Merge maps or `NAME=value` lists by name.
     Pairs,
-    /// Names in lists, or maps: by name.
+    /// Merge maps or lists of names by name.
     Names,
-    /// Lists whose items have an identity: the later one wins.
+    /// Merge list items by identity; the later item wins.
     Items(fn(&Node) -> Option<String>),
-    /// Lists, of which one item may be written without the list.
+    /// Merge lists, where a single item may be written as a scalar.
     Lists,
-    /// `NAME=address` in lists, or maps.
+    /// Merge maps or `NAME=address` lists.
     Hosts,
 }
 
@@ -47,7 +47,7 @@ fn rule(path: &[&str]) -> Rule {
     }
 }
 
-/// Identity of a secret or config in a service: the file that the task finds.
+/// Returns the identity of a service's secret or config: its target path.
 fn file(node: &Node) -> Option<String> {
     node.get("target").or_else(|| node.get("source")).unwrap_or(node).text().map(str::to_owned)
 }
@@ -92,7 +92,7 @@ fn at(path: &[&str], earlier: Node, later: Node, report: &Report) -> Node {
     };
     let place = later.place.clone();
     match (earlier.content, later.content) {
-        // A key without a value says nothing, as in `deploy:`.
+        // A key without a value, such as `deploy:`, changes nothing.
         (content, Content::Null) => Node::new(earlier.place, content),
         (Content::Map(old), Content::Map(new)) => {
             Node::new(earlier.place, Content::Map(entries(path, old, new, report)))
@@ -100,7 +100,7 @@ fn at(path: &[&str], earlier: Node, later: Node, report: &Report) -> Node {
         (Content::List(old), Content::List(new)) => {
             let items = match rule {
                 Rule::Items(identity) => replace_items(old, new, identity),
-                // What both files have is meant once.
+                // Remove duplicates.
                 Rule::Lists | Rule::Hosts => {
                     replace_items(old, new, |item| item.text().map(str::to_owned))
                 }
@@ -110,7 +110,7 @@ fn at(path: &[&str], earlier: Node, later: Node, report: &Report) -> Node {
             };
             Node::new(earlier.place, Content::List(items))
         }
-        // Many lists of one item are written without the list.
+        // A list with one item is often written as a scalar.
         (Content::List(mut items), text @ Content::Text { .. }) => {
             items.push(Node::new(place, text));
             Node::new(earlier.place, Content::List(items))
@@ -126,7 +126,7 @@ fn at(path: &[&str], earlier: Node, later: Node, report: &Report) -> Node {
             report.refuse(
                 &new.place,
                 format!(
-                    "{} is {} here and {} in {}: write both in the same way",
+                    "{} is {} here and {} in {}: use the same form in both",
                     path.last().unwrap_or(&"the file"),
                     new.noun(),
                     old.noun(),

@@ -97,7 +97,7 @@ fn later_files_win_and_lists_are_joined() {
 }
 
 #[test]
-fn values_of_different_kinds_are_refused_with_both_places() {
+fn values_of_different_kinds_are_rejected_with_both_locations() {
     let error = merged("deploy: {mode: global}", "deploy: [mode]").unwrap_err();
     assert_eq!(
         error,

@@ -1,4 +1,4 @@
-//! Reads the volumes of a service: named volumes, directories of the node, memory.
+//! Reads the mounts of a service: named volumes, bind mounts and tmpfs.
 
 use crate::field::{Field, Fields, amount, nearest};
 use crate::volumes::Volumes;
@@ -6,10 +6,10 @@ use crate::yaml::{Content, Node};
 use weft_proto::wire;
 use weft_proto::wire::mount::Kind;
 
-/// Socket of the node's Docker. Programs that find services by it were written for Swarm mode.
+/// Paths of the node's Docker socket. Programs that discover services through it expect Swarm mode.
 const DOCKER_SOCKETS: [&str; 2] = ["/var/run/docker.sock", "/run/docker.sock"];
 
-/// Identity of an item of `volumes`, for merging: its path in the task.
+/// Returns the identity of a `volumes` item for merging: its target path.
 pub(crate) fn identity(node: &Node) -> Option<String> {
     match node.text() {
         Some(text) => short(text).ok().map(|mount| mount.target),
@@ -39,8 +39,8 @@ pub(crate) fn read(field: Field<'_>, volumes: &Volumes) -> Vec<wire::Mount> {
         }
         if DOCKER_SOCKETS.contains(&mount.source.as_str()) {
             item.hint(format!(
-                "the node's own Docker answers there, which knows no services of the cluster: programs that \
-                 look for them need /run/weft/docker.sock:{}",
+                "this socket belongs to the node's Docker, which does not know the cluster's \
+                 services: programs that discover services need /run/weft/docker.sock:{}",
                 mount.target
             ));
         }
@@ -62,7 +62,7 @@ pub(crate) fn read_tmpfs(field: Field<'_>) -> Vec<wire::Mount> {
                     mount.mode = Some(mode.map_err(|_| "expected a mode in octal, e.g. 1777")?);
                 }
                 ("ro", _) => mount.read_only = true,
-                // Already so, in every task.
+                // These options are always set.
                 ("rw" | "nosuid" | "nodev" | "noexec", _) => {}
                 _ => return Err(format!("unknown option {option:?}: expected size or mode")),
             }
@@ -76,12 +76,12 @@ pub(crate) fn read_tmpfs(field: Field<'_>) -> Vec<wire::Mount> {
 fn of(kind: Kind, source: &str, target: &str) -> Result<wire::Mount, String> {
     if !target.starts_with('/') {
         return Err(format!(
-            "the path in the task, {target:?}, has to begin with /: expected e.g. data:/var/lib/data"
+            "the target path {target:?} must start with /: expected e.g. data:/var/lib/data"
         ));
     }
     let shorter = target.trim_end_matches('/');
     if shorter.is_empty() {
-        return Err("nothing can be mounted over the root directory: choose one below".to_owned());
+        return Err("cannot mount over the root directory: choose a subdirectory".to_owned());
     }
     Ok(wire::Mount {
         kind: kind.into(),
@@ -98,9 +98,9 @@ fn short(text: &str) -> Result<wire::Mount, String> {
         [source, target] if target.starts_with('/') => (*source, *target, ""),
         [target, options] if target.starts_with('/') => ("", *target, *options),
         [source, target] => (*source, *target, ""),
-        // Written as on a Windows machine, where `c` would be the volume.
+        // A Windows path, whose drive letter would otherwise be read as a volume name.
         [drive, path, ..] if drive.len() == 1 && path.starts_with('\\') => {
-            return Err("nodes run Linux: write the path there, like /srv/data".to_owned());
+            return Err("nodes run Linux: use a Linux path, like /srv/data".to_owned());
         }
         [source, target, options] => (*source, *target, options.trim_start_matches('/')),
         _ => return Err("expected SOURCE:TARGET or SOURCE:TARGET:ro".to_owned()),
@@ -114,7 +114,7 @@ fn short(text: &str) -> Result<wire::Mount, String> {
             "shared" | "rshared" | "slave" | "rslave" | "private" | "rprivate" => {
                 option.clone_into(&mut mount.propagation);
             }
-            // For SELinux and for Docker Desktop: without effect on these nodes.
+            // SELinux and Docker Desktop options, which have no effect here.
             "rw" | "z" | "Z" | "cached" | "delegated" | "consistent" | "copy" => {}
             _ => return Err(format!("unknown option {option:?}: expected ro or rw")),
         }
@@ -155,7 +155,7 @@ fn long(item: Field<'_>) -> Option<wire::Mount> {
     };
     mount.read_only = read_only;
     if kind == Kind::Bind && source.is_empty() {
-        item.refuse("a bind has no source: add source: PATH, a directory of the node");
+        item.refuse("a bind mount has no source: add source: PATH, a directory on the node");
     }
     if let Some(bind) = bind {
         bind_options(bind.fields(), &mut mount);
@@ -187,7 +187,7 @@ fn bind_options(mut fields: Fields<'_>, mount: &mut wire::Mount) {
     fields.finish();
 }
 
-/// Replaces the name of a volume by the one it has on nodes.
+/// Replaces a volume's name in the file with its name on the nodes.
 fn named(item: Field<'_>, mut mount: wire::Mount, volumes: &Volumes) -> Option<wire::Mount> {
     if mount.kind() != Kind::Volume || mount.source.is_empty() {
         return Some(mount);

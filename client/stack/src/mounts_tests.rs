@@ -77,7 +77,7 @@ fn a_tmpfs_may_have_options() {
 }
 
 #[test]
-fn what_cannot_be_mounted_is_refused_with_its_remedy() {
+fn invalid_mounts_are_rejected_with_a_fix() {
     for (yaml, text) in [
         ("[daat:/d]", "did you mean data?"),
         ("[other:/d]", "add other: to volumes"),

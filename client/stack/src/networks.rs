@@ -1,4 +1,4 @@
-//! Reads the networks that files declare at their top level.
+//! Reads the top-level `networks`.
 
 use crate::field::Field;
 use crate::labels;
@@ -12,7 +12,7 @@ use weft_proto::object::Network as Existing;
 use weft_proto::spec::HOST_NETWORK;
 use weft_proto::{defaults, wire};
 
-/// Network of services that name none.
+/// The network of services that specify none.
 pub(crate) const DEFAULT: &str = "default";
 
 /// Declared networks, by their name in the file.
@@ -23,20 +23,20 @@ pub(crate) type Networks = BTreeMap<String, Network>;
 pub struct Network {
     /// Spec, with the name in the cluster.
     pub spec: wire::NetworkSpec,
-    /// It exists already, and does not belong to the stack.
+    /// Whether the network is managed outside the stack.
     pub external: bool,
     /// Where it is declared.
     pub place: Place,
 }
 
 impl Network {
-    /// Returns true for the network that each node has of its own, which Docker calls `host`.
+    /// Reports whether this is the `host` network.
     pub(crate) fn is_of_nodes(&self) -> bool {
         self.external && self.spec.name == HOST_NETWORK
     }
 
-    /// Names the settings in which the file differs from the network that exists. Networks are
-    /// never changed.
+    /// Lists the settings in which the file differs from the existing network. Networks are
+    /// immutable.
     pub fn differences(&self, existing: &Existing) -> Vec<&'static str> {
         let old = wire::NetworkSpec::from(&existing.spec);
         let new = &self.spec;
@@ -96,8 +96,8 @@ fn network(entry: Field<'_>, stack: &str) -> Network {
     fields.finish();
     if name.external && matches!(spec.name.as_str(), "none" | "bridge") {
         entry.refuse(format!(
-            "tasks cannot join the network {} of their node: publish ports with mode: host \
-             instead, and remove this network",
+            "tasks cannot join the node-local network {}: publish ports with mode: host instead, \
+             and remove this network",
             spec.name
         ));
     }
@@ -108,7 +108,7 @@ fn driver(field: Field<'_>, external: bool) {
     match field.text() {
         None | Some("overlay" | "default" | "") => {}
         Some("bridge") if !external => {
-            field.hint("a bridge ends at its node: an overlay network is made instead");
+            field.hint("a bridge network cannot span nodes: an overlay network is created instead");
         }
         Some(_) if external => {}
         Some(other) => field.refuse(format!("unknown network driver {other:?}: expected overlay")),
@@ -121,9 +121,9 @@ fn options(field: Field<'_>, spec: &mut wire::NetworkSpec) {
         match (pair.name, pair.value) {
             ("encrypted", None | Some("")) => spec.encrypted = true,
             ("encrypted", Some(_)) => spec.encrypted = option.flag(),
-            // Chosen for the path between the nodes.
+            // The cluster derives the MTU from the path between the nodes.
             ("com.docker.network.driver.mtu", _) => {
-                option.hint("the MTU is chosen by the cluster, so this is not used");
+                option.hint("the MTU is chosen by the cluster, so this is ignored");
             }
             (name, _) => option.hint(format!("option {name} has no effect on overlay networks")),
         }
@@ -156,7 +156,7 @@ fn ipam(field: Field<'_>, spec: &mut wire::NetworkSpec) {
         if let Some(range @ IpNet::V4(_)) = range {
             spec.ip_range = range.to_string();
         }
-        // Tasks need none: their node routes.
+        // Tasks need no gateway, since their node does the routing.
         fields.skip(&["gateway"]);
         let reserved = fields.get("aux_addresses").map(|field| field.pairs(&['=']));
         for pair in reserved.into_iter().flatten() {
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_network_has_the_name_of_its_stack_unless_it_has_one() {
+    fn a_network_name_is_prefixed_with_the_stack_unless_set() {
         for (yaml, name, external) in [
             ("", "shop_back", false),
             ("{driver: overlay}", "shop_back", false),
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_network_cannot_be_is_refused() {
+    fn unsupported_network_settings_are_rejected() {
         for (yaml, text) in [
             ("{driver: macvlan}", "unknown network driver"),
             ("{external: true, name: bridge}", "mode: host"),

@@ -1,4 +1,4 @@
-//! Reads what networks, volumes, secrets and configs have in common: their name in the cluster.
+//! Reads the cluster-wide name of a network, volume, secret or config.
 
 use crate::field::{Field, Fields};
 use crate::yaml::Content;
@@ -7,16 +7,16 @@ use crate::yaml::Content;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ObjectName {
     pub(crate) text: String,
-    /// Exists already, and does not belong to the stack.
+    /// Whether the object is managed outside the stack.
     pub(crate) external: bool,
 }
 
-/// Reads `name` and `external` of the object that the file calls `key`.
+/// Reads `name` and `external` of the object declared as `key`.
 pub(crate) fn named(fields: &mut Fields<'_>, stack: &str, key: &str) -> ObjectName {
     let name = fields.get("name").and_then(Field::text);
     let external = fields.get("external");
     let is_map = |field: &Field<'_>| matches!(field.node.content, Content::Map(_));
-    // The form of old files: `external: {name: x}`.
+    // The legacy form: `external: {name: x}`.
     let old = external.filter(is_map).map(|field| {
         let mut fields = field.fields();
         let name = fields.get("name").and_then(Field::text);

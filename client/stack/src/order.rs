@@ -3,8 +3,8 @@
 use crate::report::Report;
 use crate::service::Service;
 
-/// Sorts by dependencies, and otherwise keeps the order of the file. Circles are cut where they
-/// close: Docker ignores dependencies in stacks, so nobody noticed them.
+/// Sorts by dependencies, and otherwise keeps the order of the file. Cycles are broken instead of
+/// rejected: Docker ignores dependencies in stacks, so existing files may contain them.
 pub(crate) fn sort(mut services: Vec<Service>, report: &Report) -> Vec<Service> {
     let mut sorted: Vec<Service> = Vec::with_capacity(services.len());
     while !services.is_empty() {
@@ -23,7 +23,7 @@ pub(crate) fn sort(mut services: Vec<Service>, report: &Report) -> Vec<Service> 
         }
         sorted.push(next);
     }
-    // Nobody can wait for a service that comes later.
+    // Drop dependencies on services that come later.
     for at in 0..sorted.len() {
         let (before, rest) = sorted.split_at_mut(at);
         if let Some(service) = rest.first_mut() {
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn a_circle_is_cut_with_a_hint() {
+    fn a_cycle_is_broken_with_a_hint() {
         let (names, hints) = sorted(&[("a", &["b"]), ("b", &["a"]), ("c", &["c"])]);
         assert_eq!((names.len(), hints), (3, 2));
     }

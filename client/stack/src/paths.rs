@@ -1,4 +1,4 @@
-//! Makes the paths in merged files absolute: they begin at the folder of the first file.
+//! Makes the paths in merged files absolute, relative to the directory of the first file.
 
 use crate::mounts;
 use crate::report::Place;
@@ -6,17 +6,17 @@ use crate::yaml::{Content, Entry, Node};
 use std::collections::BTreeSet;
 use std::path::{Component, Path, PathBuf};
 
-/// Folders that paths begin at.
+/// Base directories for relative paths.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Roots<'a> {
-    /// Absolute folder of the first file.
+    /// Absolute directory of the first file.
     pub(crate) project: &'a Path,
-    /// Home of the caller, for `~`.
+    /// The user's home directory, for `~`.
     pub(crate) home: Option<&'a Path>,
 }
 
 impl Roots<'_> {
-    /// Makes a path absolute, unless it begins with a variable that was left as it is.
+    /// Makes a path absolute, unless it starts with an uninterpolated variable.
     pub(crate) fn absolute(&self, path: &str) -> String {
         if path.starts_with('$') {
             return path.to_owned();
@@ -47,16 +47,17 @@ impl Roots<'_> {
     }
 }
 
-/// A directory that a service mounts from its node, written relative to the first file.
+/// A bind mount whose source is relative to the first file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RelativeBind {
     pub(crate) service: String,
     pub(crate) place: Place,
-    /// Absolute, as nodes look for it.
+    /// The absolute path that nodes will mount.
     pub(crate) path: String,
 }
 
-/// Replaces every relative path on this machine, and on nodes. Returns the places of the latter.
+/// Resolves every relative path, both of local files and of bind mounts. Returns the locations of
+/// the bind mounts.
 pub(crate) fn resolve(tree: &mut Node, roots: Roots<'_>) -> Vec<Place> {
     for kind in ["secrets", "configs"] {
         for Entry { value: file, .. } in entries(tree.get_mut(kind)) {
@@ -103,7 +104,8 @@ fn volume(volume: &mut Node, roots: Roots<'_>) -> bool {
     !written.starts_with('/')
 }
 
-/// What a volume shows, and whether it is a path of the node. An explicit bind has no other source.
+/// Returns a mount's source, and whether it is a host path. The source of an explicit bind mount
+/// always is.
 fn source(volume: &Node) -> Option<(&str, bool)> {
     let Some(text) = volume.text() else {
         let source = volume.get("source")?.text().filter(|text| !text.is_empty())?;
@@ -158,7 +160,7 @@ mod tests {
     use crate::yaml::to_json;
 
     #[test]
-    fn paths_begin_at_the_first_files_folder() {
+    fn paths_are_relative_to_the_first_files_directory() {
         let mut files = tree(
             "services: {a: {env_file: [.env, {path: ../x}], volumes: ['./d e:/d:ro', '~/c:/c', \
              '/a/../b:/b', 'data:/data', '.:/w', {type: bind, source: ./s, target: /s}, \

@@ -14,11 +14,11 @@ const SHAPE: &str = "expected e.g. \"8080:80\", \"8080:80/udp\" or \"127.0.0.1:8
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Published {
     pub(crate) port: wire::Port,
-    /// Only on the nodes that run the tasks.
+    /// Whether the port is published only on the nodes that run the tasks.
     pub(crate) host: bool,
 }
 
-/// Identity of an item of `ports`, for merging.
+/// Returns the identity of a `ports` item for merging.
 pub(crate) fn identity(node: &Node) -> Option<String> {
     let report = Report::default();
     let ports = read_item(Field::new("ports", node, &report));
@@ -40,7 +40,7 @@ pub(crate) fn read(field: Field<'_>) -> Vec<Published> {
             }
             if let Some(other) = ports.iter().find(same) {
                 item.refuse(format!(
-                    "port {} is published twice, for {} and {}: choose another one for either",
+                    "port {} is published twice, for {} and {}: change one of them",
                     port.port.published, other.port.target, port.port.target
                 ));
             }
@@ -66,7 +66,7 @@ fn read_item(item: Field<'_>) -> Vec<Published> {
 fn short(text: &str) -> Result<Vec<Published>, String> {
     let (numbers, name) = text.split_once('/').unwrap_or((text, "tcp"));
     let protocol = protocol(name)?;
-    // From the end: IPv6 addresses contain colons.
+    // Split from the right, since IPv6 addresses contain colons.
     let mut parts = numbers.rsplitn(3, ':');
     let target = range(parts.next().unwrap_or_default())?;
     let published = match parts.next() {
@@ -82,7 +82,7 @@ fn short(text: &str) -> Result<Vec<Published>, String> {
 
 fn long(item: Field<'_>) -> Vec<Published> {
     let mut fields = item.fields();
-    // For people, and for proxies of other platforms.
+    // Only informational, or used by other platforms' proxies.
     fields.skip(&["name", "app_protocol"]);
     let target = fields.get("target").and_then(|field| field.parse(range));
     let published = fields
@@ -138,7 +138,8 @@ fn pair(
     };
     if target.len() != published.len() {
         return Err(format!(
-            "{} published ports for {} targets: give as many, or only the target for a free port",
+            "{} published ports for {} targets: use ranges of equal length, or only the target to \
+             get a free port",
             published.len(),
             target.len()
         ));
@@ -149,12 +150,12 @@ fn pair(
 fn range(text: &str) -> Result<RangeInclusive<u16>, String> {
     let port = |text: &str| match amount::count::<u16>(text.trim()) {
         Ok(number) if number != 0 => Ok(number),
-        Ok(_) | Err(_) => Err(format!("{text:?} is no port from 1 to 65535: {SHAPE}")),
+        Ok(_) | Err(_) => Err(format!("{text:?} is not a port from 1 to 65535: {SHAPE}")),
     };
     let (first, last) = text.split_once('-').unwrap_or((text, text));
     let range = port(first)?..=port(last)?;
     match range.is_empty() {
-        true => Err(format!("the range {text} ends before it begins: swap its ends")),
+        true => Err(format!("the range {text} ends before it starts: swap the two ports")),
         false => Ok(range),
     }
 }
@@ -168,7 +169,7 @@ fn protocol(name: &str) -> Result<i32, String> {
     }
 }
 
-/// Parses an address of nodes. That for all addresses means those of its family.
+/// Parses a node address. An unspecified address means all addresses of its family.
 fn address(text: &str) -> Result<String, String> {
     let bare = text.trim_start_matches('[').trim_end_matches(']');
     let address: IpAddr = bare.parse().map_err(|_| format!("invalid address {text:?}: {SHAPE}"))?;
@@ -223,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_that_cannot_be_kept_is_refused_with_its_place() {
+    fn an_invalid_port_is_rejected_with_its_location() {
         for (yaml, text) in [
             ("['8000-8010:80']", "f:1:2: invalid ports \"8000-8010:80\": 11 published ports for 1"),
             ("['0:80']", "no port from 1 to 65535"),

@@ -8,10 +8,10 @@ use weft_proto::convert::signal_name;
 use weft_proto::spec::Hostname;
 use weft_proto::wire;
 
-/// Space that lines are not broken at. No shell would separate words at it, and nobody sees it.
+/// No-break space. It looks like a space, but a shell would not split arguments at it.
 const NO_BREAK: char = '\u{a0}';
 
-/// Reads the keys about the process.
+/// Reads the process keys.
 pub(crate) fn read(fields: &mut Fields<'_>, scope: &Scope<'_>) -> wire::TaskSpec {
     let mut text = |key| fields.get(key).and_then(Field::text).unwrap_or_default().to_owned();
     let (working_dir, user) = (text("working_dir"), text("user"));
@@ -34,13 +34,13 @@ pub(crate) fn read(fields: &mut Fields<'_>, scope: &Scope<'_>) -> wire::TaskSpec
     }
 }
 
-/// Reads a command: a list, or a text that is cut into words like a shell does, without one.
+/// Reads a command: a list, or a string that is split into arguments. No shell is used.
 pub(crate) fn words(field: Field<'_>) -> Vec<String> {
     if !matches!(field.node.content, Content::Text { .. }) {
         return field.texts();
     }
     if field.node.text().is_some_and(|text| text.contains(NO_BREAK)) {
-        field.hint("no-break spaces, as web pages have them, count as spaces");
+        field.hint("no-break spaces, often copied from web pages, are treated as spaces");
     }
     let split = |text: &str| {
         let text = text.replace(NO_BREAK, " ");
@@ -51,7 +51,8 @@ pub(crate) fn words(field: Field<'_>) -> Vec<String> {
         |word: &&String| matches!(word.as_str(), "&&" | "||" | "|" | ";" | ">" | ">>" | "<");
     if let Some(word) = words.iter().find(shell) {
         field.hint(format!(
-            "no shell reads this {}, so {word} is an argument: write [sh, -c, \"...\"] for one",
+            "this {} is not run by a shell, so {word} is an argument: write [sh, -c, \"...\"] to \
+             use a shell",
             field.name
         ));
     }
@@ -73,13 +74,13 @@ fn health(field: Field<'_>) -> Option<wire::HealthCheck> {
             .and_then(|field| field.parse(amount::count))
             .unwrap_or_default(),
     };
-    // Checks begin at once and follow their interval.
+    // Checks start immediately and always use `interval`.
     fields.skip(&["start_interval"]);
     fields.finish();
     Some(check)
 }
 
-/// Reads the command of a health check: a text for a shell, or a list that says what it is.
+/// Reads the command of a health check: a shell string, or a list that starts with its type.
 fn test(field: Field<'_>) -> Vec<String> {
     let shell = |command: String| vec!["/bin/sh".to_owned(), "-c".to_owned(), command];
     if matches!(field.node.content, Content::Text { .. }) {
@@ -92,7 +93,8 @@ fn test(field: Field<'_>) -> Vec<String> {
         Some("CMD-SHELL") => shell(words.collect::<Vec<_>>().join(" ")),
         Some(_) | None => {
             field.refuse(
-                "expected CMD, CMD-SHELL or NONE as first word of test, e.g. [CMD, curl, -f, URL]",
+                "expected CMD, CMD-SHELL or NONE as the first item of test, e.g. [CMD, curl, -f, \
+                 URL]",
             );
             Vec::new()
         }

@@ -1,7 +1,7 @@
 use crate::fixture::{service, task};
 
 #[test]
-fn a_command_is_cut_into_words_without_a_shell() {
+fn a_command_is_split_into_arguments_without_a_shell() {
     for (yaml, words) in [
         ("command: run -p 80 \"a b\"", vec!["run", "-p", "80", "a b"]),
         ("command: [run, -p, 80]", vec!["run", "-p", "80"]),
@@ -27,7 +27,7 @@ fn the_environment_wins_over_its_files() {
         "env_file: a.env\nenvironment:\n  A: 1.10\n  B:\n  YES: yes\n  BIG: true\n  HOME:\n  GONE:";
     let (spec, hints) = service(text).unwrap();
     let env = spec.task.unwrap().env;
-    // B has a value in the file; alone it asks for that of the machine.
+    // B has a value in the file; a bare name takes its value from the environment.
     assert_eq!(env, ["B=two words", "TOKEN=t0ken", "A=1.10", "YES=yes", "BIG=true", "HOME=/root"]);
     assert!(hints.iter().any(|hint| hint.contains("GONE has no value here")), "{hints:?}");
     assert_eq!(task("environment: [A=b=c, 'B=x y', A=d]").env, ["B=x y", "A=d"]);
@@ -44,7 +44,7 @@ fn values_of_a_file_may_refer_to_earlier_lines_and_files() {
             "HOST=db",
             "URL=http://db/t0ken",
             "HOME=here",
-            // The caller's environment comes first, as in Docker Compose.
+            // The caller's environment takes precedence, as in Docker Compose.
             "WHERE=/root",
             "AGAIN=http://db/t0ken",
             "RAW=$URL"

@@ -11,16 +11,16 @@ use crate::{paths, yaml};
 use std::path::Path;
 use std::{fmt, io};
 
-/// A stack file, as it was read.
+/// The raw content of a stack file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SourceFile {
     /// Name for messages.
     pub name: String,
-    /// Content, in any encoding that [`Project::read`] knows.
+    /// Content, in any encoding that [`Project::read`] supports.
     pub bytes: Vec<u8>,
 }
 
-/// What stack files may take from the machine of their reader.
+/// Access to the caller's environment and filesystem.
 #[derive(Clone, Copy)]
 pub struct Sources<'a> {
     /// Environment variables.
@@ -35,21 +35,21 @@ impl fmt::Debug for Sources<'_> {
     }
 }
 
-/// Stack files merged into one, with variables replaced and absolute paths.
+/// Stack files merged into one, with variables interpolated and paths made absolute.
 #[derive(Clone, Debug)]
 pub struct Project {
     pub(crate) tree: Node,
     pub(crate) binds: Vec<RelativeBind>,
-    /// Variables of the files `.env`.
+    /// Variables from `.env` files.
     pub(crate) defaults: Defaults,
-    /// Things that work, but perhaps not as their author thinks.
+    /// Settings that are valid but may not behave as intended.
     pub hints: Vec<String>,
     verbatim: bool,
 }
 
 impl Project {
-    /// Reads and merges `files`; later ones win. Relative paths begin at `folder`. `verbatim` leaves
-    /// variables as they are.
+    /// Reads and merges `files`; later ones win. Relative paths are resolved against `folder`.
+    /// `verbatim` disables interpolation.
     ///
     /// # Errors
     /// All problems of all files.
@@ -70,8 +70,8 @@ impl Project {
         let unset: Vec<String> = unset.into_iter().collect();
         if !unset.is_empty() {
             report.note(format!(
-                "without a value, and replaced by nothing: {}; set them in the environment, or in \
-                 the file .env beside the stack file",
+                "these variables are not set, and default to an empty string: {}; set them in the \
+                 environment, or in the .env file next to the stack file",
                 unset.join(", ")
             ));
         }
@@ -86,12 +86,12 @@ impl Project {
         self.tree.get("name").and_then(Node::text)
     }
 
-    /// The merged file as YAML, which reads as the same project.
+    /// Returns the merged file as YAML, which parses to the same project.
     pub fn to_yaml(&self) -> String {
         yaml::to_yaml(&self.tree, !self.verbatim)
     }
 
-    /// The merged file as JSON, with the values that services get.
+    /// Returns the merged file as JSON, with the values that services receive.
     pub fn to_json(&self) -> serde_json::Value {
         yaml::to_json(&self.tree)
     }

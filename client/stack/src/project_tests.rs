@@ -10,7 +10,7 @@ fn variables_come_from_the_environment_before_the_file() {
 }
 
 #[test]
-fn all_problems_of_all_files_are_told_at_once() {
+fn all_problems_of_all_files_are_reported_together() {
     let error = project(&["a: ${X:?one}\nb: ${Y:?two}", "c: $?"]).unwrap_err();
     let lines: Vec<&str> = error.lines().collect();
     assert_eq!(lines.len(), 3, "{error}");
@@ -34,7 +34,7 @@ fn a_merged_file_reads_as_the_same_project() {
 }
 
 #[test]
-fn variables_can_be_left_alone() {
+fn interpolation_can_be_disabled() {
     let file = SourceFile { name: "a.yml".to_owned(), bytes: b"image: ${TAG:?}$X\n".to_vec() };
     let project = Project::read(&[file], Path::new("/srv"), SOURCES, true).unwrap();
     assert_eq!(project.to_yaml(), "image: ${TAG:?}$X\n");
@@ -59,7 +59,7 @@ fn a_file_reads_the_same_however_it_was_saved() {
 }
 
 #[test]
-fn what_web_pages_add_to_a_copied_file_is_left_out() {
+fn copy_and_paste_artifacts_are_ignored() {
     let text = "```yaml\na:\n\u{a0} b:\u{a0}1\n  c: $?\n```\n";
     let error = project(&[text]).unwrap_err();
     assert!(error.starts_with("1.yml:4:6: a single '$'"), "{error}");
@@ -69,7 +69,7 @@ fn what_web_pages_add_to_a_copied_file_is_left_out() {
 }
 
 #[test]
-fn versions_and_names_are_no_obstacle() {
+fn version_and_name_are_accepted() {
     for top in ["version: 3.8", "version: '2'", "version: '3'", "name: other", "x-any: [1]"] {
         assert!(stack(&format!("{top}\nservices: {{web: {{image: a}}}}")).is_ok(), "{top}");
     }

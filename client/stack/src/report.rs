@@ -1,10 +1,10 @@
-//! Collects what is wrong with stack files, so that people see all of it at once.
+//! Collects the problems in stack files, so that users see all of them together.
 
 use std::cell::RefCell;
 use std::fmt;
 use std::sync::Arc;
 
-/// A place in a stack file.
+/// A location in a stack file.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
     /// Name of the file, as the user gave it.
@@ -21,11 +21,11 @@ impl fmt::Display for Place {
     }
 }
 
-/// Something wrong at a place, with the remedy.
+/// An error at a location, with a suggested fix.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 #[error("{place}: {text}")]
 pub struct Problem {
-    /// Where it is.
+    /// Location of the problem.
     pub place: Place,
     /// What is wrong, and what to do.
     pub text: String,
@@ -44,8 +44,8 @@ impl fmt::Display for Problems {
 
 impl std::error::Error for Problems {}
 
-/// Takes problems and hints while files are read. Readers go on after a problem, with a harmless
-/// value in its place.
+/// Collects problems and hints while files are read. After a problem, readers continue with a
+/// harmless default value.
 #[derive(Debug, Default)]
 pub(crate) struct Report {
     problems: RefCell<Vec<Problem>>,
@@ -53,7 +53,7 @@ pub(crate) struct Report {
 }
 
 impl Report {
-    /// Records a problem: the files are refused.
+    /// Records a problem, which causes the files to be rejected.
     pub(crate) fn refuse(&self, place: &Place, text: impl Into<String>) {
         self.add(Problem { place: place.clone(), text: text.into() });
     }
@@ -65,12 +65,12 @@ impl Report {
         }
     }
 
-    /// Records something that works, but perhaps not as its author thinks.
+    /// Records a setting that is valid but may not behave as intended.
     pub(crate) fn hint(&self, place: &Place, text: impl fmt::Display) {
         self.note(format!("{place}: {text}"));
     }
 
-    /// Records a hint about no single place.
+    /// Records a hint without a location.
     pub(crate) fn note(&self, text: String) {
         let mut hints = self.hints.borrow_mut();
         if !hints.contains(&text) {
@@ -78,7 +78,7 @@ impl Report {
         }
     }
 
-    /// Checks whether nothing is wrong so far.
+    /// Reports whether no problem has been recorded.
     pub(crate) fn is_clean(&self) -> bool {
         self.problems.borrow().is_empty()
     }

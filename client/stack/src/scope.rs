@@ -1,4 +1,4 @@
-//! What a service of a stack may refer to.
+//! The declarations that a service can refer to.
 
 use crate::files::Files;
 use crate::networks::Networks;
@@ -7,15 +7,15 @@ use crate::values::Values;
 use crate::volumes::Volumes;
 use std::collections::BTreeSet;
 
-/// Everything that the files declare beside services.
+/// Everything that the files declare other than services.
 #[derive(Debug)]
 pub(crate) struct Scope<'a> {
     pub(crate) stack: &'a str,
     pub(crate) values: Values<'a>,
     pub(crate) report: &'a Report,
-    /// Profiles that were asked for.
+    /// Active profiles.
     pub(crate) profiles: &'a [String],
-    /// Names of all services, also of those that are not wanted.
+    /// Names of all services, including those of inactive profiles.
     pub(crate) services: BTreeSet<&'a str>,
     pub(crate) networks: Networks,
     pub(crate) volumes: Volumes,

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use weft_proto::spec::SecretOrConfigKind;
 use weft_proto::wire;
 
-/// Label with the image as the file names it, which Docker compares when it deploys again.
+/// Label that holds the image as written in the file. Docker compares it on the next deployment.
 const IMAGE_LABEL: &str = "com.docker.stack.image";
 
 /// A service of a stack.
@@ -18,16 +18,17 @@ const IMAGE_LABEL: &str = "com.docker.stack.image";
 pub struct Service {
     /// Name in the file, and host name on the service's networks.
     pub name: String,
-    /// Spec, with the name in the cluster. Networks, secrets and configs are named, not identified.
+    /// Spec, with the name in the cluster. It refers to networks, secrets and configs by name, not
+    /// by ID.
     pub spec: wire::ServiceSpec,
-    /// Services that have to be started before.
+    /// Services that must be started first.
     pub after: Vec<Dependency>,
     /// Where it is declared.
     pub place: Place,
 }
 
 impl Service {
-    /// Checks whether a constraint binds it to one node.
+    /// Reports whether a constraint pins the service to one node.
     pub fn is_bound_to_a_node(&self) -> bool {
         self.spec
             .task
@@ -50,15 +51,15 @@ pub struct Dependency {
 /// State of a service that another one waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Condition {
-    /// It was created.
+    /// The service has been created.
     Started,
-    /// Its tasks run and are healthy.
+    /// The service's tasks are running and healthy.
     Healthy,
-    /// Its tasks ended successfully.
+    /// The service's tasks have exited successfully.
     Completed,
 }
 
-/// Reads a service; `None` if its profiles are not wanted, or it has no image.
+/// Reads a service; `None` if its profiles are inactive or it has no image.
 pub(crate) fn read(entry: Field<'_>, scope: &Scope<'_>) -> Option<Service> {
     let mut fields = entry.fields();
     let profiles = fields.get("profiles").map(Field::texts).unwrap_or_default();
@@ -120,14 +121,14 @@ fn image<'a>(entry: Field<'a>, fields: &mut Fields<'a>) -> Option<&'a str> {
     if let Some(image) = image {
         if build.is_some() {
             entry.report.note(
-                "images are not built when a stack is deployed: nodes need them already, or find them \
-                 in their registry"
+                "images are not built when a stack is deployed: they must already be on the nodes \
+                 or in a registry"
                     .to_owned(),
             );
         }
         let text = image.text()?.trim();
         if text.is_empty() {
-            image.refuse(format!("service {} has an empty image: name one", entry.name));
+            image.refuse(format!("service {} has an empty image: specify one", entry.name));
         }
         return Some(text);
     }
@@ -160,7 +161,8 @@ fn publish(fields: &mut Fields<'_>, spec: &mut wire::ServiceSpec) {
     if task.options.as_ref().is_some_and(|o| o.host_network) {
         // As in Compose.
         field.hint(
-            "the service has the network of its node, and all ports there, so this is not used",
+            "the service uses the host network, where all of its ports are reachable, so this is \
+             ignored",
         );
         return;
     }
@@ -173,13 +175,14 @@ fn publish(fields: &mut Fields<'_>, spec: &mut wire::ServiceSpec) {
     }
     if dnsrr && !spec.ports.is_empty() {
         field.refuse(
-            "a service with endpoint_mode dnsrr has no address that the cluster's ports could lead \
-             to: publish them with mode: host, or remove endpoint_mode",
+            "a service with endpoint_mode dnsrr has no virtual IP for ingress ports: publish them \
+             with mode: host, or remove endpoint_mode",
         );
     }
 }
 
-/// Reads `depends_on`. It is never an error: Docker ignores it in stacks, so it may be outdated.
+/// Reads `depends_on`. Mistakes are only hints: Docker ignores the key in stacks, so it may be
+/// outdated.
 fn dependencies(field: Field<'_>, scope: &Scope<'_>) -> Vec<Dependency> {
     let entries = match &field.node.content {
         Content::Map(_) => field.fields_of_names(),
@@ -221,7 +224,7 @@ fn condition(text: &str) -> Result<Condition, &'static str> {
     }
 }
 
-/// Reads the number of replicas that `scale` of a service gives.
+/// Reads the number of replicas from a service's `scale`.
 pub(crate) fn scale(fields: &mut Fields<'_>) -> Option<u32> {
     fields.get("scale").and_then(|field| field.parse(amount::count))
 }

@@ -1,6 +1,6 @@
-//! Decodes files as people and Windows save them: byte order marks, UTF-16, CRLF.
+//! Decodes text files, including those saved on Windows: byte order marks, UTF-16 and CRLF.
 
-/// Reason why bytes are no text, with the place.
+/// A decoding error with its location.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct NotText {
     pub(crate) line: usize,
@@ -8,7 +8,7 @@ pub(crate) struct NotText {
     pub(crate) reason: &'static str,
 }
 
-/// Decodes a file into text with `\n` at the end of lines.
+/// Decodes a file, and normalizes line endings to `\n`.
 ///
 /// # Errors
 /// The file is neither UTF-8 nor UTF-16.
@@ -18,14 +18,14 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<String, NotText> {
         ([0xef, 0xbb, 0xbf, rest @ ..], None) | (rest, None) => utf8(rest)?,
     };
     let text = text.strip_prefix('\u{feff}').unwrap_or(&text);
-    // Editors of old end a file with Ctrl-Z.
+    // Old DOS editors end a file with Ctrl-Z.
     let text = text.trim_end_matches('\u{1a}');
     Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
 }
 
 type ByteOrder = fn([u8; 2]) -> u16;
 
-/// Detects UTF-16, by its mark or by the zeros beside the first character.
+/// Detects UTF-16 by its byte order mark, or by the zero byte in the first character.
 fn wide(bytes: &[u8]) -> Option<ByteOrder> {
     match bytes {
         [0xff, 0xfe, ..] => Some(u16::from_le_bytes),
@@ -66,7 +66,7 @@ fn utf8(bytes: &[u8]) -> Result<String, NotText> {
     }
 }
 
-/// Place of the character after `text`.
+/// Returns an error located at the character after `text`.
 fn after(text: &str, reason: &'static str) -> NotText {
     let last = text.rsplit('\n').next().unwrap_or_default();
     NotText { line: text.matches('\n').count() + 1, column: last.chars().count() + 1, reason }
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_text_is_named_with_its_place() {
+    fn invalid_encoding_is_reported_with_its_location() {
         let latin = decode(b"a: b\nc: M\xfcller\n").unwrap_err();
         assert_eq!((latin.line, latin.column), (2, 5));
         assert!(latin.reason.contains("UTF-8"));

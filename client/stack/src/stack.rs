@@ -24,21 +24,21 @@ pub struct Stack {
     pub networks: Vec<Network>,
     /// Volumes that its services mount.
     pub volumes: Vec<Volume>,
-    /// Secrets and configs, used or not, and those of others that its services use.
+    /// All of the stack's own secrets and configs, and the external ones that its services use.
     pub files: Vec<File>,
-    /// Services, each behind those that it depends on.
+    /// Services, in dependency order.
     pub services: Vec<Service>,
-    /// Names in the cluster of all services in the files, also of profiles that are not wanted.
+    /// Cluster names of all services in the files, including those of inactive profiles.
     names: BTreeSet<String>,
-    /// Paths that exist on this machine, perhaps: a problem where several nodes could run the
-    /// service.
+    /// Bind mount paths that may exist only on this machine. They are errors if several nodes could
+    /// run the service.
     pub local_paths: Vec<Problem>,
-    /// Things that work, but perhaps not as their author thinks; beside those of the project.
+    /// Settings that are valid but may not behave as intended, in addition to the project's hints.
     pub hints: Vec<String>,
 }
 
 impl Stack {
-    /// Checks whether the files have a service of this name in the cluster, in any profile.
+    /// Reports whether the files define a service with this cluster name, in any profile.
     pub fn has(&self, name: &str) -> bool {
         self.names.contains(name)
     }
@@ -59,7 +59,7 @@ impl Project {
         let values = Values { sources, defaults: &self.defaults };
         let report = Report::default();
         let mut fields = Field::new("the file", &self.tree, &report).fields();
-        // What the schema's version allowed is allowed anyway.
+        // Every schema version is accepted.
         fields.skip(&["version", "name"]);
         let services = fields.get("services");
         let networks = fields.get("networks").map(|field| networks::read(field, name));
@@ -96,7 +96,7 @@ impl Project {
         let services = entries.into_iter().filter_map(|entry| service::read(entry, &scope));
         let services = order::sort(services.collect(), &report);
         if report.is_clean() {
-            // Otherwise it would repeat what is known.
+            // Otherwise validation would repeat known problems.
             services.iter().for_each(|service| check(service, &report));
         }
         let stack = Stack {
@@ -135,7 +135,7 @@ fn used_volumes(scope: &Scope<'_>, services: &[Service]) -> Vec<Volume> {
     scope.volumes.values().filter(|volume| used.contains(&volume.spec.name)).cloned().collect()
 }
 
-/// All files of the stack itself, and those of others that a service needs.
+/// Returns the stack's own secrets and configs, and the external ones that a service uses.
 fn used_files(scope: &Scope<'_>, services: &[Service]) -> Vec<File> {
     let used: BTreeSet<(i32, &String)> = services
         .iter()
@@ -149,7 +149,7 @@ fn used_files(scope: &Scope<'_>, services: &[Service]) -> Vec<File> {
     scope.secrets.values().chain(scope.configs.values()).filter(needed).cloned().collect()
 }
 
-/// Relative directories of services that are not bound to one node.
+/// Finds relative bind mounts of services that are not pinned to one node.
 fn local_paths(binds: &[RelativeBind], services: &[Service]) -> Vec<Problem> {
     let moves = |bind: &&RelativeBind| {
         let service = services.iter().find(|service| service.name == bind.service);
@@ -158,9 +158,9 @@ fn local_paths(binds: &[RelativeBind], services: &[Service]) -> Vec<Problem> {
     let problem = |bind: &RelativeBind| Problem {
         place: bind.place.clone(),
         text: format!(
-            "any node may run {}, and has to have {}: write the absolute path if they all do, bind \
-             the service to a node with a constraint (node.hostname==NAME), or use configs for \
-             files",
+            "any node may run {}, and needs {}: use an absolute path if it exists on every node, \
+             pin the service to a node with a constraint (node.hostname==NAME), or use configs \
+             for files",
             bind.service, bind.path
         ),
     };

@@ -3,8 +3,8 @@ use crate::labels::label;
 use crate::service::Condition;
 
 #[test]
-fn services_have_docker_s_names_and_labels() {
-    // Neither label in the file takes the service out of its stack.
+fn services_have_dockers_names_and_labels() {
+    // Neither label in the file can move the service to another stack.
     let labels = "{a: 1, weft.stack: other, com.docker.stack.namespace: other}";
     let (spec, hints) = service(&format!("deploy: {{labels: {labels}}}")).unwrap();
     assert_eq!(spec.name, "shop_web");
@@ -18,7 +18,7 @@ fn services_have_docker_s_names_and_labels() {
 }
 
 #[test]
-fn a_service_without_an_image_is_refused_by_name() {
+fn a_service_without_an_image_is_rejected_by_name() {
     let error = stack("services:\n  web: {deploy: {replicas: 2}}\n").unwrap_err();
     assert!(error.contains("1.yml:2:8: service web has no image: add image"), "{error}");
     let build = stack("services: {web: {build: .}}").unwrap_err();
@@ -30,7 +30,7 @@ fn a_service_without_an_image_is_refused_by_name() {
 }
 
 #[test]
-fn services_with_a_profile_stay_out_unless_it_is_wanted() {
+fn services_of_inactive_profiles_are_skipped() {
     let text =
         "services: {web: {image: a, depends_on: [debug]}, debug: {image: a, profiles: [dev]}}";
     let project = project(&[text]).unwrap();
@@ -47,7 +47,7 @@ fn services_with_a_profile_stay_out_unless_it_is_wanted() {
 }
 
 #[test]
-fn dependencies_say_what_to_wait_for_and_are_never_an_error() {
+fn dependencies_set_a_condition_and_are_never_an_error() {
     let stack = stack(
         "services:\n  web: {image: a, depends_on: {db: {condition: service_healthy, restart: true}, \
          init: {condition: service_completed_successfully}}}\n  db: {image: a}\n  \
@@ -61,7 +61,7 @@ fn dependencies_say_what_to_wait_for_and_are_never_an_error() {
 }
 
 #[test]
-fn directories_of_this_machine_are_told_unless_one_node_runs_the_service() {
+fn relative_binds_are_reported_unless_the_service_is_pinned() {
     let paths = |deploy: &str| {
         let text = format!("services: {{web: {{image: a, volumes: [./x:/x], deploy: {deploy}}}}}");
         stack(&text).unwrap().local_paths
@@ -74,7 +74,7 @@ fn directories_of_this_machine_are_told_unless_one_node_runs_the_service() {
 }
 
 #[test]
-fn ports_stay_as_narrow_as_they_were_written() {
+fn ports_keep_their_address_restriction() {
     let (spec, _) = service(
         "ports: ['127.0.0.1:8001:8001', {target: 53, published: 53, protocol: udp, mode: host}]",
     )

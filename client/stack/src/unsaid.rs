@@ -1,13 +1,13 @@
-//! Keeps what people set on a service with other commands, as far as stack files cannot say it.
+//! Preserves service settings that other commands made and that Compose cannot express.
 
 use ipnet::IpNet;
 use std::collections::BTreeSet;
 use weft_proto::spec::{Mode, ServiceSpec};
 use weft_proto::wire;
 
-/// Puts into the spec of a file what `old` has and no file can say: the schedule of a job and how many
-/// of its tasks run at once, the balancer, the PROXY protocol, and ports that are published in a part
-/// of the network only.
+/// Copies the settings that Compose cannot express from `old` into `spec`: a job's schedule and
+/// concurrency, the load-balancing algorithm, the PROXY protocol, and the address ranges of
+/// published ports.
 #[must_use]
 pub fn keep_unsaid(mut spec: wire::ServiceSpec, old: &ServiceSpec) -> wire::ServiceSpec {
     let before = wire::ServiceSpec::from(old);
@@ -16,7 +16,7 @@ pub fn keep_unsaid(mut spec: wire::ServiceSpec, old: &ServiceSpec) -> wire::Serv
     }
     if let (Some(job), Mode::ReplicatedJob { completions, max_concurrent }) =
         (&mut spec.replicated_job, old.mode)
-        // Files give both the same number.
+        // A stack file always sets both to the same number.
         && max_concurrent != completions
     {
         job.max_concurrent = max_concurrent;
@@ -37,7 +37,8 @@ pub fn keep_unsaid(mut spec: wire::ServiceSpec, old: &ServiceSpec) -> wire::Serv
     spec
 }
 
-/// Keeps the network whose addresses answer a port. Files have single addresses, or all of them.
+/// Preserves the address range of a port. A stack file can specify only a single address, or all
+/// addresses.
 fn keep_address(port: &mut wire::Port, before: &[wire::Port]) {
     if !port.address.is_empty() {
         return;
@@ -74,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_file_cannot_say_stays_as_it_is() {
+    fn settings_that_compose_cannot_express_are_preserved() {
         let (kept, changed) = again("deploy: {mode: replicated-job, replicas: 4}", |spec| {
             spec.schedule = "30 4 * * *".to_owned();
             spec.replicated_job.as_mut().unwrap().max_concurrent = 2;
@@ -92,17 +93,17 @@ mod tests {
     }
 
     #[test]
-    fn what_a_file_says_counts() {
+    fn settings_in_the_file_take_precedence() {
         let (kept, _) = again("ports: ['80:80']", |spec| {
             spec.ports[0].address = "127.0.0.1/32".to_owned();
             spec.replicated.as_mut().unwrap().replicas = 9;
-            // Of a port that the file no longer has.
+            // This port is no longer in the file.
             spec.task.as_mut().unwrap().proxy_protocol = vec![443];
         });
         assert_eq!(kept.ports[0].address, None);
         assert_eq!(kept.mode, Mode::Replicated { replicas: 1 });
         assert!(kept.task.proxy_protocol.is_empty());
-        // A service that is no job any more has no schedule.
+        // A service that is no longer a job loses its schedule.
         let job = service("deploy: {mode: global-job}").unwrap().0;
         let mut old = job.clone();
         old.schedule = "30 4 * * *".to_owned();

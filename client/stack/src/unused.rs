@@ -1,16 +1,16 @@
-//! Keys of services that do nothing here: silent, with a hint, or refused where ignoring them would
-//! take away isolation or leave the service broken.
+//! Handles unsupported service keys. They are ignored, ignored with a hint, or rejected if ignoring
+//! them would weaken isolation or break the service.
 
 use crate::field::Fields;
 
-/// Describe or document, or have their effect elsewhere.
+/// Keys that are only informational, or that are handled elsewhere.
 const SILENT: &[&str] = &["annotations", "attach", "develop", "domainname", "expose", "links"];
 
-/// Work without, or not as well; with what to do.
+/// Keys that the service can run without, each with its hint.
 const HINTS: &[(&str, &str)] = &[
     ("blkio_config", "disk bandwidth is not limited"),
-    ("cgroup", "containers have a cgroup of their own"),
-    ("cgroup_parent", "containers have a cgroup of their own"),
+    ("cgroup", "each container has its own cgroup"),
+    ("cgroup_parent", "each container has its own cgroup"),
     ("cpu_count", "use deploy.resources.limits.cpus"),
     ("cpu_percent", "use deploy.resources.limits.cpus"),
     ("cpu_period", "use deploy.resources.limits.cpus"),
@@ -19,41 +19,41 @@ const HINTS: &[(&str, &str)] = &[
     ("cpu_rt_runtime", "use deploy.resources.limits.cpus"),
     ("cpu_shares", "use deploy.resources.reservations.cpus"),
     ("cpuset", "use deploy.resources.limits.cpus"),
-    ("external_links", "put both services on a network, and use the other one's name"),
-    ("ipc", "containers have shared memory of their own"),
-    ("mac_address", "the cluster chooses it"),
-    ("mem_swappiness", "the node's own value holds"),
+    ("external_links", "attach both services to a network, and connect by service name"),
+    ("ipc", "each container has its own shared memory"),
+    ("mac_address", "the cluster assigns it"),
+    ("mem_swappiness", "the node's setting applies"),
     ("memswap_limit", "use deploy.resources.limits.memory"),
     ("oom_kill_disable", "use deploy.resources.limits.memory"),
-    ("pid", "containers see their own processes only"),
+    ("pid", "each container has its own PID namespace"),
     ("uts", "use hostname"),
 ];
 
-/// Cannot be left out; with the remedy.
+/// Keys that cannot be ignored safely, each with a suggested fix.
 const REFUSED: &[(&str, &str)] = &[
     ("credential_spec", "nodes run Linux: remove it"),
-    ("device_cgroup_rules", "name the devices in devices"),
-    ("gpus", "name the devices in devices, e.g. nvidia.com/gpu=0"),
+    ("device_cgroup_rules", "list the devices under devices"),
+    ("gpus", "list the devices under devices, e.g. nvidia.com/gpu=0"),
     ("models", "run the model as a service"),
     ("post_start", "put the command into the image's entrypoint"),
-    ("pre_stop", "let the program do it when it gets the stop signal"),
+    ("pre_stop", "handle the stop signal in the application instead"),
     ("provider", "run it as a service with an image"),
     ("use_api_socket", "mount the socket under volumes"),
-    ("userns_mode", "set user to run as somebody else than root"),
+    ("userns_mode", "set user to run as a non-root user"),
     ("volumes_from", "declare a volume, and mount it in both services"),
 ];
 
-/// Container runtimes that are the usual one.
+/// Names of the default container runtime.
 const RUNTIMES: [&str; 4] = ["", "runc", "crun", "io.containerd.runc.v2"];
 
-/// Reads the keys without a use.
+/// Reads the unsupported keys.
 pub(crate) fn read(fields: &mut Fields<'_>) {
     fields.skip(SILENT);
     if let Some(field) = fields.get("container_name") {
-        // Many files have it in every service.
+        // Report it once, since many files set it in every service.
         field.report.note(
-            "container_name has no effect in a stack: containers are called SERVICE.SLOT.ID, and found \
-             on networks by the names of their services"
+            "container_name has no effect in a stack: containers are named SERVICE.SLOT.ID, and \
+             are reached on networks by their service name"
                 .to_owned(),
         );
     }
@@ -71,7 +71,8 @@ pub(crate) fn read(fields: &mut Fields<'_>) {
         && !RUNTIMES.contains(&field.text().unwrap_or_default())
     {
         field.refuse(
-            "nodes have one container runtime, and this one isolates differently: remove it",
+            "nodes use only the default container runtime, and this one isolates differently: \
+             remove it",
         );
     }
     if let Some(field) = fields.get("isolation")

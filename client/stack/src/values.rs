@@ -1,5 +1,5 @@
-//! Looks up variables for services, secrets and configs: in the caller's environment, then in the
-//! file `.env` of the project whose file asks.
+//! Looks up variables for services, secrets and configs: first in the caller's environment, then in
+//! the `.env` file of the project that refers to them.
 
 use crate::Sources;
 use crate::report::Place;
@@ -8,10 +8,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::{fmt, io};
 
-/// Variables of files `.env`, by the names of the stack files that may refer to them.
+/// Variables from `.env` files, by the name of the stack file that can refer to them.
 pub(crate) type Defaults = BTreeMap<Arc<str>, Arc<BTreeMap<String, String>>>;
 
-/// What services may take from the machine of their reader.
+/// Access to the caller's variables and files.
 #[derive(Clone, Copy)]
 pub(crate) struct Values<'a> {
     pub(crate) sources: Sources<'a>,
@@ -26,13 +26,13 @@ impl fmt::Debug for Values<'_> {
 }
 
 impl Values<'_> {
-    /// Value of a variable that is asked for at `place`.
+    /// Returns the value of a variable that is referenced at `place`.
     pub(crate) fn get(&self, place: &Place, name: &str) -> Option<String> {
         (self.sources.environment)(name)
             .or_else(|| self.defaults.get(&place.file)?.get(name).cloned())
     }
 
-    /// Reads a file of this machine.
+    /// Reads a local file.
     pub(crate) fn read(&self, path: &str) -> io::Result<Vec<u8>> {
         (self.sources.read)(Path::new(path))
     }

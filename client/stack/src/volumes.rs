@@ -1,5 +1,5 @@
-//! Reads the volumes that files declare at their top level. The cluster makes them with the first task
-//! that mounts them.
+//! Reads the top-level `volumes`. The cluster creates each volume with the first task that mounts
+//! it.
 
 use crate::field::Field;
 use crate::labels;
@@ -17,15 +17,15 @@ pub(crate) type Volumes = BTreeMap<String, Volume>;
 pub struct Volume {
     /// Spec, with the name in the cluster.
     pub spec: wire::VolumeSpec,
-    /// It exists already, and does not belong to the stack.
+    /// Whether the volume is managed outside the stack.
     pub external: bool,
     /// Where it is declared.
     pub place: Place,
 }
 
 impl Volume {
-    /// Names the settings in which the file differs from the volume that exists. Volumes are never
-    /// changed.
+    /// Lists the settings in which the file differs from the existing volume. Volumes are
+    /// immutable.
     pub fn differences(&self, existing: &Existing) -> Vec<&'static str> {
         let old = wire::VolumeSpec::from(&existing.spec);
         let driver = |spec: &wire::VolumeSpec| match spec.driver.as_str() {
@@ -83,7 +83,7 @@ mod tests {
     use weft_proto::wire;
 
     #[test]
-    fn a_volume_is_that_of_the_file_unless_its_driver_differs() {
+    fn an_existing_volume_matches_unless_its_driver_differs() {
         let stack = stack(
             "services: {db: {image: a, volumes: [data:/a, nfs:/b, out:/c]}}\n\
              volumes: {data: , unused: , out: {external: true}, \

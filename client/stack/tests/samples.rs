@@ -1,4 +1,4 @@
-//! Whole stack files: each is translated, or refused with file, line, column and remedy.
+//! Tests complete stack files: each is translated, or rejected with a file, line, column and fix.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -6,10 +6,10 @@ use std::{fs, io};
 use weft_proto::wire;
 use weft_stack::{Project, SourceFile, Sources, Stack};
 
-/// The machine on which files are read.
+/// The fake environment and filesystem.
 const SOURCES: Sources<'static> = Sources { environment: &|_| None, read: &content };
 
-/// Every file that they name contains the same variable.
+/// Every referenced file contains the same variable.
 #[expect(clippy::unnecessary_wraps, reason = "the type of a reader")]
 fn content(_: &Path) -> io::Result<Vec<u8>> {
     Ok(b"STAND_IN=1\n".to_vec())
@@ -42,7 +42,7 @@ fn own(name: &str) -> PathBuf {
 }
 
 #[test]
-fn a_usual_stack_becomes_services_in_order() {
+fn a_typical_stack_becomes_services_in_order() {
     let stack = read(&[&own("shop.yml")]).unwrap();
     let services = stack.services.iter().map(|service| service.spec.name.as_str());
     assert_eq!(services.collect::<Vec<_>>(), ["demo_api", "demo_web", "demo_db", "demo_agent"]);
@@ -54,7 +54,7 @@ fn a_usual_stack_becomes_services_in_order() {
 }
 
 #[test]
-fn a_second_file_changes_the_first() {
+fn a_second_file_overrides_the_first() {
     let (base, production) = (own("shop.yml"), own("shop-production.yml"));
     let stack = read(&[&base, &production]).unwrap();
     let web = &stack.services[1].spec;
@@ -72,7 +72,7 @@ fn a_compose_file_is_a_stack_file() {
 }
 
 #[test]
-fn every_fault_is_told_at_once() {
+fn all_errors_are_reported_together() {
     let problems = read(&[&own("broken.yml")]).unwrap_err();
     let lines: Vec<&str> = problems.lines().collect();
     for (line, remedy) in [
@@ -89,11 +89,11 @@ fn every_fault_is_told_at_once() {
     assert_eq!(lines.len(), 6, "{problems}");
 }
 
-/// Files that cannot become a stack alone, and what is said about them.
+/// Files that are not a valid stack on their own, with the expected message.
 const REFUSED: [(&str, &str); 2] =
     [("broken", "did you mean back-end?"), ("shop-production", "service web has no image")];
 
-/// Stack files of the project.
+/// Returns the sample stack files of the repository.
 fn all() -> BTreeMap<String, PathBuf> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/files");
     fs::read_dir(folder)
@@ -110,7 +110,7 @@ fn all() -> BTreeMap<String, PathBuf> {
 }
 
 #[test]
-fn every_sample_is_translated_or_refused_with_a_remedy() {
+fn every_sample_is_translated_or_rejected_with_a_fix() {
     for (name, path) in all() {
         let refused = REFUSED.iter().find(|(refused, _)| *refused == name);
         match (read(&[&path]), refused) {
@@ -131,7 +131,7 @@ fn the_merged_form_of_every_sample_is_the_same_stack() {
     };
     for (name, path) in all() {
         let Ok((project, stack)) = read_merged(&[&path]) else {
-            // Another test looks at those with faults.
+            // Another test covers the invalid files.
             continue;
         };
         let printed = SourceFile { name, bytes: project.to_yaml().into_bytes() };

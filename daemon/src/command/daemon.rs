@@ -19,24 +19,23 @@ use weft_worker::network::encryption::WireguardChoice;
 /// Options of `weft daemon`.
 #[derive(Debug, Args)]
 pub(crate) struct DaemonArgs {
-    /// Directory for persistent state: identity, Raft log, tasks
+    /// Directory for persistent state (identity, Raft log, tasks)
     #[arg(long, value_name = "DIR", default_value = defaults::STATE_DIR)]
     pub(crate) state_dir: PathBuf,
-    /// Directory for runtime state: socket, network namespaces
+    /// Directory for runtime state (socket, network namespaces)
     #[arg(long, value_name = "DIR", default_value = defaults::RUN_DIR)]
     pub(crate) run_dir: PathBuf,
-    /// Name of this node [default: the machine's host name]
+    /// Name of this node [default: the machine's hostname]
     #[arg(long, value_name = "NAME")]
     pub(crate) hostname: Option<String>,
-    /// Address advertised to other nodes, if it has changed since this node joined: IP or IP:PORT
+    /// Address advertised to other nodes, if it has changed since this node joined: IP[:PORT]
     #[arg(long, value_name = "ADDR")]
     pub(crate) advertise_addr: Option<String>,
-    /// Address of the HTTP health checks /healthz and /readyz for external load balancers: IP:PORT,
-    /// or off
+    /// Address to serve /healthz and /readyz on, for external load balancers: IP:PORT, or off
     #[arg(long, value_name = "ADDR", default_value_t = HealthAddr::default())]
     pub(crate) health_addr: HealthAddr,
-    /// Address of the metrics for Prometheus, /metrics: IP:PORT, or off [default: that of the health
-    /// checks]
+    /// Address to serve Prometheus metrics (/metrics) on: IP:PORT, or off [default: same as
+    /// --health-addr]
     #[arg(long, value_name = "ADDR")]
     pub(crate) metrics_addr: Option<HealthAddr>,
     /// Advertise a generic resource that services can reserve, e.g. gpu=2 (repeatable)
@@ -45,12 +44,12 @@ pub(crate) struct DaemonArgs {
     /// Load balancer for virtual IPs: ipvs, nftables, or auto (IPVS if the kernel supports it)
     #[arg(long, value_name = "BACKEND", default_value = "auto", value_parser = vip_choice)]
     pub(crate) vip_backend: VipChoice,
-    /// WireGuard implementation for encrypted networks: kernel, userspace, auto (the kernel's if it
-    /// works), or none (no encrypted networks on this node)
+    /// WireGuard implementation for encrypted networks: kernel, userspace, auto (kernel if
+    /// available), or none (disables encrypted networks on this node)
     #[arg(long, value_name = "auto|kernel|userspace|none", default_value = "auto")]
     pub(crate) wireguard: WireguardChoice,
-    /// Container engine for services with an image: the path of its socket, auto (Docker, or else
-    /// Podman), or none
+    /// Container engine for services with an image: a socket path, auto (Docker, then Podman), or
+    /// none
     #[arg(
         long,
         value_name = "auto|SOCKET|none",
@@ -62,29 +61,29 @@ pub(crate) struct DaemonArgs {
     pub(crate) container_engine: EngineChoice,
     #[command(flatten)]
     images: ImageArgs,
-    /// Address of Docker's API for users with certificates, on managers: IP:PORT, usually port 2376
-    /// [default: off]
+    /// Address on which a manager serves the Docker API with TLS client authentication: IP:PORT,
+    /// usually port 2376 [default: off]
     #[arg(long, value_name = "ADDR")]
     pub(crate) docker_addr: Option<SocketAddr>,
-    /// Another name that Docker's clients call this manager by, beside its host name and addresses
-    /// (repeatable)
+    /// Additional name for the Docker API's TLS certificate, besides this node's hostname and
+    /// addresses (repeatable)
     #[arg(long, value_name = "NAME", requires = "docker_addr")]
     pub(crate) docker_name: Vec<String>,
-    /// Parent cgroup of all tasks
+    /// Parent cgroup for all tasks
     #[arg(long, value_name = "NAME", env = "WEFT_CGROUP_PARENT", hide = true)]
     pub(crate) cgroup_parent: Option<String>,
 }
 
-/// Limits for images that were pulled for tasks and that nothing needs any more; named as in Kubernetes.
+/// Garbage collection of unused images that were pulled for tasks. The names follow Kubernetes.
 #[derive(Clone, Copy, Debug, Args)]
 struct ImageArgs {
-    /// Used part of the disk, in percent, from which on old images are removed; 100: never for this reason
+    /// Disk usage in percent at which unused images are removed (100 to disable)
     #[arg(long, value_name = "PERCENT", default_value_t = ImageLimits::default().high)]
     image_gc_high_threshold: u8,
-    /// Used part of the disk, in percent, down to which they are removed
+    /// Disk usage in percent at which image removal stops
     #[arg(long, value_name = "PERCENT", default_value_t = ImageLimits::default().low)]
     image_gc_low_threshold: u8,
-    /// Time after which an unused image is removed in any case; 0: never
+    /// Maximum time to keep an unused image, regardless of disk usage (0 for no limit)
     #[arg(long, value_name = "DURATION", default_value = "7d", value_parser = weft_units::duration)]
     image_gc_max_age: Duration,
 }
@@ -94,8 +93,8 @@ impl ImageArgs {
         let (low, high) = (self.image_gc_low_threshold, self.image_gc_high_threshold);
         ensure!(
             high <= 100 && low < high,
-            "invalid thresholds for old images, {low} and {high} percent: expected the low one below the high \
-             one, and none above 100"
+            "invalid image GC thresholds, {low} and {high} percent: expected the low one below \
+             the high one, and none above 100"
         );
         Ok(ImageLimits { max_age: self.image_gc_max_age, high, low })
     }
@@ -190,7 +189,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_low_threshold_for_old_images_is_below_the_high_one() {
+    fn the_low_image_gc_threshold_must_be_below_the_high_one() {
         let limits = |low, high| {
             let args = ImageArgs {
                 image_gc_high_threshold: high,
@@ -204,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn the_health_address_is_an_address_or_off_and_a_mistake_says_what_to_write() {
+    fn the_health_address_is_an_address_or_off() {
         let read = |text: &str| text.parse::<HealthAddr>();
         assert_eq!(read("off"), Ok(HealthAddr(None)));
         let default = HealthAddr::default();

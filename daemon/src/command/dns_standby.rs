@@ -1,4 +1,5 @@
-//! `weft dns-standby`: the process that answers lookups of tasks while the daemon is away, which starts it.
+//! `weft dns-standby`: a child process of the daemon that answers the DNS queries of tasks while
+//! the daemon is down.
 
 use clap::Args;
 use std::path::PathBuf;
@@ -6,11 +7,11 @@ use std::path::PathBuf;
 /// Options of `weft dns-standby`.
 #[derive(Debug, Args)]
 pub(crate) struct DnsStandbyArgs {
-    /// Directory of its socket and the names
+    /// Directory for the standby's socket and DNS records
     dir: PathBuf,
 }
 
-/// Waits for the end of the daemon, and answers until the next one does.
+/// Waits for the daemon to exit, then answers queries until the next daemon takes over.
 pub(crate) fn run(args: &DnsStandbyArgs) -> anyhow::Result<()> {
     Ok(weft_worker::network::dns_standby::run(&args.dir)?)
 }

@@ -13,12 +13,11 @@ use weft_proto::finding::{Findings, Grade};
 /// Options of `weft doctor`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Checks the machine it runs on and changes nothing; the daemon need not be \
-                  running. Exit status 1: a problem was found.\nExample: weft doctor --format \
-                  json"
+    after_help = "Checks the local machine without changing anything; the daemon does not have to be \
+         running. Exits with status 1 if a problem is found.\nExample: weft doctor --format json"
 )]
 pub(crate) struct DoctorArgs {
-    /// State directory of the daemon [default: the one that the daemon reports]
+    /// State directory of the daemon [default: reported by the daemon]
     #[arg(long, value_name = "DIR")]
     state_dir: Option<PathBuf>,
     /// Output format
@@ -66,7 +65,7 @@ mod tests {
     use weft_proto::finding::Finding;
 
     #[test]
-    fn the_last_line_counts_what_there_is_to_do() {
+    fn the_summary_counts_problems_and_warnings() {
         let mut verdict = Findings(vec![Finding::ok("a", "")]);
         assert_eq!(summary(&verdict), "No problems found.");
         verdict.0.push(Finding::problem("b", "", ""));

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 /// Options of `weft man`.
 #[derive(Debug, Args)]
 pub(crate) struct ManArgs {
-    /// Directory to write them to, one page per command
+    /// Output directory; one page is written per command
     dir: PathBuf,
 }
 
@@ -25,7 +25,7 @@ mod tests {
     use clap::CommandFactory;
 
     #[test]
-    fn each_command_that_is_listed_has_a_page_with_its_options() {
+    fn every_visible_command_has_a_page_with_its_options() {
         let dir = tempfile::tempdir().unwrap();
         let args = ManArgs { dir: dir.path().join("man1") };
         run(Cli::command(), &args).unwrap();

@@ -1,4 +1,4 @@
-//! Defines the root of the command line, and the commands that run on a node and not against the API.
+//! Defines the root parser, and the commands that run locally instead of calling the API.
 
 mod completion;
 mod daemon;
@@ -29,8 +29,8 @@ use weft_cli::{CliContext, ConnectionArgs};
 pub(crate) struct Cli {
     #[command(flatten)]
     connection: ConnectionArgs,
-    /// Log level of a daemon or server: error, warn, info, debug, trace, or a filter like
-    /// weft_manager=debug,info
+    /// Set the logging level of a daemon or server: error, warn, info, debug, trace, or a filter
+    /// such as weft_manager=debug,info
     #[arg(
         long,
         global = true,
@@ -58,14 +58,14 @@ enum Command {
     /// Manage a demo cluster on this machine
     #[command(subcommand)]
     Demo(demo::DemoCommand),
-    /// Run a small HTTP, TCP and UDP server that reports which task answered
+    /// Run a small HTTP, TCP and UDP test server that reports which task responded
     Whoami(whoami::WhoamiArgs),
     /// Generate a shell completion script
     Completion(completion::CompletionArgs),
-    /// Answer lookups of tasks while a daemon is away, which starts this process
+    /// Answer the DNS queries of tasks while the daemon is down (started by the daemon)
     #[command(hide = true)]
     DnsStandby(dns_standby::DnsStandbyArgs),
-    /// Route HTTP requests beside a daemon, which starts this process
+    /// Route HTTP requests (started by the daemon)
     #[command(hide = true)]
     HttpRouter(http_router::HttpRouterArgs),
     /// Write the man pages of all commands
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn no_help_has_a_parenthesis_that_is_open_or_a_quote_as_sources_write_it() {
+    fn help_has_no_unbalanced_parentheses_or_escaped_quotes() {
         let texts = texts(&Cli::command());
         assert!(texts.len() > 100, "{}", texts.len());
         for text in texts {

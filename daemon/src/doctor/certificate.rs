@@ -6,8 +6,8 @@ use weft_pki::Keystore;
 use weft_proto::finding::Finding;
 use weft_proto::time::Timestamp;
 
-/// Certificates are renewed at half of their lifetime: with less than this part left, renewals have
-/// been failing.
+/// Certificates are renewed at half of their lifetime, so if less than this fraction is left,
+/// renewals have been failing.
 const LATE_PART: u32 = 4;
 
 /// Validity period of a certificate.
@@ -52,7 +52,7 @@ pub(super) fn judge(found: Result<Validity, String>, now: Timestamp) -> Finding 
 }
 
 pub(super) fn observe(paths: &Paths) -> Result<Validity, String> {
-    // Without its key, which is sealed on a manager with autolock.
+    // Load only the chain: the key is sealed on a manager with autolock.
     let chain = Keystore::new(paths.identity()).chain().map_err(|error| error.to_string())?;
     let validity = chain.validity().ok_or("it has no validity period")?;
     Ok(Validity { from: validity.0.into(), until: validity.1.into() })
@@ -64,7 +64,7 @@ mod tests {
     use weft_proto::finding::Grade;
 
     #[test]
-    fn a_certificate_is_judged_by_what_is_left_of_it() {
+    fn a_certificate_is_graded_by_its_remaining_lifetime() {
         let validity =
             Validity { from: Timestamp::from_millis(1_000), until: Timestamp::from_millis(9_000) };
         for (now, grade) in [

@@ -3,7 +3,7 @@
 use weft_proto::finding::Finding;
 use weft_proto::wire;
 
-/// `member`: the state directory belongs to a cluster.
+/// Grades the daemon's status. `member` is true if the state directory belongs to a cluster.
 pub(super) fn judge(info: &Result<wire::InfoResponse, String>, member: bool) -> Finding {
     let info = match (info, member) {
         (Ok(info), _) => info,
@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn a_daemon_that_is_missed_is_a_problem_and_one_that_was_never_needed_is_not() {
+    fn a_stopped_daemon_is_a_problem_only_on_a_cluster_member() {
         let down = Err("cannot reach the daemon".to_owned());
         assert_eq!(judge(&down, true).grade, Grade::Problem);
         assert_eq!(judge(&down, false).grade, Grade::Warning);
@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn a_locked_node_and_one_that_says_what_is_wrong_are_problems() {
+    fn a_locked_node_and_a_node_with_a_note_are_problems() {
         let locked = judge(&info("locked", "no key"), true);
         assert!(locked.grade == Grade::Problem && locked.remedy.contains("unlock"));
         let noted = judge(&info("worker", "its certificate has expired"), true);

@@ -10,17 +10,17 @@ use weft_proto::finding::Finding;
 
 /// Number of samples, so that a single outlier does not count.
 const SAMPLES: usize = 8;
-/// Size of a small change of the cluster's state.
+/// The size of a small write to the cluster state.
 const BYTES: [u8; 4096] = [0x5a; 4096];
 
-/// Each change waits for two fsyncs in sequence: users notice from here on.
+/// Each change waits for two sequential fsyncs, so users notice latencies above this.
 const LATENCY_WARNING: Duration = Duration::from_millis(50);
-/// An election waits for some fsyncs in sequence: from here on it takes seconds.
+/// An election waits for several sequential fsyncs, so above this it takes seconds.
 const LATENCY_PROBLEM: Duration = Duration::from_millis(200);
 
 /// Below this, task logs and snapshots will soon run out of space.
 const SPACE_WARNING: u64 = 2 << 30;
-/// Below this, a manager may stop any moment: it never acknowledges what it could not write.
+/// Below this, a manager may stop at any moment: it never acknowledges what it could not write.
 const SPACE_PROBLEM: u64 = 256 << 20;
 
 /// Measurements.
@@ -63,7 +63,7 @@ fn sync(syncs: &io::Result<Vec<Duration>>) -> Finding {
     match median {
         median if median >= LATENCY_PROBLEM => {
             let says =
-                format!("{says}: changes are slow, and a lost leader is replaced after seconds");
+                format!("{says}: changes are slow, and replacing a failed leader takes seconds");
             Finding::problem("disk", says, remedy)
         }
         median if median >= LATENCY_WARNING => Finding::warning("disk", says, remedy),
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_disk_and_a_full_one_are_told_from_good_ones() {
+    fn slow_and_full_disks_are_detected() {
         assert_eq!(graded(&[1, 2, 900], 100 << 30), [Grade::Ok, Grade::Ok]);
         assert_eq!(graded(&[60, 70, 80], 1 << 30), [Grade::Warning; 2]);
         assert_eq!(graded(&[500, 600], 1 << 20), [Grade::Problem; 2]);

@@ -1,5 +1,5 @@
-//! Checks for firewalls of other programs that drop forwarded packets, on which published ports and
-//! the tasks' external access depend.
+//! Checks for other firewalls that drop forwarded packets. Published ports and outbound traffic of
+//! tasks depend on forwarding.
 
 use std::fs;
 use weft_kernel::nft::{ForwardChain, Nft, NftError};
@@ -7,9 +7,9 @@ use weft_proto::finding::Finding;
 
 /// Link between the host and the routing mesh.
 const LINK: &str = "weft0";
-/// Table of weft.
+/// Name of Weft's nftables table.
 const OURS: &str = "weft";
-/// Table of firewalld, which has a command of its own.
+/// Name of firewalld's table, which needs a different fix.
 const FIREWALLD: &str = "firewalld";
 /// Tables of legacy iptables.
 const LEGACY: &str = "/proc/net/ip_tables_names";
@@ -18,11 +18,11 @@ const LEGACY: &str = "/proc/net/ip_tables_names";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ForeignChain {
     pub(super) forwarding: ForwardChain,
-    /// Another rule of the table mentions our link.
+    /// Whether another rule in the table mentions Weft's interface.
     pub(super) knows_us: bool,
 }
 
-/// Firewalls found.
+/// The firewalls that were found.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Firewalls {
     pub(super) chains: Vec<ForeignChain>,
@@ -55,7 +55,7 @@ pub(super) fn judge(found: &Result<Firewalls, String>) -> Finding {
             about,
             format!(
                 "chain {chain} of table {table} drops forwarded packets: published ports are not \
-                 reachable from outside, and tasks cannot reach the outside"
+                 reachable from outside, and tasks have no outbound connectivity"
             ),
             remedy,
         );
@@ -63,7 +63,7 @@ pub(super) fn judge(found: &Result<Firewalls, String>) -> Finding {
     if found.legacy {
         return Finding::warning(
             about,
-            "found rules of legacy iptables, which this check cannot read",
+            "found legacy iptables rules, which this check cannot read",
             "check whether the FORWARD chain drops packets: iptables-legacy -S FORWARD",
         );
     }
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn a_foreign_policy_that_drops_is_a_problem_unless_it_knows_our_link() {
+    fn a_foreign_drop_policy_is_a_problem_unless_it_mentions_our_interface() {
         let docker = judged("filter", Policy::Drop, false);
         assert_eq!(docker.grade, Grade::Problem);
         assert!(docker.remedy.contains("DOCKER-USER"), "{docker:?}");
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn rules_that_cannot_be_read_are_told_of() {
+    fn unreadable_rules_are_reported() {
         let found = judge(&Ok(Firewalls { chains: Vec::new(), legacy: true }));
         assert_eq!(found.grade, Grade::Warning);
         assert_eq!(judge(&Ok(Firewalls::default())).grade, Grade::Ok);

@@ -15,7 +15,7 @@ use weft_proto::wire;
 use weft_runtime::cgroup::Cgroups;
 use weft_worker::network::encryption::{WireguardChoice, probe};
 
-/// Features found by trying them.
+/// Kernel features, detected by probing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Features {
     /// Support for VXLAN devices, or the error.
@@ -103,12 +103,12 @@ fn groups(groups: &Result<CgroupSupport, String>) -> Finding {
             "cgroup v{version} without {}: tasks with such limits cannot start on this node",
             lacks.join(", ")
         ),
-        "some kernels need \"cgroup_enable=memory\" on their command line",
+        "some kernels need \"cgroup_enable=memory\" on the kernel command line",
     )
 }
 
-/// Tries the features in a temporary network namespace. The choices of a running daemon are taken
-/// from it.
+/// Probes the features in a temporary network namespace. If the daemon is running, uses the
+/// backends that it selected.
 pub(super) async fn observe(paths: &Paths, info: Option<&wire::InfoResponse>) -> Features {
     let dir = paths.run_dir.join(format!("doctor-{}", std::process::id()));
     let there = paths.run_dir.exists();
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn each_thing_that_a_kernel_lacks_is_named() {
+    fn every_missing_kernel_feature_is_named() {
         assert_eq!(broken(&healthy()), None);
         let no = || Err("operation not supported".to_owned());
         let mut lacks = healthy();
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_controller_that_is_missing_only_costs_its_limits() {
+    fn a_missing_controller_affects_only_its_limits() {
         let mut features = healthy();
         features.cgroups.as_mut().unwrap().controllers.remove("memory");
         let found = judge(&features).pop().unwrap();
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn this_machine_has_what_is_needed_and_nothing_is_left_of_the_trial() {
+    async fn probing_this_machine_succeeds_and_leaves_nothing_behind() {
         let dir = tempfile::tempdir().unwrap();
         let paths = Paths { state_dir: dir.path().to_owned(), run_dir: dir.path().join("run") };
         let features = observe(&paths, None).await;

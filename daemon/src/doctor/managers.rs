@@ -16,13 +16,13 @@ use weft_proto::time::{Clock, SystemClock, Timestamp};
 use weft_proto::wire;
 use weft_proto::wire::membership_client::MembershipClient;
 
-/// Timeout of a manager; agents give up sooner.
+/// Timeout per manager; agents give up sooner.
 const TIMEOUT: Duration = Duration::from_secs(4);
 
-/// From here on timestamps in logs and events are misleading, and scheduled jobs start at the wrong
+/// Above this, timestamps in logs and events are misleading, and scheduled jobs start at the wrong
 /// time.
 const SKEW_WARNING: Duration = Duration::from_secs(2);
-/// From here on new certificates are not valid yet where they arrive, so nodes cannot join.
+/// Above this, new certificates are not yet valid when they arrive, so nodes cannot join.
 const SKEW_PROBLEM: Duration = weft_pki::CLOCK_SKEW_ALLOWANCE;
 
 /// Result of probing a manager.
@@ -42,8 +42,7 @@ pub(super) fn judge(answers: &[ManagerProbe]) -> Vec<Finding> {
         })
         .collect();
     let all = answers.len();
-    let remedy = "check that their daemons are running, and that 2377/tcp is open from here to \
-                  there";
+    let remedy = "check that their daemons are running, and that port 2377/tcp is reachable from this node";
     let reached = match (silent.len(), all) {
         (_, 0) => Finding::problem("managers", "this node knows no managers", ""),
         (0, 1) => Finding::ok("managers", "the only manager is reachable from this node"),
@@ -92,7 +91,7 @@ pub(super) async fn ask(paths: &Paths, managers: &[SocketAddr]) -> Vec<ManagerPr
             let live = live.clone();
             async move {
                 let answer = timeout(TIMEOUT, one(*addr, live)).await;
-                let late = || Err(format!("no answer within {} s", TIMEOUT.as_secs()));
+                let late = || Err(format!("no response within {} s", TIMEOUT.as_secs()));
                 ManagerProbe { addr: *addr, skew: answer.unwrap_or_else(|_| late()) }
             }
         })
@@ -133,7 +132,8 @@ fn date(metadata: &MetadataMap) -> Option<Timestamp> {
     Some(Timestamp::from_millis(date.timestamp_millis()))
 }
 
-/// Minimum clock skew, for an answer with date `date` that arrived between these times. Pure.
+/// Returns the minimum clock skew, given a response dated `date` for a request between `sent` and
+/// `received`. Pure.
 fn skew(sent: Timestamp, received: Timestamp, date: Timestamp) -> Duration {
     let end = date.after(Duration::from_secs(1));
     date.since(received).max(sent.since(end))
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn managers_that_do_not_answer_are_a_warning_until_it_is_all_of_them() {
+    fn unreachable_managers_are_a_warning_unless_all_are_unreachable() {
         let (good, lost) = (answer(1, Ok(0)), answer(2, Err("connection refused")));
         let managers = |grade| ("managers".to_owned(), grade);
         let clock = |grade| ("clock".to_owned(), grade);
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_is_minutes_off_keeps_nodes_out() {
+    fn a_clock_skew_of_minutes_is_a_problem() {
         let clock = |seconds| judge(&[answer(1, Ok(seconds))]).pop().unwrap().grade;
         assert_eq!(clock(1), Grade::Ok);
         assert_eq!(clock(30), Grade::Warning);
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn clocks_are_only_apart_by_what_the_way_and_whole_seconds_do_not_explain() {
+    fn skew_excludes_latency_and_rounding() {
         let at = Timestamp::from_millis;
         assert_eq!(skew(at(10_100), at(10_300), at(10_000)), Duration::ZERO);
         assert_eq!(skew(at(10_900), at(12_300), at(12_000)), Duration::ZERO);

@@ -1,8 +1,8 @@
-//! `weft doctor`: checks a node for present and imminent problems.
+//! `weft doctor`: checks a node for current and imminent problems.
 //!
-//! Each module checks one subject: it observes the node and judges the result in a pure function.
-//! Nothing is changed on the node; features are tried in temporary namespaces and files. No daemon
-//! is needed: checks that depend on one, or on a cluster, are skipped without it.
+//! Each module checks one subject: it observes the node, then grades the result in a pure function.
+//! Nothing is changed on the node; features are probed in temporary namespaces and files. No daemon
+//! is needed: checks that depend on a daemon or a cluster are skipped without one.
 
 mod certificate;
 mod daemon;
@@ -80,7 +80,7 @@ pub(crate) async fn run_checks(facts: &NodeFacts) -> Findings {
     found.extend(disk::judge(&disk::observe(&paths.state_dir)));
     if let Some(file) = &file {
         found.push(certificate::judge(certificate::observe(paths), facts.now));
-        // A daemon that has just started knows none yet.
+        // A daemon that has just started knows no managers yet.
         let known = info.map(|info| addresses(&info.manager_addrs));
         let managers =
             known.filter(|known| !known.is_empty()).unwrap_or_else(|| file.managers.clone());
@@ -95,7 +95,7 @@ pub(crate) async fn run_checks(facts: &NodeFacts) -> Findings {
         found.extend(path_mtu::judge(&path_mtu::observe(file.data_addr, &others).await));
     }
     found.push(firewall::judge(&firewall::observe()));
-    // The daemon knows, since it follows the engine. Older ones do not say.
+    // The daemon monitors the engine and reports its status. Older daemons do not.
     let containers = info.and_then(|info| info.containers.clone());
     found.extend(containers.and_then(|found| found.try_into().ok()));
     found.extend(weft_worker::http_router::finding(&paths.run_dir));
@@ -107,7 +107,7 @@ async fn info(client: &Client) -> Result<wire::InfoResponse, String> {
         .local()
         .info(wire::InfoRequest {})
         .await
-        .map_err(|status| format!("the daemon does not answer: {}", status.message()))?
+        .map_err(|status| format!("the daemon is not responding: {}", status.message()))?
         .into_inner())
 }
 
@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_state_is_where_the_daemon_says_or_else_in_the_usual_place() {
+    fn the_state_directory_comes_from_the_daemon_or_the_default() {
         let told = |dir: &str| {
             reported_state_dir(Some(&wire::InfoResponse {
                 state_dir: dir.to_owned(),

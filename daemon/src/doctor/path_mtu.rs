@@ -25,10 +25,10 @@ const COMMON_MTUS: [u16; 16] =
 /// IP and ICMP headers of an echo request.
 const HEADERS: u16 = 28;
 
-/// Maximum number of nodes to ping: these are enough to find a problem.
+/// Maximum number of nodes to ping, which is enough to find a problem.
 const MAX_NODES: usize = 64;
 
-/// Number of attempts and timeout per size: a busy machine loses packets now and then.
+/// Number of attempts and timeout per size; a busy machine occasionally drops packets.
 const ATTEMPTS: u32 = 3;
 const TIMEOUT: Duration = Duration::from_millis(400);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -38,9 +38,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 pub(super) struct PathMtus {
     /// MTU of the link to the other nodes.
     pub(super) link: u32,
-    /// Path MTU to each node, as far as the kernel has learnt it.
+    /// Path MTU to each node, as far as the kernel has learned it.
     pub(super) paths: BTreeMap<IpAddr, u32>,
-    /// Largest ping that each node answered. Some nodes may be configured not to.
+    /// Largest ping that each node replied to. Some nodes may be configured not to reply.
     pub(super) answered: BTreeMap<IpAddr, u32>,
 }
 
@@ -66,7 +66,7 @@ pub(super) fn judge(path_mtu: &PathMtus) -> Option<Finding> {
             }
             answered => format!(
                 "packets of {link} bytes (the MTU) should reach all other nodes: {answered} of \
-                 {all} answered one"
+                 {all} replied to a ping of that size"
             ),
         };
         Finding::ok("packets", says)
@@ -92,14 +92,14 @@ fn path(from: IpAddr, to: IpAddr) -> Option<u32> {
     getsockopt(&socket, IpMtu).ok()?.try_into().ok()
 }
 
-/// Returns the largest ping that each node answers, up to the MTU of the link.
+/// Returns the largest ping that each node replies to, up to the MTU of the link.
 async fn ask(others: &BTreeSet<IpAddr>, link: u32) -> BTreeMap<IpAddr, u32> {
     let Ok(link) = u16::try_from(link) else {
         return BTreeMap::new();
     };
     let own = u16::try_from(std::process::id() & 0xffff).unwrap_or_default();
     let socket = Netns::current().map(|netns| EchoSocket::open(&netns, own));
-    // Without permission for raw sockets, the kernel's path MTUs must do.
+    // Without permission for raw sockets, rely on the kernel's path MTUs.
     let Ok(Ok(socket)) = socket else {
         return BTreeMap::new();
     };
@@ -121,7 +121,7 @@ async fn ask(others: &BTreeSet<IpAddr>, link: u32) -> BTreeMap<IpAddr, u32> {
             let known = largest.get(to).copied().unwrap_or_default();
             for size in sizes.iter().filter(|size| **size > known) {
                 let words = vec![0; size.saturating_sub(HEADERS).into()];
-                // What cannot be sent is not answered.
+                // A ping that cannot be sent counts as lost.
                 let _unsent = socket.send_request(*to, *size, &words);
             }
         }
@@ -139,7 +139,7 @@ async fn ask(others: &BTreeSet<IpAddr>, link: u32) -> BTreeMap<IpAddr, u32> {
     largest.into_iter().map(|(to, size)| (IpAddr::V4(to), u32::from(size))).collect()
 }
 
-/// Data path addresses of the other nodes; none if no manager answers on the socket.
+/// Returns the data path addresses of the other nodes; empty if no manager responds on the socket.
 pub(super) async fn nodes(client: &Client) -> Vec<IpAddr> {
     let read = Some(wire::ReadOptions { stale: true, min_revision: 0 });
     let answer = client.control().list_nodes(wire::ListNodesRequest { read }).await;
@@ -157,7 +157,7 @@ mod tests {
     use weft_proto::finding::Grade;
 
     #[test]
-    fn a_path_that_is_narrower_than_the_link_is_told() {
+    fn a_path_mtu_below_the_link_mtu_is_reported() {
         let to = |last: u8, bytes| (IpAddr::from([192, 0, 2, last]), bytes);
         let mut path_mtu = PathMtus {
             link: 1500,
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn whoever_answers_small_packets_only_is_known_by_their_size() {
+    async fn the_largest_successful_ping_is_recorded() {
         // The loopback passes everything up to its own MTU.
         let to = BTreeSet::from([IpAddr::from([127, 0, 0, 1])]);
         let answered = ask(&to, 9000).await;

@@ -1,4 +1,4 @@
-//! Checks that the ports weft needs are free or its own.
+//! Checks that the ports Weft needs are free or in use by Weft.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -27,13 +27,13 @@ impl Role {
     }
 }
 
-/// Listener of a port.
+/// The owner of a listening port.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Holder {
     Nobody,
     /// Program with this name.
     Program(String),
-    /// Kernel device, without a program.
+    /// A kernel device, which has no process.
     Kernel,
 }
 
@@ -50,13 +50,13 @@ fn ports(data: DataPorts) -> [(Port, &'static str); 4] {
     ]
 }
 
-/// Data path ports of this node's cluster; the defaults if it has none, or does not know yet.
+/// Returns the data path ports of this node's cluster, or the defaults if they are unknown.
 pub(super) fn data(info: Option<&wire::InfoResponse>) -> DataPorts {
     let told = info.and_then(|info| info.data_ports).unwrap_or_default();
     DataPorts::try_from(told).unwrap_or_default()
 }
 
-/// Name of our own processes, including the WireGuard process.
+/// Process name of Weft, including its WireGuard process.
 const OURS: &str = "weft";
 
 pub(super) fn judge(data: DataPorts, holders: &BTreeMap<Port, Holder>, role: Role) -> Finding {
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_that_another_program_has_is_a_problem_and_names_it() {
+    fn a_port_used_by_another_program_is_a_problem_that_names_it() {
         let docker = holders(2377, "tcp", Holder::Program("dockerd".to_owned()));
         let found = judge(usual(), &docker, Role::Nothing);
         assert_eq!(found.grade, Grade::Problem);
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_of_the_kernel_is_ours_while_this_node_is_in_a_cluster() {
+    fn a_kernel_port_is_ours_while_this_node_is_in_a_cluster() {
         let vxlan = holders(4789, "udp", Holder::Kernel);
         assert_eq!(judge(usual(), &vxlan, Role::Nothing).grade, Grade::Warning);
         assert_eq!(judge(usual(), &vxlan, Role::Worker).grade, Grade::Ok);
@@ -199,7 +199,7 @@ mod tests {
 ";
 
     #[test]
-    fn connections_of_a_port_do_not_listen_on_it() {
+    fn established_connections_are_not_listeners() {
         assert_eq!(listening(TCP, 2377, true), [4711]);
         assert!(listening(TCP, 2378, true).is_empty());
     }

@@ -10,7 +10,7 @@ use weft_proto::wire;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct QuorumFacts {
     pub(super) margin: Margin,
-    /// There is a leader; without one, a manager does not know which others are reachable.
+    /// Whether there is a leader. Without one, a manager does not know which others are reachable.
     pub(super) led: bool,
 }
 
@@ -28,8 +28,8 @@ pub(super) fn judge(QuorumFacts { margin, led }: QuorumFacts) -> Finding {
         (None, _) => Finding::problem(
             about,
             format!("{says}. Until then nothing can be changed, and failed tasks are not replaced"),
-            "start the daemons of unreachable managers; if they are gone for good, run \"weft cluster \
-             init --force-new-cluster\" on a remaining one",
+            "start the daemons of unreachable managers; if they are permanently lost, run \"weft \
+             cluster init --force-new-cluster\" on a remaining one",
         ),
         (Some(0), 1) => Finding::warning(about, says, "promote two more nodes: weft node promote"),
         (Some(0), _) => Finding::warning(
@@ -41,7 +41,7 @@ pub(super) fn judge(QuorumFacts { margin, led }: QuorumFacts) -> Finding {
     }
 }
 
-/// Asks the local manager; `None` if none answers on the socket.
+/// Queries the local manager; `None` if no manager responds on the socket.
 pub(super) async fn observe(client: &Client) -> Option<QuorumFacts> {
     let read = Some(wire::ReadOptions { stale: true, min_revision: 0 });
     let request = wire::GetClusterRequest { read };
@@ -58,7 +58,7 @@ mod tests {
     use weft_proto::finding::Grade;
 
     #[test]
-    fn the_grade_follows_from_how_many_may_still_fail() {
+    fn the_grade_depends_on_the_remaining_fault_tolerance() {
         for (voters, answering, led, grade) in [
             (3, 3, true, Grade::Ok),
             (3, 2, true, Grade::Warning),

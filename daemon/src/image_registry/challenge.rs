@@ -1,4 +1,4 @@
-//! Reads what a registry wants before it answers, and builds the header that satisfies it. Pure.
+//! Parses a registry's authentication challenge, and builds the `Authorization` header. Pure.
 
 use anyhow::{Context, bail};
 use base64::Engine as _;
@@ -7,31 +7,31 @@ use http::{HeaderValue, Uri};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
-/// What a registry wants.
+/// An authentication challenge.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Challenge {
-    /// The login.
+    /// Send the username and password.
     Basic,
-    /// A token, which is given at this address.
+    /// Send a token obtained from this URL.
     Bearer(Uri),
 }
 
 impl Challenge {
-    /// Parses the header `WWW-Authenticate`.
+    /// Parses the `WWW-Authenticate` header.
     ///
     /// # Errors
-    /// It asks for something else.
+    /// The scheme is unsupported.
     pub(super) fn parse(text: &str) -> anyhow::Result<Self> {
         let (scheme, fields) = text.split_once(' ').unwrap_or((text, ""));
         if scheme.eq_ignore_ascii_case("basic") {
             return Ok(Self::Basic);
         }
         if !scheme.eq_ignore_ascii_case("bearer") {
-            bail!("the registry wants a login of an unknown kind, {scheme}");
+            bail!("the registry requires an unsupported authentication scheme, {scheme}");
         }
         let mut fields = fields_of(fields);
         let realm =
-            fields.remove("realm").context("the registry does not say where it gives tokens")?;
+            fields.remove("realm").context("the registry did not specify a token endpoint")?;
         let mut query = String::new();
         for name in ["service", "scope"] {
             if let Some(value) = fields.get(name) {
@@ -57,7 +57,7 @@ fn fields_of(mut text: &str) -> BTreeMap<&str, &str> {
     fields
 }
 
-/// Escapes a value in a query.
+/// Percent-encodes a query value.
 fn escape(value: &str) -> String {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~:/,".contains(&byte);
     value
@@ -69,24 +69,24 @@ fn escape(value: &str) -> String {
         .collect()
 }
 
-/// Header with a login.
+/// Builds the header for basic authentication.
 pub(super) fn basic(user: &str, password: &str) -> anyhow::Result<HeaderValue> {
     secret(format!("Basic {}", STANDARD.encode(format!("{user}:{password}"))))
 }
 
-/// Header with the token in an answer.
+/// Builds the header for the token in a response.
 ///
 /// # Errors
-/// There is none.
+/// The response has no token.
 pub(super) fn bearer(answer: &[u8]) -> anyhow::Result<HeaderValue> {
-    // Some registries give it under both names.
+    // Some registries return the token under both names.
     #[derive(Deserialize)]
     struct Given {
         token: Option<String>,
         access_token: Option<String>,
     }
     let given: Given = serde_json::from_slice(answer)?;
-    let token = given.token.or(given.access_token).context("the registry gives no token")?;
+    let token = given.token.or(given.access_token).context("the registry returned no token")?;
     secret(format!("Bearer {token}"))
 }
 
@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_is_asked_for_as_the_registry_says() {
+    fn the_token_url_is_built_from_the_challenge() {
         let hub = "Bearer realm=\"https://auth.docker.io/token\",service=\"registry.docker.io\",\
             scope=\"repository:library/a b:pull,push\"";
         let url = "https://auth.docker.io/token?service=registry.docker.io\

@@ -1,5 +1,5 @@
-//! Asks image registries for the digests of images, where no container engine can: a manager may have
-//! none, and Podman has no such call.
+//! Queries registries for image digests when no container engine can: a manager may have no engine,
+//! and Podman has no such endpoint.
 
 mod challenge;
 mod transport;
@@ -16,24 +16,24 @@ use weft_manager::api::FoundImage;
 use weft_proto::object::Data;
 use weft_proto::spec::ImageRef;
 
-/// Kinds of manifests: lists of images for several processors, and single images.
+/// Accepted manifest types: multi-architecture indexes and single images.
 const MANIFESTS: &str = "application/vnd.oci.image.index.v1+json, \
     application/vnd.docker.distribution.manifest.list.v2+json, \
     application/vnd.oci.image.manifest.v1+json, \
     application/vnd.docker.distribution.manifest.v2+json";
 /// Header with the digest of a manifest.
 const DIGEST: &str = "docker-content-digest";
-/// Docker Hub's registry has another name than its images.
+/// Docker Hub's name in image references, and the host of its registry.
 const DOCKER_HUB: (&str, &str) = ("docker.io", "registry-1.docker.io");
 
-/// The login of the cluster at a registry.
+/// The cluster's credentials for a registry.
 #[derive(Deserialize)]
 struct Login {
     username: String,
     password: String,
 }
 
-/// A manifest; a list has `manifests`, an image has `config`.
+/// A manifest; an index has `manifests`, an image has `config`.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct Manifest {
@@ -57,10 +57,10 @@ struct Platform {
     os: String,
 }
 
-/// Returns the present digest of an image, and the processors that it is made for.
+/// Returns the current digest of an image, and the architectures that it supports.
 ///
 /// # Errors
-/// The registry does not answer, or refuses.
+/// The registry is unreachable or rejects the request.
 pub(crate) async fn find(image: &ImageRef, login: Option<&Data>) -> anyhow::Result<FoundImage> {
     let place = place(image);
     let tag = image.tag().unwrap_or("latest");
@@ -73,12 +73,12 @@ pub(crate) async fn find(image: &ImageRef, login: Option<&Data>) -> anyhow::Resu
         answer = get(&url, &headers).await?;
     }
     if !answer.status.is_success() {
-        bail!("the registry answers with {}", answer.status);
+        bail!("the registry responded with {}", answer.status);
     }
-    let digest = answer.headers.get(DIGEST).context("the registry tells no digest")?.to_str()?;
+    let digest = answer.headers.get(DIGEST).context("the registry returned no digest")?.to_str()?;
     let manifest: Manifest = serde_json::from_slice(&answer.body).unwrap_or_default();
     let platforms = match &manifest.config {
-        // What is not known is no reason to refuse nodes.
+        // If the config cannot be read, the architecture is unknown and no node is excluded.
         Some(config) => {
             let url = format!("{place}/blobs/{}", config.digest).parse()?;
             let found = get(&url, &headers).await.ok();
@@ -89,8 +89,8 @@ pub(crate) async fn find(image: &ImageRef, login: Option<&Data>) -> anyhow::Resu
     Ok(FoundImage { digest: digest.parse()?, processors: processors(platforms) })
 }
 
-/// Beginning of the addresses of an image. As with Docker, only registries of this machine need no
-/// TLS.
+/// Returns the base URL of an image's repository. As in Docker, only local registries are reached
+/// without TLS.
 fn place(image: &ImageRef) -> String {
     let registry = image.registry();
     let path = image.repository();
@@ -106,7 +106,7 @@ fn place(image: &ImageRef) -> String {
     }
 }
 
-/// Answers the challenge of a registry: with the login itself, or with a token for it.
+/// Responds to a registry's challenge, with the credentials or with a token obtained for them.
 async fn authorize(
     registry: &str,
     refusal: &Answer,
@@ -115,19 +115,19 @@ async fn authorize(
     let asked = refusal
         .headers
         .get(WWW_AUTHENTICATE)
-        .context("the registry wants a login, and does not say how")?;
+        .context("the registry requires authentication, but sent no challenge")?;
     let login: Option<Login> = login.and_then(|login| serde_json::from_slice(login.bytes()).ok());
     let basic =
         login.map(|login| challenge::basic(&login.username, &login.password)).transpose()?;
     match Challenge::parse(asked.to_str()?)? {
-        Challenge::Basic => basic.context("the registry wants a login"),
+        Challenge::Basic => basic.context("the registry requires authentication"),
         Challenge::Bearer(url) => {
             transport::check_lead(registry, url.authority().map_or("", Authority::as_str))?;
             let mut headers = HeaderMap::new();
             headers.extend(basic.map(|basic| (AUTHORIZATION, basic)));
             let answer = get(&url, &headers).await?;
             if !answer.status.is_success() {
-                bail!("the registry refuses the login with {}", answer.status);
+                bail!("the registry rejected the credentials with {}", answer.status);
             }
             challenge::bearer(&answer.body)
         }
@@ -135,7 +135,7 @@ async fn authorize(
 }
 
 fn processors(platforms: Vec<Platform>) -> Vec<String> {
-    // Signatures and the like are listed for unknown systems.
+    // Signatures and attestations are listed with an unknown platform.
     let mut names: Vec<_> = platforms
         .into_iter()
         .filter(|platform| platform.os == "linux")

@@ -10,7 +10,8 @@ const LIST: &str = r#"{"manifests": [
     {"platform": {"architecture": "amd64", "os": "linux"}},
     {"platform": {"architecture": "unknown", "os": "unknown"}}]}"#;
 
-/// A registry on this machine that gives tokens to `me` with the password `right`, and has one image.
+/// Starts a local registry with one image, which issues tokens to user `me` with the password
+/// `right`.
 async fn registry() -> (String, JoinSet<()>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = Arc::new(listener.local_addr().unwrap().to_string());
@@ -54,7 +55,7 @@ fn answer(request: &str, addr: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_digest_is_found_with_the_login_of_the_cluster() {
+async fn a_digest_is_resolved_with_the_clusters_credentials() {
     let (addr, _server) = registry().await;
     let image: ImageRef = format!("{addr}/app:1").parse().unwrap();
     let login = |password: &str| {
@@ -70,7 +71,7 @@ async fn a_digest_is_found_with_the_login_of_the_cluster() {
 }
 
 #[test]
-fn a_registry_elsewhere_leads_nobody_to_this_machine() {
+fn a_remote_registry_cannot_redirect_to_this_machine() {
     let leads = |from: &str, to: &str| transport::check_lead(from, to).is_ok();
     for to in ["localhost:80", "127.0.0.1", "127.1.2.3:80", "[::1]:80"] {
         assert!(!leads("r.example:5000", to), "{to}");
@@ -80,7 +81,7 @@ fn a_registry_elsewhere_leads_nobody_to_this_machine() {
 }
 
 #[test]
-fn images_are_where_docker_looks_for_them() {
+fn image_urls_match_dockers() {
     let place = |image: &str| place(&image.parse().unwrap());
     for (image, expected) in [
         ("nginx:1.27", "https://registry-1.docker.io/v2/library/nginx"),

@@ -1,4 +1,4 @@
-//! Fetches small documents by HTTP, with TLS unless the server is on this machine.
+//! Fetches small documents over HTTP, with TLS unless the server is local.
 
 use crate::http_client::{Answer, exchange};
 use anyhow::{Context, bail};
@@ -13,14 +13,14 @@ use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
-/// Authorities that this machine trusts: of Debian and its relatives, and of Red Hat's.
+/// System CA bundles of Debian-based and Red Hat-based distributions.
 const TRUSTED: [&str; 2] =
     ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
-/// Directory with the authorities of single registries, as Docker and Podman have it.
+/// Directories with per-registry CA certificates, as used by Docker and Podman.
 const OF_REGISTRIES: [&str; 2] = ["/etc/docker/certs.d", "/etc/containers/certs.d"];
 /// Maximum size of a document in bytes: manifests have at most 4 MiB.
 const BODY_MAX: usize = 4 << 20;
-/// Maximum number of redirects: registries send their readers to a storage service once.
+/// Maximum number of redirects. Registries usually redirect once, to a storage service.
 const REDIRECTS: usize = 3;
 
 /// Whether a server, `HOST` or `HOST:PORT`, is this machine.
@@ -33,28 +33,29 @@ pub(super) fn is_local(authority: &str) -> bool {
     host == "localhost" || address.is_ok_and(|address| address.is_loopback())
 }
 
-/// Refuses to follow a server elsewhere to this machine, whose programs trust their callers.
+/// Refuses to follow a remote server's reference to this machine, where services may trust local
+/// callers.
 ///
 /// # Errors
-/// `to` is on this machine, and `from` is not.
+/// `to` is local and `from` is not.
 pub(super) fn check_lead(from: &str, to: &str) -> anyhow::Result<()> {
     match is_local(to) && !is_local(from) {
-        true => bail!("{from} leads to this machine"),
+        true => bail!("{from} redirects to this machine"),
         false => Ok(()),
     }
 }
 
-/// Fetches a document. Redirects are followed, without the login if they lead to another server.
+/// Fetches a document. Follows redirects, and drops the credentials if they lead to another server.
 ///
 /// # Errors
-/// The server does not answer, or cannot be trusted.
+/// The server is unreachable or not trusted.
 pub(super) async fn get(url: &Uri, headers: &HeaderMap) -> anyhow::Result<Answer> {
     let first = url.authority().context("the address has no host")?.clone();
     let (mut url, mut headers) = (url.clone(), headers.clone());
     for _ in 0..=REDIRECTS {
         let answer = fetch(&url, &headers)
             .await
-            .with_context(|| format!("cannot ask {}", url.authority().unwrap_or(&first)))?;
+            .with_context(|| format!("request to {} failed", url.authority().unwrap_or(&first)))?;
         if !answer.status.is_redirection() {
             return Ok(answer);
         }
@@ -74,7 +75,7 @@ pub(super) async fn get(url: &Uri, headers: &HeaderMap) -> anyhow::Result<Answer
         parts.authority = Some(authority.clone());
         url = Uri::from_parts(parts)?;
     }
-    bail!("{first} redirects without end")
+    bail!("{first} redirects too many times")
 }
 
 async fn fetch(url: &Uri, headers: &HeaderMap) -> anyhow::Result<Answer> {
@@ -82,7 +83,7 @@ async fn fetch(url: &Uri, headers: &HeaderMap) -> anyhow::Result<Answer> {
     let host = authority.host().trim_matches(['[', ']']);
     let plain = url.scheme_str() == Some("http");
     if plain && !is_local(authority.as_str()) {
-        bail!("without TLS, the answer could be anybody's");
+        bail!("the response cannot be trusted without TLS");
     }
     let port = authority.port_u16().unwrap_or(if plain { 80 } else { 443 });
     let stream = TcpStream::connect((host, port)).await?;
@@ -98,7 +99,7 @@ async fn fetch(url: &Uri, headers: &HeaderMap) -> anyhow::Result<Answer> {
     exchange(connector.connect(name, stream).await?, request, BODY_MAX).await
 }
 
-/// Trusts the authorities of this machine, and those of this registry.
+/// Builds a TLS configuration that trusts the system CAs and this registry's CAs.
 fn tls(registry: &str) -> anyhow::Result<ClientConfig> {
     let mut roots = RootCertStore::empty();
     let own = OF_REGISTRIES
@@ -114,7 +115,7 @@ fn tls(registry: &str) -> anyhow::Result<ClientConfig> {
         roots.add_parsable_certificates(certificates);
     }
     if roots.is_empty() {
-        bail!("this machine trusts no authority: install ca-certificates");
+        bail!("this machine has no trusted CA certificates: install ca-certificates");
     }
     let provider = Arc::new(aws_lc_rs::default_provider());
     let config = ClientConfig::builder_with_provider(provider)

@@ -1,14 +1,14 @@
-//! Chooses the lines of the log.
+//! Builds the log filter.
 
 use anyhow::Context;
 use tracing_subscriber::EnvFilter;
 
-/// The consensus engine, whose lines are left out unless the filter names it.
+/// The Raft library, which is silenced unless the filter names it.
 const ENGINE: &str = "openraft";
 
-/// The engine describes its inner state at `info`, and each failed call at `warn` and sometimes
-/// `error`, many times a second while another manager is away. `weft_raft` says what people need to
-/// know of that, and reports the engine's faults itself.
+/// The library logs its internal state at `info`, and each failed call at `warn` or `error`, many
+/// times a second while another manager is down. `weft_raft` logs what operators need to know about
+/// that, including the library's failures.
 const QUIET: &str = "openraft=error,openraft::replication=off,openraft::raft::api=off";
 
 /// Parses a filter such as `info` or `weft=debug,info`.
@@ -30,7 +30,7 @@ mod tests {
     use super::*;
     use crate::logging::journal::tests::Lines;
 
-    /// What is logged of a manager whose peer is away.
+    /// Returns what a manager logs while its peer is down.
     fn logged(filter: &str) -> String {
         let lines = Lines::default();
         let writer = lines.clone();
@@ -51,7 +51,7 @@ mod tests {
     }
 
     #[test]
-    fn the_consensus_engine_is_quiet_while_a_manager_is_away_unless_it_is_asked_for() {
+    fn the_raft_library_is_quiet_unless_the_filter_names_it() {
         let usual = logged("info");
         assert_eq!(usual.lines().count(), 2, "{usual}");
         assert!(usual.contains("the disk failed"));
@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn a_filter_that_is_none_is_refused_with_an_example() {
+    fn an_invalid_filter_is_rejected_with_an_example() {
         let refused = log_filter("weft=loud").unwrap_err().to_string();
         assert!(refused.contains("e.g. info"), "{refused}");
     }

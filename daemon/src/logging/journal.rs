@@ -10,8 +10,8 @@ use tracing_subscriber::fmt::format::{Format, Full, Writer};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::registry::LookupSpan;
 
-/// Reports whether standard error leads to the journal. `stream` is the variable `JOURNAL_STREAM`,
-/// which programs also inherit whose output goes elsewhere.
+/// Reports whether standard error is connected to the journal. `stream` is the value of
+/// `JOURNAL_STREAM`, which is also inherited by processes whose output is redirected.
 pub(super) fn is_connected(stream: Option<&str>) -> bool {
     let stderr =
         std::io::stderr().as_fd().try_clone_to_owned().and_then(|file| File::from(file).metadata());
@@ -19,7 +19,7 @@ pub(super) fn is_connected(stream: Option<&str>) -> bool {
     here.is_ok_and(|here| stream == Some(here.as_str()))
 }
 
-/// The usual format with a priority instead of the time, on each line of a message.
+/// The default format, with a priority instead of the time on each line of a message.
 pub(super) struct JournalFormat(Format<Full, ()>);
 
 impl Default for JournalFormat {
@@ -46,7 +46,7 @@ where
     }
 }
 
-/// The priority of syslog(3).
+/// Returns the syslog(3) priority of a level.
 fn priority(level: Level) -> u8 {
     match level {
         Level::ERROR => 3,
@@ -82,7 +82,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_line_begins_with_its_priority_and_has_no_time() {
+    fn a_line_starts_with_its_priority_and_has_no_time() {
         let lines = Lines::default();
         let writer = lines.clone();
         let log = tracing_subscriber::fmt()
@@ -105,7 +105,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn output_that_goes_elsewhere_is_no_journal() {
+    fn redirected_output_is_not_the_journal() {
         assert!(!is_connected(None));
         assert!(!is_connected(Some("0:0")));
     }

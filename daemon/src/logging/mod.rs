@@ -8,7 +8,7 @@ use journal::JournalFormat;
 use std::io;
 use weft_cli::environment;
 
-/// Logs to standard error without colours.
+/// Logs to standard error without colors.
 pub(crate) fn log_to_stderr(filter: &str) -> anyhow::Result<()> {
     let log = tracing_subscriber::fmt()
         .with_env_filter(log_filter(filter)?)

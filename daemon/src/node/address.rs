@@ -35,8 +35,8 @@ impl AdvertiseAddr {
         Ok(AdvertiseAddr(addr))
     }
 
-    /// Parses an address and checks that it belongs to this machine. The name of a network interface
-    /// stands for its address, as in Docker.
+    /// Parses an address and checks that it belongs to this machine. An interface name resolves to
+    /// its address, as in Docker.
     pub(crate) fn parse_own(text: &str) -> anyhow::Result<AdvertiseAddr> {
         let links = own_links()?;
         let advertise = match of_link(text, &links)? {
@@ -95,22 +95,22 @@ impl AdvertiseAddr {
     }
 }
 
-/// Links to the containers and virtual machines of a node, whose addresses no other node reaches.
+/// Interfaces of local containers and virtual machines, whose addresses other nodes cannot reach.
 const CONTAINER_LINKS: [&str; 7] =
     ["docker0", "docker_gwbridge", "podman", "cni-podman", "virbr", "lxcbr", "lxdbr"];
 
-/// Reports whether a link only leads to containers or virtual machines, by its name: a bridge may as well
-/// hold the machine's own address.
+/// Reports whether an interface only connects containers or virtual machines. This goes by name,
+/// since a bridge may also hold the machine's own address.
 fn leads_to_containers(link: &str) -> bool {
-    // Docker's other networks, by their IDs.
+    // Docker names the bridges of user-defined networks after their IDs.
     let id = link.strip_prefix("br-");
     let of_docker =
         id.is_some_and(|id| id.len() == 12 && id.bytes().all(|c| c.is_ascii_hexdigit()));
     of_docker || CONTAINER_LINKS.iter().any(|name| link.starts_with(name))
 }
 
-/// Replaces the name of an interface, as in `eth0` and `eth0:2377`, by its address: the only IPv4 one,
-/// or else the only one. `None` if no interface has this name.
+/// Resolves an interface name, as in `eth0` or `eth0:2377`, to its only IPv4 address, or else to
+/// its only address. Returns `None` if no interface has this name.
 fn of_link(text: &str, links: &[(String, IpAddr)]) -> anyhow::Result<Option<String>> {
     let (name, port) = text.rsplit_once(':').unwrap_or((text, ""));
     let of = |name: &str| {
@@ -136,7 +136,7 @@ fn list(addrs: &[IpAddr]) -> String {
     addrs.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
-/// Lists the addresses of this machine that others may reach, each with the name of its link.
+/// Lists this machine's externally reachable addresses, each with the name of its interface.
 pub(super) fn own_links() -> anyhow::Result<Vec<(String, IpAddr)>> {
     let up = |flags: InterfaceFlags| flags.contains(InterfaceFlags::IFF_UP);
     let addrs = getifaddrs()
@@ -157,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_machine_with_containers_has_one_address_all_the_same() {
+    fn container_interfaces_are_ignored() {
         let chosen = |links: &[(&str, &str)]| {
             let links =
                 links.iter().map(|(link, addr)| ((*link).to_owned(), addr.parse().unwrap()));
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_may_come_with_a_port_and_has_one_otherwise() {
+    fn the_port_is_optional() {
         let parsed = |text: &str| AdvertiseAddr::parse(text).map(|a| a.0.to_string()).ok();
         assert_eq!(parsed("192.0.2.1").as_deref(), Some("192.0.2.1:2377"));
         assert_eq!(parsed("192.0.2.1:99").as_deref(), Some("192.0.2.1:99"));
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn an_interface_stands_for_its_address() {
+    fn an_interface_resolves_to_its_address() {
         let link = |name: &str, addr: &str| (name.to_owned(), addr.parse::<IpAddr>().unwrap());
         let links = [
             link("eth0", "192.0.2.1"),
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_of_another_machine_is_refused() {
+    fn an_address_of_another_machine_is_rejected() {
         let refused = AdvertiseAddr::parse_own("192.0.2.77").unwrap_err().to_string();
         assert!(refused.contains("is not an address of this node"), "{refused}");
         assert!(AdvertiseAddr::parse_own("127.0.0.1:5").is_ok());

@@ -49,17 +49,17 @@ impl AgentKey {
                 self.put(&key, seal)?;
                 return Ok(Some(key));
             }
-            Err(error) => return Err(error).context("read the sealed key of assignments"),
+            Err(error) => return Err(error).context("read the sealed assignments key"),
         };
         let Ok(text) = seal.open(&sealed) else {
             return Ok(None);
         };
-        let key = LocalKey::parse(&text).context("the sealed key of assignments is damaged")?;
+        let key = LocalKey::parse(&text).context("the sealed assignments key is corrupt")?;
         self.put(&key, seal)?;
         Ok(Some(key))
     }
 
-    /// Moves the key to where it belongs in the present lock state.
+    /// Moves the key to the location that matches the current autolock state.
     pub(super) fn settle(&self, seal: &dyn KeySeal) -> anyhow::Result<()> {
         let Some(key) = self.load(seal)? else {
             return Ok(());
@@ -84,7 +84,7 @@ impl AgentKey {
                 remove(&copy)
             }
         };
-        placed().context("keep the key of this node's assignments")
+        placed().context("store the assignments key")
     }
 
     /// Removes the key from all locations.
@@ -95,7 +95,7 @@ impl AgentKey {
     }
 }
 
-/// A damaged file counts as none: managers send the assignments again.
+/// Treats a corrupt file as missing, since managers send the assignments again.
 fn read(path: &Path) -> anyhow::Result<Option<LocalKey>> {
     match fs::read_to_string(path) {
         Ok(text) => Ok(LocalKey::parse(&Zeroizing::new(text))),
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn a_locked_managers_key_is_in_memory_and_sealed_and_found_again_by_both_ways() {
+    fn a_locked_managers_key_is_recovered_from_memory_or_the_sealed_file() {
         let world = world();
         let made = world.key.load(&world.vault).unwrap().unwrap().reveal();
         assert!(on_disk(&world, &made));

@@ -1,4 +1,4 @@
-//! Serves Docker's API on a TLS port, to users with their certificates.
+//! Serves the Docker API on a TLS port, to users with client certificates.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -11,20 +11,20 @@ use weft_pki::host_certificate::HostCertificate;
 use weft_pki::{LiveCredentials, serve_hosts};
 use weft_proto::time::Clock;
 
-/// Pause before a port that could not be opened is tried again.
+/// Delay before retrying a port that could not be opened.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Where the API is served, and by which names clients call this node there.
+/// The listen address, and the names that clients use for this node.
 #[derive(Clone, Debug)]
 pub(crate) struct DockerPort {
     pub(crate) addr: SocketAddr,
-    /// Beside its host name and addresses.
+    /// Names in addition to the node's hostname and addresses.
     pub(crate) names: Vec<String>,
 }
 
 impl DockerPort {
-    /// Serves the API until the manager stops. Nothing in the daemon needs it, so the manager goes on while
-    /// the port cannot be opened.
+    /// Serves the API until the manager stops. The daemon does not depend on it, so the manager
+    /// keeps running while the port cannot be opened.
     pub(super) fn serve(
         &self,
         manager: Manager,
@@ -57,7 +57,7 @@ impl DockerPort {
         let mut clients = serve_hosts(listener, credentials, move || certificate.get(), ended);
         while let Some(Ok(client)) = clients.next().await {
             let peer = client.peer();
-            // Nodes have no business here.
+            // Node certificates are not accepted here.
             let is_user = peer.user.is_some();
             let cluster = is_user.then(|| Cluster::remote(manager.channel_as(peer), clock.clone()));
             let stop = stop.clone();
@@ -65,7 +65,7 @@ impl DockerPort {
                 let serving = weft_docker::serve_connection(client, cluster);
                 tokio::select! {
                     served = serving => if let Err(err) = served {
-                        tracing::debug!(%err, "a client of Docker's API broke off");
+                        tracing::debug!(%err, "a Docker API connection failed");
                     },
                     () = stop.cancelled() => {}
                 }
@@ -74,19 +74,19 @@ impl DockerPort {
     }
 }
 
-/// Opens the port as soon as it can be had: after a boot its address may be late, and after a restart
-/// another program may still use it.
+/// Opens the port as soon as it is available. After a boot the address may not be assigned yet, and
+/// after a restart another process may still hold the port.
 async fn listen(addr: SocketAddr) -> TcpListener {
     let mut logged = false;
     loop {
         match TcpListener::bind(addr).await {
             Ok(listener) => return listener,
-            Err(err) if logged => tracing::debug!(%addr, %err, "still no port for Docker's tools"),
+            Err(err) if logged => tracing::debug!(%addr, %err, "the Docker API port is still unavailable"),
             Err(err) => {
                 logged = true;
                 tracing::error!(
                     %addr, %err,
-                    "Docker's tools cannot reach this manager by TLS; trying again every second"
+                    "cannot listen on the Docker API port; retrying every second"
                 );
             }
         }
@@ -94,7 +94,7 @@ async fn listen(addr: SocketAddr) -> TcpListener {
     }
 }
 
-/// The certificate of the port, issued anew when half of its life is over, or the cluster has a new root.
+/// The server certificate, which is reissued at half of its lifetime or when the root CA changes.
 struct Renewed {
     manager: Manager,
     names: Vec<String>,
@@ -104,12 +104,13 @@ struct Renewed {
 
 struct Issued {
     certificate: HostCertificate,
-    /// The cluster's root certificate at that time: who knows only a newer one does not trust this.
+    /// The cluster's root certificate at the time of issue. Clients that know only a newer root do
+    /// not trust this certificate.
     root: Option<Vec<u8>>,
 }
 
 impl Renewed {
-    /// Returns the current one; `None` if none can be issued.
+    /// Returns the current certificate; `None` if none can be issued.
     fn get(&self) -> Option<HostCertificate> {
         let (now, root) = (self.clock.now(), self.manager.root_certificate());
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
@@ -120,7 +121,7 @@ impl Renewed {
                 Ok(None) => {}
                 Err(err) => {
                     let err = format!("{:#}", anyhow::Error::from(err));
-                    tracing::warn!(err, "cannot issue the certificate for Docker's clients");
+                    tracing::warn!(err, "cannot issue the Docker API certificate");
                 }
             }
         }

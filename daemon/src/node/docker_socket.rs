@@ -1,4 +1,4 @@
-//! Serves Docker's API on a socket of its own, to root only.
+//! Serves the Docker API on a Unix socket that only root can open.
 
 use crate::node::DaemonConfig;
 use crate::node::socket::listen;
@@ -15,8 +15,8 @@ use weft_docker::{Cluster, Engine};
 use weft_proto::time::Clock;
 use weft_runtime::engine::EngineChoice;
 
-/// Serves the API until `stop`, as a client of the daemon's own socket. Nothing in the daemon needs it,
-/// so a failure is logged and the daemon goes on.
+/// Serves the API until `stop`, as a client of the daemon's control socket. The daemon does not
+/// depend on it, so a failure is only logged.
 pub(super) fn serve(
     config: &DaemonConfig,
     clock: Arc<dyn Clock>,
@@ -35,28 +35,28 @@ pub(super) fn serve(
         };
         if let Err(err) = served {
             let err = format!("{err:#}");
-            tracing::error!(err, "Docker's tools cannot reach this node");
+            tracing::error!(err, "cannot serve the Docker API socket");
         }
     })
 }
 
-/// Connects to the daemon's own socket when it is needed, and again if the connection breaks.
+/// Connects lazily to the daemon's control socket, and reconnects if the connection breaks.
 fn channel(socket: PathBuf) -> Channel {
     let connector = service_fn(move |_| {
         let socket = socket.clone();
         async move { UnixStream::connect(socket).await.map(TokioIo::new) }
     });
-    // Never resolved: the connector knows where to go.
+    // The URL is never resolved: the connector opens the socket.
     Endpoint::from_static("http://weft.invalid").connect_with_connector_lazy(connector)
 }
 
-/// The node's container engine, as its tasks use it.
+/// Returns the container engine that this node's tasks use.
 fn engine(choice: EngineChoice, own: PathBuf) -> Engine {
     Engine::new(move || choice.socket(None).filter(|socket| !is_same(socket, &own)))
 }
 
-/// Whether two paths are one socket. People may link Docker's usual path to ours, and requests that
-/// reach us through it must not be passed on to ourselves.
+/// Reports whether two paths refer to the same socket. Users may link Docker's default path to
+/// ours, and forwarding requests there would loop.
 fn is_same(a: &Path, b: &Path) -> bool {
     match (fs::canonicalize(a), fs::canonicalize(b)) {
         (Ok(a), Ok(b)) => a == b,
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_link_to_our_own_socket_is_no_engine() {
+    fn a_link_to_our_own_socket_is_not_an_engine() {
         let dir = tempfile::tempdir().unwrap();
         let [own, link, other] = ["own", "link", "other"].map(|name| dir.path().join(name));
         fs::write(&own, "").unwrap();

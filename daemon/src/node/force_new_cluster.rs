@@ -1,5 +1,5 @@
-//! Recovers a cluster that lost its quorum for good (`weft cluster init --force-new-cluster`): this
-//! manager continues alone, with the state it has.
+//! Recovers a cluster that has permanently lost its quorum (`weft cluster init
+//! --force-new-cluster`): this manager continues alone, with the state it has.
 
 use crate::node::address::AdvertiseAddr;
 use crate::node::node_file::NodeFile;
@@ -15,14 +15,14 @@ use weft_manager::request_context;
 use weft_manager::run::Manager;
 use weft_proto::wire;
 
-/// How long to check for a quorum, with which no recovery is needed: several elections.
+/// How long to check for a quorum, which would make recovery unnecessary. Covers several elections.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Delay between checks.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// Checks for a quorum again and again: on a busy machine one check may miss it, and a new cluster
-/// beside a working one must never be made.
+/// Checks for a quorum repeatedly. On a busy machine a single check may miss it, and a new cluster
+/// must never be created next to a working one.
 async fn finds_quorum(manager: &Manager) -> bool {
     let found = async {
         while !manager.has_quorum().await {
@@ -63,7 +63,7 @@ impl NodeHandle {
         {
             bail!(
                 "this cluster has a quorum and needs no recovery: check it with \"weft node ls\", \
-                 and remove managers that are gone for good with \"weft node rm --force\""
+                 and remove permanently lost managers with \"weft node rm --force\""
             );
         }
         self.control()
@@ -74,7 +74,7 @@ impl NodeHandle {
         let made = self.prepare(node, &file, raft_id).await;
         if let Ok(taken) = &made {
             file.raft_id = Some(taken.raft_id);
-            // Role assignments from before the recovery are void.
+            // Role assignments from before the recovery are obsolete.
             file.standing = taken.snapshot.revision;
             file.managers = vec![file.advertise_addr];
             file.switch_log = true;
@@ -83,7 +83,8 @@ impl NodeHandle {
             node.file = file;
             finish(&self.config.paths, &mut node.file)?;
         }
-        // In the old state or in the new one. The worker too: it knows the manager's old address.
+        // Restart from the old or the new state. Restart the worker too, since it has the manager's
+        // old address.
         let file = node.file.clone();
         self.restart(&mut running, file).await?;
         let taken = made.context("nothing was changed")?;
@@ -91,7 +92,7 @@ impl NodeHandle {
         let ready = node.manager.as_ref().context("the manager is not running")?;
         if !ready.has_quorum().await {
             bail!(
-                "the cluster was recovered, but its manager does not respond yet: check the \
+                "the cluster was recovered, but its manager is not responding yet: check the \
                  daemon log"
             );
         }
@@ -109,7 +110,7 @@ impl NodeHandle {
         })
     }
 
-    /// Builds the new log beside the present one, which is only read.
+    /// Builds the new log next to the current one, which is not modified.
     async fn prepare(
         &self,
         node: &Running,
@@ -141,7 +142,7 @@ impl NodeHandle {
             at: self.clock.now().into(),
             id: rand::random(),
         };
-        request_context::set_summary("took the cluster over without its lost majority");
+        request_context::set_summary("recovered the cluster without its lost managers");
         let taken = take_over(&state, &founder)?;
         create_log(&taken, founder.node, file.advertise_addr, &paths.new_log(), &self.vault)
             .await?;

@@ -1,5 +1,5 @@
-//! Lets the manager of this daemon ask image registries: through the worker's container engine, which
-//! knows mirrors and exceptions, or else directly.
+//! Resolves image digests for this daemon's manager: through the worker's container engine, which
+//! knows about mirrors and insecure registries, or else directly from the registry.
 
 use crate::image_registry;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use weft_proto::object::Data;
 use weft_proto::spec::{Digest, ImageRef};
 use weft_runtime::engine::EngineRuntime;
 
-/// The container engine of this node, once its worker runs.
+/// The container engine of this node, once its worker is running.
 #[derive(Debug, Default)]
 pub(crate) struct NodeImages(pub(crate) watch::Sender<Option<Arc<EngineRuntime>>>);
 
@@ -21,7 +21,7 @@ impl ImageRegistries for NodeImages {
     }
 
     async fn find(&self, image: &ImageRef, login: Option<Data>) -> Option<FoundImage> {
-        // A node that shall have nothing to do with images asks nobody for them.
+        // A node with containers disabled never contacts a registry.
         let engine = self.0.borrow().clone()?;
         let found = match engine.ask_registry(image, login.as_ref()).await {
             Some(Ok((digest, processors))) => Ok(FoundImage { digest, processors }),
@@ -31,7 +31,7 @@ impl ImageRegistries for NodeImages {
                 .map_err(|error| format!("{error:#}")),
         };
         if let Err(why) = &found {
-            info!(%image, why, "the digest of an image was not found");
+            info!(%image, why, "cannot resolve the image digest");
         }
         found.ok()
     }

@@ -33,7 +33,7 @@ impl NodeHandle {
             .forget(&self.vault)
             .context("cannot remove the state of a failed attempt")?;
         let unlock_key = if request.autolock { Some(UnlockKey::random()?) } else { None };
-        // Encrypted from the first write on.
+        // Encrypt from the first write.
         self.vault.lock_with(unlock_key.clone())?;
         let founding = bootstrap(BootstrapParams {
             unlock_key: unlock_key.clone(),

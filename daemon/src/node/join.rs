@@ -121,7 +121,7 @@ impl NodeHandle {
         })
     }
 
-    /// Remembers the request of a node that is pending approval; the client polls.
+    /// Stores a join request that is pending approval; the client polls for the result.
     async fn keep_pending(&self, pending: PendingJoin) -> wire::JoinResponse {
         self.note(format!(
             "pending approval: run \"weft node accept {}\" on a manager",
@@ -163,8 +163,8 @@ pub(super) async fn ask_one(
     }
 }
 
-/// Join request that is pending approval. Managers know it by its key, so retries use the same one;
-/// kept in memory only.
+/// A join request that is pending approval. Managers identify it by its key, so retries reuse the
+/// key. Kept in memory only.
 pub(super) struct PendingJoin {
     token: JoinTokenId,
     key: PrivateKey,
@@ -202,7 +202,7 @@ async fn ask(
             Err(_) => {
                 last = last.or_else(|| {
                     Some(anyhow!(
-                        "the manager at {remote} does not answer: check that it is running, and \
+                        "the manager at {remote} is not responding: check that it is running, and \
                          that no firewall blocks port {}",
                         remote.port()
                     ))
@@ -237,7 +237,7 @@ async fn resolve(text: &str) -> anyhow::Result<SocketAddr> {
     addrs.next().ok_or_else(|| anyhow!("{text} has no address"))
 }
 
-/// Converts a manager's error status for the user who joins.
+/// Converts a manager's error status to a message for the user.
 fn join_error(remote: SocketAddr, status: &Status) -> anyhow::Error {
     match weft_pki::explain(status) {
         Some(why) => anyhow!("cannot join through {remote}: {why}"),

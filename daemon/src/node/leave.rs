@@ -13,8 +13,9 @@ use weft_proto::wire::membership_client::MembershipClient;
 const TIMEOUT: Duration = Duration::from_secs(12);
 
 impl NodeHandle {
-    /// Tells the managers, stops the node's tasks, removes its networks and deletes the cluster's
-    /// state. With `force` also if no manager answers, or if this is the last one.
+    /// Notifies the managers, stops the node's tasks, removes its networks and deletes the
+    /// cluster's state. With `force`, does so even if no manager responds or this is the last
+    /// manager.
     pub(crate) async fn leave(&self, request: wire::LeaveRequest) -> anyhow::Result<String> {
         let mut running = self.running.lock().await;
         if self.leave_locked(request.force).await? {
@@ -27,7 +28,7 @@ impl NodeHandle {
             Err(why) => {
                 tracing::warn!(
                     why = format!("{why:#}"),
-                    "leaving the cluster without the agreement of the managers"
+                    "leaving the cluster without confirmation from the managers"
                 );
                 String::new()
             }
@@ -48,7 +49,8 @@ impl NodeHandle {
     }
 }
 
-/// Asks the managers to remove this node; returns the remaining quorum. `force`: its volumes do not matter.
+/// Asks the managers to remove this node, and returns the remaining quorum. With `force`, volumes
+/// on the node do not prevent it.
 async fn depart(node: &Running, force: bool) -> anyhow::Result<String> {
     let own = node.file.advertise_addr;
     let others: Vec<_> = node
@@ -80,7 +82,7 @@ async fn depart(node: &Running, force: bool) -> anyhow::Result<String> {
                 let why = weft_pki::explain(&status).unwrap_or_else(|| status.message().to_owned());
                 last = anyhow::anyhow!("{addr}: {why}");
             }
-            Err(_) => last = anyhow::anyhow!("{addr} does not answer"),
+            Err(_) => last = anyhow::anyhow!("{addr} is not responding"),
         }
     }
     Err(last).context(

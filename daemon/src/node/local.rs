@@ -1,4 +1,4 @@
-//! Serves the `Local` API: calls about this node, such as init, join and leave.
+//! Serves the `Local` API: requests about this node, such as init, join and leave.
 
 use crate::node::restore::receive;
 use crate::node::state::NodeHandle;
@@ -20,8 +20,8 @@ impl LocalService {
         LocalService { node }
     }
 
-    /// Runs a change of this node to its end, even if the client disconnects: the server drops the
-    /// handler then, and a half-finished change would never be completed.
+    /// Runs a membership change to completion, even if the client disconnects. The server drops the
+    /// handler in that case, which would leave the change half-finished.
     async fn change<T, F>(
         &self,
         change: impl FnOnce(Arc<NodeHandle>) -> F,
@@ -35,7 +35,7 @@ impl LocalService {
             Ok(changed) => changed.map(Response::new).map_err(refused),
             Err(broken) => {
                 // Only a restart of the process recovers from this.
-                let why = format!("a change of this node broke off: {broken}");
+                let why = format!("a membership change was aborted: {broken}");
                 self.node.fail(why.clone());
                 Err(Status::internal(why))
             }
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_looks_at_the_same_time_as_others_sees_the_same() {
+    async fn concurrent_info_requests_get_the_same_response() {
         let dir = tempfile::tempdir().unwrap();
         let node = node(dir.path());
         let other = node.running.lock().await;
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_change_of_the_node_goes_on_when_its_caller_is_gone() {
+    async fn a_change_continues_after_the_client_disconnects() {
         type Call<'a> = Pin<Box<dyn Future<Output = bool> + 'a>>;
         let dir = tempfile::tempdir().unwrap();
         let node = node(dir.path());

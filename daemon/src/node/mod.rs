@@ -1,5 +1,5 @@
-//! Runs the daemon: one per machine, whether it is a worker, a manager, or not part of a cluster
-//! yet.
+//! Runs the daemon, and manages the life cycle of its node: creating, joining and leaving a
+//! cluster, role and address changes, autolock, and recovery.
 
 mod address;
 mod agent_key;
@@ -51,7 +51,7 @@ use weft_worker::network::encryption::{WireguardChoice, probe};
 pub(crate) struct DaemonConfig {
     /// State and runtime directories.
     pub(crate) paths: Paths,
-    /// Host name to report; the machine's own unless given.
+    /// Hostname to report; defaults to the machine's.
     pub(crate) hostname: String,
     /// Generic resources of the node.
     pub(crate) generic: GenericResources,
@@ -67,37 +67,37 @@ pub(crate) struct DaemonConfig {
     pub(crate) vip_backend: VipBackend,
     /// WireGuard implementation to use.
     pub(crate) wireguard: WireguardChoice,
-    /// What started the daemon.
+    /// The service manager that started the daemon, if any.
     pub(crate) service_manager: ServiceManager,
     /// Container engine to use.
     pub(crate) container_engine: EngineChoice,
-    /// When images that nothing needs are removed.
+    /// Thresholds for removing unused images.
     pub(crate) image_limits: ImageLimits,
-    /// TLS port of Docker's API; `None` if it is off.
+    /// TLS port of the Docker API; `None` if it is off.
     pub(crate) docker_port: Option<DockerPort>,
 }
 
 /// Grace period for open requests when the daemon stops.
 const SOCKET_GRACE_PERIOD: Duration = Duration::from_secs(1);
 
-/// Time for a manager to reach a majority before the daemon counts as started all the same: the
-/// others may be down, or waiting for this one.
+/// How long a manager waits for a quorum before the daemon reports readiness anyway. The other
+/// managers may be down, or waiting for this one.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs until SIGTERM or SIGINT. Tasks keep running, and the next daemon adopts them, unless the
-/// whole machine stops or Weft is removed from it.
+/// machine is shutting down or Weft is being uninstalled.
 pub(crate) async fn run(mut config: DaemonConfig) -> anyhow::Result<()> {
     // This process holds keys: no core dump, and no access to its memory except by root. The
     // setting is not inherited by programs that it starts.
     nix::sys::prctl::set_dumpable(false).context("cannot disable core dumps")?;
-    open_files::raise_limit().context("cannot raise the limit of open files")?;
+    open_files::raise_limit().context("cannot raise the open file limit")?;
     config.paths.prepare()?;
     config.paths = config.paths.resolved()?;
     let _lock = config.paths.lock().await?;
     // Managers schedule by the node's capabilities, so they are determined first.
     let encrypts = probe(config.wireguard, &config.paths.run_dir).await;
     match &encrypts {
-        Ok(kind) => tracing::info!(with = kind.as_str(), "this node can encrypt"),
+        Ok(kind) => tracing::info!(with = kind.as_str(), "encrypted networks are available on this node"),
         Err(why) => tracing::warn!(%why, "encrypted networks are unavailable on this node"),
     }
     let stop = CancellationToken::new();
@@ -109,10 +109,11 @@ pub(crate) async fn run(mut config: DaemonConfig) -> anyhow::Result<()> {
         socket = %config.paths.socket().display(),
         hostname = config.hostname,
         vip_backend = %config.vip_backend,
-        "weft daemon starts"
+        "starting the weft daemon"
     );
-    node.resume().await.context("cannot resume this node's place in its cluster")?;
-    // Sockets appear only when the node has resumed its state. Whoever finds the last one finds both.
+    node.resume().await.context("cannot resume this node's cluster membership")?;
+    // Create the sockets only after the node has resumed its state. The control socket comes last,
+    // so a client that finds it finds both.
     let docker = docker_socket::serve(&config, Arc::new(SystemClock), stop.clone());
     let socket = socket::serve(
         &config.paths,
@@ -137,10 +138,10 @@ pub(crate) async fn run(mut config: DaemonConfig) -> anyhow::Result<()> {
         failure = fatal_seen.recv() => failure,
     };
     if config.paths.take_end_of_tasks() || config.service_manager.machine_stops().await {
-        tracing::info!("the machine stops, or weft is removed: ending the tasks");
+        tracing::info!("the machine is shutting down or weft is being removed: stopping all tasks");
         config.service_manager.stop_after(node.end_tasks()).await;
     } else {
-        tracing::info!("stopping; tasks go on running");
+        tracing::info!("stopping; tasks keep running");
     }
     stop.cancel();
     drop((roles.await, addresses.await));
@@ -149,7 +150,7 @@ pub(crate) async fn run(mut config: DaemonConfig) -> anyhow::Result<()> {
     let sockets = futures::future::join(socket, docker);
     drop(tokio::time::timeout(SOCKET_GRACE_PERIOD, sockets).await);
     match failure {
-        // The state on disk is unknown: only a restart can tell.
+        // The state on disk is unknown until a restart reads it.
         Some(why) => anyhow::bail!("{why}"),
         None => Ok(()),
     }

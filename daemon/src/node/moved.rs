@@ -1,6 +1,6 @@
-//! Follows the address of this machine: when a node's data path address is gone, it takes the one that
-//! replaced it on the same link. A manager that has no other address for control moves with it, and
-//! finds its peers by theirs, which learn the new one from it.
+//! Watches this machine's addresses. When the data path address disappears, the node switches to
+//! the one that replaced it on the same interface. A manager that used it for control traffic too
+//! advertises the new address; it still reaches its peers, which learn the address from it.
 
 use crate::node::address::{AdvertiseAddr, own_links};
 use crate::node::node_file::NodeFile;
@@ -12,27 +12,27 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use weft_proto::wire;
 
-/// Interval of the checks.
+/// Interval between checks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
-/// Number of equal checks before this node moves: a renewed lease or a restarted network service
-/// takes an address away for a moment.
+/// Number of consecutive identical results before the node switches. A DHCP renewal or a network
+/// restart removes an address briefly.
 const CHECKS: u32 = 3;
 
-/// What this machine's addresses mean for the node.
+/// The status of the node's data path address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Finding {
-    /// The data path address is there, on the link that is on record.
+    /// The address is on the recorded interface.
     InPlace,
-    /// It is there, on this link.
+    /// The address is on this interface, which is not the recorded one.
     On(String),
-    /// This address has replaced it.
+    /// The address was replaced by this one.
     Moved(IpAddr),
-    /// It is gone, and nothing replaces it.
+    /// The address is gone, and has no replacement.
     Gone,
 }
 
-/// Compares the machine's addresses, each with its link, with the node file. `route` is the address
-/// that this machine calls its managers from, and only read if the data path address is gone.
+/// Compares the machine's addresses and their interfaces with the node file. `route` is the source
+/// address for reaching the managers; it is read only if the data path address is gone.
 fn judge(
     file: &NodeFile,
     own: &[(String, IpAddr)],
@@ -44,11 +44,12 @@ fn judge(
             Some(_) | None => Finding::On(link.clone()),
         };
     }
-    // Another link may lead through a network that was not meant to carry the tasks' packets.
+    // Another interface may be on a network that is not meant to carry task traffic.
     let here = own.iter().filter(|(link, addr)| {
         Some(link) == file.data_link.as_ref() && addr.is_ipv4() == file.data_addr.is_ipv4()
     });
-    // A machine gives itself one like 169.254.7.7 while DHCP does not answer.
+    // Ignore link-local addresses such as 169.254.7.7, which a machine assigns itself while DHCP is
+    // unavailable.
     let given = |addr: &IpAddr| !matches!(addr, IpAddr::V4(addr) if addr.is_link_local());
     let here: Vec<IpAddr> = here.map(|(_, addr)| *addr).filter(given).collect();
     match (here.as_slice(), route()) {
@@ -58,7 +59,7 @@ fn judge(
     }
 }
 
-/// Follows this machine's addresses until `stop`.
+/// Watches this machine's addresses until `stop`.
 pub(super) async fn follow(node: Arc<NodeHandle>, stop: CancellationToken) {
     let work = async {
         let (mut last, mut seen) = (Finding::InPlace, 0);
@@ -82,7 +83,7 @@ pub(super) async fn follow(node: Arc<NodeHandle>, stop: CancellationToken) {
 }
 
 impl NodeHandle {
-    /// Compares this machine's addresses with the node file, and puts the link on record.
+    /// Compares this machine's addresses with the node file, and records the interface.
     async fn find_address(&self) -> Finding {
         let running = self.running.lock().await;
         let node = running.as_ref();
@@ -105,7 +106,7 @@ impl NodeHandle {
         {
             node.file.data_link = Some(link.clone());
             if let Err(why) = node.file.store(&self.config.paths.node_file()) {
-                tracing::warn!(why = format!("{why:#}"), "cannot note this node's link");
+                tracing::warn!(why = format!("{why:#}"), "cannot record this node's network interface");
             }
         }
         found
@@ -117,7 +118,7 @@ impl NodeHandle {
         let Some(file) = file else {
             return;
         };
-        tracing::warn!(was = %file.data_addr, now = %addr, "this machine has another address; this node moves there");
+        tracing::warn!(was = %file.data_addr, now = %addr, "this machine's address has changed; switching to the new address");
         let request = if file.data_addr == file.advertise_addr.ip() {
             wire::UpdateAddressRequest {
                 advertise_addr: SocketAddr::new(addr, file.advertise_addr.port()).to_string(),
@@ -130,7 +131,7 @@ impl NodeHandle {
             }
         };
         if let Err(why) = self.update_address(&request).await {
-            tracing::warn!(why = format!("{why:#}"), "this node cannot move");
+            tracing::warn!(why = format!("{why:#}"), "cannot switch to the new address");
         }
     }
 }

@@ -16,7 +16,7 @@ pub(crate) struct NodeFile {
     pub(crate) advertise_addr: SocketAddr,
     /// Address for data path traffic.
     pub(crate) data_addr: IpAddr,
-    /// Link that has the data path address, as it was seen last.
+    /// The interface on which the data path address was last seen.
     #[serde(default)]
     pub(crate) data_link: Option<String>,
     /// Raft ID of a manager.
@@ -24,7 +24,7 @@ pub(crate) struct NodeFile {
     /// Version of the role assignment that this node has applied; older ones are ignored.
     #[serde(default)]
     pub(crate) standing: u64,
-    /// A recovery built a new log that must replace the present one.
+    /// Whether a recovery built a new log that must replace the current one.
     #[serde(default)]
     pub(crate) switch_log: bool,
     /// Managers known at the time of writing; newer ones come with the assignments.
@@ -32,7 +32,7 @@ pub(crate) struct NodeFile {
 }
 
 impl NodeFile {
-    /// A worker with these addresses that knows no managers.
+    /// Returns the membership of a worker with these addresses and no known managers.
     pub(crate) fn of(advertise_addr: SocketAddr, data_addr: IpAddr) -> NodeFile {
         NodeFile {
             advertise_addr,

@@ -1,10 +1,10 @@
-//! Raises the limit of open files.
+//! Raises the open file limit.
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
-/// Raises the soft limit to the hard limit. The daemon needs at least five files per task: its
-/// supervisor, its namespace, the notifications from there, and two sockets of its resolver. The
-/// usual soft limit of 1,024 would allow 200 tasks.
+/// Raises the soft limit to the hard limit. The daemon needs at least five descriptors per task:
+/// its supervisor, its namespace, a notification socket, and two resolver sockets. The usual soft
+/// limit of 1,024 would allow 200 tasks.
 pub(super) fn raise_limit() -> nix::Result<()> {
     let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE)?;
     setrlimit(Resource::RLIMIT_NOFILE, hard, hard)
@@ -15,7 +15,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_daemon_may_open_as_many_files_as_the_system_allows() {
+    fn the_soft_limit_is_raised_to_the_hard_limit() {
         let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
         setrlimit(Resource::RLIMIT_NOFILE, hard - 1, hard).unwrap();
         raise_limit().unwrap();

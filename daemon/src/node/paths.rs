@@ -41,17 +41,17 @@ impl Paths {
         Ok(())
     }
 
-    /// Returns the paths without symbolic links in the state directory's: tasks mount volumes by it
-    /// from a root in which a link leads elsewhere.
+    /// Resolves symbolic links in the state directory's path. Tasks mount volumes by that path from
+    /// a different root, where a link would resolve differently.
     pub(crate) fn resolved(self) -> anyhow::Result<Self> {
         let state_dir = self
             .state_dir
             .canonicalize()
-            .with_context(|| format!("cannot look up {}", self.state_dir.display()))?;
+            .with_context(|| format!("cannot resolve {}", self.state_dir.display()))?;
         Ok(Self { state_dir, ..self })
     }
 
-    /// Socket on which the HTTP router answers with its metrics.
+    /// Socket on which the HTTP router serves its metrics.
     pub(crate) fn router_metrics(&self) -> PathBuf {
         self.run_dir.join("metrics.sock")
     }
@@ -81,7 +81,7 @@ impl Paths {
         self.run_dir.join(defaults::SOCKET_NAME)
     }
 
-    /// Socket of Docker's API.
+    /// Socket of the Docker API.
     pub(crate) fn docker_socket(&self) -> PathBuf {
         self.run_dir.join(defaults::DOCKER_SOCKET_NAME)
     }
@@ -94,7 +94,7 @@ impl Paths {
         self.state_dir.join("raft")
     }
 
-    /// New log, built to replace the present one.
+    /// New log, built to replace the current one.
     pub(crate) fn new_log(&self) -> PathBuf {
         self.state_dir.join("raft.new")
     }
@@ -126,20 +126,19 @@ impl Paths {
         vault.destroy().context("cannot remove the keys of the Raft log")
     }
 
-    /// Reports, once, whether the tasks shall end with the daemon: the package says so with a file
-    /// before it is removed, since nobody would adopt them.
+    /// Reports whether the tasks should stop with the daemon, and consumes the marker file. The
+    /// package creates the marker before it is uninstalled, since no daemon would adopt the tasks.
     pub(crate) fn take_end_of_tasks(&self) -> bool {
         std::fs::remove_file(self.run_dir.join("end-tasks")).is_ok()
     }
 
-    /// Deletes what an unfinished recovery left beside the log.
+    /// Deletes the leftovers of an unfinished recovery.
     pub(crate) fn sweep(&self) -> anyhow::Result<()> {
         remove_dir(&self.new_log())?;
         remove_dir(&self.spare_log())
     }
 
-    /// Sets the log aside for good. It is not deleted, since it may hold the only copy of some
-    /// data.
+    /// Archives the log. It is not deleted, since it may hold the only copy of some data.
     pub(crate) fn retire_log(&self) -> anyhow::Result<()> {
         if !self.log().exists() {
             return Ok(());
@@ -148,7 +147,7 @@ impl Paths {
         rename(&self.log(), &self.old_log())
     }
 
-    /// Replaces the log by the new one, and sets the old one aside. Idempotent after a crash at any
+    /// Replaces the log with the new one, and archives the old one. Idempotent after a crash at any
     /// point.
     pub(crate) fn switch_log(&self) -> anyhow::Result<()> {
         if !self.new_log().exists() {
@@ -219,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_log_takes_the_place_of_the_old_one_also_when_that_was_begun_before() {
+    fn switching_logs_completes_an_interrupted_switch() {
         let dir = tempfile::tempdir().unwrap();
         let paths = paths(dir.path());
         for begun in [false, true] {
@@ -237,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_removal_of_the_package_ends_tasks_once() {
+    fn the_uninstall_marker_is_consumed_once() {
         let dir = tempfile::tempdir().unwrap();
         let paths = paths(dir.path());
         assert!(!paths.take_end_of_tasks());
@@ -248,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn a_linked_state_directory_is_known_by_its_own_path() {
+    fn a_symlinked_state_directory_is_resolved() {
         let dir = tempfile::tempdir().unwrap();
         let (disk, link) = (dir.path().join("disk"), dir.path().join("weft"));
         std::fs::create_dir(&disk).unwrap();
@@ -261,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_has_everything_and_a_sweep_takes_it_away() {
+    fn a_copy_is_complete_and_a_sweep_removes_it() {
         let dir = tempfile::tempdir().unwrap();
         let paths = paths(dir.path());
         make(&paths.log(), "one");

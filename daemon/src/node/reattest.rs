@@ -17,7 +17,7 @@ impl NodeHandle {
         self.clock.now() > node.credentials.current().not_after()
     }
 
-    /// Instructions for the user about an expired certificate.
+    /// Returns instructions for the user if the certificate has expired.
     pub(super) fn expired_note(&self, node: &Running) -> Option<String> {
         // A manager issues itself a new one as soon as it has the state.
         if !self.has_expired(node) || node.is_manager() {
@@ -92,7 +92,7 @@ impl NodeHandle {
     }
 
     /// Issues a new certificate for this manager with the cluster's CA key, if its own has expired.
-    /// Otherwise managers that were all off for long could never form a quorum again.
+    /// Otherwise managers that were all down for a long time could never form a quorum again.
     pub(super) async fn renew_own_certificate(&self) -> anyhow::Result<()> {
         let running = self.running.lock().await;
         let Some((node, manager)) =

@@ -16,7 +16,7 @@ use weft_proto::backup::Backup;
 use weft_proto::wire::restore_part::Part;
 use weft_proto::{NodeId, wire};
 
-/// Maximum size of a backup: far more than any state, and what a machine has room for.
+/// Maximum size of a backup: far larger than any real state, but small enough to fit in memory.
 const MAX_BACKUP_BYTES: usize = 1 << 30;
 
 /// Receives the header and the file.
@@ -35,13 +35,13 @@ pub(super) async fn receive(
             return Err(Status::invalid_argument("invalid backup: it is larger than 1 GiB"));
         }
     }
-    let head = head.ok_or_else(|| Status::invalid_argument("the request has no head"))?;
+    let head = head.ok_or_else(|| Status::invalid_argument("the request has no header"))?;
     Ok((head, file))
 }
 
 impl NodeHandle {
-    /// Creates a cluster of this node alone from a backup. The node file is written last: without
-    /// it, the next attempt removes the rest.
+    /// Creates a single-node cluster from a backup. The node file is written last: without it, the
+    /// next attempt removes the partial state.
     pub(super) async fn restore(
         &self,
         head: wire::RestoreHead,
@@ -94,8 +94,8 @@ impl NodeHandle {
         *running = Some(node);
         if !ready {
             bail!(
-                "the cluster was restored, but its manager does not respond yet: check the daemon \
-                 log"
+                "the cluster was restored, but its manager is not responding yet: check the \
+                 daemon log"
             );
         }
         let mut fenced: Vec<String> =

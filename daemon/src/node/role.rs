@@ -1,8 +1,8 @@
 //! Reconciles the role of a running node with the one that the cluster assigned: promotes, demotes
 //! or removes it.
 //!
-//! The desired role comes with the agent's session, and managers also ask for it. The current role
-//! is in the node file and the certificate. Each step towards the desired role can be repeated
+//! The desired role arrives with the agent's session, and managers also poll for it. The current
+//! role is in the node file and the certificate. Each step towards the desired role can be repeated
 //! after a crash.
 
 use crate::node::state::NodeHandle;
@@ -17,7 +17,8 @@ use weft_proto::wire::membership_client::MembershipClient;
 use weft_proto::{Role, wire};
 use weft_worker::agent::{Membership, NodeAssignment};
 
-/// Polling interval of managers: the replica of a demoted manager is the last to learn of it.
+/// Polling interval on managers. They poll because a demoted manager's own replica is the last to
+/// learn of the demotion.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Delay before the next step.
 const STEP_DELAY: Duration = Duration::from_millis(200);
@@ -38,7 +39,7 @@ struct CurrentRole {
 /// Step from the current role towards the desired one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
-    /// Tell the managers this node's address, and get a Raft ID.
+    /// Send this node's address to the managers, and get a Raft ID.
     Announce,
     /// Get a certificate for the new role.
     Renew,
@@ -145,7 +146,7 @@ impl NodeHandle {
         Ok(true)
     }
 
-    /// Makes the agent renew its certificate, and waits for it a while.
+    /// Triggers a certificate renewal, and waits briefly for it.
     async fn renewed(&self, caller: &Caller) {
         let role = || caller.credentials.current().identity().role;
         let before = role();
@@ -214,7 +215,7 @@ impl NodeHandle {
                         weft_pki::explain(&status).unwrap_or_else(|| status.message().to_owned());
                     last = anyhow!("{addr}: {why}");
                 }
-                Err(_) => last = anyhow!("{addr} does not answer"),
+                Err(_) => last = anyhow!("{addr} is not responding"),
             }
         }
         Err(last).context("no manager accepted this node as a manager")
@@ -240,7 +241,7 @@ mod tests {
         NodeAssignment { version: 1, role, raft_id, drained: false }
     }
 
-    /// Plays the steps on a node and on the cluster's state, with a crash after each.
+    /// Simulates the steps on a node and on the cluster's state, with a crash after each.
     fn walk(mut current: CurrentRole, mut standing: NodeAssignment, crashes: bool) -> Vec<Step> {
         let mut steps = Vec::new();
         while let Some(step) = plan(current, standing) {
@@ -284,13 +285,13 @@ mod tests {
     }
 
     #[test]
-    fn a_manager_that_is_on_its_way_out_goes_on_until_the_others_let_it_go() {
+    fn a_demoted_manager_keeps_running_until_it_is_removed_from_raft() {
         assert_eq!(plan(MANAGER, wanted(Role::Worker, Some(3))), None);
         assert_eq!(plan(MANAGER, wanted(Role::Manager, Some(3))), None);
     }
 
     #[test]
-    fn a_new_life_as_a_manager_begins_with_the_end_of_the_old_one() {
+    fn a_new_raft_id_stops_the_old_manager_first() {
         let steps = walk(MANAGER, wanted(Role::Manager, Some(7)), false);
         assert_eq!(steps, [Step::Stop, Step::Start(7)]);
         let again = walk(MANAGER, wanted(Role::Manager, None), false);

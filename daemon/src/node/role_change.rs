@@ -49,7 +49,7 @@ impl NodeHandle {
         if let Some(manager) = node.take_manager() {
             manager.shutdown().await;
         }
-        // Before the demotion is final: nothing can decrypt the private key after that.
+        // Do this before the demotion is final: nothing can decrypt the private key afterwards.
         self.unseal().await?;
         file.store(&self.config.paths.node_file())?;
         node.file = file;
@@ -59,7 +59,7 @@ impl NodeHandle {
         Ok(())
     }
 
-    /// Stops the tasks and networks of a removed node, since others may get their addresses.
+    /// Stops the tasks and networks of a removed node, since their addresses may be reassigned.
     pub(super) async fn handle_removal(&self, why: &str) {
         let mut running = self.running.lock().await;
         let Some(node) = running.take() else {
@@ -71,7 +71,7 @@ impl NodeHandle {
         let problems = node.worker.clear().await;
         node.stop().await;
         for problem in &problems {
-            tracing::warn!(%problem, "cannot remove a part of the cluster");
+            tracing::warn!(%problem, "cannot remove some tasks or networks");
         }
         let forgotten =
             self.config.paths.retire_log().and_then(|()| self.config.paths.forget(&self.vault));

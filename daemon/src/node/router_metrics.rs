@@ -1,4 +1,4 @@
-//! Adds the metrics of this node's HTTP router, a process of its own, to those of the daemon.
+//! Adds the metrics of the HTTP router, which is a separate process, to the daemon's metrics.
 
 use crate::http_client::exchange;
 use anyhow::{Context, ensure};
@@ -9,10 +9,10 @@ use std::path::PathBuf;
 use tokio::net::UnixStream;
 use weft_proto::metrics::{Page, Source};
 
-/// Maximum size of the router's page in bytes: some thousand routes.
+/// Maximum size of the router's response in bytes; enough for a few thousand routes.
 const PAGE_MAX: usize = 16 << 20;
 
-/// Metrics of the HTTP router, which answers `GET /metrics` on a Unix socket.
+/// Metrics of the HTTP router, which serves `GET /metrics` on a Unix socket.
 #[derive(Debug)]
 pub(super) struct RouterMetrics {
     pub(super) socket: PathBuf,
@@ -38,8 +38,8 @@ impl RouterMetrics {
         let stream = UnixStream::connect(&self.socket).await?;
         let request = Request::get("/metrics").header(HOST, "router");
         let answer = exchange(stream, request.body(String::new())?, PAGE_MAX).await?;
-        ensure!(answer.status == StatusCode::OK, "it answered {}", answer.status);
-        let text = String::from_utf8(answer.body).context("the page is no text")?;
+        ensure!(answer.status == StatusCode::OK, "it responded with {}", answer.status);
+        let text = String::from_utf8(answer.body).context("the response is not UTF-8")?;
         Ok(Page::written(text))
     }
 }
@@ -50,7 +50,7 @@ mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::UnixListener;
 
-    /// Returns what is known of a router that answers with this status line.
+    /// Returns the metrics collected from a router that responds with this status line.
     async fn known(status: &str) -> String {
         let dir = tempfile::tempdir().unwrap();
         let socket = dir.path().join("metrics.sock");
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_router_adds_its_page_and_one_that_cannot_adds_nothing() {
+    async fn router_metrics_are_added_only_on_success() {
         assert_eq!(known("200 OK").await, "weft 1\n");
         assert_eq!(known("503 Service Unavailable").await, "");
         let socket = PathBuf::from("/nonexistent/metrics.sock");

@@ -1,5 +1,5 @@
-//! Talks to systemd, if it started the daemon: says when commands work, and asks whether the whole
-//! machine stops.
+//! Integrates with systemd, if it started the daemon: sends readiness notifications, and detects
+//! system shutdown.
 
 use std::ffi::OsString;
 use std::future::Future;
@@ -11,25 +11,25 @@ use std::time::Duration;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-/// Time by which each message extends the limit for stopping, and the interval of those messages.
+/// How much each notification extends the stop timeout, and the interval between notifications.
 const EXTENSION: Duration = Duration::from_secs(10);
 const EXTEND_EVERY: Duration = Duration::from_secs(3);
 
-/// The service manager. Without one, nothing is said and no machine stops.
+/// The service manager. Without one, notifications are dropped and no shutdown is detected.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ServiceManager {
-    /// Address of its socket for messages, from `NOTIFY_SOCKET`.
+    /// Address of the notification socket, from `NOTIFY_SOCKET`.
     pub(crate) socket: Option<OsString>,
 }
 
 impl ServiceManager {
-    /// Says that the daemon has started.
+    /// Notifies systemd that the daemon is ready.
     pub(super) fn ready(&self) {
         self.notify("READY=1");
     }
 
-    /// Waits for `work` while the daemon stops, however long it takes: systemd would otherwise kill
-    /// the daemon after the time that is enough for everything else.
+    /// Waits for `work` during shutdown, and keeps extending the stop timeout so that systemd does
+    /// not kill the daemon.
     pub(super) async fn stop_after<T>(&self, work: impl Future<Output = T>) -> T {
         let mut work = std::pin::pin!(work);
         loop {
@@ -50,7 +50,7 @@ impl ServiceManager {
         match asked.await {
             Ok(answer) => answer.stdout.trim_ascii() == b"stopping",
             Err(error) => {
-                tracing::warn!(%error, "cannot ask systemd whether the machine stops");
+                tracing::warn!(%error, "cannot query systemd for the system state");
                 false
             }
         }
@@ -61,7 +61,7 @@ impl ServiceManager {
             return;
         };
         if let Err(error) = send(socket, message) {
-            tracing::warn!(%error, socket = %socket.display(), "cannot send a message to systemd");
+            tracing::warn!(%error, socket = %socket.display(), "cannot notify systemd");
         }
     }
 }
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn systemd_is_told_of_the_start_and_of_a_long_stop() {
+    async fn systemd_is_notified_of_readiness_and_of_a_long_stop() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("notify");
         let socket = UnixDatagram::bind(&path).unwrap();
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_socket_without_a_file_is_reached_too() {
+    fn an_abstract_socket_is_supported() {
         let name = format!("weft-test-{}", std::process::id());
         let addr = SocketAddr::from_abstract_name(&name).unwrap();
         let socket = UnixDatagram::bind_addr(&addr).unwrap();

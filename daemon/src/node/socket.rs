@@ -1,4 +1,4 @@
-//! Serves the daemon's Unix socket, to root only.
+//! Serves the daemon's control socket, a Unix socket that only root can open.
 
 use crate::node::paths::Paths;
 use anyhow::Context;
@@ -26,7 +26,7 @@ use weft_docker::NOT_A_MANAGER;
 use weft_manager::authz::AuthorizeLayer;
 use weft_proto::wire::local_server::LocalServer;
 
-/// Routes calls about the cluster to the manager, or refuses them while this node is not one.
+/// Routes cluster requests to the local manager, or rejects them while this node is not a manager.
 #[derive(Debug, Default)]
 pub(crate) struct ControlSwitch {
     routes: ArcSwapOption<Routes>,
@@ -34,17 +34,17 @@ pub(crate) struct ControlSwitch {
 }
 
 impl ControlSwitch {
-    /// Routes calls to a manager.
+    /// Routes requests to a manager.
     pub(crate) fn connect(&self, routes: Routes) {
         self.routes.store(Some(Arc::new(routes)));
     }
 
-    /// Reports whether calls are routed to a manager.
+    /// Reports whether requests are routed to a manager.
     pub(crate) fn is_connected(&self) -> bool {
         self.routes.load().is_some()
     }
 
-    /// Refuses calls; the reason is evaluated for each.
+    /// Rejects requests; `why` is evaluated for each one.
     pub(crate) fn refuse(&self, why: impl Fn() -> String + Send + Sync + 'static) {
         self.refusal.store(Some(Arc::new(Refusal(Box::new(why)))));
         self.routes.store(None);
@@ -59,7 +59,7 @@ impl std::fmt::Debug for Refusal {
     }
 }
 
-/// `Control` service that follows the switch.
+/// The `Control` service, which delegates to the switch.
 #[derive(Clone, Debug)]
 struct Control(Arc<ControlSwitch>);
 
@@ -91,8 +91,8 @@ impl Service<http::Request<Body>> for Control {
     }
 }
 
-/// Listens on a socket that only root can open. That of an earlier daemon is replaced: the lock on the
-/// state directory shows that it is gone.
+/// Listens on a socket that only root can open. An existing socket is replaced: holding the lock on
+/// the state directory proves that its daemon has exited.
 pub(super) fn listen(path: &Path) -> anyhow::Result<UnixListener> {
     match fs::remove_file(path) {
         Err(err) if err.kind() != std::io::ErrorKind::NotFound => {
@@ -101,7 +101,7 @@ pub(super) fn listen(path: &Path) -> anyhow::Result<UnixListener> {
         }
         Ok(()) | Err(_) => {}
     }
-    // The directory is accessible to its owner only, so nobody connects before the mode is set.
+    // Only the owner can access the directory, so no client can connect before the mode is set.
     let listener =
         UnixListener::bind(path).with_context(|| format!("cannot listen on {}", path.display()))?;
     fs::set_permissions(path, Permissions::from_mode(0o600))
@@ -126,7 +126,7 @@ pub(crate) fn serve(
         });
     Ok(tokio::spawn(async move {
         if let Err(err) = serving.await {
-            tracing::error!(%err, "the server of the control socket failed");
+            tracing::error!(%err, "the control socket server failed");
         }
     }))
 }

@@ -1,4 +1,4 @@
-//! Holds the state of this node: no cluster, worker, or manager (which runs tasks too).
+//! Holds this node's state (no cluster, worker, or manager), and starts and stops its components.
 
 use crate::node::address::AdvertiseAddr;
 use crate::node::agent_key::AgentKey;
@@ -31,13 +31,13 @@ use weft_worker::agent::Membership;
 /// Shutdown timeout, after which the process exits anyway.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Interval of checks whether commands work.
+/// Interval between readiness checks.
 const ANSWER_PAUSE: Duration = Duration::from_millis(20);
 
 /// How long a port may stay in use after a manager of this process stopped.
 const PORT_RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Node of this daemon. Changes of its state are serialized.
+/// The node that this daemon runs. Changes to its state are serialized.
 pub(crate) struct NodeHandle {
     pub(super) config: DaemonConfig,
     pub(super) clock: Arc<dyn Clock>,
@@ -49,7 +49,7 @@ pub(crate) struct NodeHandle {
     pub(super) told: watch::Sender<Membership>,
     /// Makes the agent renew its certificate.
     pub(super) renew: Arc<Notify>,
-    /// Problem of this node, to show to users.
+    /// Current problem of this node, shown to users.
     note: watch::Sender<String>,
     pub(super) running: Mutex<Option<Running>>,
     /// Join request of this node that is pending approval.
@@ -61,9 +61,9 @@ pub(crate) struct NodeHandle {
     pub(super) keystore: Keystore,
     /// Key that encrypts the saved assignments.
     pub(super) agent_key: AgentKey,
-    /// Image registries, for the manager.
+    /// Resolves image digests for the manager.
     pub(super) images: Arc<NodeImages>,
-    /// The parts of this daemon that have metrics.
+    /// The components of this daemon that export metrics.
     pub(super) metrics: Registry,
     _router_metrics: Registration,
 }
@@ -121,7 +121,7 @@ impl NodeHandle {
         }
     }
 
-    /// Routes for calls about the cluster.
+    /// Returns the switch that routes cluster requests.
     pub(crate) fn control(&self) -> Arc<ControlSwitch> {
         self.control.clone()
     }
@@ -192,7 +192,7 @@ impl NodeHandle {
         manager: Option<Manager>,
     ) -> anyhow::Result<Running> {
         let identity = live.current().identity();
-        // Role assignments of an earlier membership are void.
+        // Role assignments of an earlier membership are obsolete.
         self.told.send_replace(Membership::Unknown);
         let worker = self.start_worker(identity, &file, Some(live.clone())).await?;
         match &manager {
@@ -221,14 +221,14 @@ impl NodeHandle {
         Ok(running)
     }
 
-    /// Sender for fatal errors, which end the process.
+    /// Returns the sender for fatal errors, which terminate the process.
     pub(super) fn fatal(&self) -> mpsc::Sender<String> {
         self.fatal.clone()
     }
 
-    /// Ends the process with a fatal error.
+    /// Terminates the process with a fatal error.
     pub(super) fn fail(&self, why: String) {
-        // Full: another fatal error was reported already.
+        // If the channel is full, another fatal error was already reported.
         drop(self.fatal.try_send(why));
     }
 
@@ -260,7 +260,7 @@ impl NodeHandle {
         Ok(())
     }
 
-    /// Waits until commands about the cluster work on this node.
+    /// Waits until this node can serve cluster requests.
     pub(crate) async fn answers(&self) {
         let manager = match &*self.running.lock().await {
             Some(running) => running.manager.clone(),
@@ -273,7 +273,7 @@ impl NodeHandle {
         }
     }
 
-    /// Ends all tasks in order, because the machine stops.
+    /// Stops all tasks gracefully, because the machine is shutting down.
     pub(crate) async fn end_tasks(&self) {
         let worker = match &*self.running.lock().await {
             Some(running) => Some(running.worker.clone()),
@@ -311,7 +311,7 @@ impl NodeHandle {
             state_dir: self.config.paths.state_dir.display().to_string(),
             ..wire::InfoResponse::default()
         };
-        // Others hold it for a moment only, unless they change the node's membership.
+        // The lock is held only briefly, except during a membership change.
         let Ok(running) = timeout(MOMENT, self.running.lock()).await else {
             let manages = self.control.is_connected();
             info.state = if manages { "manager" } else { "joining" }.to_owned();
@@ -360,14 +360,14 @@ impl NodeHandle {
     }
 }
 
-/// Longest wait for others who look at the membership at the same time, on a busy machine.
+/// How long to wait for concurrent readers of the membership, allowing for a busy machine.
 const MOMENT: Duration = Duration::from_secs(1);
 
 const NOT_A_MEMBER: &str = "this node is not part of a cluster: create one with \"weft cluster \
                             init\", or join one with \"weft cluster join --token TOKEN \
                             MANAGER:2377\"";
 
-/// Error of a worker for calls that need a manager.
+/// Returns a worker's error for requests that need a manager.
 pub(super) fn not_a_manager(managers: &[SocketAddr]) -> String {
     let addrs: Vec<String> = managers.iter().map(ToString::to_string).collect();
     format!(
@@ -406,7 +406,8 @@ impl Running {
             if let Some(manager) = &self.manager {
                 manager.shutdown().await;
             }
-            // Last: tasks ask it for names, and get no answer until the next daemon runs.
+            // Stop the worker last: tasks use it for DNS, and get no response until the next daemon
+            // runs.
             self.worker.stop().await;
             for watcher in self.watchers {
                 drop(watcher.await);
@@ -425,7 +426,7 @@ impl Running {
         if self.is_manager() { Role::Manager } else { Role::Worker }
     }
 
-    /// Adds a started manager and watches it: a failure ends the process.
+    /// Adds a started manager and watches it; a failure terminates the process.
     pub(super) fn put_manager(&mut self, manager: Manager, fatal: mpsc::Sender<String>) {
         self.manager_stop = self.stop.child_token();
         let watcher = watch_manager(manager.clone(), self.manager_stop.clone(), fatal);
@@ -440,7 +441,7 @@ impl Running {
     }
 }
 
-/// Reports a failure of the agent, which ends the process.
+/// Reports a failure of the agent, which terminates the process.
 pub(super) async fn watch_worker(
     worker: Worker,
     stop: CancellationToken,
@@ -450,11 +451,11 @@ pub(super) async fn watch_worker(
         () = stop.cancelled() => return,
         why = worker.failed() => format!("the agent failed: {why}"),
     };
-    // Full: another fatal error was reported already.
+    // If the channel is full, another fatal error was already reported.
     drop(fatal.try_send(why));
 }
 
-/// Reports a failure of the manager, which ends the process.
+/// Reports a failure of the manager, which terminates the process.
 async fn watch_manager(manager: Manager, stop: CancellationToken, fatal: mpsc::Sender<String>) {
     let why = tokio::select! {
         () = stop.cancelled() => return,

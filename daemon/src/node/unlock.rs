@@ -38,7 +38,7 @@ impl NodeHandle {
         .await?
     }
 
-    /// Starts the parts that need no keys.
+    /// Starts the components that need no keys.
     pub(super) async fn start_locked(&self, file: NodeFile, why: String) -> anyhow::Result<()> {
         let identity = self.keystore.identity()?;
         let worker = self.start_worker(identity, &file, None).await?;
@@ -93,7 +93,7 @@ impl NodeHandle {
         taken
     }
 
-    /// Leaves the cluster without telling the managers, which a locked node cannot do.
+    /// Leaves the cluster without notifying the managers, which a locked node cannot do.
     pub(super) async fn leave_locked(&self, force: bool) -> anyhow::Result<bool> {
         let mut locked = self.locked.lock().await;
         if locked.is_none() {
@@ -101,9 +101,9 @@ impl NodeHandle {
         }
         if !force {
             bail!(
-                "this manager is locked and cannot tell the others that it leaves: unlock it \
-                 first (weft cluster unlock); or use --force to leave anyway, and remove the node \
-                 with \"weft node rm --force\" on another manager"
+                "this manager is locked and cannot notify the others that it is leaving: unlock \
+                 it first (weft cluster unlock); or use --force to leave anyway, and remove the \
+                 node with \"weft node rm --force\" on another manager"
             );
         }
         if let Some(node) = locked.take() {
@@ -173,7 +173,7 @@ impl NodeHandle {
                             "cannot change how this node's private key is stored: {why:#}"
                         );
                     }
-                    Err(why) => tracing::error!(%why, "the key storage thread ended"),
+                    Err(why) => tracing::error!(%why, "the key storage thread exited"),
                 }
                 if relocked.changed().await.is_err() {
                     return;
@@ -194,7 +194,7 @@ impl NodeHandle {
         .await?
     }
 
-    /// Takes over the cluster's unlock key, when this node becomes a manager.
+    /// Adopts the cluster's unlock key when this node becomes a manager.
     pub(super) fn lock_with(&self, unlock_key: &[u8]) -> anyhow::Result<()> {
         if let Some(key) = UnlockKey::from_bytes(unlock_key) {
             self.vault.lock_with(Some(key))?;
@@ -222,7 +222,7 @@ impl NodeHandle {
         };
         *running = Some(self.start(file, live, manager).await?);
         if let Some(why) = refused {
-            // Its tasks are not affected, and a daemon is needed to leave the cluster.
+            // Keep running: tasks are not affected, and leaving the cluster needs a daemon.
             tracing::error!("{why}; until then this node is only a worker");
             self.control().refuse(move || why.clone());
         }

@@ -54,8 +54,7 @@ impl NodeHandle {
         Ok(answer)
     }
 
-    /// Starts this node's manager and worker anew, with the settings in `file`. Its tasks keep
-    /// running.
+    /// Restarts this node's manager and worker with the settings in `file`. Its tasks keep running.
     pub(super) async fn restart(
         &self,
         running: &mut Option<Running>,
@@ -74,7 +73,7 @@ impl NodeHandle {
             Ok(node) => *running = Some(node),
             Err(why) => {
                 // Only a restart of the process recovers from this.
-                self.fail(format!("this node cannot start anew: {why:#}"));
+                self.fail(format!("this node cannot restart: {why:#}"));
                 return Err(why);
             }
         }
@@ -87,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_that_moves_takes_its_packets_along_unless_they_go_elsewhere() {
+    fn the_data_path_address_follows_the_advertised_one_unless_they_differ() {
         let file = |data: &str| NodeFile {
             managers: vec!["192.0.2.1:2377".parse().unwrap(), "192.0.2.2:2377".parse().unwrap()],
             ..NodeFile::of("192.0.2.1:2377".parse().unwrap(), data.parse().unwrap())

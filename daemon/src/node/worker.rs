@@ -42,7 +42,7 @@ pub(crate) struct Worker {
     known: Vec<SocketAddr>,
 }
 
-/// Configuration to open the data plane, which is opened again for its removal.
+/// Configuration for opening the data plane, which is also needed to remove it.
 #[derive(Clone, Debug)]
 struct DataPlaneFactory {
     state_dir: PathBuf,
@@ -66,7 +66,7 @@ impl NodeHandle {
         description
     }
 
-    /// Opens what runs tasks on this node: processes, and containers if there is an engine.
+    /// Opens this node's task runtimes: processes, and containers if there is an engine.
     async fn open_runtimes(
         &self,
         identity: &NodeIdentity,
@@ -77,7 +77,8 @@ impl NodeHandle {
             self.config.cgroup_parent.clone(),
             || SystemClock.now(),
         );
-        // The task orders name programs, services and networks, and may contain passwords.
+        // Launch records name programs, services and networks, and may contain passwords, so keep
+        // them off the disk.
         runtime.launch_records_dir = Some(paths.run_dir.join("tasks"));
         let runtime =
             ProcessRuntime::open(runtime).await.context("cannot start the task runtime")?;
@@ -184,13 +185,13 @@ impl NodeHandle {
 }
 
 impl NodeHandle {
-    /// Looks for a container engine in the background, unless there shall be none.
+    /// Looks for a container engine in the background, unless containers are disabled.
     fn open_engine(&self, identity: &NodeIdentity) -> anyhow::Result<Option<Arc<EngineRuntime>>> {
         let (paths, choice) = (&self.config.paths, &self.config.container_engine);
         if *choice == EngineChoice::Off {
             return Ok(None);
         }
-        let program = std::env::current_exe().context("cannot find this program")?;
+        let program = std::env::current_exe().context("cannot find the weft binary")?;
         let engine = EngineRuntime::open(EngineConfig {
             choice: choice.clone(),
             files_dir: paths.run_dir.join("containers"),
@@ -200,7 +201,7 @@ impl NodeHandle {
             iptables: IPTABLES,
             disk_space: DiskSpace::of,
             node: identity.node.to_string(),
-            // Replaced while running: the new one is at the same path.
+            // If the binary was replaced while running, the new one is at the same path.
             program: program.to_string_lossy().trim_end_matches(" (deleted)").into(),
             now: || SystemClock.now(),
         });
@@ -217,7 +218,7 @@ impl Worker {
         }
     }
 
-    /// Whether container images run on this node; `None` if they shall not.
+    /// Reports whether this node can run containers; `None` if they are disabled.
     pub(crate) fn container_finding(&self) -> Option<Finding> {
         self.engine.as_ref().map(|engine| engine.finding())
     }
@@ -238,12 +239,12 @@ impl Worker {
         }
     }
 
-    /// Ends all tasks in order, because the machine stops.
+    /// Stops all tasks gracefully, because the machine is shutting down.
     pub(crate) async fn end_tasks(&self) {
         let mut ended = self.ended.clone();
         tokio::select! {
             () = self.machine_stop.end_tasks() => {}
-            // It has failed; systemd ends what is left.
+            // The worker has failed; systemd stops the remaining tasks.
             _ = ended.wait_for(Option::is_some) => {}
         }
     }
@@ -272,7 +273,7 @@ impl Worker {
     }
 }
 
-/// Returns what the container engine can do.
+/// Returns the capabilities of the container engine.
 fn support(engine: Option<&Arc<EngineRuntime>>) -> watch::Receiver<ImageSupport> {
     match engine {
         Some(engine) => engine.support(),
@@ -280,7 +281,7 @@ fn support(engine: Option<&Arc<EngineRuntime>>) -> watch::Receiver<ImageSupport>
     }
 }
 
-/// Returns the path of this program. One that was replaced while running has none.
+/// Returns the path of this binary; `None` if it was replaced while running.
 fn own_program() -> Option<PathBuf> {
     std::env::current_exe().ok().filter(|program| program.exists())
 }

@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::report::{Identity, Report};
 
-/// Maximum delay of `/slow`, so that a graceful shutdown ends.
+/// Maximum delay of `/slow`, so that a graceful shutdown finishes.
 const SLOWEST: Duration = Duration::from_secs(60);
 
 /// Timeout for request headers, and for idle connections.
@@ -61,7 +61,7 @@ pub(super) async fn serve(
             }
         }
     }
-    // Closed first: new clients should be refused, not left in the backlog.
+    // Close the listener first, so that new clients are refused instead of left in the backlog.
     drop(listener);
     connections.join_all().await;
 }
@@ -118,7 +118,7 @@ async fn answer(
             }
             None => respond(StatusCode::BAD_REQUEST, TEXT, "usage: /slow?ms=NUMBER\n".to_owned()),
         },
-        // All other paths too: behind a proxy the path itself is of interest.
+        // Report on any other path too: behind a proxy, the path itself is of interest.
         _ => respond(StatusCode::OK, TEXT, report.to_string()),
     })
 }

@@ -1,8 +1,8 @@
-//! `weft whoami`: a server that reports which task answered, for demos and network tests.
+//! `weft whoami`: a server that reports which task responded, for demos and network tests.
 //!
 //! `/json` returns the report as JSON, `/health` returns 200, `/slow?ms=N` delays the report by N
 //! milliseconds (at most a minute), and all other paths return it as plain text. Optionally echoes
-//! TCP and UDP, and answers datagrams with a short report.
+//! TCP and UDP, and replies to datagrams with a short report.
 
 mod echo;
 mod http;
@@ -27,23 +27,23 @@ use tokio_util::sync::CancellationToken;
 
 use report::Identity;
 
-/// Grace period for open requests after the stop signal: the longest `/slow` and some. A runtime
-/// with a shorter one kills the process.
+/// Grace period for open requests after the stop signal: the longest `/slow` plus a margin. A
+/// runtime with a shorter grace period kills the process.
 const DRAIN: Duration = Duration::from_secs(65);
 
 /// Ports to listen on, and the identity of the task.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct WhoamiArgs {
-    /// Port of the HTTP server; 0: any free port
+    /// Port of the HTTP server (0 for any free port)
     #[arg(long, default_value_t = 8000)]
     pub(crate) port: u16,
-    /// Also echo on this TCP port
+    /// Run a TCP echo server on this port
     #[arg(long, value_name = "PORT")]
     pub(crate) tcp_port: Option<u16>,
-    /// Also echo on this UDP port
+    /// Run a UDP echo server on this port
     #[arg(long, value_name = "PORT")]
     pub(crate) udp_port: Option<u16>,
-    /// Also answer datagrams on this UDP port with the task's name and the client's address
+    /// Reply to datagrams on this UDP port with the task name and the client address
     #[arg(long, value_name = "PORT")]
     pub(crate) udp_page_port: Option<u16>,
     #[command(flatten)]
@@ -54,7 +54,7 @@ pub(crate) struct WhoamiArgs {
 ///
 /// Handles both signals itself: as PID 1 of a container it has no default action for them.
 pub(crate) async fn serve(args: WhoamiArgs) -> anyhow::Result<()> {
-    // Before the ports are open: clients may send the signal as soon as they are.
+    // Install the handlers first: clients may send the signal as soon as the ports are open.
     let stop = termination()?;
     let server = Server::bind(args).await?;
     tracing::info!(http = %server.http_address()?, "whoami is listening");
@@ -105,8 +105,8 @@ impl Server {
         self.http.local_addr().context("failed to read the address of the HTTP socket")
     }
 
-    /// Serves until `stop`, then stops accepting and finishes open requests, within [`DRAIN`]. Echo
-    /// connections are closed at once, since their end is unknown.
+    /// Serves until `stop`, then stops accepting and finishes open requests within [`DRAIN`]. Echo
+    /// connections are closed immediately, since they have no defined end.
     async fn run(self, stop: impl Future<Output = ()>) {
         let stopping = CancellationToken::new();
         let mut echoes = JoinSet::new();
@@ -125,7 +125,7 @@ impl Server {
         stopping.cancel();
         drop(echoes);
         if timeout(DRAIN, http.join_all()).await.is_err() {
-            tracing::warn!("requests were still under way at the end of the drain time");
+            tracing::warn!("requests were still in flight at the end of the grace period");
         }
     }
 }

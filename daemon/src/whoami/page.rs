@@ -1,4 +1,4 @@
-//! Answers UDP datagrams with a short report.
+//! Replies to UDP datagrams with a short report.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use super::report::{Identity, canonical};
 /// Pause after a socket error, to avoid a busy loop.
 const ERROR_PAUSE: Duration = Duration::from_millis(50);
 
-/// Answers every datagram until dropped, whatever it contains.
+/// Replies to every datagram until dropped, regardless of its content.
 pub(super) async fn udp(socket: UdpSocket, identity: Arc<Identity>) {
     loop {
         let answered = match socket.recv_from(&mut []).await {
@@ -22,7 +22,7 @@ pub(super) async fn udp(socket: UdpSocket, identity: Arc<Identity>) {
             Err(error) => Err(error),
         };
         if let Err(error) = answered {
-            tracing::debug!(%error, "a datagram was not answered");
+            tracing::debug!(%error, "cannot reply to a datagram");
             sleep(ERROR_PAUSE).await;
         }
     }

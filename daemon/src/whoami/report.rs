@@ -18,11 +18,11 @@ pub(crate) struct Identity {
     #[arg(long, env = "WEFT_TASK_NAME", hide = true)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) task_name: Option<String>,
-    /// Id of the task
+    /// ID of the task
     #[arg(long, env = "WEFT_TASK_ID", hide = true)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) task_id: Option<String>,
-    /// Name of the node it runs on
+    /// Name of the node that runs the task
     #[arg(long, env = "WEFT_NODE_NAME", hide = true)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) node_name: Option<String>,
@@ -34,7 +34,8 @@ pub(super) struct Report<'a> {
     pub(super) hostname: String,
     #[serde(flatten)]
     pub(super) identity: &'a Identity,
-    /// Client address as this host sees it: after a proxy or masquerading it is theirs.
+    /// Client address as this host sees it; behind a proxy or NAT, that is the proxy's or gateway's
+    /// address.
     pub(super) client: SocketAddr,
     /// Local address and port of the connection.
     pub(super) local: SocketAddr,

@@ -75,7 +75,7 @@ async fn curl(address: SocketAddr, path: &str, options: &[&str]) -> String {
 }
 
 #[tokio::test]
-async fn the_page_says_who_answered_and_who_asked() {
+async fn the_page_shows_the_task_and_the_client() {
     let running = start().await;
     let text = curl(running.http, "/some/path?x=1", &["-H", "X-Test: one", "-i"]).await;
     for line in [
@@ -97,7 +97,7 @@ async fn the_page_says_who_answered_and_who_asked() {
 }
 
 #[tokio::test]
-async fn json_says_the_same() {
+async fn json_has_the_same_report() {
     let running = start().await;
     let options = ["-H", "X-Test: one", "-H", "X-Test: two"];
     let text = curl(running.http, "/json", &options).await;
@@ -110,7 +110,7 @@ async fn json_says_the_same() {
 }
 
 #[tokio::test]
-async fn health_is_ok_and_a_slow_request_without_a_number_is_the_callers_fault() {
+async fn health_is_ok_and_slow_without_a_number_is_a_bad_request() {
     let running = start().await;
     assert_eq!(curl(running.http, "/health", &[]).await, "ok\n");
     let code = ["-o", "/dev/null", "-w", "%{http_code}"];
@@ -119,7 +119,7 @@ async fn health_is_ok_and_a_slow_request_without_a_number_is_the_callers_fault()
 }
 
 #[test]
-fn slowness_is_bounded() {
+fn the_delay_is_capped() {
     assert_eq!(slowness(Some("ms=20")), Some(Duration::from_millis(20)));
     assert_eq!(slowness(Some("a=b&ms=99999999")), Some(Duration::from_secs(60)));
     for nonsense in [None, Some(""), Some("ms=-1"), Some("ms="), Some("sm=1")] {
@@ -155,12 +155,12 @@ async fn tcp_and_udp_are_echoed() {
 }
 
 #[tokio::test]
-async fn stopping_refuses_new_callers_and_answers_those_under_way() {
+async fn stopping_refuses_new_connections_and_finishes_open_requests() {
     let running = start().await;
     let mut idle = TcpStream::connect(running.http).await.unwrap();
     let mut busy = TcpStream::connect(running.http).await.unwrap();
-    // The second request is known to be under way when the first, on the same connection and
-    // so read before it, has been answered.
+    // Both requests share a connection and are read in order, so the second is in flight once the
+    // first has a response.
     let requests =
         b"GET /health HTTP/1.1\r\nhost: x\r\n\r\nGET /slow?ms=700 HTTP/1.1\r\nhost: x\r\n\r\n";
     busy.write_all(requests).await.unwrap();
@@ -179,7 +179,7 @@ async fn stopping_refuses_new_callers_and_answers_those_under_way() {
 }
 
 #[tokio::test]
-async fn a_datagram_is_answered_with_who_answers_and_who_asked() {
+async fn a_datagram_reply_shows_the_task_and_the_client() {
     let running = start().await;
     let socket = tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap();
     socket.send_to(b"who?", running.udp_page).await.unwrap();
@@ -194,7 +194,7 @@ async fn a_datagram_is_answered_with_who_answers_and_who_asked() {
 }
 
 #[tokio::test]
-async fn sigterm_and_sigint_end_the_server() {
+async fn sigterm_and_sigint_stop_the_server() {
     for signal in [Signal::SIGTERM, Signal::SIGINT] {
         let stop = termination().unwrap();
         let ended = tokio::spawn(bind().await.run(stop));

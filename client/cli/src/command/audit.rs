@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use weft_client::{Client, RequestError};
 use weft_proto::wire;
 
-/// Polling interval of `--follow`. Changes by users are rare, and nobody is in a hurry to see them.
+/// Polling interval of `--follow`. Audit records are rare and not urgent.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Options of `weft audit`.
@@ -21,20 +21,20 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 #[command(after_help = "The cluster keeps the last 10000 changes.\nExample: weft audit --since \
                         24h --actor user/alice")]
 pub(crate) struct AuditArgs {
-    /// Only show changes since a relative time (e.g. 90m, 24h or 7d), a time such as
-    /// 2026-12-21T16:00:00Z, or a Unix timestamp in seconds
+    /// Show changes since a timestamp (e.g. 2026-12-21T16:00:00Z, or Unix time in seconds) or a
+    /// relative time (e.g. 90m, 24h or 7d)
     #[arg(long, value_name = "TIME", value_parser = time_point::parse)]
     since: Option<TimePoint>,
     /// Only show changes by actors whose identity contains TEXT, e.g. user/alice, local or worker
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     actor: String,
-    /// Number of most recent changes to show; 0: all
+    /// Number of most recent changes to show (0 for all)
     #[arg(long, value_name = "COUNT", default_value_t = 100)]
     limit: u32,
-    /// Follow the log: keep showing new changes
+    /// Follow log output
     #[arg(short, long)]
     follow: bool,
-    /// Allow stale reads: show the answering manager's data, even without a leader
+    /// Allow stale reads from the responding manager, even if there is no leader
     #[arg(long)]
     stale: bool,
     /// Output format; with --follow, json prints one object per line
@@ -59,20 +59,20 @@ pub(super) async fn run(context: &CliContext, args: &AuditArgs) -> anyhow::Resul
         };
     }
     lines(args.format, &rows)?;
-    // From here on no record may be skipped.
+    // When following, no record may be skipped.
     request.limit = 0;
     loop {
         sleep(POLL_INTERVAL).await;
         match fetch(&client, &mut request).await {
             Ok(rows) => lines(args.format, &rows)?,
-            // An election, or a daemon restart.
+            // Retry during an election or a daemon restart.
             Err(refused) if refused.is_transient() || refused.is_disconnected() => {}
             Err(refused) => return Err(refused.into()),
         }
     }
 }
 
-/// Fetches records, and moves the request on to the records after them.
+/// Fetches records and advances the request past them.
 async fn fetch(
     client: &Client,
     request: &mut wire::ListAuditRequest,

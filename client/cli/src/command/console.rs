@@ -28,20 +28,20 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct ConsoleArgs {
-    /// Port on the loopback address of this machine [default: any that is free]
+    /// Port to listen on, on the loopback address [default: any free port]
     #[arg(long, value_name = "PORT", default_value_t = 0, hide_default_value = true)]
     port: u16,
-    /// Also open the page in the browser of this machine
+    /// Open the console in the default browser
     #[arg(long)]
     open: bool,
 }
 
-/// Serves the page until Ctrl-C.
+/// Serves the console until Ctrl-C.
 pub(super) async fn run(context: &CliContext, args: &ConsoleArgs) -> anyhow::Result<()> {
-    // Whoever cannot reach the cluster hears of it here, and not from a page.
+    // Report connection errors in the terminal rather than in the browser.
     context.connect().await?;
     let listener = listen(args.port).await?;
-    let port = listener.local_addr().context("cannot read the port of the page")?.port();
+    let port = listener.local_addr().context("cannot read the console's port")?.port();
     let console = Console::new(Site::loopback(port), context.clock(), rand::random);
     let person = person(context)?;
     let invite = || format!("http://127.0.0.1:{port}{}", console.invite(person.clone()));
@@ -53,7 +53,7 @@ pub(super) async fn run(context: &CliContext, args: &ConsoleArgs) -> anyhow::Res
     };
     let serving = weft_console::serve(listener, console.clone(), CancellationToken::new());
     tokio::select! {
-        served = serving => served.context("the server of the page failed"),
+        served = serving => served.context("the console server failed"),
         told = tell_more(invite) => told,
         pressed = tokio::signal::ctrl_c() => pressed.context("cannot handle SIGINT"),
     }
@@ -63,14 +63,14 @@ async fn listen(port: u16) -> anyhow::Result<TcpListener> {
     TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(|error| {
         if error.kind() == io::ErrorKind::AddrInUse {
             return anyhow::anyhow!(
-                "port {port} of this machine is in use: choose another one with --port"
+                "local port {port} is in use: choose another one with --port"
             );
         }
         anyhow::Error::new(error).context(format!("cannot listen on 127.0.0.1:{port}"))
     })
 }
 
-/// Calls the cluster as whoever runs this command, and finds another manager when one is gone.
+/// Returns a connection with the current user's credentials, which fails over to another manager.
 fn person(context: &CliContext) -> anyhow::Result<Cluster> {
     let name = match context.context_in_use()? {
         Some((name, bundle)) => format!("{}, {name}", bundle.credentials.identity().name),
@@ -88,31 +88,31 @@ fn person(context: &CliContext) -> anyhow::Result<Cluster> {
     Ok(Cluster::new(&name, Arc::new(connect)))
 }
 
-/// Prints a link: alone on standard output, for programs.
+/// Prints a login link. Standard output gets only the link, for scripts.
 fn tell(link: &str) -> anyhow::Result<()> {
     let minutes = Console::LINK_TTL.as_secs() / 60;
-    eprintln!("Open this link within {minutes} minutes. It works once, and with your rights:");
+    eprintln!("Open this link within {minutes} minutes. It works once and grants your permissions:");
     println!("{link}");
     io::stdout().flush()?;
     Ok(())
 }
 
-/// Prints another link each time somebody presses Enter.
+/// Prints a new link each time the user presses Enter.
 async fn tell_more(invite: impl Fn() -> String) -> anyhow::Result<()> {
     if !io::stdin().is_terminal() {
         return std::future::pending().await;
     }
-    eprintln!("Press Enter for another link, and Ctrl-C to end.");
+    eprintln!("Press Enter for another link, or Ctrl-C to exit.");
     let mut lines = BufReader::new(tokio::io::stdin()).lines();
     while lines.next_line().await?.is_some() {
         tell(&invite())?;
     }
-    // No more keys; the page goes on.
+    // Standard input is closed; keep serving.
     std::future::pending().await
 }
 
-/// Opens a link in the browser, through a file that only this user can read: others see the words of a
-/// command, and could be faster.
+/// Opens a link in the browser through a file that only this user can read. Other users can see
+/// command-line arguments and could use the link first.
 async fn open(link: &str) -> anyhow::Result<TemporaryFile> {
     let name = format!("weft-console-{:016x}.html", rand::random::<u64>());
     let file = TemporaryFile(std::env::temp_dir().join(name));
@@ -127,17 +127,17 @@ async fn open(link: &str) -> anyhow::Result<TemporaryFile> {
         .with_context(|| format!("cannot write {path}"))?;
     let opened = Command::new("xdg-open").arg(&file.0).status().await;
     if !opened.is_ok_and(|status| status.success()) {
-        eprintln!("weft: no browser could be started with xdg-open: open the link yourself");
+        eprintln!("weft: cannot start a browser with xdg-open: open the link manually");
     }
     Ok(file)
 }
 
-/// File that is removed at the end.
+/// File that is removed on drop.
 struct TemporaryFile(PathBuf);
 
 impl Drop for TemporaryFile {
     fn drop(&mut self) {
-        // Its link was used, or is too old soon.
+        // Best effort: the link has been used or expires soon.
         drop(fs::remove_file(&self.0));
     }
 }

@@ -22,9 +22,9 @@ pub(crate) enum ContextCommand {
     Ls(LsArgs),
     /// Import a context from a bundle created by `weft user create`
     Import(ImportArgs),
-    /// Write the certificate of a context for Docker's tools: ca.pem, cert.pem and key.pem
+    /// Export a context's credentials for Docker clients as ca.pem, cert.pem and key.pem
     Export(ExportArgs),
-    /// Set the current context; `local` is the socket of this machine
+    /// Set the current context; `local` selects the daemon socket
     Use(UseArgs),
     /// Remove one or more contexts, including their keys
     Rm(RmArgs),
@@ -54,7 +54,7 @@ pub(crate) struct ExportArgs {
     /// Context to export
     #[arg(value_name = "CONTEXT")]
     name: Name,
-    /// Directory for the files, for DOCKER_CERT_PATH
+    /// Output directory, for use as DOCKER_CERT_PATH
     #[arg(value_name = "DIR")]
     dir: PathBuf,
 }
@@ -121,10 +121,10 @@ pub(super) fn run(context: &CliContext, command: ContextCommand) -> anyhow::Resu
     }
 }
 
-/// Usual port of Docker's API with TLS.
+/// Conventional TLS port of the Docker API.
 const DOCKER_PORT: u16 = 2376;
 
-/// Writes an address as in URLs.
+/// Formats an address as the host of a URL.
 fn host(addr: IpAddr) -> String {
     match addr {
         IpAddr::V4(addr) => addr.to_string(),

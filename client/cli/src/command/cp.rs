@@ -31,18 +31,18 @@ Files of a task without an image are gone when it ends: use configs, secrets or 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct CpArgs {
-    /// Keep owners, which only root can set
+    /// Archive mode: preserve file ownership (requires root)
     #[arg(short, long)]
     archive: bool,
-    /// What to copy; `-` is a tar archive on standard input
+    /// Source path, or `-` to read a tar archive from standard input
     #[arg(value_name = "SOURCE")]
     from: Place,
-    /// Where to; `-` is a tar archive on standard output
+    /// Destination path, or `-` to write a tar archive to standard output
     #[arg(value_name = "DESTINATION")]
     to: Place,
 }
 
-/// One end of a copy.
+/// Source or destination of a copy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Place {
     /// A path in a task.
@@ -56,7 +56,7 @@ enum Place {
 impl FromStr for Place {
     type Err = Infallible;
 
-    /// Distinguishes paths as Docker does: with a colon in its first part, a path needs `./`.
+    /// Follows Docker's rule: a local path with a colon in its first component needs a `./` prefix.
     fn from_str(text: &str) -> Result<Self, Infallible> {
         if text == "-" {
             return Ok(Place::Stream);
@@ -102,15 +102,15 @@ pub(super) async fn run(context: &CliContext, args: CpArgs) -> anyhow::Result<()
             write_files(context, &from, &target, path, args.archive).await
         }
         (Place::Task { .. }, Place::Task { .. }) => {
-            bail!("both ends are in tasks: copy to this machine first, and from there on")
+            bail!("copying between tasks is not supported: copy to this machine first")
         }
         (Place::Local(_) | Place::Stream, Place::Local(_) | Place::Stream) => {
-            bail!("none of the two is in a task: name one as in web.1:/etc/hosts")
+            bail!("neither path is in a task: specify one like web.1:/etc/hosts")
         }
     }
 }
 
-/// Last part of a path, for names in an archive; empty for the root.
+/// Returns the last component of a path, which names the archive entry; empty for the root.
 fn last_part(path: &str) -> &str {
     let path = path.trim_end_matches("/.").trim_end_matches('/');
     let last = path.rsplit('/').next().unwrap_or_default();
@@ -148,11 +148,11 @@ async fn read_files(
     let order = AccessOrder::ReadFiles { path, prefix: String::new() };
     let mut stream = open(context, target, &order).await?;
     let source =
-        stream.begun.source.take().context("the task's node does not say what it sends")?;
+        stream.begun.source.take().context("the task's node did not report what it is sending")?;
     let placement =
         weft_archive::place(to, weft_archive::existing(Path::new(to)), &source.try_into()?)?;
-    let (reader, writer) = io::pipe().context("cannot make a pipe")?;
-    let output = pipe::Sender::from_owned_fd(writer.into()).context("cannot make a pipe")?;
+    let (reader, writer) = io::pipe().context("cannot create a pipe")?;
+    let output = pipe::Sender::from_owned_fd(writer.into()).context("cannot create a pipe")?;
     let options = Unpack { owners, special_modes: false };
     let unpacking =
         tokio::task::spawn_blocking(move || weft_archive::unpack(reader, &placement, options));
@@ -172,8 +172,8 @@ async fn write_files(
     let source = weft_archive::describe(Path::new(from)).with_context(|| from.to_owned())?;
     let order = write_order(path, source.clone(), owners);
     let stream = open(context, target, &order).await?;
-    let (reader, writer) = io::pipe().context("cannot make a pipe")?;
-    let input = pipe::Receiver::from_owned_fd(reader.into()).context("cannot make a pipe")?;
+    let (reader, writer) = io::pipe().context("cannot create a pipe")?;
+    let input = pipe::Receiver::from_owned_fd(reader.into()).context("cannot create a pipe")?;
     let from = from.to_owned();
     let packing = tokio::task::spawn_blocking(move || {
         weft_archive::pack(Path::new(&from), &source, "", writer)
@@ -183,7 +183,7 @@ async fn write_files(
     outcome(passed.await, packing).await
 }
 
-/// Returns the error that explains the others: each side also fails when the other one does.
+/// Returns the root cause: when one side of the copy fails, the other fails too.
 async fn outcome(
     passed: Result<AccessEnded, StreamError>,
     here: JoinHandle<io::Result<()>>,
@@ -206,7 +206,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_in_tasks_are_told_from_those_here() {
+    fn task_paths_are_distinguished_from_local_paths() {
         let place = |text: &str| text.parse::<Place>().unwrap();
         let task = |target: &str, path: &str| Place::Task {
             target: target.to_owned(),
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn an_archive_begins_with_the_last_part_of_the_path() {
+    fn archive_entries_start_with_the_last_path_component() {
         for (path, expected) in [
             ("/etc/nginx", "nginx"),
             ("/etc/nginx/", "nginx"),

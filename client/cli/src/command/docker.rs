@@ -22,11 +22,11 @@ use weft_proto::defaults::DOCKER_SOCKET_NAME;
 #[command(after_help = "Examples:\n  weft --context prod docker service ls\n  \
                         weft --context prod docker --listen ~/prod.sock")]
 pub(crate) struct DockerArgs {
-    /// Serve Docker's API on this socket until Ctrl-C, instead of running docker; for other tools, with
-    /// DOCKER_HOST=unix://PATH
+    /// Serve the Docker API on this socket until Ctrl-C instead of running docker; point other
+    /// tools at it with DOCKER_HOST=unix://PATH
     #[arg(long, value_name = "PATH", conflicts_with = "args")]
     listen: Option<PathBuf>,
-    /// Command and options of docker
+    /// Command and arguments to pass to docker
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     args: Vec<OsString>,
 }
@@ -35,16 +35,16 @@ pub(super) async fn run(context: &CliContext, args: DockerArgs) -> anyhow::Resul
     if let Some(path) = args.listen {
         return listen(context, &path).await;
     }
-    // The daemon of this machine has a socket of its own, which reaches containers too.
+    // The local daemon has its own Docker socket, which also gives access to containers.
     if context.context_in_use()?.is_none() {
         let socket = context.socket().with_file_name(DOCKER_SOCKET_NAME);
         let exists = socket.try_exists().with_context(|| {
             let path = socket.display();
-            format!("cannot look for {path}, which only root can open: run this as root")
+            format!("cannot access {path}, which only root can open: run this as root")
         })?;
         ensure!(
             exists,
-            "there is no socket {}: is the daemon of this machine running?",
+            "there is no socket {}: is the local daemon running?",
             socket.display()
         );
         return docker(&socket, args.args).await;
@@ -64,7 +64,7 @@ async fn listen(context: &CliContext, path: &Path) -> anyhow::Result<ExitCode> {
     let mut terminate = signal(SignalKind::terminate()).context("cannot handle SIGTERM")?;
     let serving = serve(context, path).await?;
     let _removed_at_the_end = SocketFile(path.to_owned());
-    // Docker's tools want the whole path.
+    // Docker clients need an absolute path.
     let whole = std::path::absolute(path).context("cannot find the current directory")?;
     eprintln!("Serving Docker's API: export DOCKER_HOST=unix://{}", whole.display());
     tokio::select! {
@@ -80,7 +80,7 @@ async fn serve(
     context: &CliContext,
     path: &Path,
 ) -> anyhow::Result<impl Future<Output = anyhow::Result<()>> + use<>> {
-    // Also says what is wrong if no manager answers now.
+    // Fails early, with the reason, if no manager is reachable.
     let channel = context.connect().await?.channel();
     let cluster = match context.context_in_use()? {
         Some((_, bundle)) => Cluster::remote(bundle.channel().unwrap_or(channel), context.clock()),
@@ -88,7 +88,7 @@ async fn serve(
     };
     remove_stale(path).await;
     let mask = nix::sys::stat::Mode::from_bits_truncate(0o177);
-    // No other thread makes files now.
+    // The umask is per process, but no other thread is creating files now.
     let before = nix::sys::stat::umask(mask);
     let listener = UnixListener::bind(path);
     nix::sys::stat::umask(before);
@@ -96,50 +96,50 @@ async fn serve(
     Ok(async move {
         weft_docker::serve(listener, cluster, CancellationToken::new())
             .await
-            .context("the server of Docker's API failed")
+            .context("the Docker API server failed")
     })
 }
 
-/// Removes the socket of an earlier command that was killed: nobody answers there.
+/// Removes a stale socket left behind by a killed process.
 async fn remove_stale(path: &Path) {
     let found = std::fs::symlink_metadata(path);
     let is_socket = found.is_ok_and(|found| found.file_type().is_socket());
     let refused = |error: io::Error| error.kind() == io::ErrorKind::ConnectionRefused;
     if is_socket && UnixStream::connect(path).await.is_err_and(refused) {
-        // If it stays, binding fails and says why.
+        // If this fails, binding reports the error.
         drop(std::fs::remove_file(path));
     }
 }
 
 /// Runs `docker` on a socket, and returns its exit code.
 async fn docker(socket: &Path, args: Vec<OsString>) -> anyhow::Result<ExitCode> {
-    // Ctrl-C reaches docker too, which decides what it means.
+    // Ctrl-C also reaches docker, which decides how to handle it.
     let _not_ended_by_it = signal(SignalKind::interrupt()).context("cannot handle SIGINT")?;
     let mut command = Command::new("docker");
     command
         .args(args)
         .env("DOCKER_HOST", format!("unix://{}", socket.display()))
-        // Either would lead elsewhere.
+        // Either variable would override the connection.
         .env_remove("DOCKER_CONTEXT")
         .env_remove("DOCKER_TLS_VERIFY")
         .env_remove("DOCKER_TLS");
     let ended = match command.status().await {
         Err(err) if err.kind() == io::ErrorKind::NotFound => {
-            bail!("there is no program docker: install Docker's command line (docker-cli)")
+            bail!("docker was not found: install the Docker CLI (docker-cli)")
         }
         ended => ended.context("cannot run docker")?,
     };
     Ok(exit_code(ended))
 }
 
-/// The code that a shell would see.
+/// Returns the exit code as a shell would report it.
 fn exit_code(ended: ExitStatus) -> ExitCode {
     let by_signal = || ended.signal().map(|signal| 128 + signal);
     let code = ended.code().or_else(by_signal);
     code.and_then(|code| u8::try_from(code).ok()).map_or(ExitCode::FAILURE, ExitCode::from)
 }
 
-/// Folder that only this user can open, removed at the end.
+/// Directory that only this user can access, removed on drop.
 struct PrivateDir(PathBuf);
 
 impl PrivateDir {
@@ -156,12 +156,12 @@ impl PrivateDir {
 
 impl Drop for PrivateDir {
     fn drop(&mut self) {
-        // What is left is an empty socket.
+        // Best effort: at worst an unused socket is left behind.
         drop(std::fs::remove_dir_all(&self.0));
     }
 }
 
-/// Socket that is removed at the end.
+/// Socket file that is removed on drop.
 struct SocketFile(PathBuf);
 
 impl Drop for SocketFile {
@@ -177,7 +177,7 @@ mod tests {
     use clap::Parser;
 
     #[test]
-    fn dockers_own_options_reach_it_as_they_are() {
+    fn docker_options_are_passed_through_unchanged() {
         let line = ["weft", "--context", "prod", "docker", "service", "ls", "-q", "--format", "x"];
         let cli = Cli::try_parse_from(line).unwrap();
         let crate::command::Command::Docker(args) = cli.command else {
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_a_socket_that_nobody_serves_is_replaced() {
+    async fn only_a_stale_socket_is_replaced() {
         let dir = tempfile::tempdir().unwrap();
         let [left, served, file] = ["left", "served", "file"].map(|name| dir.path().join(name));
         drop(UnixListener::bind(&left).unwrap());

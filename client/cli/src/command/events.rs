@@ -29,9 +29,9 @@ pub(crate) struct EventsArgs {
     #[arg(long, value_name = "REVISION")]
     until: Option<u64>,
     /// Filter events by kind (cluster, node, network, volume, service, task, secret, config, user,
-    /// join-token, keys), name or action (create, update, remove); several values of the same key
-    /// match any of them. As in Docker, type means kind, event means action, and service=NAME,
-    /// node=NAME, network=NAME, secret=NAME and config=NAME select one object
+    /// join-token, keys), name or action (create, update, remove); multiple values for the same key
+    /// match any of them. As in Docker, type is an alias for kind, event for action, and
+    /// service=NAME, node=NAME, network=NAME, secret=NAME and config=NAME select one object
     #[arg(short, long, value_name = "KEY=VALUE")]
     filter: Vec<Filter>,
     /// Output format; json prints one object per line
@@ -120,8 +120,8 @@ fn matches_filters(filters: &[Filter], row: &EventRow) -> bool {
     })
 }
 
-/// Reports whether an event is to be shown. With filters, the first one that the manager sends may lie
-/// behind `--until`.
+/// Reports whether to show an event. With filters, the first event that the manager sends may
+/// already be past `--until`.
 fn is_wanted(args: &EventsArgs, row: &EventRow) -> bool {
     args.until.is_none_or(|until| row.revision <= until) && matches_filters(&args.filter, row)
 }
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn one_filter_of_each_key_must_fit() {
+    fn one_filter_of_each_key_must_match() {
         let web = row("web.1", Action::Update);
         for (texts, fitting) in [
             (&[][..], true),
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_shown_from_behind_the_last_revision_that_was_asked_for() {
+    fn events_past_until_are_not_shown() {
         let args = |until| EventsArgs {
             since: None,
             until,
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn the_help_names_every_kind_that_a_filter_takes() {
+    fn the_help_lists_every_kind_that_a_filter_accepts() {
         let weft = Cli::command();
         let events = weft.find_subcommand("events").unwrap();
         let mut flags = events.get_arguments();
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn a_filter_that_makes_no_sense_is_refused() {
+    fn an_invalid_filter_is_rejected() {
         for text in ["kind=thing", "action=explode", "name=", "web", "colour=red"] {
             text.parse::<Filter>().unwrap_err();
         }

@@ -29,32 +29,33 @@ Examples:
 Exit codes: those of the command; 125: weft itself failed; 126: the command cannot be run; 127: it was not
 found.";
 
-/// Exit code if the command was not reached, the same as of `docker run` and `podman exec`.
+/// Exit code if the command could not be run, as in `docker run` and `podman exec`.
 const NOT_REACHED: u8 = 125;
 
-/// Interrupts after which the command is left, whether it ends or not.
+/// Number of interrupts after which the client exits, even if the command is still running.
 const IMPATIENT: u32 = 3;
 
 /// Options of `weft exec`.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct ExecArgs {
-    /// Pass standard input on
+    /// Forward standard input to the command
     #[arg(short, long)]
     interactive: bool,
-    /// Give the command a terminal
+    /// Allocate a pseudo-TTY
     #[arg(short, long)]
     tty: bool,
-    /// User or UID, and optionally group or GID [default: the task's]
+    /// Username or UID, optionally with a group or GID [default: the task's user]
     #[arg(short, long, value_name = "USER[:GROUP]")]
     user: Option<String>,
-    /// Working directory [default: the task's]
+    /// Working directory inside the task [default: the task's working directory]
     #[arg(short, long, value_name = "DIR")]
     workdir: Option<String>,
-    /// Set an environment variable; NAME alone takes it from this shell (repeatable)
+    /// Set an environment variable; NAME alone takes its value from the current environment
+    /// (repeatable)
     #[arg(short, long, value_name = "NAME=VALUE")]
     env: Vec<String>,
-    /// Task such as web.1, or a service: any of its running tasks
+    /// Task (e.g. web.1), or a service to use any of its running tasks
     #[arg(value_name = "TASK|SERVICE")]
     target: String,
     /// Command and its arguments
@@ -80,7 +81,7 @@ pub(super) async fn run(context: &CliContext, args: ExecArgs) -> ExitCode {
     }
 }
 
-/// Reports why there is no exit code of a command, and returns one that tells so.
+/// Prints why the command has no exit code, and returns the exit code reserved for that case.
 pub(super) fn failed(error: &anyhow::Error) -> ExitCode {
     let code = report(error);
     let pipe = |error: &io::Error| error.kind() == io::ErrorKind::BrokenPipe;
@@ -94,7 +95,7 @@ pub(super) fn failed(error: &anyhow::Error) -> ExitCode {
 async fn exec(context: &CliContext, args: ExecArgs) -> anyhow::Result<AccessEnded> {
     let shown = args.tty && args.interactive;
     if shown && !io::stdin().is_terminal() {
-        anyhow::bail!("standard input is no terminal: leave out --tty (-t)");
+        anyhow::bail!("standard input is not a terminal: omit --tty (-t)");
     }
     let lookup = |name: &str| environment::variable(name);
     let environment = env::merge(&args.env, &lookup).map_err(anyhow::Error::msg)?;
@@ -109,7 +110,7 @@ async fn exec(context: &CliContext, args: ExecArgs) -> anyhow::Result<AccessEnde
     let client = context.connect().await?;
     let stream = match TaskStream::open(&client, &args.target, &order).await {
         Ok(stream) => stream,
-        // It has an exit code.
+        // The refusal carries an exit code.
         Err(StreamError::Refused(ended)) => return Ok(ended),
         Err(error) => return Err(plain(error)),
     };
@@ -128,19 +129,18 @@ async fn exec(context: &CliContext, args: ExecArgs) -> anyhow::Result<AccessEnde
     ended
 }
 
-/// Returns an error of this side as itself, so that a closed pipe is recognised.
+/// Unwraps local I/O errors, so that a broken pipe is recognized.
 pub(super) fn plain(error: StreamError) -> anyhow::Error {
     match error {
         StreamError::Io(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
-            anyhow::anyhow!("the manager ended the stream")
+            anyhow::anyhow!("the manager closed the stream")
         }
         StreamError::Io(error) => error.into(),
         error @ (StreamError::Request(_) | StreamError::Refused(_)) => error.into(),
     }
 }
 
-/// Passes signals on to the command, and the size of the terminal when that changes. Returns if the user
-/// insists on leaving.
+/// Forwards signals and terminal size changes to the command. Returns after repeated interrupts.
 async fn follow_signals(tty: bool, events: mpsc::Sender<Kind>) -> io::Result<Interrupted> {
     let listen = |kind: SignalKind| signal(kind).map(|signal| (kind, signal));
     let (_, mut window) = listen(SignalKind::window_change())?;
@@ -160,14 +160,14 @@ async fn follow_signals(tty: bool, events: mpsc::Sender<Kind>) -> io::Result<Int
             _ = interrupt.recv() => {
                 interrupts += 1;
                 if interrupts >= IMPATIENT {
-                    let text = "weft: left; the command was told to end".to_owned();
+                    let text = "weft: detached; the command was signaled to stop".to_owned();
                     return Ok(Interrupted(text));
                 }
                 Kind::Signal(SignalKind::interrupt().as_raw_value())
             }
             kind = next(&mut others) => Kind::Signal(kind.as_raw_value()),
         };
-        // An error means that the stream has ended.
+        // An error means that the stream is closed.
         let _ = events.send(event).await;
     }
 }
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn commands_are_read_as_docker_reads_them() {
+    fn arguments_are_parsed_like_docker_exec() {
         let with = parsed("weft exec -it -u www web.1 -- ls -l");
         assert!(with.contains(r#"command: ["ls", "-l"]"#), "{with}");
         assert!(with.contains("interactive: true, tty: true"), "{with}");

@@ -20,20 +20,19 @@ use weft_proto::wire;
     override_usage = "weft explain [OPTIONS] <TASK> <NAME[:PORT]>\n       \
                       weft explain [OPTIONS] <NODE:PORT[/udp|/sctp]>\n       \
                       weft explain [OPTIONS] <URL>",
-    after_help = "From a task: its node resolves the name as the task would, checks the kernel's \
-                  network configuration, and tries to connect from the task to the tasks behind \
-                  the name. From outside: the node checks its kernel and tries to connect to the \
-                  tasks behind the published port, and their nodes check the rest of the path. \
-                  For a URL: see \"weft route explain\". \
-                  Exit status 1: a broken hop was found.\nExample: weft explain web.1 \
-                  db:5432\nExample: weft explain node1:8080"
+    after_help = "From a task: the task's node resolves the name as the task would, checks the kernel's \
+         network configuration, and tries to connect from the task to each backend. From outside: \
+         the node checks its kernel and tries to connect to the backends of the published port, \
+         and their nodes check the rest of the path. For a URL, see \"weft route explain\". Exits \
+         with status 1 if a broken hop is found.\nExample: weft explain web.1 db:5432\nExample: \
+         weft explain node1:8080"
 )]
 pub(crate) struct ExplainArgs {
-    /// Source task (web.1 or its ID); or a published port as external clients reach it, with the
-    /// name or address of the node: node1:8080, node1:53/udp
+    /// Source task (name or ID, e.g. web.1), or a node's name or address with a published port
+    /// (e.g. node1:8080 or node1:53/udp)
     #[arg(value_name = "TASK|NODE:PORT")]
     from: String,
-    /// Destination as the task would name it: a service, task or address, with an optional TCP port
+    /// Destination as seen from the task: a service, task or address, with an optional TCP port
     #[arg(value_name = "NAME[:PORT]")]
     to: Option<Destination>,
     /// Output format
@@ -134,7 +133,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_target_has_a_port_or_none_and_a_call_from_outside_has_one() {
+    fn the_port_is_optional_for_a_destination_and_required_from_outside() {
         for (text, name, port) in [
             ("web", "web", None),
             ("web.2:80", "web.2", Some(80)),

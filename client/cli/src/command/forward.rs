@@ -24,22 +24,22 @@ Examples:
   # on another port of this machine; 0 takes any that is free
   weft forward web 8080:80 0:443";
 
-/// Delay after a connection could not be accepted, usually because file descriptors ran out.
+/// Delay after a failed accept, which usually means that file descriptors ran out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Options of `weft forward`.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct ForwardArgs {
-    /// Task such as db.1, or a service: each connection goes to a task that runs then
+    /// Task (e.g. db.1), or a service to pick a running task for each connection
     #[arg(value_name = "TASK|SERVICE")]
     target: String,
-    /// Port in the task, and optionally that of this machine
+    /// Port in the task, optionally preceded by the local port
     #[arg(value_name = "[LOCAL:]PORT", required = true)]
     ports: Vec<ForwardedPort>,
 }
 
-/// A port of this machine and the one in the task.
+/// A local port and the task port that it forwards to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct ForwardedPort {
     local: u16,
@@ -78,7 +78,7 @@ pub(super) async fn run(context: &CliContext, args: ForwardArgs) -> anyhow::Resu
     let mut stream = TaskStream::open(&client, &args.target, &order).await.map_err(plain)?;
     let mut serving = JoinSet::new();
     for (listener, inside) in listeners {
-        let local = listener.local_addr().context("cannot read the port of this machine")?;
+        let local = listener.local_addr().context("cannot read the local port")?;
         println!("{local} -> {}:{inside}", stream.begun.task_name);
         let (client, ticket) = (client.clone(), stream.begun.ticket.clone());
         serving.spawn(serve(listener, inside, client, ticket));
@@ -92,7 +92,7 @@ async fn listen(port: ForwardedPort) -> anyhow::Result<TcpListener> {
     TcpListener::bind(addr).await.map_err(|error| {
         if error.kind() == io::ErrorKind::AddrInUse {
             return anyhow::anyhow!(
-                "port {} of this machine is in use: choose another one, such as 0:{}",
+                "local port {} is in use: choose another one, such as 0:{}",
                 port.local,
                 port.inside
             );
@@ -101,7 +101,7 @@ async fn listen(port: ForwardedPort) -> anyhow::Result<TcpListener> {
     })
 }
 
-/// Accepts connections, each with a stream of its own.
+/// Accepts connections and forwards each over its own stream.
 async fn serve(listener: TcpListener, port: u16, client: Client, ticket: String) {
     let mut open = JoinSet::new();
     loop {
@@ -121,7 +121,7 @@ async fn serve(listener: TcpListener, port: u16, client: Client, ticket: String)
 
 async fn forward(connection: TcpStream, client: Client, order: AccessOrder) {
     let passed = async {
-        // As interactive as what it is used for.
+        // The forwarded protocol may be interactive.
         connection.set_nodelay(true)?;
         let stream = TaskStream::open(&client, "", &order).await?;
         let (read, write) = connection.into_split();
@@ -131,7 +131,7 @@ async fn forward(connection: TcpStream, client: Client, order: AccessOrder) {
     match passed.await {
         Ok(ended) if ended.code == 0 => {}
         Ok(ended) => eprintln!("weft: {}", ended.message),
-        // The program here closed the connection.
+        // The local client closed the connection.
         Err(StreamError::Io(_)) => {}
         Err(error) => eprintln!("weft: {error}"),
     }
@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ports_are_read_as_kubectl_reads_them() {
+    fn ports_are_parsed_like_kubectl() {
         let port = |text: &str| text.parse::<ForwardedPort>();
         let pair = |local, inside| Ok(ForwardedPort { local, inside });
         assert_eq!(port("5432"), pair(5432, 5432));

@@ -50,40 +50,40 @@ pub enum Command {
     /// Manage configs
     #[command(subcommand)]
     Config(secret_or_config::SecretOrConfigCommand),
-    /// Manage the logins of the cluster at image registries
+    /// Manage registry credentials
     #[command(subcommand)]
     Registry(registry::RegistryCommand),
     /// Manage services
     #[command(subcommand)]
     Service(Box<service::ServiceCommand>),
-    /// Manage stacks: services that are deployed together from Compose files
+    /// Manage stacks (services deployed from Compose files)
     #[command(subcommand)]
     Stack(Box<stack::StackCommand>),
-    /// Manage HTTP routes: host names and paths that lead to services
+    /// Manage HTTP routes
     #[command(subcommand)]
     Route(Box<route::RouteCommand>),
-    /// Run a command once, with the image, environment, networks, secrets and mounts of a service
+    /// Run a one-off command with the settings of a service
     Run(service::one_off::RunArgs),
-    /// Run a command in a running task, on whichever node it is
+    /// Execute a command in a running task on any node
     Exec(exec::ExecArgs),
-    /// Forward ports of this machine to a running task
+    /// Forward local ports to a running task
     Forward(forward::ForwardArgs),
-    /// Copy files between this machine and a running task
+    /// Copy files between a running task and the local filesystem
     Cp(cp::CpArgs),
     /// Diagnose connectivity to a service or a published port
     Explain(explain::ExplainArgs),
     /// Stream cluster events
     Events(events::EventsArgs),
-    /// Show problems, nodes, services and tasks as they change; q ends it
+    /// Display a live view of problems, nodes, services and tasks (press q to quit)
     Top,
-    /// Show the cluster in a browser, on a page of this machine
+    /// Serve the web console on a local port
     Console(console::ConsoleArgs),
     /// Show the audit log
     Audit(audit::AuditArgs),
     /// Manage users with remote access to the cluster
     #[command(subcommand)]
     User(user::UserCommand),
-    /// Run Docker's command line on this cluster, or serve its API to other tools
+    /// Run the Docker CLI against the cluster, or serve the Docker API locally
     Docker(docker::DockerArgs),
     /// Manage contexts (connections to remote clusters)
     #[command(subcommand)]
@@ -94,7 +94,7 @@ pub enum Command {
     Join(cluster::join::JoinArgs),
     /// Alias for `weft cluster leave`
     Leave(cluster::leave::LeaveArgs),
-    /// Show the versions of the client and the daemon
+    /// Show the client and daemon versions
     #[command(display_order = 999)]
     Version(version::VersionArgs),
 }
@@ -109,7 +109,7 @@ pub fn run(context: &CliContext, command: Command) -> anyhow::Result<ExitCode> {
         .build()
         .context("cannot start the async runtime")?;
     let result = runtime.block_on(dispatch(context, command));
-    // A command may be done while a thread still waits for standard input.
+    // A thread may still be blocked on standard input.
     runtime.shutdown_background();
     result
 }

@@ -36,14 +36,14 @@ pub(crate) enum NetworkCommand {
     after_help = "Example: weft network create --subnet 10.1.2.0/24 --subnet fd12:3456:789a:1::/64 backend"
 )]
 pub(crate) struct CreateArgs {
-    /// Name (1 to 63 letters, digits, '-' and '_'; case makes no difference)
+    /// Network name (1 to 63 letters, digits, '-' and '_'; case-insensitive)
     #[arg(value_name = "NAME")]
     name: Name,
-    /// Subnet in CIDR format; one for IPv4 and one for IPv6 (repeatable) [default: a free /24 and
-    /// /64 from the cluster's address pools]
+    /// Subnet in CIDR format, at most one each for IPv4 and IPv6 (repeatable) [default: a free /24
+    /// and /64 from the cluster's address pools]
     #[arg(long, value_name = "CIDR")]
     subnet: Vec<IpNet>,
-    /// Allocate IPv4 addresses from this part of the subnet; services can still request others
+    /// Allocate IPv4 addresses from a sub-range; services can still request addresses outside it
     /// [default: the whole subnet]
     #[arg(long, value_name = "CIDR", requires = "subnet")]
     ip_range: Option<Ipv4Net>,
@@ -54,7 +54,8 @@ pub(crate) struct CreateArgs {
     #[arg(long, value_name = "BOOL", default_value_t = true, action = ArgAction::Set,
           num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     ipv6: bool,
-    /// Restrict external access: tasks on internal networks only cannot reach the outside
+    /// Restrict external access: a task attached only to internal networks has no outbound
+    /// connectivity
     #[arg(long)]
     internal: bool,
     /// Enable manual container attachment (no effect yet)
@@ -77,7 +78,7 @@ const OVERLAY: &str = "overlay";
 /// Options of `weft network inspect`.
 #[derive(Debug, Args)]
 pub(crate) struct InspectArgs {
-    /// Networks: names, IDs or unique ID prefixes
+    /// Network names, IDs or unique ID prefixes
     #[arg(required = true, value_name = "NETWORK")]
     targets: Vec<String>,
     #[command(flatten)]
@@ -89,7 +90,7 @@ pub(crate) struct InspectArgs {
 /// Options of `weft network rm`.
 #[derive(Debug, Args)]
 pub(crate) struct RmArgs {
-    /// Networks: names, IDs or unique ID prefixes
+    /// Network names, IDs or unique ID prefixes
     #[arg(required = true, value_name = "NETWORK")]
     targets: Vec<String>,
 }
@@ -210,7 +211,7 @@ async fn inspect(context: &CliContext, args: &InspectArgs) -> anyhow::Result<()>
 async fn rm(context: &CliContext, args: RmArgs) -> anyhow::Result<()> {
     let client = context.connect().await?;
     each(args.targets, async |target| {
-        // By ID, so that a retry gets the same answer.
+        // Remove by ID, so that a retry gets the same response.
         let found = fetch::networks(&client, &target).await?;
         let target = found.first().map_or(target, |found| found.id.to_string());
         let request = wire::RemoveNetworkRequest { target, request_id: context.request_id() };
@@ -268,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn a_network_is_as_encrypted_as_was_said_last() {
+    fn the_last_encrypted_option_wins() {
         let encrypted = |line: &str| parsed(line).map(|spec| spec.encrypted);
         assert_eq!(encrypted("net"), Ok(defaults::NETWORK_ENCRYPTED));
         assert_eq!(encrypted("--opt encrypted net"), Ok(true));
@@ -277,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn a_network_has_ipv6_unless_somebody_says_otherwise() {
+    fn ipv6_is_enabled_by_default() {
         let ipv4_only = |line: &str| parsed(line).map(|spec| spec.ipv4_only);
         assert_eq!(ipv4_only("net"), Ok(false));
         assert_eq!(ipv4_only("--ipv6 net"), Ok(false));
@@ -285,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_had_is_refused_by_name() {
+    fn unsupported_options_are_rejected_by_name() {
         for (line, text) in [
             ("--opt encrypted=maybe net", "use true or false"),
             ("--opt mtu=9000 net", "unknown option \"mtu\""),

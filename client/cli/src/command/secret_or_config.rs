@@ -22,26 +22,27 @@ use weft_proto::wire;
 /// Subcommands of `weft secret` and `weft config`. Targets are names, IDs or unique ID prefixes.
 #[derive(Debug, Subcommand)]
 pub(crate) enum SecretOrConfigCommand {
-    /// Create one from a file or standard input
+    /// Create a secret or config from a file or standard input
     Create(CreateArgs),
-    /// List all, with the services that use them
+    /// List secrets or configs and the services that use them
     #[command(visible_alias = "list")]
     Ls(ListArgs),
-    /// Display detailed information, including the data of configs but never of secrets
+    /// Display detailed information on one or more secrets or configs
     Inspect(InspectArgs),
-    /// Remove one or more that no service uses
+    /// Remove one or more unused secrets or configs
     Rm(RmArgs),
-    /// Replace the content; services that use it are updated
+    /// Replace the content of a secret or config and update the services that use it
     Update(UpdateArgs),
 }
 
 /// Options of `create`.
 #[derive(Debug, Args)]
 pub(crate) struct CreateArgs {
-    /// Name, also the default file name in tasks (1 to 64 letters, digits, '-', '_' and '.')
+    /// Name, also used as the default file name in tasks (1 to 64 letters, digits, '-', '_' and
+    /// '.')
     #[arg(value_name = "NAME")]
     name: SecretOrConfigName,
-    /// File with the content (at most 500 KiB), or - for standard input
+    /// File to read the content from (at most 500 KiB), or - for standard input
     #[arg(value_name = "FILE")]
     file: PathBuf,
     /// Add a label (repeatable)
@@ -58,7 +59,7 @@ pub(crate) struct CreateArgs {
 /// Options of `inspect`.
 #[derive(Debug, Args)]
 pub(crate) struct InspectArgs {
-    /// Names or IDs
+    /// Names or IDs; the data of a config is shown, the data of a secret never is
     #[arg(required = true, value_name = "NAME")]
     targets: Vec<String>,
     #[command(flatten)]
@@ -81,7 +82,7 @@ pub(crate) struct UpdateArgs {
     /// Name or ID
     #[arg(value_name = "NAME")]
     target: String,
-    /// File with the new content (at most 500 KiB), or - for standard input
+    /// File to read the new content from (at most 500 KiB), or - for standard input
     #[arg(value_name = "FILE")]
     file: PathBuf,
 }
@@ -132,7 +133,7 @@ pub(super) async fn run(
 /// Reads the content and checks its size, before a manager is contacted.
 fn content(kind: SecretOrConfigKind, name: &str, file: &Path) -> anyhow::Result<Data> {
     let mut bytes = Vec::new();
-    // One byte more, to detect content that is too large.
+    // Read one extra byte to detect oversized content.
     let most = u64::try_from(MAX_SECRET_OR_CONFIG_BYTES)?.saturating_add(1);
     if file == Path::new("-") {
         let read = std::io::stdin().lock().take(most).read_to_end(&mut bytes);
@@ -243,7 +244,8 @@ async fn rm(context: &CliContext, kind: SecretOrConfigKind, args: RmArgs) -> any
     .await
 }
 
-/// Removes one, and returns its ID. The answer to a retry has none, since the object is gone already.
+/// Removes one object and returns its ID. The response to a retry has no ID, since the object is
+/// already gone.
 pub(super) async fn remove(
     context: &CliContext,
     client: &Client,
@@ -269,7 +271,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_that_is_empty_or_too_large_is_refused_before_anybody_is_asked() {
+    fn an_empty_or_oversized_file_is_rejected_locally() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("f");
         let said = |bytes: usize| {

@@ -16,10 +16,10 @@ use weft_console::{Lists, Overview};
 /// Time between two frames.
 const INTERVAL: Duration = Duration::from_secs(2);
 
-/// Keys that end the command: q, and Ctrl-C and Ctrl-D, which are mere keys in this mode.
+/// Keys that quit: q, and Ctrl-C and Ctrl-D, which are ordinary input in raw mode.
 const END: [u8; 4] = [b'q', b'Q', 3, 4];
 
-/// Shows the cluster until a key is pressed, or once if nobody could press one.
+/// Shows the cluster until the user quits, or prints it once if there is no terminal.
 pub(super) async fn run(context: &CliContext) -> anyhow::Result<()> {
     let client = context.connect().await?;
     let overview = read(context, &client).await?;
@@ -64,7 +64,7 @@ async fn read(context: &CliContext, client: &Client) -> anyhow::Result<Overview>
     Ok(Overview::new(&lists, context.now()))
 }
 
-/// Draws over the last frame, without a moment of emptiness.
+/// Draws over the previous frame without clearing it first, to avoid flicker.
 fn draw(frame: &str, trouble: &str) -> io::Result<()> {
     let mut lines: Vec<&str> = frame.lines().collect();
     if let (false, Some(first)) = (trouble.is_empty(), lines.first_mut()) {
@@ -75,9 +75,9 @@ fn draw(frame: &str, trouble: &str) -> io::Result<()> {
     out.flush()
 }
 
-/// The other screen of the terminal. Dropping it brings back what was there.
+/// The terminal's alternate screen. Dropping it restores the previous content.
 struct Screen {
-    /// Restores the terminal's mode at the end.
+    /// Restores the terminal's mode on drop.
     _raw: RawTerminal,
 }
 
@@ -92,7 +92,7 @@ impl Screen {
 impl Drop for Screen {
     fn drop(&mut self) {
         print!("\x1b[?25h\x1b[?1049l");
-        // A terminal that is gone shows nothing.
+        // The terminal may already be gone.
         let _ = io::stdout().flush();
     }
 }

@@ -20,14 +20,14 @@ use weft_proto::{Name, wire};
 /// Subcommands of `weft user`: users with remote access to the cluster.
 #[derive(Debug, Subcommand)]
 pub(crate) enum UserCommand {
-    /// Create a user and write the bundle with their credentials
+    /// Create a user and write their credentials bundle
     Create(CreateArgs),
     /// List users
     #[command(visible_alias = "list")]
     Ls(LsArgs),
     /// Display detailed information on one or more users
     Inspect(InspectArgs),
-    /// Update a user's permissions, effective from their next call
+    /// Update a user's permissions, effective from their next request
     Update(UpdateArgs),
     /// Remove one or more users and close their open connections
     Rm(RmArgs),
@@ -40,21 +40,21 @@ pub(crate) enum UserCommand {
 #[command(after_help = "Example: weft user create alice --role operator --out alice.weft\n\
                   On the user's machine: weft context import alice.weft; weft --context alice service ls")]
 pub(crate) struct CreateArgs {
-    /// Name (1 to 63 lower-case letters, digits and '-')
+    /// Username (1 to 63 lowercase letters, digits and '-')
     #[arg(value_name = "NAME", value_parser = |text: &str| text.parse::<PlainName>().map(Name::from))]
     name: Name,
-    /// Role: viewer (read-only), operator (runs services and networks) or admin (full access)
+    /// Role: viewer (read-only), operator (manages services and networks) or admin (full access)
     #[arg(long, value_name = "ROLE")]
     role: UserRole,
-    /// Restrict the user to the services and networks of a stack: those with the label
+    /// Restrict the user to the services and networks of a stack, i.e. those labeled
     /// com.docker.stack.namespace=STACK or weft.stack=STACK
     #[arg(long, value_name = "STACK")]
     stack: Option<Name>,
     /// Validity period of the user's certificates [default: 30d]
     #[arg(long, value_name = "DURATION", value_parser = weft_units::millis, default_value_t = 0, hide_default_value = true)]
     ttl: u64,
-    /// Where to write the bundle: a new file, or a directory for NAME.weft. Anyone who has it can
-    /// act as this user
+    /// Output path for the bundle: a new file, or a directory to write NAME.weft to. Anyone who has
+    /// the bundle can act as this user
     #[arg(long, value_name = "PATH", default_value = ".")]
     out: PathBuf,
 }
@@ -67,7 +67,7 @@ pub(crate) struct LsArgs {
     /// Only display names
     #[arg(short, long)]
     quiet: bool,
-    /// Allow stale reads: show the answering manager's data, even without a leader
+    /// Allow stale reads from the responding manager, even if there is no leader
     #[arg(long)]
     stale: bool,
 }
@@ -75,7 +75,7 @@ pub(crate) struct LsArgs {
 /// Options of `weft user inspect`.
 #[derive(Debug, Args)]
 pub(crate) struct InspectArgs {
-    /// Users
+    /// Usernames
     #[arg(required = true, value_name = "USER")]
     targets: Vec<String>,
     #[command(flatten)]
@@ -85,16 +85,16 @@ pub(crate) struct InspectArgs {
 /// Options of `weft user update`.
 #[derive(Debug, Args)]
 pub(crate) struct UpdateArgs {
-    /// User
+    /// Username
     #[arg(value_name = "USER")]
     target: String,
     /// New role
     #[arg(long, value_name = "ROLE")]
     role: Option<UserRole>,
-    /// Restrict the user to this stack; empty: the whole cluster
+    /// Restrict the user to this stack (empty to remove the restriction)
     #[arg(long, value_name = "STACK")]
     stack: Option<String>,
-    /// Validity period of the user's next certificates
+    /// Validity period of the user's future certificates
     #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
     ttl: Option<u64>,
 }
@@ -102,7 +102,7 @@ pub(crate) struct UpdateArgs {
 /// Options of `weft user rm`.
 #[derive(Debug, Args)]
 pub(crate) struct RmArgs {
-    /// Users
+    /// Usernames
     #[arg(required = true, value_name = "USER")]
     targets: Vec<String>,
 }
@@ -110,11 +110,11 @@ pub(crate) struct RmArgs {
 /// Options of `weft user renew`.
 #[derive(Debug, Args)]
 pub(crate) struct RenewArgs {
-    /// User who gets a new bundle, with another key: their old one stops working. Without it, the
-    /// current context is renewed
+    /// User to issue a new key and bundle for, invalidating the old bundle [default: renew the
+    /// current context]
     #[arg(value_name = "USER")]
     target: Option<Name>,
-    /// Where to write the bundle: a new file, or a directory for USER.weft
+    /// Output path for the bundle: a new file, or a directory to write USER.weft to
     #[arg(long, value_name = "PATH", default_value = ".", requires = "target")]
     out: PathBuf,
 }
@@ -165,7 +165,7 @@ async fn create(context: &CliContext, args: CreateArgs) -> anyhow::Result<()> {
     hand_over(context, &args.name, &path, &bundle)
 }
 
-/// Gives a user another key, and writes the bundle with it.
+/// Replaces a user's key and writes the new bundle.
 async fn replace_bundle(context: &CliContext, name: &Name, out: &Path) -> anyhow::Result<()> {
     let path = bundle_path(out, name)?;
     let key = PrivateKey::generate()?;
@@ -182,14 +182,14 @@ async fn replace_bundle(context: &CliContext, name: &Name, out: &Path) -> anyhow
     };
     let Some(certificate) = client.retry(update).await?.certificate else {
         bail!(
-            "this manager's release cannot make another bundle: update weft there, or remove the \
+            "this manager's release cannot issue a new bundle: update weft there, or remove the \
              user and create it again"
         );
     };
     hand_over(context, name, &path, &bundle(key, certificate)?)
 }
 
-/// Writes a bundle that an admin made for a user.
+/// Writes a bundle that an admin created for a user.
 fn hand_over(
     context: &CliContext,
     name: &Name,
@@ -198,23 +198,23 @@ fn hand_over(
 ) -> anyhow::Result<()> {
     contexts::write_new(path, bundle).with_context(|| {
         format!(
-            "the key of user {name} is recorded, but {} could not be written: make another bundle \
+            "the key of user {name} is recorded, but {} could not be written: create a new bundle \
              with \"weft user renew {name} --out PATH\"",
             path.display()
         )
     })?;
     output::text(&path.display().to_string())?;
     if context.context_in_use()?.is_none() {
-        // On standard error: scripts read the path.
+        // Use standard error: scripts parse the path.
         eprintln!(
-            "weft: hand the bundle over to the user and delete it here: tasks on this node may be \
+            "weft: give the bundle to the user and delete this copy: tasks on this node may be \
              able to read it"
         );
     }
     Ok(())
 }
 
-/// Path of a new bundle; in a directory it is named after the user.
+/// Returns the path of a new bundle. In a directory, the file is named after the user.
 fn bundle_path(out: &Path, name: &Name) -> anyhow::Result<PathBuf> {
     let path = if out.is_dir() { out.join(format!("{name}.weft")) } else { out.to_owned() };
     if path.exists() {
@@ -235,7 +235,7 @@ fn bundle(key: PrivateKey, certificate: wire::UserCertificate) -> anyhow::Result
         roots.collect::<Result<_, _>>()?,
         managers.collect::<Result<_, _>>()?,
     )
-    .context("unexpected answer from the manager")
+    .context("unexpected response from the manager")
 }
 
 async fn fetch(client: &Client, target: &str, stale: bool) -> anyhow::Result<Vec<User>> {
@@ -296,8 +296,8 @@ async fn rm(context: &CliContext, args: RmArgs) -> anyhow::Result<()> {
 async fn renew(context: &CliContext) -> anyhow::Result<()> {
     let Some((name, until)) = renew_context(context).await? else {
         bail!(
-            "no context in use: specify one with --context, choose one with \"weft context use\", or \
-             name the user who gets a new bundle"
+            "no context in use: specify one with --context, choose one with \"weft context use\", \
+             or specify a user to issue a new bundle for"
         );
     };
     output::text(&format!(
@@ -306,7 +306,7 @@ async fn renew(context: &CliContext) -> anyhow::Result<()> {
     ))
 }
 
-/// Renews the context in use, if there is one. Returns its name and the new end of its validity.
+/// Renews the active context, if any. Returns its name and the new expiry time.
 pub(super) async fn renew_context(
     context: &CliContext,
 ) -> anyhow::Result<Option<(Name, Timestamp)>> {

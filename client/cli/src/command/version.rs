@@ -24,7 +24,7 @@ struct Versions {
     daemon: Option<String>,
 }
 
-/// Prints the versions of this program and of the daemon, if it can be reached.
+/// Prints the version of this binary and, if it is reachable, of the daemon.
 pub(super) async fn run(context: &CliContext, args: &VersionArgs) -> anyhow::Result<()> {
     let client = env!("CARGO_PKG_VERSION");
     let daemon = daemon(context).await;
@@ -37,7 +37,7 @@ pub(super) async fn run(context: &CliContext, args: &VersionArgs) -> anyhow::Res
     }
 }
 
-/// Version of the daemon that commands talk to: this machine's, or a remote manager's.
+/// Returns the version of the daemon that commands connect to: the local one, or a remote manager.
 async fn daemon(context: &CliContext) -> anyhow::Result<String> {
     let client = context.connect().await?;
     if context.context_in_use()?.is_none() {
@@ -47,11 +47,11 @@ async fn daemon(context: &CliContext) -> anyhow::Result<String> {
     let nodes = fetch::nodes(&client).await?;
     let answers = |node: &&Node| node.id.as_str() == nodes.own;
     let node =
-        nodes.all.iter().find(answers).context("the answering manager is not among the nodes")?;
+        nodes.all.iter().find(answers).context("the responding manager is not in the node list")?;
     Ok(node.description.version.clone())
 }
 
-/// Text in place of an unknown version.
+/// Returns the text to show in place of an unknown version.
 fn unknown_version(why: &anyhow::Error) -> String {
     match why.downcast_ref() {
         Some(Unreachable::Daemon {

@@ -16,14 +16,14 @@ use weft_proto::wire;
 /// Subcommands of `weft volume`. Targets are names, IDs or unique ID prefixes.
 #[derive(Debug, Subcommand)]
 pub(crate) enum VolumeCommand {
-    /// Create a volume; services also create the volumes that they mount
+    /// Create a volume; volumes that a service mounts are created automatically
     Create(CreateArgs),
     /// List volumes
     #[command(visible_alias = "list")]
     Ls(ListArgs),
     /// Display detailed information on one or more volumes
     Inspect(InspectArgs),
-    /// Remove one or more volumes with their data
+    /// Remove one or more volumes and their data
     #[command(visible_alias = "remove")]
     Rm(RmArgs),
 }
@@ -31,10 +31,10 @@ pub(crate) enum VolumeCommand {
 /// Options of `weft volume create`.
 #[derive(Debug, Args)]
 pub(crate) struct CreateArgs {
-    /// Name (2 to 255 letters, digits, '_', '.' and '-') [default: a random one]
+    /// Volume name (2 to 255 letters, digits, '_', '.' and '-') [default: generated]
     #[arg(value_name = "VOLUME")]
     name: Option<String>,
-    /// Driver that the container engines of the nodes have
+    /// Volume driver; must be available in the nodes' container engines
     #[arg(short, long, value_name = "DRIVER", default_value = LOCAL)]
     driver: String,
     /// Set a driver option, e.g. type=nfs (repeatable)
@@ -50,7 +50,7 @@ const LOCAL: &str = "local";
 /// Options of `weft volume inspect`.
 #[derive(Debug, Args)]
 pub(crate) struct InspectArgs {
-    /// Volumes: names, IDs or unique ID prefixes
+    /// Volume names, IDs or unique ID prefixes
     #[arg(required = true, value_name = "VOLUME")]
     targets: Vec<String>,
     #[command(flatten)]
@@ -62,11 +62,11 @@ pub(crate) struct InspectArgs {
 /// Options of `weft volume rm`.
 #[derive(Debug, Args)]
 pub(crate) struct RmArgs {
-    /// Volumes: names, IDs or unique ID prefixes
+    /// Volume names, IDs or unique ID prefixes
     #[arg(required = true, value_name = "VOLUME")]
     targets: Vec<String>,
-    /// Also remove volumes whose services wait for a node that is gone for good; they start again with empty
-    /// ones
+    /// Force the removal of volumes on a permanently lost node; services waiting for that node
+    /// restart with empty volumes
     #[arg(short, long)]
     force: bool,
 }
@@ -80,7 +80,7 @@ impl Row for VolumeRow {
         ("node", &[]),
     ];
 
-    /// As in Docker, where a volume has no other identifier.
+    /// The name, as in Docker, where volumes have no ID.
     fn id(&self) -> &str {
         &self.name
     }
@@ -179,7 +179,7 @@ async fn rm(context: &CliContext, args: RmArgs) -> anyhow::Result<()> {
             async move { control.remove_volume(request).await }
         };
         let answer = client.retry(remove).await?;
-        // On standard error: scripts read the names.
+        // Use standard error: scripts parse the names.
         for note in &answer.notes {
             eprintln!("{note}");
         }

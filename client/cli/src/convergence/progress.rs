@@ -37,7 +37,7 @@ impl Goal {
     }
 }
 
-/// Number of tasks that a service wants now; `None`: as many as there are nodes for it.
+/// Returns the desired number of tasks; `None` if it depends on the number of eligible nodes.
 pub(crate) fn slots(service: &Service) -> Option<u32> {
     match service.stopped {
         true => Some(0),
@@ -52,19 +52,18 @@ pub(crate) struct Progress {
     pub(crate) is_job: bool,
     /// State of the rolling update in progress; `None` when it is complete.
     pub(crate) update_status: Option<String>,
-    /// The run of a global job has not begun, so that its number of tasks is not known yet.
+    /// The run of a global job has not started, so its number of tasks is not known yet.
     pub(crate) unbegun: bool,
     /// Tasks that are up to date and running, or complete.
     pub(crate) done: BTreeSet<TaskId>,
-    /// Those of them that started after the change, and of which nobody knows yet whether they work:
-    /// they have no health check and no published port, and the managers did not monitor them. With
-    /// the times at which they started.
+    /// Start times of the `done` tasks that started after the change and are not yet known to work:
+    /// they have no health check and no published port, and the managers did not monitor them.
     pub(crate) unproven: BTreeMap<TaskId, Timestamp>,
     /// Number of tasks needed.
     pub(crate) total: usize,
-    /// Outdated tasks that still serve, until the update gets to them.
+    /// Outdated tasks that keep serving until the update replaces them.
     pub(crate) outdated: usize,
-    /// Other outdated tasks, and superfluous ones, that have not stopped.
+    /// Other outdated or surplus tasks that have not stopped.
     pub(crate) surplus: usize,
     /// Reasons why the others are not running, as `web.1: reason`.
     pub(crate) reasons: Vec<String>,
@@ -72,7 +71,7 @@ pub(crate) struct Progress {
     pub(crate) unprogrammed: Vec<String>,
     /// Reason why the service cannot converge.
     pub(crate) failure: Option<String>,
-    /// What is odd about tasks that run, as `web.1: reason`.
+    /// Warnings about running tasks, as `web.1: reason`.
     pub(crate) warnings: Vec<String>,
 }
 
@@ -100,7 +99,7 @@ impl Progress {
             (total @ 1.., _) if self.outdated > 0 => {
                 format!("{serving}/{total} tasks {verb}, {done} updated")
             }
-            (0, 0) if self.unbegun => "the run begins".to_owned(),
+            (0, 0) if self.unbegun => "starting the run".to_owned(),
             (0, 0) => "all tasks stopped".to_owned(),
             (0, 1) => "1 task stopping".to_owned(),
             (0, surplus) => format!("{surplus} tasks stopping"),
@@ -265,7 +264,7 @@ fn evaluate_slot(service: &Service, tasks: &[&Task], goal: &Goal, progress: &mut
     progress.failure = progress.failure.take().or(failure(service, &recent));
 }
 
-/// Reports whether tasks only count as running once they can serve.
+/// Reports whether tasks count as running only once they are ready to serve.
 fn shows_readiness(service: &Service) -> bool {
     let task = &service.spec.task;
     task.health.is_some() || !service.spec.ports.is_empty() || !task.host_ports.is_empty()

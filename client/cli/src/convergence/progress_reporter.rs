@@ -4,7 +4,7 @@ use crate::convergence::progress::Progress;
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use std::io::Write;
 
-/// The terminal, on which the bars of several services are below each other.
+/// The terminal area that shows one progress bar per service.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ProgressScreen(MultiProgress);
 

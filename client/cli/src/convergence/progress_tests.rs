@@ -17,7 +17,7 @@ fn failed(service: &Service, number: u32, error: &str) -> Task {
 }
 
 #[test]
-fn a_service_is_complete_when_as_many_tasks_run_as_asked_for() {
+fn a_service_is_complete_when_the_desired_tasks_are_running() {
     let service = service(2);
     let one = task(&service, 1, 1, TaskState::Running);
     let two = task(&service, 2, 2, TaskState::Running);
@@ -29,7 +29,7 @@ fn a_service_is_complete_when_as_many_tasks_run_as_asked_for() {
 }
 
 #[test]
-fn what_a_task_waits_for_is_told() {
+fn the_reason_for_a_pending_task_is_shown() {
     let service = service(1);
     let mut pending = task(&service, 1, 1, TaskState::Pending);
     pending.status.message = "no node has 64 MiB free (3 nodes)".to_owned();
@@ -39,7 +39,7 @@ fn what_a_task_waits_for_is_told() {
 }
 
 #[test]
-fn many_reasons_are_cut_short() {
+fn many_reasons_are_truncated() {
     let service = service(5);
     let tasks: Vec<Task> =
         (1..=5).map(|slot| task(&service, slot, slot, TaskState::Preparing)).collect();
@@ -50,7 +50,7 @@ fn many_reasons_are_cut_short() {
 }
 
 #[test]
-fn tasks_of_an_older_spec_have_to_go_first() {
+fn outdated_tasks_must_stop_first() {
     let mut service = service(2);
     let old = task(&service, 1, 1, TaskState::Running);
     service.spec.task.force_update = 1;
@@ -61,7 +61,7 @@ fn tasks_of_an_older_spec_have_to_go_first() {
 }
 
 #[test]
-fn an_update_counts_what_still_serves() {
+fn an_update_counts_tasks_that_still_serve() {
     let mut service = service(3);
     let old = |slot| task(&service, slot, slot, TaskState::Running);
     let mut tasks = [1, 2, 3].map(old);
@@ -75,7 +75,7 @@ fn an_update_counts_what_still_serves() {
 }
 
 #[test]
-fn a_port_on_which_nothing_listens_is_warned_of() {
+fn a_port_without_a_listener_causes_a_warning() {
     let service = service(1);
     let mut mute = task(&service, 1, 1, TaskState::Running);
     mute.status.message = "running, though nothing in it listens on port 80/tcp".to_owned();
@@ -99,7 +99,7 @@ fn a_task_that_moves_is_waited_for() {
 }
 
 #[test]
-fn a_service_scaled_down_is_complete_when_the_others_have_ended() {
+fn a_scale_down_is_complete_when_surplus_tasks_have_stopped() {
     let service = service(1);
     let stays = task(&service, 1, 1, TaskState::Running);
     let mut leaves = task(&service, 2, 2, TaskState::Running);
@@ -111,7 +111,7 @@ fn a_service_scaled_down_is_complete_when_the_others_have_ended() {
 }
 
 #[test]
-fn a_slot_that_fails_three_times_is_given_up_with_its_last_error() {
+fn a_slot_that_fails_three_times_reports_its_last_error() {
     let service = service(1);
     let mut tasks =
         vec![failed(&service, 1, "first"), failed(&service, 2, "exec nope: no such file")];
@@ -127,7 +127,7 @@ fn a_slot_that_fails_three_times_is_given_up_with_its_last_error() {
 }
 
 #[test]
-fn a_task_that_is_not_replaced_is_given_up_at_once() {
+fn a_failed_task_that_is_not_replaced_fails_immediately() {
     let mut service = service(1);
     service.spec.task.restart.condition = RestartCondition::None;
     let mut ended = task(&service, 1, 1, TaskState::Failed);
@@ -139,7 +139,7 @@ fn a_task_that_is_not_replaced_is_given_up_at_once() {
 }
 
 #[test]
-fn what_failed_before_the_change_does_not_count() {
+fn failures_before_the_change_do_not_count() {
     let service = service(1);
     let tasks: Vec<Task> = (1..=3)
         .map(|number| {
@@ -153,7 +153,7 @@ fn what_failed_before_the_change_does_not_count() {
 }
 
 #[test]
-fn a_task_that_is_done_counts_where_it_is_not_to_be_run_again() {
+fn a_completed_task_counts_if_it_is_not_restarted() {
     let mut service = service(1);
     let complete = |service: &Service, number| task(service, 1, number, TaskState::Complete);
     let again: Vec<Task> = (1..=3).map(|n| complete(&service, n)).collect();
@@ -175,7 +175,7 @@ fn a_service_without_replicas_is_complete_without_tasks() {
 }
 
 #[test]
-fn more_tasks_than_asked_for_are_told_as_such_before_a_manager_chose_among_them() {
+fn surplus_tasks_are_reported_before_a_manager_stops_them() {
     let three = service(3);
     let tasks: Vec<Task> = (1..=3).map(|n| task(&three, n, n, TaskState::Running)).collect();
     let less = evaluate(&service(1), &tasks);
@@ -195,7 +195,7 @@ fn service_in_update(state: UpdateState, message: &str) -> Service {
 }
 
 #[test]
-fn a_change_that_rolls_over_is_through_when_the_managers_say_so() {
+fn a_rolling_update_is_complete_when_the_managers_report_it() {
     let asked = Goal::of(&service_in_update(UpdateState::Updating, ""));
     let evaluate = |state, message: &str| {
         let service = service_in_update(state, message);
@@ -217,7 +217,7 @@ fn a_change_that_rolls_over_is_through_when_the_managers_say_so() {
 }
 
 #[test]
-fn a_rollback_that_was_asked_for_is_what_is_waited_for() {
+fn a_requested_rollback_is_waited_for() {
     let asked = Goal::of(&service_in_update(UpdateState::RollingBack, "asked for"));
     let service = service_in_update(UpdateState::RollbackCompleted, "asked for");
     let runs = task(&service, 1, 1, TaskState::Running);
@@ -265,7 +265,7 @@ fn a_job_that_waits_for_its_next_time_is_not_waited_for() {
 }
 
 #[test]
-fn only_new_tasks_that_nothing_vouches_for_are_watched_for_a_moment() {
+fn only_new_tasks_without_a_readiness_signal_are_monitored() {
     let unproven = |service: &Service, tasks: &[Task]| evaluate(service, tasks).unproven.len();
     let published = service(2);
     let mut plain = published.clone();
@@ -285,7 +285,7 @@ fn only_new_tasks_that_nothing_vouches_for_are_watched_for_a_moment() {
 }
 
 #[test]
-fn a_service_is_everywhere_when_no_node_is_behind() {
+fn a_service_has_converged_when_every_node_is_programmed() {
     let behind = |names: &[&str]| Progress {
         total: 0,
         unprogrammed: names.iter().map(|name| (*name).to_owned()).collect(),
@@ -302,7 +302,7 @@ fn a_service_is_everywhere_when_no_node_is_behind() {
 }
 
 #[test]
-fn a_global_job_is_not_complete_before_its_run_has_begun() {
+fn a_global_job_is_not_complete_before_its_run_has_started() {
     let mut job = service(1);
     job.spec.mode = Mode::GlobalJob;
     let run = |started| {

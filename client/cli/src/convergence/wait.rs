@@ -15,8 +15,8 @@ use weft_client::{Client, RequestError};
 use weft_proto::object::{Node, NodeState, Service, Task};
 use weft_proto::{NodeId, TaskId};
 
-/// Polling interval: a part of the time waited so far, so that it adds little to that, within limits
-/// that suit the managers.
+/// The polling interval is this fraction of the time waited so far, so that it adds little latency.
+/// It is clamped to limit the load on the managers.
 const POLL_PART: u32 = 10;
 const POLL_MIN: Duration = Duration::from_millis(20);
 const POLL_MAX: Duration = Duration::from_millis(200);
@@ -40,7 +40,7 @@ pub(crate) struct WaitArgs {
 }
 
 impl WaitArgs {
-    /// Longest time to wait; zero if the user does not want to.
+    /// Returns the timeout; zero if the user does not want to wait.
     pub(crate) fn limit(&self) -> Duration {
         match self.detach {
             true => Duration::ZERO,
@@ -55,7 +55,7 @@ impl WaitArgs {
     /// Awaits `watch`; `None` on timeout.
     ///
     /// # Errors
-    /// The user interrupted the wait, and is told what continues in the background.
+    /// The user interrupted the wait. The error describes what continues in the background.
     async fn with_timeout<T>(
         &self,
         watch: impl Future<Output = T>,
@@ -119,8 +119,8 @@ async fn watch(
     let mut seen = false;
     let mut goal = Goal::of(service);
     let begun = Instant::now();
-    // When the tasks to be watched started, by this machine's clock: no sooner after the beginning than
-    // they did after the change by the managers' clocks.
+    // Local start times of the monitored tasks: the start of the wait, plus the time from the
+    // change to the task's start as measured by the managers' clocks.
     let mut watched: BTreeMap<TaskId, Instant> = BTreeMap::new();
     loop {
         match state(client, service).await {
@@ -163,7 +163,7 @@ async fn watch(
     }
 }
 
-/// Time until the next poll of a wait that has begun then.
+/// Returns the time until the next poll, for a wait that started at `begun`.
 fn poll_interval(begun: Instant) -> Duration {
     (begun.elapsed() / POLL_PART).clamp(POLL_MIN, POLL_MAX)
 }
@@ -194,8 +194,8 @@ async fn state(client: &Client, known: &Service) -> anyhow::Result<ServiceState>
     })
 }
 
-/// Waits until the tasks of a removed service have stopped on `nodes`, except on those that are down:
-/// they end their tasks when they are back, which is said and not waited for.
+/// Waits until the tasks of a removed service have stopped on `nodes`. Nodes that are down are
+/// reported instead of waited for; they stop their tasks when they return.
 ///
 /// # Errors
 /// As with [`converge`].
@@ -230,7 +230,7 @@ pub(crate) async fn removed_everywhere(
     }
 }
 
-/// Returns the tasks that will end later, with the nodes that are down with them.
+/// Returns the tasks on nodes that are down, which will stop later.
 async fn watch_removal(
     client: &Client,
     service: &Service,
@@ -292,13 +292,13 @@ async fn remaining_tasks(
     Ok(remaining)
 }
 
-/// Says which node ends which tasks when it is back.
+/// Formats the tasks that will stop when their nodes return.
 fn lost_note(lost: &BTreeMap<String, Vec<String>>) -> Option<String> {
     let one = |(node, tasks): (&String, &Vec<String>)| format!("{} on {node}", tasks.join(", "));
     let tasks: Vec<String> = lost.iter().map(one).collect();
     (!tasks.is_empty()).then(|| {
         let tasks = tasks.join("; ");
-        format!("tasks on nodes that are down end when the nodes are back: {tasks}")
+        format!("tasks on nodes that are down will stop when the nodes are back: {tasks}")
     })
 }
 
@@ -307,7 +307,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tasks_that_end_later_are_told_with_their_nodes() {
+    fn tasks_on_down_nodes_are_listed_by_node() {
         let lost = |all: &[(&str, &[&str])]| {
             let one = |(node, tasks): &(&str, &[&str])| {
                 let tasks = tasks.iter().map(|task| (*task).to_owned());

@@ -53,7 +53,8 @@ pub(crate) fn find_node<'a>(
             let told = |node: &&Node| format!("{} ({})", node.id.short(), node.status.state);
             let nodes: Vec<String> = several.iter().map(told).collect();
             bail!(
-                "{target:?} is ambiguous, it matches nodes {}: use one of these IDs, or more of it",
+                "{target:?} is ambiguous, it matches nodes {}: use one of these IDs, or a longer \
+                 prefix",
                 nodes.join(", ")
             )
         }

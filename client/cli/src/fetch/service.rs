@@ -19,7 +19,7 @@ pub(crate) async fn services(
 
 type ListedServices = (Vec<(Service, Counts)>, Vec<AcmeCertificate>);
 
-/// Like [`services`]; for all services also the certificates that the cluster orders for their routes.
+/// Like [`services`]. With an empty target, also returns the ACME certificates of the routes.
 pub(crate) async fn services_and_certificates(
     client: &Client,
     target: &str,
@@ -53,8 +53,8 @@ pub(crate) async fn service(client: &Client, target: &str) -> anyhow::Result<(Se
     })
 }
 
-/// Fetches the host names of nodes whose data plane does not know the service's current tasks yet.
-/// Empty if the manager does not know, or is too old to say.
+/// Fetches the hostnames of nodes whose data plane does not know the service's current tasks yet.
+/// Empty if the manager does not know or is too old to report them.
 pub(crate) async fn unprogrammed(client: &Client, target: &str) -> anyhow::Result<Vec<String>> {
     let request =
         wire::GetProgrammedRequest { service: target.to_owned(), read: client.read_options() };
@@ -95,7 +95,8 @@ pub(crate) async fn rows(client: &Client, target: &str) -> anyhow::Result<Vec<Ta
 
 type Listed = (Vec<Task>, Vec<Node>, Vec<wire::TaskWait>);
 
-/// Fetches the tasks of a service, or of all with an empty target, with their nodes and what they wait for.
+/// Fetches the tasks of a service (all tasks if `target` is empty), their nodes, and the reasons
+/// why they are waiting.
 pub(crate) async fn tasks_and_nodes(client: &Client, target: &str) -> anyhow::Result<Listed> {
     let request = wire::ListTasksRequest {
         service: target.to_owned(),
@@ -110,8 +111,8 @@ pub(crate) async fn tasks_and_nodes(client: &Client, target: &str) -> anyhow::Re
     Ok((tasks?, nodes?, answer.waits))
 }
 
-/// Fetches the tasks of a node, including those of removed services, and the node if it has any;
-/// none if the node is gone.
+/// Fetches a node's tasks, including those of removed services, and the node itself if it has
+/// tasks. Returns nothing if the node was removed.
 pub(crate) async fn tasks_of_node(
     client: &Client,
     node: NodeId,

@@ -1,4 +1,4 @@
-//! Filters of lists, with the keys and the meaning that Docker gives them.
+//! Implements `--filter` for lists, with Docker's keys and semantics.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -19,16 +19,16 @@ impl FromStr for Filter {
     }
 }
 
-/// What a filter is compared with.
+/// The attribute of a row that a filter is matched against.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Fact<'a> {
-    /// Fits a value that equals one of these.
+    /// Matches a value equal to one of these.
     Equal(Vec<&'a str>),
-    /// Fits the beginning of one of these.
+    /// Matches a prefix of one of these.
     Begins(Vec<&'a str>),
-    /// Fits a part of this.
+    /// Matches a substring.
     Contains(&'a str),
-    /// Fits `KEY` and `KEY=VALUE`.
+    /// Matches `KEY` and `KEY=VALUE`.
     Labels(&'a BTreeMap<String, String>),
 }
 
@@ -46,13 +46,13 @@ impl Fact<'_> {
     }
 }
 
-/// Key of a filter, with the values that it may have; none: any.
+/// A filter key and its allowed values; an empty list allows any value.
 pub(crate) type FilterKey = (&'static str, &'static [&'static str]);
 
-/// Checks that a list has these filters.
+/// Checks that a list supports these filters.
 ///
 /// # Errors
-/// The keys or values that it has.
+/// A key or value is unsupported. The error lists the supported ones.
 pub(crate) fn check(filters: &[Filter], keys: &[FilterKey]) -> Result<(), String> {
     for Filter { key, value } in filters {
         let Some((_, values)) = keys.iter().find(|(known, _)| known == key) else {
@@ -66,7 +66,7 @@ pub(crate) fn check(filters: &[Filter], keys: &[FilterKey]) -> Result<(), String
     Ok(())
 }
 
-/// Reports whether an object fits: every label that is asked for, and one value of each other key.
+/// Reports whether an object matches every label filter, and at least one value of every other key.
 pub(crate) fn fits<'a>(filters: &[Filter], fact: impl Fn(&str) -> Fact<'a>) -> bool {
     filters.iter().all(|filter| {
         let fact = fact(&filter.key);
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn values_of_a_key_are_alternatives_and_labels_and_keys_are_not() {
+    fn values_of_one_key_are_ored_and_labels_and_keys_are_anded() {
         let labels = BTreeMap::from([("a", "1"), ("b", "")].map(|(k, v)| (k.into(), v.into())));
         let fact = |key: &str| match key {
             "id" => Fact::Begins(vec!["abc"]),
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_filter_that_a_list_does_not_have_is_refused() {
+    fn an_unsupported_filter_is_rejected() {
         let keys: &[FilterKey] = &[("name", &[]), ("role", &["manager", "worker"])];
         assert_eq!(check(&parsed(&["name=x", "role=worker"]), keys), Ok(()));
         let unknown = check(&parsed(&["colour=red"]), keys).unwrap_err();

@@ -1,4 +1,4 @@
-//! Prints answers as tables or JSON.
+//! Prints results as tables, as JSON or with templates.
 
 pub(crate) mod filter;
 mod read_args;
@@ -30,8 +30,8 @@ pub enum Format {
 /// Output options of lists.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct FormatArgs {
-    /// Output format: table, json, a template for each row, e.g. '{{.Name}} {{.ID}}', or a table with the
-    /// columns of a template, e.g. 'table {{.ID}}\t{{.Name}}'; templates are those of Docker
+    /// Format output: table, json, a Go template for each row (e.g. '{{.Name}} {{.ID}}'), or a
+    /// table with custom columns (e.g. 'table {{.ID}}\t{{.Name}}'); templates work as in Docker
     #[arg(long, value_name = "FORMAT", default_value = "table")]
     format: ListFormat,
     /// Do not truncate IDs and commands
@@ -42,8 +42,9 @@ pub(crate) struct FormatArgs {
 /// Options of lists of objects.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ListArgs {
-    /// Filter the list, with the keys that Docker has, e.g. name=web or label=KEY=VALUE; several
-    /// values of the same key match any of them, and an unknown key lists all keys (repeatable)
+    /// Filter output with Docker's filter keys, e.g. name=web or label=KEY=VALUE; multiple values
+    /// for the same key match any of them, and an unknown key prints the supported keys
+    /// (repeatable)
     #[arg(short, long, value_name = "KEY=VALUE")]
     filter: Vec<Filter>,
     #[command(flatten)]
@@ -58,11 +59,11 @@ pub(crate) struct ListArgs {
 /// Options of all `inspect` commands.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct DetailArgs {
-    /// Output format: json, table (text for people), or a template, e.g. '{{.Spec.Name}}'; templates are
-    /// those of Docker, with the fields of the JSON
+    /// Format output: json, table (human-readable), or a Go template over the JSON fields (e.g.
+    /// '{{.Spec.Name}}'); templates work as in Docker
     #[arg(long, value_name = "FORMAT", default_value = "json")]
     format: ListFormat,
-    /// Same as --format table
+    /// Print the information in a human-friendly format (same as --format table)
     #[arg(long, conflicts_with = "format")]
     pretty: bool,
 }
@@ -95,7 +96,7 @@ impl DetailArgs {
                 lines(&formatted.collect::<anyhow::Result<Vec<_>>>()?)
             }
             ListFormat::TableOf(_) => {
-                bail!("a table with columns is for lists: leave out \"table\" before the template")
+                bail!("a table with columns is for lists: omit \"table\" before the template")
             }
         }
     }
@@ -108,29 +109,29 @@ pub(crate) trait Row: Serialize {
 
     fn id(&self) -> &str;
 
-    /// What a filter with one of the keys is compared with.
+    /// Returns the attribute that a filter with this key is matched against.
     fn fact(&self, key: &str) -> Fact<'_>;
 
-    /// Shows long values whole.
+    /// Disables truncation of long values.
     fn expand(&mut self);
 
-    /// Fields that a template shows in another form than JSON.
+    /// Returns the fields that templates format differently from JSON.
     fn shown(&self) -> ShownFields;
 }
 
 impl FormatArgs {
-    /// Reports whether IDs are shown whole.
+    /// Reports whether IDs are shown in full.
     pub(crate) fn shows_all(&self) -> bool {
         self.no_trunc
     }
 
-    /// Reports whether the format is JSON, which has all fields in any case.
+    /// Reports whether the format is JSON, which always includes all fields.
     pub(crate) fn is_json(&self) -> bool {
         self.format == ListFormat::Json
     }
 
-    /// Prints rows in the chosen format. `shown`: their fields that a template shows in another form than
-    /// JSON; `table` renders the table.
+    /// Prints rows in the chosen format. `shown` returns the fields that templates format
+    /// differently from JSON; `table` renders the table.
     pub(crate) fn print<T: Serialize>(
         &self,
         rows: &[T],
@@ -153,7 +154,7 @@ impl FormatArgs {
 }
 
 impl ListArgs {
-    /// Prints the `rows` that fit the filters in the chosen format; `table` renders the table.
+    /// Prints the `rows` that match the filters in the chosen format; `table` renders the table.
     pub(crate) fn print<R: Row>(
         self,
         mut rows: Vec<R>,
@@ -172,12 +173,12 @@ impl ListArgs {
     }
 }
 
-/// Converts an object to what templates show: its JSON.
+/// Converts an object to the JSON value that templates operate on.
 fn value(object: &impl Serialize) -> anyhow::Result<serde_json::Value> {
     Ok(serde_json::from_str(&render::line(object)?)?)
 }
 
-/// Prints a text with exactly one trailing newline.
+/// Prints a string with exactly one trailing newline.
 pub fn text(text: &str) -> anyhow::Result<()> {
     let mut out = io::stdout().lock();
     out.write_all(text.trim_end_matches('\n').as_bytes())?;

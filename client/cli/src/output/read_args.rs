@@ -6,11 +6,11 @@ use weft_proto::wire;
 /// Consistency options of a list command.
 #[derive(Clone, Copy, Debug, Default, Args)]
 pub(crate) struct ReadArgs {
-    /// Allow stale reads: show the answering manager's data, even without a leader, and print its
-    /// revision to standard error
+    /// Allow stale reads from the responding manager, even if there is no leader; its revision is
+    /// printed to standard error
     #[arg(long)]
     stale: bool,
-    /// With --stale: wait until the manager has reached this revision
+    /// With --stale, wait until the manager has reached this revision
     #[arg(
         long,
         value_name = "REVISION",

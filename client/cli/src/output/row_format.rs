@@ -11,9 +11,9 @@ use std::str::FromStr;
 pub(crate) enum ListFormat {
     Table,
     Json,
-    /// One text per row.
+    /// A template that is applied to each row.
     Template(Template),
-    /// Columns that the template chooses, with a heading.
+    /// A table whose columns are chosen by the template.
     TableOf(Template),
 }
 
@@ -35,13 +35,13 @@ impl FromStr for ListFormat {
     }
 }
 
-/// Fields that people see in another form than programs, by the names that Docker gives them.
+/// Fields with a human-readable form that differs from JSON, by their Docker names.
 pub(crate) type ShownFields = Vec<(&'static str, String)>;
 
-/// Formats rows by a template; `columns`: as a table.
+/// Formats rows with a template, as a table if `columns` is set.
 ///
 /// # Errors
-/// The fields that there are.
+/// The template uses an unknown field. The error lists the known ones.
 pub(crate) fn lines(
     template: &Template,
     columns: bool,
@@ -59,7 +59,7 @@ pub(crate) fn lines(
     }
     let heading = formatter
         .heading()
-        .map_err(|_| "a table shows plain fields: leave out \"table\"".to_owned())?;
+        .map_err(|_| "a table shows plain fields: omit \"table\"".to_owned())?;
     let rows = [heading].into_iter().chain(formatted);
     Ok(vec![aligned(rows)])
 }
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_is_shown_as_a_script_wants_it() {
+    fn rows_are_formatted_with_templates() {
         for (format, line) in [
             ("{{.ID}}\\t{{ .Name }}: {{.Replicas}}", "abc\tweb: 2/3"),
             ("{{.DesiredState}}{{.Completed}}", "running"),
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_shown_is_refused_with_what_can() {
+    fn an_unknown_field_is_rejected_with_the_known_ones() {
         for (format, part) in [
             ("yaml", "expected table, json"),
             ("{{.Name", "invalid template"),

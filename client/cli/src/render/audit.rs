@@ -10,7 +10,7 @@ use weft_proto::wire;
 pub(crate) struct AuditRow {
     pub(crate) revision: u64,
     pub(crate) time: String,
-    /// The same in milliseconds of Unix time, as other times in JSON.
+    /// `time` in milliseconds of Unix time, like other times in JSON.
     pub(crate) time_ms: Timestamp,
     pub(crate) actor: String,
     pub(crate) origin: String,
@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn people_see_who_did_what_and_no_line_breaks_out() {
+    fn records_show_the_actor_and_stay_on_one_line() {
         let record = |identity: &str, summary: &str| wire::AuditRecord {
             revision: 7,
             at_ms: 1_795_187_045_678,

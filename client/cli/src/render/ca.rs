@@ -13,7 +13,7 @@ pub(crate) struct Ca {
     /// Hash of the root certificate, as in join tokens.
     pub(crate) root_digest: String,
     pub(crate) expires: String,
-    /// The same in milliseconds of Unix time, as other times in JSON.
+    /// `expires` in milliseconds of Unix time, like other times in JSON.
     pub(crate) expires_ms: Timestamp,
     /// Validity period of node certificates.
     pub(crate) certificate_ttl: String,
@@ -33,11 +33,11 @@ pub(crate) struct Rotation {
     /// Hash of the new root.
     pub(crate) new_root_digest: String,
     pub(crate) started: String,
-    /// The same in milliseconds of Unix time.
+    /// `started` in milliseconds of Unix time.
     pub(crate) started_ms: Timestamp,
     /// Total number of nodes.
     pub(crate) nodes: u32,
-    /// Nodes that the present stage is waiting for.
+    /// Nodes that the current stage is waiting for.
     pub(crate) waiting: Vec<Waiting>,
 }
 
@@ -99,7 +99,7 @@ pub(crate) fn progress(progress: &wire::RotationProgress) -> String {
     }
 }
 
-/// Converts a manager's answer.
+/// Converts a manager's response.
 pub(crate) fn ca(answer: wire::GetCaResponse, now: Timestamp) -> Ca {
     let ttl = Duration::from_millis(answer.certificate_ttl_ms);
     let begun = answer.rotation.as_ref().map(|rotation| {
@@ -206,7 +206,7 @@ abc
 -----END CERTIFICATE-----";
 
     #[test]
-    fn the_root_is_shown_and_whom_its_change_waits_for() {
+    fn the_root_and_the_nodes_that_block_a_rotation_are_shown() {
         let now = Timestamp::from_millis(150_000);
         assert_eq!(text(&ca(answer(None), now)), QUIET);
         let changing = ca(answer(Some(under_way(Stage::Spreading, &["n3"]))), now);

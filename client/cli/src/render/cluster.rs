@@ -25,7 +25,7 @@ pub(crate) struct ClusterInfo {
     pub(crate) note: Option<String>,
     /// Expiry of this node's certificate.
     pub(crate) certificate_expires: Option<String>,
-    /// The same in milliseconds of Unix time, as other times in JSON.
+    /// `certificate_expires` in milliseconds of Unix time, like other times in JSON.
     pub(crate) certificate_expires_ms: Option<Timestamp>,
     /// Information that only managers have; null on other nodes.
     pub(crate) cluster: Option<ClusterState>,
@@ -62,12 +62,12 @@ pub(crate) struct ClusterState {
 pub(crate) struct HttpRow {
     pub(crate) port: u32,
     pub(crate) https_port: u32,
-    /// Constraints of the nodes that route; empty: all nodes.
+    /// Constraints that select the routing nodes; empty for all nodes.
     pub(crate) nodes: Vec<String>,
     pub(crate) trusted_proxies: Vec<String>,
-    /// Address of the account that orders certificates; null: none are ordered.
+    /// Email address of the ACME account; null if ACME is disabled.
     pub(crate) acme_email: Option<String>,
-    /// Null: Let's Encrypt.
+    /// ACME directory URL; null for Let's Encrypt.
     pub(crate) acme_directory: Option<String>,
     /// Routers log each request.
     pub(crate) access_log: bool,
@@ -89,7 +89,7 @@ impl From<wire::HttpSettings> for HttpRow {
 }
 
 impl HttpRow {
-    /// Lines about it: those that differ from the defaults, and the ports.
+    /// Formats the ports, and the settings that differ from the defaults.
     fn lines(&self) -> Vec<(&'static str, String)> {
         let nodes = match self.nodes.is_empty() {
             true => "all nodes".to_owned(),
@@ -142,7 +142,7 @@ fn filled(text: String) -> Option<String> {
     Some(text).filter(|text| !text.is_empty())
 }
 
-/// Combines the answers of the daemon and of a manager.
+/// Combines the responses of the local daemon and a manager.
 pub(crate) fn info(
     local: wire::InfoResponse,
     cluster: Option<wire::GetClusterResponse>,
@@ -286,7 +286,7 @@ pub(crate) fn join_command(role: &str, token: &str, addrs: &[String]) -> String 
 pub(crate) fn recovered(fenced: &[String], addr: &str) -> String {
     let mut text = format!(
         "This node is now the only manager of the cluster, at {addr}. Services keep running, and \
-         agents reconnect to this node by themselves.\n\n"
+         agents reconnect to this node automatically.\n\n"
     );
     if !fenced.is_empty() {
         text.push_str(&format!(

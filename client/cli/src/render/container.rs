@@ -94,7 +94,7 @@ mod tests {
     use weft_proto::spec::VolumeSource;
 
     #[test]
-    fn an_image_shows_the_digest_that_was_found_for_it() {
+    fn an_image_shows_its_resolved_digest() {
         let mut shown = Image::of("nginx:1.27".parse().unwrap());
         assert_eq!(image(Some(&shown)), "nginx:1.27");
         shown.digest = format!("sha256:{}", "0123456789abcdef".repeat(4)).parse().ok();

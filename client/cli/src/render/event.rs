@@ -22,12 +22,12 @@ pub(crate) struct Key {
     pub(crate) id: String,
 }
 
-/// Object as far as events need it.
+/// The parts of an object that events need.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct ObjectSnapshot {
     pub(crate) key: Key,
     pub(crate) name: String,
-    /// Created by its last change.
+    /// Whether the last change created the object.
     pub(crate) new: bool,
     /// Content, for comparison.
     pub(crate) body: Value,
@@ -198,7 +198,7 @@ pub(crate) fn line(row: &EventRow) -> String {
     let name = if row.name.is_empty() { &row.id } else { &row.name };
     let head =
         format!("{}  {:<7} {:<6}  {name}", time::rfc3339(row.at), row.kind, row.action.word());
-    // The line starts with the time already, and the previous spec is that of an earlier line.
+    // Skip the time, which starts the line, and the previous spec, which an earlier line showed.
     let tells = |change: &&FieldChange| {
         let field = change.field.as_str();
         !matches!(field, "status.at" | "status.since" | "previous")
@@ -220,7 +220,7 @@ pub(crate) fn line(row: &EventRow) -> String {
     if parts.is_empty() { head } else { format!("{head}  {}", parts.join(", ")) }
 }
 
-/// Fields with times, which objects have in milliseconds.
+/// Fields that hold timestamps in milliseconds.
 const TIME_FIELDS: [&str; 3] = ["started", "ended", "skipped"];
 
 fn text(field: &str, value: &Value) -> String {
@@ -247,7 +247,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn only_what_differs_is_told_and_never_what_the_store_keeps() {
+    fn a_diff_has_only_changed_fields_and_no_store_metadata() {
         let old = json!({"meta": {"version": 1}, "spec": {"mode": {"replicas": 2}, "name": "web"}});
         let new = json!({"meta": {"version": 9}, "spec": {"mode": {"replicas": 5}, "name": "web"}});
         let changes = diff(&old, &new);
@@ -268,14 +268,14 @@ mod tests {
     }
 
     #[test]
-    fn moments_are_told_as_such() {
+    fn timestamps_are_formatted_as_times() {
         assert_eq!(text("update.ended", &json!(1)), "1970-01-01T00:00:00.001Z");
         assert_eq!(text("update.ended", &json!(null)), "-");
         assert_eq!(text("spec.replicas", &json!(1)), "1");
     }
 
     #[test]
-    fn long_and_many_differences_are_cut_for_people_only() {
+    fn long_diffs_are_truncated_in_text_output_only() {
         let old = json!({"a": 1, "b": 1, "c": 1, "d": 1, "e": 1, "f": "x".repeat(99)});
         let new = json!({"a": 2, "b": 2, "c": 2, "d": 2, "e": 2});
         let row = EventRow {

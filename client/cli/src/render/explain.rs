@@ -38,7 +38,7 @@ pub(crate) struct BackendRow {
     pub(crate) way: String,
 }
 
-/// Converts a manager's answer. Findings that a newer version added are omitted.
+/// Converts a manager's response. Findings that a newer version added are omitted.
 pub(crate) fn explained(answer: wire::ExplainResponse, to: String) -> Explained {
     let findings = answer.findings.into_iter();
     let findings = Findings(findings.filter_map(|found| Finding::try_from(found).ok()).collect());

@@ -29,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn findings_line_up_and_a_remedy_stands_below_its_problem() {
+    fn findings_are_aligned_with_each_fix_below_its_problem() {
         let findings = [
             Finding::ok("task", "web.1 runs"),
             Finding::problem("way", "nothing comes\nback", "open the port"),

@@ -75,7 +75,7 @@ const PENDING: &str = r"ID             HOSTNAME   STATUS    AVAILABILITY   MANAG
 4bvzel54whm7   n7         Pending   Active         -         192.0.2.7";
 
 #[test]
-fn a_machine_that_waits_to_be_let_in_is_listed_with_what_to_do() {
+fn a_pending_node_is_listed_with_the_command_to_accept_it() {
     let waiting = wire::WaitingNode {
         node: Some(wire::PendingNode {
             id: node_id(2).to_string(),
@@ -99,7 +99,7 @@ fn a_machine_that_waits_to_be_let_in_is_listed_with_what_to_do() {
 }
 
 #[test]
-fn nodes_say_who_manages_and_how_many_managers_may_fail() {
+fn the_node_list_shows_managers_and_fault_tolerance() {
     let nodes = [
         node(4, false, wire::NodeState::Down),
         node(2, true, wire::NodeState::Ready),
@@ -133,14 +133,14 @@ fn nodes_say_who_manages_and_how_many_managers_may_fail() {
     );
     assert_eq!(
         margin(&[true, false, false]),
-        "1/3 managers reachable; no quorum: 2 are needed to change anything; services keep running. \
-         If the others are lost for good, run \"weft cluster init --force-new-cluster\" on one that is \
-         left"
+        "1/3 managers reachable; no quorum: 2 are needed to change anything; services keep \
+         running. If the others are permanently lost, run \"weft cluster init \
+         --force-new-cluster\" on a remaining manager"
     );
 }
 
 #[test]
-fn a_node_whose_tasks_are_not_reached_says_so_although_it_is_ready() {
+fn a_ready_node_with_unreachable_tasks_has_a_warning() {
     let mut moved = node(4, false, wire::NodeState::Ready);
     let text = |node: &Node| {
         let rows = node::rows(std::slice::from_ref(node), &Managers::default(), "");
@@ -151,7 +151,7 @@ fn a_node_whose_tasks_are_not_reached_says_so_although_it_is_ready() {
     moved.description.ipv4_nets =
         ["192.0.2.44/24", "10.255.4.254/32"].map(|net| net.parse().unwrap()).into();
     let problem =
-        "n4: other nodes do not reach its tasks: they send to 192.0.2.4, and it has 192.0.2.44;";
+        "n4: other nodes cannot reach its tasks: they send to 192.0.2.4, and it has 192.0.2.44;";
     assert!(text(&moved).contains(problem), "{}", text(&moved));
     let details = node::inspect(&moved, &Managers::default(), Timestamp::default());
     assert!(details.contains("they send to 192.0.2.4"), "{details}");
@@ -175,7 +175,7 @@ fn tasks(service: &Service) -> Vec<Task> {
 }
 
 #[test]
-fn tasks_say_where_they_are_what_they_wait_for_and_what_was_before() {
+fn the_task_list_shows_nodes_reasons_and_history() {
     let names = task::names(&[node(1, true, wire::NodeState::Ready)]);
     let rows = task::rows(&tasks(&test_objects::service(2)), &names);
     let now = UPDATED.after(Duration::from_secs(6));
@@ -189,7 +189,7 @@ fn tasks_say_where_they_are_what_they_wait_for_and_what_was_before() {
 }
 
 #[test]
-fn a_task_that_runs_on_a_node_that_is_down_is_no_good_news() {
+fn a_running_task_on_a_down_node_is_flagged() {
     let service = test_objects::service(1);
     let mut runs = test_objects::task(&service, 1, 1, TaskState::Running);
     runs.node = Some(node_id(1));
@@ -226,7 +226,7 @@ Rollback:       1 at a time, stop-first, monitored for 5s, pause on failure
 Stop:           SIGTERM, killed after 10s";
 
 #[test]
-fn services_say_how_many_of_their_tasks_run_and_which_ports_answer() {
+fn the_service_list_shows_replicas_and_ports() {
     let service = test_objects::service(3);
     let counts = Counts { running: 2, wanted: 3, completed: 0 };
     let rows = service::rows(&[(service.clone(), counts)]);
@@ -262,7 +262,7 @@ fn networks_show_their_subnets() {
 }
 
 #[test]
-fn a_node_without_a_cluster_says_how_to_get_into_one() {
+fn a_node_without_a_cluster_shows_how_to_join_one() {
     let local = wire::InfoResponse {
         version: "0.1.0".to_owned(),
         state: "none".to_owned(),
@@ -281,7 +281,7 @@ fn a_node_without_a_cluster_says_how_to_get_into_one() {
 }
 
 #[test]
-fn tasks_that_wait_say_how_long_and_what_their_nodes_answer_for_them() {
+fn waiting_tasks_show_their_delay_and_host_ports() {
     let mut service = test_objects::service(2);
     service.spec.task.host_ports = vec![weft_proto::spec::HostPort {
         protocol: weft_proto::spec::Protocol::Tcp,

@@ -55,7 +55,7 @@ pub(crate) fn row(token: wire::JoinToken, now: Timestamp) -> TokenRow {
     }
 }
 
-/// Formats the table; `whole`: with whole IDs.
+/// Formats the table; `whole` disables truncation of IDs.
 pub(crate) fn table(rows: &[TokenRow], now: Timestamp, whole: bool) -> String {
     let header = ["ID", "NAME", "ROLE", "STATE", "EXPIRES", "USED", "LEFT", "APPROVAL", "LABELS"];
     let line = |row: &TokenRow| {
@@ -150,7 +150,7 @@ abcdefghijkl   -        manager   Used up   never            0      0           
 abcdefghijkl   -        manager   Expired   10 seconds ago   0      unlimited   1 pending";
 
     #[test]
-    fn a_list_says_what_each_token_is_good_for() {
+    fn the_list_shows_the_limits_of_each_token() {
         let manager = wire::JoinToken {
             id: token().id,
             role: wire::NodeRole::Manager.into(),
@@ -179,7 +179,7 @@ abcdefghijkl   -        manager   Expired   10 seconds ago   0      unlimited   
     }
 
     #[test]
-    fn who_makes_a_token_reads_what_it_is_good_for() {
+    fn a_new_token_is_shown_with_its_limits() {
         let text = created(&row(token(), Timestamp::from_millis(0)));
         for part in [
             "not shown again",

@@ -1,5 +1,5 @@
-//! Formats JSON. Times are numbers there, in milliseconds of Unix time; each is repeated in RFC 3339 under a
-//! name that ends with `_utc`.
+//! Formats JSON. Times are milliseconds of Unix time; each is repeated in RFC 3339 under a key that
+//! ends with `_utc`.
 
 use crate::render::time::rfc3339;
 use serde::Serialize;
@@ -36,11 +36,11 @@ const TIMES: [&str; 23] = [
     "waits_until",
 ];
 
-/// Smaller numbers are no times: zero stands for none, and people may give any name to an amount. It is a day
-/// in 1973.
+/// Smaller numbers are not treated as times: zero means unset, and a user-named quantity may share
+/// a key with a time. This is a day in 1973.
 const EARLIEST: i64 = 100_000_000_000;
 
-/// Formats a value in one line.
+/// Formats a value on one line.
 pub(crate) fn line(value: &(impl Serialize + ?Sized)) -> serde_json::Result<String> {
     format(value, CompactFormatter)
 }
@@ -57,11 +57,11 @@ fn format(
     let mut bytes = Vec::new();
     let formatter = TimeFormatter { inner: formatter, within_key: false, key: String::new() };
     value.serialize(&mut Serializer::with_formatter(&mut bytes, formatter))?;
-    // All of it was text.
+    // The serializer writes only UTF-8.
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// Writes what `inner` does, and repeats times.
+/// Wraps `inner` and adds a `_utc` field after each time.
 struct TimeFormatter<F> {
     inner: F,
     within_key: bool,
@@ -171,7 +171,7 @@ mod tests {
     use std::path::Path;
 
     #[test]
-    fn times_are_repeated_for_people_and_all_else_stays() {
+    fn times_get_a_utc_field_and_other_values_are_unchanged() {
         let value = json!({
             "at": 1_795_187_045_678_i64,
             "expires_ms": 1_795_187_045_678_i64,

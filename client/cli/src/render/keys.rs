@@ -36,7 +36,7 @@ pub(crate) struct AwaitedRow {
     pub(crate) hostname: String,
 }
 
-/// Converts a manager's answer.
+/// Converts a manager's response.
 pub(crate) fn info(answer: wire::GetKeysResponse) -> KeysInfo {
     let row = |epoch: &wire::KeyEpoch| EpochRow {
         number: epoch.number,
@@ -125,7 +125,7 @@ Keys are rotated every 12h.
 Epoch 8 is waiting for n2, n3.";
 
     #[test]
-    fn keys_are_shown_by_number_with_those_who_do_not_hold_the_newest() {
+    fn keys_are_listed_by_epoch_with_the_nodes_that_lack_the_newest() {
         let answer = wire::GetKeysResponse {
             epochs: vec![
                 epoch(6, wire::key_epoch::Phase::Retired, 24 * 3_600_000),
@@ -146,7 +146,7 @@ Epoch 8 is waiting for n2, n3.";
     }
 
     #[test]
-    fn a_cluster_without_keys_says_when_there_will_be_some() {
+    fn a_cluster_without_keys_explains_when_they_are_created() {
         let info =
             info(wire::GetKeysResponse { rotation_ms: 1_000, ..wire::GetKeysResponse::default() });
         let text = text(&info, Timestamp::from_millis(NOW));

@@ -1,4 +1,4 @@
-//! Formats answers as text. Pure functions of domain types and the current time.
+//! Formats responses as text. Pure functions of domain types and the current time.
 
 pub(crate) mod audit;
 pub(crate) mod ca;

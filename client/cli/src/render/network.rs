@@ -20,7 +20,7 @@ pub(crate) struct NetworkRow {
     pub(crate) attachable: bool,
     pub(crate) encrypted: bool,
     pub(crate) labels: Labels,
-    /// Shown with its whole ID.
+    /// Show the ID in full.
     #[serde(skip)]
     pub(crate) whole: bool,
 }

@@ -19,7 +19,7 @@ pub(crate) struct NodeRow {
     pub(crate) hostname: String,
     /// `ready`, `down` or `unknown`; `pending` if it needs approval.
     pub(crate) status: String,
-    /// Reason for the status, or what is wrong with a node that is ready, if anything.
+    /// Reason for the status, or a warning about a ready node.
     pub(crate) message: String,
     pub(crate) availability: Availability,
     /// `worker` or `manager`.
@@ -29,11 +29,11 @@ pub(crate) struct NodeRow {
     /// Control address of a manager, data path address of a worker.
     pub(crate) address: String,
     pub(crate) version: String,
-    /// The node whose daemon answered.
+    /// Whether this is the responding node.
     #[serde(rename = "self")]
     pub(crate) own: bool,
     pub(crate) labels: Labels,
-    /// Shown with its whole ID.
+    /// Show the ID in full.
     #[serde(skip)]
     pub(crate) whole: bool,
 }
@@ -63,8 +63,8 @@ impl Managers {
         })
     }
 
-    /// State of a node. Without a leader nobody notices that a node is down, so what the state says
-    /// of the others is old.
+    /// Returns the state of a node. Without a leader, failures are not detected, so the stored
+    /// state of other nodes is stale.
     fn known_state(&self, node: &Node, own: &str) -> NodeState {
         let is_led = self.members.is_empty() || !self.leader.is_empty();
         let state = node.status.state;
@@ -114,8 +114,8 @@ impl fmt::Display for QuorumRow {
             None => write!(
                 f,
                 "no quorum: {needed} are needed to change anything; services keep running. If the \
-                 others are lost for good, run \"weft cluster init --force-new-cluster\" on one that \
-                 is left"
+                 others are permanently lost, run \"weft cluster init --force-new-cluster\" on a \
+                 remaining manager"
             ),
             Some(0) if alive == all && *all < 3 => f.write_str(
                 "the cluster tolerates no failure: add managers until there are 3, to tolerate 1",
@@ -157,7 +157,7 @@ fn row(node: &Node, managers: &Managers, own: &str) -> NodeRow {
     }
 }
 
-/// Returns the reason for a node's status, or what is wrong with one that is ready.
+/// Returns the reason for a node's status, or a warning about a ready node.
 fn message(node: &Node) -> String {
     let told = &node.status.message;
     if !told.is_empty() || node.status.state != NodeState::Ready || !node.lacks_data_addr() {
@@ -165,7 +165,7 @@ fn message(node: &Node) -> String {
     }
     let old = node.data_addr;
     let has = match old {
-        // Addresses without a network are mostly those of the routing mesh.
+        // Skip /32 addresses, which mostly belong to the routing mesh.
         IpAddr::V4(_) => {
             let nets = node.description.ipv4_nets.iter();
             join(nets.filter(|net| net.prefix_len() < 32).map(Ipv4Net::addr))
@@ -173,8 +173,8 @@ fn message(node: &Node) -> String {
         IpAddr::V6(_) => join(&node.description.ipv6_addrs),
     };
     format!(
-        "other nodes do not reach its tasks: they send to {old}, and it has {has}; run \
-         \"weft cluster update-addr --advertise-addr ADDR\" on it"
+        "other nodes cannot reach its tasks: they send to {old}, and it has {has}; run \"weft \
+         cluster update-addr --advertise-addr ADDR\" on it"
     )
 }
 

@@ -9,33 +9,33 @@ use weft_proto::spec::{Labels, Protocol};
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_routes::{Action, Certificate, HostPattern, Reading, Route};
 
-/// HTTP route in a list, or labels that cannot be honoured. The keys of its JSON are stable.
+/// An HTTP route or an unsupported label in a list. The keys of its JSON are stable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct RouteRow {
     /// Host names and paths, as in `app.example.com/api`; null for labels that describe no route.
     pub(crate) route: Option<String>,
     pub(crate) service: String,
     pub(crate) service_id: ServiceId,
-    /// Name among the routes of its service; empty for the only one.
+    /// Route name; empty for a service's unnamed route.
     pub(crate) name: String,
     pub(crate) service_cluster: Option<String>,
-    /// Port of the tasks; null if the routers answer themselves.
+    /// Target port; null if the router responds itself.
     pub(crate) port: Option<u16>,
     /// Secret with the certificate, `auto`, or `passthrough`; null if the route has no certificate of its
     /// own.
     pub(crate) tls: Option<String>,
-    /// How the certificate is that the cluster orders; null if it orders none for the route.
+    /// Status of the route's ACME certificate; null if it has none.
     pub(crate) certificate: Option<String>,
-    /// Further conditions, and what happens to the requests.
+    /// Additional match conditions and request handling.
     pub(crate) details: String,
-    /// Tasks that get requests.
+    /// Number of tasks that receive requests.
     pub(crate) ready: usize,
-    /// What is wrong, or how many tasks are ready.
+    /// An error, or the number of ready tasks.
     pub(crate) status: String,
     /// Host names.
     #[serde(skip)]
     pub(crate) hosts: String,
-    /// Host names of the certificate that the cluster orders for it.
+    /// Hostnames of the route's ACME certificate.
     #[serde(skip)]
     pub(crate) ordered: BTreeSet<String>,
     /// Labels of the service.
@@ -43,7 +43,7 @@ pub(crate) struct RouteRow {
     pub(crate) labels: Labels,
 }
 
-/// Returns true if a task gets requests, as managers decide it.
+/// Reports whether a task receives requests, by the same rule that managers use.
 pub(crate) fn is_ready(task: &Task, nodes: &[Node]) -> bool {
     let node = nodes.iter().find(|node| Some(node.id) == task.node);
     let down = node.is_none_or(|node| node.status.state == NodeState::Down);
@@ -56,7 +56,7 @@ pub(crate) fn read(service: &Service) -> Reading {
     weft_routes::read(&service.spec.labels, &service.spec.published_targets())
 }
 
-/// Lists the routes of services, by host and path, and labels that cannot be honoured at the end.
+/// Lists the routes of services by host and path, followed by unsupported labels.
 pub(crate) fn rows(services: &[Service], tasks: &[Task], nodes: &[Node]) -> Vec<RouteRow> {
     let mut ready: BTreeMap<ServiceId, usize> = BTreeMap::new();
     for task in tasks.iter().filter(|task| is_ready(task, nodes)) {
@@ -84,7 +84,7 @@ pub(crate) fn rows(services: &[Service], tasks: &[Task], nodes: &[Node]) -> Vec<
     rows
 }
 
-/// Services by the host names of their routes, so that not all pairs of services are compared.
+/// Index of services by route hostname, which avoids comparing all pairs of services.
 #[derive(Debug, Default)]
 struct Neighbours<'a>(BTreeMap<Option<&'a HostPattern>, BTreeSet<usize>>);
 
@@ -99,7 +99,7 @@ impl<'a> Neighbours<'a> {
         found
     }
 
-    /// Other services with a host of this route.
+    /// Returns the other services that share a hostname with this route.
     fn others(&self, route: &'a Route, own: usize) -> impl Iterator<Item = usize> {
         let others: BTreeSet<usize> = hosts(route)
             .filter_map(|host| self.0.get(&host))
@@ -111,7 +111,7 @@ impl<'a> Neighbours<'a> {
     }
 }
 
-/// Host names of a route; `None` if it takes those that no other route names.
+/// Returns the hostnames of a route; `None` stands for any host that no other route matches.
 fn hosts(route: &Route) -> impl Iterator<Item = Option<&HostPattern>> {
     let hosts = &route.matches.hosts;
     let any = hosts.is_empty().then_some(None);
@@ -128,7 +128,7 @@ fn row(service: &Service, route: &Route, ready: usize, problem: Option<String>) 
         Action::Passthrough(passthrough) => Some(passthrough.port),
         Action::Redirect(_) | Action::Deny(_) => None,
     };
-    // The service and its port have columns of their own.
+    // The service and its port have separate columns.
     let target = match port {
         Some(_) => target.split_once(", ").map_or("", |(_, notes)| notes),
         None => &target,
@@ -213,7 +213,8 @@ pub(crate) fn table(rows: &[RouteRow]) -> String {
     table::table(header, rows.iter().map(line))
 }
 
-/// Says which services publish the ports of routes: connections to those go to the services.
+/// Warns about services that publish the HTTP or HTTPS port, and so receive its connections instead
+/// of the router.
 pub(crate) fn port_notes(services: &[Service], settings: &HttpSettings) -> Vec<String> {
     let publishes = |service: &Service, port: u16| {
         let mesh = service.ports.iter().map(|port| (port.protocol, port.published));

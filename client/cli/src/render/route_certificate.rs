@@ -1,11 +1,11 @@
-//! Says how the certificates are that the cluster orders for HTTP routes.
+//! Formats the status of the ACME certificates of HTTP routes.
 
 use crate::render::route::RouteRow;
 use crate::render::time::rfc3339;
 use weft_proto::object::AcmeCertificate;
 use weft_proto::time::Timestamp;
 
-/// Adds to each route with such a certificate how that is.
+/// Adds the certificate status to each route that uses ACME.
 pub(crate) fn describe(rows: &mut [RouteRow], certificates: &[AcmeCertificate]) {
     for row in rows.iter_mut().filter(|row| !row.ordered.is_empty()) {
         let known = certificates.iter().find(|one| one.hosts == row.ordered);
@@ -31,7 +31,7 @@ fn state(certificate: Option<&AcmeCertificate>) -> String {
     }
 }
 
-/// Formats a time as people read it, in UTC.
+/// Formats a time to the minute, in UTC.
 fn minute(at: Timestamp) -> String {
     let text = rfc3339(at).replace('T', " ");
     let minute: String = text.chars().take("2026-11-20 15:04".len()).collect();
@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_state_of_a_certificate_names_its_end_and_what_went_wrong() {
+    fn a_certificate_status_shows_its_expiry_and_last_error() {
         let mut certificate = AcmeCertificate::default();
         assert_eq!(state(None), "no certificate ordered");
         assert_eq!(state(Some(&certificate)), "certificate ordered");

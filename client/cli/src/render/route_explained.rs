@@ -1,4 +1,4 @@
-//! Formats which HTTP route takes a request, and why others do not.
+//! Formats which HTTP route matches a request, and why the others do not.
 
 use crate::render::route::is_ready;
 use crate::render::table;
@@ -6,22 +6,23 @@ use serde::Serialize;
 use weft_proto::object::{Node, Service, Task};
 use weft_routes::{Entry, Explanation, Reason};
 
-/// Most other routes that the text names.
+/// Maximum number of non-matching routes in the text output.
 const SHOWN: usize = 10;
 
 /// Explained request. The keys of its JSON are stable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct RouteExplained {
     pub(crate) url: String,
-    /// Routes that take it: several if services share the requests.
+    /// Matching routes; more than one if services share the traffic.
     pub(crate) takes: Vec<TakingRoute>,
-    /// Nobody takes it, because some servers would read its path as this one, which has a route.
+    /// Set if the request is rejected because some servers would interpret its path as this one,
+    /// which has a route.
     pub(crate) ambiguous: Option<String>,
-    /// All other routes, the nearest first.
+    /// All other routes, closest match first.
     pub(crate) others: Vec<OtherRoute>,
 }
 
-/// Route that takes the request.
+/// A route that matches the request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct TakingRoute {
     pub(crate) route: String,
@@ -35,24 +36,23 @@ pub(crate) struct TaskOfRoute {
     pub(crate) name: String,
     /// Empty if it is not assigned yet.
     pub(crate) node: String,
-    /// Gets requests.
+    /// Whether the task receives requests.
     pub(crate) ready: bool,
-    /// Its state.
     pub(crate) state: String,
 }
 
-/// Route that does not take the request.
+/// A route that does not match the request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct OtherRoute {
     pub(crate) route: String,
     pub(crate) service: String,
     pub(crate) reason: String,
-    /// It is for other host names.
+    /// Whether the route is for other hostnames.
     #[serde(skip)]
     far: bool,
 }
 
-/// Adds services and tasks to what was found.
+/// Adds services and tasks to the match result.
 pub(crate) fn explained(
     url: String,
     found: &Explanation<'_, &Service>,
@@ -106,7 +106,7 @@ pub(crate) fn text(of: &RouteExplained) -> String {
             ),
             None => String::new(),
         };
-        parts.push(format!("No route takes {}{why}", of.url));
+        parts.push(format!("No route matches {}{why}", of.url));
     }
     for taking in &of.takes {
         let mut text = format!("{} goes to:\n\n{}", of.url, taking.route);

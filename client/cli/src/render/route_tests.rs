@@ -74,7 +74,7 @@ fn world() -> (Vec<Service>, Vec<Task>, Vec<Node>) {
 }
 
 #[test]
-fn routes_say_where_they_lead_and_what_hinders_them() {
+fn the_route_list_shows_targets_and_problems() {
     let (services, tasks, nodes) = world();
     let rows = rows(&services, &tasks, &nodes);
     let table = table(&rows);
@@ -94,7 +94,7 @@ fn routes_say_where_they_lead_and_what_hinders_them() {
 }
 
 #[test]
-fn two_services_with_the_same_route_are_told_apart() {
+fn two_services_with_the_same_route_are_distinguished() {
     let same = [("weft.http.host", "a.example.com")];
     let services = [service(1, "one", &same), service(2, "two", &same)];
     let rows = rows(&services, &[], &[]);
@@ -103,7 +103,7 @@ fn two_services_with_the_same_route_are_told_apart() {
 }
 
 #[test]
-fn a_service_that_has_the_port_of_routes_is_named() {
+fn a_service_that_publishes_the_http_port_is_named() {
     let settings = HttpSettings { port: 8080, ..HttpSettings::default() };
     // The service of the tests publishes it.
     let notes = port_notes(&[service(1, "web", &[])], &settings);
@@ -125,7 +125,7 @@ OTHER ROUTES                                            WHY NOT
 http://shop.example.com/api, only GET -> api:9000       other path";
 
 #[test]
-fn a_request_is_explained_with_the_tasks_that_may_get_it() {
+fn a_request_is_explained_with_its_candidate_tasks() {
     let (services, tasks, nodes) = world();
     let entries: Vec<Entry<&Service>> = services
         .iter()

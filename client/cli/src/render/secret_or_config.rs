@@ -23,7 +23,7 @@ pub(crate) struct SecretOrConfigRow {
     pub(crate) labels: BTreeMap<String, String>,
     /// Names of services.
     pub(crate) used_by: Vec<String>,
-    /// Shown with its whole ID.
+    /// Show the ID in full.
     #[serde(skip)]
     pub(crate) whole: bool,
 }
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn the_data_of_a_config_is_shown_and_that_of_a_secret_never() {
+    fn config_data_is_shown_and_secret_data_is_not() {
         let shown = |kind, data: &[u8]| {
             let details = details(&secret_or_config(kind, data));
             let json = serde_json::to_string(&details).unwrap();

@@ -20,7 +20,7 @@ pub(crate) struct Counts {
     pub(crate) running: u32,
     /// Tasks that should run; for a job, that must complete.
     pub(crate) wanted: u32,
-    /// For a job: completed tasks in the present run.
+    /// For a job: completed tasks in the current run.
     pub(crate) completed: u32,
 }
 
@@ -32,7 +32,7 @@ pub(crate) struct ServiceRow {
     pub(crate) mode: String,
     /// Number of running tasks.
     pub(crate) running: u32,
-    /// Number of tasks that should run; for a job, that must complete in the present run.
+    /// Number of tasks that should run; for a job, that must complete in the current run.
     pub(crate) replicas: u32,
     /// For a job: number of completed tasks; null for services.
     pub(crate) completed: Option<u32>,
@@ -41,7 +41,7 @@ pub(crate) struct ServiceRow {
     /// Reason for that state, if any.
     pub(crate) update_message: String,
     pub(crate) runtime: &'static str,
-    /// Container image, as written; absent for programs of the node.
+    /// Container image, as specified; absent for host processes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) image: Option<ImageRef>,
     pub(crate) command: Vec<String>,
@@ -53,9 +53,9 @@ pub(crate) struct ServiceRow {
     pub(crate) schedule: Option<Schedule>,
     /// Start of the next scheduled run, in milliseconds of Unix time.
     pub(crate) next_run: Option<Timestamp>,
-    /// It was stopped, and stays so until it is started.
+    /// Whether the service was stopped with `weft service stop`.
     pub(crate) stopped: bool,
-    /// Shown with its whole ID and command.
+    /// Show the ID and command in full.
     #[serde(skip)]
     pub(crate) whole: bool,
 }
@@ -115,7 +115,7 @@ pub(crate) fn table(rows: &[ServiceRow]) -> String {
     text
 }
 
-/// Says why an update is paused; `None` if it is not.
+/// Returns why an update is paused; `None` if it is not.
 fn paused(state: UpdateState, message: &str) -> Option<String> {
     let what = match state {
         UpdateState::Paused => "the update is paused",
@@ -131,8 +131,8 @@ fn paused(state: UpdateState, message: &str) -> Option<String> {
     })
 }
 
-/// Formats what `weft service ps` says of a service below its tasks: its schedule, and why its
-/// update is paused.
+/// Formats the notes that `weft service ps` prints below the tasks: the schedule, and why an update
+/// is paused.
 pub(crate) fn notes(service: &Service, now: Timestamp) -> Vec<String> {
     let name = &service.spec.name;
     let schedule = Some(schedule(service, now)).filter(|schedule| !schedule.is_empty());
@@ -163,7 +163,7 @@ fn columns(rows: &[ServiceRow]) -> String {
     if rows.iter().all(|row| row.schedule.is_none()) {
         return table::table(header, rows.iter().map(line));
     }
-    // Only if there are any: the table is wide enough without.
+    // Add the column only when needed, to keep the table narrow.
     let [id, name, mode, replicas, command, ports] = header;
     let header = [id, name, mode, replicas, "SCHEDULE", "NEXT RUN", command, ports];
     let line = |row: &ServiceRow| {
@@ -176,7 +176,7 @@ fn columns(rows: &[ServiceRow]) -> String {
     table::table(header, rows.iter().map(line))
 }
 
-/// Formats an image for templates; empty for programs of the node.
+/// Formats an image for templates; empty for host processes.
 pub(crate) fn image(image: Option<&ImageRef>) -> String {
     image.map(ToString::to_string).unwrap_or_default()
 }
@@ -460,20 +460,20 @@ fn schedule(service: &Service, now: Timestamp) -> String {
     }
 }
 
-/// Says when a new job with a schedule runs; `None` without a schedule.
+/// Describes when a new scheduled job runs; `None` if it has no schedule.
 pub(crate) fn first_run(service: &Service, now: Timestamp) -> Option<String> {
     let schedule = service.spec.schedule.as_ref()?;
     let name = &service.spec.name;
     Some(match next_run(service, now) {
         Some(next) => format!(
-            "{name} runs once now, and by its schedule ({schedule}, UTC) next at {}",
+            "{name} runs once now, and next at {} on its schedule ({schedule}, UTC)",
             time::rfc3339(next)
         ),
-        None => format!("{name} runs once now, and never by its schedule ({schedule})"),
+        None => format!("{name} runs once now; its schedule ({schedule}) has no future run"),
     })
 }
 
-/// Formats the present run of a job.
+/// Formats the current run of a job.
 fn run(service: &Service) -> String {
     let Some(run) = service.run else {
         return String::new();

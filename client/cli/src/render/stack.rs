@@ -43,7 +43,7 @@ pub(crate) fn table(rows: &[StackRow]) -> String {
     table::table(["NAME", "SERVICES", "READY"], rows.iter().map(line))
 }
 
-/// Stack file and what can be made of it. The keys of its JSON are stable.
+/// Result of checking one stack file. The keys of its JSON are stable.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct CheckRow {
     pub(crate) file: String,
@@ -51,9 +51,9 @@ pub(crate) struct CheckRow {
     pub(crate) networks: usize,
     /// Number of secrets and configs.
     pub(crate) files: usize,
-    /// Reasons why it cannot be deployed; none: it can.
+    /// Reasons why the file cannot be deployed; empty if it can.
     pub(crate) problems: Vec<String>,
-    /// Things that work, but perhaps not as its author thinks.
+    /// Settings that are valid but may not behave as intended.
     pub(crate) hints: Vec<String>,
 }
 

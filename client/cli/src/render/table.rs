@@ -17,7 +17,7 @@ pub(crate) fn table<const N: usize>(
     spaced(table)
 }
 
-/// Aligns the columns of lines whose cells have tabs between them.
+/// Aligns lines of tab-separated cells into columns.
 pub(crate) fn aligned(lines: impl IntoIterator<Item = String>) -> String {
     let mut table = Table::new();
     table.load_style(presets::NOTHING);
@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn columns_line_up_and_lines_have_no_tail() {
+    fn columns_are_aligned_without_trailing_spaces() {
         let rows = [
             ["a".to_owned(), "long value".to_owned(), "x".to_owned()],
             ["bbb".to_owned(), "v".to_owned(), String::new()],
@@ -92,18 +92,18 @@ mod tests {
     }
 
     #[test]
-    fn a_table_of_nothing_is_its_header() {
+    fn an_empty_table_has_only_its_header() {
         assert_eq!(table(["ID", "NAME"], []), "ID   NAME");
     }
 
     #[test]
-    fn what_a_task_wrote_cannot_draw_on_the_terminal() {
+    fn control_characters_cannot_reach_the_terminal() {
         let rows = [["first\nsecond\x1b[2Jthird\n".to_owned()]];
         assert_eq!(table(["ERROR"], rows), "ERROR\nfirst second [2Jthird");
     }
 
     #[test]
-    fn values_line_up_behind_their_keys() {
+    fn values_are_aligned_after_their_keys() {
         let rows = [("ID", "x".to_owned()), ("Name", "web".to_owned())];
         assert_eq!(pairs(&rows), "ID:    x\nName:  web");
     }

@@ -19,7 +19,7 @@ pub(crate) struct TaskRow {
     pub(crate) name: String,
     pub(crate) service: String,
     pub(crate) slot: u32,
-    /// Container image, as written; absent for programs of the node.
+    /// Container image, as specified; absent for host processes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) image: Option<ImageRef>,
     /// Null if it is not assigned yet.
@@ -48,7 +48,7 @@ pub(crate) struct TaskRow {
     /// Replaced by a newer task in its slot.
     #[serde(skip)]
     pub(crate) past: bool,
-    /// Shown with whole IDs.
+    /// Show IDs in full.
     #[serde(skip)]
     pub(crate) whole: bool,
 }
@@ -104,7 +104,7 @@ fn row(task: &Task, nodes: &NodeNames, past: bool) -> TaskRow {
     }
 }
 
-/// Adds the end of their waits to rows.
+/// Adds the end time of each wait to the rows.
 pub(crate) fn wait(rows: &mut [TaskRow], waits: &[wire::TaskWait]) {
     for row in rows {
         if let Some(wait) = waits.iter().find(|wait| wait.task_id == row.id.as_str()) {
@@ -115,7 +115,7 @@ pub(crate) fn wait(rows: &mut [TaskRow], waits: &[wire::TaskWait]) {
     }
 }
 
-/// Marks the tasks on nodes that are down: their states are the last ones that are known.
+/// Marks the tasks on nodes that are down, whose states are only the last known ones.
 pub(crate) fn mark_lost(rows: &mut [TaskRow], nodes: &[Node]) {
     let down = |node: &&Node| node.status.state == NodeState::Down;
     let down: BTreeSet<NodeId> = nodes.iter().filter(down).map(|node| node.id).collect();
@@ -146,7 +146,7 @@ pub(crate) fn table(rows: &[TaskRow], now: Timestamp) -> String {
     if !ports {
         return table::table(HEADER, rows.iter().map(line));
     }
-    // Only if there are any: the table is wide enough without.
+    // Add the column only when needed, to keep the table narrow.
     let [id, name, node, desired, state, message] = HEADER;
     let header = [id, name, node, desired, state, "HOST PORTS", message];
     let line = |row: &TaskRow| {
@@ -165,17 +165,17 @@ fn node(row: &TaskRow) -> String {
     }
 }
 
-/// Message of a running task that is as it should be.
+/// Status message of a task that is running normally.
 const RUNS: &str = "running";
 
-/// Returns what is wrong with a task that runs: nothing listens on its published port.
+/// Returns the warning of a running task, such as nothing listening on its published port.
 pub(crate) fn warning(state: TaskState, message: &str) -> Option<&str> {
     let odd = message.strip_prefix(RUNS)?.strip_prefix(", ")?;
     (state == TaskState::Running).then_some(odd)
 }
 
 /// Formats the message column: the error, the reason for waiting or stopping, and what happens to
-/// the slot. A running task has none unless something is odd.
+/// the slot. Empty for a running task without a warning.
 fn remark(row: &TaskRow, now: Timestamp) -> String {
     // The exit code of a task that was stopped is expected.
     let stopped = row.state == TaskState::Shutdown;

@@ -19,7 +19,7 @@ pub(crate) fn ago(now: Timestamp, then: Timestamp) -> String {
     }
     let (count, unit) = UNITS
         .iter()
-        // From the second full unit on: "90 seconds" says more than "1 minute".
+        // Switch units only at two: "90 seconds" is more precise than "1 minute".
         .find(|(length, _)| seconds >= 2 * length)
         .map_or((seconds, "second"), |(length, unit)| (seconds / length, *unit));
     let plural = if count == 1 { "" } else { "s" };
@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_past_is_told_in_units_people_use() {
+    fn elapsed_time_is_formatted_in_the_largest_useful_unit() {
         let then = Timestamp::from_millis(1_000);
         let seen = |seconds: u64| ago(then.after(Duration::from_secs(seconds)), then);
         for (seconds, text) in [
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_duration_reads_as_it_is_typed() {
+    fn a_duration_is_formatted_as_flags_accept_it() {
         for (millis, text) in
             [(0, "0s"), (500, "500ms"), (5_000, "5s"), (90_000, "1m30s"), (3_601_001, "1h1s1ms")]
         {
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn dates_are_those_of_the_calendar() {
+    fn times_are_formatted_in_rfc3339() {
         for (millis, text) in [
             (0, "1970-01-01T00:00:00.000Z"),
             (-1, "1969-12-31T23:59:59.999Z"),

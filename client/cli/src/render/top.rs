@@ -1,4 +1,4 @@
-//! Formats a cluster for `weft top`: what is wrong first, and as much as fits.
+//! Formats the cluster for `weft top`: problems first, then as much as fits on the screen.
 
 use crate::render::{table, time, unit};
 use std::cmp::Reverse;
@@ -7,10 +7,10 @@ use weft_console::{Health, Managers, NodeRow, Overview, Problem, ServiceRow, Tas
 use weft_proto::access::TerminalSize;
 use weft_proto::time::Timestamp;
 
-/// Formats a frame. Without a size it has everything.
+/// Formats a frame. Without a terminal size, nothing is truncated.
 pub(crate) fn frame(overview: &Overview, size: Option<TerminalSize>, now: Timestamp) -> String {
     let height = size.map(|size| usize::from(size.rows));
-    // Tables have a line with titles, and one between them.
+    // Each table needs a header line and a separator line.
     let share = |part: usize| height.map_or(usize::MAX, |height| (height / part).max(3));
     let mut lines = vec![summary(overview), String::new()];
     lines.extend(cut(problems(&overview.problems), share(4)));
@@ -25,12 +25,12 @@ pub(crate) fn frame(overview: &Overview, size: Option<TerminalSize>, now: Timest
     lines.join("\n").trim_end().to_owned()
 }
 
-/// Shortens a section, and says by how much.
+/// Truncates a section, and adds the number of hidden lines.
 fn cut(mut lines: Vec<String>, most: usize) -> Vec<String> {
     if lines.is_empty() {
         return lines;
     }
-    // One line is the gap behind it.
+    // Reserve one line for the gap after the section.
     let room = most.saturating_sub(1);
     if lines.len() > room {
         let hidden = lines.len() - room.saturating_sub(1);
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pipe_gets_everything() {
+    fn output_to_a_pipe_is_not_truncated() {
         let text = frame(&overview(40), None, Timestamp::default());
         let first = text.lines().next().unwrap();
         assert!(first.starts_with("2/3 managers, leader n2; 0/0 nodes"), "{first}");
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_terminal_gets_what_fits_and_is_told_of_the_rest() {
+    fn output_to_a_terminal_is_truncated_with_a_count() {
         let size = TerminalSize { rows: 24, columns: 30 };
         let text = frame(&overview(40), Some(size), Timestamp::default());
         assert!(text.lines().count() <= 24, "{text}");

@@ -32,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn amounts_read_as_they_are_typed() {
+    fn amounts_are_formatted_as_flags_accept_them() {
         assert_eq!(bytes(0), "0B");
         assert_eq!(bytes(1000), "1000B");
         assert_eq!(bytes(64 << 20), "64MiB");
@@ -45,7 +45,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_measured_is_rounded() {
+    fn measured_values_are_rounded() {
         assert_eq!(rounded_bytes(1000), "1000B");
         assert_eq!(rounded_bytes(8_201_302_016), "7.6GiB");
         assert_eq!(rounded_bytes(u64::MAX), "16777215.9TiB");

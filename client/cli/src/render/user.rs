@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn users_are_listed_by_name_with_what_they_may_do() {
+    fn users_are_listed_by_name_with_their_permissions() {
         let rows = rows(&[
             user("bob", UserRole::Viewer, Some("shop")),
             user("alice", UserRole::Admin, None),
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn contexts_say_which_is_used_and_which_is_damaged() {
+    fn the_context_list_marks_current_and_damaged_contexts() {
         let row = |name: &str, current: bool, user: Option<&str>| ContextRow {
             name: name.parse().unwrap(),
             current,

@@ -17,9 +17,9 @@ pub(crate) struct VolumeRow {
     pub(crate) options: Labels,
     pub(crate) labels: Labels,
     pub(crate) created_at: Timestamp,
-    /// `local`: its data is on the disks of its nodes; `global`: all nodes reach it.
+    /// `local` if the data is stored on the nodes' disks; `global` if all nodes can reach it.
     pub(crate) scope: &'static str,
-    /// Slot whose own volume it is.
+    /// The slot that owns the volume, for a per-task volume.
     pub(crate) slot: Option<String>,
     pub(crate) nodes: Vec<VolumeNode>,
     pub(crate) used_by: Vec<String>,

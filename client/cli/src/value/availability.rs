@@ -6,11 +6,11 @@ use weft_proto::wire;
 /// Availability of a node for tasks.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(crate) enum Availability {
-    /// Accepts new tasks
+    /// Accept new tasks
     Active,
-    /// Keeps its tasks, but accepts no new ones
+    /// Keep running tasks, but accept no new ones
     Pause,
-    /// Accepts no tasks: those it has are rescheduled on other nodes
+    /// Accept no new tasks, and reschedule running tasks on other nodes
     Drain,
 }
 

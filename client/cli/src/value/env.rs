@@ -5,10 +5,10 @@ use crate::value::words::Words;
 /// Looks up a variable of this process.
 pub(crate) type Lookup<'a> = &'a dyn Fn(&str) -> Option<String>;
 
-/// Merges entries, of which the last one with a name wins.
+/// Merges entries; the last entry for each name wins.
 ///
 /// # Errors
-/// An entry without a name.
+/// An entry has no name.
 pub(crate) fn merge(entries: &[String], lookup: Lookup<'_>) -> Result<Vec<String>, String> {
     let mut merged: Vec<String> = Vec::new();
     for entry in entries {
@@ -33,10 +33,10 @@ pub(crate) fn name(entry: &str) -> &str {
     entry.split_once('=').map_or(entry, |(name, _)| name)
 }
 
-/// Resolves `NAME` alone from this process; omitted if it is not set, as in Docker.
+/// Resolves a bare `NAME` from the current environment; it is omitted if unset, as in Docker.
 ///
 /// # Errors
-/// A name that no program could ask for.
+/// The name is invalid.
 pub(crate) fn resolve(entry: &str, lookup: Lookup<'_>) -> Result<Option<String>, String> {
     check_name(name(entry))?;
     if entry.contains('=') {
@@ -45,22 +45,22 @@ pub(crate) fn resolve(entry: &str, lookup: Lookup<'_>) -> Result<Option<String>,
     Ok(lookup(entry).map(|value| format!("{entry}={value}")))
 }
 
-/// Refuses names that are empty or have blanks, which come from shell syntax or typing errors.
+/// Rejects names that are empty or contain spaces, which come from shell syntax or typos.
 fn check_name(name: &str) -> Result<(), String> {
     let wrong = |why: &str| Err(format!("invalid name {name:?} of an environment variable: {why}"));
     let odd = |c: char| c.is_whitespace() || c.is_control() || "\"'`".contains(c);
     match name.strip_prefix("export") {
         _ if name.is_empty() => wrong("expected NAME=VALUE"),
-        Some(rest) if rest.starts_with(char::is_whitespace) => wrong("leave out \"export\""),
+        Some(rest) if rest.starts_with(char::is_whitespace) => wrong("remove \"export\""),
         Some(_) | None if name.contains(odd) => {
-            wrong("expected NAME=VALUE without blanks or quotes")
+            wrong("expected NAME=VALUE without spaces or quotes")
         }
         Some(_) | None => Ok(()),
     }
 }
 
-/// Warns of variables that programs can read, but shells do not: `1X`, `a/b`. Dots and hyphens are
-/// usual in the settings of Java programs.
+/// Warns about names that programs can read but shells cannot, such as `1X` or `a/b`. Dots and
+/// hyphens are allowed, since they are common in Java settings.
 pub(crate) fn warning(env: &[String]) -> Option<String> {
     let usual = |name: &str| {
         let letters = |c: char| c.is_ascii_alphanumeric() || "_.-".contains(c);
@@ -70,21 +70,21 @@ pub(crate) fn warning(env: &[String]) -> Option<String> {
     (!odd.is_empty()).then(|| {
         format!(
             "shells ignore the environment variables {}: expected letters, digits and '_', not \
-             beginning with a digit",
+             starting with a digit",
             odd.join(", ")
         )
     })
 }
 
-/// Parses an env file: one entry per line, without empty lines and comments. Lines that begin with
-/// `export` are read as a shell reads them, since they were written for one.
+/// Parses an env file: one entry per line, skipping empty lines and comments. Lines that start with
+/// `export` were written for a shell and are parsed with shell quoting.
 ///
 /// # Errors
-/// The line that is wrong, and why.
+/// A line is invalid. The error includes its number.
 pub(crate) fn lines(text: &str) -> Result<Vec<String>, String> {
     let text = match text.contains('\n') {
         true => text.replace("\r\n", "\n"),
-        // Line ends of a classic Mac.
+        // Classic Mac OS line endings.
         false => text.replace('\r', "\n"),
     };
     let mut entries = Vec::new();
@@ -106,12 +106,11 @@ pub(crate) fn lines(text: &str) -> Result<Vec<String>, String> {
     Ok(entries)
 }
 
-/// Parses the assignments behind `export`.
+/// Parses the assignments after `export`.
 fn exported(text: &str) -> Result<Vec<String>, String> {
     if text.contains(['$', '`']) {
         return Err(
-            "variables of a shell are not expanded: leave out \"export\", and write the value as it \
-             is"
+            "shell variables are not expanded: remove \"export\", and write the value literally"
             .to_owned(),
         );
     }
@@ -123,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn later_entries_win_and_names_alone_come_from_this_process() {
+    fn later_entries_win_and_bare_names_come_from_the_environment() {
         let here = |name: &str| (name == "HOME").then(|| "/root".to_owned());
         let entries = ["A=1", "B=2", "HOME", "GONE", "A=3=4"].map(str::to_owned);
         assert_eq!(
@@ -144,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_for_a_shell_is_read_as_a_shell_reads_it() {
+    fn an_export_line_is_parsed_with_shell_quoting() {
         let file = "export A=1\nexport\tB='two words' C=\"3\"\nexported=4\n";
         assert_eq!(lines(file).unwrap(), ["A=1", "B=two words", "C=3", "exported=4"]);
     }

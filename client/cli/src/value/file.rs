@@ -3,7 +3,7 @@
 
 use weft_proto::{defaults, wire};
 
-/// Secret or config as a file of the tasks. What was not said is `None`.
+/// A secret or config mounted as a file in the tasks. Omitted options are `None`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct FileArg {
     kind: wire::MaterialKind,
@@ -30,8 +30,8 @@ impl From<FileArg> for wire::FileReference {
 }
 
 impl FileArg {
-    /// Adds the file to a service that may have it already; it then keeps its place in the list
-    /// and whatever was not said, and gets the present version of the data.
+    /// Adds the file to a service. If the service already has it, it keeps its position and any
+    /// omitted options, and gets the latest version of the data.
     ///
     /// # Errors
     /// The path belongs to another secret or config.
@@ -55,8 +55,8 @@ impl FileArg {
         if !is(there) {
             let noun = noun(there.kind());
             return Err(format!(
-                "{path} is {noun} {name} already: choose another target, or add \"--{noun}-rm \
-                 {name}\"",
+                "{path} is already used by {noun} {name}: choose another target, or add \
+                 \"--{noun}-rm {name}\"",
                 path = there.target,
                 name = there.name,
             ));
@@ -69,7 +69,7 @@ impl FileArg {
     }
 }
 
-/// Path in the tasks, as managers complete it.
+/// Returns the absolute path in the tasks, as managers resolve it.
 fn absolute(kind: wire::MaterialKind, target: &str) -> String {
     match kind {
         _ if target.starts_with('/') => target.to_owned(),
@@ -135,7 +135,8 @@ fn parse(text: &str, kind: wire::MaterialKind) -> Result<FileArg, String> {
 fn number(key: &str, value: &str) -> Result<u32, String> {
     let refused = |_| {
         format!(
-            "invalid {key} {value:?}: expected a number, since user names exist within tasks only"
+            "invalid {key} {value:?}: expected a number, since usernames cannot be resolved \
+             outside the task"
         )
     };
     value.parse().map_err(refused)
@@ -153,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_secret_may_say_where_and_for_whom() {
+    fn a_secret_may_have_a_target_owner_and_mode() {
         let plain = wire::FileReference::from(secret("pw").unwrap());
         assert_eq!((plain.material_id.as_str(), plain.mode), ("pw", None));
         assert_eq!(plain.kind(), wire::MaterialKind::Secret);
@@ -168,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_else_is_refused() {
+    fn invalid_references_are_rejected() {
         for (text, reason) in [
             ("", "missing name"),
             ("target=x", "missing name"),

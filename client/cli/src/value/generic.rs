@@ -8,7 +8,7 @@ use weft_proto::{Name, wire};
 pub struct GenericResource {
     /// Kind of resource.
     pub name: Name,
-    /// How many.
+    /// Number of units.
     pub count: u64,
 }
 

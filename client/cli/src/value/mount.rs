@@ -1,4 +1,4 @@
-//! Parses mounts as Docker spells them: `type=volume,source=data,target=/data,readonly`, and
+//! Parses mounts in Docker's syntax: `type=volume,source=data,target=/data,readonly` and
 //! `data:/data:ro`.
 
 use weft_proto::wire;
@@ -46,12 +46,12 @@ pub(crate) fn parse(text: &str) -> Result<wire::Mount, String> {
                 let mode = u32::from_str_radix(some()?, 8);
                 mount.mode = Some(mode.map_err(|_| "expected an octal mode, e.g. 1777")?);
             }
-            // Only file systems of desktops have it.
+            // Only Docker Desktop uses this option.
             "consistency" => {}
             _ => {
                 return Err(format!(
                     "unknown option {key:?}: expected type, source, target, readonly, or one that \
-                     begins with bind-, volume- or tmpfs-"
+                     starts with bind-, volume- or tmpfs-"
                 ));
             }
         }
@@ -78,7 +78,8 @@ pub(crate) fn parse_short(text: &str) -> Result<wire::Mount, String> {
     let bind = source.starts_with('/');
     if source.starts_with(['.', '~']) {
         return Err(format!(
-            "{source:?} depends on this directory, but nodes have their own: write an absolute path"
+            "{source:?} is relative to the current directory, but is mounted from the node: use \
+             an absolute path"
         ));
     }
     let mut mount = wire::Mount {
@@ -127,7 +128,7 @@ fn fields(text: &str) -> Result<Vec<String>, String> {
     }
 }
 
-/// Parses a switch, which is on without a value.
+/// Parses a boolean option, which is true without a value.
 fn switch(key: &str, value: Option<&str>) -> Result<bool, String> {
     match value {
         None | Some("true" | "1") => Ok(true),
@@ -186,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_say_what_to_write() {
+    fn errors_show_the_expected_format() {
         assert!(parse("source=a").unwrap_err().contains("missing target"));
         assert!(parse("type=nfs,target=/a").unwrap_err().contains("bind, volume or tmpfs"));
         assert!(parse("traget=/a").unwrap_err().contains("unknown option"));

@@ -42,8 +42,8 @@ pub(crate) fn parse(text: &str) -> Result<wire::NetworkAttachment, String> {
     Ok(attachment)
 }
 
-/// Adds `added` to a service that may be attached to the network already. The network then keeps
-/// its place in the list, which names the interfaces of the tasks, and its other aliases.
+/// Adds `added` to a service. If the service is already attached to the network, the attachment
+/// keeps its other aliases and its position, which determines the interface name in the tasks.
 pub(crate) fn add(
     attached: &mut Vec<wire::NetworkAttachment>,
     added: wire::NetworkAttachment,
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_else_is_refused() {
+    fn invalid_attachments_are_rejected() {
         for (text, reason) in [
             ("", "missing name"),
             ("alias=db", "missing name"),

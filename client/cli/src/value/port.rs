@@ -39,11 +39,11 @@ impl PublishedPort {
         }
     }
 
-    /// Adds the port to a service that may have it already; it then keeps its place in the list,
-    /// and gets the address and the PROXY protocol that were asked for.
+    /// Adds the port to a service. If the service already has it, it keeps its position and gets
+    /// the requested address and PROXY protocol.
     ///
     /// # Errors
-    /// The published port leads to another target port.
+    /// The published port is mapped to another target port.
     pub(crate) fn add(self, spec: &mut wire::ServiceSpec) -> Result<(), String> {
         let target = self.port.target;
         let task = spec.task.get_or_insert_default();
@@ -54,7 +54,7 @@ impl PublishedPort {
         let number = |port: &wire::Port| (port.protocol, port.published);
         let mut same = ports.iter_mut().filter(|port| number(port) == number(&self.port));
         let there = match self.port.published {
-            // Chosen by the cluster: one for each target port is enough.
+            // Allocated by the cluster, so one per target port is enough.
             0 => same.find(|port| port.target == target),
             _ => same.next(),
         };
@@ -64,7 +64,7 @@ impl PublishedPort {
         };
         if there.target != target {
             return Err(format!(
-                "port {0} is published already, to target port {1}: to change that, add \
+                "port {0} is already published, to target port {1}: to change that, add \
                  \"--publish-rm {0}:{1}\"",
                 there.published, there.target
             ));
@@ -106,7 +106,7 @@ pub(super) const SHAPE: &str =
 
 pub(super) fn short(text: &str) -> Result<wire::Port, String> {
     let (numbers, protocol) = with_protocol(text)?;
-    // From the end: IPv6 addresses contain colons.
+    // Split from the right, since IPv6 addresses contain colons.
     let mut parts = numbers.rsplitn(3, ':');
     let target = port(parts.next().unwrap_or_default())?;
     let published = parts.next().map_or(Ok(0), port)?;
@@ -114,7 +114,7 @@ pub(super) fn short(text: &str) -> Result<wire::Port, String> {
     Ok(wire::Port { protocol, target, published, address })
 }
 
-/// Options of the long form; what was not given is 0, empty or `None`.
+/// Options of the long form; omitted ones are 0, empty or `None`.
 pub(super) struct LongForm {
     pub(super) port: wire::Port,
     pub(super) mode: Option<PublishMode>,
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn ports_are_written_short_or_long() {
+    fn ports_are_parsed_in_short_and_long_form() {
         assert_eq!(parse("8080:80"), tcp(8080, 80));
         assert_eq!(parse("8080:80/tcp"), tcp(8080, 80));
         assert_eq!(parse("80"), tcp(0, 80));
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn tasks_are_told_who_calls_a_port_where_that_is_asked_for() {
+    fn the_proxy_protocol_is_enabled_on_request() {
         let mut spec = wire::ServiceSpec::default();
         let asked = ["80:80", "published=443,target=8443,proxy-protocol=v2"];
         for text in asked {
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_else_is_refused_with_its_reason() {
+    fn invalid_ports_are_rejected_with_a_reason() {
         for (text, reason) in [
             ("", "invalid port \"\""),
             ("0:80", "1 to 65535"),

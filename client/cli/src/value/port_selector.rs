@@ -6,13 +6,13 @@ use crate::value::port::PublishMode;
 use std::str::FromStr;
 use weft_proto::wire;
 
-/// Published ports of a service that `--publish-rm` means. A number alone is a target port, or a
-/// published port if no target port has it.
+/// Selects the published ports for `--publish-rm`. A bare number is a target port, or a published
+/// port if no target port matches.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PortSelector {
-    /// As written.
+    /// The original argument.
     pub(crate) text: String,
-    /// Fields that are 0 or empty fit all ports.
+    /// Fields that are 0 or empty match any port.
     port: wire::Port,
     mode: Option<PublishMode>,
 }
@@ -35,7 +35,7 @@ impl FromStr for PortSelector {
 }
 
 impl PortSelector {
-    /// Removes the ports that are meant from `spec`; false if it has none.
+    /// Removes the selected ports from `spec`; returns false if there are none.
     pub(crate) fn remove(&self, spec: &mut wire::ServiceSpec) -> bool {
         let wanted = &self.port;
         if remove(spec, wanted, self.mode) {
@@ -107,7 +107,7 @@ mod tests {
             ("published=8102", some(&["8101", "5353", "8000", "8103"])),
             ("mode=host,target=8000", some(&["8101", "8102", "5353", "8000"])),
             ("mode=ingress,target=8000", some(&["5353", "8000", "8103"])),
-            // The target port comes first.
+            // The target port takes precedence.
             ("8000", some(&["5353", "8000"])),
             ("53/udp", some(&["8101", "8102", "8000", "8103"])),
             ("53", None),
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn tasks_stay_introduced_to_callers_while_the_port_is_published() {
+    fn the_proxy_protocol_stays_enabled_while_the_port_is_published() {
         let mut spec = wire::ServiceSpec::default();
         for text in ["published=80,target=8000,proxy-protocol=v2", "published=81,target=8000"] {
             port::parse(text).unwrap().put(&mut spec);

@@ -1,4 +1,4 @@
-//! Parses points in time: as `weft` prints them, as Unix time, or as a time that has passed since.
+//! Parses points in time: RFC 3339, Unix time, or a duration before now.
 
 use chrono::{DateTime, NaiveDate, NaiveDateTime};
 use weft_proto::time::Timestamp;
@@ -26,8 +26,9 @@ impl TimePoint {
     }
 }
 
-/// Parses a point in time: `2026-12-21T16:00:00.123Z`, also with another offset, without it (UTC),
-/// and to the second, minute or day only; seconds of Unix time, with decimals if need be; or `10m`.
+/// Parses a point in time. Accepts `2026-12-21T16:00:00.123Z` (with any offset or none for UTC, and
+/// truncated to the second, minute or day), Unix time in seconds with optional decimals, or a
+/// duration such as `10m`.
 ///
 /// # Errors
 /// The expected format.
@@ -71,7 +72,7 @@ mod tests {
     use crate::render::time::rfc3339;
 
     #[test]
-    fn a_time_is_read_as_it_is_printed() {
+    fn a_printed_time_can_be_parsed() {
         let at = Timestamp::from_millis(1_795_187_045_678);
         assert_eq!(parse(&rfc3339(at)), Ok(TimePoint::At(at.as_millis())));
         for (text, millis) in [
@@ -95,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_else_is_refused_with_what_is_expected() {
+    fn invalid_times_are_rejected_with_the_expected_format() {
         for text in ["", "yesterday", "-5", "2026-13-01", "2026-11-20T25:00:00Z", "1.x", "."] {
             assert!(parse(text).unwrap_err().contains("expected a time"), "{text}");
         }

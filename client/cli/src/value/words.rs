@@ -1,9 +1,9 @@
-//! Splits a command line into words, as a shell does.
+//! Splits a command line into arguments, as a shell does.
 
 use std::str::FromStr;
 
-/// Words of a command line. Quotes and backslashes keep a word together; variables, wildcards and
-/// comments have no meaning.
+/// The arguments of a command line. Quotes and backslashes work as in a shell; variables, wildcards
+/// and comments have no special meaning.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Words(pub(crate) Vec<String>);
 
@@ -44,7 +44,7 @@ impl FromStr for Words {
                     Some('\n') => {}
                     Some(escaped) => word.get_or_insert_default().push(escaped),
                     None => {
-                        return Err("nothing follows the last \\: write \\\\ for one".to_owned());
+                        return Err("nothing follows the last \\: write \\\\ for a literal backslash".to_owned());
                     }
                 },
                 other => word.get_or_insert_default().push(other),
@@ -56,7 +56,7 @@ impl FromStr for Words {
 }
 
 fn open(quote: char) -> String {
-    format!("the quote {quote} is not closed: close it, or write \\{quote} for one")
+    format!("the quote {quote} is not closed: close it, or write \\{quote} for a literal quote")
 }
 
 #[cfg(test)]
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn an_open_quote_is_refused() {
+    fn an_unclosed_quote_is_rejected() {
         for line in ["it's", "\"a", "\"a\\", "a\\"] {
             line.parse::<Words>().unwrap_err();
         }

@@ -1,4 +1,4 @@
-//! Parses CPU counts, integers and file modes as Compose files have them.
+//! Parses CPU counts, integers and file modes in Compose syntax.
 
 use std::str::FromStr;
 
@@ -16,7 +16,7 @@ pub(crate) fn nano_cpus(text: &str) -> Result<u64, &'static str> {
     }
 }
 
-/// Parses a whole number.
+/// Parses an integer.
 ///
 /// # Errors
 /// The expected format.
@@ -24,20 +24,21 @@ pub(crate) fn count<T: FromStr>(text: &str) -> Result<T, &'static str> {
     text.parse().map_err(|_| "expected a whole number")
 }
 
-/// Parses permissions in octal: `0440`, `"0440"` or `0o440`.
+/// Parses octal permissions: `0440`, `"0440"` or `0o440`.
 ///
 /// # Errors
-/// They are no permissions, or `440` without the zero, which YAML reads as a decimal number.
+/// The value is not a valid mode, or it lacks the leading zero (`440`), so YAML would read it as
+/// decimal.
 pub(crate) fn mode(text: &str) -> Result<u32, String> {
     let wrong = || "expected permissions in octal, e.g. 0440".to_owned();
     let octal = text.strip_prefix("0o").or_else(|| text.strip_prefix('0'));
     let mode = match octal {
         Some("") => 0,
         Some(digits) => u32::from_str_radix(digits, 8).map_err(|_| wrong())?,
-        // `docker stack config` writes them in decimal: 288 for 0440. Those with a digit that no
-        // permissions of a file have are no mistake.
+        // `docker stack config` writes modes in decimal (288 for 0440), so reject only numbers that
+        // look like a typical octal mode.
         None if text.len() == 3 && text.bytes().all(|b| b"04567".contains(&b)) => {
-            return Err(format!("without a zero in front this is a decimal number: write 0{text}"));
+            return Err(format!("without a leading zero this is a decimal number: write 0{text}"));
         }
         None => text.parse().map_err(|_| wrong())?,
     };
@@ -54,7 +55,7 @@ fn number(text: &str) -> Option<(f64, &str)> {
     Some((number.parse().ok()?, unit))
 }
 
-/// Rounds to a whole number, as long as doubles are exact.
+/// Rounds to an integer, within the range in which doubles are exact.
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "checked right before")]
 fn whole(number: f64) -> Option<u64> {
     (0.0..9e15).contains(&number).then(|| number.round() as u64)

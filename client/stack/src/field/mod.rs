@@ -1,5 +1,5 @@
-//! Reads values of stack files: the right kind of value or a problem with its place, and no unknown
-//! keys.
+//! Reads typed values from stack files, and reports type errors and unknown keys with their
+//! location.
 
 pub(crate) mod amount;
 
@@ -7,7 +7,7 @@ use crate::report::Report;
 use crate::yaml::{Content, Entry, Node};
 use std::fmt::Display;
 
-/// Similarity of two names, from 0 to 1, from which one is proposed for the other.
+/// Minimum similarity, from 0 to 1, for suggesting one name in place of another.
 const SIMILAR: f64 = 0.75;
 
 /// A value, with the key that it belongs to.
@@ -18,7 +18,7 @@ pub(crate) struct Field<'a> {
     pub(crate) report: &'a Report,
 }
 
-/// A pair out of a list `NAME=value` or out of a map.
+/// An entry of a map or of a `NAME=value` list.
 #[derive(Clone, Debug)]
 pub(crate) struct Pair<'a> {
     pub(crate) name: &'a str,
@@ -49,7 +49,7 @@ impl<'a> Field<'a> {
         text
     }
 
-    /// Parses the text of a single value.
+    /// Parses a scalar.
     pub(crate) fn parse<T, E: Display>(
         self,
         parse: impl FnOnce(&str) -> Result<T, E>,
@@ -65,7 +65,7 @@ impl<'a> Field<'a> {
         }
     }
 
-    /// Reads a truth value, in all spellings that YAML had.
+    /// Reads a boolean, in any spelling that YAML has ever allowed.
     pub(crate) fn flag(self) -> bool {
         let parse = |text: &str| match text.to_ascii_lowercase().as_str() {
             "true" | "yes" | "on" | "y" | "1" => Ok(true),
@@ -75,7 +75,7 @@ impl<'a> Field<'a> {
         self.parse(parse).unwrap_or_default()
     }
 
-    /// Items of a list, without those that are empty.
+    /// Returns the non-empty items of a list.
     pub(crate) fn items(self) -> Vec<Field<'a>> {
         match &self.node.content {
             Content::List(items) => items
@@ -93,7 +93,7 @@ impl<'a> Field<'a> {
         }
     }
 
-    /// Items of a list, or a single value in place of one.
+    /// Returns the items of a list, or a scalar as a single item.
     pub(crate) fn one_or_more(self) -> Vec<Field<'a>> {
         match &self.node.content {
             Content::Text { .. } => vec![self],
@@ -101,13 +101,14 @@ impl<'a> Field<'a> {
         }
     }
 
-    /// Texts of a list, or of a single value.
+    /// Returns the strings of a list, or a scalar as a single string.
     pub(crate) fn texts(self) -> Vec<String> {
         let items = self.one_or_more();
         items.into_iter().filter_map(Field::text).map(str::to_owned).collect()
     }
 
-    /// Pairs of a map or of a list; a later one replaces one of the same name.
+    /// Returns the entries of a map or list; a later entry replaces an earlier one with the same
+    /// name.
     pub(crate) fn pairs(self, separators: &[char]) -> Vec<Pair<'a>> {
         let mut pairs: Vec<Pair<'a>> = Vec::new();
         let mut put = |pair: Pair<'a>| {
@@ -141,7 +142,7 @@ impl<'a> Field<'a> {
         pairs
     }
 
-    /// Values of a map whose keys are names that people chose.
+    /// Returns the values of a map with user-defined keys.
     pub(crate) fn fields_of_names(self) -> Vec<Field<'a>> {
         self.fields();
         self.node
@@ -151,7 +152,7 @@ impl<'a> Field<'a> {
             .collect()
     }
 
-    /// Starts to read a map.
+    /// Starts reading a map.
     pub(crate) fn fields(self) -> Fields<'a> {
         if !matches!(self.node.content, Content::Map(_) | Content::Null) {
             let noun = self.node.noun();
@@ -162,7 +163,7 @@ impl<'a> Field<'a> {
     }
 }
 
-/// Reads the keys of a map, and refuses those that nobody asked for.
+/// Reads the keys of a map, and rejects those that were never requested.
 #[derive(Debug)]
 pub(crate) struct Fields<'a> {
     map: Field<'a>,
@@ -178,12 +179,12 @@ impl<'a> Fields<'a> {
         (node.content != Content::Null).then_some(field)
     }
 
-    /// Accepts keys without a use.
+    /// Accepts and ignores these keys.
     pub(crate) fn skip(&mut self, keys: &[&'static str]) {
         self.known.extend(keys);
     }
 
-    /// Refuses unknown keys, and proposes the nearest one.
+    /// Rejects unknown keys, and suggests the most similar known one.
     pub(crate) fn finish(self) {
         for entry in self.map.node.entries() {
             let key = entry.key.as_str();
@@ -193,7 +194,7 @@ impl<'a> Fields<'a> {
             let near = nearest(key, self.known.iter().copied());
             let remedy = match near {
                 Some(near) => format!("did you mean {near}?"),
-                None => "remove it, or begin it with x- to have it ignored".to_owned(),
+                None => "remove it, or prefix it with x- to have it ignored".to_owned(),
             };
             let text = format!("unknown key {key:?} in {}: {remedy}", self.map.name);
             self.map.report.refuse(&entry.place, text);

@@ -1,4 +1,4 @@
-//! Gives services what they take from the ones that they extend.
+//! Resolves `extends` in services.
 
 use crate::field::{Field, nearest};
 use crate::load::{Context, Loader};
@@ -7,13 +7,13 @@ use crate::yaml::{Content, Node};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-/// Most services that extend each other in a row: people have two or three.
+/// Maximum length of an `extends` chain; real files have two or three levels.
 const MAX_DEPTH: usize = 64;
 
 /// A service that another one extends.
 struct Base<'a> {
     name: &'a str,
-    /// File that has it, with its place in the extending one; absent: the same file.
+    /// The file that defines it; `None` for the same file.
     file: Option<Field<'a>>,
 }
 
@@ -45,7 +45,7 @@ pub(super) fn apply(
     }
 }
 
-/// Returns service `name` with everything that it extends; `None` after a problem.
+/// Returns service `name` merged with everything that it extends; `None` on error.
 fn service(
     loader: &mut Loader<'_>,
     tree: &Node,
@@ -63,7 +63,7 @@ fn service(
     if chain.contains(&link) || chain.len() > MAX_DEPTH {
         chain.push(link);
         let chain = chain.join(", which extends ");
-        let text = format!("services cannot extend each other in a circle: {chain}; remove one");
+        let text = format!("services cannot extend each other in a cycle: {chain}; remove one");
         report.refuse(&extends.place, text);
         return None;
     }
@@ -84,8 +84,8 @@ fn service(
         let names = services.iter().map(|entry| entry.key.as_str());
         let remedy = match nearest(base.name, names.filter(|other| *other != name)) {
             Some(near) => format!("did you mean {near}?"),
-            None if base.file.is_none() => "add file: PATH if another file has it".to_owned(),
-            None => "name one that it has".to_owned(),
+            None if base.file.is_none() => "add file: PATH if it is defined in another file".to_owned(),
+            None => "specify a service from that file".to_owned(),
         };
         let (base, file) = (base.name, &from.place.file);
         field.refuse(format!("there is no service {base} in {file}: {remedy}"));
@@ -111,7 +111,7 @@ fn base(field: Field<'_>) -> Option<Base<'_>> {
     Some(Base { name, file })
 }
 
-/// Parses a file whose services are extended, once.
+/// Parses a file that `extends` refers to, and caches the result.
 fn other(
     loader: &mut Loader<'_>,
     path: &Path,

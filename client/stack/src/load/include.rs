@@ -1,4 +1,4 @@
-//! Puts what other files declare in the place of `include`.
+//! Resolves `include`.
 
 use crate::field::Field;
 use crate::load::{Context, Loader};
@@ -9,16 +9,17 @@ use crate::yaml::{Content, Entry, Node, to_json};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// Most files that may be included in all, also through others: a few lines could name millions.
+/// Maximum total number of included files. Without a limit, a few nested includes could expand to
+/// millions.
 const MAX_FILES: usize = 1000;
 
 /// One item of `include`.
 struct Item<'a> {
-    /// Files that are merged, the later ones win.
+    /// Files to merge; later ones win.
     paths: Vec<Field<'a>>,
-    /// Folder that their relative paths begin at; absent: that of the first one.
+    /// Base directory for their relative paths; defaults to the directory of the first file.
     folder: Option<&'a str>,
-    /// Files with their variables; none: `.env` in that folder.
+    /// Env files for interpolation; defaults to `.env` in that directory.
     env_files: Vec<Field<'a>>,
 }
 
@@ -70,7 +71,7 @@ fn load(
     for field in &item.paths {
         let text = field.text()?;
         if text.contains("://") {
-            field.refuse("only files of this machine are included: download it, and name the file");
+            field.refuse("only local files can be included: download it, and specify its path");
             return None;
         }
         paths.push((field, PathBuf::from(loader.roots(folder).absolute(text))));
@@ -79,7 +80,7 @@ fn load(
         Some(written) => PathBuf::from(loader.roots(folder).absolute(written)),
         None => paths.first()?.1.parent()?.to_owned(),
     };
-    // What the including project sets wins.
+    // Variables of the including project take precedence.
     let lookup = |name: &str| outer.variables.get(name);
     let mut variables = Variables::new(&lookup, false);
     for field in &item.env_files {
@@ -100,13 +101,13 @@ fn load(
         if circle {
             let text = chain.join(", which includes ");
             field
-                .refuse(format!("files cannot include each other in a circle: {text}; remove one"));
+                .refuse(format!("files cannot include each other in a cycle: {text}; remove one"));
             return None;
         }
         loader.included += 1;
         if loader.included > MAX_FILES {
             field.refuse(format!(
-                "more than {MAX_FILES} files are included: name each of them once"
+                "more than {MAX_FILES} files are included: include each of them only once"
             ));
             return None;
         }
@@ -122,7 +123,8 @@ fn load(
     merged
 }
 
-/// Adds what an included file declares. The same name twice is a mistake, unless both mean the same.
+/// Adds the declarations of an included file. A duplicate name is an error unless both definitions
+/// are equal.
 fn import(tree: &mut Node, included: Node, report: &Report) {
     let Content::Map(sections) = included.content else {
         return;
@@ -157,8 +159,8 @@ fn declare(kind: &str, section: &mut Node, included: Node, report: &Report) {
         report.refuse(
             &own.place,
             format!(
-                "{name} is in {kind} here, and differs from that of the included file ({place}): rename \
-                 one, or write the changes into a file that you add with -c"
+                "{name} in {kind} conflicts with its definition in the included file ({place}): \
+                 rename one, or put the changes in an override file and add it with -c"
             ),
         );
     }

@@ -17,38 +17,39 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// File with values for variables, beside a stack file.
+/// Name of the env file next to a stack file.
 const DOT_ENV: &str = ".env";
 
 /// Loads the files of a stack.
 pub(crate) struct Loader<'a> {
     sources: Sources<'a>,
     report: &'a Report,
-    /// Folder that the first file's relative paths begin at.
+    /// Base directory for the first file's relative paths.
     project: &'a Path,
-    /// The same folder, as the user wrote it.
+    /// The same directory, as the user specified it.
     written: PathBuf,
     home: Option<PathBuf>,
-    /// Mounts of nodes whose paths were relative.
+    /// Locations of bind mounts with relative paths.
     relative: BTreeSet<Place>,
     defaults: Defaults,
     unset: BTreeSet<String>,
-    /// Number of files that others included.
+    /// Number of files included so far.
     included: usize,
 }
 
-/// What the files of one project share: those of the command, or those that one item includes.
+/// State shared by the files of one project: those on the command line, or those of one `include`
+/// item.
 pub(crate) struct Context<'c> {
     variables: &'c Variables<'c>,
     defaults: Arc<BTreeMap<String, String>>,
-    /// Files that included each other, down to the present one.
+    /// The chain of includes that leads to the current file.
     chain: Vec<Arc<str>>,
-    /// Files with services that others extend, so that each is read once.
+    /// Cache of the files that `extends` refers to.
     bases: BTreeMap<PathBuf, Option<Rc<Node>>>,
 }
 
 impl<'c> Context<'c> {
-    /// `outer` are the defaults of the project that includes this one, which win.
+    /// `outer` holds the defaults of the including project, which take precedence.
     fn new(variables: &'c Variables<'c>, outer: &BTreeMap<String, String>) -> Self {
         let mut defaults = variables.defaults().clone();
         defaults.extend(outer.iter().map(|(name, value)| (name.clone(), value.clone())));
@@ -61,19 +62,19 @@ impl<'c> Context<'c> {
     }
 }
 
-/// What was found out while files were loaded.
+/// Information collected while loading.
 pub(crate) struct Loaded {
-    /// Mounts of nodes whose paths were relative.
+    /// Locations of bind mounts with relative paths.
     pub(crate) relative: BTreeSet<Place>,
-    /// Variables of the files `.env`.
+    /// Variables from `.env` files.
     pub(crate) defaults: Defaults,
-    /// Names of variables that were replaced by nothing.
+    /// Names of unset variables, which were replaced by an empty string.
     pub(crate) unset: BTreeSet<String>,
 }
 
 impl<'a> Loader<'a> {
-    /// Prepares to load files whose relative paths begin at `project`; `first` is the name of the
-    /// first one.
+    /// Creates a loader that resolves relative paths against `project`. `first` is the name of the
+    /// first file.
     pub(crate) fn new(
         sources: Sources<'a>,
         report: &'a Report,
@@ -94,8 +95,8 @@ impl<'a> Loader<'a> {
         }
     }
 
-    /// Loads each file alone. `verbatim` leaves variables as they are, and so the names of other
-    /// files.
+    /// Loads each file separately. `verbatim` leaves variables and references to other files
+    /// unresolved.
     pub(crate) fn all(&mut self, files: &[SourceFile], verbatim: bool) -> Vec<Node> {
         let mut variables = Variables::new(self.sources.environment, verbatim);
         self.dot_env(self.project, &mut variables);
@@ -113,7 +114,7 @@ impl<'a> Loader<'a> {
         trees
     }
 
-    /// Returns what was found out.
+    /// Returns the collected information.
     pub(crate) fn finish(self) -> Loaded {
         Loaded { relative: self.relative, defaults: self.defaults, unset: self.unset }
     }
@@ -153,7 +154,7 @@ impl<'a> Loader<'a> {
         Roots { project, home: self.home.as_deref() }
     }
 
-    /// Reads a file that another one names at `node`.
+    /// Reads a file that is referenced at `node`.
     fn read(&self, path: &Path, node: &Node) -> Option<SourceFile> {
         let name = self.shown(path);
         match (self.sources.read)(path) {
@@ -166,7 +167,7 @@ impl<'a> Loader<'a> {
         }
     }
 
-    /// Name of a file for messages, as the user would write it.
+    /// Returns a file's name for messages, as the user would write it.
     fn shown(&self, path: &Path) -> String {
         let shown = match path.strip_prefix(self.project) {
             Ok(inner) => self.written.join(inner),
@@ -175,19 +176,19 @@ impl<'a> Loader<'a> {
         shown.to_string_lossy().into_owned()
     }
 
-    /// Reads the file `.env` of a folder, if there is one.
+    /// Reads the `.env` file of a directory, if it exists.
     fn dot_env(&self, folder: &Path, variables: &mut Variables<'_>) {
         let path = folder.join(DOT_ENV);
         match (self.sources.read)(&path) {
             Ok(bytes) => self.variables(&path, &bytes, variables),
-            // Python's tools call a folder so.
+            // Python virtual environments are often directories named `.env`.
             Err(error)
                 if matches!(
                     error.kind(),
                     io::ErrorKind::NotFound | io::ErrorKind::IsADirectory
                 ) => {}
             Err(error) => {
-                let text = format!("cannot read this file of variables: {error}");
+                let text = format!("cannot read this env file: {error}");
                 self.report.refuse(&self.line(&path, 1), text);
             }
         }

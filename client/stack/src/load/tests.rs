@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
-/// Files of a machine, below `/srv`.
+/// Fake filesystem rooted at `/srv`.
 struct Disk(BTreeMap<String, String>);
 
 impl Disk {
@@ -13,7 +13,7 @@ impl Disk {
         Disk(files.map(|(name, text)| ((*name).to_owned(), (*text).to_owned())).collect())
     }
 
-    /// Reads a project whose first file is `app/compose.yml`, as its user calls it.
+    /// Reads a project whose first file is specified as `app/compose.yml`.
     fn project(&self) -> Result<Project, String> {
         let read = |path: &Path| self.read(path);
         let environment = |name: &str| (name == "GIVEN").then(|| "given".to_owned());
@@ -52,7 +52,7 @@ impl Disk {
 }
 
 #[test]
-fn a_service_has_what_it_extends_with_paths_of_the_file_they_stand_in() {
+fn extends_resolves_paths_relative_to_the_base_file() {
     let disk = Disk::of(&[
         (
             "app/compose.yml",
@@ -83,7 +83,7 @@ fn a_service_has_what_it_extends_with_paths_of_the_file_they_stand_in() {
 }
 
 #[test]
-fn what_cannot_be_extended_is_told_with_its_place() {
+fn extends_errors_are_reported_with_their_location() {
     let main = "app/compose.yml";
     for (files, text) in [
         (
@@ -115,7 +115,7 @@ fn what_cannot_be_extended_is_told_with_its_place() {
 }
 
 #[test]
-fn an_included_file_has_its_own_folder_and_variables() {
+fn an_included_file_has_its_own_directory_and_variables() {
     let disk = Disk::of(&[
         (
             "app/compose.yml",
@@ -152,7 +152,7 @@ fn an_included_file_has_its_own_folder_and_variables() {
 }
 
 #[test]
-fn files_that_cannot_be_included_are_told_with_their_place() {
+fn include_errors_are_reported_with_their_location() {
     let main = "app/compose.yml";
     for (files, text) in [
         (
@@ -178,7 +178,7 @@ fn files_that_cannot_be_included_are_told_with_their_place() {
 }
 
 #[test]
-fn a_file_may_be_included_on_two_ways_but_not_on_millions() {
+fn a_file_may_be_included_twice_but_not_millions_of_times() {
     let last = "services: {web: {image: a}}".to_owned();
     let layers = |number: usize| {
         let layer = |layer: usize| {
@@ -196,10 +196,10 @@ fn a_file_may_be_included_on_two_ways_but_not_on_millions() {
 }
 
 #[test]
-fn variables_that_cannot_be_read_are_not_taken_for_none() {
+fn an_unreadable_env_file_is_not_treated_as_empty() {
     let with = |env: &str| Disk::of(&[("app/compose.yml", "a: ${A:-none}"), ("app/.env", env)]);
     assert_eq!(with("A=one").json()["a"], "one");
-    // Python's virtual environments are folders of this name.
+    // Python virtual environments are often directories with this name.
     assert_eq!(with("(a folder)").json()["a"], "none");
     assert!(with("(locked)").refusal().starts_with("app/.env:1:1: cannot read"));
     assert!(with("A=1\nB C=1").refusal().starts_with("app/.env:2:1: invalid variable"));

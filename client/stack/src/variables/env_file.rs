@@ -1,4 +1,4 @@
-//! Parses files of variables: `.env`, and those that `env_file` names.
+//! Parses env files: `.env`, and those listed in `env_file`.
 
 use crate::variables::template;
 
@@ -6,14 +6,14 @@ use crate::variables::template;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct EnvEntry {
     pub(crate) name: String,
-    /// Absent: the value comes from the caller's environment.
+    /// `None` if the value comes from the caller's environment.
     value: Option<String>,
-    /// In single quotes: dollar signs have no meaning.
+    /// Whether the value is single-quoted, which disables interpolation.
     literal: bool,
 }
 
 impl EnvEntry {
-    /// The value, with the variables replaced.
+    /// Returns the interpolated value.
     pub(crate) fn value(&self, lookup: impl Fn(&str) -> Option<String>) -> Option<String> {
         match &self.value {
             None => lookup(&self.name),
@@ -23,8 +23,8 @@ impl EnvEntry {
     }
 }
 
-/// Replaces variables that `lookup` knows, and those with a default. Everything else after a dollar
-/// sign stays: password hashes contain many.
+/// Interpolates variables that `lookup` knows or that have a default. Any other dollar sign is
+/// kept, since password hashes often contain them.
 fn replace(text: &str, lookup: &dyn Fn(&str) -> Option<String>) -> String {
     let mut out = String::new();
     let mut rest = text;
@@ -46,7 +46,8 @@ fn replace(text: &str, lookup: &dyn Fn(&str) -> Option<String>) -> String {
     out
 }
 
-/// Reads the variable behind a dollar sign: its value, and the text after it. `None` if it has no value.
+/// Parses the variable after a dollar sign, and returns its value and the remaining text; `None` if
+/// it is unset.
 fn variable<'t>(
     text: &'t str,
     lookup: &dyn Fn(&str) -> Option<String>,
@@ -65,7 +66,7 @@ fn variable<'t>(
     if let Some(tail) = plain {
         return Some((value?, tail));
     }
-    // With a colon, an empty value is none.
+    // With a colon, an empty value counts as unset.
     let strict = tail.strip_prefix(":-");
     let default = strict.or_else(|| tail.strip_prefix('-'))?;
     let end = closing(default)?;
@@ -75,7 +76,7 @@ fn variable<'t>(
     Some((value, &default[end + 1..]))
 }
 
-/// Finds the brace that closes a default, in which others may be open.
+/// Finds the brace that closes a default value, which may contain nested variables.
 fn closing(text: &str) -> Option<usize> {
     let mut open = 0;
     for (at, c) in text.char_indices() {
@@ -89,10 +90,10 @@ fn closing(text: &str) -> Option<usize> {
     None
 }
 
-/// Parses all lines. Later ones win where a name is repeated, which is left to the caller.
+/// Parses all lines. Duplicate names are kept; the caller lets the later one win.
 ///
 /// # Errors
-/// Line number from 1, and what is wrong.
+/// The 1-based line number and a description.
 pub(crate) fn entries(text: &str) -> Result<Vec<EnvEntry>, (usize, String)> {
     let mut entries = Vec::new();
     let mut rest = text;
@@ -120,7 +121,7 @@ pub(crate) fn entries(text: &str) -> Result<Vec<EnvEntry>, (usize, String)> {
         };
         let value = value.trim_start_matches([' ', '\t']);
         let (value, literal, after) = match value.chars().next() {
-            // A quoted value may have several lines.
+            // A quoted value may span several lines.
             Some(quote @ ('"' | '\'')) => {
                 let begin = text.len() - rest.len() + (line.len() - value.len()) + 1;
                 let (value, length) = quoted(&text[begin..], quote).ok_or_else(|| {
@@ -137,7 +138,7 @@ pub(crate) fn entries(text: &str) -> Result<Vec<EnvEntry>, (usize, String)> {
     Ok(entries)
 }
 
-/// Parses lines `NAME=value` of which nothing is removed or replaced, as of `docker run --env-file`.
+/// Parses `NAME=value` lines literally, like `docker run --env-file`.
 pub(crate) fn raw_entries(text: &str) -> Vec<EnvEntry> {
     let lines =
         text.lines().map(str::trim_start).filter(|line| !line.is_empty() && !line.starts_with('#'));
@@ -151,13 +152,13 @@ pub(crate) fn raw_entries(text: &str) -> Vec<EnvEntry> {
     lines.map(entry).collect()
 }
 
-/// Removes a comment, which begins after white space.
+/// Removes a trailing comment, which starts after whitespace.
 fn unquoted(value: &str) -> &str {
     let comment = [" #", "\t#"].iter().filter_map(|mark| value.find(mark)).min();
     value[..comment.unwrap_or(value.len())].trim_end()
 }
 
-/// Reads to the closing quote: the value, and its length with the quote.
+/// Parses up to the closing quote, and returns the value and its length including the quote.
 fn quoted(text: &str, quote: char) -> Option<(String, usize)> {
     let mut value = String::new();
     let mut chars = text.char_indices();
@@ -189,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn every_line_is_read_as_people_write_it() {
+    fn all_common_line_formats_are_parsed() {
         for (line, value) in [
             ("A=b", "b"),
             ("  export A = b c  # comment", "b c"),
@@ -216,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_alone_comes_from_the_environment() {
+    fn a_bare_name_comes_from_the_environment() {
         let expected = [("HOME".to_owned(), Some("/root".to_owned())), ("GONE".to_owned(), None)];
         assert_eq!(read("HOME\nGONE"), expected);
     }
@@ -230,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn a_faulty_line_is_named_by_its_number() {
+    fn an_invalid_line_is_reported_by_number() {
         assert_eq!(entries("A=\"x\ny\"\nB C=1").unwrap_err().0, 3);
         let (line, text) = entries("A=1\nB='x\n").unwrap_err();
         assert_eq!(line, 2);

@@ -1,4 +1,4 @@
-//! Replaces variables in the values of stack files: `$NAME`, `${NAME:-default}`, `${NAME:?text}`.
+//! Interpolates variables in stack files: `$NAME`, `${NAME:-default}`, `${NAME:?text}`.
 
 mod env_file;
 mod template;
@@ -16,9 +16,9 @@ pub type Lookup<'a> = &'a dyn Fn(&str) -> Option<String>;
 /// Variables that files may refer to.
 pub(crate) struct Variables<'a> {
     environment: Lookup<'a>,
-    /// From the file `.env`; the environment comes first.
+    /// Values from `.env`; the environment takes precedence.
     defaults: BTreeMap<String, String>,
-    /// Values stay as they are written.
+    /// Whether interpolation is disabled.
     verbatim: bool,
     unset: RefCell<BTreeSet<String>>,
 }
@@ -36,10 +36,10 @@ impl<'a> Variables<'a> {
         Variables { environment, defaults: BTreeMap::new(), verbatim, unset: RefCell::default() }
     }
 
-    /// Adds the variables of a file `.env`, which may refer to earlier ones.
+    /// Adds the variables of a `.env` file, which may refer to earlier ones.
     ///
     /// # Errors
-    /// Line number, and what is wrong there.
+    /// The line number and a description.
     pub(crate) fn add_file(&mut self, text: &str) -> Result<(), (usize, String)> {
         for entry in env_file::entries(text)? {
             if let Some(value) = entry.value(|name| self.get(name)) {
@@ -49,7 +49,7 @@ impl<'a> Variables<'a> {
         Ok(())
     }
 
-    /// Variables of the files.
+    /// Returns the variables from env files.
     pub(crate) fn defaults(&self) -> &BTreeMap<String, String> {
         &self.defaults
     }
@@ -58,7 +58,7 @@ impl<'a> Variables<'a> {
         (self.environment)(name).or_else(|| self.defaults.get(name).cloned())
     }
 
-    /// Looks up a variable of which the value is wanted, and remembers it if there is none.
+    /// Looks up a variable whose value is used, and records it if it is unset.
     fn wanted(&self, name: &str) -> String {
         self.get(name).unwrap_or_else(|| {
             self.unset.borrow_mut().insert(name.to_owned());
@@ -66,10 +66,10 @@ impl<'a> Variables<'a> {
         })
     }
 
-    /// Replaces all variables in `text`.
+    /// Interpolates all variables in `text`.
     ///
     /// # Errors
-    /// Every fault in it.
+    /// Every error in `text`.
     pub(crate) fn replace(&self, text: &str) -> Result<String, Vec<Fault>> {
         if self.verbatim || !text.contains('$') {
             return Ok(text.to_owned());
@@ -77,7 +77,7 @@ impl<'a> Variables<'a> {
         template::replace(text, self)
     }
 
-    /// Names of variables that were replaced by nothing, as they have no value.
+    /// Returns the names of unset variables, which were replaced by an empty string.
     pub(crate) fn unset(&self) -> Vec<String> {
         self.unset.borrow().iter().cloned().collect()
     }

@@ -1,8 +1,8 @@
-//! Parses and replaces variables as the Compose Specification says.
+//! Parses and interpolates variables according to the Compose Specification.
 
 use crate::variables::Variables;
 
-/// A fault in a template.
+/// An error in a template.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Fault {
     /// Byte offset of the dollar sign.
@@ -10,7 +10,7 @@ pub(crate) struct Fault {
     pub(crate) text: String,
 }
 
-/// Replaces all variables in `text`.
+/// Interpolates all variables in `text`.
 pub(super) fn replace(text: &str, variables: &Variables<'_>) -> Result<String, Vec<Fault>> {
     let mut replacer = Replacer { text, at: 0, variables, faults: Vec::new() };
     let replaced = replacer.template(false, true);
@@ -20,7 +20,7 @@ pub(super) fn replace(text: &str, variables: &Variables<'_>) -> Result<String, V
     }
 }
 
-/// Length of the variable's name at the beginning of `text`.
+/// Returns the length of the variable name at the start of `text`.
 pub(super) fn name(text: &str) -> usize {
     let inner = |b: u8| b == b'_' || b.is_ascii_alphanumeric();
     match text.bytes().next() {
@@ -47,8 +47,8 @@ impl<'a> Replacer<'a> {
         self.faults.push(Fault { offset, text });
     }
 
-    /// Reads to the end, or to the brace that closes a default value. `live`: the text is used, so
-    /// its variables count as wanted.
+    /// Parses to the end, or to the brace that closes a default value. `live` means that the result
+    /// is used, so unset variables are recorded.
     fn template(&mut self, nested: bool, live: bool) -> String {
         let mut out = String::new();
         while let Some(c) = self.rest().chars().next() {
@@ -67,7 +67,7 @@ impl<'a> Replacer<'a> {
         out
     }
 
-    /// Reads what a dollar sign begins.
+    /// Parses the expression after a dollar sign.
     fn variable(&mut self, live: bool) -> String {
         let start = self.at;
         self.at += 1;
@@ -82,8 +82,8 @@ impl<'a> Replacer<'a> {
         self.at += length;
         if length == 0 {
             let text = match braces {
-                true => "expected a variable's name after \"${\"",
-                false => "a single '$' begins a variable",
+                true => "expected a variable name after \"${\"",
+                false => "a single '$' starts a variable",
             };
             self.fault(start, format!("{text}: write $$ for a dollar sign"));
             return String::new();
@@ -97,7 +97,7 @@ impl<'a> Replacer<'a> {
 
     /// Reads the rest of `${NAME...}`, after the name.
     fn braces(&mut self, start: usize, name: &str, live: bool) -> String {
-        // Conditions with a colon treat an empty value like none.
+        // With a colon, an empty value counts as unset.
         let strict = self.rest().starts_with(':');
         self.at += usize::from(strict);
         let operator = self.rest().chars().next();
@@ -131,7 +131,7 @@ impl<'a> Replacer<'a> {
                     "\"${{{name}\" is not closed: add \"}}\", or a condition such as :-default"
                 );
                 self.fault(start, text);
-                // The rest cannot be understood.
+                // The rest cannot be parsed.
                 self.at = self.text.len();
                 return String::new();
             }
@@ -148,7 +148,7 @@ impl<'a> Replacer<'a> {
         let colon = if reason.is_empty() { "" } else { ": " };
         let text = format!(
             "variable {name} has no value{colon}{reason}; set it in the environment, or in the \
-             file .env beside the stack file"
+             .env file next to the stack file"
         );
         self.fault(start, text);
     }
@@ -185,7 +185,7 @@ mod tests {
             ("$$A $${A} a$$", "$A ${A} a$"),
             ("${SERVER_NAME:-example\\.com|localhost}|php$$", "example\\.com|localhost|php$"),
             ("Host(`${X:-a,b/c}`)", "Host(`a,b/c`)"),
-            // What a variable contains is data.
+            // A variable's value is not interpolated again.
             ("$DOLLAR", "$A"),
             ("{a} ü", "{a} ü"),
         ] {
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn only_names_whose_value_was_wanted_count_as_unset() {
+    fn only_variables_that_are_used_count_as_unset() {
         let variables = Variables::new(&here, false);
         let text = "$X ${Y} ${Z:-default} ${A:-$UNUSED} ${X:+$UNUSED} ${Q:-$USED}";
         variables.replace(text).unwrap();
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn every_fault_is_named_with_its_remedy() {
+    fn every_error_suggests_a_fix() {
         for (text, offset, remedy) in [
             ("a$?", 1, "write $$"),
             ("$(date)", 0, "write $$"),
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn values_can_stay_as_they_are_written() {
+    fn interpolation_can_be_disabled() {
         let variables = Variables::new(&here, true);
         assert_eq!(variables.replace("$A $? $$").as_deref(), Ok("$A $? $$"));
     }

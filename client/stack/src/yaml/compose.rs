@@ -1,4 +1,4 @@
-//! Composes the parser's events into a tree: anchors, merge keys, doubled keys, variables.
+//! Builds a tree from parser events, handling anchors, merge keys, duplicate keys and variables.
 
 use crate::report::{Place, Problem, Report};
 use crate::variables::Variables;
@@ -7,14 +7,14 @@ use saphyr_parser::{Event, Marker, Parser, ScalarStyle, ScanError, Span, StrInpu
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Deepest nesting: stack files need ten levels.
+/// Maximum nesting depth; stack files need about ten levels.
 const MAX_DEPTH: usize = 64;
 
-/// Most values in a file with its aliases expanded, so that a few lines cannot fill the memory.
+/// Maximum number of values after alias expansion, so that a small file cannot exhaust memory.
 const MAX_NODES: usize = 100_000;
 
-/// Parses the single document of a file, with variables replaced; `None` after a problem that ends
-/// the file. What web pages add to it when it is copied is left out.
+/// Parses a file's single document and interpolates variables; `None` after a fatal error.
+/// Copy-and-paste artifacts from web pages are ignored.
 pub(crate) fn parse(
     file: &Arc<str>,
     text: &str,
@@ -34,7 +34,7 @@ pub(crate) fn parse(
                 return None;
             };
             let place = Place { file: file.clone(), line, column: 1 };
-            report.hint(&place, "no-break spaces, as web pages have them, count as spaces");
+            report.hint(&place, "no-break spaces, often copied from web pages, are treated as spaces");
             Some(node)
         }
     }
@@ -81,11 +81,11 @@ impl<'a> Composer<'a> {
         }
     }
 
-    /// Explains a syntax error. What copying and editors leave is the usual cause, which the parser's
-    /// words hide.
+    /// Explains a syntax error. The usual cause is an artifact of pasting or of an editor, which
+    /// the parser's message does not reveal.
     fn syntax(&self, error: &ScanError) -> Problem {
         let place = self.place(error.marker());
-        // Only around the error: texts further away may contain anything.
+        // Look only near the error: strings elsewhere may contain anything.
         let found = self
             .text
             .lines()
@@ -117,8 +117,8 @@ impl<'a> Composer<'a> {
                 Event::DocumentStart(_) if found.is_some() => {
                     return Err(Problem {
                         place: self.place(&span.start),
-                        text: "a second document begins here, and a stack file has one: put it \
-                               into a file of its own, and give both with -c"
+                        text: "a second document starts here, but a stack file can have only one: \
+                             move it to a separate file, and pass both with -c"
                             .to_owned(),
                     });
                 }
@@ -146,7 +146,7 @@ impl<'a> Composer<'a> {
         let (anchor, content, tag) = match event {
             Event::Alias(id) => {
                 let Some(node) = self.anchors.get(&id).cloned() else {
-                    return Err(refused("this alias contains itself: name another anchor"));
+                    return Err(refused("this alias contains itself: refer to another anchor"));
                 };
                 self.count(node.size(), &place)?;
                 return Ok(Node { place, ..node });
@@ -181,8 +181,8 @@ impl<'a> Composer<'a> {
             return Err(Problem {
                 place: place.clone(),
                 text: format!(
-                    "the file has more than {MAX_NODES} values with its aliases: use fewer aliases \
-                     of aliases"
+                    "the file has more than {MAX_NODES} values after expanding aliases: use fewer \
+                     nested aliases"
                 ),
             });
         }
@@ -207,8 +207,8 @@ impl<'a> Composer<'a> {
         Content::Text { text, plain }
     }
 
-    /// Place of the dollar sign at `offset` in the value of a scalar. Quotes, folding and
-    /// indentation make the source differ from the value, but not the order of its dollar signs.
+    /// Returns the location of the dollar sign at `offset` in a scalar's value. Quotes, folding and
+    /// indentation make the source differ from the value, but keep the order of its dollar signs.
     fn dollar(&self, span: &Span, value: &str, offset: usize) -> Place {
         let before = value[..offset].matches('$').count();
         let start = span.start.index();
@@ -261,8 +261,8 @@ impl<'a> Composer<'a> {
                 | Event::MappingStart(..) => {
                     return Err(Problem {
                         place,
-                        text: "expected a word as key: put quotes around values that begin with \
-                               '[', '{', '*' or '&'"
+                        text: "expected a string as the key: put quotes around values that start \
+                             with '[', '{', '*' or '&'"
                             .to_owned(),
                     });
                 }
@@ -273,7 +273,7 @@ impl<'a> Composer<'a> {
                 merged.extend(sources(value)?);
             } else if let Some(first) = entries.iter().find(|entry| entry.key == key) {
                 let line = first.place.line;
-                let text = format!("{key} is here twice, first in line {line}: remove one");
+                let text = format!("duplicate key {key}, first defined in line {line}: remove one");
                 self.report.refuse(&place, text);
             } else {
                 entries.push(Entry { key, place, value });
@@ -288,7 +288,7 @@ impl<'a> Composer<'a> {
     }
 }
 
-/// Finds what cannot be seen, or is no part of the file: its column, and what to do.
+/// Finds an invisible character or pasted text in a line, and returns its column and a fix.
 fn culprit(line: &str) -> Option<(usize, &'static str)> {
     let white = line.len() - line.trim_start().len();
     if let Some(tab) = line[..white].find('\t') {
@@ -297,13 +297,13 @@ fn culprit(line: &str) -> Option<(usize, &'static str)> {
         return Some((tab + 1, text));
     }
     if line.starts_with("```") {
-        return Some((1, "this line was copied with the text around the file: remove it"));
+        return Some((1, "this line was copied from the text around the file: remove it"));
     }
     let space = line.chars().position(|c| c == '\u{a0}')?;
-    Some((space + 1, "this is a no-break space, as web pages have them: replace it with a space"))
+    Some((space + 1, "this is a no-break space, often copied from web pages: replace it with a space"))
 }
 
-/// Entries that a merge key brings in; the first source of a key wins.
+/// Returns the entries that a merge key adds; the first source of a key wins.
 fn sources(value: Node) -> Result<Vec<Entry>, Problem> {
     match value.content {
         Content::Map(entries) => Ok(entries),

@@ -29,14 +29,14 @@ same: *a
 }
 
 #[test]
-fn every_value_has_its_place() {
+fn every_value_has_its_location() {
     let tree = read("a:\n  bc: {d: x}\n").unwrap();
     let value = tree.get("a").unwrap().get("bc").unwrap().get("d").unwrap();
     assert_eq!(value.place.to_string(), "f:2:11");
 }
 
 #[test]
-fn a_fault_is_named_where_it_is() {
+fn an_error_is_reported_at_its_location() {
     for (text, expected) in [
         ("a:\u{a0}1\nb: 'x\n", "f:1:3: this is a no-break space"),
         ("a: 1\n```\nb: 2\n", "f:2:1: this line was copied"),
@@ -65,7 +65,7 @@ fn a_tab_far_from_an_error_is_not_blamed() {
 }
 
 #[test]
-fn a_few_lines_cannot_fill_the_memory() {
+fn alias_expansion_is_limited() {
     let mut text = "a0: &a0 [x, x, x, x, x, x, x, x, x, x]\n".to_owned();
     for level in 1..10 {
         let items = vec![format!("*a{}", level - 1); 10].join(", ");
@@ -77,7 +77,7 @@ fn a_few_lines_cannot_fill_the_memory() {
 }
 
 #[test]
-fn an_empty_file_is_nothing() {
+fn an_empty_file_is_null() {
     for text in ["", "\n", "# only a comment\n", "---\n"] {
         assert_eq!(read(text).unwrap().content, Content::Null, "{text:?}");
     }

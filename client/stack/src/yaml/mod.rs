@@ -1,4 +1,4 @@
-//! Reads and writes YAML, with the place of every value.
+//! Reads and writes YAML, tracking the location of every value.
 
 mod compose;
 mod node;

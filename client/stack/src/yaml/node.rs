@@ -1,4 +1,4 @@
-//! A YAML value with its place.
+//! A YAML value with its location.
 
 use crate::report::Place;
 
@@ -13,7 +13,7 @@ pub(crate) struct Node {
 /// How a value is merged with that of an earlier file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Merging {
-    /// As its key says.
+    /// Use the default rule for its key.
     #[default]
     Usual,
     /// Tag `!override`: replaces the earlier value.
@@ -22,7 +22,7 @@ pub(crate) enum Merging {
     Reset,
 }
 
-/// Scalars stay text, since only their reader knows whether `1.10` is a number.
+/// Scalars are kept as strings, since only the consumer knows whether `1.10` is a number.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Content {
     Null,
@@ -48,7 +48,7 @@ impl Node {
         Node { place, content, merging: Merging::Usual }
     }
 
-    /// A text in the place of `self`.
+    /// Returns a string node with the same location as `self`.
     pub(crate) fn with_text(&self, text: impl Into<String>) -> Node {
         let content = Content::Text { text: text.into(), plain: false };
         Node::new(self.place.clone(), content)
@@ -61,12 +61,12 @@ impl Node {
         }
     }
 
-    /// Value of a key; `None` if it is missing, or this is no map.
+    /// Returns the value of a key; `None` if it is missing or this is not a map.
     pub(crate) fn get(&self, key: &str) -> Option<&Node> {
         self.entries().iter().find(|entry| entry.key == key).map(|entry| &entry.value)
     }
 
-    /// Entries of a map; none if this is no map.
+    /// Returns the entries of a map; empty if this is not a map.
     pub(crate) fn entries(&self) -> &[Entry] {
         match &self.content {
             Content::Map(entries) => entries,
@@ -82,7 +82,7 @@ impl Node {
         entries.iter_mut().find(|entry| entry.key == key).map(|entry| &mut entry.value)
     }
 
-    /// Takes a key out of a map.
+    /// Removes a key from a map.
     pub(crate) fn remove(&mut self, key: &str) -> Option<Node> {
         let Content::Map(entries) = &mut self.content else {
             return None;
@@ -91,7 +91,7 @@ impl Node {
         Some(entries.remove(found).value)
     }
 
-    /// Adds a key to a map, or to nothing, which becomes one.
+    /// Adds a key to a map. A null node becomes a map.
     pub(crate) fn insert(&mut self, entry: Entry) {
         match &mut self.content {
             Content::Map(entries) => entries.push(entry),
@@ -101,7 +101,7 @@ impl Node {
         }
     }
 
-    /// Number of values in it, itself included.
+    /// Returns the number of values in this tree, including the root.
     pub(crate) fn size(&self) -> usize {
         1 + match &self.content {
             Content::Null | Content::Text { .. } => 0,
@@ -110,7 +110,7 @@ impl Node {
         }
     }
 
-    /// Says what it is, for error messages.
+    /// Describes the kind of value, for error messages.
     pub(crate) fn noun(&self) -> &'static str {
         match &self.content {
             Content::Null => "nothing",

@@ -1,14 +1,15 @@
-//! Removes what web pages and chats add to files that are copied from them. Lines and columns stay.
+//! Removes artifacts of copying a file from a web page or chat, without changing line and column
+//! numbers.
 
 use std::borrow::Cow;
 
-/// Marks the lines around code in Markdown.
+/// Markdown code fence.
 const FENCE: &str = "```";
 
-/// Space that lines are not broken at.
+/// No-break space.
 const NO_BREAK: char = '\u{a0}';
 
-/// Empties the fences in the first and the last line.
+/// Replaces code fences in the first and last line with empty lines.
 pub(super) fn without_fence(text: &str) -> Cow<'_, str> {
     let body = text.trim();
     let Some(inner) = body.strip_prefix(FENCE).and_then(|rest| rest.strip_suffix(FENCE)) else {
@@ -28,7 +29,7 @@ pub(super) fn with_spaces(text: &str) -> Option<(usize, String)> {
     let mut first = None;
     let mut out = String::with_capacity(text.len());
     for (number, line) in (1..).zip(text.split_inclusive('\n')) {
-        // Behind other characters it belongs to a value.
+        // After other characters, a no-break space is part of a value.
         let mut separates = true;
         for c in line.chars() {
             match c {

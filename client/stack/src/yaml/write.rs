@@ -1,9 +1,9 @@
-//! Writes a tree as YAML or JSON that stands for the same values.
+//! Writes a tree as equivalent YAML or JSON.
 
 use crate::yaml::{Content, Node};
 use serde_json::Value;
 
-/// Writes YAML. `$` is doubled where variables were replaced, so that the result can be read again.
+/// Writes YAML. After interpolation, `$` is escaped as `$$` so that the result can be read again.
 pub(crate) fn to_yaml(node: &Node, escape: bool) -> String {
     let mut out = String::new();
     match &node.content {
@@ -28,7 +28,7 @@ fn block(node: &Node, escape: bool, indent: usize, out: &mut String) {
             for item in items {
                 let mut text = String::new();
                 block(item, escape, indent + 2, &mut text);
-                // A map begins behind the dash of its item.
+                // A map in a list starts on the line of the dash.
                 let text = text.trim_start();
                 out.push_str(&format!("{margin}- {text}"));
             }
@@ -67,7 +67,7 @@ fn scalar(node: &Node, escape: bool, indent: usize) -> String {
     }
 }
 
-/// Writes a text, with quotes unless it is certainly read as text.
+/// Writes a string, quoted unless it would certainly be parsed as a string.
 fn word(text: &str) -> String {
     let first = |c: char| c.is_ascii_alphabetic() || matches!(c, '/' | '_' | '$');
     let inner = |c: char| c.is_alphanumeric() || " /_.,:@%+=-{}$()<>;?!^~&*|'\"`[]\\".contains(c);
@@ -84,8 +84,8 @@ fn word(text: &str) -> String {
     }
 }
 
-/// Converts a tree to JSON. Scalars without quotes become numbers and truth values where nothing is
-/// lost: `1.10` stays text.
+/// Converts a tree to JSON. Unquoted scalars become numbers and booleans if that is lossless:
+/// `1.10` stays a string.
 pub(crate) fn to_json(node: &Node) -> Value {
     match &node.content {
         Content::Null => Value::Null,
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_reads_as_the_same_values() {
+    fn written_yaml_round_trips() {
         let text = r#"
 a: {b: [1, "2", 1.10, 0440, true, "true", yes, null, '', "~", 22:22, "22:22"], c: {}, d: []}
 - x: "a: b"
@@ -181,7 +181,7 @@ a: {b: [1, "2", 1.10, 0440, true, "true", yes, null, '', "~", 22:22, "22:22"], c
     }
 
     #[test]
-    fn yaml_looks_as_people_write_it() {
+    fn written_yaml_is_idiomatic() {
         let text = "services:\n  web:\n    image: nginx:1.27\n    ports:\n      - \"80:80\"\n      - \
                     target: 443\n        published: 443\n    command: |\n      a\n      b\n";
         assert_eq!(to_yaml(&tree(text), true), text);

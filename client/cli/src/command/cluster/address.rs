@@ -1,17 +1,16 @@
-//! Options that several of `init`, `join` and `restore` have.
+//! Address options shared by `init`, `join` and `restore`.
 
 use crate::value::availability::Availability;
 use clap::Args;
 use weft_proto::wire;
 
-/// Address options of `init`, `join` and `restore`.
 #[derive(Debug, Args)]
 pub(super) struct AddressArgs {
-    /// Address advertised to other nodes: IP[:PORT] or INTERFACE[:PORT], port 2377 unless given
+    /// Address advertised to other nodes: IP[:PORT] or INTERFACE[:PORT] (port 2377 if omitted)
     /// [default: this node's only address]
     #[arg(long, value_name = "ADDR", default_value = "", hide_default_value = true)]
     pub(super) advertise_addr: String,
-    /// Address for data path traffic between nodes: IP [default: the advertised address]
+    /// IP address to use for data path traffic between nodes [default: the advertised address]
     #[arg(long, value_name = "IP", default_value = "", hide_default_value = true)]
     pub(super) data_path_addr: String,
 }

@@ -27,7 +27,7 @@ pub(super) struct AutolockArgs {
 /// Options of `weft cluster unlock`.
 #[derive(Debug, Args)]
 pub(crate) struct UnlockArgs {
-    /// File with the unlock key, or - for standard input [default: prompt for it]
+    /// Read the unlock key from a file, or - for standard input [default: prompt for the key]
     #[arg(long, value_name = "FILE")]
     key_file: Option<PathBuf>,
 }
@@ -35,7 +35,7 @@ pub(crate) struct UnlockArgs {
 /// Options of `weft cluster unlock-key`.
 #[derive(Debug, Args)]
 pub(crate) struct UnlockKeyArgs {
-    /// Rotate the unlock key: the old one no longer works
+    /// Rotate the unlock key, invalidating the old one
     #[arg(long)]
     rotate: bool,
     /// Only display the key
@@ -68,7 +68,7 @@ impl AutolockArgs {
 
 pub(super) async fn unlock(context: &CliContext, args: &UnlockArgs) -> anyhow::Result<()> {
     let client = context.connect().await?;
-    // Before anybody looks for the key.
+    // Check first, so that the user is not prompted for a key needlessly.
     let info = client.local().info(wire::InfoRequest {}).await;
     if info.is_ok_and(|info| info.into_inner().state != "locked") {
         bail!("this node is not locked: there is nothing to unlock");
@@ -96,17 +96,18 @@ pub(super) async fn unlock_key(context: &CliContext, args: &UnlockKeyArgs) -> an
         return output::text(&shown);
     }
     output::text(&format!(
-        "The unlock key was rotated. Running managers have the new key. One that is down or \
-         locked still needs the old key, and switches once it has caught up: keep the old key until \
+        "The unlock key was rotated. Running managers have the new key. A manager that is down or \
+         locked needs the old key until it has caught up, so keep the old key until \
          then.\n\n{shown}"
     ))
 }
 
-/// Tells which managers have not followed a change of the lock.
+/// Warns about managers that have not applied the autolock change yet.
 fn report_behind(managers: &[String]) {
     if !managers.is_empty() {
         eprintln!(
-            "weft: not yet on {}: a manager that is down, cut off or locked follows when it is back",
+            "weft: not yet on {}: a manager that is down, unreachable or locked applies the \
+             change when it is back",
             managers.join(", ")
         );
     }
@@ -128,7 +129,7 @@ fn read_key(file: Option<&Path>) -> anyhow::Result<Zeroizing<String>> {
     }
 }
 
-/// Maximum bytes to read: more than any key has.
+/// Maximum number of bytes to read; longer than any key.
 const MAX_KEY_BYTES: u64 = 4096;
 
 /// Prompts for the key on the terminal, without echo.
@@ -174,7 +175,7 @@ impl<'a> HiddenInput<'a> {
 
 impl Drop for HiddenInput<'_> {
     fn drop(&mut self) {
-        // The error has no one to go to.
+        // `drop` cannot report an error.
         let _ = termios::tcsetattr(self.terminal, SetArg::TCSAFLUSH, &self.before);
     }
 }
@@ -184,7 +185,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_typed_ends_with_the_line_and_can_be_corrected_or_called_off() {
+    fn key_prompt_reads_one_line_with_backspace_and_cancel() {
         let typed = |text: &[u8]| read_line(text).map(|text| text.to_string());
         assert_eq!(typed(b"WFLK\r\nmore").unwrap(), "WFLK");
         assert_eq!(typed(b"\x7fWX\x7fF\n").unwrap(), "WF");
@@ -193,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_is_read_out_of_a_file() {
+    fn a_key_is_read_from_a_file() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("key");
         std::fs::write(&path, "WFLK_1_x\n").unwrap();

@@ -24,17 +24,17 @@ pub(crate) struct CaArgs {
     /// Rotate the root CA; a new one is generated unless --cert and --key are given
     #[arg(long, conflicts_with = "abort")]
     rotate: bool,
-    /// Certificate of the new root CA (PEM)
+    /// Path to the PEM-formatted certificate of the new root CA
     #[arg(long, value_name = "FILE", requires = "rotate", requires = "key")]
     cert: Option<PathBuf>,
-    /// Private key of the new root CA (PEM, PKCS#8, ECDSA P-256)
+    /// Path to the PEM-formatted private key of the new root CA (PKCS#8, ECDSA P-256)
     #[arg(long, value_name = "FILE", requires = "rotate", requires = "cert")]
     key: Option<PathBuf>,
-    /// Rotate even if users lose access, who have not renewed their certificates since the last
+    /// Rotate even if it locks out users who have not renewed their certificates since the last
     /// rotation
     #[arg(long, requires = "rotate")]
     force: bool,
-    /// Abort a rotation in progress: nodes return to the old root CA
+    /// Abort a rotation in progress and return all nodes to the old root CA
     #[arg(long)]
     abort: bool,
     /// Exit immediately instead of waiting for the root rotation to complete
@@ -74,8 +74,8 @@ pub(super) async fn run(context: &CliContext, args: &CaArgs) -> anyhow::Result<(
     }
 }
 
-/// Refuses if users would lose access: those whose certificates are still of the root before this
-/// one, which managers accept for one rotation.
+/// Fails if a rotation would lock out users whose certificates were issued by the previous root,
+/// which managers trust only until the next rotation.
 async fn check_users(client: &Client, now: Timestamp) -> anyhow::Result<()> {
     let previous = fetch(client).await?.previous_sha256;
     let list = |mut control: Control| async move {
@@ -88,13 +88,13 @@ async fn check_users(client: &Client, now: Timestamp) -> anyhow::Result<()> {
     }
     bail!(
         "these users have not renewed their certificates since the last rotation, and would lose \
-         access: {}. Let each run \"weft user renew\" first, or rotate with --force and make them new \
-         bundles with \"weft user renew USER\"",
+         access: {}. Have each of them run \"weft user renew\" first, or rotate with --force and \
+         issue new bundles with \"weft user renew USER\"",
         names.join(", ")
     )
 }
 
-/// Returns the users whose certificates are valid and not newer than the previous `root`. Releases
+/// Returns the users with valid certificates that are no newer than the previous `root`. Releases
 /// that did not record issuers did not record that root either.
 fn shut_out<'a>(users: &'a [wire::User], root: &[u8], now: Timestamp) -> Vec<&'a str> {
     let of_root = |user: &&wire::User| {
@@ -104,11 +104,11 @@ fn shut_out<'a>(users: &'a [wire::User], root: &[u8], now: Timestamp) -> Vec<&'a
     users.iter().filter(of_root).map(|user| user.name.as_str()).collect()
 }
 
-/// Renews the certificate of the context in use, so that it is of the new root.
+/// Renews the active context's certificate, so that it is issued by the new root.
 async fn renew_context(context: &CliContext) {
     match user::renew_context(context).await {
         Ok(None) => {}
-        // On standard error: scripts read the answer.
+        // Use standard error: scripts parse standard output.
         Ok(Some((name, _))) => eprintln!("weft: the certificate of context {name} was renewed too"),
         Err(why) => eprintln!(
             "weft: the certificate of your context could not be renewed ({why:#}): run \"weft user \
@@ -145,15 +145,15 @@ async fn wait(client: &Client, patience: Duration) -> anyhow::Result<()> {
     while let Some(progress) = fetch(client).await?.rotation {
         let now = render::progress(&progress);
         if now != told {
-            // On standard error: scripts read the answer.
+            // Use standard error: scripts parse standard output.
             eprintln!("{now}");
             told = now;
         }
         if Instant::now() >= deadline {
             bail!(
                 "the root CA rotation did not complete within {}; it continues in the background: \
-                 check it with \"weft cluster ca\", remove nodes that are gone for good with \
-                 \"weft node rm\", or abort it with \"weft cluster ca --abort\"",
+                 check it with \"weft cluster ca\", remove permanently lost nodes with \"weft \
+                 node rm\", or abort it with \"weft cluster ca --abort\"",
                 crate::render::time::span(patience)
             );
         }

@@ -24,7 +24,7 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_long_help = EXAMPLES)]
 pub(crate) struct ImportArgs {
-    /// Socket of a Docker that is a manager in Swarm mode
+    /// Docker socket of a Swarm manager
     #[arg(
         long,
         value_name = "unix://PATH",
@@ -32,13 +32,13 @@ pub(crate) struct ImportArgs {
         value_parser = socket
     )]
     docker_host: PathBuf,
-    /// Import only this service or stack, with what it uses (repeatable)
+    /// Import only this service or stack and the objects it uses (repeatable)
     #[arg(long, value_name = "NAME")]
     only: Vec<String>,
-    /// Create services stopped; "weft service start" starts them one by one
+    /// Create services in the stopped state; start them with "weft service start"
     #[arg(long)]
     stopped: bool,
-    /// Print what would be made, and change nothing
+    /// Show what would be created without making changes
     #[arg(long)]
     dry_run: bool,
 }
@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_sockets_are_read_and_the_way_to_another_machine_is_told() {
+    fn only_unix_sockets_are_accepted_and_the_error_suggests_ssh() {
         assert_eq!(socket("unix:///run/a.sock"), Ok("/run/a.sock".into()));
         for wrong in ["tcp://manager:2375", "unix://a.sock", "/run/a.sock"] {
             assert!(socket(wrong).unwrap_err().contains("ssh"), "{wrong}");

@@ -15,7 +15,7 @@ pub(crate) struct InfoArgs {
     format: Format,
 }
 
-/// Shows the information of a remote manager; there is no local node then.
+/// Shows the information of a remote manager, which has no section for the local node.
 async fn remote_info(client: &Client, args: &InfoArgs) -> anyhow::Result<()> {
     let (cluster, problem) = state(client).await?;
     let local = wire::InfoResponse {
@@ -34,7 +34,8 @@ async fn remote_info(client: &Client, args: &InfoArgs) -> anyhow::Result<()> {
     }
 }
 
-/// Fetches the cluster's state; without a leader that of the answering manager, with the problem.
+/// Fetches the cluster state. Without a leader, falls back to the responding manager's copy and
+/// notes the error.
 async fn state(
     client: &Client,
 ) -> Result<(wire::GetClusterResponse, Option<String>), RequestError> {
@@ -73,7 +74,7 @@ pub(super) async fn run(context: &CliContext, args: &InfoArgs) -> anyhow::Result
                 local.note = problem.unwrap_or(local.note);
                 cluster = Some(known);
             }
-            // What the daemon knows of itself is shown all the same.
+            // Still show the daemon's local information.
             Err(refused) => local.note = refused.to_string(),
         }
     }

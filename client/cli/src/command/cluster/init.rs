@@ -15,8 +15,8 @@ use zeroize::Zeroizing;
 pub(crate) struct InitArgs {
     #[command(flatten)]
     address: AddressArgs,
-    /// Address pool for network subnets (repeatable) [default: 10.0.0.0/9, and an IPv6 prefix of
-    /// the cluster's own]
+    /// Address pool for network subnets, in CIDR format (repeatable) [default: 10.0.0.0/9 and a
+    /// cluster-specific IPv6 prefix]
     #[arg(long, value_name = "CIDR")]
     default_addr_pool: Vec<IpNet>,
     /// Address pool for ingress traffic, with a /24 per node [default: 10.255.0.0/16]
@@ -30,16 +30,15 @@ pub(crate) struct InitArgs {
     /// 51840]
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     wireguard_port: Option<u16>,
-    /// Force a new cluster from this manager's state after a permanent loss of quorum; the other
-    /// managers are removed from the cluster
+    /// Force create a new cluster from this manager's state after a permanent loss of quorum; all
+    /// other managers are removed
     #[arg(long, conflicts_with_all = ["default_addr_pool", "ingress_addr_pool", "data_path_addr",
           "vxlan_port", "wireguard_port"])]
     force_new_cluster: bool,
     /// Enable manager autolocking, which requires an unlock key to start a stopped manager
     #[arg(long, conflicts_with = "force_new_cluster")]
     autolock: bool,
-    /// Availability of this node; with drain it manages the cluster, and gets no tasks [default:
-    /// active]
+    /// Availability of the node; use drain for a manager that runs no tasks [default: active]
     #[arg(long, value_enum, conflicts_with = "force_new_cluster")]
     availability: Option<Availability>,
 }
@@ -94,7 +93,7 @@ mod tests {
     use clap::Parser;
 
     #[test]
-    fn a_cluster_can_begin_on_a_node_without_tasks() {
+    fn a_cluster_can_be_initialized_on_a_drained_node() {
         let availability = |words: &[&str]| {
             let words = [&["weft", "cluster", "init"], words].concat();
             let cli = Cli::try_parse_from(words).unwrap();

@@ -15,7 +15,7 @@ use weft_client::{RequestError, text_file};
 use weft_proto::wire;
 use zeroize::Zeroizing;
 
-/// Maximum bytes to read of a join token: more than any has.
+/// Maximum number of bytes to read; longer than any join token.
 const MAX_TOKEN_BYTES: u64 = 4096;
 
 /// Polling interval while a join waits for approval.
@@ -24,7 +24,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Options of `weft cluster join`.
 #[derive(Debug, Args)]
 #[command(mut_arg("advertise_addr", |arg| arg.help(
-    "Address advertised to other nodes: IP[:PORT], port 2377 unless given [default: the source \
+    "Address advertised to other nodes: IP[:PORT] (port 2377 if omitted) [default: the source \
      address of the route to MANAGER]"
 )))]
 pub(crate) struct JoinArgs {
@@ -33,18 +33,18 @@ pub(crate) struct JoinArgs {
     /// Join token, as printed by `weft cluster join-token`
     #[arg(long, value_name = "TOKEN", required_unless_present = "token_file")]
     token: Option<String>,
-    /// File with the join token, so that it is not on the command line; - reads standard input
+    /// Read the join token from a file, or - for standard input, to keep it off the command line
     #[arg(long, value_name = "FILE", conflicts_with = "token")]
     token_file: Option<PathBuf>,
-    /// Availability of this node; with drain it gets no tasks [default: active]
+    /// Availability of the node; use drain for a node that runs no tasks [default: active]
     #[arg(long, value_enum)]
     availability: Option<Availability>,
-    /// Manager to join through: HOST[:PORT] [default port: 2377]
+    /// Address of a manager: HOST[:PORT] (port 2377 if omitted)
     #[arg(value_name = "MANAGER")]
     remote: String,
 }
 
-/// Returns the token as it was given, or from its file.
+/// Returns the token from `--token` or `--token-file`.
 fn read_token(given: Option<String>, file: Option<&Path>) -> anyhow::Result<String> {
     let Some(file) = file else {
         return Ok(given.unwrap_or_default());
@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_join_token_is_read_from_its_file_without_the_end_of_the_line() {
+    fn a_join_token_is_read_from_a_file_without_the_trailing_newline() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("token");
         std::fs::write(&file, "WFTKN_1_w\n").unwrap();

@@ -18,9 +18,9 @@ use weft_proto::{Role, wire};
 #[command(
     args_conflicts_with_subcommands = true,
     subcommand_negates_reqs = true,
-    after_help = "Each role has a default token, which is valid until it is rotated with \
-                  --rotate. With --ttl, --uses, --label, --approve or --name, an additional token \
-                  is created, as by \"weft cluster join-token create\"; it is shown only once."
+    after_help = "Each role has a default token, which is valid until it is rotated with --rotate. Passing \
+         --ttl, --uses, --label, --approve or --name creates an additional token, like \"weft \
+         cluster join-token create\"; that token is shown only once."
 )]
 pub(crate) struct JoinTokenArgs {
     #[command(subcommand)]
@@ -28,7 +28,7 @@ pub(crate) struct JoinTokenArgs {
     /// Role of nodes that join with the token: worker or manager
     #[arg(value_name = "ROLE", required = true)]
     role: Option<Role>,
-    /// Rotate the default token: the old one no longer works
+    /// Rotate the default token, invalidating the old one
     #[arg(long, conflicts_with_all = ["ttl", "uses", "label", "approve", "name"])]
     rotate: bool,
     #[command(flatten)]
@@ -41,28 +41,28 @@ pub(crate) struct JoinTokenArgs {
 /// Subcommands of `weft cluster join-token`.
 #[derive(Debug, Subcommand)]
 enum TokenCommand {
-    /// Create a join token with its own limits; it is shown only once
+    /// Create a restricted join token; it is shown only once
     Create(CreateArgs),
-    /// List the tokens made with `weft cluster join-token create`
+    /// List the tokens created with `weft cluster join-token create`
     #[command(visible_alias = "list")]
     Ls(LsArgs),
-    /// Revoke one or more join tokens; nodes that joined with them stay in the cluster
+    /// Revoke one or more join tokens; nodes that already joined are not affected
     Rm(RmArgs),
 }
 
 /// Limits of a token, and settings of nodes that join with it.
 #[derive(Debug, Args)]
 struct TokenLimits {
-    /// Validity period, e.g. 30m or 24h [default: until it is removed]
+    /// Validity period, e.g. 30m or 24h [default: no expiry]
     #[arg(long, value_name = "DURATION", value_parser = ttl)]
     ttl: Option<u64>,
-    /// Maximum number of nodes that can join with it [default: unlimited]
+    /// Maximum number of nodes that can join with the token [default: unlimited]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     uses: Option<u32>,
-    /// Add a label to nodes that join with it (repeatable)
+    /// Add a label to nodes that join with the token (repeatable)
     #[arg(long, value_name = "KEY=VALUE")]
     label: Vec<Label>,
-    /// Require approval of nodes that join with it, by "weft node accept"
+    /// Require approval with "weft node accept" for nodes that join with the token
     #[arg(long)]
     approve: bool,
     /// Name of the token
@@ -110,7 +110,7 @@ struct LsArgs {
 /// Options of `weft cluster join-token rm`.
 #[derive(Debug, Args)]
 struct RmArgs {
-    /// Tokens: IDs, unique ID prefixes or names
+    /// Token names, IDs or unique ID prefixes
     #[arg(required = true, value_name = "TOKEN")]
     targets: Vec<String>,
 }

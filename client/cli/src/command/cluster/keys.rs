@@ -20,15 +20,15 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// Options of `weft cluster keys`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "A new key is distributed to all nodes that need it before it is used, and the \
-                  previous key stays valid for a while, so open connections are not \
-                  interrupted.\nExample: weft cluster keys --rotate"
+    after_help = "A new key is distributed to all nodes that need it before it is used, and the previous \
+         key stays valid for a grace period, so open connections are not interrupted.\nExample: \
+         weft cluster keys --rotate"
 )]
 pub(crate) struct KeysArgs {
-    /// Rotate the key now, and wait until the new one is in use
+    /// Rotate the key now and wait until the new key is in use
     #[arg(long)]
     rotate: bool,
-    /// Set the interval of automatic key rotation [initially: 12h]
+    /// Set the interval between automatic key rotations (12h in a new cluster)
     #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
     every: Option<u64>,
     /// Exit immediately instead of waiting for the new key to be in use
@@ -104,7 +104,7 @@ mod tests {
     use clap::Parser;
 
     #[test]
-    fn durations_are_read_and_nothing_waits_without_a_new_key() {
+    fn interval_is_parsed_and_detach_requires_rotate() {
         let parse = |line: &str| {
             let words = ["weft", "cluster", "keys"].into_iter();
             Cli::try_parse_from(words.chain(line.split_whitespace())).map(|_| ())

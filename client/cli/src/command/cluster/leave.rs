@@ -9,8 +9,8 @@ use weft_proto::wire;
 /// Options of `weft cluster leave`.
 #[derive(Debug, Args)]
 pub(crate) struct LeaveArgs {
-    /// Leave even if the cluster may lose its quorum or no manager can be reached; on the last
-    /// manager, this deletes the cluster
+    /// Force this node to leave, even if the cluster may lose its quorum or no manager is
+    /// reachable; on the last manager, this deletes the cluster
     #[arg(short, long)]
     force: bool,
 }

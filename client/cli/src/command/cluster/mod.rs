@@ -32,16 +32,15 @@ use clap::Subcommand;
 pub(crate) enum ClusterCommand {
     /// Initialize a cluster with this node as its first manager
     Init(InitArgs),
-    /// Join a cluster as a worker or manager, depending on the token; also renews this node's
-    /// certificate if it has expired
+    /// Join a cluster as a worker or manager, or renew this node's expired certificate
     Join(JoinArgs),
-    /// Leave the cluster; this node's tasks are stopped and rescheduled on other nodes
+    /// Leave the cluster; this node's tasks are rescheduled on other nodes
     Leave(LeaveArgs),
-    /// Manage join tokens, or print the command for joining as a worker or manager
+    /// Manage join tokens, or print the join command for a worker or manager
     JoinToken(JoinTokenArgs),
-    /// Show or rotate the keys of encrypted networks
+    /// Display and rotate the keys of encrypted networks
     Keys(KeysArgs),
-    /// Show the status of this node and the cluster's settings
+    /// Display the status of this node and the cluster's settings
     Info(InfoArgs),
     /// Back up the cluster state to a file
     Backup(BackupArgs),
@@ -51,13 +50,13 @@ pub(crate) enum ClusterCommand {
     Update(UpdateArgs),
     /// Unlock this manager after a restart
     Unlock(UnlockArgs),
-    /// Show or rotate the unlock key
+    /// Display and rotate the unlock key
     UnlockKey(UnlockKeyArgs),
-    /// Change the addresses that other nodes reach this node at
+    /// Change the addresses that this node advertises
     UpdateAddr(UpdateAddrArgs),
-    /// Show or rotate the root CA
+    /// Display and rotate the root CA
     Ca(CaArgs),
-    /// Copy the networks, configs and services of a Docker Swarm cluster
+    /// Import networks, configs and services from a Docker Swarm cluster
     Import(ImportArgs),
 }
 

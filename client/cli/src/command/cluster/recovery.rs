@@ -18,13 +18,13 @@ use weft_proto::time::Timestamp;
 use weft_proto::wire;
 use weft_proto::wire::restore_part::Part;
 
-/// Bytes per message of the stream.
+/// Size of one message of the upload stream, in bytes.
 const CHUNK_BYTES: usize = 256 << 10;
 
 /// Options of `weft cluster backup`.
 #[derive(Debug, Args)]
 pub(crate) struct BackupArgs {
-    /// File to write, or - for standard output
+    /// Output file, or - for standard output
     #[arg(value_name = "FILE")]
     file: PathBuf,
     /// Overwrite an existing file
@@ -38,7 +38,7 @@ pub(crate) struct BackupArgs {
 /// Options of `weft cluster restore`.
 #[derive(Debug, Args)]
 pub(crate) struct RestoreArgs {
-    /// Backup made by `weft cluster backup`
+    /// Backup file created by `weft cluster backup`
     #[arg(value_name = "FILE")]
     file: PathBuf,
     #[command(flatten)]
@@ -52,11 +52,10 @@ pub(crate) struct RestoreArgs {
 #[derive(Debug, Args)]
 #[command(arg_required_else_help = true)]
 pub(crate) struct UpdateAddrArgs {
-    /// New address advertised to other nodes: IP[:PORT], port 2377 unless given [default:
-    /// unchanged]
+    /// New address advertised to other nodes: IP[:PORT] (port 2377 if omitted) [default: unchanged]
     #[arg(long, value_name = "ADDR", default_value = "", hide_default_value = true)]
     advertise_addr: String,
-    /// New address for data path traffic between nodes: IP [default: unchanged, or the new
+    /// New IP address for data path traffic between nodes [default: unchanged, or the new
     /// advertised address if both were the same]
     #[arg(long, value_name = "IP", default_value = "", hide_default_value = true)]
     data_path_addr: String,
@@ -71,7 +70,7 @@ struct Summary {
     cluster_id: String,
     revision: u64,
     taken_at: String,
-    /// The same in milliseconds of Unix time, as other times in JSON.
+    /// `taken_at` in milliseconds of Unix time, like other times in JSON.
     taken_at_ms: Timestamp,
     /// Size of the file in bytes.
     size: usize,
@@ -104,7 +103,7 @@ pub(super) async fn backup(context: &CliContext, args: &BackupArgs) -> anyhow::R
     while let Some(part) = parts.message().await.map_err(RequestError::from)? {
         bytes.extend_from_slice(&part.data);
     }
-    // Only a complete backup becomes a file.
+    // Verify the backup before writing it.
     let backup = Backup::decode(&bytes)?;
     if to_stdout {
         let mut out = std::io::stdout().lock();
@@ -187,7 +186,7 @@ pub(super) async fn restore(context: &CliContext, args: RestoreArgs) -> anyhow::
         Format::Json => output::json(&summary),
         Format::Table => output::text(&format!(
             "Cluster {} was restored to its state of {}. Other nodes still in the cluster: {}. \
-             Those that know an address of this node reconnect by themselves; the others stay \
+             Nodes that know an address of this node reconnect automatically; the others stay \
              down until they leave (\"weft cluster leave --force\") and join again, and their \
              tasks are rescheduled.\n\n{}",
             backup.cluster.short(),
@@ -235,7 +234,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     #[test]
-    fn a_backup_file_is_for_its_owner_only_also_when_another_was_there() {
+    fn a_backup_file_has_mode_0600_even_when_it_replaces_another() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("backup");
         std::fs::write(&path, "old").unwrap();

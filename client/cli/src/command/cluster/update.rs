@@ -18,11 +18,11 @@ use weft_proto::wire;
 #[derive(Debug, Args)]
 #[command(arg_required_else_help = true)]
 pub(crate) struct UpdateArgs {
-    /// Validity period of node certificates, 1h to 2160h (90 days); shortening it renews all
+    /// Validity period for node certificates, from 1h to 2160h (90 days); shortening it renews all
     /// certificates
     #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
     cert_ttl: Option<u64>,
-    /// Allow validity periods of seconds; for tests of weft itself
+    /// Allow validity periods of a few seconds (only for testing Weft itself)
     #[arg(long, hide = true, requires = "cert_ttl")]
     development: bool,
     /// Encrypt routing mesh traffic between nodes; changing this breaks open connections through
@@ -35,39 +35,40 @@ pub(crate) struct UpdateArgs {
     autolock: AutolockArgs,
 }
 
-/// Options about HTTP routing.
+/// HTTP routing options.
 #[derive(Debug, Default, Args)]
 struct HttpArgs {
-    /// Port of HTTP routes on the nodes, 80 at first
+    /// Port on which nodes serve HTTP routes (80 in a new cluster)
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     http_port: Option<u16>,
-    /// Port of HTTPS routes on the nodes, 443 at first
+    /// Port on which nodes serve HTTPS routes (443 in a new cluster)
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     https_port: Option<u16>,
-    /// Route only on nodes that meet this constraint, e.g. node.labels.edge==yes (repeatable)
+    /// Serve routes only on nodes that match this constraint, e.g. node.labels.edge==yes
+    /// (repeatable)
     #[arg(long, value_name = "CONSTRAINT")]
     http_node_add: Vec<Constraint>,
-    /// Remove a constraint on the nodes that route (repeatable)
+    /// Remove a constraint added with --http-node-add (repeatable)
     #[arg(long, value_name = "CONSTRAINT")]
     http_node_rm: Vec<Constraint>,
-    /// Trust a proxy, or all in a network, to say who the client is, e.g. 10.0.0.5 or 10.0.0.0/24
-    /// (repeatable)
+    /// Trust the client address forwarded by a proxy at this address or in this subnet, e.g.
+    /// 10.0.0.5 or 10.0.0.0/24 (repeatable)
     #[arg(long, value_name = "CIDR", value_parser = network)]
     http_trusted_proxy_add: Vec<IpNet>,
-    /// No longer trust this proxy or network (repeatable)
+    /// Remove a trusted proxy address or subnet (repeatable)
     #[arg(long, value_name = "CIDR", value_parser = network)]
     http_trusted_proxy_rm: Vec<IpNet>,
-    /// Log each request on the node that routes it, with the client's address
+    /// Log each request, including the client address, on the node that routes it
     #[arg(long, value_name = "true|false")]
     http_access_log: Option<bool>,
-    /// E-mail address for an account at Let's Encrypt, whose terms you agree to: it issues the certificates
-    /// of routes with tls=auto; empty: order none
+    /// Email address for the Let's Encrypt account that issues certificates for routes with
+    /// tls=auto; setting it accepts the CA's terms of service (empty to disable)
     #[arg(long, value_name = "ADDRESS")]
     acme_email: Option<String>,
-    /// Order from another certificate authority, with this ACME directory; empty: Let's Encrypt
+    /// ACME directory URL of another CA (empty for Let's Encrypt)
     #[arg(long, value_name = "URL")]
     acme_directory: Option<String>,
-    /// PEM file with the root certificate of that authority's server, if it is not a public one
+    /// Path to the PEM-formatted root certificate of the ACME server, if it is not publicly trusted
     #[arg(long, value_name = "FILE")]
     acme_root: Option<PathBuf>,
 }
@@ -82,7 +83,7 @@ impl HttpArgs {
         lists + proxies > 0 || acme || ports || rest
     }
 
-    /// Changes the settings. `root`: content of the file with the root certificate.
+    /// Applies the options to `settings`. `root` is the content of the `--acme-root` file.
     fn apply(&self, settings: &mut HttpSettings, root: Option<&String>) {
         settings.port = self.http_port.unwrap_or(settings.port);
         settings.tls_port = self.https_port.unwrap_or(settings.tls_port);
@@ -104,7 +105,7 @@ impl HttpArgs {
     }
 }
 
-/// Parses a network, or the address of a single machine.
+/// Parses a subnet or a single IP address.
 fn network(text: &str) -> Result<IpNet, String> {
     text.parse::<IpAddr>()
         .map(IpNet::from)
@@ -112,7 +113,7 @@ fn network(text: &str) -> Result<IpNet, String> {
         .map_err(|_| "expected an address or a network, e.g. 10.0.0.5 or 10.0.0.0/24".to_owned())
 }
 
-/// Removes items from a list, and adds those that it lacks.
+/// Removes items from a list, then adds those that are not present.
 fn change<T: Clone + PartialEq>(list: &mut Vec<T>, add: &[T], remove: &[T]) {
     list.retain(|item| !remove.contains(item));
     for item in add {
@@ -122,7 +123,7 @@ fn change<T: Clone + PartialEq>(list: &mut Vec<T>, add: &[T], remove: &[T]) {
     }
 }
 
-/// Builds the request, if any option needs it; autolock has a call of its own.
+/// Builds the request, or returns `None` if no option needs it. Autolock uses a separate RPC.
 fn request(args: &UpdateArgs) -> Option<wire::UpdateClusterRequest> {
     let asked = args.cert_ttl.is_some() || args.ingress_encrypted.is_some();
     asked.then(|| wire::UpdateClusterRequest {
@@ -147,7 +148,7 @@ async fn update(
     Ok(())
 }
 
-/// Changes the settings of HTTP routing as they are now.
+/// Applies the HTTP routing options to the cluster's current settings.
 async fn update_http(context: &CliContext, client: &Client, args: &HttpArgs) -> anyhow::Result<()> {
     let root = args
         .acme_root
@@ -205,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn options_about_http_change_what_they_name_and_nothing_else() {
+    fn http_options_change_only_their_own_settings() {
         let before = HttpSettings {
             nodes: vec!["node.role==worker".parse().unwrap()],
             acme_email: Some("ops@example.com".to_owned()),

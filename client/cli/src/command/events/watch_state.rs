@@ -20,14 +20,14 @@ pub(super) struct MissingEvents {
 #[derive(Debug, PartialEq)]
 pub(super) enum WatchUpdate {
     Rows(Vec<EventRow>),
-    /// Events were lost for good; the current state is known again.
+    /// Events were permanently lost; the state has been resynchronized.
     Missed {
         since: u64,
         reason: String,
     },
 }
 
-/// Revision and objects as far as they have been seen.
+/// The last revision seen, and the objects at that revision.
 #[derive(Debug, Default)]
 pub(super) struct WatchState {
     seen_revision: u64,
@@ -73,14 +73,14 @@ impl WatchState {
                 self.seen_revision = self.seen_revision.max(progress.revision);
                 Ok(nothing)
             }
-            // Event kind of a newer version.
+            // An event kind added by a newer version.
             None => Ok(nothing),
         }
     }
 
     fn change(&mut self, change: wire::WatchChange) -> Result<Vec<EventRow>, MissingEvents> {
         if change.revision <= self.seen_revision {
-            // Seen before, in another stream.
+            // Already seen on an earlier stream.
             return Ok(Vec::new());
         }
         if change.previous > self.seen_revision {
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn an_object_is_made_changed_and_removed() {
+    fn an_object_is_created_updated_and_removed() {
         let mut state = WatchState::new(4);
         let made = rows(state.take(change(4, 5, vec![put(service(5, 1, 1, 2))])));
         assert_eq!(made[0].action, Action::Create);
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn who_resumes_learns_what_changed_the_first_time_too() {
+    fn the_first_change_after_resuming_is_reported() {
         let mut state = WatchState::new(4);
         let mut step = put(service(5, 1, 9, 5));
         let Some(StepKind::Put(before)) = put(service(4, 1, 1, 2)).kind else {
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_told_twice_and_a_gap_is_no_news() {
+    fn duplicates_are_dropped_and_a_gap_is_an_error() {
         let mut state = WatchState::new(4);
         let again = || change(4, 5, vec![put(service(5, 1, 1, 2))]);
         assert_eq!(rows(state.take(again())).len(), 1);

@@ -18,13 +18,13 @@ use weft_proto::wire;
 /// Polling interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
-/// Most tasks that are named with what they wait for.
+/// Maximum number of tasks to list with the reason they are waiting.
 const NAMED: usize = 3;
 
 /// Options for waiting.
 #[derive(Clone, Copy, Debug, Args)]
 pub(super) struct DrainArgs {
-    /// With --availability drain: wait until it is safe to reboot the node, see "weft node drain"
+    /// With --availability drain, wait until the node is safe to reboot (see "weft node drain")
     #[arg(long, requires = "availability")]
     pub(super) wait: bool,
     /// Maximum time to wait, e.g. 30s or 10m
@@ -50,10 +50,11 @@ node cannot move: they stop, and start again when it is active.";
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct DrainNodesArgs {
-    /// Nodes: host names, IDs, unique ID prefixes, or self for the one that answers
+    /// Node hostnames, IDs or unique ID prefixes; self is the node you are connected to
     #[arg(required = true, value_name = "NODE")]
     targets: Vec<String>,
-    /// Wait until it is safe to reboot the nodes: no task is left on them, and enough other managers answer
+    /// Wait until the nodes are safe to reboot: no tasks remain on them, and enough other managers
+    /// are reachable
     #[arg(long)]
     wait: bool,
     /// Maximum time to wait, e.g. 30s or 10m
@@ -87,7 +88,7 @@ pub(super) async fn run(
         let answer = client.retry(update).await?;
         let node = Node::try_from(answer.node.unwrap_or_default())?;
         output::text(node.id.as_str())?;
-        // On standard error: scripts read the ID.
+        // Use standard error: scripts parse the ID.
         for note in &answer.notes {
             eprintln!("{note}");
         }
@@ -101,10 +102,10 @@ pub(super) async fn run(
     both(refused, wait(client, args.timeout, &drained).await)
 }
 
-/// Waits until drained nodes can be rebooted, and tells what they wait for.
+/// Waits until the drained nodes are safe to reboot, and prints what is blocking them.
 ///
 /// # Errors
-/// They cannot when the time is up. Until then, errors that pass are only told.
+/// The nodes are not safe to reboot before the timeout. Transient errors are printed and retried.
 pub(super) async fn wait(client: &Client, limit: Duration, nodes: &[Node]) -> anyhow::Result<()> {
     let deadline = Instant::now() + limit;
     let mut told = String::new();
@@ -128,8 +129,8 @@ pub(super) async fn wait(client: &Client, limit: Duration, nodes: &[Node]) -> an
         if Instant::now() >= deadline {
             let names = names(nodes);
             bail!(
-                "{names} cannot be rebooted safely after {}: {reason}; see \"weft node ps {names}\"; the \
-                 cluster goes on moving tasks",
+                "{names} cannot be rebooted safely after {}: {reason}; see \"weft node ps \
+                 {names}\"; the cluster continues to move tasks",
                 span(limit)
             );
         }
@@ -142,12 +143,12 @@ fn names(nodes: &[Node]) -> String {
     names.join(" ")
 }
 
-/// What keeps nodes from being rebooted.
+/// What prevents nodes from being rebooted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Obstacle {
-    /// Nothing; `note`: what their absence means all the same.
+    /// Nothing; `note` warns about the effect of the reboot, if any.
     None { note: Option<String> },
-    /// Tasks that have not ended.
+    /// Tasks that have not stopped.
     Tasks(String),
     /// Too few managers would be left.
     Quorum(String),
@@ -164,7 +165,7 @@ async fn obstacle(client: &Client, nodes: &[Node]) -> anyhow::Result<Obstacle> {
     Ok(quorum(&managers, nodes))
 }
 
-/// Says which tasks are left, and what the first of them wait for.
+/// Lists the remaining tasks, with the reason why the first few are waiting.
 fn left(host: &str, tasks: &[Task]) -> String {
     let reason = |task: &Task| match task.status.message.as_str() {
         "" => task.name(),
@@ -179,8 +180,8 @@ fn left(host: &str, tasks: &[Task]) -> String {
     format!("{host}: {} {noun} left: {}{more}", tasks.len(), shown.join(", "))
 }
 
-/// Checks whether the cluster can be changed while these nodes are away. One with fewer than three managers
-/// never can while one of them is, which is no reason to wait.
+/// Checks whether the cluster keeps its quorum without these nodes. A cluster with fewer than three
+/// managers cannot lose any, so there is no point in waiting.
 fn quorum(managers: &Managers, nodes: &[Node]) -> Obstacle {
     let going: BTreeSet<&str> = nodes.iter().map(|node| node.id.as_str()).collect();
     let (going, others): (Vec<_>, Vec<_>) = managers
@@ -198,24 +199,24 @@ fn quorum(managers: &Managers, nodes: &[Node]) -> Obstacle {
         Obstacle::None { note: None }
     } else if all < 3 {
         note(format!(
-            "the cluster has {all} of the 3 managers that it takes to do without one: until {} is back, \
-             nothing can be changed; tasks keep running",
+            "the cluster has {all} of the 3 managers needed to tolerate a failure: until {} is \
+             back, nothing can be changed; tasks keep running",
             names(nodes)
         ))
     } else if others + going.len() > needed {
         note(
-            "reboot one after the other: without all of them, too few managers are left".to_owned(),
+            "reboot them one at a time: without all of them, too few managers are left".to_owned(),
         )
     } else {
         Obstacle::Quorum(format!(
-            "{others} of {all} managers would answer without {}, and {needed} are needed: waiting for the \
-             others",
+            "{others} of {all} managers would be reachable without {}, and {needed} are needed: \
+             waiting for the others",
             names(nodes)
         ))
     }
 }
 
-/// Fetches the tasks on a node that have not ended.
+/// Fetches the tasks on a node that have not stopped.
 async fn tasks(client: &Client, node: &Node) -> anyhow::Result<Vec<Task>> {
     let request =
         wire::ListTasksRequest { service: String::new(), node: node.id.to_string(), read: None };
@@ -235,7 +236,7 @@ mod tests {
     use weft_proto::task_state::TaskState;
 
     #[test]
-    fn an_election_does_not_end_the_wait_and_a_refusal_does() {
+    fn the_wait_survives_an_election_but_not_a_rejection() {
         let error = |status: Status| anyhow::Error::from(RequestError::from(status));
         assert!(is_transient(&error(Status::unavailable("no leader"))));
         assert!(!is_transient(&error(Status::permission_denied("no"))));
@@ -243,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn tasks_that_are_left_say_what_they_wait_for() {
+    fn remaining_tasks_are_listed_with_their_reasons() {
         let service = test_objects::service(4);
         let task = |slot| test_objects::task(&service, slot, slot, TaskState::Running);
         let mut first = task(1);
@@ -254,7 +255,7 @@ mod tests {
         assert!(all.ends_with("web.2, web.3 and 1 more"), "{all}");
     }
 
-    /// What keeps the first `going` managers from being rebooted.
+    /// Returns what prevents the first `going` managers from being rebooted.
     fn without(going: u32, reachable: &[bool]) -> Obstacle {
         let id = |number: u32| weft_proto::NodeId::from_entropy(u128::from(number)).to_string();
         let members = (0..).zip(reachable).map(|(number, reachable)| wire::ManagerMember {

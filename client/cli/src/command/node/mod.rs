@@ -25,7 +25,7 @@ use weft_proto::{Role, spec, wire};
 /// Subcommands of `weft node`. Targets are host names, IDs or unique ID prefixes.
 #[derive(Debug, Subcommand)]
 pub(crate) enum NodeCommand {
-    /// List nodes (* marks the one that answered)
+    /// List nodes (* marks the node you are connected to)
     #[command(visible_alias = "list")]
     Ls(ListArgs),
     /// Display detailed information on one or more nodes
@@ -34,7 +34,7 @@ pub(crate) enum NodeCommand {
     Ps(PsArgs),
     /// Update a node's availability and labels
     Update(UpdateArgs),
-    /// Move all tasks off one or more nodes, before maintenance
+    /// Move all tasks off one or more nodes for maintenance
     Drain(DrainNodesArgs),
     /// Promote one or more nodes to manager; their tasks keep running
     Promote(RoleArgs),
@@ -44,7 +44,7 @@ pub(crate) enum NodeCommand {
     Rm(RmArgs),
     /// Remove compromised nodes immediately and revoke their certificates
     Revoke(RevokeArgs),
-    /// Approve one or more nodes that are pending, i.e. joined with a token made with --approve
+    /// Approve one or more pending nodes (those that joined with an --approve token)
     Accept(ApprovalArgs),
     /// Reject one or more pending nodes
     Reject(ApprovalArgs),
@@ -53,7 +53,7 @@ pub(crate) enum NodeCommand {
 /// Options of `weft node inspect`.
 #[derive(Debug, Args)]
 pub(crate) struct InspectArgs {
-    /// Nodes: host names, IDs, unique ID prefixes, or self for the one that answers
+    /// Node hostnames, IDs or unique ID prefixes; self is the node you are connected to
     #[arg(required = true, value_name = "NODE")]
     targets: Vec<String>,
     #[command(flatten)]
@@ -65,7 +65,7 @@ pub(crate) struct InspectArgs {
 /// Options of `weft node ps`.
 #[derive(Debug, Args)]
 pub(crate) struct PsArgs {
-    /// Nodes [default: self, the one that answers]
+    /// Node hostnames, IDs or unique ID prefixes [default: self, the node you are connected to]
     #[arg(value_name = "NODE", default_value = "self", hide_default_value = true)]
     targets: Vec<String>,
     #[command(flatten)]
@@ -76,7 +76,7 @@ pub(crate) struct PsArgs {
 #[derive(Debug, Args)]
 #[command(arg_required_else_help = true)]
 pub(crate) struct UpdateArgs {
-    /// Node
+    /// Node hostname, ID or unique ID prefix
     #[arg(value_name = "NODE")]
     target: String,
     /// Availability of the node
@@ -95,10 +95,10 @@ pub(crate) struct UpdateArgs {
 /// Options of `weft node rm`.
 #[derive(Debug, Args)]
 pub(crate) struct RmArgs {
-    /// Nodes
+    /// Node hostnames, IDs or unique ID prefixes
     #[arg(required = true, value_name = "NODE")]
     targets: Vec<String>,
-    /// Force the removal of managers that are down, and of workers that are not
+    /// Force the removal of a manager that is down, or of a worker that is still up
     #[arg(short, long)]
     force: bool,
 }
@@ -106,7 +106,7 @@ pub(crate) struct RmArgs {
 /// Options of `weft node revoke`.
 #[derive(Debug, Args)]
 pub(crate) struct RevokeArgs {
-    /// Nodes; their tasks are rescheduled, and they can only rejoin as new nodes
+    /// Nodes to revoke; their tasks are rescheduled, and they can only rejoin as new nodes
     #[arg(required = true, value_name = "NODE")]
     targets: Vec<String>,
 }
@@ -114,7 +114,8 @@ pub(crate) struct RevokeArgs {
 /// Options of `weft node accept` and `weft node reject`.
 #[derive(Debug, Args)]
 pub(crate) struct ApprovalArgs {
-    /// Nodes shown as Pending by "weft node ls"; compare the ID with the one shown on the node
+    /// Nodes listed as Pending by "weft node ls"; verify that the ID matches the one shown on the
+    /// node
     #[arg(required = true, value_name = "NODE")]
     targets: Vec<String>,
 }
@@ -245,7 +246,7 @@ async fn update(context: &CliContext, client: &Client, args: UpdateArgs) -> anyh
     let answer = client.retry(update).await?;
     let node = Node::try_from(answer.node.unwrap_or_default())?;
     output::text(node.id.as_str())?;
-    // On standard error: scripts read the ID.
+    // Use standard error: scripts parse the ID.
     for note in &answer.notes {
         eprintln!("{note}");
     }
@@ -276,7 +277,7 @@ async fn rm(
     let mut fewer = false;
     let refused = each(targets, async |target: String| {
         let request = wire::RemoveNodeRequest {
-            // By ID, so that a retry gets the same answer.
+            // Remove by ID, so that a retry gets the same response.
             target: fetch::find_node(&before.all, &before.own, &target)?.id.to_string(),
             force,
             revoke,
@@ -296,10 +297,10 @@ async fn rm(
     })
     .await;
     if fewer && let Some(margin) = before.managers.quorum() {
-        // On standard error: scripts read the IDs.
+        // Use standard error: scripts parse the IDs.
         eprintln!("Before: {margin}");
         if let Ok(now) = fetch::nodes(client).await {
-            // The Raft membership follows within a second.
+            // The Raft membership is updated within a second.
             let left = |member: &wire::ManagerMember| {
                 now.all.iter().any(|node| node.id.as_str() == member.node_id)
             };

@@ -17,14 +17,14 @@ use weft_proto::{NodeId, Role, wire};
 
 /// Polling interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// Time for a manager that is being demoted to answer before it is asked again: it may look for a leader that
-/// no longer knows it, and become a worker meanwhile.
+/// Timeout of a poll to a manager that is being demoted. It may be waiting for a leader that no
+/// longer knows it, and become a worker in the meantime.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Options of `weft node promote` and `weft node demote`.
 #[derive(Debug, Args)]
 pub(crate) struct RoleArgs {
-    /// Nodes: host names, IDs or unique ID prefixes
+    /// Node hostnames, IDs or unique ID prefixes
     #[arg(required = true, value_name = "NODE")]
     targets: Vec<String>,
     /// Exit immediately instead of waiting for the role change to complete
@@ -50,8 +50,8 @@ struct Change {
     after: Option<QuorumRow>,
 }
 
-/// Changes the role of nodes one by one, since each change depends on the quorum after the one
-/// before.
+/// Changes the role of one node at a time, since each change depends on the quorum after the
+/// previous one.
 pub(super) async fn run(client: &Client, args: &RoleArgs, role: Role) -> anyhow::Result<()> {
     let nodes = fetch::nodes(client).await?;
     let targets = in_order(&nodes, &args.targets, role)?;
@@ -67,7 +67,7 @@ pub(super) async fn run(client: &Client, args: &RoleArgs, role: Role) -> anyhow:
     refused
 }
 
-/// Sorts the nodes so that the one which answers is demoted last: it cannot demote others
+/// Sorts the nodes so that the responding manager is demoted last: it cannot demote others
 /// afterwards.
 ///
 /// # Errors
@@ -83,8 +83,8 @@ fn in_order<'a>(nodes: &Nodes, targets: &'a [String], role: Role) -> anyhow::Res
     let mut managers = nodes.all.iter().filter(|node| node.manager.is_some());
     if managers.all(|manager| meant.contains(&manager.id)) {
         bail!(
-            "these are all managers of the cluster, and one must stay: nothing was changed; leave \
-             one out, or promote another node first (weft node promote)"
+            "these are all managers of the cluster, and one must stay: nothing was changed; omit \
+             one, or promote another node first (weft node promote)"
         );
     }
     sorted.sort_by_key(|target| id(target).is_some_and(|id| id.as_str() == nodes.own));
@@ -119,7 +119,7 @@ async fn one(client: &Client, args: &RoleArgs, target: &str, role: Role) -> anyh
     let own = role == Role::Worker && before.own == change.id;
     let answer_timeout = if own { ANSWER_TIMEOUT } else { args.wait_timeout };
     loop {
-        // A node that was demoted itself cannot tell how the managers are.
+        // A demoted node can no longer report the status of the managers.
         if own && is_worker(client).await {
             let mut managers = before.managers;
             managers.members.retain(|member| member.node_id != change.id);
@@ -127,7 +127,7 @@ async fn one(client: &Client, args: &RoleArgs, target: &str, role: Role) -> anyh
             change.done = true;
             return Ok(change);
         }
-        // No answer is no failure: leadership may be being transferred.
+        // A timeout is not a failure: a leadership transfer may be in progress.
         if let Ok(Ok(now)) = timeout(answer_timeout, fetch::nodes(client)).await
             && is(&now, &change.id, role)
         {
@@ -189,7 +189,7 @@ mod tests {
     use super::*;
     use crate::render::node::Managers;
 
-    /// Manager n1, which answers, and n2; worker n3.
+    /// Managers n1 (responding) and n2, and worker n3.
     fn nodes() -> Nodes {
         let node = |number: u32| {
             let node = wire::Node {
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn the_node_that_answers_is_demoted_last_and_one_manager_stays() {
+    fn the_responding_node_is_demoted_last_and_one_manager_remains() {
         let sorted = |targets: &[&str], role| {
             let targets: Vec<String> = targets.iter().map(|name| (*name).to_owned()).collect();
             let sorted = in_order(&nodes(), &targets, role);

@@ -1,5 +1,4 @@
-//! Reads the login that this machine's user has at an image registry, as `docker login` and
-//! `podman login` keep it.
+//! Reads the local user's registry credentials, as stored by `docker login` and `podman login`.
 
 use anyhow::{Context as _, bail};
 use base64::Engine as _;
@@ -11,18 +10,18 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use zeroize::Zeroizing;
 
-/// User name of helpers that keep a token instead of a password.
+/// Username that credential helpers return when they store a token instead of a password.
 const TOKEN_USER: &str = "<token>";
 
-/// A file with logins: `~/.docker/config.json`, or Podman's `auth.json`.
+/// A credentials file: `~/.docker/config.json`, or Podman's `auth.json`.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct LoginFile {
     auths: BTreeMap<String, Entry>,
-    /// Name of the program that keeps all logins.
+    /// Name of the default credential helper.
     #[serde(rename = "credsStore")]
     store: Option<String>,
-    /// Programs that keep the login at one registry.
+    /// Credential helpers for specific registries.
     #[serde(rename = "credHelpers")]
     helpers: BTreeMap<String, String>,
 }
@@ -30,13 +29,13 @@ struct LoginFile {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct Entry {
-    /// `user:password`, encoded.
+    /// `user:password`, base64-encoded.
     auth: String,
     #[serde(rename = "identitytoken")]
     token: String,
 }
 
-/// Answer of a program that keeps logins.
+/// Output of a credential helper.
 #[derive(Deserialize)]
 struct Kept {
     #[serde(rename = "Username")]
@@ -45,11 +44,11 @@ struct Kept {
     secret: String,
 }
 
-/// Returns the login at a registry as the content of the cluster's secret, from the first file that has
-/// one.
+/// Returns the credentials for a registry from the first file that has them, encoded as the content
+/// of the cluster's secret.
 ///
 /// # Errors
-/// A file is damaged, or its helper program fails.
+/// A file is invalid, or its credential helper fails.
 pub(super) fn find(
     files: &[PathBuf],
     registry: &str,
@@ -59,9 +58,9 @@ pub(super) fn find(
             continue;
         };
         let file: LoginFile = serde_json::from_slice(&text)
-            .with_context(|| format!("invalid logins in {}", path.display()))?;
+            .with_context(|| format!("invalid credentials file {}", path.display()))?;
         if let Some(login) = login(file, registry, ask_helper)
-            .with_context(|| format!("cannot read the login in {}", path.display()))?
+            .with_context(|| format!("cannot read the credentials in {}", path.display()))?
         {
             return Ok(Some(login));
         }
@@ -69,7 +68,7 @@ pub(super) fn find(
     Ok(None)
 }
 
-/// Name of the registry in a key of the file: `https://index.docker.io/v1/` is `docker.io`.
+/// Returns the registry name for a key of the file: `https://index.docker.io/v1/` is `docker.io`.
 fn registry_of(key: &str) -> &str {
     let host = key.split_once("://").map_or(key, |(_, rest)| rest);
     match host.split('/').next().unwrap_or(host) {
@@ -118,7 +117,7 @@ fn encode(fields: &[(&str, &str)]) -> anyhow::Result<Zeroizing<Vec<u8>>> {
     Ok(Zeroizing::new(serde_json::to_vec(&fields)?))
 }
 
-/// Asks a program that keeps logins; `None` if it has none for this registry.
+/// Runs a credential helper; returns `None` if it has no credentials for this registry.
 fn ask_helper(name: &str, key: &str) -> anyhow::Result<Option<Kept>> {
     if Path::new(name).components().count() != 1 {
         bail!("invalid helper {name:?}: expected a name such as pass");
@@ -143,7 +142,7 @@ fn ask_helper(name: &str, key: &str) -> anyhow::Result<Option<Kept>> {
         bail!("{program} fails: {}", said.trim());
     }
     let kept = serde_json::from_slice(&said);
-    Ok(Some(kept.with_context(|| format!("{program} gives no login"))?))
+    Ok(Some(kept.with_context(|| format!("{program} returned no credentials"))?))
 }
 
 #[cfg(test)]
@@ -161,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_login_is_found_under_every_name_of_its_registry() {
+    fn credentials_are_found_under_every_name_of_the_registry() {
         let auth = STANDARD.encode("me:pass:word");
         for (key, registry) in [
             ("https://index.docker.io/v1/", "docker.io"),
@@ -177,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_helper_is_asked_where_it_keeps_the_login() {
+    fn a_configured_credential_helper_is_used() {
         for file in [
             r#"{"auths": {"r.example": {}}, "credsStore": "pass"}"#,
             r#"{"credHelpers": {"r.example": "pass"}}"#,

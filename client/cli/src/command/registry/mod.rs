@@ -1,7 +1,8 @@
-//! `weft registry`: the cluster's logins at image registries.
+//! `weft registry`: manages the cluster's registry credentials.
 //!
-//! A login is a secret of the cluster whose name follows from the registry's. So it is encrypted at
-//! rest, in no answer of the API, and only sent to nodes that run images of the registry.
+//! Credentials are stored as a secret whose name is derived from the registry's. They are therefore
+//! encrypted at rest, never returned by the API, and sent only to nodes that run images from that
+//! registry.
 
 mod docker_login;
 
@@ -24,19 +25,19 @@ const PASSWORD_MAX: u64 = 64 << 10;
 /// Subcommands of `weft registry`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum RegistryCommand {
-    /// Log the cluster in to an image registry, for the images of all services
+    /// Log in to a registry; all services in the cluster use the credentials
     Login(LoginArgs),
-    /// Remove a login
+    /// Log out from a registry
     Logout(RegistryArgs),
-    /// List the registries with a login
+    /// List the registries that the cluster is logged in to
     #[command(visible_alias = "list")]
     Ls,
 }
 
-/// A registry.
+/// The registry argument of `login` and `logout`.
 #[derive(Debug, Args)]
 pub(crate) struct RegistryArgs {
-    /// Registry as in the names of its images, e.g. registry.example:5000
+    /// Registry host as it appears in image names, e.g. registry.example:5000
     #[arg(value_name = "REGISTRY", default_value = "docker.io")]
     registry: String,
 }
@@ -46,7 +47,7 @@ pub(crate) struct RegistryArgs {
 pub(crate) struct LoginArgs {
     #[command(flatten)]
     target: RegistryArgs,
-    /// User name
+    /// Username
     #[arg(short, long, value_name = "NAME")]
     username: String,
     /// Take the password from standard input
@@ -72,7 +73,7 @@ pub(super) async fn run(context: &CliContext, command: RegistryCommand) -> anyho
             let name = target.secret()?.to_string();
             let client = context.connect().await?;
             if !is_known(&client, &name).await? {
-                bail!("the cluster has no login at {}: see \"weft registry ls\"", target.registry);
+                bail!("the cluster has no credentials for {}: see \"weft registry ls\"", target.registry);
             }
             let request =
                 wire::RemoveMaterialRequest { target: name, request_id: context.request_id() };
@@ -106,11 +107,11 @@ async fn login(context: &CliContext, args: &LoginArgs) -> anyhow::Result<()> {
     output::text(&args.target.registry)
 }
 
-/// Gives the cluster the login that this user has at the registry of an image, for
+/// Stores the user's credentials for an image's registry in the cluster, for
 /// `--with-registry-auth`.
 ///
 /// # Errors
-/// The user has no login there, or may not give it to the cluster.
+/// The user has no credentials for that registry, or no permission to store them.
 pub(crate) async fn share_login(
     context: &CliContext,
     client: &Client,
@@ -119,18 +120,18 @@ pub(crate) async fn share_login(
     let registry = image.registry();
     if !share_if_known(context, client, registry).await? {
         bail!(
-            "you have no login at {registry}: run \"docker login {registry}\", or \"weft registry \
-             login {registry}\" without --with-registry-auth"
+            "you are not logged in to {registry}: run \"docker login {registry}\", or \"weft \
+             registry login {registry}\" without --with-registry-auth"
         );
     }
     Ok(())
 }
 
-/// Gives the cluster the logins that this user has at some registries. Many images need none, so
-/// what is missing is only told.
+/// Stores the user's credentials for several registries in the cluster. Many images are public, so
+/// missing credentials are only a warning.
 ///
 /// # Errors
-/// A login cannot be read, or the cluster does not answer.
+/// Credentials cannot be read, or the cluster is unreachable.
 pub(crate) async fn share_logins(
     context: &CliContext,
     client: &Client,
@@ -140,12 +141,13 @@ pub(crate) async fn share_logins(
         match share_if_known(context, client, registry).await {
             Ok(true) => {}
             Ok(false) => eprintln!(
-                "weft: you have no login at {registry}: its images are pulled with that of the \
-                 cluster, if there is one"
+                "weft: you are not logged in to {registry}: its images are pulled with the \
+                 cluster's credentials, if any"
             ),
-            // Of people who are limited to a stack. An admin may have given the cluster one.
+            // Users restricted to a stack are denied, but an admin may already have stored
+            // credentials.
             Err(error) if is_denied(&error) => {
-                eprintln!("weft: the cluster does not take your login at {registry}: {error}");
+                eprintln!("weft: the cluster rejected your credentials for {registry}: {error}");
             }
             Err(error) => return Err(error),
         }
@@ -153,7 +155,7 @@ pub(crate) async fn share_logins(
     Ok(())
 }
 
-/// Gives the cluster the login that this user has at a registry; false if there is none.
+/// Stores the user's credentials for a registry in the cluster; returns false if there are none.
 async fn share_if_known(
     context: &CliContext,
     client: &Client,
@@ -168,7 +170,7 @@ async fn share_if_known(
     Ok(true)
 }
 
-/// Creates or replaces the cluster's login at a registry.
+/// Creates or replaces the cluster's credentials for a registry.
 async fn put(
     context: &CliContext,
     client: &Client,
@@ -208,7 +210,7 @@ fn drop_answer<T>(answer: tonic::Response<T>) -> tonic::Response<()> {
     answer.map(drop)
 }
 
-/// Reads the password, without its line end, and builds the content of the secret.
+/// Reads the password, strips the trailing newline, and builds the content of the secret.
 fn credentials(username: &str, input: impl Read) -> anyhow::Result<Data> {
     let mut password = zeroize::Zeroizing::new(String::new());
     input
@@ -228,7 +230,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_password_ends_before_its_line_end() {
+    fn the_trailing_newline_is_stripped_from_a_password() {
         let data = credentials("me", &b"pass word\r\n"[..]).unwrap();
         let login: serde_json::Value = serde_json::from_slice(data.bytes()).unwrap();
         assert_eq!(login["password"], "pass word");

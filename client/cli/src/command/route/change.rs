@@ -1,4 +1,4 @@
-//! `weft route create` and `weft route rm`: routes are labels of their service, so no task restarts.
+//! `weft route create` and `weft route rm`. Routes are service labels, so no task is restarted.
 
 use crate::cli_context::CliContext;
 use crate::command::service::create::print_warnings;
@@ -22,25 +22,26 @@ use weft_routes::Dialect;
                   sticky=true"
 )]
 pub(crate) struct CreateArgs {
-    /// Service: name, ID or unique ID prefix
+    /// Service name, ID or unique ID prefix
     #[arg(value_name = "SERVICE")]
     service: String,
-    /// Name of the route, for services with several
+    /// Route name, for services with multiple routes
     #[arg(long, value_name = "NAME", value_parser = route_name)]
     name: Option<String>,
-    /// Host name, e.g. shop.example.com or *.example.com (repeatable)
+    /// Hostname to match, e.g. shop.example.com or *.example.com (repeatable)
     #[arg(long, value_name = "HOST", required_unless_present = "opt")]
     host: Vec<String>,
-    /// Path with everything below it [default: all paths] (repeatable)
+    /// Path prefix to match (repeatable) [default: all paths]
     #[arg(long, value_name = "PATH")]
     path: Vec<String>,
-    /// Port of the tasks [default: the only one that they publish]
+    /// Target port of the tasks [default: the service's only published port]
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     port: Option<u16>,
-    /// Secret with the certificate chain and its key; auto: the cluster orders a certificate
+    /// Secret that contains the certificate chain and private key, or auto to obtain a certificate
+    /// with ACME
     #[arg(long, value_name = "SECRET|auto")]
     tls: Option<String>,
-    /// Any other setting: a label weft.http.KEY without its prefix, e.g. sticky=true (repeatable)
+    /// Set a route option: a weft.http.KEY label without its prefix, e.g. sticky=true (repeatable)
     #[arg(short, long, value_name = "KEY=VALUE")]
     opt: Vec<Label>,
     #[command(flatten)]
@@ -50,10 +51,10 @@ pub(crate) struct CreateArgs {
 /// Options of `weft route rm`.
 #[derive(Debug, Args)]
 pub(crate) struct RmArgs {
-    /// Service: name, ID or unique ID prefix
+    /// Service name, ID or unique ID prefix
     #[arg(value_name = "SERVICE")]
     service: String,
-    /// Name of the route, for services with several
+    /// Route name, for services with multiple routes
     #[arg(value_name = "NAME", value_parser = route_name)]
     name: Option<String>,
     #[command(flatten)]
@@ -68,7 +69,7 @@ fn route_name(text: &str) -> Result<String, String> {
     }
 }
 
-/// Prefix of the labels of a route.
+/// Returns the label prefix of a route.
 fn prefix(name: Option<&str>) -> String {
     let prefix = Dialect::Weft.prefix();
     match name {
@@ -77,7 +78,7 @@ fn prefix(name: Option<&str>) -> String {
     }
 }
 
-/// Labels of the route that the options describe.
+/// Converts the options to route labels.
 fn described(args: &CreateArgs) -> Labels {
     let listed = |texts: &[String]| (!texts.is_empty()).then(|| texts.join(","));
     let settings = [
@@ -92,7 +93,7 @@ fn described(args: &CreateArgs) -> Labels {
     settings.chain(others).map(|(key, value)| (format!("{prefix}{key}"), value)).collect()
 }
 
-/// Checks whether a label belongs to a route of the service. `names`: those of its named routes.
+/// Reports whether a label belongs to the route `name`. `names` lists the service's named routes.
 fn belongs(key: &str, name: Option<&str>, names: &[String]) -> bool {
     let named = |name: &String| key.starts_with(&prefix(Some(name)));
     key.starts_with(&prefix(name)) && (name.is_some() || !names.iter().any(named))
@@ -104,9 +105,10 @@ fn added(labels: &Labels, args: &CreateArgs, names: &[String]) -> Result<Labels,
     if labels.keys().any(|key| belongs(key, name, names)) {
         return Err(match &args.name {
             Some(name) => format!(
-                "it has a route {name} already: choose another --name, or remove that one first"
+                "it already has a route {name}: choose another --name, or remove that route first"
             ),
-            None => "it has a route already: give this one a --name, or remove that one first"
+            None => "it already has a route: give this one a --name, or remove the existing route \
+                 first"
                 .to_owned(),
         });
     }
@@ -125,21 +127,21 @@ fn removed(labels: &Labels, name: Option<&str>, names: &[String]) -> Result<Labe
     let foreign = labels.keys().any(|key| weft_routes::is_route_label(key));
     Err(match (name, foreign) {
         (None, _) if !names.is_empty() => {
-            format!("its routes have names, say which one: {}", names.join(", "))
+            format!("its routes are named; specify one of: {}", names.join(", "))
         }
         (Some(name), _) if !names.is_empty() => {
             format!("it has no route {name}, only {}", names.join(", "))
         }
         (_, true) => {
-            "its routes are labels of other proxies: remove them with \"weft service update \
-                      --label-rm KEY\""
+            "its routes are defined by labels for other proxies: remove them with \"weft service \
+             update --label-rm KEY\""
                 .to_owned()
         }
         (_, false) => "it has no such route".to_owned(),
     })
 }
 
-/// Names of the service's own routes.
+/// Returns the names of the routes defined by the service's `weft.http` labels.
 fn names(service: &Service) -> Vec<String> {
     let mut names: Vec<String> = crate::render::route::read(service)
         .routes
@@ -176,7 +178,7 @@ pub(super) async fn remove(context: &CliContext, args: &RmArgs) -> anyhow::Resul
     output::text(service.spec.name.as_str())
 }
 
-/// Changes the labels of a service, and waits until the nodes that route know them.
+/// Changes the labels of a service, and waits until the routing nodes have applied them.
 async fn relabel(
     context: &CliContext,
     target: &str,
@@ -236,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_route_is_written_as_labels_beside_those_that_are_there() {
+    fn a_route_is_added_to_the_existing_labels() {
         let tier = labels(&[("tier", "front")]);
         let only = parsed(&["--host", "a.example", "--host", "b.example", "--port", "80"]);
         let one = added(&tier, &only, &[]).unwrap();
@@ -269,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn a_route_needs_a_host_or_an_option_that_says_otherwise() {
+    fn a_route_needs_a_host_unless_an_option_replaces_it() {
         let words = ["weft", "route", "create", "web"];
         assert!(Cli::try_parse_from(words).is_err());
         assert!(

@@ -15,22 +15,22 @@ use weft_routes::{Entry, Target};
 
 /// Options of `weft route explain`.
 #[derive(Debug, Args)]
-#[command(after_help = "Exit status 1: no route takes the request.\nExample: weft route explain \
-                  https://app.example.com/api --header 'X-Version: 2'")]
+#[command(after_help = "Exits with status 1 if no route matches the request.\nExample: weft route explain \
+     https://app.example.com/api --header 'X-Version: 2'")]
 pub(crate) struct ExplainArgs {
-    /// Address of the request
+    /// URL of the request
     #[arg(value_name = "URL")]
     url: String,
-    /// Method of the request
+    /// HTTP method of the request
     #[arg(short = 'X', long, value_name = "METHOD", default_value = "GET")]
     method: String,
-    /// Header of the request, e.g. 'Cookie: canary=1' (repeatable)
+    /// Add a request header, e.g. 'Cookie: canary=1' (repeatable)
     #[arg(short = 'H', long, value_name = "NAME: VALUE")]
     header: Vec<Header>,
-    /// Address of the client, for routes that are limited to networks
+    /// Client IP address, for routes that are restricted to certain networks
     #[arg(long, value_name = "IP", default_value_t = IpAddr::V4(Ipv4Addr::UNSPECIFIED), hide_default_value = true)]
     from: IpAddr,
-    /// Service cluster whose nodes get the request
+    /// Service cluster whose nodes receive the request
     #[arg(long, value_name = "NAME")]
     service_cluster: Option<String>,
     /// Output format

@@ -16,10 +16,10 @@ use weft_routes::Route;
 /// Options of `weft route import`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Exit status 1: some labels cannot be honoured, or two services have the same route."
+    after_help = "Exits with status 1 if a label is unsupported, or if two services have the same route."
 )]
 pub(crate) struct ImportArgs {
-    /// Stack files, each as a stack of its own
+    /// Stack files; each is checked as a separate stack
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
     /// Output format
@@ -27,7 +27,7 @@ pub(crate) struct ImportArgs {
     format: Format,
 }
 
-/// What the labels of a service say: a route, or what is wrong. The keys of its JSON are stable.
+/// A route or a problem found in a service's labels. The keys of its JSON are stable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 struct CheckedRoute {
     file: String,
@@ -54,12 +54,12 @@ pub(super) fn run(args: &ImportArgs) -> anyhow::Result<()> {
     }
     match rows.iter().filter(|row| row.problem.is_some()).count() {
         0 => Ok(()),
-        1 => bail!("1 problem: what needs that label is not served"),
-        many => bail!("{many} problems: what needs those labels is not served"),
+        1 => bail!("1 problem: routes that need that label are not served"),
+        many => bail!("{many} problems: routes that need those labels are not served"),
     }
 }
 
-/// Checks one file. `known`: the services of all files so far.
+/// Checks one file. `known` collects the services of all files checked so far.
 fn check(path: &Path, rows: &mut Vec<CheckedRoute>, known: &mut Vec<Known>) -> anyhow::Result<()> {
     let file = path.display().to_string();
     let project = FileArgs::of(path).read(false)?;
@@ -100,7 +100,8 @@ fn check(path: &Path, rows: &mut Vec<CheckedRoute>, known: &mut Vec<Known>) -> a
     Ok(())
 }
 
-/// Returns a label that describes a route, but on the containers, where Traefik reads it without Swarm mode.
+/// Returns a routing label that is set on the containers instead of the service. That is where
+/// Traefik reads it outside Swarm mode.
 fn mislaid(spec: &wire::ServiceSpec) -> Option<&str> {
     let options = spec.task.iter().filter_map(|task| task.options.as_ref());
     options
@@ -109,8 +110,8 @@ fn mislaid(spec: &wire::ServiceSpec) -> Option<&str> {
         .find(|key| weft_routes::is_route_label(key))
 }
 
-/// The same as [`weft_proto::spec::ServiceSpec::published_targets`], for a spec whose networks have no
-/// identifiers yet.
+/// Like [`weft_proto::spec::ServiceSpec::published_targets`], for a spec whose networks have no IDs
+/// yet.
 fn published_targets(spec: &wire::ServiceSpec) -> Vec<u16> {
     let mesh = spec.ports.iter().map(|port| (port.protocol(), port.target));
     let hosts = spec

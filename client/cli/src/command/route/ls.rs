@@ -41,7 +41,7 @@ pub(super) async fn run(context: &CliContext, list: ListArgs) -> anyhow::Result<
     if let Some(settings) = super::settings(&client).await?
         && !rows.is_empty()
     {
-        // On standard error: scripts read the list.
+        // Use standard error: scripts parse the list.
         for note in route::port_notes(&services, &settings) {
             eprintln!("weft: {note}");
         }

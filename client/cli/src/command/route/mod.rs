@@ -18,16 +18,16 @@ use weft_proto::wire;
 /// Subcommands of `weft route`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum RouteCommand {
-    /// List HTTP routes, and labels of services that cannot be honoured
+    /// List HTTP routes and unsupported routing labels
     #[command(visible_alias = "list")]
     Ls(ListArgs),
-    /// Explain which route takes a request, and why the others do not
+    /// Explain which route matches a request, and why the others do not
     Explain(explain::ExplainArgs),
     /// Check the routes in stack files without deploying them
     Import(import::ImportArgs),
-    /// Add a route to a service; its tasks go on running
+    /// Add a route to a service without restarting its tasks
     Create(change::CreateArgs),
-    /// Remove a route from a service; its tasks go on running
+    /// Remove a route from a service without restarting its tasks
     #[command(visible_alias = "remove")]
     Rm(change::RmArgs),
 }
@@ -43,7 +43,7 @@ pub(super) async fn run(context: &CliContext, command: RouteCommand) -> anyhow::
     Ok(ExitCode::SUCCESS)
 }
 
-/// Fetches the settings of HTTP routing; `None` for people who are limited to a stack.
+/// Fetches the HTTP routing settings; `None` for users who are restricted to a stack.
 async fn settings(client: &Client) -> anyhow::Result<Option<HttpSettings>> {
     let request = wire::GetClusterRequest { read: client.read_options() };
     match client.control().get_cluster(request).await {

@@ -1,4 +1,4 @@
-//! Options of images and containers.
+//! Image and container options.
 
 use crate::command::service::list_changes::{Warnings, keep_order};
 use crate::value::label::Label;
@@ -11,14 +11,14 @@ use weft_proto::convert::capability_name;
 use weft_proto::spec::ImageRef;
 use weft_proto::{defaults, wire};
 
-/// When nodes pull the image.
+/// Image pull policy.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Pull {
-    /// If the node does not have it
+    /// Pull the image if the node does not have it
     Missing,
-    /// Before each task
+    /// Pull the image before starting each task
     Always,
-    /// Never: it must be on the node
+    /// Never pull; the image must be present on the node
     Never,
 }
 
@@ -26,41 +26,41 @@ enum Pull {
 #[derive(Debug, Default, Args)]
 #[command(next_help_heading = "Container options")]
 pub(super) struct ContainerFlags {
-    /// Container image to run, e.g. nginx:1.27; the command then consists of its arguments, and
-    /// other settings that are not given are the image's own [default: a program of the node]
+    /// Container image to run, e.g. nginx:1.27; COMMAND becomes its arguments, and the image's
+    /// defaults apply unless overridden [default: run COMMAND as a host process]
     #[arg(long, value_name = "IMAGE")]
     image: Option<ImageRef>,
-    /// Replace the entrypoint of the image, split at whitespace; empty: none [default: the image's]
+    /// Overwrite the default ENTRYPOINT of the image, split at whitespace (empty for none)
     #[arg(long, value_name = "COMMAND")]
     entrypoint: Option<String>,
-    /// When to pull the image [default: missing]
+    /// Image pull policy [default: missing]
     #[arg(long, value_enum, value_name = "WHEN")]
     pull: Option<Pull>,
-    /// Mount the root file system as read only
+    /// Mount the container's root filesystem as read only
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     read_only: Option<bool>,
     /// Run an init process that forwards signals and reaps processes
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     init: Option<bool>,
-    /// Allocate a terminal
+    /// Allocate a pseudo-TTY
     #[arg(short, long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     tty: Option<bool>,
-    /// Give all capabilities and devices of the node
+    /// Give the container all capabilities and access to all host devices
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     privileged: Option<bool>,
-    /// Limit the number of processes; 0: unlimited [default: 0]
+    /// Limit the number of processes (0 for unlimited) [default: 0]
     #[arg(long, value_name = "N")]
     limit_pids: Option<u32>,
-    /// Size of /dev/shm, e.g. 1G; 0: the default [default: 64M]
+    /// Size of /dev/shm, e.g. 1G (0 for the default) [default: 64M]
     #[arg(long, value_name = "BYTES", value_parser = weft_units::bytes)]
     shm_size: Option<u64>,
-    /// Preference of the kernel to end the tasks when memory is short, from -1000 to 1000 (first)
+    /// Tune the host's OOM preferences, from -1000 to 1000 (killed first)
     #[arg(long, value_name = "N", allow_hyphen_values = true)]
     oom_score_adj: Option<i32>,
-    /// Log driver of the container engine; empty: the engine's default [default: empty]
+    /// Logging driver for the containers (empty for the container engine's default)
     #[arg(long, value_name = "DRIVER")]
     log_driver: Option<String>,
-    /// Option of the log driver (repeatable; replaces all)
+    /// Set a logging driver option, replacing all existing options (repeatable)
     #[arg(long, value_name = "KEY=VALUE")]
     log_opt: Vec<Label>,
 }
@@ -121,12 +121,13 @@ impl ContainerFlags {
     }
 }
 
-/// Leaves out a message without content, as older managers do not know it.
+/// Omits an empty message, which older managers do not know.
 fn given<T: Default + PartialEq>(message: T) -> Option<T> {
     (message != T::default()).then_some(message)
 }
 
-/// Sets the image. A service that ran a program of the node gives up what was meant for that.
+/// Sets the image. If the service ran a host process, clears the settings that applied only to that
+/// process.
 fn set_image(task: &mut wire::TaskSpec, reference: &ImageRef) {
     if task.image.is_none() {
         task.command.clear();
@@ -140,41 +141,39 @@ fn set_image(task: &mut wire::TaskSpec, reference: &ImageRef) {
     image.digest.clear();
 }
 
-/// Lists at `weft service create`.
+/// Repeatable container options of `weft service create`.
 #[derive(Debug, Default, Args)]
 #[command(next_help_heading = "Container options")]
 pub(super) struct ContainerLists {
-    /// Mount a volume, a directory of the node or a file system in memory, as in Docker, e.g.
-    /// type=volume,source=data,target=/data or type=bind,source=/srv,target=/srv,readonly
-    /// (repeatable)
+    /// Attach a volume, bind mount or tmpfs, e.g. type=volume,source=data,target=/data or
+    /// type=bind,source=/srv,target=/srv,readonly (repeatable)
     #[arg(long, value_name = "MOUNT", value_parser = mount::parse)]
     mount: Vec<wire::Mount>,
-    /// Mount a volume or a directory of the node: [SOURCE:]TARGET[:ro] (repeatable)
+    /// Mount a volume or a host directory: [SOURCE:]TARGET[:ro] (repeatable)
     #[arg(short, long, value_name = "VOLUME", value_parser = mount::parse_short)]
     volume: Vec<wire::Mount>,
     #[command(flatten)]
     capabilities: CapabilityFlags,
-    /// Add a supplementary group of the user, by name or GID (repeatable)
+    /// Add a supplementary user group, by name or GID (repeatable)
     #[arg(long, value_name = "GROUP")]
     group: Vec<String>,
     /// Add a security option, e.g. no-new-privileges or seccomp=unconfined (repeatable)
     #[arg(long, value_name = "OPTION")]
     security_opt: Vec<String>,
-    /// Add a device of the node: SOURCE[:TARGET[:rwm]], or a CDI name such as nvidia.com/gpu=0
+    /// Add a host device: SOURCE[:TARGET[:rwm]], or a CDI name such as nvidia.com/gpu=0
     /// (repeatable)
     #[arg(long, value_name = "DEVICE", value_parser = device)]
     device: Vec<wire::Device>,
-    /// Add or update a ulimit, e.g. nofile=1024:2048; -1: unlimited (repeatable)
+    /// Set a ulimit, e.g. nofile=1024:2048 (-1 for unlimited) (repeatable)
     #[arg(long, value_name = "NAME=SOFT[:HARD]", value_parser = ulimit)]
     ulimit: Vec<wire::Ulimit>,
-    /// Add or update a kernel parameter of the tasks' own namespaces, e.g. net.core.somaxconn=1024
-    /// (repeatable)
+    /// Set a namespaced kernel parameter, e.g. net.core.somaxconn=1024 (repeatable)
     #[arg(long, value_name = "NAME=VALUE")]
     sysctl: Vec<Label>,
-    /// Add an entry to /etc/hosts (repeatable)
+    /// Add a custom host-to-IP mapping to /etc/hosts (repeatable)
     #[arg(long, value_name = "NAME:IP", value_parser = host)]
     host: Vec<wire::ExtraHost>,
-    /// Ask this DNS server for names outside of the cluster, instead of the node's (repeatable)
+    /// Set a custom DNS server for names outside the cluster (repeatable)
     #[arg(long, value_name = "IP")]
     dns: Vec<IpAddr>,
     /// Add a DNS search domain (repeatable)
@@ -183,12 +182,12 @@ pub(super) struct ContainerLists {
     /// Add a DNS option, e.g. ndots:2 (repeatable)
     #[arg(long, value_name = "OPTION")]
     dns_option: Vec<String>,
-    /// Add or update a label of the containers (repeatable)
+    /// Add a container label (repeatable)
     #[arg(long, value_name = "KEY=VALUE")]
     container_label: Vec<Label>,
 }
 
-/// Changes of lists at `weft service update`. Removals are applied first.
+/// Options of `weft service update` that change container lists. Removals are applied first.
 #[derive(Debug, Default, Args)]
 #[command(next_help_heading = "Container options")]
 pub(super) struct ContainerChanges {
@@ -200,10 +199,10 @@ pub(super) struct ContainerChanges {
     mount_rm: Vec<String>,
     #[command(flatten)]
     capabilities: CapabilityFlags,
-    /// Add a supplementary group of the user, by name or GID (repeatable)
+    /// Add a supplementary user group, by name or GID (repeatable)
     #[arg(long, value_name = "GROUP")]
     group_add: Vec<String>,
-    /// Remove a supplementary group (repeatable)
+    /// Remove a supplementary user group (repeatable)
     #[arg(long, value_name = "GROUP")]
     group_rm: Vec<String>,
     /// Add a security option, e.g. no-new-privileges or seccomp=unconfined (repeatable)
@@ -212,33 +211,32 @@ pub(super) struct ContainerChanges {
     /// Remove a security option (repeatable)
     #[arg(long, value_name = "OPTION")]
     security_opt_rm: Vec<String>,
-    /// Add a device of the node: SOURCE[:TARGET[:rwm]], or a CDI name such as nvidia.com/gpu=0
+    /// Add a host device: SOURCE[:TARGET[:rwm]], or a CDI name such as nvidia.com/gpu=0
     /// (repeatable)
     #[arg(long, value_name = "DEVICE", value_parser = device)]
     device_add: Vec<wire::Device>,
-    /// Remove a device by its path on the node (repeatable)
+    /// Remove a device by its host path (repeatable)
     #[arg(long, value_name = "SOURCE")]
     device_rm: Vec<String>,
-    /// Add or update a ulimit, e.g. nofile=1024:2048; -1: unlimited (repeatable)
+    /// Add or update a ulimit, e.g. nofile=1024:2048 (-1 for unlimited) (repeatable)
     #[arg(long, value_name = "NAME=SOFT[:HARD]", value_parser = ulimit)]
     ulimit_add: Vec<wire::Ulimit>,
     /// Remove a ulimit (repeatable)
     #[arg(long, value_name = "NAME")]
     ulimit_rm: Vec<String>,
-    /// Add or update a kernel parameter of the tasks' own namespaces, e.g. net.core.somaxconn=1024
-    /// (repeatable)
+    /// Add or update a namespaced kernel parameter, e.g. net.core.somaxconn=1024 (repeatable)
     #[arg(long, value_name = "NAME=VALUE")]
     sysctl_add: Vec<Label>,
     /// Remove a kernel parameter (repeatable)
     #[arg(long, value_name = "NAME")]
     sysctl_rm: Vec<String>,
-    /// Add an entry to /etc/hosts (repeatable)
+    /// Add a custom host-to-IP mapping to /etc/hosts (repeatable)
     #[arg(long, value_name = "NAME:IP", value_parser = host)]
     host_add: Vec<wire::ExtraHost>,
-    /// Remove the entries of a host, or one of them (repeatable)
+    /// Remove all host-to-IP mappings of a host, or a single one (repeatable)
     #[arg(long, value_name = "NAME[:IP]")]
     host_rm: Vec<String>,
-    /// Ask this DNS server for names outside of the cluster, instead of the node's (repeatable)
+    /// Add a custom DNS server for names outside the cluster (repeatable)
     #[arg(long, value_name = "IP")]
     dns_add: Vec<IpAddr>,
     /// Remove a DNS server (repeatable)
@@ -256,7 +254,7 @@ pub(super) struct ContainerChanges {
     /// Remove a DNS option (repeatable)
     #[arg(long, value_name = "OPTION")]
     dns_option_rm: Vec<String>,
-    /// Add or update a label of the containers (repeatable)
+    /// Add or update a container label (repeatable)
     #[arg(long, value_name = "KEY=VALUE")]
     container_label_add: Vec<Label>,
     /// Remove a container label (repeatable)
@@ -264,13 +262,13 @@ pub(super) struct ContainerChanges {
     container_label_rm: Vec<String>,
 }
 
-/// Capabilities, which `update` adds and drops by the same names as `create`.
+/// Capability options, which have the same names in `create` and `update`.
 #[derive(Debug, Default, Args)]
 struct CapabilityFlags {
-    /// Add a capability of Linux, e.g. NET_ADMIN, or ALL (repeatable)
+    /// Add a Linux capability, e.g. NET_ADMIN, or ALL (repeatable)
     #[arg(long, value_name = "CAPABILITY", value_parser = capability)]
     cap_add: Vec<String>,
-    /// Drop a capability of Linux, or ALL (repeatable)
+    /// Drop a Linux capability, or ALL (repeatable)
     #[arg(long, value_name = "CAPABILITY", value_parser = capability)]
     cap_drop: Vec<String>,
 }
@@ -346,7 +344,7 @@ impl ContainerChanges {
         let dns_options = (self.dns_option_add, &self.dns_option_rm);
         list.change_words("DNS option", &mut dns.options, dns_options);
         options.dns = given(dns);
-        // What is added is no longer dropped, and the other way round.
+        // Adding a capability cancels an earlier drop, and vice versa.
         let (added, dropped) = (&mut options.cap_add, &mut options.cap_drop);
         put(self.capabilities.cap_add, added, dropped);
         put(self.capabilities.cap_drop, dropped, added);
@@ -363,14 +361,15 @@ fn put(names: Vec<String>, to: &mut Vec<String>, from: &mut Vec<String>) {
     }
 }
 
-/// Changes lists as those of [`ListChanges`](super::list_changes::ListChanges) are: removals come
-/// first, and what is replaced keeps its place.
+/// Edits lists like [`ListChanges`](super::list_changes::ListChanges): removals come first, and a
+/// replaced item keeps its position.
 struct ListChange<'a> {
     warnings: &'a mut Warnings,
 }
 
 impl ListChange<'_> {
-    /// Removes the items that `is` named so, and adds others, each in place of the `same` one.
+    /// Removes the items that `is` matches by name, then adds the new ones, each replacing the
+    /// `same` item.
     fn change<T: Clone>(
         &mut self,
         (kind, list): (&str, &mut Vec<T>),
@@ -403,7 +402,7 @@ impl ListChange<'_> {
     }
 }
 
-/// Whether two paths are one: `/data/` is `/data`.
+/// Compares paths by component, so `/data/` equals `/data`.
 fn same_path(one: &str, other: &str) -> bool {
     Path::new(one) == Path::new(other)
 }

@@ -33,7 +33,7 @@ fn created(line: &str) -> wire::TaskSpec {
     task
 }
 
-/// The task, and what the user is warned of.
+/// Returns the updated task and the warnings.
 fn updated(mut task: wire::TaskSpec, line: &str) -> (wire::TaskSpec, Vec<String>) {
     let args = Update::try_parse_from(words(line)).unwrap();
     args.flags.apply(&mut task).unwrap();
@@ -67,7 +67,7 @@ fn every_option_reaches_the_spec_and_is_valid() {
 }
 
 #[test]
-fn what_was_added_can_be_removed() {
+fn added_items_can_be_removed() {
     let gone = "--mount-rm /data --mount-rm /srv --group-rm audio --cap-drop net_admin \
         --security-opt-rm no-new-privileges --device-rm /dev/fuse --ulimit-rm nofile \
         --sysctl-rm net.core.somaxconn --host-rm db --dns-rm 192.0.2.1 --dns-search-rm example.com \
@@ -91,7 +91,7 @@ fn what_was_added_can_be_removed() {
 }
 
 #[test]
-fn what_is_replaced_keeps_its_place() {
+fn a_replaced_item_keeps_its_position() {
     let task =
         created("--image a --mount source=a,target=/a -v b:/b -v c:/c --ulimit x=1 --ulimit y=1");
     let change = "--mount-rm /b --mount-add source=other,target=/a/ --mount-add source=new,target=/b \
@@ -118,12 +118,12 @@ fn a_host_may_have_several_addresses() {
 }
 
 #[test]
-fn a_service_without_such_options_is_as_in_the_first_release() {
+fn a_spec_without_container_options_matches_the_first_release() {
     assert_eq!(created(""), wire::TaskSpec::default());
 }
 
 #[test]
-fn a_program_of_the_node_gives_way_to_an_image() {
+fn an_image_replaces_a_host_process() {
     let process = wire::TaskSpec {
         runtime: wire::Runtime::Process.into(),
         command: vec!["nginx".to_owned()],

@@ -56,20 +56,20 @@ What a task writes outside of mounts is lost when it ends, also in an update. A 
 #[derive(Debug, Args)]
 #[command(after_long_help = EXAMPLES)]
 pub(crate) struct CreateArgs {
-    /// Service name, also its DNS name (1 to 63 letters, digits, '-' and '_'; case makes no
-    /// difference) [default: generated]
+    /// Service name, also used as its DNS name (1 to 63 letters, digits, '-' and '_';
+    /// case-insensitive) [default: generated]
     #[arg(long, value_name = "NAME")]
     name: Option<Name>,
     #[command(flatten)]
     flags: ServiceFlags,
-    /// Publish a port on every node: PUBLISHED:TARGET[/udp|/sctp], or TARGET alone for a free
-    /// published port. Long form: published=PORT,target=PORT, optionally with protocol=udp|sctp;
-    /// address=192.0.2.0/24 to publish on node addresses in that range only; mode=host to publish
-    /// on the nodes that run the tasks only; proxy-protocol=v2 to send tasks the client's address
-    /// in a PROXY protocol header. Repeatable
+    /// Publish a port on every node: PUBLISHED:TARGET[/udp|/sctp], or TARGET alone to pick a free
+    /// port. Long form: published=PORT,target=PORT, optionally with protocol=udp|sctp;
+    /// address=192.0.2.0/24 to publish only on node addresses in that range; mode=host to publish
+    /// only on the nodes that run the tasks; proxy-protocol=v2 to pass the client address to tasks
+    /// in a PROXY protocol header (repeatable)
     #[arg(short, long, value_name = "PORT", value_parser = port::parse)]
     publish: Vec<PublishedPort>,
-    /// Attach to a network: NETWORK, or name=NETWORK,alias=ALIAS,ip=ADDRESS with a DNS alias and
+    /// Attach to a network: NETWORK, or name=NETWORK,alias=ALIAS,ip=ADDRESS to set a DNS alias and
     /// the service's virtual IP (repeatable)
     #[arg(long, value_name = "NETWORK", value_parser = network::parse)]
     network: Vec<wire::NetworkAttachment>,
@@ -104,16 +104,16 @@ pub(crate) struct CreateArgs {
     /// Service mode
     #[arg(long, value_enum, value_name = "MODE", default_value = "replicated")]
     mode: Mode,
-    /// Give the cluster your login at the image's registry, as "docker login" keeps it; also: weft
-    /// registry login
+    /// Send your "docker login" credentials for the image's registry to the cluster (see also "weft
+    /// registry login")
     #[arg(long)]
     with_registry_auth: bool,
     #[command(flatten)]
     container: ContainerLists,
     #[command(flatten)]
     wait: WaitArgs,
-    /// Command to run in each task, with its arguments; with an image, its arguments only [default:
-    /// the image's]
+    /// Command and arguments to run in each task; with --image, only the arguments [default: the
+    /// image's CMD]
     #[arg(required_unless_present = "image", trailing_var_arg = true, value_name = "COMMAND")]
     command: Vec<String>,
 }
@@ -121,7 +121,7 @@ pub(crate) struct CreateArgs {
 /// Service mode
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Mode {
-    /// Run as many tasks as --replicas says
+    /// Run the number of tasks set by --replicas
     Replicated,
     /// Run one task on every eligible node
     Global,
@@ -183,7 +183,7 @@ fn spec(
     args.flags.apply(&mut spec)?;
     let task = spec.task.get_or_insert_default();
     task.command = args.command;
-    // Nothing is removed here, so nothing can be missing.
+    // Nothing is removed, so there can be no warnings.
     ContainerChanges::from(args.container).apply(task, &mut Warnings::default());
     Ok(spec)
 }

@@ -122,7 +122,7 @@ fn every_flag_reaches_the_spec() {
 }
 
 #[test]
-fn bad_input_is_refused_with_what_is_wrong_and_what_to_write() {
+fn invalid_input_is_rejected_with_the_expected_format() {
     for (line, text) in [
         ("", "COMMAND"),
         ("--replicas -1 x", "-1"),
@@ -160,7 +160,7 @@ fn bad_input_is_refused_with_what_is_wrong_and_what_to_write() {
 }
 
 #[test]
-fn modes_of_services_and_jobs_are_told_apart() {
+fn service_and_job_modes_reach_the_spec() {
     let spec = |line: &str| parsed(&split(line)).unwrap();
     assert_eq!(spec("--mode global x").global, Some(wire::GlobalMode {}));
     let job = spec("--mode replicated-job --replicas 8 --max-concurrent 2 x");
@@ -210,7 +210,7 @@ fn failure_limits_and_placement_reach_the_spec() {
 }
 
 #[test]
-fn a_made_up_name_is_a_name() {
+fn a_generated_name_is_valid() {
     let name: Result<Name, _> = generated_name().parse();
     assert!(name.is_ok(), "{name:?}");
 }
@@ -236,7 +236,7 @@ fn secrets_and_configs_reach_the_spec() {
 }
 
 #[test]
-fn ports_of_single_nodes_and_health_checks_are_part_of_the_tasks() {
+fn host_ports_and_health_checks_are_part_of_the_task_spec() {
     let line = "--publish mode=host,published=8080,target=80 --health-interval 5s \
                 --health-retries 2 --health-start-period 1m --health-timeout 3s";
     let mut words = split(line);

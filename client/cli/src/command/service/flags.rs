@@ -46,55 +46,54 @@ enum VipScheduler {
 /// Options shared by `create` and `update`.
 #[derive(Debug, Default, Args)]
 pub(super) struct ServiceFlags {
-    /// Number of tasks; for a job, number of tasks that must complete [default: 1]
+    /// Number of tasks; for a job, the number of tasks that must complete [default: 1]
     #[arg(long, value_name = "N", value_parser = amount::replicas, allow_hyphen_values = true)]
     replicas: Option<u32>,
-    /// Number of job tasks to run concurrently; 0: all [default: 0]
+    /// Number of job tasks to run concurrently (0 for all) [default: 0]
     #[arg(long, value_name = "N")]
     max_concurrent: Option<u32>,
-    /// Run a job not only at its creation but also at these times: a cron schedule in UTC, e.g.
-    /// "30 4 * * *" or @daily; empty: no more [default: run once]
+    /// Cron schedule in UTC on which to rerun a job after its initial run, e.g. "30 4 * * *" or
+    /// @daily (empty to remove the schedule) [default: run once]
     #[arg(long, value_name = "CRON", value_parser = schedule)]
     schedule: Option<String>,
-    /// Maximum number of tasks per node; 0: unlimited [default: 0]
+    /// Maximum number of tasks per node (0 for unlimited) [default: 0]
     #[arg(long, value_name = "N")]
     replicas_max_per_node: Option<u32>,
-    /// Working directory of the command [default: /, or the image's]
+    /// Working directory of the command [default: the image's WORKDIR, or /]
     #[arg(short, long, value_name = "DIR")]
     workdir: Option<String>,
-    /// User that runs the command: NAME or UID, either with :GROUP [default: root, or the
-    /// image's]
+    /// Username or UID, optionally followed by :GROUP [default: the image's USER, or root]
     #[arg(short, long, value_name = "USER")]
     user: Option<String>,
-    /// Host name of the tasks, which may contain placeholders such as {{.Node.Hostname}}; empty:
-    /// the task's name [default: empty]
+    /// Hostname of the tasks; may contain placeholders such as {{.Node.Hostname}} (empty for the
+    /// task name) [default: the task name]
     #[arg(long, value_name = "NAME", value_parser = hostname)]
     hostname: Option<String>,
-    /// Limit CPUs, e.g. 0.5; 0: unlimited [default: 0]
+    /// Limit CPUs, e.g. 0.5 (0 for unlimited) [default: 0]
     #[arg(long, value_name = "CPUS", value_parser = amount::nano_cpus)]
     limit_cpu: Option<u64>,
-    /// Limit memory, e.g. 64M; 0: unlimited [default: 0]
+    /// Limit memory, e.g. 64M or 1.5G (0 for unlimited) [default: 0]
     #[arg(long, value_name = "BYTES", value_parser = weft_units::bytes)]
     limit_memory: Option<u64>,
-    /// Reserve CPUs, e.g. 0.5; 0: none [default: 0]
+    /// Reserve CPUs, e.g. 0.5 [default: 0]
     #[arg(long, value_name = "CPUS", value_parser = amount::nano_cpus)]
     reserve_cpu: Option<u64>,
-    /// Reserve memory, e.g. 64M; 0: none [default: 0]
+    /// Reserve memory, e.g. 64M or 1.5G [default: 0]
     #[arg(long, value_name = "BYTES", value_parser = weft_units::bytes)]
     reserve_memory: Option<u64>,
-    /// Condition for restarting a task [default: any; for a job: on-failure]
+    /// Condition for restarting a task [default: any, or on-failure for a job]
     #[arg(long, value_enum, value_name = "CONDITION")]
     restart_condition: Option<RestartCondition>,
     /// Delay between restart attempts, e.g. 5s [default: 5s]
     #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
     restart_delay: Option<u64>,
-    /// Maximum number of restarts within the restart window; 0: unlimited [default: 0]
+    /// Maximum number of restarts within the restart window (0 for unlimited) [default: 0]
     #[arg(long, value_name = "N")]
     restart_max_attempts: Option<u32>,
-    /// Window used to evaluate the restart policy, e.g. 1m; 0: unlimited [default: 0]
+    /// Window used to evaluate the restart policy, e.g. 1m (0 for unlimited) [default: 0]
     #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
     restart_window: Option<u64>,
-    /// Signal to stop a task [default: SIGTERM, or the image's]
+    /// Signal to stop a task [default: the image's STOPSIGNAL, or SIGTERM]
     #[arg(long, value_name = "SIGNAL", value_parser = signal)]
     stop_signal: Option<String>,
     /// Time to wait before force killing a task, e.g. 30s [default: 10s]
@@ -106,7 +105,7 @@ pub(super) struct ServiceFlags {
     /// Load-balancing algorithm of the virtual IP [default: rr]
     #[arg(long, value_enum, value_name = "SCHEDULER")]
     vip_scheduler: Option<VipScheduler>,
-    /// Runtime of the tasks: process, or container with an image [default: by --image]
+    /// Task runtime: process or container [default: container with --image, otherwise process]
     #[arg(long, value_name = "RUNTIME", value_parser = runtime)]
     runtime: Option<i32>,
     #[command(flatten)]
@@ -155,7 +154,8 @@ impl ServiceFlags {
         set(&mut task.user, self.user);
         set(&mut task.hostname, self.hostname);
         self.container.apply(task)?;
-        // After the image, which drops the default signal of a program: what is said here holds.
+        // Apply this after the image, which resets a host process's default signal, so that the
+        // flag wins.
         set(&mut task.stop_signal, self.stop_signal);
         set(&mut task.runtime, self.runtime);
         if task.runtime() == wire::Runtime::Container && task.image.is_none() {

@@ -8,8 +8,8 @@ use weft_proto::{defaults, wire};
 /// Health check of a service's tasks.
 #[derive(Debug, Default, Args)]
 pub(super) struct HealthFlags {
-    /// Shell command that checks the health of a task (exit code 0: healthy); a task gets traffic
-    /// only while it is healthy, and is replaced when it becomes unhealthy
+    /// Shell command to check the health of a task (exit code 0 means healthy); a task receives
+    /// traffic only while it is healthy, and is replaced when it becomes unhealthy
     #[arg(long, value_name = "COMMAND")]
     health_cmd: Option<String>,
     /// Time between health checks, e.g. 10s [default: 30s]
@@ -21,10 +21,10 @@ pub(super) struct HealthFlags {
     /// Consecutive failures needed to report a task as unhealthy [default: 3]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     health_retries: Option<u32>,
-    /// Time for a task to initialize, during which failed checks do not count, e.g. 1m [default: 0]
+    /// Start period for a task to initialize before failed checks count, e.g. 1m [default: 0]
     #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
     health_start_period: Option<u64>,
-    /// Disable the health check, also that of the image
+    /// Disable the health check, including any HEALTHCHECK of the image
     #[arg(long, conflicts_with = "health_cmd")]
     no_healthcheck: bool,
 }
@@ -37,7 +37,7 @@ impl HealthFlags {
     pub(super) fn apply(self, task: &mut wire::TaskSpec) -> anyhow::Result<()> {
         let image = task.image.is_some();
         if self.no_healthcheck {
-            // An image may have one of its own.
+            // An image may define its own check, so disable it explicitly.
             task.health = image.then(|| (&HealthCheck::off()).into());
             return Ok(());
         }

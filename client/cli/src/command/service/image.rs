@@ -1,5 +1,5 @@
-//! Prepares and judges the image of a service: the login at its registry, and whether all nodes run
-//! the same one.
+//! Handles a service's image: sends registry credentials, and warns if nodes may run different
+//! versions.
 
 use crate::cli_context::CliContext;
 use crate::command::registry;
@@ -8,10 +8,10 @@ use weft_client::Client;
 use weft_proto::spec::{Image, PullPolicy};
 use weft_proto::wire;
 
-/// Gives the cluster the user's login at the registry of a service's image, if `asked`.
+/// Stores the user's credentials for the image's registry in the cluster, if `asked`.
 ///
 /// # Errors
-/// There is no image or no login.
+/// The service has no image, or the user has no credentials.
 pub(super) async fn share_login(
     context: &CliContext,
     client: &Client,
@@ -29,7 +29,7 @@ pub(super) async fn share_login(
     registry::share_login(context, client, &image.reference.parse()?).await
 }
 
-/// Warns of an image whose digest no manager could find. `before`: the image that it replaces.
+/// Warns if no manager could resolve the image's digest. `before` is the image that it replaces.
 pub(super) fn warn_of_tag(image: Option<&Image>, before: Option<&Image>) {
     if let Some(warning) = image.filter(|_| image != before).and_then(only_tagged) {
         eprintln!("Warning: {warning}");
@@ -41,8 +41,9 @@ fn only_tagged(image: &Image) -> Option<String> {
     let known = image.digest.is_some() || reference.digest().is_some();
     (!known && image.pull != PullPolicy::Never).then(|| {
         format!(
-            "the registry {} did not tell which image {reference} is now: each node runs what it has \
-             or gets under this name; \"weft service update --force\" asks again",
+            "the registry {} did not return a digest for {reference}: each node resolves this \
+             name on its own, so nodes may run different versions; \"weft service update \
+             --force\" retries the lookup",
             reference.registry()
         )
     })

@@ -17,7 +17,7 @@ use weft_proto::time::Timestamp;
 /// Options of `weft service inspect`.
 #[derive(Debug, Args)]
 pub(crate) struct InspectArgs {
-    /// Services: names, IDs or unique ID prefixes
+    /// Service names, IDs or unique ID prefixes
     #[arg(required = true, value_name = "SERVICE")]
     targets: Vec<String>,
     #[command(flatten)]

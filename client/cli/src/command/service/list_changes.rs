@@ -14,15 +14,15 @@ use std::fmt::Display;
 use weft_proto::spec::{Constraint, HOST_NETWORK, SpreadPreference};
 use weft_proto::wire;
 
-/// Options that add to or remove from lists. Removals are applied first. What is added never takes
-/// the place of another entry; what is there already keeps its own.
+/// Options that add to or remove from lists. Removals are applied first. An addition never
+/// displaces a different entry, and an existing entry keeps its position.
 #[derive(Debug, Default, Args)]
 pub(super) struct ListChanges {
     /// Add or update a published port, in the format of "service create --publish" (repeatable)
     #[arg(long, value_name = "PORT", value_parser = port::parse)]
     publish_add: Vec<PublishedPort>,
-    /// Remove published ports: TARGET, PUBLISHED or PUBLISHED:TARGET, each with [/udp|/sctp], or
-    /// the long form, e.g. mode=host,target=80 (repeatable)
+    /// Remove a published port: TARGET, PUBLISHED or PUBLISHED:TARGET, each with an optional /udp
+    /// or /sctp, or the long form, e.g. mode=host,target=80 (repeatable)
     #[arg(long, value_name = "PORT")]
     publish_rm: Vec<PortSelector>,
     /// Add or update an environment variable (repeatable)
@@ -31,8 +31,8 @@ pub(super) struct ListChanges {
     /// Remove an environment variable (repeatable)
     #[arg(long, value_name = "NAME")]
     env_rm: Vec<String>,
-    /// Add a network, or an alias on a network: NETWORK, or name=NETWORK,alias=ALIAS,ip=ADDRESS
-    /// with a DNS alias and the service's virtual IP (repeatable)
+    /// Add a network or a network alias: NETWORK, or name=NETWORK,alias=ALIAS,ip=ADDRESS to set a
+    /// DNS alias and the service's virtual IP (repeatable)
     #[arg(long, value_name = "NETWORK", value_parser = network::parse)]
     network_add: Vec<wire::NetworkAttachment>,
     /// Remove a network (repeatable)
@@ -80,7 +80,7 @@ pub(super) struct ListChanges {
 /// Network names by ID.
 pub(super) type Networks = BTreeMap<String, String>;
 
-/// Warnings for the user. Removing what is not there is no error, so that a script can run twice.
+/// Warnings for the user. Removing a missing entry is not an error, so that scripts are idempotent.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Warnings(pub(super) Vec<String>);
 
@@ -89,7 +89,7 @@ impl Warnings {
         self.0.push(format!("the service has no {kind} {item}: nothing to remove"));
     }
 
-    /// Removes the entries that fit, or notes that there are none.
+    /// Removes the matching entries, or records a warning if there are none.
     pub(super) fn remove<T>(
         &mut self,
         list: &mut Vec<T>,
@@ -105,8 +105,8 @@ impl Warnings {
     }
 }
 
-/// Sorts entries that were there before as they were: what is removed and added in one command
-/// has not moved.
+/// Restores the previous order, so that an entry removed and added in the same command keeps its
+/// position.
 pub(super) fn keep_order<T>(list: &mut [T], old: &[T], same: impl Fn(&T, &T) -> bool) {
     list.sort_by_key(|entry| old.iter().position(|old| same(old, entry)).unwrap_or(old.len()));
 }
@@ -115,7 +115,7 @@ impl ListChanges {
     /// Applies the changes to `spec`.
     ///
     /// # Errors
-    /// An entry cannot be added beside those that are there.
+    /// A new entry conflicts with an existing one.
     pub(super) fn apply(
         self,
         spec: &mut wire::ServiceSpec,
@@ -168,7 +168,7 @@ impl ListChanges {
         Ok(())
     }
 
-    /// Gives tasks a network of their own again. Returns the name of the one that they leave.
+    /// Detaches the tasks from the host network if requested, and returns that network's name.
     fn leave_host_network(&self, task: &mut wire::TaskSpec) -> Option<&'static str> {
         let options = task.options.as_mut()?;
         let leaves =

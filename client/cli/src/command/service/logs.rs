@@ -27,17 +27,17 @@ pub(crate) struct LogsArgs {
     /// Number of lines to show from the end of each task's log [default: all]
     #[arg(short = 'n', long, value_name = "LINES", value_parser = tail)]
     tail: Option<Tail>,
-    /// Show logs since a relative time (e.g. 10m), a time as --timestamps prints it, or a Unix
-    /// timestamp in seconds
+    /// Show logs since a timestamp (as printed by --timestamps, or Unix time in seconds) or a
+    /// relative time (e.g. 10m)
     #[arg(long, value_name = "TIME", value_parser = time_point::parse)]
     since: Option<TimePoint>,
-    /// Show logs before a time, in the same formats
+    /// Show logs before a timestamp or a relative time
     #[arg(long, value_name = "TIME", value_parser = time_point::parse, conflicts_with = "follow")]
     until: Option<TimePoint>,
     /// Show timestamps, in UTC
     #[arg(short, long)]
     timestamps: bool,
-    /// Do not prefix lines with the name of the task
+    /// Do not prefix lines with the task name
     #[arg(long)]
     raw: bool,
     #[command(flatten)]
@@ -77,18 +77,18 @@ fn request(args: &LogsArgs, now: Timestamp) -> wire::ServiceLogsRequest {
     }
 }
 
-/// What is known of the tasks and nodes that lines come from.
+/// Names of the tasks and nodes that log lines come from.
 #[derive(Debug, Default)]
 struct Sources {
     nodes: NodeNames,
-    /// Identifiers of tasks by name: one that was replaced shares it with its successor.
+    /// Task IDs by task name. A replaced task has the same name as its successor.
     tasks: BTreeMap<String, BTreeSet<String>>,
 }
 
 pub(super) async fn run(context: &CliContext, args: LogsArgs) -> anyhow::Result<()> {
     let client = context.connect().await?.with_read_options(args.read);
     let mut sources = Sources::default();
-    // Without a leader, names cost no more time than with one.
+    // Keeps name lookups fast when there is no leader.
     let names = client.continued();
     let request =
         wire::ServiceLogsRequest { read: client.read_options(), ..request(&args, context.now()) };
@@ -103,7 +103,8 @@ pub(super) async fn run(context: &CliContext, args: LogsArgs) -> anyhow::Result<
     Ok(())
 }
 
-/// Passes on what a task writes, until it has ended. `passed` counts the lines, which another call leaves out.
+/// Prints a task's output until it exits. `passed` counts the printed lines, which a later call
+/// skips.
 pub(super) async fn pass_on(
     client: &Client,
     task: TaskId,
@@ -130,8 +131,8 @@ pub(super) async fn pass_on(
 }
 
 impl Sources {
-    /// Learns the names of a line's task and node from the service's tasks: a user who may read logs
-    /// may list those, but perhaps not nodes. Each is looked up once.
+    /// Resolves the task and node names of a line from the service's tasks: a user who can read
+    /// logs can list tasks, but not necessarily nodes. Each name is resolved once.
     async fn learn(&mut self, client: &Client, line: &wire::LogLine) {
         let Some((service, _)) = line.task_name.rsplit_once('.') else {
             return;
@@ -157,8 +158,8 @@ impl Sources {
         self.tasks.entry(name).or_default().insert(id);
     }
 
-    /// Returns who wrote a line, as in `web.1@n2`. Where several tasks had the name, the identifier
-    /// tells them apart: `web.1.dn45gvspin64@n2`.
+    /// Returns the prefix of a line, such as `web.1@n2`. If several tasks had the same name, adds
+    /// the ID: `web.1.dn45gvspin64@n2`.
     fn prefix(&self, line: &wire::LogLine) -> String {
         let mut prefix = line.task_name.clone();
         let several = self.tasks.get(&prefix).is_some_and(|ids| ids.len() > 1);
@@ -262,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_says_who_wrote_it_where_and_on_wish_when() {
+    fn a_line_has_its_task_node_and_optional_timestamp() {
         let show = |args: &LogsArgs, line: &wire::LogLine| {
             String::from_utf8(text(args, &sources(), line)).unwrap()
         };
@@ -284,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn the_lines_of_a_task_and_of_the_one_it_replaced_can_be_told_apart() {
+    fn lines_of_a_task_and_its_predecessor_have_different_prefixes() {
         let [old, new] = [1, 2].map(TaskId::from_entropy);
         let by = |task: TaskId| wire::LogLine { task_id: task.to_string(), ..line(b"hello", "") };
         let mut sources = sources();
@@ -298,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn the_request_says_how_far_back_to_go() {
+    fn the_request_has_the_tail_and_time_range() {
         let now = Timestamp::from_millis(1_000_000);
         assert!(request(&args(), now).all);
         let some = LogsArgs {

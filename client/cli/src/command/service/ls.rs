@@ -60,7 +60,7 @@ mod tests {
     use weft_proto::spec::Image;
 
     #[test]
-    fn a_template_has_the_image_of_a_container_and_nothing_for_a_program() {
+    fn the_image_field_is_empty_for_a_host_process() {
         let ListFormat::Template(template) = "{{.Name}}:{{.Image}}".parse().unwrap() else {
             panic!("no template");
         };

@@ -29,15 +29,15 @@ use switch::{Switch, SwitchArgs};
 pub(crate) enum ServiceCommand {
     /// Create a service
     Create(Box<create::CreateArgs>),
-    /// Update a service; options that are not given leave its settings unchanged
+    /// Update a service; omitted options keep their current values
     Update(Box<rollback::UpdateOrRollback>),
-    /// Revert a service to its previous spec, except for the number of replicas
+    /// Revert a service to its previous spec, keeping the current number of replicas
     Rollback(rollback::RollbackArgs),
     /// Scale one or more services
     Scale(scale::ScaleArgs),
-    /// Replace all tasks of one or more services, as their update settings say; starts stopped services
+    /// Restart one or more services with a rolling update; stopped services are started
     Restart(SwitchArgs),
-    /// Stop one or more services; they keep their spec and their number of replicas, and no update starts
+    /// Stop one or more services; they keep their spec and replica count, and updates do not start
     /// them
     Stop(SwitchArgs),
     /// Start one or more stopped services

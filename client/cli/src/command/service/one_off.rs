@@ -1,4 +1,5 @@
-//! `weft run`: runs a command once, with the settings of a service. It is a job that is removed afterwards.
+//! `weft run`: runs a one-off command with the settings of a service, as a job that is removed
+//! afterwards.
 
 use crate::cli_context::CliContext;
 use crate::command::exec;
@@ -40,29 +41,30 @@ Exit codes: those of the command; 125: weft itself failed, or the command could 
 
 /// Polling interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// A command that does not run by then has a reason that people want to know.
+/// If the command has not started after this long, the reason is printed.
 const NOTABLE: Duration = Duration::from_secs(1);
-/// Extra time for the last output of a command that was told to end.
+/// Extra time to collect the final output of a command that is being stopped.
 const LAST_WORDS: Duration = Duration::from_secs(5);
-/// Longest name of a service.
+/// Maximum length of a service name.
 const NAME_MAX: usize = 63;
 
 /// Options of `weft run`.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct RunArgs {
-    /// Service whose image, environment, networks, secrets, configs, mounts, limits and constraints the
-    /// command gets
+    /// Service to copy the image, environment, networks, secrets, configs, mounts, limits and
+    /// constraints from
     #[arg(long, value_name = "SERVICE")]
     like: String,
-    /// Set an environment variable; NAME alone takes it from this shell (repeatable)
+    /// Set an environment variable; NAME alone takes its value from the current environment
+    /// (repeatable)
     #[arg(short, long, value_name = "NAME=VALUE")]
     env: Vec<String>,
-    /// Name of the run, also its DNS name [default: generated]
+    /// Name of the job, also used as its DNS name [default: generated]
     #[arg(long, value_name = "NAME")]
     name: Option<Name>,
-    /// Print the name and exit; "weft service logs" shows the output, and "weft service rm" ends and removes
-    /// it
+    /// Run in the background and print the job name; use "weft service logs" to see the output and
+    /// "weft service rm" to stop and remove the job
     #[arg(short, long)]
     detach: bool,
     /// Command and its arguments
@@ -84,7 +86,7 @@ pub(crate) async fn run(context: &CliContext, args: RunArgs) -> ExitCode {
 }
 
 async fn execute(context: &CliContext, args: &RunArgs) -> anyhow::Result<i32> {
-    // From the beginning, so that nothing is left behind.
+    // Handle signals before creating the job, so that it is always cleaned up.
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
     let mut hangup = signal(SignalKind::hangup())?;
@@ -111,11 +113,11 @@ async fn execute(context: &CliContext, args: &RunArgs) -> anyhow::Result<i32> {
         _ = terminate.recv() => None,
         _ = hangup.recv() => None,
     };
-    // Removing it also ends the command.
+    // Removing the job also stops the command.
     let removed = remove(context, &client, &made).await;
     let Some(ended) = ended else {
         removed?;
-        eprintln!("weft: the command was told to end; interrupt again to leave at once");
+        eprintln!("weft: stopping the command; interrupt again to exit immediately");
         tokio::select! {
             _ = &mut followed => {}
             _ = interrupt.recv() => {}
@@ -142,7 +144,7 @@ async fn remove(context: &CliContext, client: &Client, service: &Service) -> any
     Ok(())
 }
 
-/// Passes the output on, and returns the exit code of the command.
+/// Prints the command's output and returns its exit code.
 async fn follow(context: &CliContext, client: &Client, service: &Service) -> anyhow::Result<i32> {
     let name = service.spec.name.as_str();
     let mut progress = ProgressReporter::new(name, true, context.terminal.as_ref());
@@ -163,9 +165,9 @@ async fn follow(context: &CliContext, client: &Client, service: &Service) -> any
                     (listened, passed) = (Some(task.id), 0);
                 }
                 match logs::pass_on(client, task.id, &mut passed).await {
-                    // Its end is reported a moment after its last line.
+                    // The exit is reported shortly after the last line.
                     Ok(()) => heard = Some(task.id),
-                    // An election, or a manager that restarts: the command goes on.
+                    // The command keeps running through an election or a manager restart.
                     Err(error) if is_transient(&error) => {}
                     Err(error) => return Err(error),
                 }
@@ -176,7 +178,7 @@ async fn follow(context: &CliContext, client: &Client, service: &Service) -> any
                 let status = &task.status;
                 let why = [status.error.as_str(), status.message.as_str()];
                 let why = why.into_iter().find(|why| !why.is_empty());
-                bail!("the command did not run: {}", why.unwrap_or("no reason is known"));
+                bail!("the command did not run: {}", why.unwrap_or("unknown reason"));
             }
             Some((task, Step::Wait)) if heard.is_none() && begun.elapsed() >= NOTABLE => {
                 progress.show_error(&task.status.message);
@@ -187,16 +189,16 @@ async fn follow(context: &CliContext, client: &Client, service: &Service) -> any
     }
 }
 
-/// What to do about the newest task of a run.
+/// Next action for the newest task of the job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
-    /// It has not begun, or is replaced.
+    /// The task has not started, or is being replaced.
     Wait,
-    /// Its output has not been read.
+    /// The task's output has not been read yet.
     Listen,
-    /// The command ended with this exit code.
+    /// The command exited with this code.
     Ended(i32),
-    /// The command was never there, or nobody knows how it ended.
+    /// The command never started, or its exit status is unknown.
     Failed,
 }
 
@@ -206,7 +208,7 @@ fn step(task: &Task, heard: Option<TaskId>) -> Step {
     match (state.is_terminal(), task.status.exit_code) {
         _ if begun && heard != Some(task.id) => Step::Listen,
         (false, _) => Step::Wait,
-        // Its node is gone, or has to do without it: another task takes its place.
+        // Its node is down or drained: another task replaces it.
         (true, _) if task.desired != DesiredState::Running => Step::Wait,
         (true, Some(code)) => Step::Ended(code),
         (true, None) => Step::Failed,
@@ -228,7 +230,7 @@ fn spec(
         }
     }
     task.command.clone_from(&args.command);
-    // What others find the service by, and what is about many tasks.
+    // Clear what clients use to find the service, and what applies only to multiple tasks.
     task.hostname.clear();
     task.host_ports.clear();
     task.proxy_protocol.clear();
@@ -243,15 +245,16 @@ fn spec(
         condition: wire::RestartCondition::None.into(),
         ..wire::RestartPolicy::default()
     });
-    // That of an image would end a command that does not serve.
+    // The image's health check would kill a command that is not a server.
     let image = task.image.is_some();
     task.health = image.then(|| (&HealthCheck::off()).into());
     let of_slot =
         |mount: &wire::Mount| mount.kind() == wire::mount::Kind::Volume && mount.source.is_empty();
     match image {
-        // The image's own directory is there, or a volume that goes with the container.
+        // The container falls back to the image's directory, or to a volume that is removed with
+        // it.
         true => task.mounts.retain(|mount| !of_slot(mount)),
-        // Otherwise the node's own would be.
+        // Without a mount, the process would write to the host's directory.
         false => {
             for mount in task.mounts.iter_mut().filter(|mount| of_slot(mount)) {
                 *mount = wire::Mount {
@@ -268,7 +271,8 @@ fn spec(
         options.labels.retain(|label| label.key != run.key);
         options.labels.push(run.clone());
     }
-    // Its stack, and what its templates ask for. Other labels may be orders to programs, such as routes.
+    // Keep only the stack label and the labels that templates use. Other labels may configure
+    // something, such as routes.
     let asked = std::mem::take(&mut task.template_labels);
     let needed = |label: &wire::Label| {
         let key = label.key.as_str();
@@ -283,7 +287,7 @@ fn spec(
         labels: labels.cloned().chain([run.clone()]).collect(),
         task: Some(task),
         replicated_job: Some(wire::ReplicatedJobMode { completions: 1, max_concurrent: 0 }),
-        // Nobody calls it.
+        // The job receives no traffic, so it needs no virtual IP.
         endpoint_mode: wire::EndpointMode::Dnsrr.into(),
         ..wire::ServiceSpec::default()
     })

@@ -36,13 +36,13 @@ fn a_run_has_the_settings_of_the_service_and_none_of_its_traffic() {
     assert_eq!(task.image.unwrap().reference, "shop:1.7");
     assert_eq!(task.health.unwrap().command, ["NONE"]);
     assert_eq!(task.networks.len(), 1);
-    // The managers take it as it is.
+    // The spec passes the managers' validation.
     let read = weft_proto::spec::ServiceSpec::try_from(spec).unwrap();
     assert!(read.mode.is_job());
 }
 
 #[test]
-fn a_volume_of_each_task_is_not_that_of_the_run() {
+fn a_run_does_not_mount_per_task_volumes() {
     let volume = |source: &str| wire::Mount {
         kind: wire::mount::Kind::Volume.into(),
         source: source.to_owned(),

@@ -16,7 +16,7 @@ use weft_proto::task_state::DesiredState;
 /// Options of `weft service ps`.
 #[derive(Debug, Args)]
 pub(crate) struct PsArgs {
-    /// Services: names, IDs or unique ID prefixes
+    /// Service names, IDs or unique ID prefixes
     #[arg(required = true, value_name = "SERVICE")]
     targets: Vec<String>,
     #[command(flatten)]

@@ -13,7 +13,7 @@ use weft_proto::{NodeId, wire};
 /// Options of `weft service rm`.
 #[derive(Debug, Args)]
 pub(crate) struct RmArgs {
-    /// Services: names, IDs or unique ID prefixes
+    /// Service names, IDs or unique ID prefixes
     #[arg(required = true, value_name = "SERVICE")]
     targets: Vec<String>,
     #[command(flatten)]

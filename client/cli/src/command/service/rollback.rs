@@ -14,7 +14,7 @@ use weft_proto::wire;
 /// Options of `weft service rollback`.
 #[derive(Debug, Args)]
 pub(crate) struct RollbackArgs {
-    /// Service: name, ID or unique ID prefix
+    /// Service name, ID or unique ID prefix
     #[arg(value_name = "SERVICE")]
     target: String,
     #[command(flatten)]
@@ -26,7 +26,7 @@ pub(crate) struct RollbackArgs {
 pub(crate) struct UpdateOrRollback {
     #[command(flatten)]
     pub(super) update: UpdateArgs,
-    /// Revert to the previous spec, as "weft service rollback" does; other changes are ignored
+    /// Roll back to the previous spec, like "weft service rollback"; other changes are ignored
     #[arg(long)]
     rollback: bool,
 }

@@ -19,7 +19,7 @@ use weft_proto::wire;
 #[derive(Debug, Args)]
 #[command(after_help = "Example: weft service scale web=5 api=2")]
 pub(crate) struct ScaleArgs {
-    /// Service and its number of replicas
+    /// Service and the desired number of replicas
     #[arg(required = true, value_name = "SERVICE=N")]
     targets: Vec<Scale>,
     #[command(flatten)]
@@ -61,7 +61,7 @@ pub(super) async fn run(context: &CliContext, args: &ScaleArgs) -> anyhow::Resul
     both(refused, waited.await)
 }
 
-/// Scales one service as it is now.
+/// Scales one service, starting from its current spec.
 async fn one(context: &CliContext, client: &Client, scale: &Scale) -> anyhow::Result<Service> {
     let (old, _) = fetch::service(client, &scale.service).await?;
     let mut spec = wire::ServiceSpec::from(&old.spec);

@@ -14,14 +14,14 @@ use weft_proto::wire;
 /// Options of `weft service restart`, `stop` and `start`.
 #[derive(Debug, Args)]
 pub(crate) struct SwitchArgs {
-    /// Services: names, IDs or unique ID prefixes
+    /// Service names, IDs or unique ID prefixes
     #[arg(required = true, value_name = "SERVICE")]
     targets: Vec<String>,
     #[command(flatten)]
     wait: WaitArgs,
 }
 
-/// What to do with services.
+/// The operation to apply to the services.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Switch {
     /// Replace their tasks, or start them if they are stopped.
@@ -30,7 +30,8 @@ pub(super) enum Switch {
     Start,
 }
 
-/// Switches all services, and then waits for them, so that none waits for another.
+/// Applies the operation to all services first and waits afterwards, so that they converge
+/// concurrently.
 pub(super) async fn run(
     context: &CliContext,
     switch: Switch,

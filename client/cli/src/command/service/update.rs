@@ -39,7 +39,7 @@ An update replaces tasks. What they wrote outside of mounts is lost with them.";
 #[derive(Debug, Args)]
 #[command(after_long_help = EXAMPLES)]
 pub(crate) struct UpdateArgs {
-    /// Service: name, ID or unique ID prefix
+    /// Service name, ID or unique ID prefix
     #[arg(value_name = "SERVICE")]
     target: String,
     #[command(flatten)]
@@ -52,12 +52,12 @@ pub(crate) struct UpdateArgs {
     /// Rebalance running tasks across the current nodes, starting replacements first
     #[arg(long)]
     rebalance: bool,
-    /// Replace the arguments of the command, and keep its program; quotes and backslashes keep words
-    /// together, as in a shell, but nothing is expanded
+    /// Replace the command's arguments, keeping the executable; quotes and backslashes work as in a
+    /// shell, but nothing is expanded
     #[arg(long, value_name = "ARGS", allow_hyphen_values = true, conflicts_with = "command")]
     args: Option<Words>,
-    /// Give the cluster your login at the image's registry, as "docker login" keeps it; also: weft
-    /// registry login
+    /// Send your "docker login" credentials for the image's registry to the cluster (see also "weft
+    /// registry login")
     #[arg(long)]
     with_registry_auth: bool,
     #[command(flatten)]
@@ -86,7 +86,7 @@ fn spec(
         task.command = args.command;
     }
     if let Some(Words(words)) = args.args {
-        // All words of an image's command are arguments.
+        // With an image, the command consists of arguments only.
         task.command.truncate(usize::from(task.image.is_none()));
         task.command.extend(words);
     }
@@ -109,7 +109,7 @@ pub(super) async fn run(context: &CliContext, mut args: UpdateArgs) -> anyhow::R
     let wait = std::mem::take(&mut args.wait);
     let rebalance = args.rebalance;
     let with_login = args.with_registry_auth;
-    // Also the same name again: its registry may have newer content.
+    // Resolve even an unchanged name: the tag may point to a newer image.
     let resolve_image = args.flags.has_image();
     let (old, _) = fetch::service(&client, &args.target).await?;
     let names = network_names(&client).await?;
@@ -140,7 +140,7 @@ pub(super) async fn run(context: &CliContext, mut args: UpdateArgs) -> anyhow::R
     if rebalance {
         let name = &service.spec.name;
         let note = match answer.moving {
-            0 => format!("{name} is balanced already: no task has to move."),
+            0 => format!("{name} is already balanced: no task has to move."),
             1 => format!("Moving 1 task of {name}."),
             moving => format!("Moving {moving} tasks of {name}."),
         };

@@ -25,9 +25,9 @@ impl From<Order> for wire::UpdateOrder {
 /// Action on update failure.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum UpdateAction {
-    /// Stop replacing tasks
+    /// Pause the update
     Pause,
-    /// Continue
+    /// Continue the update
     Continue,
     /// Roll back to the previous spec
     Rollback,
@@ -36,19 +36,19 @@ enum UpdateAction {
 /// Action on rollback failure.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum RollbackAction {
-    /// Stop replacing tasks
+    /// Pause the rollback
     Pause,
-    /// Continue
+    /// Continue the rollback
     Continue,
 }
 
 /// Rolling update options.
 #[derive(Debug, Default, Args)]
 pub(super) struct UpdateFlags {
-    /// Maximum number of tasks updated simultaneously; 0: all at once [default: 1]
+    /// Maximum number of tasks updated simultaneously (0 to update all at once) [default: 1]
     #[arg(long, value_name = "N")]
     update_parallelism: Option<u32>,
-    /// Delay between updates of tasks, e.g. 10s [default: 0]
+    /// Delay between task updates, e.g. 10s [default: 0]
     #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
     update_delay: Option<u64>,
     /// Update order [default: stop-first]
@@ -68,10 +68,10 @@ pub(super) struct UpdateFlags {
 /// Rollback options.
 #[derive(Debug, Default, Args)]
 pub(super) struct RollbackFlags {
-    /// Maximum number of tasks rolled back simultaneously; 0: all at once [default: 1]
+    /// Maximum number of tasks rolled back simultaneously (0 to roll back all at once) [default: 1]
     #[arg(long, value_name = "N")]
     rollback_parallelism: Option<u32>,
-    /// Delay between rollbacks of tasks, e.g. 10s [default: 0]
+    /// Delay between task rollbacks, e.g. 10s [default: 0]
     #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
     rollback_delay: Option<u64>,
     /// Rollback order [default: stop-first]

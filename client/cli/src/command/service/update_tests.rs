@@ -31,7 +31,7 @@ fn task(line: &str) -> wire::TaskSpec {
 }
 
 #[test]
-fn what_is_not_said_stays_as_it_is() {
+fn omitted_options_leave_the_spec_unchanged() {
     let old = wire::ServiceSpec::from(&test_objects::service(3).spec);
     assert_eq!(changed(""), Ok(old.clone()));
     let mut scaled = old;
@@ -40,7 +40,7 @@ fn what_is_not_said_stays_as_it_is() {
 }
 
 #[test]
-fn what_was_limited_reserved_or_named_is_free_again() {
+fn limits_reservations_and_names_can_be_cleared() {
     let mut old = test_objects::service(3);
     let bound = changed(
         "--limit-cpu 2 --limit-memory 1G --reserve-cpu 1 --reserve-memory 64M --hostname box",
@@ -58,7 +58,7 @@ fn the_command_is_replaced_whole_or_in_its_arguments() {
 }
 
 #[test]
-fn what_is_added_takes_no_place_of_another_entry() {
+fn an_addition_never_displaces_another_entry() {
     let ports = |line: &str| {
         let spec = changed(line).unwrap();
         let task = spec.task.unwrap();
@@ -82,7 +82,7 @@ fn what_is_added_takes_no_place_of_another_entry() {
 }
 
 #[test]
-fn adding_what_is_there_changes_nothing() {
+fn adding_an_existing_entry_changes_nothing() {
     let mut old = test_objects::service(3);
     let made = "--publish-add 9000:90 --env-add B=2 --network-add name=other,alias=o \
                 --constraint-add node.hostname!=n1 --label-add x=y --generic-resource-add gpu=1 \
@@ -148,7 +148,7 @@ fn lists_gain_and_lose_items() {
 }
 
 #[test]
-fn a_service_leaves_the_network_of_its_nodes_by_name() {
+fn the_host_network_is_removed_by_name() {
     let mut old = test_objects::service(3);
     let mut host = wire::ServiceSpec::from(&old.spec);
     let options =
@@ -160,7 +160,7 @@ fn a_service_leaves_the_network_of_its_nodes_by_name() {
 }
 
 #[test]
-fn removing_what_is_not_there_warns_and_does_the_rest() {
+fn removing_a_missing_entry_warns_and_applies_the_rest() {
     for (gone, text) in [
         ("--publish-rm 81", "no published port 81"),
         ("--publish-rm 80/udp", "no published port 80/udp"),
@@ -187,7 +187,7 @@ fn removing_what_is_not_there_warns_and_does_the_rest() {
 }
 
 #[test]
-fn what_makes_no_sense_is_refused() {
+fn invalid_changes_are_rejected() {
     for (line, text) in [
         ("--replicas -1", "expected a number"),
         ("--bogus", "--bogus"),
@@ -208,13 +208,13 @@ fn placement_is_changed_item_by_item() {
 }
 
 #[test]
-fn numbers_are_refused_where_the_mode_has_none() {
+fn replica_counts_are_rejected_in_modes_without_them() {
     let error = changed("--max-concurrent 2").unwrap_err();
     assert!(error.contains("only be used with mode replicated-job"), "{error}");
 }
 
 #[test]
-fn secrets_and_configs_come_and_go() {
+fn secrets_and_configs_are_added_and_removed() {
     let mut old = test_objects::service(3);
     old.spec.task.files = vec![weft_proto::spec::FileRef {
         kind: weft_proto::spec::SecretOrConfigKind::Secret,

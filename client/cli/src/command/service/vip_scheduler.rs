@@ -5,7 +5,7 @@ use weft_client::Client;
 use weft_proto::object::{NodeDescription, Service, VipBackend};
 use weft_proto::spec::VipScheduler;
 
-/// Prints the warning to standard error; nothing if the user may not list nodes.
+/// Prints the warning to standard error. Does nothing if the user may not list nodes.
 pub(super) async fn warn_unsupported(client: &Client, service: &Service) {
     let vip_scheduler = service.spec.vip_scheduler;
     if vip_scheduler != VipScheduler::Lc || service.vips.is_empty() {
@@ -41,7 +41,7 @@ mod tests {
     use weft_proto::wire;
 
     #[test]
-    fn only_nodes_that_count_no_connections_are_named() {
+    fn only_nodes_without_least_connections_are_named() {
         let node = |name: &str, backend| NodeDescription {
             hostname: name.to_owned(),
             vip_backend: backend,

@@ -1,4 +1,4 @@
-//! Calls that change one object of a stack. Repeated while there is no leader.
+//! Requests that change one object of a stack. They are retried while there is no leader.
 
 use crate::cli_context::CliContext;
 use crate::command::service::create::print_warnings;
@@ -8,7 +8,7 @@ use weft_proto::spec::SecretOrConfigKind;
 use weft_proto::wire;
 use weft_stack::File;
 
-/// A connection on which objects are changed.
+/// The connection used to change objects.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Calls<'a> {
     pub(super) context: &'a CliContext,
@@ -48,7 +48,7 @@ impl Calls<'_> {
         Ok(())
     }
 
-    /// Stores a new version if the data differs; returns the number of the newest.
+    /// Stores a new version if the data differs, and returns the latest version number.
     pub(super) async fn update_file(&self, file: &File, data: &[u8]) -> anyhow::Result<u64> {
         let request_id = self.context.request_id();
         let update = |mut control: Control| {
@@ -83,8 +83,8 @@ impl Calls<'_> {
         Ok(Service::try_from(made.service.unwrap_or_default())?)
     }
 
-    /// Replaces the spec, unless somebody else has changed the service since `old` was read.
-    /// `resolve_image`: the image's registry is asked for its present content.
+    /// Replaces the spec, unless the service has changed since `old` was read. With
+    /// `resolve_image`, the manager resolves the image's digest again.
     pub(super) async fn update_service(
         &self,
         old: &Service,
@@ -121,7 +121,7 @@ impl Calls<'_> {
         Ok(())
     }
 
-    /// Removes a volume with its data, and returns what becomes of the data in words.
+    /// Removes a volume with its data, and returns the manager's notes about the data.
     pub(super) async fn remove_volume(&self, id: &str) -> Result<Vec<String>, RequestError> {
         let request = wire::RemoveVolumeRequest {
             target: id.to_owned(),

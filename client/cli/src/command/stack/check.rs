@@ -1,4 +1,4 @@
-//! `weft stack config --check`: says of many stack files which ones can be deployed.
+//! `weft stack config --check`: reports which of several stack files can be deployed.
 
 use crate::command::stack::files;
 use crate::command::stack::files::FileArgs;
@@ -10,13 +10,13 @@ use anyhow::{Context as _, bail};
 use std::path::{Path, PathBuf};
 use weft_stack::Problems;
 
-/// Endings of stack files.
+/// File extensions of stack files.
 const ENDINGS: [&str; 2] = ["yml", "yaml"];
 
-/// Prints a row for each file, and for each YAML file of a folder.
+/// Prints a row for each file, and for each YAML file in a directory.
 ///
 /// # Errors
-/// Some cannot be deployed.
+/// At least one file cannot be deployed.
 pub(super) fn run(paths: &[PathBuf], format: Format) -> anyhow::Result<()> {
     let mut rows = Vec::new();
     for path in paths {
@@ -33,15 +33,15 @@ pub(super) fn run(paths: &[PathBuf], format: Format) -> anyhow::Result<()> {
     match rows.iter().filter(|row| !row.problems.is_empty()).count() {
         0 => Ok(()),
         refused => bail!(
-            "{refused} of {} files cannot be deployed; \"weft stack config -c FILE\" tells everything \
-             about one",
+            "{refused} of {} files cannot be deployed; run \"weft stack config -c FILE\" for \
+             details",
             rows.len()
         ),
     }
 }
 
 fn files_of(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
-    let unreadable = || format!("cannot read folder {}", folder.display());
+    let unreadable = || format!("cannot read directory {}", folder.display());
     let mut files = Vec::new();
     for entry in std::fs::read_dir(folder).with_context(unreadable)? {
         let path = entry.with_context(unreadable)?.path();
@@ -57,7 +57,7 @@ fn files_of(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-/// Reads one file as a stack of its own.
+/// Checks one file as a separate stack.
 fn row(path: &Path) -> CheckRow {
     let mut row = CheckRow { file: path.display().to_string(), ..CheckRow::default() };
     let read = FileArgs::of(path).read(false).and_then(|project| {
@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_has_a_row_for_each_of_its_files() {
+    fn a_directory_has_a_row_for_each_of_its_files() {
         let dir = tempfile::tempdir().unwrap();
         let write = |name: &str, text: &str| std::fs::write(dir.path().join(name), text).unwrap();
         write("b.yml", "services: {web: {image: a, volumes: [./x:/x]}}");

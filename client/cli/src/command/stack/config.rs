@@ -12,13 +12,13 @@ use std::path::PathBuf;
 pub(crate) struct ConfigArgs {
     #[command(flatten)]
     files: FileArgs,
-    /// Leave variables and the names of other files as they are, and do not check the file
+    /// Do not interpolate variables, resolve references to other files or validate the result
     #[arg(long, visible_alias = "skip-interpolation")]
     no_interpolate: bool,
-    /// Print for each of these files, or for all of a folder, whether it can be deployed
+    /// Report whether each of these files, or each file in these directories, can be deployed
     #[arg(long, value_name = "PATH", num_args = 1.., conflicts_with_all = ["compose_file", "no_interpolate"])]
     check: Vec<PathBuf>,
-    /// Output format [default: yaml; with --check: a table]
+    /// Output format [default: yaml, or a table with --check]
     #[arg(long, value_enum)]
     format: Option<Format>,
 }
@@ -26,13 +26,13 @@ pub(crate) struct ConfigArgs {
 /// Format of the merged file.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Format {
-    /// As stack files are written
+    /// YAML, as in a Compose file
     Yaml,
-    /// The same as JSON
+    /// JSON
     Json,
 }
 
-/// Name of the stack that files are checked for; they look the same for every one.
+/// Placeholder stack name for validating files; the result does not depend on the name.
 pub(crate) const ANY_STACK: &str = "stack";
 
 pub(super) fn run(args: &ConfigArgs) -> anyhow::Result<()> {

@@ -32,44 +32,44 @@ Examples:
   # also look for newer images under the same names, such as latest
   weft stack deploy -c compose.yaml --resolve-image always shop";
 
-/// How often a deployment begins anew when others change what it changes.
+/// Maximum number of attempts when a deployment conflicts with concurrent changes.
 const ATTEMPTS: usize = 20;
 
 /// Options of `weft stack deploy`.
 #[derive(Debug, Args)]
 #[command(after_long_help = EXAMPLES)]
 pub(crate) struct DeployArgs {
-    /// Stack: the first part of the names of its services and networks
+    /// Stack name, used as the prefix of its service and network names
     #[arg(value_name = "STACK")]
     pub(super) stack: Name,
     #[command(flatten)]
     files: FileArgs,
-    /// Also deploy the services of a profile; *: of all (repeatable)
+    /// Enable a profile, or * for all profiles (repeatable)
     #[arg(long, value_name = "PROFILE")]
     profile: Vec<String>,
-    /// Remove services of the stack that the files do not have; those of other profiles stay
+    /// Remove services that are no longer in the files; services of inactive profiles are kept
     #[arg(long)]
     prune: bool,
-    /// Print what would change, down to the keys of the file, and change nothing
+    /// Show which objects and keys would change without making changes
     #[arg(long)]
     pub(super) dry_run: bool,
-    /// Images whose registry is asked for their present content
+    /// When to query the registry to resolve image digests
     #[arg(long, value_enum, value_name = "WHEN", default_value = "changed")]
     pub(super) resolve_image: ResolveImage,
-    /// Give the cluster your logins at the images' registries, as "docker login" keeps them; also: weft
-    /// registry login
+    /// Send your "docker login" credentials for the images' registries to the cluster (see also
+    /// "weft registry login")
     #[arg(long)]
     with_registry_auth: bool,
     #[command(flatten)]
     pub(super) wait: WaitArgs,
 }
 
-/// Images whose registry is asked for their present content.
+/// When to resolve image digests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum ResolveImage {
-    /// All, so that a tag that has moved updates its services
+    /// For every image, so that services are updated when a tag has moved
     Always,
-    /// Those that the files have changed
+    /// Only for images that have changed in the files
     Changed,
 }
 
@@ -79,7 +79,7 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
     let stack = project.stack(args.stack.as_str(), &args.profile, files::SOURCES)?;
     files::print_hints(&stack.hints);
     if let Some(name) = project.name().filter(|name| *name != stack.name) {
-        eprintln!("weft: the file calls itself {name}, and is deployed as {}", stack.name);
+        eprintln!("weft: the file's project name is {name}, but the stack is deployed as {}", stack.name);
     }
     let client = context.connect().await?;
     let mut deployment = Deployment {
@@ -95,13 +95,14 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
         eprintln!("weft: {hint}");
     }
     if args.with_registry_auth && !args.dry_run {
-        // First, since managers ask the registries for the digests of new images.
+        // Do this first: managers query the registries for the digests of new images.
         registry::share_logins(context, &client, &registries(&stack)).await?;
     }
     let mut attempt = 1;
     let rollout = loop {
         match deployment.change().await {
-            // Others deploy it too, or a rolling update goes on. The rest is compared anew.
+            // A concurrent deployment or a rolling update changed an object. Compare the rest
+            // again.
             Err(error) if attempt < ATTEMPTS && is_overtaken(&error) => {
                 attempt += 1;
                 deployment.cluster = Cluster::fetch(&client, &stack).await?;
@@ -120,7 +121,7 @@ fn is_overtaken(error: &anyhow::Error) -> bool {
     error.downcast_ref::<RequestError>().is_some_and(RequestError::is_overtaken)
 }
 
-/// Registries of all images of a stack.
+/// Returns the registries of all images in a stack.
 fn registries(stack: &Stack) -> BTreeSet<String> {
     stack
         .services
@@ -134,7 +135,7 @@ fn registries(stack: &Stack) -> BTreeSet<String> {
 impl Cluster {
     async fn fetch(client: &Client, stack: &Stack) -> anyhow::Result<Cluster> {
         let mut files = Vec::new();
-        // Managers of earlier releases list none to people who are limited to a stack.
+        // Older managers do not list these to users who are restricted to a stack.
         for kind in [SecretOrConfigKind::Secret, SecretOrConfigKind::Config] {
             if stack.files.iter().any(|file| file.kind == kind) {
                 let found = fetch::secrets_or_configs(client, kind, "").await?;
@@ -156,14 +157,14 @@ pub(super) struct Deployment<'a> {
     pub(super) cluster: Cluster,
     pub(super) stack: &'a Stack,
     pub(super) args: &'a DeployArgs,
-    /// Changes that were printed.
+    /// Changes that have been printed.
     told: BTreeSet<String>,
     /// Tasks can run on more than one node.
     pub(super) several_nodes: bool,
 }
 
 impl Deployment<'_> {
-    /// Refuses what the cluster cannot do, before anything is changed.
+    /// Rejects a stack that the cluster cannot run, before anything is changed.
     fn check(&self) -> anyhow::Result<()> {
         let mut problems = self.cluster.problems(self.stack);
         if self.several_nodes {
@@ -176,18 +177,18 @@ impl Deployment<'_> {
         }
     }
 
-    /// Makes all changes.
+    /// Applies all changes.
     async fn change(&mut self) -> anyhow::Result<Rollout> {
         self.networks().await?;
         self.files().await?;
         if self.args.prune {
-            // First, since their ports may be those of new services.
+            // Prune first: new services may need the same ports.
             self.prune().await?;
         }
         self.services().await
     }
 
-    /// Prints a change, once, and reports whether it has to be made.
+    /// Prints a change once, and returns whether to apply it (false in a dry run).
     pub(super) fn announce(&mut self, verb: &str, kind: &str, name: &str) -> anyhow::Result<bool> {
         let prefix = if self.args.dry_run { "would " } else { "" };
         let text = format!("{prefix}{verb} {kind} {name}");
@@ -217,7 +218,7 @@ impl Deployment<'_> {
         Ok(())
     }
 
-    /// Tells where the network that exists is not the one that the file describes.
+    /// Warns if the existing network differs from the one in the file.
     fn compare_network(&self, wanted: &Network) {
         let (place, name) = (&wanted.place, &wanted.spec.name);
         let Some(existing) = self.cluster.network(name) else {
@@ -227,15 +228,15 @@ impl Deployment<'_> {
         if owner != Some(self.stack.name.as_str()) {
             let owner = owner.map_or("no stack".to_owned(), |owner| format!("stack {owner}"));
             eprintln!(
-                "weft: {place}: network {name} belongs to {owner}, and is used as it is: write \
-                 external: true"
+                "weft: {place}: network {name} belongs to {owner}, and is used as it is: declare \
+                 it with external: true"
             );
         }
         let differences = wanted.differences(existing);
         if !differences.is_empty() {
             eprintln!(
-                "weft: {place}: network {name} exists with another {}, and networks are never \
-                 changed: remove the stack to have it made anew",
+                "weft: {place}: network {name} exists with another {}, and networks cannot be \
+                 changed: remove the stack to re-create it",
                 differences.join(", ")
             );
         }
@@ -251,8 +252,8 @@ impl Deployment<'_> {
             let version = existing.map(|existing| existing.current());
             if template.is_some_and(|template| template != file.spec.template) {
                 bail!(
-                    "{}: {kind} {name} exists with another template_driver, which cannot change: \
-                     give this one another name",
+                    "{}: {kind} {name} exists with another template_driver, which cannot be \
+                     changed: use a different name",
                     file.place
                 );
             }
@@ -270,12 +271,12 @@ impl Deployment<'_> {
                 // Only a manager can compare a secret.
                 if kind == SecretOrConfigKind::Config && self.config_differs(file).await? {
                     self.announce("update", "config", name)?;
-                    // The services that use it are told, too.
+                    // Also report the services that use it.
                     self.cluster.renew(kind, name);
                 }
                 continue;
             }
-            // Changes nothing where the data is the same.
+            // A no-op if the data is unchanged.
             let newest = self
                 .calls
                 .update_file(file, data.bytes())
@@ -307,7 +308,7 @@ async fn several_nodes(client: &Client) -> anyhow::Result<bool> {
     let listed = match client.control().list_nodes(request).await.map_err(RequestError::from) {
         Ok(listed) => listed.into_inner().nodes,
         Err(error) if error.is_transient() => return Err(error.into()),
-        // People who are limited to a stack do not see nodes.
+        // Users who are restricted to a stack cannot list nodes.
         Err(_) => return Ok(true),
     };
     let nodes: Result<Vec<_>, _> = listed.into_iter().map(Node::try_from).collect();

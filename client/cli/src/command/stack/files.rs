@@ -8,27 +8,28 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use weft_stack::{Project, SourceFile, Sources};
 
-/// Files that are looked for where none is named, as Docker Compose does.
+/// File names to try when no file is specified, as in Docker Compose.
 const USUAL: [&str; 4] =
     ["compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml"];
 
-/// Largest stack file, and largest file that one names; those of people have a few KiB.
+/// Maximum size of a stack file and of any file it references. Real ones have a few KiB.
 const MAX_BYTES: u64 = 4 << 20;
 
 /// Options that name stack files.
 #[derive(Debug, Default, Args)]
 pub(crate) struct FileArgs {
-    /// Compose file, or - for standard input; later files add to earlier ones and win (repeatable)
-    /// [default: compose.yaml or docker-compose.yml here]
+    /// Path to a Compose file, or - for standard input; later files extend and override earlier
+    /// ones (repeatable) [default: compose.yaml or docker-compose.yml in the current directory]
     #[arg(short = 'c', long, value_name = "FILE")]
     compose_file: Vec<PathBuf>,
 }
 
-/// What files may take from this machine.
+/// Gives stack files access to the local environment and filesystem.
 pub(crate) const SOURCES: Sources<'static> =
     Sources { environment: &environment::variable, read: &read_file };
 
-/// Reads a file that a stack file names. One of that size is a mistake, and some have no end.
+/// Reads a file that a stack file references. The size is limited because some files, such as
+/// devices, never end.
 fn read_file(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let file = std::fs::File::open(path)?;
@@ -40,12 +41,12 @@ fn read_file(path: &Path) -> io::Result<Vec<u8>> {
 }
 
 impl FileArgs {
-    /// Names a single file.
+    /// Selects a single file.
     pub(crate) fn of(path: &Path) -> Self {
         FileArgs { compose_file: vec![path.to_owned()] }
     }
 
-    /// Reads and merges the files. `verbatim` leaves variables as they are.
+    /// Reads and merges the files. `verbatim` disables interpolation.
     pub(crate) fn read(&self, verbatim: bool) -> anyhow::Result<Project> {
         let here = std::env::current_dir().context("cannot find the current directory")?;
         let mut paths = self.compose_file.clone();
@@ -53,8 +54,8 @@ impl FileArgs {
             let mut usual = USUAL.iter().map(PathBuf::from);
             let Some(found) = usual.find(|name| here.join(name).is_file()) else {
                 bail!(
-                    "there is no compose.yaml or docker-compose.yml here: name the stack file with \
-                     -c FILE"
+                    "there is no compose.yaml or docker-compose.yml in the current directory: \
+                     specify the stack file with -c FILE"
                 );
             };
             paths.push(found);
@@ -87,14 +88,14 @@ fn read(path: &Path) -> anyhow::Result<SourceFile> {
         .with_context(|| format!("cannot read stack file {name}"))?;
     if bytes.len() as u64 > MAX_BYTES {
         bail!(
-            "{name} is too large for a stack file (limit {} MiB): is it the right one?",
+            "{name} is too large for a stack file (limit {} MiB): check the path",
             MAX_BYTES >> 20
         );
     }
     Ok(SourceFile { name, bytes })
 }
 
-/// Prints hints, one a line.
+/// Prints one hint per line.
 pub(super) fn print_hints(hints: &[String]) {
     for hint in hints {
         eprintln!("weft: {hint}");
@@ -106,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_in_files_begin_at_the_folder_of_the_first() {
+    fn paths_are_relative_to_the_directory_of_the_first_file() {
         let dir = tempfile::tempdir().unwrap();
         let write = |name: &str, text: &str| std::fs::write(dir.path().join(name), text).unwrap();
         write("a.yml", "secrets: {s: {file: s.txt}}\nx-a: $WEFT_TEST_A\n");

@@ -18,7 +18,7 @@ pub(super) fn is_member(labels: &Labels, stack: &Name) -> bool {
 /// Fetches the services of a stack.
 ///
 /// # Errors
-/// There are none, and the names of the stacks that there are.
+/// The stack has no services. The error lists the existing stacks.
 pub(super) async fn services(
     client: &Client,
     stack: &Name,
@@ -36,7 +36,7 @@ pub(super) async fn services(
     Ok(all.into_iter().filter(member).collect())
 }
 
-/// Says that there is no such stack, and which there are.
+/// Formats the error for an unknown stack, listing the existing ones.
 pub(super) fn unknown(stack: &Name, stacks: &BTreeSet<String>) -> String {
     let names: Vec<&str> = stacks.iter().map(String::as_str).collect();
     match names.is_empty() {
@@ -66,7 +66,7 @@ pub(super) async fn files(
         .collect())
 }
 
-/// Fetches the volumes of the cluster; none from a manager that is too old to know them.
+/// Fetches all volumes; returns none if the manager is too old to support them.
 pub(super) async fn all_volumes(client: &Client) -> anyhow::Result<Vec<Volume>> {
     let request = wire::ListVolumesRequest { target: String::new(), read: client.read_options() };
     let listed = match client.control().list_volumes(request).await {
@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_asks_for_an_unknown_stack_is_told_which_there_are() {
+    fn the_error_for_an_unknown_stack_lists_the_existing_ones() {
         let shop: Name = "shop".parse().unwrap();
         let none = unknown(&shop, &BTreeSet::new());
         assert_eq!(none, "there is no stack shop: there are no stacks yet");

@@ -26,10 +26,10 @@ use weft_proto::Name;
 /// Subcommands of `weft stack`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum StackCommand {
-    /// Deploy a stack from Compose files, or update it
+    /// Deploy a new stack or update an existing stack
     #[command(visible_alias = "up")]
     Deploy(Box<deploy::DeployArgs>),
-    /// Check Compose files, and print them merged, with variables replaced
+    /// Validate Compose files and print the result of merging and interpolation
     Config(config::ConfigArgs),
     /// List stacks
     #[command(visible_alias = "list")]
@@ -38,15 +38,15 @@ pub(crate) enum StackCommand {
     Ps(StackArgs),
     /// List the services of a stack
     Services(StackArgs),
-    /// Remove stacks with their services, networks, secrets and configs; volumes stay unless asked for
+    /// Remove one or more stacks; volumes are kept unless --volumes is given
     #[command(visible_aliases = ["remove", "down"])]
     Rm(rm::RmArgs),
 }
 
-/// Options of lists about a stack.
+/// Options of `weft stack ps` and `weft stack services`.
 #[derive(Debug, Args)]
 pub(crate) struct StackArgs {
-    /// Stack
+    /// Stack name
     #[arg(value_name = "STACK")]
     stack: Name,
     #[command(flatten)]

@@ -8,7 +8,7 @@ use weft_proto::time::Timestamp;
 use weft_proto::{NetworkId, SecretOrConfigId, wire};
 use weft_stack::{changes, keep_unsaid};
 
-/// Objects of the cluster that the stack may use, whoever they belong to.
+/// Existing objects that the stack may use, regardless of their owner.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Cluster {
     pub(super) networks: Vec<Network>,
@@ -17,20 +17,20 @@ pub(super) struct Cluster {
     pub(super) services: Vec<(Service, Counts)>,
 }
 
-/// What becomes of a service.
+/// The planned change to a service.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum ServiceChange<'a> {
     Create,
     Update(&'a Service, Box<ServiceUpdate>),
-    /// As it is, and whether all of its tasks run.
+    /// No change; the flag is true if all of its tasks are running.
     Keep(&'a Service, bool),
 }
 
-/// The new spec of a service that exists.
+/// The new spec of an existing service.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct ServiceUpdate {
     pub(super) spec: wire::ServiceSpec,
-    /// Keys of the file that differ, with their values as far as those may be shown.
+    /// Keys of the file that differ, with their values if those are safe to show.
     pub(super) keys: Vec<String>,
 }
 
@@ -43,7 +43,7 @@ impl Cluster {
         self.files.iter().find(|file| file.kind == kind && file.spec.name.as_str() == name)
     }
 
-    /// Gives a secret or config a further version, as an update would.
+    /// Adds a version to a secret or config, as an update would.
     pub(super) fn renew(&mut self, kind: SecretOrConfigKind, name: &str) {
         let mut files = self.files.iter_mut();
         let same =
@@ -54,7 +54,7 @@ impl Cluster {
         }
     }
 
-    /// Compares a service of the stack with the one that exists.
+    /// Compares a service of the stack with the existing one.
     pub(super) fn service(&self, spec: &wire::ServiceSpec) -> ServiceChange<'_> {
         let mut services = self.services.iter();
         let same = |(old, _): &&(Service, Counts)| old.spec.name.as_str() == spec.name;
@@ -75,8 +75,8 @@ impl Cluster {
         }
     }
 
-    /// Gives a spec what only the cluster knows: identifiers and versions, and what `old` has of
-    /// earlier commands and of the registry. Otherwise each deployment would restart tasks.
+    /// Completes a spec with what only the cluster knows: IDs, versions, the resolved digest, and
+    /// settings of `old` made by other commands. Otherwise every deployment would restart tasks.
     fn settled(&self, spec: &wire::ServiceSpec, old: &Service) -> wire::ServiceSpec {
         let mut spec = spec.clone();
         let before = wire::ServiceSpec::from(&old.spec).task.unwrap_or_default();
@@ -118,8 +118,8 @@ impl Cluster {
     }
 }
 
-/// Reads a spec to compare it. A dry run has made no networks, secrets and configs, so others stand in
-/// for those that are missing.
+/// Converts a spec for comparison. A dry run creates no networks, secrets or configs, so
+/// placeholders stand in for the missing ones.
 fn read(spec: &wire::ServiceSpec) -> Option<ServiceSpec> {
     let mut spec = spec.clone();
     let task = spec.task.get_or_insert_default();

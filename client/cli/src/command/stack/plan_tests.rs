@@ -38,7 +38,7 @@ fn secret(newest: u64) -> SecretOrConfig {
     }
 }
 
-/// A cluster with service `web`, and the spec that a file has for it.
+/// Returns a cluster with service `web`, and the spec from its stack file.
 pub(super) fn cluster() -> (Cluster, wire::ServiceSpec) {
     let mut old = test_objects::service(2);
     let secret = secret(4);
@@ -81,7 +81,7 @@ fn a_second_deployment_without_a_change_changes_nothing() {
 }
 
 #[test]
-fn what_differs_is_updated_without_restarting_for_anything_else() {
+fn an_update_changes_only_the_keys_that_differ() {
     let (cluster, mut spec) = cluster();
     spec.replicated = Some(wire::ReplicatedMode { replicas: 5 });
     let ServiceChange::Update(old, update) = cluster.service(&spec) else {
@@ -102,7 +102,7 @@ fn a_new_version_of_a_secret_updates_the_service() {
 }
 
 #[test]
-fn what_another_command_has_set_and_no_file_can_say_stays() {
+fn settings_that_compose_cannot_express_are_preserved() {
     let (mut cluster, mut spec) = cluster();
     spec.replicated = None;
     spec.global_job = Some(wire::GlobalJobMode {});
@@ -118,7 +118,7 @@ fn what_another_command_has_set_and_no_file_can_say_stays() {
 }
 
 #[test]
-fn a_dry_run_names_what_changes_although_nothing_was_made() {
+fn a_dry_run_lists_changes_without_creating_objects() {
     let (mut cluster, mut spec) = cluster();
     cluster.renew(SecretOrConfigKind::Secret, "pw");
     let task = spec.task.as_mut().unwrap();
@@ -133,7 +133,7 @@ fn a_dry_run_names_what_changes_although_nothing_was_made() {
     assert_eq!(update.keys, ["networks", "secrets and configs./run/secrets/pw"]);
 }
 
-/// Stack files of the project.
+/// Returns the sample stack files of the repository.
 fn samples() -> Vec<PathBuf> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../stack/tests/files");
     std::fs::read_dir(folder)
@@ -145,7 +145,7 @@ fn samples() -> Vec<PathBuf> {
         .collect()
 }
 
-/// Reads a sample, with this value for all variables; `None` if it is refused.
+/// Reads a sample with every variable set to `value`; `None` if it is rejected.
 fn read(path: &Path, value: Option<&str>) -> Option<Stack> {
     let environment = |_: &str| value.map(str::to_owned);
     let sources = Sources { environment: &environment, read: &|_| Ok(b"STAND_IN=1\n".to_vec()) };
@@ -212,7 +212,7 @@ fn no_sample_restarts_anything_when_it_is_deployed_again() {
                 let change = cluster.service(&service.spec);
                 assert!(matches!(change, ServiceChange::Keep(..)), "{change:#?}");
             }
-            // What a person does with one service in between stays, and concerns no other.
+            // A manual change to one service is preserved and affects no other service.
             let spec = &mut cluster.services[turn].0.spec;
             let mut task = (*spec.task).clone();
             task.force_update += 1;

@@ -1,4 +1,5 @@
-//! Finds what keeps a stack out of a cluster: things of others, and things that are missing. Pure.
+//! Finds what prevents a stack from being deployed: name conflicts and missing external objects.
+//! Pure.
 
 use crate::command::stack::plan::Cluster;
 use weft_proto::object::Service;
@@ -6,14 +7,14 @@ use weft_proto::spec::{DOCKER_STACK_LABEL, stack_of};
 use weft_stack::{Place, Problem, Stack, Volume};
 
 impl Cluster {
-    /// Problems that only the cluster shows.
+    /// Returns the problems that depend on the state of the cluster.
     pub(super) fn problems(&self, stack: &Stack) -> Vec<Problem> {
         let mut problems = self.missing(stack);
         problems.extend(self.taken(stack));
         problems
     }
 
-    /// What the stack makes must not exist already and belong to somebody else.
+    /// Finds objects that the stack would create, but that already exist with another owner.
     fn taken(&self, stack: &Stack) -> Vec<Problem> {
         let mut problems = Vec::new();
         let mut refuse = |place: &Place, text: String| {
@@ -33,13 +34,13 @@ impl Cluster {
                 Some(owner) if owner == stack.name => refuse(
                     &service.place,
                     format!(
-                        "service {found} differs from {name} in case only: call this one like it, or \
-                         remove the other one with \"weft service rm {found}\""
+                        "service {found} differs from {name} in case only: use the same spelling, \
+                         or remove the existing service with \"weft service rm {found}\""
                     ),
                 ),
                 Some(owner) => refuse(
                     &service.place,
-                    format!("service {found} belongs to stack {owner}: give this one another name"),
+                    format!("service {found} belongs to stack {owner}: use a different name"),
                 ),
                 None => refuse(
                     &service.place,
@@ -65,29 +66,29 @@ impl Cluster {
             refuse(
                 &file.place,
                 format!(
-                    "{kind} {name} {owner}: use it as it is with external: true, or give this one \
-                     another name"
+                    "{kind} {name} {owner}: declare it with external: true to use it, or use a \
+                     different name"
                 ),
             );
         }
         problems
     }
 
-    /// Things about volumes that work, but perhaps not as the file's author thinks.
+    /// Returns hints about volumes that are valid but may not behave as intended.
     pub(super) fn volume_hints(&self, stack: &Stack) -> Vec<Problem> {
         let hint = |volume: &Volume| {
             let name = volume.spec.name.as_str();
             let mut volumes = self.volumes.iter();
             let text = match volumes.find(|other| other.spec.name == name) {
-                // With a placeholder it stands for many.
+                // A name with a placeholder refers to many volumes.
                 None if volume.external && !name.contains("{{") => format!(
-                    "there is no volume {name} yet, which is external: the service begins with an empty \
-                     one, unless its node has it"
+                    "external volume {name} does not exist yet: the service starts with an empty \
+                     one, unless its node already has it"
                 ),
                 Some(existing) if !volume.external && !volume.differences(existing).is_empty() => {
                     format!(
-                        "volume {name} exists with another {}, and volumes are never changed: remove it \
-                         with its data to have it made anew (weft volume rm {name})",
+                        "volume {name} exists with another {}, and volumes cannot be changed: \
+                         remove it with its data to re-create it (weft volume rm {name})",
                         volume.differences(existing).join(", ")
                     )
                 }
@@ -98,7 +99,7 @@ impl Cluster {
         stack.volumes.iter().filter_map(hint).collect()
     }
 
-    /// What the stack uses and does not make has to exist.
+    /// Finds external objects that the stack uses but that do not exist.
     fn missing(&self, stack: &Stack) -> Vec<Problem> {
         let networks = stack
             .networks
@@ -107,8 +108,8 @@ impl Cluster {
             .map(|network| {
                 let name = &network.spec.name;
                 let text = format!(
-                    "there is no network {name}, which is external: create it with \"weft network \
-                 create {name}\""
+                    "external network {name} does not exist: create it with \"weft network create \
+                     {name}\""
                 );
                 (&network.place, text)
             });
@@ -118,7 +119,7 @@ impl Cluster {
             .filter(|file| file.data.is_none() && self.file(file.kind, &file.spec.name).is_none()).map(|file| {
             let (kind, name) = (file.kind, &file.spec.name);
             let text = format!(
-                "there is no {kind} {name}, which is external: create it with \"weft {kind} create \
+                "external {kind} {name} does not exist: create it with \"weft {kind} create \
                  {name} FILE\""
             );
             (&file.place, text)

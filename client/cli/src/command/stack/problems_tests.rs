@@ -2,7 +2,7 @@ use super::*;
 use crate::command::stack::plan_tests::cluster;
 use weft_proto::spec::STACK_LABEL;
 
-/// Reads stack `shop` out of a file.
+/// Parses a file as stack `shop`.
 fn stack(text: &str) -> Stack {
     let file = weft_stack::SourceFile { name: "f.yml".to_owned(), bytes: text.as_bytes().to_vec() };
     let sources = weft_stack::Sources {
@@ -20,7 +20,7 @@ fn told(cluster: &Cluster, text: &str) -> Vec<String> {
 }
 
 #[test]
-fn what_the_stack_does_not_make_has_to_exist() {
+fn external_objects_must_exist() {
     let missing = told(
         &cluster().0,
         "services: {a: {image: a, networks: [front, back], secrets: [pw, other]}}\n\
@@ -33,7 +33,7 @@ fn what_the_stack_does_not_make_has_to_exist() {
 }
 
 #[test]
-fn services_of_others_are_refused_with_their_owner() {
+fn a_service_with_another_owner_is_rejected() {
     let existing = |name: &str, owner: Option<&str>| {
         let (mut cluster, _) = cluster();
         let service = &mut cluster.services[0].0;
@@ -60,7 +60,7 @@ fn services_of_others_are_refused_with_their_owner() {
 }
 
 #[test]
-fn secrets_of_others_are_not_overwritten() {
+fn a_secret_with_another_owner_is_not_overwritten() {
     let text = "services: {web: {image: a}}\nsecrets: {pw: {name: pw, content: new}}";
     let (mut cluster, _) = cluster();
     let problems = told(&cluster, text);
@@ -74,7 +74,7 @@ fn secrets_of_others_are_not_overwritten() {
 }
 
 #[test]
-fn volumes_that_are_others_than_in_the_file_are_told() {
+fn volumes_that_differ_from_the_file_get_a_hint() {
     let stack = stack(
         "services: {db: {image: a, volumes: [data:/a, out:/b, 'slot:/c']}}\n\
          volumes: {data: {driver: rexray}, out: {external: true}, \

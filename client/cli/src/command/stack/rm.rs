@@ -17,26 +17,26 @@ use weft_proto::object::{Network, SecretOrConfig, Service, Volume};
 use weft_proto::spec::{SecretOrConfigKind, stack_of};
 use weft_proto::{Name, NodeId};
 
-/// What managers say of an object whose last tasks are about to end.
+/// Part of the managers' error for an object that is still used by stopping tasks.
 const STOPPING: &str = "still stopping";
 
-/// Pause between two attempts to remove such an object.
+/// Delay between attempts to remove such an object.
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// Options of `weft stack rm`.
 #[derive(Debug, Args)]
 pub(crate) struct RmArgs {
-    /// Stacks
+    /// Stack names
     #[arg(required = true, value_name = "STACK")]
     stacks: Vec<Name>,
-    /// Also remove the volumes of the stacks, with their data
+    /// Also remove the stacks' volumes and their data
     #[arg(short, long)]
     volumes: bool,
     #[command(flatten)]
     wait: WaitArgs,
 }
 
-/// Everything that a stack has in the cluster.
+/// All objects that belong to a stack.
 struct Members {
     services: Vec<Service>,
     files: Vec<SecretOrConfig>,
@@ -70,7 +70,7 @@ async fn find(client: &Client, stack: &Name, volumes: bool) -> anyhow::Result<Me
     for kind in [SecretOrConfigKind::Secret, SecretOrConfigKind::Config] {
         match members::files(client, kind, stack).await {
             Ok(found) => files.extend(found),
-            // Of managers of earlier releases, by people who are limited to a stack; and of viewers.
+            // Viewers are denied, and older managers also deny users who are restricted to a stack.
             Err(error) if is_denied(&error) => {}
             Err(error) => return Err(error),
         }
@@ -91,7 +91,7 @@ async fn find(client: &Client, stack: &Name, volumes: bool) -> anyhow::Result<Me
     Ok(members)
 }
 
-/// Removes services first, since they use the rest until their tasks have stopped.
+/// Removes services first, since they use the other objects until their tasks have stopped.
 async fn remove(
     calls: Calls<'_>,
     stack: &Name,
@@ -118,12 +118,12 @@ async fn remove(
         return Ok(());
     }
     bail!(
-        "some of stack {stack} is left; run \"weft stack rm {stack}\" again later:\n{}",
+        "stack {stack} was not removed completely; run \"weft stack rm {stack}\" again later:\n{}",
         left.join("\n")
     )
 }
 
-/// What services use.
+/// An object that services use.
 enum Object {
     File(SecretOrConfig),
     Network(Network),
@@ -139,7 +139,7 @@ impl Object {
         }
     }
 
-    /// Removes it, and returns what is to be told about that.
+    /// Removes the object, and returns notes for the user.
     async fn remove(&self, calls: Calls<'_>) -> Result<Vec<String>, RequestError> {
         match self {
             Object::File(file) => {
@@ -156,8 +156,8 @@ impl Object {
     }
 }
 
-/// Removes objects, and returns those that are left, with the reasons. People who are limited to a stack
-/// do not see the tasks of removed services, so they cannot wait for those before.
+/// Removes objects, and returns the remaining ones with the reasons. It retries instead of waiting
+/// first, because users who are restricted to a stack cannot see the tasks of removed services.
 async fn remove_objects(
     calls: Calls<'_>,
     mut objects: Vec<Object>,

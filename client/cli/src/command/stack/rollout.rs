@@ -13,28 +13,29 @@ use weft_proto::spec::RUN_LABEL;
 use weft_proto::{ServiceId, wire};
 use weft_stack::Condition;
 
-/// Services that are waited for at a time: each asks a manager up to 20 times a second.
+/// Maximum number of services to wait for concurrently; each wait polls a manager up to 20 times a
+/// second.
 const WAITS: usize = 8;
 
-/// What became of the services of a stack.
+/// The outcome of deploying the services of a stack.
 #[derive(Debug, Default)]
 pub(super) struct Rollout {
-    /// By their names in the file.
+    /// Deployed services, by their names in the file.
     present: BTreeMap<String, Service>,
-    /// Services that run, or of which it is known why they do not.
+    /// Services that are running or known to have failed.
     settled: BTreeSet<ServiceId>,
-    /// Why services do not run.
+    /// Errors of the failed services.
     failures: Vec<String>,
 }
 
 impl Deployment<'_> {
-    /// Removes services of the stack that no file has.
+    /// Removes the stack's services that are not in any file.
     pub(super) async fn prune(&mut self) -> anyhow::Result<()> {
         let services = std::mem::take(&mut self.cluster.services);
         for (service, _) in &services {
             let name = service.spec.name.as_str();
             let labels = &service.spec.labels;
-            // Commands that people run in the stack are in no file.
+            // Jobs started by `weft run` are never in a file.
             let member =
                 members::is_member(labels, &self.args.stack) && !labels.contains_key(RUN_LABEL);
             if member && !self.stack.has(name) && self.announce("remove", "service", name)? {
@@ -101,8 +102,8 @@ impl Deployment<'_> {
         Ok(rollout)
     }
 
-    /// Has the registry asked for newer content of an image whose name is the same. Returns the
-    /// service if there was any.
+    /// Resolves the digest of an unchanged image name again. Returns the updated service if the
+    /// digest changed.
     async fn renew_image(&mut self, old: &Service) -> anyhow::Result<Option<Service>> {
         let moves = |image: &weft_proto::spec::Image| image.reference.digest().is_none();
         let asked = self.args.resolve_image == ResolveImage::Always && !self.args.dry_run;
@@ -120,8 +121,8 @@ impl Deployment<'_> {
         Ok(Some(made))
     }
 
-    /// Waits for what a new service depends on. It is created in any case: Docker ignores
-    /// dependencies in stacks, and the service may do without.
+    /// Waits for the dependencies of a new service. The service is created even if they fail:
+    /// Docker ignores dependencies in stacks, and the service may work without them.
     async fn await_dependencies(
         &self,
         service: &weft_stack::Service,
@@ -144,7 +145,7 @@ impl Deployment<'_> {
         Ok(())
     }
 
-    /// Waits until every service runs, and tells about all that do not.
+    /// Waits until every service is running, and reports all that are not.
     pub(super) async fn converge(&self, rollout: Rollout) -> anyhow::Result<()> {
         if self.args.dry_run {
             return Ok(());
@@ -166,12 +167,12 @@ impl Deployment<'_> {
         match failures.as_slice() {
             [] => Ok(()),
             [one] => bail!("{one}"),
-            all => bail!("{} services do not run:\n{}", all.len(), all.join("\n")),
+            all => bail!("{} services are not running:\n{}", all.len(), all.join("\n")),
         }
     }
 }
 
-/// Makes the manager ask the image's registry again.
+/// Clears the digest, so that the manager resolves the image again.
 fn forget_digest(spec: &mut wire::ServiceSpec) {
     let image = spec.task.as_mut().and_then(|task| task.image.as_mut());
     if let Some(image) = image {

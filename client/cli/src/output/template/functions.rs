@@ -1,10 +1,10 @@
-//! Adds the functions that Docker's templates have beside those of Go.
+//! Defines the template functions that Docker adds to Go's.
 
 use crate::output::template::translate::SHOW;
 use crate::output::template::values::{in_words, to_json};
 use gotmpl::{Result, Template, TemplateError, Value};
 
-/// Adds the functions. `absent` stands for values that are not there.
+/// Registers the functions. `absent` is printed for missing values.
 pub(super) fn add(template: Template, absent: &'static str) -> Template {
     let text = |change: fn(&str) -> String| {
         move |arguments: &[Value]| -> Result<Value> {
@@ -50,7 +50,7 @@ pub(super) fn add(template: Template, absent: &'static str) -> Template {
         })
 }
 
-/// Like Go's, but what a map does not have is an empty text: labels are texts.
+/// Like Go's `index`, but a missing map key yields an empty string, as it does for Docker's labels.
 fn index(arguments: &[Value]) -> Result<Value> {
     let (first, keys) = arguments.split_first().ok_or_else(|| wrong("index: expected a list"))?;
     let mut found = first.clone();
@@ -89,13 +89,13 @@ fn word(arguments: &[Value], place: usize) -> Result<String> {
     Ok(in_words(argument(arguments, place)?, ""))
 }
 
-/// Widest padding and longest text: a line of any terminal.
+/// Maximum width for padding and truncation; wider than any terminal.
 const MOST: usize = 10_000;
 
 fn number(arguments: &[Value], place: usize) -> Result<usize> {
     let number = argument(arguments, place)?.as_int();
     let number = number
         .and_then(|number| usize::try_from(number).ok())
-        .ok_or_else(|| wrong("expected a number that is not negative"))?;
+        .ok_or_else(|| wrong("expected a non-negative number"))?;
     Ok(number.min(MOST))
 }

@@ -1,7 +1,7 @@
-//! Formats objects by templates in Go's language, as `docker` does: `{{.Name}}: {{len .Ports}}`.
+//! Formats objects with Go templates, as `docker` does: `{{.Name}}: {{len .Ports}}`.
 //!
-//! The objects are those of `--format json`. [`translate`] fits the template to them, so that their fields
-//! have the names that people know from Docker: `.DesiredState` is `desired_state`.
+//! Templates operate on the output of `--format json`. [`translate`] maps Docker's field names to
+//! its keys: `.DesiredState` is `desired_state`.
 
 mod functions;
 mod translate;
@@ -19,12 +19,12 @@ pub(super) use values::ROW_MARK;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Template(String);
 
-/// What a field that an object does not have means.
+/// How to handle a field that an object does not have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Missing {
-    /// An error: all rows of a list have the same fields.
+    /// Fail, since all rows of a list have the same fields.
     Refused,
-    /// `<no value>`, as in Go: what is not set is not there.
+    /// Print `<no value>`, as Go does, since unset fields are omitted.
     Shown,
 }
 
@@ -56,10 +56,10 @@ impl FromStr for Template {
 }
 
 impl Template {
-    /// Prepares the template for objects with some fields that keep their names.
+    /// Compiles the template. The `kept` fields are not renamed.
     ///
     /// # Errors
-    /// The syntax is wrong.
+    /// The syntax is invalid.
     pub(super) fn formatter(&self, kept: &[&str], missing: Missing) -> Result<Formatter, String> {
         let (text, headings) = translate(&self.0, kept);
         let (missing_key, absent) = match missing {
@@ -85,7 +85,7 @@ impl Formatter {
         })
     }
 
-    /// Formats the line above a table: the names of the fields.
+    /// Formats the table header from the field names.
     pub(super) fn heading(&self) -> Result<String, Problem> {
         let headings = self.headings.iter().map(|(key, heading)| {
             let heading = Value::String(heading.as_str().into());
@@ -95,7 +95,7 @@ impl Formatter {
     }
 }
 
-/// Describes an error without its place, which is one in the translated text.
+/// Describes an error without its position, which refers to the translated template.
 fn reason(error: &TemplateError) -> String {
     if let TemplateError::Parse { message, .. } | TemplateError::Lex { message, .. } = error {
         return message.clone();
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn scripts_written_for_docker_get_what_they_expect() {
+    fn docker_templates_produce_the_same_output() {
         for (template, text) in [
             ("{{.ID}} {{ .Spec.Name }}", "abc web"),
             ("{{.Spec.Mode.Replicated.Replicas}}", "3"),
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_field_that_is_not_there_is_an_error_in_a_list_only() {
+    fn a_missing_field_is_an_error_only_in_a_list() {
         assert_eq!(shown("{{.Colour}}", Missing::Shown), "<no value>");
         let refused = shown("{{.Colour}}", Missing::Refused);
         assert_eq!(refused, "NoField(\"colour\")");
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_template_with_an_error_is_refused_before_anything_is_asked() {
+    fn an_invalid_template_is_rejected_when_parsed() {
         for text in ["{{.Name", "{{if .Name}}x", "{{end}}", "{{.Name | }}"] {
             let error = text.parse::<Template>().unwrap_err();
             assert!(error.starts_with("invalid template: "), "{text}: {error}");

@@ -1,19 +1,20 @@
-//! Fits templates to the objects of `--format json`: renames their fields, and has every value that is
-//! printed shown in words. Pure.
+//! Adapts templates to the output of `--format json`: renames fields, and pipes every printed value
+//! through a formatting function. Pure.
 
 use std::collections::BTreeMap;
 
-/// Words that begin an action without a value to print.
+/// Keywords of actions that print nothing.
 const CONTROL: [&str; 10] =
     ["if", "else", "end", "range", "with", "define", "template", "block", "break", "continue"];
 
-/// Words that begin a block.
+/// Keywords that open a block.
 const BLOCKS: [&str; 5] = ["if", "range", "with", "define", "block"];
 
 /// Function that [`functions`](super::functions) adds for values that are printed.
 pub(super) const SHOW: &str = "show";
 
-/// Translates a template. `kept` fields keep their names. Also returns headings for the fields.
+/// Translates a template, and returns it with the column headings. The `kept` fields are not
+/// renamed.
 pub(super) fn translate(source: &str, kept: &[&str]) -> (String, BTreeMap<String, String>) {
     let mut text = String::with_capacity(source.len());
     let mut headings = BTreeMap::new();
@@ -23,7 +24,7 @@ pub(super) fn translate(source: &str, kept: &[&str]) -> (String, BTreeMap<String
         text.push_str(&unescaped(before));
         text.push_str("{{");
         text.push_str(&translate_action(action, kept, &mut headings));
-        // Without its end it is an error, which the parser describes.
+        // An unclosed action is left for the parser to report.
         rest = match next.strip_prefix("}}") {
             Some(next) => {
                 text.push_str("}}");
@@ -36,7 +37,7 @@ pub(super) fn translate(source: &str, kept: &[&str]) -> (String, BTreeMap<String
     (text, headings)
 }
 
-/// Checks that each block has its end, which the parser does not.
+/// Checks that every block is closed, which the parser does not do.
 pub(super) fn check_blocks(source: &str) -> Result<(), &'static str> {
     let mut open = 0_usize;
     let mut rest = source;
@@ -56,7 +57,7 @@ pub(super) fn check_blocks(source: &str) -> Result<(), &'static str> {
     }
 }
 
-/// Shells pass these on as they are.
+/// Expands escape sequences, which shells pass through literally.
 fn unescaped(text: &str) -> String {
     text.replace("\\t", "\t").replace("\\n", "\n")
 }
@@ -70,7 +71,7 @@ fn action_length(text: &str) -> usize {
     text.len() - rest.len()
 }
 
-/// Length of the literal, comment, word or character at the beginning of a text.
+/// Returns the length of the literal, comment, identifier or character at the start of `text`.
 fn token_length(text: &str) -> usize {
     let closed = |end: &str, from: usize| {
         let inner = text.get(from..).unwrap_or_default();
@@ -93,7 +94,7 @@ fn token_length(text: &str) -> usize {
     }
 }
 
-/// The word at the beginning of a text.
+/// Returns the identifier at the start of `text`.
 fn word(text: &str) -> &str {
     let end = text.find(|c: char| !c.is_ascii_alphanumeric() && c != '_');
     text.split_at(end.unwrap_or(text.len())).0
@@ -138,7 +139,7 @@ fn prints(body: &str) -> bool {
 fn rename_fields(body: &str, kept: &[&str], headings: &mut BTreeMap<String, String>) -> String {
     let mut text = String::with_capacity(body.len());
     let mut rest = body;
-    // What a field is taken from, in `.Labels.tier`.
+    // The parent field: `Labels` in `.Labels.tier`.
     let mut owner = "";
     while !rest.is_empty() {
         let Some(after) = rest.strip_prefix('.') else {
@@ -148,7 +149,7 @@ fn rename_fields(body: &str, kept: &[&str], headings: &mut BTreeMap<String, Stri
             continue;
         };
         let (name, next) = after.split_at(word(after).len());
-        // The keys of labels are people's own.
+        // Label keys are user-defined and must not be renamed.
         let key = match kept.contains(&name) || owner.ends_with("Labels") {
             true => name.to_owned(),
             false => field_key(name),
@@ -198,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_are_words_with_underscores() {
+    fn keys_are_snake_case() {
         for (name, key) in [
             ("ID", "id"),
             ("NodeID", "node_id"),

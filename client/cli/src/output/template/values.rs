@@ -1,11 +1,11 @@
-//! Converts values between JSON and templates, and shows them in words.
+//! Converts values between JSON and templates, and formats them for display.
 
 use gotmpl::Value;
 use serde_json::{Map, Value as Json};
 use std::sync::Arc;
 
-/// Key that marks a row whose fields with capitals are shown in another form than JSON, and are no part of
-/// it. No object has it, since field names have letters.
+/// Key that marks a row whose capitalized fields are display forms and not part of its JSON. It
+/// cannot collide with a real field name.
 pub(crate) const ROW_MARK: &str = "\0row";
 
 pub(super) fn from_json(json: &Json) -> Value {
@@ -53,7 +53,7 @@ pub(super) fn to_json(value: &Value) -> Json {
     }
 }
 
-/// Shows a value as lists do: `80, 443` and `a=1,b=2`.
+/// Formats a value as in a table cell: `80, 443` and `a=1,b=2`.
 pub(super) fn in_words(value: &Value, absent: &str) -> String {
     if let Value::Nil = value {
         absent.to_owned()
