@@ -1,10 +1,12 @@
 //! Fetches objects from the cluster, for all commands that need them.
 
+mod cluster;
 mod network;
 mod node;
 mod secret_or_config;
 mod service;
 
+pub(crate) use cluster::http_settings;
 pub(crate) use network::networks;
 pub(crate) use node::{Nodes, find_node, nodes};
 pub(crate) use secret_or_config::secrets_or_configs;

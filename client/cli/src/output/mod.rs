@@ -197,6 +197,13 @@ pub(crate) fn lines(items: &[impl Display]) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Prints the managers' warnings to standard error.
+pub(crate) fn warnings(warnings: &[String]) {
+    for warning in warnings {
+        eprintln!("Warning: {warning}");
+    }
+}
+
 /// Prints indented JSON.
 pub fn json(value: &(impl Serialize + ?Sized)) -> anyhow::Result<()> {
     text(&render::pretty(value)?)

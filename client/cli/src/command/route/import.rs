@@ -1,7 +1,7 @@
 //! `weft route import`: checks the routes in stack files.
 
 use crate::command::stack::files::FileArgs;
-use crate::command::stack::{ANY_STACK, files};
+use crate::command::stack::files;
 use crate::output;
 use crate::output::Format;
 use crate::render::table;
@@ -65,7 +65,7 @@ fn check(path: &Path, rows: &mut Vec<CheckedRoute>, known: &mut Vec<Known>) -> a
     let project = FileArgs::of(path).read(false)?;
     let every = ["*".to_owned()];
     let stack = project
-        .stack(ANY_STACK, &every, files::SOURCES)
+        .stack(files::ANY_STACK, &every, files::SOURCES)
         .with_context(|| format!("{file} cannot be deployed"))?;
     for service in &stack.services {
         let labels = service

@@ -38,7 +38,7 @@ pub(super) async fn run(context: &CliContext, list: ListArgs) -> anyhow::Result<
     let (tasks, nodes, _) = fetch::tasks_and_nodes(&client, "").await?;
     let mut rows = route::rows(&services, &tasks, &nodes);
     route_certificate::describe(&mut rows, &certificates);
-    if let Some(settings) = super::settings(&client).await?
+    if let Some(settings) = fetch::http_settings(&client).await?
         && !rows.is_empty()
     {
         // Use standard error: scripts parse the list.

@@ -11,9 +11,6 @@ use crate::cli_context::CliContext;
 use crate::output::ListArgs;
 use clap::Subcommand;
 use std::process::ExitCode;
-use weft_client::{Client, RequestError};
-use weft_proto::object::HttpSettings;
-use weft_proto::wire;
 
 /// Subcommands of `weft route`.
 #[derive(Debug, Subcommand)]
@@ -43,17 +40,3 @@ pub(super) async fn run(context: &CliContext, command: RouteCommand) -> anyhow::
     Ok(ExitCode::SUCCESS)
 }
 
-/// Fetches the HTTP routing settings; `None` for users who are restricted to a stack.
-async fn settings(client: &Client) -> anyhow::Result<Option<HttpSettings>> {
-    let request = wire::GetClusterRequest { read: client.read_options() };
-    match client.control().get_cluster(request).await {
-        Ok(answer) => {
-            let settings = answer.into_inner().settings.unwrap_or_default();
-            Ok(Some(settings.http.unwrap_or_default().try_into()?))
-        }
-        Err(status) => match RequestError::from(status) {
-            refused if refused.is_denied() => Ok(None),
-            refused => Err(refused.into()),
-        },
-    }
-}

@@ -3,7 +3,7 @@
 use crate::cli_context::CliContext;
 use crate::command::service::container::{ContainerChanges, ContainerLists};
 use crate::command::service::flags::ServiceFlags;
-use crate::command::service::list_changes::Warnings;
+use crate::command::service::list_changes::{Warnings, preference};
 use crate::command::service::{image, vip_scheduler};
 use crate::convergence::wait;
 use crate::convergence::wait::WaitArgs;
@@ -188,11 +188,6 @@ fn spec(
     Ok(spec)
 }
 
-/// Converts a placement preference to its API message.
-pub(super) fn preference(preference: &SpreadPreference) -> wire::SpreadPreference {
-    wire::SpreadPreference { key: preference.key.clone() }
-}
-
 /// Generates a service name with 32 random bits: short, and unlikely to collide.
 fn generated_name() -> String {
     format!("svc-{:08x}", rand::random::<u32>())
@@ -216,20 +211,13 @@ pub(super) async fn run(context: &CliContext, mut args: CreateArgs) -> anyhow::R
     let answer = client.retry(create).await?;
     let service = Service::try_from(answer.service.unwrap_or_default())?;
     output::text(service.id.as_str())?;
-    print_warnings(&answer.warnings);
+    output::warnings(&answer.warnings);
     image::warn_of_tag(service.spec.task.image.as_ref(), None);
     if let Some(note) = render::first_run(&service, context.now()) {
         eprintln!("weft: {note}");
     }
     vip_scheduler::warn_unsupported(&client, &service).await;
     wait::converge(context, &client, &wait, &service).await
-}
-
-/// Prints the managers' warnings to standard error.
-pub(crate) fn print_warnings(warnings: &[String]) {
-    for warning in warnings {
-        eprintln!("Warning: {warning}");
-    }
 }
 
 #[cfg(test)]

@@ -1,6 +1,5 @@
 //! Changes the lists of a service: its ports, networks, variables, files, labels and placement.
 
-use crate::command::service::create::preference;
 use crate::value::env::Lookup;
 use crate::value::file::FileArg;
 use crate::value::generic::GenericResource;
@@ -109,6 +108,11 @@ impl Warnings {
 /// position.
 pub(super) fn keep_order<T>(list: &mut [T], old: &[T], same: impl Fn(&T, &T) -> bool) {
     list.sort_by_key(|entry| old.iter().position(|old| same(old, entry)).unwrap_or(old.len()));
+}
+
+/// Converts a placement preference to its API message.
+pub(super) fn preference(preference: &SpreadPreference) -> wire::SpreadPreference {
+    wire::SpreadPreference { key: preference.key.clone() }
 }
 
 impl ListChanges {

@@ -3,7 +3,6 @@
 
 use crate::cli_context::CliContext;
 use crate::command::exec;
-use crate::command::service::create::print_warnings;
 use crate::command::service::logs;
 use crate::convergence::progress_reporter::ProgressReporter;
 use crate::error::{Interrupted, is_transient};
@@ -99,7 +98,7 @@ async fn execute(context: &CliContext, args: &RunArgs) -> anyhow::Result<i32> {
         async move { control.create_service(request).await }
     };
     let answer = client.retry(create).await?;
-    print_warnings(&answer.warnings);
+    output::warnings(&answer.warnings);
     let made = Service::try_from(answer.service.unwrap_or_default())?;
     let name = &made.spec.name;
     if args.detach {

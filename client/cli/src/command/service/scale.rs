@@ -1,7 +1,6 @@
 //! `weft service scale`.
 
 use crate::cli_context::CliContext;
-use crate::command::service::create::print_warnings;
 use crate::conflict_retry::until_current;
 use crate::convergence::wait;
 use crate::convergence::wait::WaitArgs;
@@ -86,7 +85,7 @@ async fn one(context: &CliContext, client: &Client, scale: &Scale) -> anyhow::Re
         async move { control.update_service(request).await }
     };
     let answer = client.retry(update).await?;
-    print_warnings(&answer.warnings);
+    output::warnings(&answer.warnings);
     Ok(Service::try_from(answer.service.unwrap_or_default())?)
 }
 

@@ -2,7 +2,6 @@
 
 use crate::cli_context::CliContext;
 use crate::command::service::container::ContainerChanges;
-use crate::command::service::create::print_warnings;
 use crate::command::service::flags::ServiceFlags;
 use crate::command::service::list_changes::{ListChanges, Networks, Warnings};
 use crate::command::service::{image, vip_scheduler};
@@ -134,7 +133,7 @@ pub(super) async fn run(context: &CliContext, mut args: UpdateArgs) -> anyhow::R
     let answer = client.retry(update).await?;
     let service = Service::try_from(answer.service.unwrap_or_default())?;
     output::text(service.id.as_str())?;
-    print_warnings(&answer.warnings);
+    output::warnings(&answer.warnings);
     let before = old.spec.task.image.as_ref();
     image::warn_of_tag(service.spec.task.image.as_ref(), before);
     if rebalance {

@@ -63,7 +63,7 @@ fn row(path: &Path) -> CheckRow {
     let read = FileArgs::of(path).read(false).and_then(|project| {
         row.hints.extend(project.hints.iter().cloned());
         let every = ["*".to_owned()];
-        Ok(project.stack(super::config::ANY_STACK, &every, files::SOURCES)?)
+        Ok(project.stack(files::ANY_STACK, &every, files::SOURCES)?)
     });
     match read {
         Ok(stack) => {

@@ -32,9 +32,6 @@ enum Format {
     Json,
 }
 
-/// Placeholder stack name for validating files; the result does not depend on the name.
-pub(crate) const ANY_STACK: &str = "stack";
-
 pub(super) fn run(args: &ConfigArgs) -> anyhow::Result<()> {
     if !args.check.is_empty() {
         let format = match args.format {
@@ -47,7 +44,7 @@ pub(super) fn run(args: &ConfigArgs) -> anyhow::Result<()> {
     files::print_hints(&project.hints);
     if !args.no_interpolate {
         let every = ["*".to_owned()];
-        let stack = project.stack(ANY_STACK, &every, files::SOURCES)?;
+        let stack = project.stack(files::ANY_STACK, &every, files::SOURCES)?;
         files::print_hints(&stack.hints);
     }
     match args.format {

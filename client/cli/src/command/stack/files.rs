@@ -15,6 +15,9 @@ const USUAL: [&str; 4] =
 /// Maximum size of a stack file and of any file it references. Real ones have a few KiB.
 const MAX_BYTES: u64 = 4 << 20;
 
+/// Placeholder stack name for validating files; the result does not depend on the name.
+pub(crate) const ANY_STACK: &str = "stack";
+
 /// Options that name stack files.
 #[derive(Debug, Default, Args)]
 pub(crate) struct FileArgs {

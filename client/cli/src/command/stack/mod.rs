@@ -12,9 +12,6 @@ mod plan;
 mod plan_tests;
 mod problems;
 mod rm;
-mod rollout;
-
-pub(super) use config::ANY_STACK;
 
 use crate::cli_context::CliContext;
 use crate::fetch;

@@ -1,6 +1,7 @@
 //! Creates, updates and removes the services of a stack, and waits until they run.
 
-use crate::command::stack::deploy::{Deployment, ResolveImage};
+use crate::command::stack::deploy::args::ResolveImage;
+use crate::command::stack::deploy::deployment::Deployment;
 use crate::command::stack::members;
 use crate::command::stack::plan::ServiceChange;
 use crate::convergence::wait;

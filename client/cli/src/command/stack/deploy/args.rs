@@ -1,0 +1,59 @@
+//! Options of `weft stack deploy`.
+
+use crate::command::stack::files::FileArgs;
+use crate::convergence::wait::WaitArgs;
+use clap::{Args, ValueEnum};
+use weft_proto::Name;
+
+const EXAMPLES: &str = "\
+Examples:
+  # Create or update the stack shop
+  weft stack deploy -c compose.yaml shop
+
+  # Add an override file, and remove services that are no longer in the files
+  weft stack deploy -c compose.yaml -c production.yaml --prune shop
+
+  # Preview the changes
+  weft stack deploy -c compose.yaml --dry-run shop
+
+  # Also update services whose image tag, such as latest, has moved
+  weft stack deploy -c compose.yaml --resolve-image always shop";
+
+/// Options of `weft stack deploy`.
+#[derive(Debug, Args)]
+#[command(after_long_help = EXAMPLES)]
+pub(crate) struct DeployArgs {
+    /// Stack name, used as the prefix of its service and network names
+    #[arg(value_name = "STACK")]
+    pub(super) stack: Name,
+    #[command(flatten)]
+    pub(super) files: FileArgs,
+    /// Enable a profile, or * for all profiles (repeatable)
+    #[arg(long, value_name = "PROFILE")]
+    pub(super) profile: Vec<String>,
+    /// Remove services that are no longer in the files; services of inactive profiles are kept
+    #[arg(long)]
+    pub(super) prune: bool,
+    /// Show which objects and keys would change without making changes
+    #[arg(long)]
+    pub(super) dry_run: bool,
+    /// When to query the registry to resolve image digests
+    #[arg(long, value_enum, value_name = "WHEN", default_value = "changed")]
+    pub(super) resolve_image: ResolveImage,
+    /// Send your "docker login" credentials for the images' registries to the cluster (see also
+    /// "weft registry login")
+    #[arg(long)]
+    pub(super) with_registry_auth: bool,
+    #[command(flatten)]
+    pub(super) wait: WaitArgs,
+}
+
+/// When to resolve image digests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum ResolveImage {
+    /// For every image, so that services are updated when a tag has moved
+    Always,
+    /// Only for images that have changed in the files
+    Changed,
+}
+

@@ -1,0 +1,108 @@
+//! `weft stack deploy`.
+
+mod args;
+mod deployment;
+mod services;
+
+pub(super) use args::DeployArgs;
+
+use crate::cli_context::CliContext;
+use crate::command::registry;
+use crate::command::stack::calls::Calls;
+use crate::command::stack::deploy::deployment::Deployment;
+use crate::command::stack::deploy::services::Rollout;
+use crate::command::stack::files;
+use crate::command::stack::plan::Cluster;
+use std::collections::BTreeSet;
+use weft_client::{Client, RequestError};
+use weft_proto::object::{Node, NodeState};
+use weft_proto::spec::ImageRef;
+use weft_proto::wire;
+use weft_stack::Stack;
+
+/// Maximum number of attempts when a deployment conflicts with concurrent changes.
+const ATTEMPTS: usize = 20;
+
+pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Result<()> {
+    let project = args.files.read(false)?;
+    files::print_hints(&project.hints);
+    let stack = project.stack(args.stack.as_str(), &args.profile, files::SOURCES)?;
+    files::print_hints(&stack.hints);
+    if let Some(name) = project.name().filter(|name| *name != stack.name) {
+        eprintln!("weft: the file's project name is {name}, but the stack is deployed as {}", stack.name);
+    }
+    let client = context.connect().await?;
+    let mut deployment = Deployment {
+        calls: Calls { context, client: &client },
+        cluster: Cluster::fetch(&client, &stack).await?,
+        stack: &stack,
+        args: &args,
+        told: BTreeSet::new(),
+        several_nodes: several_nodes(&client).await?,
+    };
+    deployment.check()?;
+    for hint in deployment.cluster.volume_hints(&stack) {
+        eprintln!("weft: {hint}");
+    }
+    if args.with_registry_auth && !args.dry_run {
+        // Do this first: managers query the registries for the digests of new images.
+        registry::share_logins(context, &client, &registries(&stack)).await?;
+    }
+    let mut attempt = 1;
+    let rollout = loop {
+        match apply(&mut deployment).await {
+            // A concurrent deployment or a rolling update changed an object. Compare the rest
+            // again.
+            Err(error) if attempt < ATTEMPTS && is_overtaken(&error) => {
+                attempt += 1;
+                deployment.cluster = Cluster::fetch(&client, &stack).await?;
+                deployment.check()?;
+            }
+            changed => break changed?,
+        }
+    };
+    if deployment.told.is_empty() {
+        eprintln!("weft: stack {} is up to date", stack.name);
+    }
+    deployment.converge(rollout).await
+}
+
+    /// Applies all changes.
+    async fn apply(deployment: &mut Deployment<'_>) -> anyhow::Result<Rollout> {
+        deployment.networks().await?;
+        deployment.files().await?;
+        if deployment.args.prune {
+            // Prune first: new services may need the same ports.
+            deployment.prune().await?;
+        }
+        deployment.services().await
+    }
+
+fn is_overtaken(error: &anyhow::Error) -> bool {
+    error.downcast_ref::<RequestError>().is_some_and(RequestError::is_overtaken)
+}
+
+/// Returns the registries of all images in a stack.
+fn registries(stack: &Stack) -> BTreeSet<String> {
+    stack
+        .services
+        .iter()
+        .filter_map(|service| service.spec.task.as_ref())
+        .filter_map(|task| task.image.as_ref()?.reference.parse::<ImageRef>().ok())
+        .map(|image| image.registry().to_owned())
+        .collect()
+}
+
+/// Checks whether tasks can run on more than one node.
+async fn several_nodes(client: &Client) -> anyhow::Result<bool> {
+    let request = wire::ListNodesRequest { read: client.read_options() };
+    let listed = match client.control().list_nodes(request).await.map_err(RequestError::from) {
+        Ok(listed) => listed.into_inner().nodes,
+        Err(error) if error.is_transient() => return Err(error.into()),
+        // Users who are restricted to a stack cannot list nodes.
+        Err(_) => return Ok(true),
+    };
+    let nodes: Result<Vec<_>, _> = listed.into_iter().map(Node::try_from).collect();
+    let up = nodes?.into_iter().filter(|node| node.status.state != NodeState::Down);
+    Ok(up.count() > 1)
+}
