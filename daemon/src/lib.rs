@@ -8,11 +8,16 @@
 
 mod clock;
 mod command;
+mod control_socket;
+mod docker_api;
 mod doctor;
 mod http_client;
 mod image_registry;
 mod logging;
 mod node;
+mod open_files;
+mod router_metrics;
+mod systemd;
 mod whoami;
 
 use clap::Parser;

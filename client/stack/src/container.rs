@@ -181,7 +181,7 @@ fn container_labels(fields: &mut Fields<'_>, scope: &Scope<'_>) -> Vec<wire::Lab
     for file in fields.get("label_file").map(Field::one_or_more).unwrap_or_default() {
         let Some(path) = file.text() else { continue };
         let text = scope.values.read(path).map_err(|error| error.to_string()).and_then(|bytes| {
-            crate::source::decode(&bytes).map_err(|error| error.reason.to_owned())
+            crate::encoding::decode(&bytes).map_err(|error| error.reason.to_owned())
         });
         match text {
             Ok(text) => {

@@ -3,7 +3,7 @@
 use crate::field::{Field, Fields};
 use crate::scope::Scope;
 use crate::yaml::Content;
-use crate::{source, variables};
+use crate::{encoding, variables};
 use std::io;
 
 /// Variables, ordered by their last definition.
@@ -63,7 +63,7 @@ fn file(file: Field<'_>, scope: &Scope<'_>, env: &mut Environment) {
             return;
         }
     };
-    let text = match source::decode(&bytes) {
+    let text = match encoding::decode(&bytes) {
         Ok(text) => text,
         Err(error) => {
             field.refuse(format!("line {} of {path} {}", error.line, error.reason));

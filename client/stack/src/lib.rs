@@ -6,46 +6,46 @@
 //! Every [`Problem`] has a file, line and column, and suggests a fix.
 #![forbid(unsafe_code)]
 
-mod attachments;
 mod changes;
-mod check;
 mod container;
+mod dependency_order;
 mod deploy;
+mod encoding;
 mod environment;
 mod field;
-mod files;
 #[cfg(test)]
 mod fixture;
 mod labels;
 mod load;
 mod merge;
 mod mounts;
+mod network_attachments;
 mod networks;
-mod objects;
-mod order;
+mod object_name;
 mod paths;
 mod ports;
+mod preserve;
 mod process;
 mod project;
 mod report;
 mod scope;
+mod secrets_and_configs;
 mod service;
-mod source;
 mod stack;
-mod unsaid;
-mod unused;
+mod unsupported;
+mod validate;
 mod values;
 mod variables;
 mod volumes;
 mod yaml;
 
 pub use changes::changes;
-pub use files::File;
 pub use networks::Network;
+pub use preserve::preserve_unmanaged_fields;
 pub use project::{Project, SourceFile, Sources};
 pub use report::{Place, Problem, Problems};
+pub use secrets_and_configs::File;
 pub use service::{Condition, Dependency, Service};
 pub use stack::Stack;
-pub use unsaid::keep_unsaid;
 pub use variables::Lookup;
 pub use volumes::Volume;

@@ -2,7 +2,7 @@
 
 use crate::field::Field;
 use crate::labels;
-use crate::objects::named;
+use crate::object_name::named;
 use crate::report::{Place, Report};
 use crate::yaml::{Content, Node};
 use ipnet::IpNet;

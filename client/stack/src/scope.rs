@@ -1,8 +1,8 @@
 //! The declarations that a service can refer to.
 
-use crate::files::Files;
 use crate::networks::Networks;
 use crate::report::Report;
+use crate::secrets_and_configs::Files;
 use crate::values::Values;
 use crate::volumes::Volumes;
 use std::collections::BTreeSet;

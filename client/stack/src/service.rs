@@ -5,7 +5,10 @@ use crate::labels::label;
 use crate::report::Place;
 use crate::scope::Scope;
 use crate::yaml::Content;
-use crate::{attachments, container, deploy, files, labels, mounts, ports, process, unused};
+use crate::{
+    container, deploy, labels, mounts, network_attachments, ports, process, secrets_and_configs,
+    unsupported,
+};
 use std::collections::BTreeSet;
 use weft_proto::spec::SecretOrConfigKind;
 use weft_proto::wire;
@@ -90,7 +93,8 @@ pub(crate) fn read(entry: Field<'_>, scope: &Scope<'_>) -> Option<Service> {
         ("secrets", SecretOrConfigKind::Secret, &scope.secrets),
         ("configs", SecretOrConfigKind::Config, &scope.configs),
     ] {
-        let references = fields.get(key).map(|f| files::references(f, kind, declared));
+        let references =
+            fields.get(key).map(|f| secrets_and_configs::references(f, kind, declared));
         task.files.extend(references.unwrap_or_default());
     }
     let mut spec = wire::ServiceSpec {
@@ -99,12 +103,12 @@ pub(crate) fn read(entry: Field<'_>, scope: &Scope<'_>) -> Option<Service> {
         ..wire::ServiceSpec::default()
     };
     deploy::read(&mut fields, &mut spec);
-    attachments::read(&mut fields, entry.name, scope, &mut spec);
+    network_attachments::read(&mut fields, entry.name, scope, &mut spec);
     publish(&mut fields, &mut spec);
     spec.labels = labels::of_stack(std::mem::take(&mut spec.labels), scope.stack);
     spec.labels.push(label(IMAGE_LABEL, image.unwrap_or_default()));
     let after = fields.get("depends_on").map(|field| dependencies(field, scope));
-    unused::read(&mut fields);
+    unsupported::read(&mut fields);
     fields.finish();
     image?;
     Some(Service {

@@ -1,16 +1,16 @@
 //! Translates a merged project into the objects of a stack.
 
-use crate::check::check;
 use crate::field::Field;
-use crate::files::File;
 use crate::networks::{DEFAULT, Network};
 use crate::paths::RelativeBind;
 use crate::report::{Problem, Problems, Report};
 use crate::scope::Scope;
+use crate::secrets_and_configs::File;
 use crate::service::Service;
+use crate::validate::check;
 use crate::values::Values;
 use crate::volumes::Volume;
-use crate::{Project, Sources, files, networks, order, service, volumes};
+use crate::{Project, Sources, dependency_order, networks, secrets_and_configs, service, volumes};
 use std::collections::BTreeSet;
 use weft_proto::spec::SecretOrConfigKind;
 use weft_proto::wire;
@@ -66,7 +66,9 @@ impl Project {
         let volumes = fields.get("volumes").map(|field| volumes::read(field, name));
         let mut files = |key, kind| {
             let field = fields.get(key);
-            field.map(|field| files::read(field, kind, name, values)).unwrap_or_default()
+            field
+                .map(|field| secrets_and_configs::read(field, kind, name, values))
+                .unwrap_or_default()
         };
         let secrets = files("secrets", SecretOrConfigKind::Secret);
         let configs = files("configs", SecretOrConfigKind::Config);
@@ -94,7 +96,7 @@ impl Project {
         let default = || networks::default(&self.tree, name, &report);
         scope.networks.entry(DEFAULT.to_owned()).or_insert_with(default);
         let services = entries.into_iter().filter_map(|entry| service::read(entry, &scope));
-        let services = order::sort(services.collect(), &report);
+        let services = dependency_order::sort(services.collect(), &report);
         if report.is_clean() {
             // Otherwise validation would repeat known problems.
             services.iter().for_each(|service| check(service, &report));

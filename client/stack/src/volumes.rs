@@ -3,7 +3,7 @@
 
 use crate::field::Field;
 use crate::labels;
-use crate::objects::named;
+use crate::object_name::named;
 use crate::report::Place;
 use std::collections::BTreeMap;
 use weft_proto::object::Volume as Existing;

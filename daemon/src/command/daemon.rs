@@ -1,6 +1,8 @@
 //! `weft daemon`.
 
-use crate::node::{DaemonConfig, DockerPort, Paths, ServiceManager};
+use crate::docker_api::tls_port::DockerPort;
+use crate::node::{DaemonConfig, Paths};
+use crate::systemd::ServiceManager;
 use anyhow::{Context, ensure};
 use clap::Args;
 use std::fmt;

@@ -42,7 +42,8 @@ pub(super) fn judge(answers: &[ManagerProbe]) -> Vec<Finding> {
         })
         .collect();
     let all = answers.len();
-    let remedy = "check that their daemons are running, and that port 2377/tcp is reachable from this node";
+    let remedy =
+        "check that their daemons are running, and that port 2377/tcp is reachable from this node";
     let reached = match (silent.len(), all) {
         (_, 0) => Finding::problem("managers", "this node knows no managers", ""),
         (0, 1) => Finding::ok("managers", "the only manager is reachable from this node"),

@@ -2,6 +2,7 @@
 //! and Podman has no such endpoint.
 
 mod challenge;
+pub(crate) mod resolver;
 mod transport;
 
 use crate::http_client::Answer;

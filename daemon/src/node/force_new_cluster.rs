@@ -1,10 +1,10 @@
 //! Recovers a cluster that has permanently lost its quorum (`weft cluster init
 //! --force-new-cluster`): this manager continues alone, with the state it has.
 
-use crate::node::address::AdvertiseAddr;
+use crate::node::advertise_addr::AdvertiseAddr;
+use crate::node::handle::{NodeHandle, Running};
 use crate::node::node_file::NodeFile;
 use crate::node::paths::{Paths, copy_dir};
-use crate::node::state::{NodeHandle, Running};
 use anyhow::{Context, bail};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};

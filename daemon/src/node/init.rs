@@ -1,8 +1,8 @@
 //! Creates a cluster (`weft cluster init`).
 
-use crate::node::address::AdvertiseAddr;
+use crate::node::advertise_addr::AdvertiseAddr;
+use crate::node::handle::NodeHandle;
 use crate::node::node_file::NodeFile;
-use crate::node::state::NodeHandle;
 use anyhow::{Context, bail};
 use ipnet::IpNet;
 use std::net::IpAddr;

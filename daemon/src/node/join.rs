@@ -1,9 +1,9 @@
 //! Joins this node to a cluster (`weft cluster join`).
 
-use crate::node::address::AdvertiseAddr;
+use crate::node::advertise_addr::AdvertiseAddr;
+use crate::node::handle::NodeHandle;
 use crate::node::init::data_addr;
 use crate::node::node_file::NodeFile;
-use crate::node::state::NodeHandle;
 use anyhow::{Context, anyhow, bail};
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! Removes this node from its cluster (`weft cluster leave`).
 
-use crate::node::state::{NodeHandle, Running};
+use crate::node::handle::{NodeHandle, Running};
 use anyhow::{Context, bail};
 use std::time::Duration;
 use tokio::time::timeout;

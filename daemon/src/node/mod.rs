@@ -1,39 +1,33 @@
 //! Runs the daemon, and manages the life cycle of its node: creating, joining and leaving a
 //! cluster, role and address changes, autolock, and recovery.
 
-mod address;
+mod address_watcher;
+mod advertise_addr;
 mod agent_key;
-mod docker_port;
-mod docker_socket;
+mod autolock;
+mod expired_certificate;
 mod force_new_cluster;
-mod images;
+mod handle;
 mod init;
 mod join;
 mod leave;
-mod local;
-mod moved;
+mod local_api;
 mod node_file;
-mod open_files;
 mod paths;
-mod reattest;
 mod restore;
-mod role;
 mod role_change;
-mod router_metrics;
-mod service_manager;
-mod socket;
-mod state;
-mod unlock;
+mod role_reconciler;
 mod update_addr;
 mod worker;
 
-pub(crate) use docker_port::DockerPort;
 pub(crate) use node_file::NodeFile;
 pub(crate) use paths::Paths;
-pub(crate) use service_manager::ServiceManager;
 
-use crate::node::local::LocalService;
-use crate::node::state::NodeHandle;
+use crate::docker_api::tls_port::DockerPort;
+use crate::node::handle::NodeHandle;
+use crate::node::local_api::LocalService;
+use crate::systemd::ServiceManager;
+use crate::{control_socket, docker_api, open_files};
 use anyhow::Context;
 use std::sync::Arc;
 use std::time::Duration;
@@ -97,7 +91,9 @@ pub(crate) async fn run(mut config: DaemonConfig) -> anyhow::Result<()> {
     // Managers schedule by the node's capabilities, so they are determined first.
     let encrypts = probe(config.wireguard, &config.paths.run_dir).await;
     match &encrypts {
-        Ok(kind) => tracing::info!(with = kind.as_str(), "encrypted networks are available on this node"),
+        Ok(kind) => {
+            tracing::info!(with = kind.as_str(), "encrypted networks are available on this node")
+        }
         Err(why) => tracing::warn!(%why, "encrypted networks are unavailable on this node"),
     }
     let stop = CancellationToken::new();
@@ -114,15 +110,21 @@ pub(crate) async fn run(mut config: DaemonConfig) -> anyhow::Result<()> {
     node.resume().await.context("cannot resume this node's cluster membership")?;
     // Create the sockets only after the node has resumed its state. The control socket comes last,
     // so a client that finds it finds both.
-    let docker = docker_socket::serve(&config, Arc::new(SystemClock), stop.clone());
-    let socket = socket::serve(
-        &config.paths,
+    let docker = docker_api::socket::serve(
+        config.paths.docker_socket(),
+        config.paths.socket(),
+        config.container_engine.clone(),
+        Arc::new(SystemClock),
+        stop.clone(),
+    );
+    let socket = control_socket::serve(
+        &config.paths.socket(),
         LocalService::new(node.clone()),
         node.control(),
         stop.clone(),
     )?;
-    let roles = tokio::spawn(role::follow(node.clone(), stop.clone()));
-    let addresses = tokio::spawn(moved::follow(node.clone(), stop.clone()));
+    let roles = tokio::spawn(role_reconciler::follow(node.clone(), stop.clone()));
+    let addresses = tokio::spawn(address_watcher::follow(node.clone(), stop.clone()));
     tracing::info!("ready");
 
     let mut terminate = signal(SignalKind::terminate()).context("cannot handle SIGTERM")?;

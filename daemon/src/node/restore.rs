@@ -1,9 +1,9 @@
 //! Restores a cluster from a backup (`weft cluster restore`).
 
-use crate::node::address::AdvertiseAddr;
+use crate::node::advertise_addr::AdvertiseAddr;
+use crate::node::handle::NodeHandle;
 use crate::node::init::data_addr;
 use crate::node::node_file::NodeFile;
-use crate::node::state::NodeHandle;
 use anyhow::{Context, bail};
 use futures::StreamExt;
 use tonic::{Status, Streaming};

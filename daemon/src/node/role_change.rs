@@ -1,7 +1,7 @@
 //! Applies a role change to this node. Its tasks keep running, unless it was removed.
 
+use crate::node::handle::{NodeHandle, not_a_manager};
 use crate::node::paths::remove_dir;
-use crate::node::state::{NodeHandle, not_a_manager};
 use anyhow::Context;
 
 impl NodeHandle {

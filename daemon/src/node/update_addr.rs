@@ -1,9 +1,9 @@
 //! Changes the advertised address of this node (`weft cluster update-addr`).
 
-use crate::node::address::AdvertiseAddr;
+use crate::node::advertise_addr::AdvertiseAddr;
+use crate::node::handle::{NodeHandle, Running};
 use crate::node::init::data_addr;
 use crate::node::node_file::NodeFile;
-use crate::node::state::{NodeHandle, Running};
 use anyhow::bail;
 use std::net::SocketAddr;
 use weft_proto::wire;

@@ -1,7 +1,7 @@
 //! Builds, starts and stops the worker of this daemon.
 
+use crate::node::handle::NodeHandle;
 use crate::node::node_file::NodeFile;
-use crate::node::state::NodeHandle;
 use anyhow::Context;
 use std::net::SocketAddr;
 use std::path::PathBuf;

@@ -7,8 +7,8 @@
 mod echo;
 mod http;
 mod listen;
-mod page;
 mod report;
+mod udp_report;
 
 #[cfg(test)]
 mod tests;
@@ -111,7 +111,7 @@ impl Server {
         let stopping = CancellationToken::new();
         let mut echoes = JoinSet::new();
         if let Some(udp) = self.udp_page {
-            echoes.spawn(page::udp(udp, Arc::clone(&self.identity)));
+            echoes.spawn(udp_report::udp(udp, Arc::clone(&self.identity)));
         }
         let mut http = JoinSet::new();
         http.spawn(http::serve(self.http, self.identity, stopping.clone()));

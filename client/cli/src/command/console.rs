@@ -62,9 +62,7 @@ pub(super) async fn run(context: &CliContext, args: &ConsoleArgs) -> anyhow::Res
 async fn listen(port: u16) -> anyhow::Result<TcpListener> {
     TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(|error| {
         if error.kind() == io::ErrorKind::AddrInUse {
-            return anyhow::anyhow!(
-                "local port {port} is in use: choose another one with --port"
-            );
+            return anyhow::anyhow!("local port {port} is in use: choose another one with --port");
         }
         anyhow::Error::new(error).context(format!("cannot listen on 127.0.0.1:{port}"))
     })
@@ -91,7 +89,9 @@ fn person(context: &CliContext) -> anyhow::Result<Cluster> {
 /// Prints a login link. Standard output gets only the link, for scripts.
 fn tell(link: &str) -> anyhow::Result<()> {
     let minutes = Console::LINK_TTL.as_secs() / 60;
-    eprintln!("Open this link within {minutes} minutes. It works once and grants your permissions:");
+    eprintln!(
+        "Open this link within {minutes} minutes. It works once and grants your permissions:"
+    );
     println!("{link}");
     io::stdout().flush()?;
     Ok(())

@@ -42,11 +42,7 @@ pub(super) async fn run(context: &CliContext, args: DockerArgs) -> anyhow::Resul
             let path = socket.display();
             format!("cannot access {path}, which only root can open: run this as root")
         })?;
-        ensure!(
-            exists,
-            "there is no socket {}: is the local daemon running?",
-            socket.display()
-        );
+        ensure!(exists, "there is no socket {}: is the local daemon running?", socket.display());
         return docker(&socket, args.args).await;
     }
     let dir = PrivateDir::create()?;

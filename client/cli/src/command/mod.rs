@@ -3,7 +3,7 @@
 mod audit;
 mod cluster;
 mod console;
-mod contexts;
+mod context;
 mod cp;
 mod docker;
 mod events;
@@ -14,6 +14,7 @@ mod network;
 mod node;
 mod registry;
 mod route;
+mod run;
 mod secret_or_config;
 mod service;
 mod stack;
@@ -63,7 +64,7 @@ pub enum Command {
     #[command(subcommand)]
     Route(Box<route::RouteCommand>),
     /// Run a one-off command with the settings of a service
-    Run(service::one_off::RunArgs),
+    Run(run::RunArgs),
     /// Execute a command in a running task on any node
     Exec(exec::ExecArgs),
     /// Forward local ports to a running task
@@ -87,7 +88,7 @@ pub enum Command {
     Docker(docker::DockerArgs),
     /// Manage contexts (connections to remote clusters)
     #[command(subcommand)]
-    Context(contexts::ContextCommand),
+    Context(context::ContextCommand),
     /// Alias for `weft cluster init`
     Init(cluster::init::InitArgs),
     /// Alias for `weft cluster join`
@@ -127,14 +128,14 @@ async fn dispatch(context: &CliContext, command: Command) -> anyhow::Result<Exit
         Command::Registry(command) => registry::run(context, command).await?,
         Command::Audit(args) => audit::run(context, &args).await?,
         Command::User(command) => user::run(context, command).await?,
-        Command::Context(command) => contexts::run(context, command)?,
+        Command::Context(command) => context::run(context, command)?,
         Command::Secret(command) => {
             secret_or_config::run(context, SecretOrConfigKind::Secret, command).await?
         }
         Command::Config(command) => {
             secret_or_config::run(context, SecretOrConfigKind::Config, command).await?
         }
-        Command::Run(args) => return Ok(service::one_off::run(context, args).await),
+        Command::Run(args) => return Ok(run::run(context, args).await),
         Command::Exec(args) => return Ok(exec::run(context, args).await),
         Command::Forward(args) => forward::run(context, args).await?,
         Command::Cp(args) => cp::run(context, args).await?,

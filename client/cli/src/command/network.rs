@@ -1,14 +1,14 @@
 //! `weft network`.
 
 use crate::cli_context::CliContext;
-use crate::each::each;
+use crate::multi_target::each;
 use crate::output::filter::{Fact, FilterKey};
 use crate::output::row_format::ShownFields;
 use crate::output::{DetailArgs, ListArgs, ReadArgs, Row};
 use crate::render::network as render;
 use crate::render::network::NetworkRow;
+use crate::value::aux_address::ReservedAddress;
 use crate::value::label::Label;
-use crate::value::reserved::ReservedAddress;
 use crate::{fetch, output};
 use anyhow::bail;
 use clap::{ArgAction, Args, Subcommand};

@@ -1,7 +1,7 @@
 //! `weft volume`.
 
 use crate::cli_context::CliContext;
-use crate::each::each;
+use crate::multi_target::each;
 use crate::output;
 use crate::output::filter::{Fact, FilterKey};
 use crate::output::row_format::ShownFields;

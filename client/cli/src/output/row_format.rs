@@ -57,9 +57,8 @@ pub(crate) fn lines(
     if !columns {
         return Ok(formatted);
     }
-    let heading = formatter
-        .heading()
-        .map_err(|_| "a table shows plain fields: omit \"table\"".to_owned())?;
+    let heading =
+        formatter.heading().map_err(|_| "a table shows plain fields: omit \"table\"".to_owned())?;
     let rows = [heading].into_iter().chain(formatted);
     Ok(vec![aligned(rows)])
 }

@@ -8,7 +8,7 @@ pub(crate) mod event;
 pub(crate) mod explain;
 pub mod finding;
 #[cfg(test)]
-mod golden;
+mod golden_tests;
 pub(crate) mod join_token;
 pub(crate) mod json;
 pub(crate) mod keys;
@@ -16,7 +16,7 @@ pub(crate) mod network;
 pub mod node;
 pub(crate) mod route;
 pub(crate) mod route_certificate;
-pub(crate) mod route_explained;
+pub(crate) mod route_explain;
 pub(crate) mod secret_or_config;
 pub(crate) mod service;
 pub(crate) mod stack;

@@ -1,7 +1,7 @@
 //! Golden tests of the text about HTTP routes.
 
 use super::*;
-use crate::render::route_explained;
+use crate::render::route_explain;
 use crate::test_objects;
 use http::HeaderMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -138,8 +138,8 @@ fn a_request_is_explained_with_its_candidate_tasks() {
         let headers = HeaderMap::new();
         let client = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
         let found = weft_routes::explain(&entries, &target.request("GET", &headers, client));
-        let explained = route_explained::explained(url.to_owned(), &found, &tasks, &nodes);
-        route_explained::text(&explained)
+        let explained = route_explain::explained(url.to_owned(), &found, &tasks, &nodes);
+        route_explain::text(&explained)
     };
     let text = explain("https://shop.example.com/cart");
     let squeezed = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");

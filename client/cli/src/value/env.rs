@@ -1,6 +1,6 @@
 //! Parses environment variables: `NAME=value`, `NAME` taken from this process, and files of both.
 
-use crate::value::words::Words;
+use crate::value::shell_words::Words;
 
 /// Looks up a variable of this process.
 pub(crate) type Lookup<'a> = &'a dyn Fn(&str) -> Option<String>;
@@ -111,7 +111,7 @@ fn exported(text: &str) -> Result<Vec<String>, String> {
     if text.contains(['$', '`']) {
         return Err(
             "shell variables are not expanded: remove \"export\", and write the value literally"
-            .to_owned(),
+                .to_owned(),
         );
     }
     Ok(text.parse::<Words>()?.0)

@@ -84,7 +84,9 @@ fn service(
         let names = services.iter().map(|entry| entry.key.as_str());
         let remedy = match nearest(base.name, names.filter(|other| *other != name)) {
             Some(near) => format!("did you mean {near}?"),
-            None if base.file.is_none() => "add file: PATH if it is defined in another file".to_owned(),
+            None if base.file.is_none() => {
+                "add file: PATH if it is defined in another file".to_owned()
+            }
             None => "specify a service from that file".to_owned(),
         };
         let (base, file) = (base.name, &from.place.file);

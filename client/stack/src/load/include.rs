@@ -100,8 +100,7 @@ fn load(
         chain.push(name);
         if circle {
             let text = chain.join(", which includes ");
-            field
-                .refuse(format!("files cannot include each other in a cycle: {text}; remove one"));
+            field.refuse(format!("files cannot include each other in a cycle: {text}; remove one"));
             return None;
         }
         loader.included += 1;

@@ -10,7 +10,7 @@ use crate::report::{Place, Report};
 use crate::values::Defaults;
 use crate::variables::Variables;
 use crate::yaml::Node;
-use crate::{Sources, paths, source, yaml};
+use crate::{Sources, encoding, paths, yaml};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -136,7 +136,7 @@ impl<'a> Loader<'a> {
     fn parse(&mut self, file: &SourceFile, folder: &Path, context: &Context<'_>) -> Option<Node> {
         let name: Arc<str> = file.name.as_str().into();
         self.defaults.insert(name.clone(), context.defaults.clone());
-        let text = match source::decode(&file.bytes) {
+        let text = match encoding::decode(&file.bytes) {
             Ok(text) => text,
             Err(error) => {
                 let place = Place { file: name, line: error.line, column: error.column };
@@ -197,7 +197,7 @@ impl<'a> Loader<'a> {
     /// Adds the variables of a file.
     fn variables(&self, path: &Path, bytes: &[u8], variables: &mut Variables<'_>) {
         let text =
-            source::decode(bytes).map_err(|error| (error.line, format!("this {}", error.reason)));
+            encoding::decode(bytes).map_err(|error| (error.line, format!("this {}", error.reason)));
         if let Err((line, error)) = text.and_then(|text| variables.add_file(&text)) {
             self.report.refuse(&self.line(path, line), error);
         }

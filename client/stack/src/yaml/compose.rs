@@ -34,7 +34,10 @@ pub(crate) fn parse(
                 return None;
             };
             let place = Place { file: file.clone(), line, column: 1 };
-            report.hint(&place, "no-break spaces, often copied from web pages, are treated as spaces");
+            report.hint(
+                &place,
+                "no-break spaces, often copied from web pages, are treated as spaces",
+            );
             Some(node)
         }
     }
@@ -300,7 +303,10 @@ fn culprit(line: &str) -> Option<(usize, &'static str)> {
         return Some((1, "this line was copied from the text around the file: remove it"));
     }
     let space = line.chars().position(|c| c == '\u{a0}')?;
-    Some((space + 1, "this is a no-break space, often copied from web pages: replace it with a space"))
+    Some((
+        space + 1,
+        "this is a no-break space, often copied from web pages: replace it with a space",
+    ))
 }
 
 /// Returns the entries that a merge key adds; the first source of a key wins.

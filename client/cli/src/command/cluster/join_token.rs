@@ -1,7 +1,7 @@
 //! `weft cluster join-token`.
 
 use crate::cli_context::CliContext;
-use crate::each::each;
+use crate::multi_target::each;
 use crate::output::FormatArgs;
 use crate::output::row_format::ShownFields;
 use crate::render::join_token::TokenRow;

@@ -2,6 +2,7 @@
 
 mod address;
 mod autolock;
+mod backup_restore;
 mod ca;
 mod import;
 mod info;
@@ -10,11 +11,12 @@ pub(super) mod join;
 mod join_token;
 mod keys;
 pub(super) mod leave;
-mod recovery;
 mod update;
+mod update_addr;
 
 use crate::cli_context::CliContext;
 use crate::command::cluster::autolock::{UnlockArgs, UnlockKeyArgs};
+use crate::command::cluster::backup_restore::{BackupArgs, RestoreArgs};
 use crate::command::cluster::ca::CaArgs;
 use crate::command::cluster::import::ImportArgs;
 use crate::command::cluster::info::InfoArgs;
@@ -23,8 +25,8 @@ use crate::command::cluster::join::JoinArgs;
 use crate::command::cluster::join_token::JoinTokenArgs;
 use crate::command::cluster::keys::KeysArgs;
 use crate::command::cluster::leave::LeaveArgs;
-use crate::command::cluster::recovery::{BackupArgs, RestoreArgs, UpdateAddrArgs};
 use crate::command::cluster::update::UpdateArgs;
+use crate::command::cluster::update_addr::UpdateAddrArgs;
 use clap::Subcommand;
 
 /// Subcommands of `weft cluster`.
@@ -68,11 +70,11 @@ pub(super) async fn run(context: &CliContext, command: ClusterCommand) -> anyhow
         ClusterCommand::JoinToken(args) => join_token::run(context, args).await,
         ClusterCommand::Keys(args) => keys::run(context, &args).await,
         ClusterCommand::Info(args) => info::run(context, &args).await,
-        ClusterCommand::Backup(args) => recovery::backup(context, &args).await,
-        ClusterCommand::Restore(args) => recovery::restore(context, args).await,
+        ClusterCommand::Backup(args) => backup_restore::backup(context, &args).await,
+        ClusterCommand::Restore(args) => backup_restore::restore(context, args).await,
         ClusterCommand::Unlock(args) => autolock::unlock(context, &args).await,
         ClusterCommand::UnlockKey(args) => autolock::unlock_key(context, &args).await,
-        ClusterCommand::UpdateAddr(args) => recovery::update_addr(context, args).await,
+        ClusterCommand::UpdateAddr(args) => update_addr::run(context, args).await,
         ClusterCommand::Update(args) => update::run(context, &args).await,
         ClusterCommand::Ca(args) => ca::run(context, &args).await,
         ClusterCommand::Import(args) => import::run(context, args).await,

@@ -1,8 +1,8 @@
 //! `weft node drain`, and waiting until drained nodes can be rebooted.
 
 use crate::cli_context::CliContext;
-use crate::each::{both, each};
 use crate::error::is_transient;
+use crate::multi_target::{both, each};
 use crate::render::node::Managers;
 use crate::render::time::span;
 use crate::{fetch, output};
@@ -204,9 +204,7 @@ fn quorum(managers: &Managers, nodes: &[Node]) -> Obstacle {
             names(nodes)
         ))
     } else if others + going.len() > needed {
-        note(
-            "reboot them one at a time: without all of them, too few managers are left".to_owned(),
-        )
+        note("reboot them one at a time: without all of them, too few managers are left".to_owned())
     } else {
         Obstacle::Quorum(format!(
             "{others} of {all} managers would be reachable without {}, and {needed} are needed: \

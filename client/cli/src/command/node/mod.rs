@@ -6,7 +6,7 @@ mod role;
 use crate::cli_context::CliContext;
 use crate::command::node::drain::{DrainArgs, DrainNodesArgs};
 use crate::command::node::role::RoleArgs;
-use crate::each::each;
+use crate::multi_target::each;
 use crate::output::filter::{Fact, FilterKey};
 use crate::output::row_format::ShownFields;
 use crate::output::{DetailArgs, ListArgs, ReadArgs, Row};

@@ -1,7 +1,7 @@
 //! `weft node promote` and `weft node demote`.
 
-use crate::each::each;
 use crate::fetch::Nodes;
+use crate::multi_target::each;
 use crate::output::Format;
 use crate::render::node::QuorumRow;
 use crate::{fetch, output};

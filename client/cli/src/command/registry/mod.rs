@@ -4,7 +4,7 @@
 //! encrypted at rest, never returned by the API, and sent only to nodes that run images from that
 //! registry.
 
-mod docker_login;
+mod docker_credentials;
 
 use crate::cli_context::CliContext;
 use crate::{environment, fetch, output};
@@ -73,7 +73,10 @@ pub(super) async fn run(context: &CliContext, command: RegistryCommand) -> anyho
             let name = target.secret()?.to_string();
             let client = context.connect().await?;
             if !is_known(&client, &name).await? {
-                bail!("the cluster has no credentials for {}: see \"weft registry ls\"", target.registry);
+                bail!(
+                    "the cluster has no credentials for {}: see \"weft registry ls\"",
+                    target.registry
+                );
             }
             let request =
                 wire::RemoveMaterialRequest { target: name, request_id: context.request_id() };
@@ -161,7 +164,7 @@ async fn share_if_known(
     client: &Client,
     registry: &str,
 ) -> anyhow::Result<bool> {
-    let Some(login) = docker_login::find(&environment::login_files(), registry)? else {
+    let Some(login) = docker_credentials::find(&environment::login_files(), registry)? else {
         return Ok(false);
     };
     let registry = registry.to_owned();

@@ -2,7 +2,7 @@
 
 use crate::cli_context::CliContext;
 use crate::output::Format;
-use crate::render::{route, route_explained};
+use crate::render::{route, route_explain};
 use crate::{fetch, output};
 use anyhow::anyhow;
 use clap::Args;
@@ -15,8 +15,10 @@ use weft_routes::{Entry, Target};
 
 /// Options of `weft route explain`.
 #[derive(Debug, Args)]
-#[command(after_help = "Exits with status 1 if no route matches the request.\nExample: weft route explain \
-     https://app.example.com/api --header 'X-Version: 2'")]
+#[command(
+    after_help = "Exits with status 1 if no route matches the request.\nExample: weft route explain \
+     https://app.example.com/api --header 'X-Version: 2'"
+)]
 pub(crate) struct ExplainArgs {
     /// URL of the request
     #[arg(value_name = "URL")]
@@ -84,10 +86,10 @@ pub(super) async fn run(context: &CliContext, args: &ExplainArgs) -> anyhow::Res
     let method = args.method.to_ascii_uppercase();
     let request = target.request(&method, &headers, args.from);
     let found = weft_routes::explain(&entries, &request);
-    let explained = route_explained::explained(args.url.clone(), &found, &tasks, &nodes);
+    let explained = route_explain::explained(args.url.clone(), &found, &tasks, &nodes);
     match args.format {
         Format::Json => output::json(&explained)?,
-        Format::Table => output::text(&route_explained::text(&explained))?,
+        Format::Table => output::text(&route_explain::text(&explained))?,
     }
     Ok(match explained.takes.is_empty() {
         true => ExitCode::FAILURE,

@@ -1,7 +1,7 @@
 //! `weft route import`: checks the routes in stack files.
 
-use crate::command::stack::files::FileArgs;
 use crate::command::stack::files;
+use crate::command::stack::files::FileArgs;
 use crate::output;
 use crate::output::Format;
 use crate::render::table;

@@ -1,6 +1,6 @@
 //! `weft route`.
 
-mod change;
+mod create_rm;
 mod explain;
 mod import;
 mod ls;
@@ -23,10 +23,10 @@ pub(crate) enum RouteCommand {
     /// Check the routes in stack files without deploying them
     Import(import::ImportArgs),
     /// Add a route to a service without restarting its tasks
-    Create(change::CreateArgs),
+    Create(create_rm::CreateArgs),
     /// Remove a route from a service without restarting its tasks
     #[command(visible_alias = "remove")]
-    Rm(change::RmArgs),
+    Rm(create_rm::RmArgs),
 }
 
 pub(super) async fn run(context: &CliContext, command: RouteCommand) -> anyhow::Result<ExitCode> {
@@ -34,9 +34,8 @@ pub(super) async fn run(context: &CliContext, command: RouteCommand) -> anyhow::
         RouteCommand::Ls(list) => ls::run(context, list).await?,
         RouteCommand::Explain(args) => return explain::run(context, &args).await,
         RouteCommand::Import(args) => import::run(&args)?,
-        RouteCommand::Create(args) => change::create(context, &args).await?,
-        RouteCommand::Rm(args) => change::remove(context, &args).await?,
+        RouteCommand::Create(args) => create_rm::create(context, &args).await?,
+        RouteCommand::Rm(args) => create_rm::remove(context, &args).await?,
     }
     Ok(ExitCode::SUCCESS)
 }
-

@@ -10,7 +10,7 @@ use crate::convergence::wait::WaitArgs;
 use crate::render::service as render;
 use crate::value::env::Lookup;
 use crate::value::file::FileArg;
-use crate::value::generic::GenericResource;
+use crate::value::generic_resource::GenericResource;
 use crate::value::label::Label;
 use crate::value::port::PublishedPort;
 use crate::value::{env, file, network, port};

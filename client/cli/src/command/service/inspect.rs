@@ -1,8 +1,8 @@
 //! `weft service inspect`.
 
 use crate::cli_context::CliContext;
-use crate::each::each;
 use crate::fetch;
+use crate::multi_target::each;
 use crate::output::{DetailArgs, ReadArgs};
 use crate::render::service as render;
 use crate::render::service::Counts;

@@ -2,7 +2,7 @@
 
 use crate::value::env::Lookup;
 use crate::value::file::FileArg;
-use crate::value::generic::GenericResource;
+use crate::value::generic_resource::GenericResource;
 use crate::value::label::Label;
 use crate::value::port::PublishedPort;
 use crate::value::port_selector::PortSelector;

@@ -105,7 +105,7 @@ pub(super) async fn run(context: &CliContext, args: LogsArgs) -> anyhow::Result<
 
 /// Prints a task's output until it exits. `passed` counts the printed lines, which a later call
 /// skips.
-pub(super) async fn pass_on(
+pub(crate) async fn pass_on(
     client: &Client,
     task: TaskId,
     passed: &mut usize,

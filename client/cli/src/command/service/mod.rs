@@ -1,20 +1,19 @@
 //! `weft service`.
 
 mod container;
-pub(super) mod create;
+mod create;
 mod flags;
 mod health;
 mod image;
 mod inspect;
 mod list_changes;
-mod logs;
+pub(super) mod logs;
 mod ls;
-pub(super) mod one_off;
 mod ps;
 mod rm;
 mod rollback;
 mod scale;
-mod switch;
+mod start_stop;
 mod update;
 mod update_flags;
 mod vip_scheduler;
@@ -22,7 +21,7 @@ mod vip_scheduler;
 use crate::cli_context::CliContext;
 use crate::output::ListArgs;
 use clap::Subcommand;
-use switch::{Switch, SwitchArgs};
+use start_stop::{Switch, SwitchArgs};
 
 /// Subcommands of `weft service`. Targets are names, IDs or unique ID prefixes.
 #[derive(Debug, Subcommand)]
@@ -62,9 +61,9 @@ pub(super) async fn run(context: &CliContext, command: ServiceCommand) -> anyhow
         ServiceCommand::Update(args) => rollback::update(context, *args).await,
         ServiceCommand::Rollback(args) => rollback::run(context, &args).await,
         ServiceCommand::Scale(args) => scale::run(context, &args).await,
-        ServiceCommand::Restart(args) => switch::run(context, Switch::Restart, &args).await,
-        ServiceCommand::Stop(args) => switch::run(context, Switch::Stop, &args).await,
-        ServiceCommand::Start(args) => switch::run(context, Switch::Start, &args).await,
+        ServiceCommand::Restart(args) => start_stop::run(context, Switch::Restart, &args).await,
+        ServiceCommand::Stop(args) => start_stop::run(context, Switch::Stop, &args).await,
+        ServiceCommand::Start(args) => start_stop::run(context, Switch::Start, &args).await,
         ServiceCommand::Ls(list) => ls::run(context, list).await,
         ServiceCommand::Ps(args) => ps::run(context, args).await,
         ServiceCommand::Inspect(args) => inspect::run(context, &args).await,

@@ -1,8 +1,8 @@
 //! `weft service ps`.
 
 use crate::cli_context::CliContext;
-use crate::each::each;
 use crate::fetch;
+use crate::multi_target::each;
 use crate::output::filter::{Fact, FilterKey};
 use crate::output::row_format::ShownFields;
 use crate::output::{ListArgs, Row};

@@ -8,7 +8,7 @@ use crate::command::service::{image, vip_scheduler};
 use crate::convergence::wait;
 use crate::convergence::wait::WaitArgs;
 use crate::value::env::Lookup;
-use crate::value::words::Words;
+use crate::value::shell_words::Words;
 use crate::{environment, fetch, output};
 use clap::Args;
 use weft_client::{Client, Control};

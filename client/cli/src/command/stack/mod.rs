@@ -1,6 +1,5 @@
 //! `weft stack`.
 
-mod calls;
 mod check;
 mod config;
 mod deploy;
@@ -10,7 +9,8 @@ mod members;
 mod plan;
 #[cfg(test)]
 mod plan_tests;
-mod problems;
+mod preflight;
+mod requests;
 mod rm;
 
 use crate::cli_context::CliContext;

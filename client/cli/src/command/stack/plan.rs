@@ -6,7 +6,7 @@ use weft_proto::object::{Data, Network, SecretOrConfig, SecretOrConfigVersion, S
 use weft_proto::spec::{SecretOrConfigKind, ServiceSpec};
 use weft_proto::time::Timestamp;
 use weft_proto::{NetworkId, SecretOrConfigId, wire};
-use weft_stack::{changes, keep_unsaid};
+use weft_stack::{changes, preserve_unmanaged_fields};
 
 /// Existing objects that the stack may use, regardless of their owner.
 #[derive(Clone, Debug, Default)]
@@ -61,7 +61,7 @@ impl Cluster {
         let Some((old, counts)) = services.find(same) else {
             return ServiceChange::Create;
         };
-        let new = self.settled(&keep_unsaid(spec.clone(), &old.spec), old);
+        let new = self.settled(&preserve_unmanaged_fields(spec.clone(), &old.spec), old);
         match read(&new).map(|new| new.written_like(&old.spec)) {
             Some(new) if new == old.spec => {
                 let updating = old.update.as_ref().is_some_and(|update| !update.state.has_ended());

@@ -2,8 +2,8 @@
 
 use crate::cli_context::CliContext;
 use crate::command::secret_or_config;
-use crate::command::stack::calls::Calls;
 use crate::command::stack::members;
+use crate::command::stack::requests::Calls;
 use crate::convergence::wait;
 use crate::convergence::wait::WaitArgs;
 use crate::{fetch, output};

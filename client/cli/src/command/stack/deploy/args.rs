@@ -56,4 +56,3 @@ pub(super) enum ResolveImage {
     /// Only for images that have changed in the files
     Changed,
 }
-

@@ -1,9 +1,9 @@
 //! Holds the state of a deployment, and creates and updates its networks, secrets and configs.
 
-use crate::command::stack::calls::Calls;
 use crate::command::stack::deploy::args::DeployArgs;
 use crate::command::stack::members;
 use crate::command::stack::plan::Cluster;
+use crate::command::stack::requests::Calls;
 use crate::{fetch, output};
 use anyhow::{Context as _, bail};
 use std::collections::BTreeSet;
@@ -169,4 +169,3 @@ impl Deployment<'_> {
         Ok(!same)
     }
 }
-

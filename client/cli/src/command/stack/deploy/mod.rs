@@ -8,11 +8,11 @@ pub(super) use args::DeployArgs;
 
 use crate::cli_context::CliContext;
 use crate::command::registry;
-use crate::command::stack::calls::Calls;
 use crate::command::stack::deploy::deployment::Deployment;
 use crate::command::stack::deploy::services::Rollout;
 use crate::command::stack::files;
 use crate::command::stack::plan::Cluster;
+use crate::command::stack::requests::Calls;
 use std::collections::BTreeSet;
 use weft_client::{Client, RequestError};
 use weft_proto::object::{Node, NodeState};
@@ -29,7 +29,10 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
     let stack = project.stack(args.stack.as_str(), &args.profile, files::SOURCES)?;
     files::print_hints(&stack.hints);
     if let Some(name) = project.name().filter(|name| *name != stack.name) {
-        eprintln!("weft: the file's project name is {name}, but the stack is deployed as {}", stack.name);
+        eprintln!(
+            "weft: the file's project name is {name}, but the stack is deployed as {}",
+            stack.name
+        );
     }
     let client = context.connect().await?;
     let mut deployment = Deployment {
@@ -67,16 +70,16 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
     deployment.converge(rollout).await
 }
 
-    /// Applies all changes.
-    async fn apply(deployment: &mut Deployment<'_>) -> anyhow::Result<Rollout> {
-        deployment.networks().await?;
-        deployment.files().await?;
-        if deployment.args.prune {
-            // Prune first: new services may need the same ports.
-            deployment.prune().await?;
-        }
-        deployment.services().await
+/// Applies all changes.
+async fn apply(deployment: &mut Deployment<'_>) -> anyhow::Result<Rollout> {
+    deployment.networks().await?;
+    deployment.files().await?;
+    if deployment.args.prune {
+        // Prune first: new services may need the same ports.
+        deployment.prune().await?;
     }
+    deployment.services().await
+}
 
 fn is_overtaken(error: &anyhow::Error) -> bool {
     error.downcast_ref::<RequestError>().is_some_and(RequestError::is_overtaken)

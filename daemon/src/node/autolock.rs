@@ -1,8 +1,8 @@
 //! Handles locked managers (autolock): they start without taking part in the cluster, and wait for
 //! the unlock key. Their workers keep running the last assignments.
 
+use crate::node::handle::{NodeHandle, Running, watch_worker};
 use crate::node::node_file::NodeFile;
-use crate::node::state::{NodeHandle, Running, watch_worker};
 use crate::node::worker::Worker;
 use anyhow::{Context, anyhow, bail};
 use tokio::task::{JoinHandle, spawn_blocking};

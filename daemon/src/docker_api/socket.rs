@@ -1,7 +1,6 @@
 //! Serves the Docker API on a Unix socket that only root can open.
 
-use crate::node::DaemonConfig;
-use crate::node::socket::listen;
+use crate::control_socket::listen;
 use hyper_util::rt::TokioIo;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -17,14 +16,15 @@ use weft_runtime::engine::EngineChoice;
 
 /// Serves the API until `stop`, as a client of the daemon's control socket. The daemon does not
 /// depend on it, so a failure is only logged.
-pub(super) fn serve(
-    config: &DaemonConfig,
+pub(crate) fn serve(
+    path: PathBuf,
+    control_socket: PathBuf,
+    engine_choice: EngineChoice,
     clock: Arc<dyn Clock>,
     stop: CancellationToken,
 ) -> JoinHandle<()> {
-    let path = config.paths.docker_socket();
-    let engine = engine(config.container_engine.clone(), path.clone());
-    let cluster = Cluster::local(channel(config.paths.socket()), engine, clock);
+    let engine = engine(engine_choice, path.clone());
+    let cluster = Cluster::local(channel(control_socket), engine, clock);
     let listener = listen(&path);
     tokio::spawn(async move {
         let served = match listener {

@@ -1,16 +1,16 @@
 //! Holds this node's state (no cluster, worker, or manager), and starts and stops its components.
 
-use crate::node::address::AdvertiseAddr;
+use crate::control_socket::ControlSwitch;
+use crate::image_registry::resolver::NodeImages;
+use crate::node::advertise_addr::AdvertiseAddr;
 use crate::node::agent_key::AgentKey;
-use crate::node::images::NodeImages;
+use crate::node::autolock::LockedNode;
 use crate::node::join::PendingJoin;
 use crate::node::node_file::NodeFile;
 use crate::node::paths::remove_dir;
-use crate::node::router_metrics::RouterMetrics;
-use crate::node::socket::ControlSwitch;
-use crate::node::unlock::LockedNode;
 use crate::node::worker::Worker;
 use crate::node::{DaemonConfig, force_new_cluster};
+use crate::router_metrics::RouterMetrics;
 use anyhow::{Context, bail};
 use std::net::SocketAddr;
 use std::sync::Arc;

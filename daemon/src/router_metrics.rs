@@ -14,8 +14,8 @@ const PAGE_MAX: usize = 16 << 20;
 
 /// Metrics of the HTTP router, which serves `GET /metrics` on a Unix socket.
 #[derive(Debug)]
-pub(super) struct RouterMetrics {
-    pub(super) socket: PathBuf,
+pub(crate) struct RouterMetrics {
+    pub(crate) socket: PathBuf,
 }
 
 impl Source for RouterMetrics {

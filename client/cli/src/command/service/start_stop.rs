@@ -4,7 +4,7 @@ use crate::cli_context::CliContext;
 use crate::conflict_retry::until_current;
 use crate::convergence::wait;
 use crate::convergence::wait::WaitArgs;
-use crate::each::{both, each};
+use crate::multi_target::{both, each};
 use crate::{fetch, output};
 use clap::Args;
 use weft_client::{Client, Control};

@@ -25,7 +25,7 @@ pub(crate) struct DockerPort {
 impl DockerPort {
     /// Serves the API until the manager stops. The daemon does not depend on it, so the manager
     /// keeps running while the port cannot be opened.
-    pub(super) fn serve(
+    pub(crate) fn serve(
         &self,
         manager: Manager,
         credentials: Arc<LiveCredentials>,
@@ -81,7 +81,9 @@ async fn listen(addr: SocketAddr) -> TcpListener {
     loop {
         match TcpListener::bind(addr).await {
             Ok(listener) => return listener,
-            Err(err) if logged => tracing::debug!(%addr, %err, "the Docker API port is still unavailable"),
+            Err(err) if logged => {
+                tracing::debug!(%addr, %err, "the Docker API port is still unavailable")
+            }
             Err(err) => {
                 logged = true;
                 tracing::error!(

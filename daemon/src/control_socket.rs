@@ -1,6 +1,5 @@
 //! Serves the daemon's control socket, a Unix socket that only root can open.
 
-use crate::node::paths::Paths;
 use anyhow::Context;
 use arc_swap::ArcSwapOption;
 use std::convert::Infallible;
@@ -24,7 +23,7 @@ use tonic::transport::Server;
 use tower::Service;
 use weft_docker::NOT_A_MANAGER;
 use weft_manager::authz::AuthorizeLayer;
-use weft_proto::wire::local_server::LocalServer;
+use weft_proto::wire::local_server::{Local, LocalServer};
 
 /// Routes cluster requests to the local manager, or rejects them while this node is not a manager.
 #[derive(Debug, Default)]
@@ -93,7 +92,7 @@ impl Service<http::Request<Body>> for Control {
 
 /// Listens on a socket that only root can open. An existing socket is replaced: holding the lock on
 /// the state directory proves that its daemon has exited.
-pub(super) fn listen(path: &Path) -> anyhow::Result<UnixListener> {
+pub(crate) fn listen(path: &Path) -> anyhow::Result<UnixListener> {
     match fs::remove_file(path) {
         Err(err) if err.kind() != std::io::ErrorKind::NotFound => {
             return Err(err)
@@ -111,12 +110,12 @@ pub(super) fn listen(path: &Path) -> anyhow::Result<UnixListener> {
 
 /// Serves the socket until `stop`.
 pub(crate) fn serve(
-    paths: &Paths,
-    local: crate::node::local::LocalService,
+    path: &Path,
+    local: impl Local,
     control: Arc<ControlSwitch>,
     stop: CancellationToken,
 ) -> anyhow::Result<tokio::task::JoinHandle<()>> {
-    let listener = listen(&paths.socket())?;
+    let listener = listen(path)?;
     let serving = Server::builder()
         .layer(AuthorizeLayer::local())
         .add_service(LocalServer::new(local))

@@ -126,5 +126,5 @@ fn is_host(field: Field<'_>) -> bool {
 }
 
 #[cfg(test)]
-#[path = "attachments_tests.rs"]
+#[path = "network_attachments_tests.rs"]
 mod tests;

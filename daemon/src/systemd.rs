@@ -24,13 +24,13 @@ pub(crate) struct ServiceManager {
 
 impl ServiceManager {
     /// Notifies systemd that the daemon is ready.
-    pub(super) fn ready(&self) {
+    pub(crate) fn ready(&self) {
         self.notify("READY=1");
     }
 
     /// Waits for `work` during shutdown, and keeps extending the stop timeout so that systemd does
     /// not kill the daemon.
-    pub(super) async fn stop_after<T>(&self, work: impl Future<Output = T>) -> T {
+    pub(crate) async fn stop_after<T>(&self, work: impl Future<Output = T>) -> T {
         let mut work = std::pin::pin!(work);
         loop {
             let more = EXTENSION.as_micros();
@@ -42,7 +42,7 @@ impl ServiceManager {
     }
 
     /// Reports whether the machine is about to power off or reboot, as opposed to the daemon alone.
-    pub(super) async fn machine_stops(&self) -> bool {
+    pub(crate) async fn machine_stops(&self) -> bool {
         if self.socket.is_none() {
             return false;
         }

@@ -5,7 +5,7 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 /// Raises the soft limit to the hard limit. The daemon needs at least five descriptors per task:
 /// its supervisor, its namespace, a notification socket, and two resolver sockets. The usual soft
 /// limit of 1,024 would allow 200 tasks.
-pub(super) fn raise_limit() -> nix::Result<()> {
+pub(crate) fn raise_limit() -> nix::Result<()> {
     let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE)?;
     setrlimit(Resource::RLIMIT_NOFILE, hard, hard)
 }

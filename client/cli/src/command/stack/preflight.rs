@@ -116,14 +116,15 @@ impl Cluster {
         let files = stack
             .files
             .iter()
-            .filter(|file| file.data.is_none() && self.file(file.kind, &file.spec.name).is_none()).map(|file| {
-            let (kind, name) = (file.kind, &file.spec.name);
-            let text = format!(
-                "external {kind} {name} does not exist: create it with \"weft {kind} create \
+            .filter(|file| file.data.is_none() && self.file(file.kind, &file.spec.name).is_none())
+            .map(|file| {
+                let (kind, name) = (file.kind, &file.spec.name);
+                let text = format!(
+                    "external {kind} {name} does not exist: create it with \"weft {kind} create \
                  {name} FILE\""
-            );
-            (&file.place, text)
-        });
+                );
+                (&file.place, text)
+            });
         let problem =
             |(place, text): (&weft_stack::Place, String)| Problem { place: place.clone(), text };
         networks.chain(files).map(problem).collect()
@@ -131,5 +132,5 @@ impl Cluster {
 }
 
 #[cfg(test)]
-#[path = "problems_tests.rs"]
+#[path = "preflight_tests.rs"]
 mod tests;

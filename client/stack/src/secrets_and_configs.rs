@@ -2,7 +2,7 @@
 
 use crate::field::{Field, amount, nearest};
 use crate::labels;
-use crate::objects::named;
+use crate::object_name::named;
 use crate::report::Place;
 use crate::values::Values;
 use crate::yaml::Content;
@@ -196,5 +196,5 @@ fn reference(
 }
 
 #[cfg(test)]
-#[path = "files_tests.rs"]
+#[path = "secrets_and_configs_tests.rs"]
 mod tests;

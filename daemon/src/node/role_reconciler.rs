@@ -5,7 +5,7 @@
 //! role is in the node file and the certificate. Each step towards the desired role can be repeated
 //! after a crash.
 
-use crate::node::state::NodeHandle;
+use crate::node::handle::NodeHandle;
 use anyhow::{Context, anyhow};
 use std::net::SocketAddr;
 use std::sync::Arc;

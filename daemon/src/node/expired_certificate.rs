@@ -1,8 +1,8 @@
 //! Renews expired certificates: the node re-attests with a token, and keeps its identity, state and
 //! tasks.
 
+use crate::node::handle::{NodeHandle, Running};
 use crate::node::join::{ask_one, trust};
-use crate::node::state::{NodeHandle, Running};
 use anyhow::{Context, bail};
 use std::net::SocketAddr;
 use std::time::SystemTime;

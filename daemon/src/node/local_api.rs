@@ -1,7 +1,7 @@
 //! Serves the `Local` API: requests about this node, such as init, join and leave.
 
+use crate::node::handle::NodeHandle;
 use crate::node::restore::receive;
-use crate::node::state::NodeHandle;
 use std::sync::Arc;
 use tonic::{Request, Response, Status, Streaming};
 use weft_manager::request_context;

@@ -77,7 +77,7 @@ pub(crate) struct RunArgs {
 }
 
 /// Runs the command, and returns its exit code.
-pub(crate) async fn run(context: &CliContext, args: RunArgs) -> ExitCode {
+pub(super) async fn run(context: &CliContext, args: RunArgs) -> ExitCode {
     match execute(context, &args).await {
         Ok(code) => ExitCode::from(u8::try_from(code).unwrap_or(u8::MAX)),
         Err(error) => exec::failed(&error),
@@ -300,5 +300,5 @@ fn generated_name(like: &str, number: u32) -> String {
 }
 
 #[cfg(test)]
-#[path = "one_off_tests.rs"]
+#[path = "run_tests.rs"]
 mod tests;

@@ -2,9 +2,9 @@
 //! the one that replaced it on the same interface. A manager that used it for control traffic too
 //! advertises the new address; it still reaches its peers, which learn the address from it.
 
-use crate::node::address::{AdvertiseAddr, own_links};
+use crate::node::advertise_addr::{AdvertiseAddr, own_links};
+use crate::node::handle::NodeHandle;
 use crate::node::node_file::NodeFile;
-use crate::node::state::NodeHandle;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -106,7 +106,10 @@ impl NodeHandle {
         {
             node.file.data_link = Some(link.clone());
             if let Err(why) = node.file.store(&self.config.paths.node_file()) {
-                tracing::warn!(why = format!("{why:#}"), "cannot record this node's network interface");
+                tracing::warn!(
+                    why = format!("{why:#}"),
+                    "cannot record this node's network interface"
+                );
             }
         }
         found

@@ -9,7 +9,10 @@ use weft_proto::wire;
 /// concurrency, the load-balancing algorithm, the PROXY protocol, and the address ranges of
 /// published ports.
 #[must_use]
-pub fn keep_unsaid(mut spec: wire::ServiceSpec, old: &ServiceSpec) -> wire::ServiceSpec {
+pub fn preserve_unmanaged_fields(
+    mut spec: wire::ServiceSpec,
+    old: &ServiceSpec,
+) -> wire::ServiceSpec {
     let before = wire::ServiceSpec::from(old);
     if spec.replicated_job.is_some() || spec.global_job.is_some() {
         spec.schedule = before.schedule;
@@ -69,7 +72,7 @@ mod tests {
         task.networks.clear();
         change(&mut changed);
         let changed = ServiceSpec::try_from(changed).unwrap();
-        let mut kept = keep_unsaid(file, &changed);
+        let mut kept = preserve_unmanaged_fields(file, &changed);
         kept.task.as_mut().unwrap().networks.clear();
         (kept.try_into().unwrap(), changed)
     }
@@ -109,7 +112,7 @@ mod tests {
         old.schedule = "30 4 * * *".to_owned();
         old.task.as_mut().unwrap().networks.clear();
         let old = ServiceSpec::try_from(old).unwrap();
-        assert_eq!(keep_unsaid(service("").unwrap().0, &old).schedule, "");
-        assert_eq!(keep_unsaid(job, &old).schedule, "30 4 * * *");
+        assert_eq!(preserve_unmanaged_fields(service("").unwrap().0, &old).schedule, "");
+        assert_eq!(preserve_unmanaged_fields(job, &old).schedule, "30 4 * * *");
     }
 }

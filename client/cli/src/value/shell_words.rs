@@ -44,7 +44,10 @@ impl FromStr for Words {
                     Some('\n') => {}
                     Some(escaped) => word.get_or_insert_default().push(escaped),
                     None => {
-                        return Err("nothing follows the last \\: write \\\\ for a literal backslash".to_owned());
+                        return Err(
+                            "nothing follows the last \\: write \\\\ for a literal backslash"
+                                .to_owned(),
+                        );
                     }
                 },
                 other => word.get_or_insert_default().push(other),

@@ -5,7 +5,7 @@ use crate::output::FormatArgs;
 use crate::output::row_format::ShownFields;
 use crate::render::user as render;
 use crate::render::user::ContextRow;
-use crate::{each, output};
+use crate::{multi_target, output};
 use clap::{Args, Subcommand};
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -116,7 +116,7 @@ pub(super) fn run(context: &CliContext, command: ContextCommand) -> anyhow::Resu
                     Err(error) => failures.push(format!("{:#}", anyhow::Error::from(error))),
                 }
             }
-            each::all(failures)
+            multi_target::all(failures)
         }
     }
 }

@@ -1,0 +1,4 @@
+//! Serves the Docker API: on a Unix socket on every node, and optionally on a TLS port on managers.
+
+pub(crate) mod socket;
+pub(crate) mod tls_port;
