@@ -3,6 +3,7 @@
 use crate::render::{table, time};
 use serde::Serialize;
 use std::collections::BTreeMap;
+use weft_proto::Hex;
 use weft_proto::SecretOrConfigId;
 use weft_proto::object::SecretOrConfig;
 use weft_proto::spec::SecretOrConfigKind;
@@ -96,7 +97,7 @@ pub(crate) fn details(found: &(SecretOrConfig, Vec<String>)) -> SecretOrConfigDe
         kind: secret_or_config.kind,
         versions: secret_or_config.versions.keys().copied().collect(),
         data: text.map(str::to_owned),
-        data_hex: hex.map(|bytes| bytes.iter().map(|byte| format!("{byte:02x}")).collect()),
+        data_hex: hex.map(|bytes| Hex(bytes).to_string()),
     }
 }
 

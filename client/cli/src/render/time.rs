@@ -1,5 +1,6 @@
 //! Formats times and durations.
 
+use chrono::{DateTime, SecondsFormat, Utc};
 use std::time::Duration;
 use weft_proto::time::Timestamp;
 
@@ -46,27 +47,9 @@ pub(crate) fn span(duration: Duration) -> String {
 /// Formats a time in RFC 3339, UTC, with milliseconds: `2026-11-20T15:04:05.678Z`.
 pub fn rfc3339(at: Timestamp) -> String {
     let millis = at.as_millis();
-    let (days, rest) = (millis.div_euclid(86_400_000), millis.rem_euclid(86_400_000));
-    let (year, month, day) = civil(days);
-    let (hour, minute) = (rest / 3_600_000, rest / 60_000 % 60);
-    let (second, milli) = (rest / 1_000 % 60, rest % 1_000);
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{milli:03}Z")
-}
-
-/// Converts days since 1970-01-01 to a Gregorian date. Years start in March, so that the leap day
-/// is the last one; 400 years are 146,097 days.
-fn civil(days: i64) -> (i64, i64, i64) {
-    let shifted = days + 719_468;
-    let era = shifted.div_euclid(146_097);
-    let day_of_era = shifted.rem_euclid(146_097);
-    let year_of_era =
-        (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month_from_march = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month_from_march + 2) / 5 + 1;
-    let month = (month_from_march + 2) % 12 + 1;
-    let year = year_of_era + era * 400 + i64::from(month <= 2);
-    (year, month, day)
+    let limit = if millis < 0 { DateTime::<Utc>::MIN_UTC } else { DateTime::<Utc>::MAX_UTC };
+    let time = DateTime::from_timestamp_millis(millis).unwrap_or(limit);
+    time.to_rfc3339_opts(SecondsFormat::Millis, true)
 }
 
 #[cfg(test)]
