@@ -6,7 +6,7 @@ use crate::render::{cluster, network, node, service, task};
 use crate::test_objects;
 use crate::test_objects::UPDATED;
 use std::time::Duration;
-use weft_proto::addr::Vni;
+use weft_proto::fixture;
 use weft_proto::object::{Meta, Network, Node, Service, Task};
 use weft_proto::spec::NetworkSpec;
 use weft_proto::task_state::{DesiredState, TaskState};
@@ -244,12 +244,11 @@ const NETWORKS: &str = r"ID             NAME   DRIVER    SUBNET        IPV6 SUBN
 
 fn net() -> Network {
     Network {
-        meta: Meta::default(),
         id: test_objects::network(),
         spec: NetworkSpec { internal: true, ..NetworkSpec::named("net".parse().unwrap()) },
-        vni: Vni::try_from(4097).unwrap(),
         subnet: "10.0.0.0/24".parse().unwrap(),
         subnet6: Some("fd12:3456:789a:1::/64".parse().unwrap()),
+        ..fixture::network(1)
     }
 }
 

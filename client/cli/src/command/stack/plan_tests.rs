@@ -8,18 +8,11 @@ use std::path::{Path, PathBuf};
 use weft_proto::object::{Data, Meta, Network, SecretOrConfig, SecretOrConfigVersion, Service};
 use weft_proto::spec::{FileRef, NetworkSpec, SecretOrConfigKind, SecretOrConfigSpec, ServiceSpec};
 use weft_proto::time::Timestamp;
-use weft_proto::{NetworkId, SecretOrConfigId, ServiceId, wire};
+use weft_proto::{NetworkId, SecretOrConfigId, ServiceId, fixture, wire};
 use weft_stack::{Project, SourceFile, Sources, Stack};
 
 fn network(id: NetworkId, name: &str) -> Network {
-    Network {
-        meta: Meta::default(),
-        id,
-        spec: NetworkSpec::named(name.parse().unwrap()),
-        vni: weft_proto::addr::Vni::try_from(4097).unwrap(),
-        subnet: "10.0.1.0/24".parse().unwrap(),
-        subnet6: None,
-    }
+    Network { id, spec: NetworkSpec::named(fixture::name(name)), ..fixture::network(1) }
 }
 
 fn secret(newest: u64) -> SecretOrConfig {
