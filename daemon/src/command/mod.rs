@@ -144,6 +144,42 @@ mod tests {
         }
     }
 
+    /// Collects the flags of a command and its subcommands, each with the path of its command.
+    fn flags<'a>(path: &str, command: &'a clap::Command) -> Vec<(String, &'a clap::Arg)> {
+        let path = format!("{path}{} ", command.get_name());
+        let own = command.get_arguments().map(|flag| (path.clone(), flag));
+        own.chain(command.get_subcommands().flat_map(|sub| flags(&path, sub))).collect()
+    }
+
+    #[test]
+    fn every_size_and_duration_flag_accepts_a_fraction() {
+        let root = Cli::command();
+        let mut checked = Vec::new();
+        for (path, flag) in flags("", &root) {
+            let Some([value_name]) = flag.get_value_names() else { continue };
+            let value = match value_name.as_str() {
+                "BYTES" => "1.5G",
+                "DURATION" | "TIME" => "1.5s",
+                _ => continue,
+            };
+            let name = format!("{path}--{}", flag.get_long().unwrap());
+            // The flag's parser alone, without the other arguments that its command requires.
+            let alone = clap::Arg::new("value").value_parser(flag.get_value_parser().clone());
+            let parsed = clap::Command::new("weft").arg(alone).try_get_matches_from(["weft", value]);
+            assert!(parsed.is_ok(), "{name} {value}: {parsed:?}");
+            checked.push(name);
+        }
+        for name in [
+            "weft service create --limit-memory",
+            "weft service update --update-delay",
+            "weft service logs --since",
+            "weft cluster join-token create --ttl",
+            "weft daemon --image-gc-max-age",
+        ] {
+            assert!(checked.iter().any(|checked| checked == name), "{name} was not checked");
+        }
+    }
+
     #[test]
     fn the_socket_may_be_given_before_and_after_the_command() {
         for line in
