@@ -44,8 +44,8 @@ impl ControlSwitch {
     }
 
     /// Rejects requests; `why` is evaluated for each one.
-    pub(crate) fn refuse(&self, why: impl Fn() -> String + Send + Sync + 'static) {
-        self.refusal.store(Some(Arc::new(Refusal(Box::new(why)))));
+    pub(crate) fn refuse(&self, reason: impl Fn() -> String + Send + Sync + 'static) {
+        self.refusal.store(Some(Arc::new(Refusal(Box::new(reason)))));
         self.routes.store(None);
     }
 }
@@ -80,13 +80,15 @@ impl Service<http::Request<Body>> for Control {
             let mut routes = Routes::clone(&routes);
             return Box::pin(async move { routes.call(request).await });
         }
-        let why = self.0.refusal.load_full();
-        let why =
-            why.map_or_else(|| "this node is not part of a cluster".to_owned(), |why| (why.0)());
-        let mut refused = Status::failed_precondition(why);
+        let reason = self
+            .0
+            .refusal
+            .load_full()
+            .map_or_else(|| "this node is not part of a cluster".to_owned(), |reason| (reason.0)());
+        let mut error = Status::failed_precondition(reason);
         let mark = MetadataValue::from_static("1");
-        refused.metadata_mut().insert(NOT_A_MANAGER, mark);
-        Box::pin(async move { Ok(refused.into_http()) })
+        error.metadata_mut().insert(NOT_A_MANAGER, mark);
+        Box::pin(async move { Ok(error.into_http()) })
     }
 }
 

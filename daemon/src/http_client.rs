@@ -11,7 +11,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 /// A buffered HTTP response.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct BufferedResponse {
     pub(crate) status: StatusCode,
     pub(crate) headers: HeaderMap,
     pub(crate) body: Vec<u8>,
@@ -25,19 +25,19 @@ pub(crate) async fn exchange(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     request: Request<String>,
     body_max: usize,
-) -> anyhow::Result<Answer> {
+) -> anyhow::Result<BufferedResponse> {
     let (mut sender, connection) = handshake(TokioIo::new(stream)).await?;
     let converse = async {
-        let answer = sender.send_request(request).await?;
-        let (parts, body) = answer.into_parts();
-        anyhow::Ok(Answer {
+        let response = sender.send_request(request).await?;
+        let (parts, body) = response.into_parts();
+        anyhow::Ok(BufferedResponse {
             status: parts.status,
             headers: parts.headers,
             body: read(body, body_max).await?,
         })
     };
     tokio::select! {
-        answer = converse => answer,
+        response = converse => response,
         // The connection finishes only after the response, unless it fails.
         Err(error) = connection => Err(error.into()),
     }

@@ -37,9 +37,9 @@ impl RouterMetrics {
     async fn read(&self) -> anyhow::Result<Page> {
         let stream = UnixStream::connect(&self.socket).await?;
         let request = Request::get("/metrics").header(HOST, "router");
-        let answer = exchange(stream, request.body(String::new())?, PAGE_MAX).await?;
-        ensure!(answer.status == StatusCode::OK, "it responded with {}", answer.status);
-        let text = String::from_utf8(answer.body).context("the response is not UTF-8")?;
+        let response = exchange(stream, request.body(String::new())?, PAGE_MAX).await?;
+        ensure!(response.status == StatusCode::OK, "it responded with {}", response.status);
+        let text = String::from_utf8(response.body).context("the response is not UTF-8")?;
         Ok(Page::written(text))
     }
 }
@@ -55,13 +55,13 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let socket = dir.path().join("metrics.sock");
         let listener = UnixListener::bind(&socket).unwrap();
-        let answer = format!("HTTP/1.1 {status}\r\nContent-Length: 7\r\n\r\nweft 1\n");
+        let response = format!("HTTP/1.1 {status}\r\nContent-Length: 7\r\n\r\nweft 1\n");
         let router = tokio::spawn(async move {
             let (mut stream, _) = listener.accept().await.unwrap();
             let mut request = [0; 13];
             stream.read_exact(&mut request).await.unwrap();
             assert_eq!(&request, b"GET /metrics ");
-            stream.write_all(answer.as_bytes()).await.unwrap();
+            stream.write_all(response.as_bytes()).await.unwrap();
             stream
         });
         let page = RouterMetrics { socket }.page().await;

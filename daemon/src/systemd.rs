@@ -42,13 +42,13 @@ impl ServiceManager {
     }
 
     /// Reports whether the machine is about to power off or reboot, as opposed to the daemon alone.
-    pub(crate) async fn machine_stops(&self) -> bool {
+    pub(crate) async fn is_shutting_down(&self) -> bool {
         if self.socket.is_none() {
             return false;
         }
         let asked = Command::new("systemctl").arg("is-system-running").output();
         match asked.await {
-            Ok(answer) => answer.stdout.trim_ascii() == b"stopping",
+            Ok(response) => response.stdout.trim_ascii() == b"stopping",
             Err(error) => {
                 tracing::warn!(%error, "cannot query systemd for the system state");
                 false
@@ -95,9 +95,9 @@ mod tests {
         let manager = ServiceManager { socket: Some(path.into_os_string()) };
         manager.ready();
         assert_eq!(received(&socket), "READY=1");
-        let told = tokio::task::spawn_blocking(move || received(&socket));
+        let messages = tokio::task::spawn_blocking(move || received(&socket));
         assert_eq!(
-            manager.stop_after(told).await.unwrap(),
+            manager.stop_after(messages).await.unwrap(),
             "STOPPING=1\nEXTEND_TIMEOUT_USEC=10000000"
         );
     }

@@ -7,7 +7,7 @@ const ATTEMPTS: u32 = 32;
 
 /// Runs a change, and repeats it on the latest version after each conflict. Conflicts are common
 /// during a rolling update, which records its progress in the service.
-pub(crate) async fn until_current<T>(
+pub(crate) async fn retry_on_conflict<T>(
     mut change: impl AsyncFnMut() -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
     for _ in 1..ATTEMPTS {
@@ -32,11 +32,12 @@ mod tests {
     /// with this status.
     async fn tried(refusals: u32, with: fn(&'static str) -> Status) -> (u32, bool) {
         let mut attempts = 0;
-        let done = until_current(async || {
+        let done = retry_on_conflict(async || {
             attempts += 1;
-            match attempts > refusals {
-                true => Ok(()),
-                false => Err(RequestError::from(with("it was changed")).into()),
+            if attempts > refusals {
+                Ok(())
+            } else {
+                Err(RequestError::from(with("it was changed")).into())
             }
         })
         .await

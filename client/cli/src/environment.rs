@@ -12,7 +12,7 @@ pub(crate) fn config_dir() -> Option<PathBuf> {
 }
 
 /// Returns the files in which Docker and Podman store the user's registry credentials.
-pub(crate) fn login_files() -> Vec<PathBuf> {
+pub(crate) fn credential_files() -> Vec<PathBuf> {
     let set = |name| variable(name).filter(|value| !value.is_empty());
     let dir = |name| set(name).map(PathBuf::from);
     let docker = dir("DOCKER_CONFIG").or_else(|| Some(dir("HOME")?.join(".docker")));

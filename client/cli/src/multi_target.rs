@@ -37,10 +37,7 @@ pub(crate) async fn each<T>(
 
 /// Reports all failures of a command, if there are any.
 pub(crate) fn all(failures: Vec<String>) -> anyhow::Result<()> {
-    match failures.is_empty() {
-        true => Ok(()),
-        false => Err(Failures(failures).into()),
-    }
+    if failures.is_empty() { Ok(()) } else { Err(Failures(failures).into()) }
 }
 
 /// Combines the results of two steps, where the second ran despite failures in the first.
@@ -83,9 +80,9 @@ mod tests {
     #[tokio::test]
     async fn a_missing_target_does_not_stop_the_others() {
         let gone = |name: &str| Status::not_found(format!("there is no {name}"));
-        let (done, told) = tried(&[("a", gone("a")), ("c", gone("c"))]).await;
+        let (done, messages) = tried(&[("a", gone("a")), ("c", gone("c"))]).await;
         assert_eq!(done, ["b", "d"]);
-        assert_eq!(told, "there is no a\nweft: there is no c");
+        assert_eq!(messages, "there is no a\nweft: there is no c");
         assert_eq!(tried(&[]).await.1, "");
     }
 
@@ -93,8 +90,8 @@ mod tests {
     async fn remaining_targets_are_skipped_without_a_leader() {
         let failures =
             [("b", Status::not_found("there is no b")), ("c", Status::unavailable("no leader"))];
-        let (done, told) = tried(&failures).await;
+        let (done, messages) = tried(&failures).await;
         assert_eq!(done, ["a"]);
-        assert_eq!(told, "there is no b\nweft: no leader");
+        assert_eq!(messages, "there is no b\nweft: no leader");
     }
 }

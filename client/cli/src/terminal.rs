@@ -28,7 +28,7 @@ impl Drop for RawTerminal {
 }
 
 /// Fallback size if the real one is unknown.
-const USUAL: TerminalSize = TerminalSize { rows: 24, columns: 80 };
+const DEFAULT_SIZE: TerminalSize = TerminalSize { rows: 24, columns: 80 };
 
 /// Returns the size of the terminal that shows standard output.
 pub(crate) fn size() -> TerminalSize {
@@ -36,5 +36,5 @@ pub(crate) fn size() -> TerminalSize {
         .or_else(|_| tcgetwinsize(io::stdin()))
         .map(|size| TerminalSize { rows: size.ws_row, columns: size.ws_col });
     // Serial consoles report a size of zero.
-    found.ok().filter(|size| size.rows > 0 && size.columns > 0).unwrap_or(USUAL)
+    found.ok().filter(|size| size.rows > 0 && size.columns > 0).unwrap_or(DEFAULT_SIZE)
 }

@@ -44,10 +44,10 @@ pub(crate) fn service(replicas: u32) -> Service {
 
 /// Builds a task of `service`; a greater `number` is newer.
 pub(crate) fn task(service: &Service, slot: u32, number: u32, state: TaskState) -> Task {
-    let made = Timestamp::from_millis(UPDATED.as_millis() + i64::from(number));
+    let created = Timestamp::from_millis(UPDATED.as_millis() + i64::from(number));
     let id = u128::MAX / 5 + u128::from(number) * (u128::MAX / 1000);
     Task {
-        meta: Meta { version: 8, created_at: made, updated_at: made },
-        ..fixture::task(id, service).slot(slot).state(state).at(made.as_millis())
+        meta: Meta { version: 8, created_at: created, updated_at: created },
+        ..fixture::task(id, service).slot(slot).state(state).at(created.as_millis())
     }
 }

@@ -76,7 +76,7 @@ fn pids(fields: &mut Fields<'_>) -> u32 {
 
 fn ulimits(field: Field<'_>) -> Vec<wire::Ulimit> {
     field
-        .fields_of_names()
+        .named_fields()
         .into_iter()
         .map(|limit| {
             let (soft, hard) = match limit.node.content {
@@ -127,7 +127,7 @@ fn extra_hosts(field: Field<'_>) -> Vec<wire::ExtraHost> {
     };
     let pairs: Vec<_> = match &field.node.content {
         Content::Map(_) => field
-            .fields_of_names()
+            .named_fields()
             .into_iter()
             .flat_map(|entry| {
                 entry.one_or_more().into_iter().map(move |addr| {
@@ -143,7 +143,7 @@ fn extra_hosts(field: Field<'_>) -> Vec<wire::ExtraHost> {
     let mut hosts = Vec::new();
     for (item, pair) in pairs {
         let Some((name, addr)) = pair else {
-            item.refuse("invalid extra_hosts: expected NAME:ADDRESS");
+            item.reject("invalid extra_hosts: expected NAME:ADDRESS");
             continue;
         };
         let bare = addr.trim_start_matches('[').trim_end_matches(']');
@@ -153,7 +153,7 @@ fn extra_hosts(field: Field<'_>) -> Vec<wire::ExtraHost> {
                 "{name} will not resolve, since a cluster has no single host: specify the address \
                  of a node"
             )),
-            Err(_) => item.refuse(format!("invalid address {addr:?} of {name}: expected an IP")),
+            Err(_) => item.reject(format!("invalid address {addr:?} of {name}: expected an IP")),
         }
     }
     hosts
@@ -194,7 +194,7 @@ fn container_labels(fields: &mut Fields<'_>, scope: &Scope<'_>) -> Vec<wire::Lab
                     labels::label(key, value)
                 }));
             }
-            Err(error) => file.refuse(format!("cannot read label_file {path}: {error}")),
+            Err(error) => file.reject(format!("cannot read label_file {path}: {error}")),
         }
     }
     if let Some(field) = fields.get("labels") {

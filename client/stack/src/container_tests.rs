@@ -71,7 +71,7 @@ fn proxy_labels_belong_on_the_service() {
 #[test]
 fn a_host_without_an_address_is_reported() {
     let (_, hints) = service("extra_hosts: ['host.docker.internal:host-gateway']").unwrap();
-    assert!(hints[0].contains("host.docker.internal will be unknown"), "{hints:?}");
+    assert!(hints[0].contains("host.docker.internal will not resolve"), "{hints:?}");
     for text in ["[lonely]", "['a:b']"] {
         assert!(service(&format!("extra_hosts: {text}")).is_err(), "{text}");
     }

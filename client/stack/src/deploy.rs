@@ -13,7 +13,7 @@ const CRON_LABEL: &str = "swarm.cronjob.schedule";
 pub(crate) fn read(fields: &mut Fields<'_>, spec: &mut wire::ServiceSpec) {
     let scale = scale(fields);
     let old_restart = fields.get("restart").and_then(restart);
-    let old = old_resources(fields);
+    let old = legacy_resources(fields);
     let Some(field) = fields.get("deploy") else {
         mode(None, scale, None, spec);
         let task = spec.task.get_or_insert_default();
@@ -26,7 +26,7 @@ pub(crate) fn read(fields: &mut Fields<'_>, spec: &mut wire::ServiceSpec) {
     let count = replicas.and_then(|field| field.parse(amount::count));
     mode(fields.get("mode"), count.or(scale), replicas, spec);
     spec.endpoint_mode = match fields.get("endpoint_mode") {
-        Some(field) => { field }
+        Some(field) => field
             .parse(|text| match text {
                 "vip" | "" => Ok(wire::EndpointMode::Vip),
                 "dnsrr" => Ok(wire::EndpointMode::Dnsrr),
@@ -82,13 +82,13 @@ fn mode(
         other => {
             if let Some(field) = mode {
                 let expected = "expected replicated, global, replicated-job or global-job";
-                field.refuse(format!("invalid mode {other:?}: {expected}"));
+                field.reject(format!("invalid mode {other:?}: {expected}"));
             }
         }
     }
     let global = spec.global.is_some() || spec.global_job.is_some();
     if let Some(field) = written.filter(|_| global) {
-        field.refuse("a global service runs one task on every node: remove replicas, or the mode");
+        field.reject("a global service runs one task on every node: remove replicas, or the mode");
     }
 }
 
@@ -113,10 +113,8 @@ fn restart(field: Field<'_>) -> Option<wire::RestartPolicy> {
 
 fn restart_policy(field: Field<'_>, job: bool) -> wire::RestartPolicy {
     let mut fields = field.fields();
-    let mut policy: wire::RestartPolicy = match job {
-        true => (&defaults::JOB_RESTART).into(),
-        false => (&defaults::RESTART).into(),
-    };
+    let mut policy: wire::RestartPolicy =
+        if job { (&defaults::JOB_RESTART).into() } else { (&defaults::RESTART).into() };
     let condition = fields.get("condition").and_then(|field| {
         field.parse(|text| match text {
             "none" => Ok(wire::RestartCondition::None),
@@ -177,10 +175,10 @@ fn thousandths(text: &str) -> Result<u32, &'static str> {
         .ok_or("expected a ratio from 0 to 1, e.g. 0.3")
 }
 
-type Both = (Option<wire::Resources>, Option<wire::Resources>);
+type LimitsAndReservations = (Option<wire::Resources>, Option<wire::Resources>);
 
 /// Reads `cpus`, `mem_limit` and `mem_reservation` of a service.
-fn old_resources(fields: &mut Fields<'_>) -> Both {
+fn legacy_resources(fields: &mut Fields<'_>) -> LimitsAndReservations {
     let cpus = fields.get("cpus").and_then(|field| field.parse(amount::nano_cpus));
     let mut size = |key| fields.get(key).and_then(|field| field.parse(weft_units::bytes));
     let (limit, reservation) = (size("mem_limit"), size("mem_reservation"));
@@ -237,8 +235,10 @@ fn generic_resource(item: Field<'_>) -> Option<wire::GenericResource> {
 fn device(item: Field<'_>) -> Option<wire::GenericResource> {
     let mut fields = item.fields();
     let capabilities = fields.get("capabilities").map(Field::texts).unwrap_or_default();
-    let count = fields.get("count").filter(|field| field.node.text() != Some("all"));
-    let count = count.and_then(|field| field.parse(amount::count));
+    let count = fields
+        .get("count")
+        .filter(|field| field.node.text() != Some("all"))
+        .and_then(|field| field.parse(amount::count));
     let ids = fields.get("device_ids").map(Field::texts).unwrap_or_default();
     fields.skip(&["driver", "options"]);
     fields.finish();

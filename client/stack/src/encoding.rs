@@ -2,7 +2,7 @@
 
 /// A decoding error with its location.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct NotText {
+pub(crate) struct DecodeError {
     pub(crate) line: usize,
     pub(crate) column: usize,
     pub(crate) reason: &'static str,
@@ -12,8 +12,8 @@ pub(crate) struct NotText {
 ///
 /// # Errors
 /// The file is neither UTF-8 nor UTF-16.
-pub(crate) fn decode(bytes: &[u8]) -> Result<String, NotText> {
-    let text = match (bytes, wide(bytes)) {
+pub(crate) fn decode(bytes: &[u8]) -> Result<String, DecodeError> {
+    let text = match (bytes, detect_utf16(bytes)) {
         (_, Some(order)) => utf16(bytes, order)?,
         ([0xef, 0xbb, 0xbf, rest @ ..], None) | (rest, None) => utf8(rest)?,
     };
@@ -26,7 +26,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<String, NotText> {
 type ByteOrder = fn([u8; 2]) -> u16;
 
 /// Detects UTF-16 by its byte order mark, or by the zero byte in the first character.
-fn wide(bytes: &[u8]) -> Option<ByteOrder> {
+fn detect_utf16(bytes: &[u8]) -> Option<ByteOrder> {
     match bytes {
         [0xff, 0xfe, ..] => Some(u16::from_le_bytes),
         [0xfe, 0xff, ..] => Some(u16::from_be_bytes),
@@ -36,7 +36,7 @@ fn wide(bytes: &[u8]) -> Option<ByteOrder> {
     }
 }
 
-fn utf16(bytes: &[u8], order: ByteOrder) -> Result<String, NotText> {
+fn utf16(bytes: &[u8], order: ByteOrder) -> Result<String, DecodeError> {
     let pairs = bytes.chunks_exact(2);
     let cut = !pairs.remainder().is_empty();
     let units = pairs.filter_map(|pair| Some(order(pair.try_into().ok()?)));
@@ -56,7 +56,7 @@ fn utf16(bytes: &[u8], order: ByteOrder) -> Result<String, NotText> {
     Ok(text)
 }
 
-fn utf8(bytes: &[u8]) -> Result<String, NotText> {
+fn utf8(bytes: &[u8]) -> Result<String, DecodeError> {
     match std::str::from_utf8(bytes) {
         Ok(text) => Ok(text.to_owned()),
         Err(error) => {
@@ -67,9 +67,9 @@ fn utf8(bytes: &[u8]) -> Result<String, NotText> {
 }
 
 /// Returns an error located at the character after `text`.
-fn after(text: &str, reason: &'static str) -> NotText {
+fn after(text: &str, reason: &'static str) -> DecodeError {
     let last = text.rsplit('\n').next().unwrap_or_default();
-    NotText { line: text.matches('\n').count() + 1, column: last.chars().count() + 1, reason }
+    DecodeError { line: text.matches('\n').count() + 1, column: last.chars().count() + 1, reason }
 }
 
 #[cfg(test)]

@@ -49,7 +49,7 @@ fn file(file: Field<'_>, scope: &Scope<'_>, env: &mut Environment) {
         raw = fields.get("format").is_some_and(is_raw);
         fields.finish();
         if path.is_none() {
-            file.refuse("an env_file has no path: add path: FILE");
+            file.reject("an env_file has no path: add path: FILE");
         }
     }
     let Some((field, path)) = path.and_then(|field| Some((field, field.text()?))) else {
@@ -59,21 +59,18 @@ fn file(file: Field<'_>, scope: &Scope<'_>, env: &mut Environment) {
         Ok(bytes) => bytes,
         Err(error) if !required && error.kind() == io::ErrorKind::NotFound => return,
         Err(error) => {
-            field.refuse(format!("cannot read env_file {path}: {error}"));
+            field.reject(format!("cannot read env_file {path}: {error}"));
             return;
         }
     };
     let text = match encoding::decode(&bytes) {
         Ok(text) => text,
         Err(error) => {
-            field.refuse(format!("line {} of {path} {}", error.line, error.reason));
+            field.reject(format!("line {} of {path} {}", error.line, error.reason));
             return;
         }
     };
-    let entries = match raw {
-        true => Ok(variables::raw_entries(&text)),
-        false => variables::entries(&text),
-    };
+    let entries = if raw { Ok(variables::raw_entries(&text)) } else { variables::entries(&text) };
     match entries {
         Ok(entries) => {
             for entry in entries {
@@ -86,7 +83,7 @@ fn file(file: Field<'_>, scope: &Scope<'_>, env: &mut Environment) {
                 }
             }
         }
-        Err((line, error)) => field.refuse(format!("line {line} of {path}: {error}")),
+        Err((line, error)) => field.reject(format!("line {line} of {path}: {error}")),
     }
 }
 

@@ -123,7 +123,7 @@ fn at(path: &[&str], earlier: Node, later: Node, report: &Report) -> Node {
         (old @ (Content::List(_) | Content::Map(_)), new) => {
             let old = Node::new(earlier.place, old);
             let new = Node::new(place, new);
-            report.refuse(
+            report.reject(
                 &new.place,
                 format!(
                     "{} is {} here and {} in {}: use the same form in both",
@@ -147,14 +147,14 @@ fn entries(path: &[&str], old: Vec<Entry>, new: Vec<Entry>, report: &Report) -> 
                 merged.remove(found);
             }
             (None, Merging::Reset) => {}
-            (Some(found), Merging::Usual | Merging::Override) => {
+            (Some(found), Merging::Default | Merging::Override) => {
                 let known = merged.remove(found);
                 let mut path = path.to_vec();
                 path.push(&entry.key);
                 let value = at(&path, known.value, entry.value, report);
                 merged.insert(found, Entry { value, ..known });
             }
-            (None, Merging::Usual | Merging::Override) => merged.push(entry),
+            (None, Merging::Default | Merging::Override) => merged.push(entry),
         }
     }
     merged

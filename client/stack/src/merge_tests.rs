@@ -101,6 +101,6 @@ fn values_of_different_kinds_are_rejected_with_both_locations() {
     let error = merged("deploy: {mode: global}", "deploy: [mode]").unwrap_err();
     assert_eq!(
         error,
-        "f:1:26: deploy is a list here and a map in f:1:26: write both in the same way"
+        "f:1:26: deploy is a list here and a map in f:1:26: use the same form in both"
     );
 }

@@ -35,7 +35,7 @@ pub(crate) fn read(field: Field<'_>, volumes: &Volumes) -> Vec<wire::Mount> {
         };
         if let Some(other) = mounts.iter().find(|other| other.target == mount.target) {
             let (target, other) = (&mount.target, &other.source);
-            item.refuse(format!("{target} is mounted twice, first from {other:?}: remove one"));
+            item.reject(format!("{target} is mounted twice, first from {other:?}: remove one"));
         }
         if DOCKER_SOCKETS.contains(&mount.source.as_str()) {
             item.hint(format!(
@@ -149,13 +149,13 @@ fn long(item: Field<'_>) -> Option<wire::Mount> {
     let mut mount = match of(kind, source, target) {
         Ok(mount) => mount,
         Err(error) => {
-            item.refuse(format!("invalid volume: {error}"));
+            item.reject(format!("invalid volume: {error}"));
             return None;
         }
     };
     mount.read_only = read_only;
     if kind == Kind::Bind && source.is_empty() {
-        item.refuse("a bind mount has no source: add source: PATH, a directory on the node");
+        item.reject("a bind mount has no source: add source: PATH, a directory on the node");
     }
     if let Some(bind) = bind {
         bind_options(bind.fields(), &mut mount);
@@ -199,7 +199,7 @@ fn named(item: Field<'_>, mut mount: wire::Mount, volumes: &Volumes) -> Option<w
             None if name.contains('/') => format!("write ./{name} for a directory"),
             None => format!("add {name}: to volumes at the top level"),
         };
-        item.refuse(format!("volume {name} is not declared: {remedy}"));
+        item.reject(format!("volume {name} is not declared: {remedy}"));
         return None;
     };
     let spec = volume.spec.clone();

@@ -59,10 +59,7 @@ fn volumes_are_read_in_every_form() {
 }
 
 fn quoted(text: &str) -> String {
-    match text.starts_with('{') {
-        true => text.to_owned(),
-        false => format!("'{text}'"),
-    }
+    if text.starts_with('{') { text.to_owned() } else { format!("'{text}'") }
 }
 
 #[test]
@@ -82,7 +79,7 @@ fn invalid_mounts_are_rejected_with_a_fix() {
         ("[daat:/d]", "did you mean data?"),
         ("[other:/d]", "add other: to volumes"),
         ("[conf/x:/d]", "write ./conf/x for a directory"),
-        ("[data:d]", "begin with /"),
+        ("[data:d]", "start with /"),
         ("[data:/]", "root directory"),
         ("['C:\\data:/d']", "nodes run Linux"),
         ("['data:/d:rx']", "expected ro or rw"),

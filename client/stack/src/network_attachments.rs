@@ -20,14 +20,14 @@ pub(crate) fn read(
     let task = spec.task.get_or_insert_default();
     if mode.is_some_and(is_host) {
         if let Some(field) = field {
-            field.refuse("network_mode: host and networks are mutually exclusive: remove one");
+            field.reject("network_mode: host and networks are mutually exclusive: remove one");
         }
         task.options.get_or_insert_default().host_network = true;
         return;
     }
     let entries: Vec<(&str, Field<'_>, bool)> = match field {
         Some(field) if matches!(field.node.content, Content::Map(_)) => {
-            field.fields_of_names().into_iter().map(|entry| (entry.name, entry, true)).collect()
+            field.named_fields().into_iter().map(|entry| (entry.name, entry, true)).collect()
         }
         Some(field) => {
             field.items().into_iter().filter_map(|item| Some((item.text()?, item, false))).collect()
@@ -45,12 +45,12 @@ pub(crate) fn read(
                 Some(near) => format!("did you mean {near}?"),
                 None => format!("add {key}: to networks at the top level"),
             };
-            entry.refuse(format!("network {key} is not declared: {remedy}"));
+            entry.reject(format!("network {key} is not declared: {remedy}"));
             continue;
         };
-        if scope.networks.get(key).is_some_and(Network::is_of_nodes) {
+        if scope.networks.get(key).is_some_and(Network::is_host_network) {
             if count > 1 {
-                entry.refuse(format!(
+                entry.reject(format!(
                     "a service on the host network cannot join other networks: remove the others, \
                      or {key}"
                 ));
@@ -87,7 +87,7 @@ fn options(entry: Field<'_>, dnsrr: bool, attachment: &mut wire::NetworkAttachme
     if let Some(field) = fields.get("ipv4_address") {
         let address = field.parse(str::parse::<IpAddr>);
         if dnsrr {
-            field.refuse(
+            field.reject(
                 "a service with endpoint_mode dnsrr has one address for each task: remove the \
                  address, or endpoint_mode",
             );
@@ -113,11 +113,11 @@ fn is_host(field: Field<'_>) -> bool {
     let mode = field.text().unwrap_or_default();
     match mode {
         "bridge" | "default" | "" | "host" => {}
-        "none" => field.refuse(
+        "none" => field.reject(
             "a service without a network is not supported: remove network_mode, and attach it to \
              a separate network with internal: true",
         ),
-        other => field.refuse(format!(
+        other => field.reject(format!(
             "tasks cannot join the network of {other}: remove network_mode, attach both services \
              to a network, and connect to the other one by name"
         )),

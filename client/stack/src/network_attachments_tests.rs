@@ -40,7 +40,7 @@ fn the_host_network_is_accepted_in_compose_and_swarm_syntax() {
     let task = spec.task.unwrap();
     assert!(task.options.unwrap().host_network);
     assert!(task.networks.is_empty() && task.host_ports.is_empty() && spec.ports.is_empty());
-    assert!(hints[0].contains("network of its node"), "{hints:?}");
+    assert!(hints[0].contains("host network"), "{hints:?}");
 
     let file = |networks| {
         stack(&format!(
@@ -55,5 +55,5 @@ fn the_host_network_is_accepted_in_compose_and_swarm_syntax() {
     let error = file("outside, back").unwrap_err();
     assert!(error.contains("remove the others, or outside"), "{error}");
     let error = service("network_mode: host\nnetworks: [default]").unwrap_err();
-    assert!(error.contains("exclude each other"), "{error}");
+    assert!(error.contains("mutually exclusive"), "{error}");
 }

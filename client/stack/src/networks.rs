@@ -31,7 +31,7 @@ pub struct Network {
 
 impl Network {
     /// Reports whether this is the `host` network.
-    pub(crate) fn is_of_nodes(&self) -> bool {
+    pub(crate) fn is_host_network(&self) -> bool {
         self.external && self.spec.name == HOST_NETWORK
     }
 
@@ -54,7 +54,7 @@ impl Network {
 /// Reads `networks` at the top level.
 pub(crate) fn read(field: Field<'_>, stack: &str) -> Networks {
     field
-        .fields_of_names()
+        .named_fields()
         .into_iter()
         .map(|entry| (entry.name.to_owned(), network(entry, stack)))
         .collect()
@@ -80,7 +80,7 @@ fn network(entry: Field<'_>, stack: &str) -> Network {
     if let Some(field) = fields.get("enable_ipv4")
         && !field.flag()
     {
-        field.refuse("a network without IPv4 is not supported: remove enable_ipv4");
+        field.reject("a network without IPv4 is not supported: remove enable_ipv4");
     }
     let labels = fields.get("labels").map(labels::read).unwrap_or_default();
     spec.labels = labels::of_stack(labels, stack);
@@ -95,7 +95,7 @@ fn network(entry: Field<'_>, stack: &str) -> Network {
     }
     fields.finish();
     if name.external && matches!(spec.name.as_str(), "none" | "bridge") {
-        entry.refuse(format!(
+        entry.reject(format!(
             "tasks cannot join the node-local network {}: publish ports with mode: host instead, \
              and remove this network",
             spec.name
@@ -111,7 +111,7 @@ fn driver(field: Field<'_>, external: bool) {
             field.hint("a bridge network cannot span nodes: an overlay network is created instead");
         }
         Some(_) if external => {}
-        Some(other) => field.refuse(format!("unknown network driver {other:?}: expected overlay")),
+        Some(other) => field.reject(format!("unknown network driver {other:?}: expected overlay")),
     }
 }
 
@@ -135,7 +135,7 @@ fn ipam(field: Field<'_>, spec: &mut wire::NetworkSpec) {
     if let Some(driver) = fields.get("driver")
         && !matches!(driver.text(), Some("default" | "overlay" | ""))
     {
-        driver.refuse("addresses are allocated by the cluster: remove the driver");
+        driver.reject("addresses are allocated by the cluster: remove the driver");
     }
     fields.skip(&["options"]);
     let configs = fields.get("config").map(Field::items).unwrap_or_default();
@@ -149,7 +149,7 @@ fn ipam(field: Field<'_>, spec: &mut wire::NetworkSpec) {
             Some(IpNet::V4(_)) | None => &mut spec.subnet,
         };
         if !place.is_empty() {
-            config.refuse("a network has one subnet of each address family: remove one");
+            config.reject("a network has one subnet of each address family: remove one");
         }
         *place = net.map(|net| net.to_string()).unwrap_or_default();
         let range = fields.get("ip_range").and_then(|field| field.parse(subnet));
@@ -163,7 +163,7 @@ fn ipam(field: Field<'_>, spec: &mut wire::NetworkSpec) {
             let addr = pair.value.unwrap_or_default();
             if addr.parse::<IpAddr>().is_err() {
                 let text = format!("invalid address {addr:?}: expected e.g. 10.1.2.9");
-                field.report.refuse(&pair.node.place, text);
+                field.report.reject(&pair.node.place, text);
             }
             spec.reserved
                 .push(wire::ReservedAddress { name: pair.name.to_owned(), addr: addr.to_owned() });
@@ -220,7 +220,7 @@ mod tests {
         assert_eq!(spec.ip_range, "10.9.0.128/25");
         assert_eq!(spec.reserved[0].addr, "10.9.0.9");
         assert!(read_one("{driver_opts: {encrypted: ''}}").0.spec.encrypted);
-        assert!(read_one("{driver: bridge}").1[0].contains("overlay network is made"));
+        assert!(read_one("{driver: bridge}").1[0].contains("overlay network is created"));
     }
 
     #[test]

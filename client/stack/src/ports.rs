@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::ops::RangeInclusive;
 use weft_proto::wire;
 
-const SHAPE: &str = "expected e.g. \"8080:80\", \"8080:80/udp\" or \"127.0.0.1:8080:80\"";
+const EXPECTED_FORMAT: &str = "expected e.g. \"8080:80\", \"8080:80/udp\" or \"127.0.0.1:8080:80\"";
 
 /// A published port.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,7 +39,7 @@ pub(crate) fn read(field: Field<'_>) -> Vec<Published> {
                 continue;
             }
             if let Some(other) = ports.iter().find(same) {
-                item.refuse(format!(
+                item.reject(format!(
                     "port {} is published twice, for {} and {}: change one of them",
                     port.port.published, other.port.target, port.port.target
                 ));
@@ -58,7 +58,7 @@ fn read_item(item: Field<'_>) -> Vec<Published> {
         }
     };
     if parsed.iter().any(|port| port.host && port.port.published == 0) {
-        item.refuse("mode host needs a published port: add published: PORT");
+        item.reject("mode host needs a published port: add published: PORT");
     }
     parsed
 }
@@ -101,7 +101,7 @@ fn long(item: Field<'_>) -> Vec<Published> {
     let missing = item.node.get("target").is_none();
     fields.finish();
     if missing {
-        item.refuse("a port has no target: add target: PORT, which the service listens on");
+        item.reject("a port has no target: add target: PORT, which the service listens on");
     }
     let Some(target) = target else {
         return Vec::new();
@@ -115,7 +115,7 @@ fn long(item: Field<'_>) -> Vec<Published> {
         host: host.unwrap_or_default(),
     })
     .unwrap_or_else(|error| {
-        item.refuse(format!("invalid ports: {error}"));
+        item.reject(format!("invalid ports: {error}"));
         Vec::new()
     })
 }
@@ -150,13 +150,14 @@ fn pair(
 fn range(text: &str) -> Result<RangeInclusive<u16>, String> {
     let port = |text: &str| match amount::count::<u16>(text.trim()) {
         Ok(number) if number != 0 => Ok(number),
-        Ok(_) | Err(_) => Err(format!("{text:?} is not a port from 1 to 65535: {SHAPE}")),
+        Ok(_) | Err(_) => Err(format!("{text:?} is not a port from 1 to 65535: {EXPECTED_FORMAT}")),
     };
     let (first, last) = text.split_once('-').unwrap_or((text, text));
     let range = port(first)?..=port(last)?;
-    match range.is_empty() {
-        true => Err(format!("the range {text} ends before it starts: swap the two ports")),
-        false => Ok(range),
+    if range.is_empty() {
+        Err(format!("the range {text} ends before it starts: swap the two ports"))
+    } else {
+        Ok(range)
     }
 }
 
@@ -172,7 +173,8 @@ fn protocol(name: &str) -> Result<i32, String> {
 /// Parses a node address. An unspecified address means all addresses of its family.
 fn address(text: &str) -> Result<String, String> {
     let bare = text.trim_start_matches('[').trim_end_matches(']');
-    let address: IpAddr = bare.parse().map_err(|_| format!("invalid address {text:?}: {SHAPE}"))?;
+    let address: IpAddr =
+        bare.parse().map_err(|_| format!("invalid address {text:?}: {EXPECTED_FORMAT}"))?;
     let whole = IpNet::from(address);
     let prefix = if address.is_unspecified() { 0 } else { whole.prefix_len() };
     Ok(IpNet::new(address, prefix).unwrap_or(whole).to_string())
@@ -227,11 +229,11 @@ mod tests {
     fn an_invalid_port_is_rejected_with_its_location() {
         for (yaml, text) in [
             ("['8000-8010:80']", "f:1:2: invalid ports \"8000-8010:80\": 11 published ports for 1"),
-            ("['0:80']", "no port from 1 to 65535"),
-            ("['80:70000']", "no port from 1 to 65535"),
-            ("['web:80']", "no port"),
+            ("['0:80']", "not a port from 1 to 65535"),
+            ("['80:70000']", "not a port from 1 to 65535"),
+            ("['web:80']", "not a port"),
             ("['eth0:80:80']", "invalid address"),
-            ("['90-80']", "swap its ends"),
+            ("['90-80']", "swap the two ports"),
             ("['80/dccp']", "expected tcp, udp or sctp"),
             ("[{published: 80}]", "add target"),
             ("[{target: 80, mode: host}]", "add published"),

@@ -92,7 +92,7 @@ fn test(field: Field<'_>) -> Vec<String> {
         Some("CMD") => words.collect(),
         Some("CMD-SHELL") => shell(words.collect::<Vec<_>>().join(" ")),
         Some(_) | None => {
-            field.refuse(
+            field.reject(
                 "expected CMD, CMD-SHELL or NONE as the first item of test, e.g. [CMD, curl, -f, \
                  URL]",
             );

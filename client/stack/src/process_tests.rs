@@ -17,7 +17,10 @@ fn a_command_is_split_into_arguments_without_a_shell() {
     assert_eq!(pasted.task.unwrap().command, ["run", "-p", "80"]);
     assert_eq!(hints.len(), 1, "{hints:?}");
     let hints = service("command: a && b").unwrap().1;
-    assert!(hints[0].contains("1.yml:4:14: no shell reads this command, so && is"), "{hints:?}");
+    assert!(
+        hints[0].contains("1.yml:4:14: this command is not run by a shell, so && is"),
+        "{hints:?}"
+    );
     assert!(service("command: a 'b").unwrap_err().contains("a quote is not closed"));
 }
 

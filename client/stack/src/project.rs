@@ -48,20 +48,20 @@ pub struct Project {
 }
 
 impl Project {
-    /// Reads and merges `files`; later ones win. Relative paths are resolved against `folder`.
+    /// Reads and merges `files`; later ones win. Relative paths are resolved against `dir`.
     /// `verbatim` disables interpolation.
     ///
     /// # Errors
     /// All problems of all files.
     pub fn read(
         files: &[SourceFile],
-        folder: &Path,
+        dir: &Path,
         sources: Sources<'_>,
         verbatim: bool,
     ) -> Result<Project, Problems> {
         let report = Report::default();
         let first = files.first().map(|file| file.name.as_str());
-        let mut loader = Loader::new(sources, &report, folder, first.unwrap_or_default());
+        let mut loader = Loader::new(sources, &report, dir, first.unwrap_or_default());
         let tree = loader
             .all(files, verbatim)
             .into_iter()

@@ -6,7 +6,11 @@ use std::path::Path;
 fn variables_come_from_the_environment_before_the_file() {
     let project = project(&["a: ${TOKEN} ${FROM_FILE} ${GONE}$NONE"]).unwrap();
     assert_eq!(project.to_json()["a"], "t0ken yes ");
-    assert!(project.hints[0].contains("replaced by nothing: GONE, NONE;"), "{:?}", project.hints);
+    assert!(
+        project.hints[0].contains("default to an empty string: GONE, NONE;"),
+        "{:?}",
+        project.hints
+    );
 }
 
 #[test]

@@ -54,7 +54,7 @@ pub(crate) struct Report {
 
 impl Report {
     /// Records a problem, which causes the files to be rejected.
-    pub(crate) fn refuse(&self, place: &Place, text: impl Into<String>) {
+    pub(crate) fn reject(&self, place: &Place, text: impl Into<String>) {
         self.add(Problem { place: place.clone(), text: text.into() });
     }
 

@@ -36,7 +36,7 @@ pub(crate) fn read(
     values: Values<'_>,
 ) -> Files {
     field
-        .fields_of_names()
+        .named_fields()
         .into_iter()
         .map(|entry| (entry.name.to_owned(), file(entry, kind, stack, values)))
         .collect()
@@ -49,10 +49,10 @@ fn file(entry: Field<'_>, kind: SecretOrConfigKind, stack: &str, values: Values<
     if let Some(driver) = template
         && driver.text() != Some("golang")
     {
-        driver.refuse("unknown template driver: expected golang");
+        driver.reject("unknown template driver: expected golang");
     }
     if let Some(driver) = fields.get("driver") {
-        driver.refuse(format!(
+        driver.reject(format!(
             "external secret stores are not supported: remove the driver, and create the {kind} \
              with \"weft {kind} create {} FILE\" and external: true",
             name.text
@@ -62,27 +62,27 @@ fn file(entry: Field<'_>, kind: SecretOrConfigKind, stack: &str, values: Values<
     let given = ["file", "content", "environment"].map(|key| fields.get(key));
     fields.finish();
     if let Err(error) = name.text.parse::<SecretOrConfigName>() {
-        entry.refuse(error.to_string());
+        entry.reject(error.to_string());
     }
     let data = match given.into_iter().flatten().collect::<Vec<_>>().as_slice() {
         [] if name.external => None,
         [source] if !name.external => source.text().and_then(|text| data(*source, text, values)),
         [source, ..] if name.external => {
-            source.refuse(format!(
+            source.reject(format!(
                 "external: true and {} are mutually exclusive: remove one",
                 source.name
             ));
             None
         }
         [] => {
-            entry.refuse(format!(
+            entry.reject(format!(
                 "{kind} {} has no data: add file: PATH, environment: VARIABLE, or external: true",
                 entry.name
             ));
             None
         }
         [other] | [_, other, ..] => {
-            other.refuse(format!("{kind} {} has two sources: remove one", entry.name));
+            other.reject(format!("{kind} {} has two sources: remove one", entry.name));
             None
         }
     };
@@ -107,14 +107,14 @@ fn data(source: Field<'_>, text: &str, values: Values<'_>) -> Option<Data> {
         "environment" => match values.get(&source.node.place, text) {
             Some(value) => value.into_bytes(),
             None => {
-                source.refuse(format!("variable {text} has no value: set it in the environment"));
+                source.reject(format!("variable {text} has no value: set it in the environment"));
                 return None;
             }
         },
         _ => match values.read(text) {
             Ok(bytes) => bytes,
             Err(error) => {
-                source.refuse(format!("cannot read {text}: {error}"));
+                source.reject(format!("cannot read {text}: {error}"));
                 return None;
             }
         },
@@ -125,10 +125,10 @@ fn data(source: Field<'_>, text: &str, values: Values<'_>) -> Option<Data> {
 fn check_size(entry: Field<'_>, kind: SecretOrConfigKind, data: &Data) {
     let name = entry.name;
     if data.bytes().is_empty() {
-        entry.refuse(format!("{kind} {name} is empty: add content, or remove it"));
+        entry.reject(format!("{kind} {name} is empty: add content, or remove it"));
     }
     if data.bytes().len() > MAX_SECRET_OR_CONFIG_BYTES {
-        entry.refuse(format!(
+        entry.reject(format!(
             "{kind} {name} is too large (limit {} KiB): put it into the image or a volume",
             MAX_SECRET_OR_CONFIG_BYTES >> 10
         ));
@@ -165,7 +165,7 @@ fn reference(
             reference.mode = fields.get("mode").and_then(|field| field.parse(amount::mode));
             fields.finish();
             if source.is_none() {
-                item.refuse(format!("a {kind} has no source: add source: NAME"));
+                item.reject(format!("a {kind} has no source: add source: NAME"));
             }
             source?
         }
@@ -177,7 +177,7 @@ fn reference(
             Some(near) => format!("did you mean {near}?"),
             None => format!("add it to {kind}s at the top level"),
         };
-        source.refuse(format!("{kind} {name} is not declared: {remedy}"));
+        source.reject(format!("{kind} {name} is not declared: {remedy}"));
         return None;
     };
     // The default target is the name in the file, not the name in the cluster.

@@ -60,7 +60,7 @@ fn missing_data_is_rejected_with_a_fix() {
         ("{file: empty}", "secret pw is empty"),
         ("", "has no data: add file"),
         ("{file: pw.txt, content: x}", "two sources"),
-        ("{file: pw.txt, external: true}", "exclude each other"),
+        ("{file: pw.txt, external: true}", "mutually exclusive"),
         ("{file: pw.txt, driver: vault}", "remove the driver"),
         ("{flie: pw.txt}", "did you mean file?"),
     ] {

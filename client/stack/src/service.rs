@@ -32,7 +32,7 @@ pub struct Service {
 
 impl Service {
     /// Reports whether a constraint pins the service to one node.
-    pub fn is_bound_to_a_node(&self) -> bool {
+    pub fn is_pinned(&self) -> bool {
         self.spec
             .task
             .iter()
@@ -132,12 +132,12 @@ fn image<'a>(entry: Field<'a>, fields: &mut Fields<'a>) -> Option<&'a str> {
         }
         let text = image.text()?.trim();
         if text.is_empty() {
-            image.refuse(format!("service {} has an empty image: specify one", entry.name));
+            image.reject(format!("service {} has an empty image: specify one", entry.name));
         }
         return Some(text);
     }
     let name = entry.name;
-    entry.refuse(match build {
+    entry.reject(match build {
         Some(_) => format!(
             "service {name} has no image, and stacks are deployed without building: build it with \
              \"docker build -t {name} CONTEXT\", and add image: {name}"
@@ -172,13 +172,14 @@ fn publish(fields: &mut Fields<'_>, spec: &mut wire::ServiceSpec) {
     }
     let dnsrr = spec.endpoint_mode == i32::from(wire::EndpointMode::Dnsrr);
     for published in ports::read(field) {
-        match published.host {
-            true => task.host_ports.push(published.port),
-            false => spec.ports.push(published.port),
+        if published.host {
+            task.host_ports.push(published.port)
+        } else {
+            spec.ports.push(published.port)
         }
     }
     if dnsrr && !spec.ports.is_empty() {
-        field.refuse(
+        field.reject(
             "a service with endpoint_mode dnsrr has no virtual IP for ingress ports: publish them \
              with mode: host, or remove endpoint_mode",
         );
@@ -189,7 +190,7 @@ fn publish(fields: &mut Fields<'_>, spec: &mut wire::ServiceSpec) {
 /// outdated.
 fn dependencies(field: Field<'_>, scope: &Scope<'_>) -> Vec<Dependency> {
     let entries = match &field.node.content {
-        Content::Map(_) => field.fields_of_names(),
+        Content::Map(_) => field.named_fields(),
         Content::Null | Content::Text { .. } | Content::List(_) => field.one_or_more(),
     };
     let mut dependencies = Vec::new();

@@ -73,13 +73,13 @@ impl Project {
         let secrets = files("secrets", SecretOrConfigKind::Secret);
         let configs = files("configs", SecretOrConfigKind::Config);
         if let Some(field) = fields.get("models") {
-            field.refuse("models are not supported: run them as services");
+            field.reject("models are not supported: run them as services");
         }
         fields.finish();
-        let entries = services.map(Field::fields_of_names).unwrap_or_default();
+        let entries = services.map(Field::named_fields).unwrap_or_default();
         if entries.is_empty() {
             let place = &services.map_or(&self.tree, |field| field.node).place;
-            report.refuse(place, "there are no services: add services: with at least one");
+            report.reject(place, "there are no services: add services: with at least one");
         }
         let mut scope = Scope {
             stack: name,
@@ -155,7 +155,7 @@ fn used_files(scope: &Scope<'_>, services: &[Service]) -> Vec<File> {
 fn local_paths(binds: &[RelativeBind], services: &[Service]) -> Vec<Problem> {
     let moves = |bind: &&RelativeBind| {
         let service = services.iter().find(|service| service.name == bind.service);
-        service.is_some_and(|service| !service.is_bound_to_a_node())
+        service.is_some_and(|service| !service.is_pinned())
     };
     let problem = |bind: &RelativeBind| Problem {
         place: bind.place.clone(),

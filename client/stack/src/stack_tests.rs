@@ -67,7 +67,7 @@ fn relative_binds_are_reported_unless_the_service_is_pinned() {
         stack(&text).unwrap().local_paths
     };
     let problems = paths("");
-    assert!(problems[0].to_string().contains("any node may run web, and has to have /srv/x"));
+    assert!(problems[0].to_string().contains("any node may run web, and needs /srv/x"));
     assert_eq!(paths("{placement: {constraints: [node.hostname == n1]}}"), []);
     let absolute = stack("services: {web: {image: a, volumes: ['/x:/x']}}").unwrap();
     assert_eq!(absolute.local_paths, []);

@@ -4,7 +4,7 @@
 use crate::field::Fields;
 
 /// Keys that are only informational, or that are handled elsewhere.
-const SILENT: &[&str] = &["annotations", "attach", "develop", "domainname", "expose", "links"];
+const IGNORED: &[&str] = &["annotations", "attach", "develop", "domainname", "expose", "links"];
 
 /// Keys that the service can run without, each with its hint.
 const HINTS: &[(&str, &str)] = &[
@@ -30,7 +30,7 @@ const HINTS: &[(&str, &str)] = &[
 ];
 
 /// Keys that cannot be ignored safely, each with a suggested fix.
-const REFUSED: &[(&str, &str)] = &[
+const REJECTED: &[(&str, &str)] = &[
     ("credential_spec", "nodes run Linux: remove it"),
     ("device_cgroup_rules", "list the devices under devices"),
     ("gpus", "list the devices under devices, e.g. nvidia.com/gpu=0"),
@@ -48,7 +48,7 @@ const RUNTIMES: [&str; 4] = ["", "runc", "crun", "io.containerd.runc.v2"];
 
 /// Reads the unsupported keys.
 pub(crate) fn read(fields: &mut Fields<'_>) {
-    fields.skip(SILENT);
+    fields.skip(IGNORED);
     if let Some(field) = fields.get("container_name") {
         // Report it once, since many files set it in every service.
         field.report.note(
@@ -62,15 +62,15 @@ pub(crate) fn read(fields: &mut Fields<'_>) {
             field.hint(format!("{key} has no effect in a stack: {remedy}"));
         }
     }
-    for (key, remedy) in REFUSED {
+    for (key, remedy) in REJECTED {
         if let Some(field) = fields.get(key) {
-            field.refuse(format!("{key} is not supported in a stack: {remedy}"));
+            field.reject(format!("{key} is not supported in a stack: {remedy}"));
         }
     }
     if let Some(field) = fields.get("runtime")
         && !RUNTIMES.contains(&field.text().unwrap_or_default())
     {
-        field.refuse(
+        field.reject(
             "nodes use only the default container runtime, and this one isolates differently: \
              remove it",
         );
@@ -78,11 +78,11 @@ pub(crate) fn read(fields: &mut Fields<'_>) {
     if let Some(field) = fields.get("isolation")
         && field.text() != Some("default")
     {
-        field.refuse("isolation is for Windows: remove it");
+        field.reject("isolation is for Windows: remove it");
     }
     if let Some(field) = fields.get("platform")
         && field.text().is_some_and(|platform| !platform.starts_with("linux"))
     {
-        field.refuse("nodes run Linux: expected linux/ARCHITECTURE");
+        field.reject("nodes run Linux: expected linux/ARCHITECTURE");
     }
 }

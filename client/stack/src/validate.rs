@@ -9,7 +9,7 @@ use weft_proto::{NetworkId, SecretOrConfigId};
 /// Rejects a service whose spec managers would reject.
 pub(crate) fn check(service: &Service, report: &Report) {
     if let Err(error) = read(service) {
-        report.refuse(&service.place, format!("service {}: {error}", service.name));
+        report.reject(&service.place, format!("service {}: {error}", service.name));
     }
 }
 

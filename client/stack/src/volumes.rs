@@ -46,7 +46,7 @@ impl Volume {
 /// Reads `volumes` at the top level.
 pub(crate) fn read(field: Field<'_>, stack: &str) -> Volumes {
     field
-        .fields_of_names()
+        .named_fields()
         .into_iter()
         .map(|entry| (entry.name.to_owned(), volume(entry, stack)))
         .collect()
@@ -55,23 +55,22 @@ pub(crate) fn read(field: Field<'_>, stack: &str) -> Volumes {
 fn volume(entry: Field<'_>, stack: &str) -> Volume {
     let mut fields = entry.fields();
     let name = named(&mut fields, stack, entry.name);
-    let driver = fields.get("driver").and_then(Field::text).map(|name| {
-        match name.eq_ignore_ascii_case("local") {
-            true => "local",
-            false => name,
-        }
-    });
+    let driver = fields
+        .get("driver")
+        .and_then(Field::text)
+        .map(|name| if name.eq_ignore_ascii_case("local") { "local" } else { name });
     let options = fields.get("driver_opts").map(labels::read);
     let labels = fields.get("labels").map(labels::read).unwrap_or_default();
     fields.finish();
-    let spec = match name.external {
-        true => wire::VolumeSpec { name: name.text, ..wire::VolumeSpec::default() },
-        false => wire::VolumeSpec {
+    let spec = if name.external {
+        wire::VolumeSpec { name: name.text, ..wire::VolumeSpec::default() }
+    } else {
+        wire::VolumeSpec {
             name: name.text,
             driver: driver.unwrap_or_default().to_owned(),
             options: options.unwrap_or_default(),
             labels: labels::of_stack(labels, stack),
-        },
+        }
     };
     Volume { spec, external: name.external, place: entry.node.place.clone() }
 }

@@ -83,8 +83,8 @@ fn all_errors_are_reported_together() {
         ("broken.yml:9:18: ", "userns_mode"),
         ("broken.yml:10:24: ", "expected a whole number"),
     ] {
-        let told = |text: &&str| text.starts_with(line) && text.contains(remedy);
-        assert!(lines.iter().any(told), "{line}{remedy}\n{problems}");
+        let messages = |text: &&str| text.starts_with(line) && text.contains(remedy);
+        assert!(lines.iter().any(messages), "{line}{remedy}\n{problems}");
     }
     assert_eq!(lines.len(), 6, "{problems}");
 }
@@ -95,8 +95,8 @@ const REFUSED: [(&str, &str); 2] =
 
 /// Returns the sample stack files of the repository.
 fn all() -> BTreeMap<String, PathBuf> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/files");
-    fs::read_dir(folder)
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/files");
+    fs::read_dir(dir)
         .into_iter()
         .flatten()
         .flatten()
@@ -112,8 +112,8 @@ fn all() -> BTreeMap<String, PathBuf> {
 #[test]
 fn every_sample_is_translated_or_rejected_with_a_fix() {
     for (name, path) in all() {
-        let refused = REFUSED.iter().find(|(refused, _)| *refused == name);
-        match (read(&[&path]), refused) {
+        let error = REFUSED.iter().find(|(error, _)| *error == name);
+        match (read(&[&path]), error) {
             (Ok(stack), None) => assert!(!stack.services.is_empty(), "{name}"),
             (Err(problems), Some((_, text))) => assert!(problems.contains(text), "{problems}"),
             (Ok(_), Some(_)) => panic!("{name} has faults, and was translated"),

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 use weft_cli::environment;
-use weft_cli::value::generic::GenericResource;
+use weft_cli::value::generic_resource::GenericResource;
 use weft_kernel::netns::Netns;
 use weft_proto::defaults;
 use weft_runtime::engine::{EngineChoice, ImageLimits};

@@ -53,9 +53,10 @@ fn summary(verdict: &Findings) -> String {
     };
     let counts = [count(Grade::Problem, "problem"), count(Grade::Warning, "warning")];
     let counts: Vec<String> = counts.into_iter().flatten().collect();
-    match counts.is_empty() {
-        true => "No problems found.".to_owned(),
-        false => format!("{}.", counts.join(", ")),
+    if counts.is_empty() {
+        "No problems found.".to_owned()
+    } else {
+        format!("{}.", counts.join(", "))
     }
 }
 

@@ -165,7 +165,8 @@ mod tests {
             let name = format!("{path}--{}", flag.get_long().unwrap());
             // The flag's parser alone, without the other arguments that its command requires.
             let alone = clap::Arg::new("value").value_parser(flag.get_value_parser().clone());
-            let parsed = clap::Command::new("weft").arg(alone).try_get_matches_from(["weft", value]);
+            let parsed =
+                clap::Command::new("weft").arg(alone).try_get_matches_from(["weft", value]);
             assert!(parsed.is_ok(), "{name} {value}: {parsed:?}");
             checked.push(name);
         }

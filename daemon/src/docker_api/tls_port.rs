@@ -47,7 +47,7 @@ impl DockerPort {
         clock: Arc<dyn Clock>,
     ) {
         let stop = manager.stopping();
-        let certificate = Renewed {
+        let certificate = ServerCertificate {
             manager: manager.clone(),
             names: self.names,
             clock: clock.clone(),
@@ -97,7 +97,7 @@ async fn listen(addr: SocketAddr) -> TcpListener {
 }
 
 /// The server certificate, which is reissued at half of its lifetime or when the root CA changes.
-struct Renewed {
+struct ServerCertificate {
     manager: Manager,
     names: Vec<String>,
     clock: Arc<dyn Clock>,
@@ -111,7 +111,7 @@ struct Issued {
     root: Option<Vec<u8>>,
 }
 
-impl Renewed {
+impl ServerCertificate {
     /// Returns the current certificate; `None` if none can be issued.
     fn get(&self) -> Option<HostCertificate> {
         let (now, root) = (self.clock.now(), self.manager.root_certificate());

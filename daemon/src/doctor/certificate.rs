@@ -8,7 +8,7 @@ use weft_proto::time::Timestamp;
 
 /// Certificates are renewed at half of their lifetime, so if less than this fraction is left,
 /// renewals have been failing.
-const LATE_PART: u32 = 4;
+const OVERDUE_DIVISOR: u32 = 4;
 
 /// Validity period of a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,12 +17,12 @@ pub(super) struct Validity {
     pub(super) until: Timestamp,
 }
 
-pub(super) fn judge(found: Result<Validity, String>, now: Timestamp) -> Finding {
+pub(super) fn evaluate(found: Result<Validity, String>, now: Timestamp) -> Finding {
     let about = "certificate";
     let Validity { from, until } = match found {
         Ok(validity) => validity,
-        Err(why) => {
-            let says = format!("cannot read the certificate: {why}");
+        Err(reason) => {
+            let says = format!("cannot read the certificate: {reason}");
             return Finding::warning(about, says, "");
         }
     };
@@ -42,7 +42,7 @@ pub(super) fn judge(found: Result<Validity, String>, now: Timestamp) -> Finding 
         );
     }
     let says = format!("valid until {shown}");
-    if until.since(now) < until.since(from) / LATE_PART {
+    if until.since(now) < until.since(from) / OVERDUE_DIVISOR {
         let says = format!("{says}, but its renewal is overdue");
         let remedy =
             "check the connection to the managers, below, and the daemon log: journalctl -u weft";
@@ -74,7 +74,7 @@ mod tests {
             (8_000, Grade::Warning),
             (9_000, Grade::Problem),
         ] {
-            let found = judge(Ok(validity), Timestamp::from_millis(now));
+            let found = evaluate(Ok(validity), Timestamp::from_millis(now));
             assert_eq!(found.grade, grade, "at {now}: {found:?}");
         }
     }

@@ -4,19 +4,19 @@ use weft_proto::finding::Finding;
 use weft_proto::wire;
 
 /// Grades the daemon's status. `member` is true if the state directory belongs to a cluster.
-pub(super) fn judge(info: &Result<wire::InfoResponse, String>, member: bool) -> Finding {
+pub(super) fn evaluate(info: &Result<wire::InfoResponse, String>, member: bool) -> Finding {
     let info = match (info, member) {
         (Ok(info), _) => info,
-        (Err(why), true) => {
+        (Err(reason), true) => {
             let says = format!(
-                "{why}. This node is part of a cluster: its tasks keep running, but are not managed"
+                "{reason}. This node is part of a cluster: its tasks keep running, but are not managed"
             );
             let remedy = "systemctl start weft; if it exits again, see journalctl -u weft";
             return Finding::problem("daemon", says, remedy);
         }
-        (Err(why), false) => {
+        (Err(reason), false) => {
             let says = format!(
-                "{why}. This machine is not part of a cluster; the following checks show whether \
+                "{reason}. This machine is not part of a cluster; the following checks show whether \
                  it could join one"
             );
             return Finding::warning("daemon", says, "");
@@ -58,18 +58,18 @@ mod tests {
     #[test]
     fn a_stopped_daemon_is_a_problem_only_on_a_cluster_member() {
         let down = Err("cannot reach the daemon".to_owned());
-        assert_eq!(judge(&down, true).grade, Grade::Problem);
-        assert_eq!(judge(&down, false).grade, Grade::Warning);
-        let alone = judge(&info("none", ""), false);
+        assert_eq!(evaluate(&down, true).grade, Grade::Problem);
+        assert_eq!(evaluate(&down, false).grade, Grade::Warning);
+        let alone = evaluate(&info("none", ""), false);
         assert!(alone.grade == Grade::Ok && alone.says.contains("not part of a cluster"));
-        assert_eq!(judge(&info("manager", ""), true).grade, Grade::Ok);
+        assert_eq!(evaluate(&info("manager", ""), true).grade, Grade::Ok);
     }
 
     #[test]
     fn a_locked_node_and_a_node_with_a_note_are_problems() {
-        let locked = judge(&info("locked", "no key"), true);
+        let locked = evaluate(&info("locked", "no key"), true);
         assert!(locked.grade == Grade::Problem && locked.remedy.contains("unlock"));
-        let noted = judge(&info("worker", "its certificate has expired"), true);
+        let noted = evaluate(&info("worker", "its certificate has expired"), true);
         assert!(noted.grade == Grade::Problem && noted.says.contains("expired"));
     }
 }

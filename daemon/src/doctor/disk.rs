@@ -32,7 +32,7 @@ pub(super) struct Disk {
     pub(super) free: io::Result<u64>,
 }
 
-pub(super) fn judge(disk: &Disk) -> Vec<Finding> {
+pub(super) fn evaluate(disk: &Disk) -> Vec<Finding> {
     vec![sync(&disk.syncs), space(&disk.free)]
 }
 
@@ -121,7 +121,7 @@ mod tests {
     fn graded(millis: &[u64], free: u64) -> Vec<Grade> {
         let syncs = millis.iter().map(|millis| Duration::from_millis(*millis));
         let disk = Disk { syncs: Ok(syncs.collect()), free: Ok(free) };
-        judge(&disk).iter().map(|found| found.grade).collect()
+        evaluate(&disk).iter().map(|found| found.grade).collect()
     }
 
     #[test]
@@ -137,7 +137,7 @@ mod tests {
             syncs: Err(io::Error::from(io::ErrorKind::ReadOnlyFilesystem)),
             free: Ok(1 << 40),
         };
-        assert_eq!(judge(&disk)[0].grade, Grade::Problem);
+        assert_eq!(evaluate(&disk)[0].grade, Grade::Problem);
     }
 
     #[test]

@@ -8,7 +8,7 @@ use weft_proto::finding::Finding;
 /// Link between the host and the routing mesh.
 const LINK: &str = "weft0";
 /// Name of Weft's nftables table.
-const OURS: &str = "weft";
+const WEFT: &str = "weft";
 /// Name of firewalld's table, which needs a different fix.
 const FIREWALLD: &str = "firewalld";
 /// Tables of legacy iptables.
@@ -19,7 +19,7 @@ const LEGACY: &str = "/proc/net/ip_tables_names";
 pub(super) struct ForeignChain {
     pub(super) forwarding: ForwardChain,
     /// Whether another rule in the table mentions Weft's interface.
-    pub(super) knows_us: bool,
+    pub(super) mentions_weft: bool,
 }
 
 /// The firewalls that were found.
@@ -30,15 +30,20 @@ pub(super) struct Firewalls {
     pub(super) legacy: bool,
 }
 
-pub(super) fn judge(found: &Result<Firewalls, String>) -> Finding {
+pub(super) fn evaluate(found: &Result<Firewalls, String>) -> Finding {
     let about = "firewall";
     let found = match found {
         Ok(found) => found,
-        Err(why) => {
-            return Finding::warning(about, format!("cannot read the firewall rules: {why}"), "");
+        Err(reason) => {
+            return Finding::warning(
+                about,
+                format!("cannot read the firewall rules: {reason}"),
+                "",
+            );
         }
     };
-    let drops = found.chains.iter().find(|one| !one.knows_us && one.forwarding.drops_by_default());
+    let drops =
+        found.chains.iter().find(|one| !one.mentions_weft && one.forwarding.drops_by_default());
     if let Some(ForeignChain { forwarding, .. }) = drops {
         let ForwardChain { table, chain, .. } = forwarding;
         let remedy = match table.name.as_str() {
@@ -75,11 +80,11 @@ pub(super) fn observe() -> Result<Firewalls, String> {
     let mut nft = Nft::open().map_err(error_chain)?;
     let mut chains = Vec::new();
     for forwarding in nft.forward_chains().map_err(error_chain)? {
-        if forwarding.table.name == OURS {
+        if forwarding.table.name == WEFT {
             continue;
         }
-        let knows_us = nft.mentions_interface(&forwarding.table, LINK).map_err(error_chain)?;
-        chains.push(ForeignChain { forwarding, knows_us });
+        let mentions_weft = nft.mentions_interface(&forwarding.table, LINK).map_err(error_chain)?;
+        chains.push(ForeignChain { forwarding, mentions_weft });
     }
     let legacy = fs::read_to_string(LEGACY).unwrap_or_default();
     Ok(Firewalls { chains, legacy: legacy.lines().any(|table| table == "filter") })
@@ -91,13 +96,16 @@ mod tests {
     use weft_kernel::nft::{Family, Policy, Table};
     use weft_proto::finding::Grade;
 
-    fn judged(table: &str, policy: Policy, knows_us: bool) -> Finding {
+    fn judged(table: &str, policy: Policy, mentions_weft: bool) -> Finding {
         let forwarding = ForwardChain {
             table: Table::new(Family::Ip, table),
             chain: "FORWARD".to_owned(),
             policy,
         };
-        judge(&Ok(Firewalls { chains: vec![ForeignChain { forwarding, knows_us }], legacy: false }))
+        evaluate(&Ok(Firewalls {
+            chains: vec![ForeignChain { forwarding, mentions_weft }],
+            legacy: false,
+        }))
     }
 
     #[test]
@@ -113,8 +121,8 @@ mod tests {
 
     #[test]
     fn unreadable_rules_are_reported() {
-        let found = judge(&Ok(Firewalls { chains: Vec::new(), legacy: true }));
+        let found = evaluate(&Ok(Firewalls { chains: Vec::new(), legacy: true }));
         assert_eq!(found.grade, Grade::Warning);
-        assert_eq!(judge(&Ok(Firewalls::default())).grade, Grade::Ok);
+        assert_eq!(evaluate(&Ok(Firewalls::default())).grade, Grade::Ok);
     }
 }

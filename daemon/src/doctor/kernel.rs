@@ -42,24 +42,24 @@ pub(super) struct CgroupSupport {
 /// Controllers that resource limits need.
 const NEEDED: [&str; 3] = ["cpu", "memory", "pids"];
 
-pub(super) fn judge(features: &Features) -> Vec<Finding> {
+pub(super) fn evaluate(features: &Features) -> Vec<Finding> {
     let mut found = Vec::new();
     found.push(match &features.vxlan {
         Ok(()) => Finding::ok("vxlan", "supported by the kernel"),
-        Err(why) => Finding::problem(
+        Err(reason) => Finding::problem(
             "vxlan",
             format!(
                 "overlay networks cannot reach other nodes: the kernel cannot create VXLAN \
-                 devices ({why})"
+                 devices ({reason})"
             ),
             "modprobe vxlan; a kernel without the module needs CONFIG_VXLAN",
         ),
     });
     found.push(match &features.nftables {
         Ok(()) => Finding::ok("nftables", "supported by the kernel"),
-        Err(why) => Finding::problem(
+        Err(reason) => Finding::problem(
             "nftables",
-            format!("tasks cannot have networks: the kernel rejects nftables rules ({why})"),
+            format!("tasks cannot have networks: the kernel rejects nftables rules ({reason})"),
             "modprobe nf_tables; a kernel without the module needs CONFIG_NF_TABLES",
         ),
     });
@@ -74,9 +74,9 @@ pub(super) fn judge(features: &Features) -> Vec<Finding> {
             "encryption",
             "traffic between nodes is encrypted by a userspace WireGuard process",
         ),
-        Err(why) => Finding::problem(
+        Err(reason) => Finding::problem(
             "encryption",
-            format!("encrypted networks are unavailable on this node: {why}"),
+            format!("encrypted networks are unavailable on this node: {reason}"),
             "modprobe wireguard, or modprobe tun for the userspace implementation; then restart \
              the daemon",
         ),
@@ -88,7 +88,9 @@ pub(super) fn judge(features: &Features) -> Vec<Finding> {
 fn groups(groups: &Result<CgroupSupport, String>) -> Finding {
     let groups = match groups {
         Ok(groups) => groups,
-        Err(why) => return Finding::problem("cgroups", format!("tasks cannot run: {why}"), ""),
+        Err(reason) => {
+            return Finding::problem("cgroups", format!("tasks cannot run: {reason}"), "");
+        }
     };
     let lacks: Vec<&str> =
         NEEDED.into_iter().filter(|name| !groups.controllers.contains(*name)).collect();
@@ -117,15 +119,12 @@ pub(super) async fn observe(paths: &Paths, info: Option<&wire::InfoResponse>) ->
         .and_then(|()| Netns::create(dir.join("one")).map_err(error_chain));
     let vxlan = match &netns {
         Ok(netns) => vxlan(netns).await,
-        Err(why) => Err(why.clone()),
+        Err(reason) => Err(reason.clone()),
     };
     let nftables = netns.as_ref().map_err(Clone::clone).and_then(nftables);
     let chosen = info.and_then(|info| VipBackend::from_name(&info.vip_backend));
     let ipvs = || netns.as_ref().is_ok_and(|netns| Ipvs::open(netns).is_ok());
-    let found = || match ipvs() {
-        true => VipBackend::Ipvs,
-        false => VipBackend::Nftables,
-    };
+    let found = || if ipvs() { VipBackend::Ipvs } else { VipBackend::Nftables };
     let features = Features {
         vxlan,
         nftables,
@@ -213,7 +212,7 @@ mod tests {
     }
 
     fn broken(features: &Features) -> Option<String> {
-        let verdict = Findings(judge(features));
+        let verdict = Findings(evaluate(features));
         verdict.broken().map(|found| found.about.clone())
     }
 
@@ -239,7 +238,7 @@ mod tests {
     fn a_missing_controller_affects_only_its_limits() {
         let mut features = healthy();
         features.cgroups.as_mut().unwrap().controllers.remove("memory");
-        let found = judge(&features).pop().unwrap();
+        let found = evaluate(&features).pop().unwrap();
         assert!(found.says.contains("without memory"), "{found:?}");
         assert_eq!(broken(&features), None);
     }

@@ -33,15 +33,15 @@ pub(super) struct ManagerProbe {
     pub(super) skew: Result<Option<Duration>, String>,
 }
 
-pub(super) fn judge(answers: &[ManagerProbe]) -> Vec<Finding> {
-    let silent: Vec<String> = answers
+pub(super) fn evaluate(responses: &[ManagerProbe]) -> Vec<Finding> {
+    let silent: Vec<String> = responses
         .iter()
         .filter_map(|one| {
-            let why = one.skew.as_ref().err()?;
-            Some(format!("{} ({why})", one.addr))
+            let reason = one.skew.as_ref().err()?;
+            Some(format!("{} ({reason})", one.addr))
         })
         .collect();
-    let all = answers.len();
+    let all = responses.len();
     let remedy =
         "check that their daemons are running, and that port 2377/tcp is reachable from this node";
     let reached = match (silent.len(), all) {
@@ -64,7 +64,7 @@ pub(super) fn judge(answers: &[ManagerProbe]) -> Vec<Finding> {
             remedy,
         ),
     };
-    let skew = answers.iter().filter_map(|one| {
+    let skew = responses.iter().filter_map(|one| {
         let skew = one.skew.as_ref().ok().copied().flatten()?;
         Some((skew, one.addr))
     });
@@ -83,7 +83,7 @@ fn clock(skew: Duration, addr: SocketAddr) -> Finding {
 }
 
 /// Probes all managers concurrently. A locked node only opens a connection.
-pub(super) async fn ask(paths: &Paths, managers: &[SocketAddr]) -> Vec<ManagerProbe> {
+pub(super) async fn probe(paths: &Paths, managers: &[SocketAddr]) -> Vec<ManagerProbe> {
     let credentials = Keystore::new(paths.identity()).load().ok();
     let live = credentials.and_then(|credentials| LiveCredentials::new(credentials).ok());
     let asked: FuturesOrdered<_> = managers
@@ -91,9 +91,9 @@ pub(super) async fn ask(paths: &Paths, managers: &[SocketAddr]) -> Vec<ManagerPr
         .map(|addr| {
             let live = live.clone();
             async move {
-                let answer = timeout(TIMEOUT, one(*addr, live)).await;
+                let response = timeout(TIMEOUT, one(*addr, live)).await;
                 let late = || Err(format!("no response within {} s", TIMEOUT.as_secs()));
-                ManagerProbe { addr: *addr, skew: answer.unwrap_or_else(|_| late()) }
+                ManagerProbe { addr: *addr, skew: response.unwrap_or_else(|_| late()) }
             }
         })
         .collect();
@@ -110,15 +110,15 @@ async fn one(
     };
     let mut client = MembershipClient::new(channel(addr, live, Expect::any_manager()));
     let sent = SystemClock.timestamp();
-    let answer = client.get_standing(wire::GetStandingRequest {}).await;
+    let response = client.get_standing(wire::GetStandingRequest {}).await;
     let received = SystemClock.timestamp();
-    let date = match &answer {
-        Ok(answer) => date(answer.metadata()),
+    let date = match &response {
+        Ok(response) => date(response.metadata()),
         // A manager without a leader sends its time too.
         Err(status) => match date(status.metadata()) {
             None => {
-                let why = weft_pki::explain(status);
-                return Err(why.unwrap_or_else(|| status.message().to_owned()));
+                let reason = weft_pki::explain(status);
+                return Err(reason.unwrap_or_else(|| status.message().to_owned()));
             }
             date => date,
         },
@@ -152,8 +152,8 @@ mod tests {
         }
     }
 
-    fn grades(answers: &[ManagerProbe]) -> Vec<(String, Grade)> {
-        let found = judge(answers).into_iter();
+    fn grades(responses: &[ManagerProbe]) -> Vec<(String, Grade)> {
+        let found = evaluate(responses).into_iter();
         found.map(|found| (found.about, found.grade)).collect()
     }
 
@@ -171,7 +171,7 @@ mod tests {
 
     #[test]
     fn a_clock_skew_of_minutes_is_a_problem() {
-        let clock = |seconds| judge(&[answer(1, Ok(seconds))]).pop().unwrap().grade;
+        let clock = |seconds| evaluate(&[answer(1, Ok(seconds))]).pop().unwrap().grade;
         assert_eq!(clock(1), Grade::Ok);
         assert_eq!(clock(30), Grade::Warning);
         assert_eq!(clock(301), Grade::Problem);

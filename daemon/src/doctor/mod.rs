@@ -47,7 +47,7 @@ impl NodeFacts {
         let daemon = Client::connect(socket).await;
         let info = match &daemon {
             Ok(client) => info(client).await,
-            Err(why) => Err(why.to_string()),
+            Err(reason) => Err(reason.to_string()),
         };
         let run_dir = socket.parent().unwrap_or(Path::new(defaults::RUN_DIR));
         let paths = Paths {
@@ -72,29 +72,29 @@ pub(crate) async fn run_checks(facts: &NodeFacts) -> Findings {
     let file = NodeFile::load(&paths.node_file());
     let member = !matches!(file, Ok(None));
     let file = file.ok().flatten();
-    let mut found = vec![daemon::judge(&facts.info, member)];
+    let mut found = vec![daemon::evaluate(&facts.info, member)];
     let info = facts.info.as_ref().ok();
-    found.extend(kernel::judge(&kernel::observe(paths, info).await));
+    found.extend(kernel::evaluate(&kernel::observe(paths, info).await));
     let data_ports = ports::data(info);
-    found.push(ports::judge(data_ports, &ports::observe(data_ports), ports::Role::of(info)));
-    found.extend(disk::judge(&disk::observe(&paths.state_dir)));
+    found.push(ports::evaluate(data_ports, &ports::observe(data_ports), ports::Role::of(info)));
+    found.extend(disk::evaluate(&disk::observe(&paths.state_dir)));
     if let Some(file) = &file {
-        found.push(certificate::judge(certificate::observe(paths), facts.now));
+        found.push(certificate::evaluate(certificate::observe(paths), facts.now));
         // A daemon that has just started knows no managers yet.
         let known = info.map(|info| addresses(&info.manager_addrs));
         let managers =
             known.filter(|known| !known.is_empty()).unwrap_or_else(|| file.managers.clone());
-        let answers = managers::ask(paths, &managers).await;
-        found.extend(managers::judge(&answers));
+        let responses = managers::probe(paths, &managers).await;
+        found.extend(managers::evaluate(&responses));
         let mut others: BTreeSet<IpAddr> = managers.iter().map(SocketAddr::ip).collect();
         if let Ok(client) = &facts.daemon {
-            found.extend(quorum::observe(client).await.map(quorum::judge));
+            found.extend(quorum::observe(client).await.map(quorum::evaluate));
             others.extend(path_mtu::nodes(client).await);
         }
         others.remove(&file.data_addr);
-        found.extend(path_mtu::judge(&path_mtu::observe(file.data_addr, &others).await));
+        found.extend(path_mtu::evaluate(&path_mtu::observe(file.data_addr, &others).await));
     }
-    found.push(firewall::judge(&firewall::observe()));
+    found.push(firewall::evaluate(&firewall::observe()));
     // The daemon monitors the engine and reports its status. Older daemons do not.
     let containers = info.and_then(|info| info.containers.clone());
     found.extend(containers.and_then(|found| found.try_into().ok()));
@@ -121,15 +121,15 @@ mod tests {
 
     #[test]
     fn the_state_directory_comes_from_the_daemon_or_the_default() {
-        let told = |dir: &str| {
+        let messages = |dir: &str| {
             reported_state_dir(Some(&wire::InfoResponse {
                 state_dir: dir.to_owned(),
                 ..wire::InfoResponse::default()
             }))
         };
         let usual = PathBuf::from(defaults::STATE_DIR);
-        assert_eq!(told("/srv/weft"), PathBuf::from("/srv/weft"));
-        assert_eq!(told(""), usual, "an older daemon does not say");
+        assert_eq!(messages("/srv/weft"), PathBuf::from("/srv/weft"));
+        assert_eq!(messages(""), usual, "an older daemon does not say");
         assert_eq!(reported_state_dir(None), usual);
     }
 }

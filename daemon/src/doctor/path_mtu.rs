@@ -45,7 +45,7 @@ pub(super) struct PathMtus {
 }
 
 /// Returns no finding if nothing is known.
-pub(super) fn judge(path_mtu: &PathMtus) -> Option<Finding> {
+pub(super) fn evaluate(path_mtu: &PathMtus) -> Option<Finding> {
     let link = path_mtu.link;
     let narrowest = path_mtu.paths.iter().chain(&path_mtu.answered).min_by_key(|(_, path)| **path);
     if let Some((to, path)) = narrowest.filter(|(_, path)| **path < link) {
@@ -80,7 +80,7 @@ pub(super) async fn observe(data_addr: IpAddr, others: &BTreeSet<IpAddr>) -> Pat
         Err(_) => None,
     };
     let link = link.map_or(0, |link| link.mtu);
-    let answered = ask(others, link).await;
+    let answered = ping(others, link).await;
     let known = others.iter().filter_map(|to| Some((*to, path(data_addr, *to)?)));
     PathMtus { link, paths: known.collect(), answered }
 }
@@ -93,7 +93,7 @@ fn path(from: IpAddr, to: IpAddr) -> Option<u32> {
 }
 
 /// Returns the largest ping that each node replies to, up to the MTU of the link.
-async fn ask(others: &BTreeSet<IpAddr>, link: u32) -> BTreeMap<IpAddr, u32> {
+async fn ping(others: &BTreeSet<IpAddr>, link: u32) -> BTreeMap<IpAddr, u32> {
     let Ok(link) = u16::try_from(link) else {
         return BTreeMap::new();
     };
@@ -142,9 +142,9 @@ async fn ask(others: &BTreeSet<IpAddr>, link: u32) -> BTreeMap<IpAddr, u32> {
 /// Returns the data path addresses of the other nodes; empty if no manager responds on the socket.
 pub(super) async fn nodes(client: &Client) -> Vec<IpAddr> {
     let read = Some(wire::ReadOptions { stale: true, min_revision: 0 });
-    let answer = client.control().list_nodes(wire::ListNodesRequest { read }).await;
-    answer
-        .map(|answer| answer.into_inner().nodes)
+    let response = client.control().list_nodes(wire::ListNodesRequest { read }).await;
+    response
+        .map(|response| response.into_inner().nodes)
         .unwrap_or_default()
         .into_iter()
         .filter_map(|node| node.data_addr.parse().ok())
@@ -164,24 +164,24 @@ mod tests {
             paths: BTreeMap::from([to(2, 1500), to(3, 1500)]),
             answered: BTreeMap::from([to(2, 1500)]),
         };
-        let found = judge(&path_mtu).unwrap();
+        let found = evaluate(&path_mtu).unwrap();
         assert!(found.grade == Grade::Ok && found.says.contains("1 of 2 answered"));
         path_mtu.answered.extend([to(3, 1500)]);
-        assert!(!judge(&path_mtu).unwrap().says.contains("should"));
+        assert!(!evaluate(&path_mtu).unwrap().says.contains("should"));
         path_mtu.answered.extend([to(3, 1450)]);
-        let found = judge(&path_mtu).unwrap();
+        let found = evaluate(&path_mtu).unwrap();
         assert!(found.grade == Grade::Warning && found.says.contains("192.0.2.3 is 1450"));
         path_mtu.paths.extend([to(2, 1400)]);
-        assert!(judge(&path_mtu).unwrap().remedy.contains("mtu 1400"));
-        assert_eq!(judge(&PathMtus::default()), None);
+        assert!(evaluate(&path_mtu).unwrap().remedy.contains("mtu 1400"));
+        assert_eq!(evaluate(&PathMtus::default()), None);
     }
 
     #[tokio::test]
     async fn the_largest_successful_ping_is_recorded() {
         // The loopback passes everything up to its own MTU.
         let to = BTreeSet::from([IpAddr::from([127, 0, 0, 1])]);
-        let answered = ask(&to, 9000).await;
+        let answered = ping(&to, 9000).await;
         assert_eq!(answered, BTreeMap::from([(IpAddr::from([127, 0, 0, 1]), 9000)]));
-        assert_eq!(ask(&to, 70_000).await, BTreeMap::new());
+        assert_eq!(ping(&to, 70_000).await, BTreeMap::new());
     }
 }

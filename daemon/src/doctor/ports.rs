@@ -30,7 +30,7 @@ impl Role {
 /// The owner of a listening port.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Holder {
-    Nobody,
+    Unused,
     /// Program with this name.
     Program(String),
     /// A kernel device, which has no process.
@@ -52,21 +52,21 @@ fn ports(data: DataPorts) -> [(Port, &'static str); 4] {
 
 /// Returns the data path ports of this node's cluster, or the defaults if they are unknown.
 pub(super) fn data(info: Option<&wire::InfoResponse>) -> DataPorts {
-    let told = info.and_then(|info| info.data_ports).unwrap_or_default();
-    DataPorts::try_from(told).unwrap_or_default()
+    let messages = info.and_then(|info| info.data_ports).unwrap_or_default();
+    DataPorts::try_from(messages).unwrap_or_default()
 }
 
 /// Process name of Weft, including its WireGuard process.
-const OURS: &str = "weft";
+const WEFT: &str = "weft";
 
-pub(super) fn judge(data: DataPorts, holders: &BTreeMap<Port, Holder>, role: Role) -> Finding {
+pub(super) fn evaluate(data: DataPorts, holders: &BTreeMap<Port, Holder>, role: Role) -> Finding {
     let mut held = Vec::new();
     for ((number, protocol), purpose) in ports(data) {
-        let holder = holders.get(&(number, protocol)).unwrap_or(&Holder::Nobody);
+        let holder = holders.get(&(number, protocol)).unwrap_or(&Holder::Unused);
         let port = format!("{number}/{protocol}");
         let by = match holder {
-            Holder::Nobody => "free".to_owned(),
-            Holder::Program(name) if name == OURS => OURS.to_owned(),
+            Holder::Unused => "free".to_owned(),
+            Holder::Program(name) if name == WEFT => WEFT.to_owned(),
             Holder::Program(name) => {
                 return Finding::problem(
                     "ports",
@@ -90,7 +90,7 @@ pub(super) fn judge(data: DataPorts, holders: &BTreeMap<Port, Holder>, role: Rol
         held.push(format!("{port} {by}"));
     }
     let control = holders.get(&(CONTROL_PORT, "tcp"));
-    if role == Role::Manager && control.is_none_or(|holder| *holder == Holder::Nobody) {
+    if role == Role::Manager && control.is_none_or(|holder| *holder == Holder::Unused) {
         // Its advertised address may have another port.
         held.push("this manager uses another port for control traffic".to_owned());
     }
@@ -166,18 +166,18 @@ mod tests {
     #[test]
     fn a_port_used_by_another_program_is_a_problem_that_names_it() {
         let docker = holders(2377, "tcp", Holder::Program("dockerd".to_owned()));
-        let found = judge(usual(), &docker, Role::Nothing);
+        let found = evaluate(usual(), &docker, Role::Nothing);
         assert_eq!(found.grade, Grade::Problem);
         assert!(found.says.contains("dockerd listens on 2377/tcp"), "{found:?}");
         let own = holders(2377, "tcp", Holder::Program("weft".to_owned()));
-        assert_eq!(judge(usual(), &own, Role::Manager).grade, Grade::Ok);
+        assert_eq!(evaluate(usual(), &own, Role::Manager).grade, Grade::Ok);
     }
 
     #[test]
     fn a_kernel_port_is_ours_while_this_node_is_in_a_cluster() {
         let vxlan = holders(4789, "udp", Holder::Kernel);
-        assert_eq!(judge(usual(), &vxlan, Role::Nothing).grade, Grade::Warning);
-        assert_eq!(judge(usual(), &vxlan, Role::Worker).grade, Grade::Ok);
+        assert_eq!(evaluate(usual(), &vxlan, Role::Nothing).grade, Grade::Warning);
+        assert_eq!(evaluate(usual(), &vxlan, Role::Worker).grade, Grade::Ok);
     }
 
     #[test]
@@ -187,8 +187,8 @@ mod tests {
             ..wire::InfoResponse::default()
         };
         let swarm = holders(4789, "udp", Holder::Kernel);
-        assert_eq!(judge(data(None), &swarm, Role::Nothing).grade, Grade::Warning);
-        let beside = judge(data(Some(&info)), &swarm, Role::Worker);
+        assert_eq!(evaluate(data(None), &swarm, Role::Nothing).grade, Grade::Warning);
+        let beside = evaluate(data(Some(&info)), &swarm, Role::Worker);
         assert!(beside.says.contains("7789/udp free, 51820/udp free"), "{beside:?}");
     }
 

@@ -11,20 +11,21 @@ use weft_proto::wire;
 pub(super) struct QuorumFacts {
     pub(super) margin: Margin,
     /// Whether there is a leader. Without one, a manager does not know which others are reachable.
-    pub(super) led: bool,
+    pub(super) has_leader: bool,
 }
 
-pub(super) fn judge(QuorumFacts { margin, led }: QuorumFacts) -> Finding {
-    let says = match led {
-        true => QuorumRow::from(margin).to_string(),
-        false => format!(
+pub(super) fn evaluate(QuorumFacts { margin, has_leader }: QuorumFacts) -> Finding {
+    let says = if has_leader {
+        QuorumRow::from(margin).to_string()
+    } else {
+        format!(
             "no quorum: at least {} of {} managers must reach each other",
             margin.needed(),
             margin.voters
-        ),
+        )
     };
     let about = "quorum";
-    match (margin.spare().filter(|_| led), margin.voters) {
+    match (margin.spare().filter(|_| has_leader), margin.voters) {
         (None, _) => Finding::problem(
             about,
             format!("{says}. Until then nothing can be changed, and failed tasks are not replaced"),
@@ -48,7 +49,7 @@ pub(super) async fn observe(client: &Client) -> Option<QuorumFacts> {
     let cluster = client.control().get_cluster(request).await.ok()?.into_inner();
     Some(QuorumFacts {
         margin: Margin::of(&cluster.members),
-        led: !cluster.leader_node_id.is_empty(),
+        has_leader: !cluster.leader_node_id.is_empty(),
     })
 }
 
@@ -59,7 +60,7 @@ mod tests {
 
     #[test]
     fn the_grade_depends_on_the_remaining_fault_tolerance() {
-        for (voters, answering, led, grade) in [
+        for (voters, answering, has_leader, grade) in [
             (3, 3, true, Grade::Ok),
             (3, 2, true, Grade::Warning),
             (3, 1, true, Grade::Problem),
@@ -68,7 +69,7 @@ mod tests {
             (5, 4, true, Grade::Ok),
         ] {
             let margin = Margin { voters, answering };
-            let found = judge(QuorumFacts { margin, led });
+            let found = evaluate(QuorumFacts { margin, has_leader });
             assert_eq!(found.grade, grade, "{found:?}");
         }
     }

@@ -62,10 +62,7 @@ fn escape(value: &str) -> String {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~:/,".contains(&byte);
     value
         .bytes()
-        .map(|byte| match plain(byte) {
-            true => char::from(byte).to_string(),
-            false => format!("%{byte:02X}"),
-        })
+        .map(|byte| if plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") })
         .collect()
 }
 
@@ -78,14 +75,14 @@ pub(super) fn basic(user: &str, password: &str) -> anyhow::Result<HeaderValue> {
 ///
 /// # Errors
 /// The response has no token.
-pub(super) fn bearer(answer: &[u8]) -> anyhow::Result<HeaderValue> {
+pub(super) fn bearer(response: &[u8]) -> anyhow::Result<HeaderValue> {
     // Some registries return the token under both names.
     #[derive(Deserialize)]
-    struct Given {
+    struct TokenResponse {
         token: Option<String>,
         access_token: Option<String>,
     }
-    let given: Given = serde_json::from_slice(answer)?;
+    let given: TokenResponse = serde_json::from_slice(response)?;
     let token = given.token.or(given.access_token).context("the registry returned no token")?;
     secret(format!("Bearer {token}"))
 }
@@ -116,12 +113,12 @@ mod tests {
 
     #[test]
     fn a_token_has_one_of_two_names_or_both() {
-        for answer in [
+        for response in [
             r#"{"token": "t"}"#,
             r#"{"access_token": "t"}"#,
             r#"{"token": "t", "access_token": "t", "expires_in": 300}"#,
         ] {
-            assert_eq!(bearer(answer.as_bytes()).unwrap(), "Bearer t");
+            assert_eq!(bearer(response.as_bytes()).unwrap(), "Bearer t");
         }
         assert!(bearer(b"{}").is_err());
     }

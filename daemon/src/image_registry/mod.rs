@@ -5,7 +5,7 @@ mod challenge;
 pub(crate) mod resolver;
 mod transport;
 
-use crate::http_client::Answer;
+use crate::http_client::BufferedResponse;
 use crate::image_registry::challenge::Challenge;
 use crate::image_registry::transport::get;
 use anyhow::{Context, bail};
@@ -63,25 +63,26 @@ struct Platform {
 /// # Errors
 /// The registry is unreachable or rejects the request.
 pub(crate) async fn find(image: &ImageRef, login: Option<&Data>) -> anyhow::Result<FoundImage> {
-    let place = place(image);
+    let base_url = base_url(image);
     let tag = image.tag().unwrap_or("latest");
-    let url: Uri = format!("{place}/manifests/{tag}").parse()?;
+    let url: Uri = format!("{base_url}/manifests/{tag}").parse()?;
     let mut headers = HeaderMap::new();
     headers.insert(ACCEPT, HeaderValue::from_static(MANIFESTS));
-    let mut answer = get(&url, &headers).await?;
-    if answer.status == StatusCode::UNAUTHORIZED {
-        headers.insert(AUTHORIZATION, authorize(image.registry(), &answer, login).await?);
-        answer = get(&url, &headers).await?;
+    let mut response = get(&url, &headers).await?;
+    if response.status == StatusCode::UNAUTHORIZED {
+        headers.insert(AUTHORIZATION, authorize(image.registry(), &response, login).await?);
+        response = get(&url, &headers).await?;
     }
-    if !answer.status.is_success() {
-        bail!("the registry responded with {}", answer.status);
+    if !response.status.is_success() {
+        bail!("the registry responded with {}", response.status);
     }
-    let digest = answer.headers.get(DIGEST).context("the registry returned no digest")?.to_str()?;
-    let manifest: Manifest = serde_json::from_slice(&answer.body).unwrap_or_default();
+    let digest =
+        response.headers.get(DIGEST).context("the registry returned no digest")?.to_str()?;
+    let manifest: Manifest = serde_json::from_slice(&response.body).unwrap_or_default();
     let platforms = match &manifest.config {
         // If the config cannot be read, the architecture is unknown and no node is excluded.
         Some(config) => {
-            let url = format!("{place}/blobs/{}", config.digest).parse()?;
+            let url = format!("{base_url}/blobs/{}", config.digest).parse()?;
             let found = get(&url, &headers).await.ok();
             found.and_then(|found| serde_json::from_slice(&found.body).ok()).into_iter().collect()
         }
@@ -92,7 +93,7 @@ pub(crate) async fn find(image: &ImageRef, login: Option<&Data>) -> anyhow::Resu
 
 /// Returns the base URL of an image's repository. As in Docker, only local registries are reached
 /// without TLS.
-fn place(image: &ImageRef) -> String {
+fn base_url(image: &ImageRef) -> String {
     let registry = image.registry();
     let path = image.repository();
     let path = path.strip_prefix(registry).unwrap_or(path).trim_start_matches('/');
@@ -110,7 +111,7 @@ fn place(image: &ImageRef) -> String {
 /// Responds to a registry's challenge, with the credentials or with a token obtained for them.
 async fn authorize(
     registry: &str,
-    refusal: &Answer,
+    refusal: &BufferedResponse,
     login: Option<&Data>,
 ) -> anyhow::Result<HeaderValue> {
     let asked = refusal
@@ -123,14 +124,14 @@ async fn authorize(
     match Challenge::parse(asked.to_str()?)? {
         Challenge::Basic => basic.context("the registry requires authentication"),
         Challenge::Bearer(url) => {
-            transport::check_lead(registry, url.authority().map_or("", Authority::as_str))?;
+            transport::check_redirect(registry, url.authority().map_or("", Authority::as_str))?;
             let mut headers = HeaderMap::new();
             headers.extend(basic.map(|basic| (AUTHORIZATION, basic)));
-            let answer = get(&url, &headers).await?;
-            if !answer.status.is_success() {
-                bail!("the registry rejected the credentials with {}", answer.status);
+            let response = get(&url, &headers).await?;
+            if !response.status.is_success() {
+                bail!("the registry rejected the credentials with {}", response.status);
             }
-            challenge::bearer(&answer.body)
+            challenge::bearer(&response.body)
         }
     }
 }

@@ -12,10 +12,10 @@ use weft_runtime::engine::EngineRuntime;
 
 /// The container engine of this node, once its worker is running.
 #[derive(Debug, Default)]
-pub(crate) struct NodeImages(pub(crate) watch::Sender<Option<Arc<EngineRuntime>>>);
+pub(crate) struct ImageResolver(pub(crate) watch::Sender<Option<Arc<EngineRuntime>>>);
 
 #[tonic::async_trait]
-impl ImageRegistries for NodeImages {
+impl ImageRegistries for ImageResolver {
     async fn digest(&self, image: &ImageRef, login: Option<Data>) -> Option<Digest> {
         Some(self.find(image, login).await?.digest)
     }
@@ -25,13 +25,13 @@ impl ImageRegistries for NodeImages {
         let engine = self.0.borrow().clone()?;
         let found = match engine.ask_registry(image, login.as_ref()).await {
             Some(Ok((digest, processors))) => Ok(FoundImage { digest, processors }),
-            Some(Err(why)) => Err(why),
+            Some(Err(reason)) => Err(reason),
             None => image_registry::find(image, login.as_ref())
                 .await
                 .map_err(|error| format!("{error:#}")),
         };
-        if let Err(why) = &found {
-            info!(%image, why, "cannot resolve the image digest");
+        if let Err(reason) = &found {
+            info!(%image, reason, "cannot resolve the image digest");
         }
         found.ok()
     }

@@ -22,8 +22,8 @@ async fn registry() -> (String, JoinSet<()>) {
             let mut request = vec![0; 4096];
             let read = stream.read(&mut request).await.unwrap();
             let request = String::from_utf8_lossy(&request[..read]).to_lowercase();
-            let answer = answer(&request, &addr);
-            stream.write_all(answer.as_bytes()).await.unwrap();
+            let response = answer(&request, &addr);
+            stream.write_all(response.as_bytes()).await.unwrap();
         }
     });
     (named, server)
@@ -66,13 +66,13 @@ async fn a_digest_is_resolved_with_the_clusters_credentials() {
     assert_eq!(found.digest.as_str(), DIGEST_1);
     assert_eq!(found.processors, ["amd64", "arm64"]);
     let error = find(&image, Some(&login("wrong"))).await.unwrap_err();
-    assert!(error.to_string().contains("refuses the login"), "{error}");
+    assert!(error.to_string().contains("rejected the credentials"), "{error}");
     assert!(find(&image, None).await.is_err());
 }
 
 #[test]
 fn a_remote_registry_cannot_redirect_to_this_machine() {
-    let leads = |from: &str, to: &str| transport::check_lead(from, to).is_ok();
+    let leads = |from: &str, to: &str| transport::check_redirect(from, to).is_ok();
     for to in ["localhost:80", "127.0.0.1", "127.1.2.3:80", "[::1]:80"] {
         assert!(!leads("r.example:5000", to), "{to}");
         assert!(leads("localhost:5000", to), "{to}");
@@ -82,7 +82,7 @@ fn a_remote_registry_cannot_redirect_to_this_machine() {
 
 #[test]
 fn image_urls_match_dockers() {
-    let place = |image: &str| place(&image.parse().unwrap());
+    let base_url = |image: &str| base_url(&image.parse().unwrap());
     for (image, expected) in [
         ("nginx:1.27", "https://registry-1.docker.io/v2/library/nginx"),
         ("docker.io/me/app", "https://registry-1.docker.io/v2/me/app"),
@@ -90,6 +90,6 @@ fn image_urls_match_dockers() {
         ("localhost:5000/a", "http://localhost:5000/v2/a"),
         ("[::1]:5000/a", "http://[::1]:5000/v2/a"),
     ] {
-        assert_eq!(place(image), expected);
+        assert_eq!(base_url(image), expected);
     }
 }

@@ -1,6 +1,6 @@
 //! Fetches small documents over HTTP, with TLS unless the server is local.
 
-use crate::http_client::{Answer, exchange};
+use crate::http_client::{BufferedResponse, exchange};
 use anyhow::{Context, bail};
 use http::header::{AUTHORIZATION, HOST, LOCATION};
 use http::{HeaderMap, Request, Uri};
@@ -14,10 +14,10 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
 /// System CA bundles of Debian-based and Red Hat-based distributions.
-const TRUSTED: [&str; 2] =
+const SYSTEM_CA_BUNDLES: [&str; 2] =
     ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
 /// Directories with per-registry CA certificates, as used by Docker and Podman.
-const OF_REGISTRIES: [&str; 2] = ["/etc/docker/certs.d", "/etc/containers/certs.d"];
+const REGISTRY_CA_DIRS: [&str; 2] = ["/etc/docker/certs.d", "/etc/containers/certs.d"];
 /// Maximum size of a document in bytes: manifests have at most 4 MiB.
 const BODY_MAX: usize = 4 << 20;
 /// Maximum number of redirects. Registries usually redirect once, to a storage service.
@@ -38,35 +38,32 @@ pub(super) fn is_local(authority: &str) -> bool {
 ///
 /// # Errors
 /// `to` is local and `from` is not.
-pub(super) fn check_lead(from: &str, to: &str) -> anyhow::Result<()> {
-    match is_local(to) && !is_local(from) {
-        true => bail!("{from} redirects to this machine"),
-        false => Ok(()),
-    }
+pub(super) fn check_redirect(from: &str, to: &str) -> anyhow::Result<()> {
+    if is_local(to) && !is_local(from) { bail!("{from} redirects to this machine") } else { Ok(()) }
 }
 
 /// Fetches a document. Follows redirects, and drops the credentials if they lead to another server.
 ///
 /// # Errors
 /// The server is unreachable or not trusted.
-pub(super) async fn get(url: &Uri, headers: &HeaderMap) -> anyhow::Result<Answer> {
+pub(super) async fn get(url: &Uri, headers: &HeaderMap) -> anyhow::Result<BufferedResponse> {
     let first = url.authority().context("the address has no host")?.clone();
     let (mut url, mut headers) = (url.clone(), headers.clone());
     for _ in 0..=REDIRECTS {
-        let answer = fetch(&url, &headers)
+        let response = fetch(&url, &headers)
             .await
             .with_context(|| format!("request to {} failed", url.authority().unwrap_or(&first)))?;
-        if !answer.status.is_redirection() {
-            return Ok(answer);
+        if !response.status.is_redirection() {
+            return Ok(response);
         }
-        let to: Uri = answer
+        let to: Uri = response
             .headers
             .get(LOCATION)
             .context("a redirect without a target")?
             .to_str()?
             .parse()?;
         let authority = to.authority().unwrap_or(&first);
-        check_lead(first.as_str(), authority.as_str())?;
+        check_redirect(first.as_str(), authority.as_str())?;
         if *authority != first {
             headers.remove(AUTHORIZATION);
         }
@@ -78,7 +75,7 @@ pub(super) async fn get(url: &Uri, headers: &HeaderMap) -> anyhow::Result<Answer
     bail!("{first} redirects too many times")
 }
 
-async fn fetch(url: &Uri, headers: &HeaderMap) -> anyhow::Result<Answer> {
+async fn fetch(url: &Uri, headers: &HeaderMap) -> anyhow::Result<BufferedResponse> {
     let authority = url.authority().context("the address has no host")?;
     let host = authority.host().trim_matches(['[', ']']);
     let plain = url.scheme_str() == Some("http");
@@ -102,14 +99,14 @@ async fn fetch(url: &Uri, headers: &HeaderMap) -> anyhow::Result<Answer> {
 /// Builds a TLS configuration that trusts the system CAs and this registry's CAs.
 fn tls(registry: &str) -> anyhow::Result<ClientConfig> {
     let mut roots = RootCertStore::empty();
-    let own = OF_REGISTRIES
+    let own = REGISTRY_CA_DIRS
         .iter()
         .flat_map(|dir| {
             let entries = std::fs::read_dir(format!("{dir}/{registry}"));
             entries.into_iter().flatten().flatten().map(|entry| entry.path())
         })
         .filter(|path| path.extension().is_some_and(|kind| kind == "crt"));
-    for path in TRUSTED.iter().map(Into::into).chain(own) {
+    for path in SYSTEM_CA_BUNDLES.iter().map(Into::into).chain(own) {
         let text = std::fs::read(path).unwrap_or_default();
         let certificates = CertificateDer::pem_slice_iter(&text).flatten();
         roots.add_parsable_certificates(certificates);

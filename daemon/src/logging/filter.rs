@@ -13,10 +13,8 @@ const QUIET: &str = "openraft=error,openraft::replication=off,openraft::raft::ap
 
 /// Parses a filter such as `info` or `weft=debug,info`.
 pub(super) fn log_filter(filter: &str) -> anyhow::Result<EnvFilter> {
-    let whole = match filter.contains(ENGINE) {
-        true => filter.to_owned(),
-        false => format!("{filter},{QUIET}"),
-    };
+    let whole =
+        if filter.contains(ENGINE) { filter.to_owned() } else { format!("{filter},{QUIET}") };
     EnvFilter::try_new(whole).with_context(|| {
         format!(
             "invalid log filter {filter:?}: expected a level or directives, e.g. info or \
@@ -61,7 +59,7 @@ mod tests {
 
     #[test]
     fn an_invalid_filter_is_rejected_with_an_example() {
-        let refused = log_filter("weft=loud").unwrap_err().to_string();
-        assert!(refused.contains("e.g. info"), "{refused}");
+        let error = log_filter("weft=loud").unwrap_err().to_string();
+        assert!(error.contains("e.g. info"), "{error}");
     }
 }

@@ -64,12 +64,12 @@ pub(super) async fn follow(node: Arc<NodeHandle>, stop: CancellationToken) {
     let work = async {
         let (mut last, mut seen) = (Finding::InPlace, 0);
         loop {
-            let found = node.find_address().await;
+            let found = node.check_address().await;
             seen = if found == last { seen + 1 } else { 1 };
             if let Finding::Moved(addr) = &found
                 && seen >= CHECKS
             {
-                node.take_address(*addr).await;
+                node.switch_address(*addr).await;
                 seen = 0;
             }
             last = found;
@@ -84,10 +84,9 @@ pub(super) async fn follow(node: Arc<NodeHandle>, stop: CancellationToken) {
 
 impl NodeHandle {
     /// Compares this machine's addresses with the node file, and records the interface.
-    async fn find_address(&self) -> Finding {
+    async fn check_address(&self) -> Finding {
         let running = self.running.lock().await;
-        let node = running.as_ref();
-        let node = node.map(|node| (node.file.clone(), node.worker.clone()));
+        let node = running.as_ref().map(|node| (node.file.clone(), node.worker.clone()));
         drop(running);
         let (Some((file, worker)), Ok(own)) = (node, own_links()) else {
             return Finding::InPlace;
@@ -116,7 +115,7 @@ impl NodeHandle {
     }
 
     /// Makes `addr` this node's address, as `weft cluster update-addr` does.
-    async fn take_address(&self, addr: IpAddr) {
+    async fn switch_address(&self, addr: IpAddr) {
         let file = self.running.lock().await.as_ref().map(|node| node.file.clone());
         let Some(file) = file else {
             return;

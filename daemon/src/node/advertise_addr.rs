@@ -59,7 +59,7 @@ impl AdvertiseAddr {
     fn choose(links: &[(String, IpAddr)]) -> anyhow::Result<AdvertiseAddr> {
         let own: Vec<IpAddr> = links
             .iter()
-            .filter(|(link, addr)| !addr.is_loopback() && !leads_to_containers(link))
+            .filter(|(link, addr)| !addr.is_loopback() && !is_container_link(link))
             .map(|(_, addr)| *addr)
             .collect();
         let of_ipv4: Vec<IpAddr> = own.iter().copied().filter(IpAddr::is_ipv4).collect();
@@ -101,7 +101,7 @@ const CONTAINER_LINKS: [&str; 7] =
 
 /// Reports whether an interface only connects containers or virtual machines. This goes by name,
 /// since a bridge may also hold the machine's own address.
-fn leads_to_containers(link: &str) -> bool {
+fn is_container_link(link: &str) -> bool {
     // Docker names the bridges of user-defined networks after their IDs.
     let id = link.strip_prefix("br-");
     let of_docker =
@@ -217,15 +217,15 @@ mod tests {
             assert_eq!(found(text), None, "{text}");
         }
         assert!(of_link("eth0:x", &links).is_err());
-        let refused = of_link("eth2", &links).unwrap_err().to_string();
-        assert!(refused.contains("192.0.2.3, 192.0.2.4"), "{refused}");
+        let error = of_link("eth2", &links).unwrap_err().to_string();
+        assert!(error.contains("192.0.2.3, 192.0.2.4"), "{error}");
         assert!(AdvertiseAddr::parse_own("lo").is_ok());
     }
 
     #[test]
     fn an_address_of_another_machine_is_rejected() {
-        let refused = AdvertiseAddr::parse_own("192.0.2.77").unwrap_err().to_string();
-        assert!(refused.contains("is not an address of this node"), "{refused}");
+        let error = AdvertiseAddr::parse_own("192.0.2.77").unwrap_err().to_string();
+        assert!(error.contains("is not an address of this node"), "{error}");
         assert!(AdvertiseAddr::parse_own("127.0.0.1:5").is_ok());
     }
 }

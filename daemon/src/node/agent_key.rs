@@ -145,31 +145,31 @@ mod tests {
     #[test]
     fn a_locked_managers_key_is_recovered_from_memory_or_the_sealed_file() {
         let world = world();
-        let made = world.key.load(&world.vault).unwrap().unwrap().reveal();
-        assert!(on_disk(&world, &made));
+        let created = world.key.load(&world.vault).unwrap().unwrap().reveal();
+        assert!(on_disk(&world, &created));
         let unlock = UnlockKey::random().unwrap();
         world.vault.lock_with(Some(unlock.clone())).unwrap();
         world.key.settle(&world.vault).unwrap();
-        assert!(!on_disk(&world, &made));
+        assert!(!on_disk(&world, &created));
 
         // A restart of the daemon, not of the machine.
         let closed = Vault::beside(&world.dir.path().join("state/raft"));
         assert!(closed.open(None).is_err());
         let found = world.key.load(&closed).unwrap().unwrap();
-        assert_eq!(*found.reveal(), *made);
+        assert_eq!(*found.reveal(), *created);
         // A reboot.
         fs::remove_file(world.dir.path().join("run/agent.key")).unwrap();
         assert!(world.key.load(&closed).unwrap().is_none());
         closed.open(Some(&unlock)).unwrap();
         let found = world.key.load(&closed).unwrap().unwrap();
-        assert_eq!(*found.reveal(), *made);
-        assert!(!on_disk(&world, &made));
+        assert_eq!(*found.reveal(), *created);
+        assert!(!on_disk(&world, &created));
 
         world.vault.lock_with(None).unwrap();
         world.key.settle(&world.vault).unwrap();
-        assert!(on_disk(&world, &made));
+        assert!(on_disk(&world, &created));
         assert!(!world.dir.path().join("run/agent.key").exists());
         world.key.destroy().unwrap();
-        assert!(!on_disk(&world, &made));
+        assert!(!on_disk(&world, &created));
     }
 }

@@ -215,13 +215,13 @@ impl NodeHandle {
         file: NodeFile,
     ) -> anyhow::Result<()> {
         let live = weft_pki::LiveCredentials::new(self.keystore.load()?)?;
-        let (manager, refused) = match self.start_manager(&file, live.clone()).await {
+        let (manager, error) = match self.start_manager(&file, live.clone()).await {
             Ok(manager) => (manager, None),
             Err(err) if must_rejoin(&err) => (None, Some(format!("{err:#}"))),
             Err(err) => return Err(err),
         };
         *running = Some(self.start(file, live, manager).await?);
-        if let Some(why) = refused {
+        if let Some(why) = error {
             // Keep running: tasks are not affected, and leaving the cluster needs a daemon.
             tracing::error!("{why}; until then this node is only a worker");
             self.control().refuse(move || why.clone());

@@ -2,7 +2,7 @@
 //! tasks.
 
 use crate::node::handle::{NodeHandle, Running};
-use crate::node::join::{ask_one, trust};
+use crate::node::join::{request_certificate_from, trust};
 use anyhow::{Context, bail};
 use std::net::SocketAddr;
 use std::time::SystemTime;
@@ -68,7 +68,7 @@ impl NodeHandle {
             proof: Some(proof),
             availability: 0,
         };
-        let issued = ask_one(remote, &pinned, &request).await?;
+        let issued = request_certificate_from(remote, &pinned, &request).await?;
         let trust = trust(&issued, &pinned)?;
         let chain = CertificateChain::from_der(issued.chain_der)?;
         let fresh = Credentials::new(key, chain, trust)?;

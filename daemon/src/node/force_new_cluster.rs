@@ -71,8 +71,8 @@ impl NodeHandle {
         if let Some(manager) = node.take_manager() {
             manager.shutdown().await;
         }
-        let made = self.prepare(node, &file, raft_id).await;
-        if let Ok(taken) = &made {
+        let created = self.prepare(node, &file, raft_id).await;
+        if let Ok(taken) = &created {
             file.raft_id = Some(taken.raft_id);
             // Role assignments from before the recovery are obsolete.
             file.standing = taken.snapshot.revision;
@@ -87,7 +87,7 @@ impl NodeHandle {
         // old address.
         let file = node.file.clone();
         self.restart(&mut running, file).await?;
-        let taken = made.context("nothing was changed")?;
+        let taken = created.context("nothing was changed")?;
         let node = running.as_ref().context("the node is not running")?;
         let ready = node.manager.as_ref().context("the manager is not running")?;
         if !ready.has_quorum().await {

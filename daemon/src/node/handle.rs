@@ -1,7 +1,7 @@
 //! Holds this node's state (no cluster, worker, or manager), and starts and stops its components.
 
 use crate::control_socket::ControlSwitch;
-use crate::image_registry::resolver::NodeImages;
+use crate::image_registry::resolver::ImageResolver;
 use crate::node::advertise_addr::AdvertiseAddr;
 use crate::node::agent_key::AgentKey;
 use crate::node::autolock::LockedNode;
@@ -32,7 +32,7 @@ use weft_worker::agent::Membership;
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Interval between readiness checks.
-const ANSWER_PAUSE: Duration = Duration::from_millis(20);
+const READY_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How long a port may stay in use after a manager of this process stopped.
 const PORT_RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -46,7 +46,7 @@ pub(crate) struct NodeHandle {
     pub(super) encrypts: Result<WireguardKind, String>,
     control: Arc<ControlSwitch>,
     /// Role that the cluster assigned to this node.
-    pub(super) told: watch::Sender<Membership>,
+    pub(super) assigned_role: watch::Sender<Membership>,
     /// Makes the agent renew its certificate.
     pub(super) renew: Arc<Notify>,
     /// Current problem of this node, shown to users.
@@ -62,7 +62,7 @@ pub(crate) struct NodeHandle {
     /// Key that encrypts the saved assignments.
     pub(super) agent_key: AgentKey,
     /// Resolves image digests for the manager.
-    pub(super) images: Arc<NodeImages>,
+    pub(super) images: Arc<ImageResolver>,
     /// The components of this daemon that export metrics.
     pub(super) metrics: Registry,
     _router_metrics: Registration,
@@ -109,7 +109,7 @@ impl NodeHandle {
             fatal,
             encrypts,
             control,
-            told: watch::Sender::default(),
+            assigned_role: watch::Sender::default(),
             renew: Arc::default(),
             note: watch::Sender::default(),
             running: Mutex::new(None),
@@ -193,7 +193,7 @@ impl NodeHandle {
     ) -> anyhow::Result<Running> {
         let identity = live.current().identity();
         // Role assignments of an earlier membership are obsolete.
-        self.told.send_replace(Membership::Unknown);
+        self.assigned_role.send_replace(Membership::Unknown);
         let worker = self.start_worker(identity, &file, Some(live.clone())).await?;
         match &manager {
             Some(manager) => self.control.connect(manager.control_routes()),
@@ -261,14 +261,14 @@ impl NodeHandle {
     }
 
     /// Waits until this node can serve cluster requests.
-    pub(crate) async fn answers(&self) {
+    pub(crate) async fn wait_until_ready(&self) {
         let manager = match &*self.running.lock().await {
             Some(running) => running.manager.clone(),
             None => None,
         };
         if let Some(manager) = manager {
             while !manager.has_quorum().await {
-                tokio::time::sleep(ANSWER_PAUSE).await;
+                tokio::time::sleep(READY_POLL_INTERVAL).await;
             }
         }
     }
@@ -312,7 +312,7 @@ impl NodeHandle {
             ..wire::InfoResponse::default()
         };
         // The lock is held only briefly, except during a membership change.
-        let Ok(running) = timeout(MOMENT, self.running.lock()).await else {
+        let Ok(running) = timeout(INFO_LOCK_TIMEOUT, self.running.lock()).await else {
             let manages = self.control.is_connected();
             info.state = if manages { "manager" } else { "joining" }.to_owned();
             return info;
@@ -361,7 +361,7 @@ impl NodeHandle {
 }
 
 /// How long to wait for concurrent readers of the membership, allowing for a busy machine.
-const MOMENT: Duration = Duration::from_secs(1);
+const INFO_LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 
 const NOT_A_MEMBER: &str = "this node is not part of a cluster: create one with \"weft cluster \
                             init\", or join one with \"weft cluster join --token TOKEN \

@@ -48,10 +48,14 @@ impl NodeHandle {
             .forget(&self.vault)
             .context("cannot remove the state of a failed attempt")?;
 
-        let asked = self.pending_join.lock().await.take();
-        let asked = asked.filter(|asked| asked.token == token.secret().id());
-        let key = match &asked {
-            Some(asked) => asked.key.clone(),
+        let previous = self
+            .pending_join
+            .lock()
+            .await
+            .take()
+            .filter(|previous| previous.token == token.secret().id());
+        let key = match &previous {
+            Some(previous) => previous.key.clone(),
             None => PrivateKey::generate()?,
         };
         let issue = wire::IssueRequest {
@@ -63,12 +67,15 @@ impl NodeHandle {
             proof: None,
             availability: request.availability,
         };
-        let (remote, issued) = match (ask(remote, &token, &issue, asked.as_ref()).await, asked) {
-            (Ok(answer), _) => answer,
+        let (remote, issued) = match (
+            request_certificate(remote, &token, &issue, previous.as_ref()).await,
+            previous,
+        ) {
+            (Ok(response), _) => response,
             // Not rejected: keep waiting.
-            (Err(IssueError::Transient(why)), Some(asked)) => {
+            (Err(IssueError::Transient(why)), Some(previous)) => {
                 tracing::info!(%why, "no manager is reachable; still pending approval");
-                return Ok(self.keep_pending(asked).await);
+                return Ok(self.keep_pending(previous).await);
             }
             (Err(IssueError::Transient(why) | IssueError::Rejected(why)), _) => {
                 self.note(String::new());
@@ -127,7 +134,7 @@ impl NodeHandle {
             "pending approval: run \"weft node accept {}\" on a manager",
             pending.node
         ));
-        let answer = wire::JoinResponse {
+        let response = wire::JoinResponse {
             node_id: pending.node.clone(),
             cluster_id: pending.cluster.to_string(),
             role: wire::NodeRole::from(pending.role).into(),
@@ -135,7 +142,7 @@ impl NodeHandle {
             again: false,
         };
         *self.pending_join.lock().await = Some(pending);
-        answer
+        response
     }
 }
 
@@ -152,12 +159,12 @@ pub(super) fn trust(
 }
 
 /// Requests a certificate from one manager, whose certificate must match the root in the token.
-pub(super) async fn ask_one(
+pub(super) async fn request_certificate_from(
     remote: SocketAddr,
     token: &JoinToken,
     issue: &wire::IssueRequest,
 ) -> anyhow::Result<wire::IssueResponse> {
-    match ask(remote, token, issue, None).await {
+    match request_certificate(remote, token, issue, None).await {
         Ok((_, issued)) => Ok(issued),
         Err(IssueError::Transient(why) | IssueError::Rejected(why)) => Err(why),
     }
@@ -183,18 +190,19 @@ enum IssueError {
 }
 
 /// Requests a certificate from a manager; a pending request also tries the other known managers.
-async fn ask(
+async fn request_certificate(
     first: SocketAddr,
     token: &JoinToken,
     issue: &wire::IssueRequest,
-    asked: Option<&PendingJoin>,
+    previous: Option<&PendingJoin>,
 ) -> Result<(SocketAddr, wire::IssueResponse), IssueError> {
-    let others = asked.map(|asked| asked.managers.as_slice()).unwrap_or_default().iter().copied();
+    let others =
+        previous.map(|previous| previous.managers.as_slice()).unwrap_or_default().iter().copied();
     let mut last = None;
     for remote in [first].into_iter().chain(others.filter(|addr| *addr != first)) {
         let mut ca = CaClient::new(enrol_channel(remote, token.root()));
         match timeout(TIMEOUT, ca.issue(issue.clone())).await {
-            Ok(Ok(answer)) => return Ok((remote, answer.into_inner())),
+            Ok(Ok(response)) => return Ok((remote, response.into_inner())),
             Ok(Err(status)) if !is_transient(&status) => {
                 return Err(IssueError::Rejected(join_error(remote, &status)));
             }

@@ -22,7 +22,7 @@ impl NodeHandle {
             return Ok(String::new());
         }
         let Some(node) = running.as_ref() else { bail!("this node is not part of a cluster") };
-        let note = match depart(node, request.force).await {
+        let note = match request_removal(node, request.force).await {
             Ok(note) => note,
             Err(why) if !request.force => return Err(why),
             Err(why) => {
@@ -51,7 +51,7 @@ impl NodeHandle {
 
 /// Asks the managers to remove this node, and returns the remaining quorum. With `force`, volumes
 /// on the node do not prevent it.
-async fn depart(node: &Running, force: bool) -> anyhow::Result<String> {
+async fn request_removal(node: &Running, force: bool) -> anyhow::Result<String> {
     let own = node.file.advertise_addr;
     let others: Vec<_> = node
         .worker
@@ -70,8 +70,8 @@ async fn depart(node: &Running, force: bool) -> anyhow::Result<String> {
         let to = channel(addr, node.credentials.clone(), Expect::any_manager());
         let mut membership = MembershipClient::new(to);
         match timeout(TIMEOUT, membership.depart(wire::DepartRequest { force })).await {
-            Ok(Ok(answer)) => {
-                let note = answer.into_inner().note;
+            Ok(Ok(response)) => {
+                let note = response.into_inner().note;
                 return Ok(if node.is_manager() { note } else { String::new() });
             }
             // Other managers would refuse too.

@@ -76,7 +76,7 @@ const SOCKET_GRACE_PERIOD: Duration = Duration::from_secs(1);
 
 /// How long a manager waits for a quorum before the daemon reports readiness anyway. The other
 /// managers may be down, or waiting for this one.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+const READY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs until SIGTERM or SIGINT. Tasks keep running, and the next daemon adopts them, unless the
 /// machine is shutting down or Weft is being uninstalled.
@@ -131,7 +131,7 @@ pub(crate) async fn run(mut config: DaemonConfig) -> anyhow::Result<()> {
     let mut interrupt = signal(SignalKind::interrupt()).context("cannot handle SIGINT")?;
     let (answering, service_manager) = (node.clone(), config.service_manager.clone());
     tokio::spawn(async move {
-        drop(tokio::time::timeout(ANSWER_TIMEOUT, answering.answers()).await);
+        drop(tokio::time::timeout(READY_TIMEOUT, answering.wait_until_ready()).await);
         service_manager.ready();
     });
     let failure = tokio::select! {
@@ -139,7 +139,7 @@ pub(crate) async fn run(mut config: DaemonConfig) -> anyhow::Result<()> {
         _ = interrupt.recv() => None,
         failure = fatal_seen.recv() => failure,
     };
-    if config.paths.take_end_of_tasks() || config.service_manager.machine_stops().await {
+    if config.paths.take_stop_tasks_marker() || config.service_manager.is_shutting_down().await {
         tracing::info!("the machine is shutting down or weft is being removed: stopping all tasks");
         config.service_manager.stop_after(node.end_tasks()).await;
     } else {

@@ -128,7 +128,7 @@ impl Paths {
 
     /// Reports whether the tasks should stop with the daemon, and consumes the marker file. The
     /// package creates the marker before it is uninstalled, since no daemon would adopt the tasks.
-    pub(crate) fn take_end_of_tasks(&self) -> bool {
+    pub(crate) fn take_stop_tasks_marker(&self) -> bool {
         std::fs::remove_file(self.run_dir.join("end-tasks")).is_ok()
     }
 
@@ -221,10 +221,10 @@ mod tests {
     fn switching_logs_completes_an_interrupted_switch() {
         let dir = tempfile::tempdir().unwrap();
         let paths = paths(dir.path());
-        for begun in [false, true] {
+        for started in [false, true] {
             make(&paths.log(), "one");
             make(&paths.new_log(), "two");
-            if begun {
+            if started {
                 paths.retire_log().unwrap();
             }
             paths.switch_log().unwrap();
@@ -239,11 +239,11 @@ mod tests {
     fn the_uninstall_marker_is_consumed_once() {
         let dir = tempfile::tempdir().unwrap();
         let paths = paths(dir.path());
-        assert!(!paths.take_end_of_tasks());
+        assert!(!paths.take_stop_tasks_marker());
         std::fs::create_dir(&paths.run_dir).unwrap();
         std::fs::write(paths.run_dir.join("end-tasks"), "").unwrap();
-        assert!(paths.take_end_of_tasks());
-        assert!(!paths.take_end_of_tasks());
+        assert!(paths.take_stop_tasks_marker());
+        assert!(!paths.take_stop_tasks_marker());
     }
 
     #[test]

@@ -74,11 +74,11 @@ struct Caller {
 
 /// Reconciles this node's role until `stop`.
 pub(super) async fn follow(node: Arc<NodeHandle>, stop: CancellationToken) {
-    let mut told = node.told.subscribe();
+    let mut assigned_role = node.assigned_role.subscribe();
     let mut turn = 0_usize;
     let work = async {
         loop {
-            told.mark_unchanged();
+            assigned_role.mark_unchanged();
             turn = turn.wrapping_add(1);
             let again = match node.step(turn).await {
                 Ok(again) => again,
@@ -88,7 +88,7 @@ pub(super) async fn follow(node: Arc<NodeHandle>, stop: CancellationToken) {
                 }
             };
             let pause = if again { STEP_DELAY } else { POLL_INTERVAL };
-            drop(timeout(pause, told.changed()).await);
+            drop(timeout(pause, assigned_role.changed()).await);
         }
     };
     tokio::select! {
@@ -107,10 +107,10 @@ impl NodeHandle {
             tracing::warn!(why = format!("{why:#}"), "cannot renew this manager's certificate");
         }
         if caller.manages {
-            self.ask(&caller, turn).await;
+            self.fetch_desired_role(&caller, turn).await;
         }
-        let told = self.told.borrow().clone();
-        let wanted = match told {
+        let assigned_role = self.assigned_role.borrow().clone();
+        let wanted = match assigned_role {
             Membership::Unknown => return Ok(false),
             Membership::Removed(why) => {
                 self.handle_removal(&why).await;
@@ -179,7 +179,7 @@ impl NodeHandle {
     }
 
     /// Asks another manager for this node's desired role.
-    async fn ask(&self, caller: &Caller, turn: usize) {
+    async fn fetch_desired_role(&self, caller: &Caller, turn: usize) {
         let Some(count) = std::num::NonZeroUsize::new(caller.managers.len()) else {
             return;
         };
@@ -187,12 +187,13 @@ impl NodeHandle {
             return;
         };
         let mut client = client(caller, *addr);
-        let answer = timeout(CALL_TIMEOUT, client.get_standing(wire::GetStandingRequest {})).await;
-        match answer {
-            Ok(Ok(answer)) => self.learn(answer.into_inner().standing),
+        let response =
+            timeout(CALL_TIMEOUT, client.get_standing(wire::GetStandingRequest {})).await;
+        match response {
+            Ok(Ok(response)) => self.learn(response.into_inner().standing),
             Ok(Err(status)) if weft_pki::is_removed_status(&status) => {
                 let why = status.message().to_owned();
-                self.told.send_replace(Membership::Removed(why));
+                self.assigned_role.send_replace(Membership::Removed(why));
             }
             // It may be down, or have no quorum itself.
             Ok(Err(_)) | Err(_) => {}
@@ -204,10 +205,10 @@ impl NodeHandle {
         for addr in &caller.managers {
             let request = wire::AnnounceRequest { advertise_addr: caller.advertise.to_string() };
             match timeout(CALL_TIMEOUT, client(caller, *addr).announce(request)).await {
-                Ok(Ok(answer)) => {
-                    let answer = answer.into_inner();
-                    self.lock_with(&answer.unlock_key)?;
-                    self.learn(answer.standing);
+                Ok(Ok(response)) => {
+                    let response = response.into_inner();
+                    self.lock_with(&response.unlock_key)?;
+                    self.learn(response.standing);
                     return Ok(());
                 }
                 Ok(Err(status)) => {
@@ -223,7 +224,7 @@ impl NodeHandle {
 
     fn learn(&self, standing: Option<wire::Standing>) {
         if let Some(standing) = standing.and_then(NodeAssignment::read) {
-            self.told.send_if_modified(|told| told.learn(standing));
+            self.assigned_role.send_if_modified(|assigned_role| assigned_role.learn(standing));
         }
     }
 }

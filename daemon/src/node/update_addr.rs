@@ -41,17 +41,17 @@ impl NodeHandle {
             file.data_addr =
                 data_addr(&request.data_path_addr, AdvertiseAddr(file.advertise_addr))?;
         }
-        let answer = wire::UpdateAddressResponse {
+        let response = wire::UpdateAddressResponse {
             advertise_addr: file.advertise_addr.to_string(),
             data_path_addr: file.data_addr.to_string(),
         };
         if file == node.file {
-            return Ok(answer);
+            return Ok(response);
         }
         file.store(&self.config.paths.node_file())?;
         self.restart(&mut running, file).await?;
         self.note(String::new());
-        Ok(answer)
+        Ok(response)
     }
 
     /// Restarts this node's manager and worker with the settings in `file`. Its tasks keep running.

@@ -158,7 +158,7 @@ impl NodeHandle {
             metrics_addr: self.config.metrics_addr,
             metrics: self.metrics.clone(),
             peers: peers.subscribe(),
-            membership: self.told.clone(),
+            membership: self.assigned_role.clone(),
             renew: self.renew.clone(),
             machine_stop: machine_stop.clone(),
             clock: self.clock.clone(),

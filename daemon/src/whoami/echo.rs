@@ -8,7 +8,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 /// Pause after a socket error, to avoid a busy loop.
-const ERROR_PAUSE: Duration = Duration::from_millis(50);
+const ERROR_DELAY: Duration = Duration::from_millis(50);
 
 /// Largest UDP payload, in bytes.
 const LARGEST_DATAGRAM: usize = 65_535;
@@ -24,7 +24,7 @@ pub(super) async fn tcp(listener: TcpListener) {
             }
             Err(error) => {
                 tracing::debug!(%error, "tcp echo failed to accept");
-                sleep(ERROR_PAUSE).await;
+                sleep(ERROR_DELAY).await;
             }
         }
     }
@@ -47,7 +47,7 @@ pub(super) async fn udp(socket: UdpSocket) {
         };
         if let Err(error) = echoed {
             tracing::debug!(%error, "udp echo failed");
-            sleep(ERROR_PAUSE).await;
+            sleep(ERROR_DELAY).await;
         }
     }
 }

@@ -21,13 +21,13 @@ use tokio_util::sync::CancellationToken;
 use super::report::{Identity, Report};
 
 /// Maximum delay of `/slow`, so that a graceful shutdown finishes.
-const SLOWEST: Duration = Duration::from_secs(60);
+const MAX_DELAY: Duration = Duration::from_secs(60);
 
 /// Timeout for request headers, and for idle connections.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Pause after a failed accept (mostly too many open files), to avoid a busy loop.
-const ERROR_PAUSE: Duration = Duration::from_millis(50);
+const ERROR_DELAY: Duration = Duration::from_millis(50);
 
 const TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
@@ -57,7 +57,7 @@ pub(super) async fn serve(
             }
             Err(error) => {
                 tracing::debug!(%error, "http socket failed to accept");
-                sleep(ERROR_PAUSE).await;
+                sleep(ERROR_DELAY).await;
             }
         }
     }
@@ -111,7 +111,7 @@ async fn answer(
             Ok(json) => respond(StatusCode::OK, JSON, json + "\n"),
             Err(error) => respond(StatusCode::INTERNAL_SERVER_ERROR, TEXT, format!("{error}\n")),
         },
-        "/slow" => match slowness(uri.query()) {
+        "/slow" => match requested_delay(uri.query()) {
             Some(delay) => {
                 sleep(delay).await;
                 respond(StatusCode::OK, TEXT, report.to_string())
@@ -135,10 +135,10 @@ fn respond(status: StatusCode, kind: HeaderValue, body: String) -> Response<Stri
     response
 }
 
-/// Parses the delay of `ms=N`, capped at [`SLOWEST`].
-pub(super) fn slowness(query: Option<&str>) -> Option<Duration> {
+/// Parses the delay of `ms=N`, capped at [`MAX_DELAY`].
+pub(super) fn requested_delay(query: Option<&str>) -> Option<Duration> {
     let ms = query?.split('&').find_map(|pair| pair.strip_prefix("ms="))?;
-    Some(Duration::from_millis(ms.parse().ok()?).min(SLOWEST))
+    Some(Duration::from_millis(ms.parse().ok()?).min(MAX_DELAY))
 }
 
 fn hostname() -> String {

@@ -66,13 +66,13 @@ impl<'a> Report<'a> {
 impl fmt::Display for Identity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Identity { service_name, task_name, task_id, node_name } = self;
-        let told = [
+        let messages = [
             ("service", service_name),
             ("task", task_name),
             ("task id", task_id),
             ("node", node_name),
         ];
-        for (label, value) in told {
+        for (label, value) in messages {
             if let Some(value) = value {
                 writeln!(f, "{label}: {value}")?;
             }

@@ -10,11 +10,11 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use super::http::slowness;
+use super::http::requested_delay;
 use super::report::Identity;
 use super::{Server, WhoamiArgs, termination};
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Debug, Parser)]
 struct Line {
@@ -120,10 +120,10 @@ async fn health_is_ok_and_slow_without_a_number_is_a_bad_request() {
 
 #[test]
 fn the_delay_is_capped() {
-    assert_eq!(slowness(Some("ms=20")), Some(Duration::from_millis(20)));
-    assert_eq!(slowness(Some("a=b&ms=99999999")), Some(Duration::from_secs(60)));
+    assert_eq!(requested_delay(Some("ms=20")), Some(Duration::from_millis(20)));
+    assert_eq!(requested_delay(Some("a=b&ms=99999999")), Some(Duration::from_secs(60)));
     for nonsense in [None, Some(""), Some("ms=-1"), Some("ms="), Some("sm=1")] {
-        assert_eq!(slowness(nonsense), None);
+        assert_eq!(requested_delay(nonsense), None);
     }
 }
 
@@ -141,7 +141,7 @@ async fn tcp_and_udp_are_echoed() {
     stream.write_all(b"hello").await.unwrap();
     stream.shutdown().await.unwrap();
     let mut back = Vec::new();
-    timeout(PATIENCE, stream.read_to_end(&mut back)).await.unwrap().unwrap();
+    timeout(TIMEOUT, stream.read_to_end(&mut back)).await.unwrap().unwrap();
     assert_eq!(back, b"hello");
 
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
@@ -149,7 +149,7 @@ async fn tcp_and_udp_are_echoed() {
     for message in [b"one".as_slice(), b""] {
         socket.send(message).await.unwrap();
         let mut buffer = [9; 8];
-        let length = timeout(PATIENCE, socket.recv(&mut buffer)).await.unwrap().unwrap();
+        let length = timeout(TIMEOUT, socket.recv(&mut buffer)).await.unwrap().unwrap();
         assert_eq!(&buffer[..length], message);
     }
 }
@@ -165,16 +165,16 @@ async fn stopping_refuses_new_connections_and_finishes_open_requests() {
         b"GET /health HTTP/1.1\r\nhost: x\r\n\r\nGET /slow?ms=700 HTTP/1.1\r\nhost: x\r\n\r\n";
     busy.write_all(requests).await.unwrap();
     let mut first = [0; 4];
-    timeout(PATIENCE, busy.read_exact(&mut first)).await.unwrap().unwrap();
+    timeout(TIMEOUT, busy.read_exact(&mut first)).await.unwrap().unwrap();
     tokio::task::yield_now().await;
     running.stop.send(()).unwrap();
     let mut rest = String::new();
-    timeout(PATIENCE, busy.read_to_string(&mut rest)).await.unwrap().unwrap();
+    timeout(TIMEOUT, busy.read_to_string(&mut rest)).await.unwrap().unwrap();
     assert!(rest.contains("GET /slow?ms=700"), "{rest}");
     assert!(rest.contains("connection: close"), "{rest}");
-    let closed = timeout(PATIENCE, idle.read(&mut [0; 1])).await.unwrap();
+    let closed = timeout(TIMEOUT, idle.read(&mut [0; 1])).await.unwrap();
     assert!(matches!(closed, Ok(0) | Err(_)));
-    timeout(PATIENCE, running.ended).await.unwrap().unwrap();
+    timeout(TIMEOUT, running.ended).await.unwrap().unwrap();
     assert!(TcpStream::connect(running.http).await.is_err());
 }
 
@@ -184,8 +184,8 @@ async fn a_datagram_reply_shows_the_task_and_the_client() {
     let socket = tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap();
     socket.send_to(b"who?", running.udp_page).await.unwrap();
     let mut page = [0; 512];
-    let answer = timeout(PATIENCE, socket.recv_from(&mut page)).await;
-    let (length, from) = answer.unwrap().unwrap();
+    let response = timeout(TIMEOUT, socket.recv_from(&mut page)).await;
+    let (length, from) = response.unwrap().unwrap();
     assert_eq!(from, running.udp_page);
     let own = socket.local_addr().unwrap();
     let page = String::from_utf8_lossy(&page[..length]);
@@ -199,7 +199,7 @@ async fn sigterm_and_sigint_stop_the_server() {
         let stop = termination().unwrap();
         let ended = tokio::spawn(bind().await.run(stop));
         raise(signal).unwrap();
-        timeout(PATIENCE, ended).await.unwrap().unwrap();
+        timeout(TIMEOUT, ended).await.unwrap().unwrap();
     }
 }
 

@@ -9,7 +9,7 @@ use tokio::time::sleep;
 use super::report::{Identity, canonical};
 
 /// Pause after a socket error, to avoid a busy loop.
-const ERROR_PAUSE: Duration = Duration::from_millis(50);
+const ERROR_DELAY: Duration = Duration::from_millis(50);
 
 /// Replies to every datagram until dropped, regardless of its content.
 pub(super) async fn udp(socket: UdpSocket, identity: Arc<Identity>) {
@@ -23,7 +23,7 @@ pub(super) async fn udp(socket: UdpSocket, identity: Arc<Identity>) {
         };
         if let Err(error) = answered {
             tracing::debug!(%error, "cannot reply to a datagram");
-            sleep(ERROR_PAUSE).await;
+            sleep(ERROR_DELAY).await;
         }
     }
 }

@@ -66,8 +66,8 @@ pub(super) async fn run(context: &CliContext, args: &AuditArgs) -> anyhow::Resul
         match fetch(&client, &mut request).await {
             Ok(rows) => lines(args.format, &rows)?,
             // Retry during an election or a daemon restart.
-            Err(refused) if refused.is_transient() || refused.is_disconnected() => {}
-            Err(refused) => return Err(refused.into()),
+            Err(error) if error.is_transient() || error.is_disconnected() => {}
+            Err(error) => return Err(error.into()),
         }
     }
 }
@@ -77,14 +77,14 @@ async fn fetch(
     client: &Client,
     request: &mut wire::ListAuditRequest,
 ) -> Result<Vec<AuditRow>, RequestError> {
-    let answer = client
+    let response = client
         .control()
         .list_audit(request.clone())
         .await
         .map_err(RequestError::from)?
         .into_inner();
-    request.after_revision = request.after_revision.max(answer.revision);
-    Ok(render::rows(answer.records))
+    request.after_revision = request.after_revision.max(response.revision);
+    Ok(render::rows(response.records))
 }
 
 fn lines(format: Format, rows: &[AuditRow]) -> anyhow::Result<()> {

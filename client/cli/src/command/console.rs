@@ -43,18 +43,15 @@ pub(super) async fn run(context: &CliContext, args: &ConsoleArgs) -> anyhow::Res
     let listener = listen(args.port).await?;
     let port = listener.local_addr().context("cannot read the console's port")?.port();
     let console = Console::new(Site::loopback(port), context.clock(), rand::random);
-    let person = person(context)?;
-    let invite = || format!("http://127.0.0.1:{port}{}", console.invite(person.clone()));
+    let connect_as_user = connect_as_user(context)?;
+    let invite = || format!("http://127.0.0.1:{port}{}", console.invite(connect_as_user.clone()));
     let link = invite();
-    tell(&link)?;
-    let _removed_at_the_end = match args.open {
-        true => Some(open(&link).await?),
-        false => None,
-    };
+    print_link(&link)?;
+    let _link_file = if args.open { Some(open(&link).await?) } else { None };
     let serving = weft_console::serve(listener, console.clone(), CancellationToken::new());
     tokio::select! {
         served = serving => served.context("the console server failed"),
-        told = tell_more(invite) => told,
+        told = print_link_on_enter(invite) => told,
         pressed = tokio::signal::ctrl_c() => pressed.context("cannot handle SIGINT"),
     }
 }
@@ -69,7 +66,7 @@ async fn listen(port: u16) -> anyhow::Result<TcpListener> {
 }
 
 /// Returns a connection with the current user's credentials, which fails over to another manager.
-fn person(context: &CliContext) -> anyhow::Result<Cluster> {
+fn connect_as_user(context: &CliContext) -> anyhow::Result<Cluster> {
     let name = match context.context_in_use()? {
         Some((name, bundle)) => format!("{}, {name}", bundle.credentials.identity().name),
         None => "local socket".to_owned(),
@@ -87,7 +84,7 @@ fn person(context: &CliContext) -> anyhow::Result<Cluster> {
 }
 
 /// Prints a login link. Standard output gets only the link, for scripts.
-fn tell(link: &str) -> anyhow::Result<()> {
+fn print_link(link: &str) -> anyhow::Result<()> {
     let minutes = Console::LINK_TTL.as_secs() / 60;
     eprintln!(
         "Open this link within {minutes} minutes. It works once and grants your permissions:"
@@ -98,14 +95,14 @@ fn tell(link: &str) -> anyhow::Result<()> {
 }
 
 /// Prints a new link each time the user presses Enter.
-async fn tell_more(invite: impl Fn() -> String) -> anyhow::Result<()> {
+async fn print_link_on_enter(invite: impl Fn() -> String) -> anyhow::Result<()> {
     if !io::stdin().is_terminal() {
         return std::future::pending().await;
     }
     eprintln!("Press Enter for another link, or Ctrl-C to exit.");
     let mut lines = BufReader::new(tokio::io::stdin()).lines();
     while lines.next_line().await?.is_some() {
-        tell(&invite())?;
+        print_link(&invite())?;
     }
     // Standard input is closed; keep serving.
     std::future::pending().await

@@ -2,7 +2,7 @@
 
 use crate::cli_context::CliContext;
 use crate::output::FormatArgs;
-use crate::output::row_format::ShownFields;
+use crate::output::row_format::DisplayFields;
 use crate::render::user as render;
 use crate::render::user::ContextRow;
 use crate::{multi_target, output};
@@ -140,7 +140,7 @@ fn ls(contexts: &Contexts, output: &FormatArgs) -> anyhow::Result<()> {
         let bundle = contexts.load(&name);
         rows.push(row(&name, bundle.ok().as_ref(), current.as_ref()));
     }
-    output.print(&rows, |_| ShownFields::new(), render::contexts)
+    output.print(&rows, |_| DisplayFields::new(), render::contexts)
 }
 
 fn row(name: &Name, bundle: Option<&Bundle>, current: Option<&Name>) -> ContextRow {

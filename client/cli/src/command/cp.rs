@@ -1,7 +1,7 @@
 //! `weft cp`.
 
 use crate::cli_context::CliContext;
-use crate::command::exec::plain;
+use crate::command::exec::unwrap_io_error;
 use anyhow::{Context as _, bail};
 use clap::Args;
 use std::convert::Infallible;
@@ -79,12 +79,12 @@ pub(super) async fn run(context: &CliContext, args: CpArgs) -> anyhow::Result<()
                     "standard output is a terminal: write the archive to a file, as in \"> FILE.tar\""
                 );
             }
-            let prefix = last_part(&path).to_owned();
+            let prefix = last_component(&path).to_owned();
             let stream = open(context, &target, &AccessOrder::ReadFiles { path, prefix }).await?;
             let (_events, queue) = mpsc::channel(1);
             let passed =
                 stream.pass_on(tokio::io::empty(), tokio::io::stdout(), tokio::io::sink(), queue);
-            success(passed.await.map_err(plain)?)
+            success(passed.await.map_err(unwrap_io_error)?)
         }
         (Place::Task { target, path }, Place::Local(to)) => {
             read_files(context, &target, path, &to, args.archive).await
@@ -96,7 +96,7 @@ pub(super) async fn run(context: &CliContext, args: CpArgs) -> anyhow::Result<()
             let (_events, queue) = mpsc::channel(1);
             let passed =
                 stream.pass_on(tokio::io::stdin(), tokio::io::sink(), tokio::io::sink(), queue);
-            success(passed.await.map_err(plain)?)
+            success(passed.await.map_err(unwrap_io_error)?)
         }
         (Place::Local(from), Place::Task { target, path }) => {
             write_files(context, &from, &target, path, args.archive).await
@@ -111,7 +111,7 @@ pub(super) async fn run(context: &CliContext, args: CpArgs) -> anyhow::Result<()
 }
 
 /// Returns the last component of a path, which names the archive entry; empty for the root.
-fn last_part(path: &str) -> &str {
+fn last_component(path: &str) -> &str {
     let path = path.trim_end_matches("/.").trim_end_matches('/');
     let last = path.rsplit('/').next().unwrap_or_default();
     if [".", ".."].contains(&last) { "" } else { last }
@@ -123,7 +123,7 @@ async fn open(
     order: &AccessOrder,
 ) -> anyhow::Result<TaskStream> {
     let client = context.connect().await?;
-    TaskStream::open(&client, target, order).await.map_err(plain)
+    TaskStream::open(&client, target, order).await.map_err(unwrap_io_error)
 }
 
 fn success(ended: AccessEnded) -> anyhow::Result<()> {
@@ -197,7 +197,7 @@ async fn outcome(
     {
         bail!(weft_archive::explain(error));
     }
-    success(passed.map_err(plain)?)?;
+    success(passed.map_err(unwrap_io_error)?)?;
     here.map_err(|error| anyhow::anyhow!(weft_archive::explain(&error)))
 }
 
@@ -232,7 +232,7 @@ mod tests {
             ("..", ""),
             ("file", "file"),
         ] {
-            assert_eq!(last_part(path), expected, "{path}");
+            assert_eq!(last_component(path), expected, "{path}");
         }
     }
 }

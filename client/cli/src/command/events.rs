@@ -147,8 +147,8 @@ pub(super) async fn run(context: &CliContext, args: &EventsArgs) -> anyhow::Resu
                 Err(unreachable) => unreachable,
             },
         };
-        let refused = broken.downcast_ref::<RequestError>();
-        if refused.is_some_and(|refused| !refused.is_transient() && !refused.is_disconnected()) {
+        let error = broken.downcast_ref::<RequestError>();
+        if error.is_some_and(|error| !error.is_transient() && !error.is_disconnected()) {
             return Err(broken);
         }
         if broken.downcast_ref::<std::io::Error>().is_some() {

@@ -30,10 +30,10 @@ Exit codes: those of the command; 125: weft itself failed; 126: the command cann
 found.";
 
 /// Exit code if the command could not be run, as in `docker run` and `podman exec`.
-const NOT_REACHED: u8 = 125;
+const EXIT_NOT_RUN: u8 = 125;
 
 /// Number of interrupts after which the client exits, even if the command is still running.
-const IMPATIENT: u32 = 3;
+const MAX_INTERRUPTS: u32 = 3;
 
 /// Options of `weft exec`.
 #[derive(Debug, Args)]
@@ -86,10 +86,7 @@ pub(super) fn failed(error: &anyhow::Error) -> ExitCode {
     let code = report(error);
     let pipe = |error: &io::Error| error.kind() == io::ErrorKind::BrokenPipe;
     let left = error.downcast_ref::<io::Error>().is_some_and(pipe) || error.is::<Interrupted>();
-    match left {
-        true => code,
-        false => ExitCode::from(NOT_REACHED),
-    }
+    if left { code } else { ExitCode::from(EXIT_NOT_RUN) }
 }
 
 async fn exec(context: &CliContext, args: ExecArgs) -> anyhow::Result<AccessEnded> {
@@ -112,25 +109,23 @@ async fn exec(context: &CliContext, args: ExecArgs) -> anyhow::Result<AccessEnde
         Ok(stream) => stream,
         // The refusal carries an exit code.
         Err(StreamError::Refused(ended)) => return Ok(ended),
-        Err(error) => return Err(plain(error)),
+        Err(error) => return Err(unwrap_io_error(error)),
     };
     let raw = shown.then(RawTerminal::enter).transpose()?;
     let (events, queue) = mpsc::channel(1);
-    let input: Box<dyn AsyncRead + Unpin> = match args.interactive {
-        true => Box::new(tokio::io::stdin()),
-        false => Box::new(tokio::io::empty()),
-    };
+    let input: Box<dyn AsyncRead + Unpin> =
+        if args.interactive { Box::new(tokio::io::stdin()) } else { Box::new(tokio::io::empty()) };
     let passed = stream.pass_on(input, tokio::io::stdout(), tokio::io::stderr(), queue);
     let ended = tokio::select! {
-        ended = passed => ended.map_err(plain),
-        left = follow_signals(args.tty, events) => Err(left?.into()),
+        ended = passed => ended.map_err(unwrap_io_error),
+        left = forward_signals(args.tty, events) => Err(left?.into()),
     };
     drop(raw);
     ended
 }
 
 /// Unwraps local I/O errors, so that a broken pipe is recognized.
-pub(super) fn plain(error: StreamError) -> anyhow::Error {
+pub(super) fn unwrap_io_error(error: StreamError) -> anyhow::Error {
     match error {
         StreamError::Io(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
             anyhow::anyhow!("the manager closed the stream")
@@ -141,7 +136,7 @@ pub(super) fn plain(error: StreamError) -> anyhow::Error {
 }
 
 /// Forwards signals and terminal size changes to the command. Returns after repeated interrupts.
-async fn follow_signals(tty: bool, events: mpsc::Sender<Kind>) -> io::Result<Interrupted> {
+async fn forward_signals(tty: bool, events: mpsc::Sender<Kind>) -> io::Result<Interrupted> {
     let listen = |kind: SignalKind| signal(kind).map(|signal| (kind, signal));
     let (_, mut window) = listen(SignalKind::window_change())?;
     let (_, mut interrupt) = listen(SignalKind::interrupt())?;
@@ -159,7 +154,7 @@ async fn follow_signals(tty: bool, events: mpsc::Sender<Kind>) -> io::Result<Int
             },
             _ = interrupt.recv() => {
                 interrupts += 1;
-                if interrupts >= IMPATIENT {
+                if interrupts >= MAX_INTERRUPTS {
                     let text = "weft: detached; the command was signaled to stop".to_owned();
                     return Ok(Interrupted(text));
                 }

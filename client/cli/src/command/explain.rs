@@ -99,7 +99,7 @@ pub(super) async fn run(context: &CliContext, args: &ExplainArgs) -> anyhow::Res
     if args.to.is_none() && args.from.contains("://") {
         return route::explain_url(context, &args.from, args.format).await;
     }
-    let (answer, to) = match &args.to {
+    let (response, to) = match &args.to {
         Some(to) => {
             let request = wire::ExplainRequest {
                 task: args.from.clone(),
@@ -111,13 +111,13 @@ pub(super) async fn run(context: &CliContext, args: &ExplainArgs) -> anyhow::Res
         }
         None => {
             let request = parse_published_port(&args.from)
-                .map_err(|why| anyhow!("invalid published port {:?}: {why}", args.from))?;
+                .map_err(|reason| anyhow!("invalid published port {:?}: {reason}", args.from))?;
             let mut control = context.connect().await?.control();
             (control.explain_port(request).await, args.from.clone())
         }
     };
-    let answer = answer.map_err(RequestError::from)?;
-    let explained = render::explained(answer.into_inner(), to);
+    let response = response.map_err(RequestError::from)?;
+    let explained = render::explained(response.into_inner(), to);
     match args.format {
         Format::Json => output::json(&explained)?,
         Format::Table => output::text(&render::text(&explained))?,

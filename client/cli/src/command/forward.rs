@@ -1,7 +1,7 @@
 //! `weft forward`.
 
 use crate::cli_context::CliContext;
-use crate::command::exec::plain;
+use crate::command::exec::unwrap_io_error;
 use anyhow::Context as _;
 use clap::Args;
 use std::io;
@@ -25,7 +25,7 @@ Examples:
   weft forward web 8080:80 0:443";
 
 /// Delay after a failed accept, which usually means that file descriptors ran out.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Options of `weft forward`.
 #[derive(Debug, Args)]
@@ -75,7 +75,8 @@ pub(super) async fn run(context: &CliContext, args: ForwardArgs) -> anyhow::Resu
     inside.sort_unstable();
     inside.dedup();
     let order = AccessOrder::Forward(inside);
-    let mut stream = TaskStream::open(&client, &args.target, &order).await.map_err(plain)?;
+    let mut stream =
+        TaskStream::open(&client, &args.target, &order).await.map_err(unwrap_io_error)?;
     let mut serving = JoinSet::new();
     for (listener, inside) in listeners {
         let local = listener.local_addr().context("cannot read the local port")?;
@@ -84,7 +85,7 @@ pub(super) async fn run(context: &CliContext, args: ForwardArgs) -> anyhow::Resu
         serving.spawn(serve(listener, inside, client, ticket));
     }
     let ended = stream.ended().await;
-    Err(plain(ended).context("forwarding ended"))
+    Err(unwrap_io_error(ended).context("forwarding ended"))
 }
 
 async fn listen(port: ForwardedPort) -> anyhow::Result<TcpListener> {
@@ -113,7 +114,7 @@ async fn serve(listener: TcpListener, port: u16, client: Client, ticket: String)
             }
             Err(error) => {
                 eprintln!("weft: cannot accept a connection: {error}");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
+                tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
             }
         }
     }

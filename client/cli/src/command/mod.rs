@@ -46,10 +46,10 @@ pub enum Command {
     #[command(subcommand)]
     Volume(volume::VolumeCommand),
     /// Manage secrets
-    #[command(subcommand)]
+    #[command(subcommand, mut_subcommands = secret_or_config::help_for("secret"))]
     Secret(secret_or_config::SecretOrConfigCommand),
     /// Manage configs
-    #[command(subcommand)]
+    #[command(subcommand, mut_subcommands = secret_or_config::help_for("config"))]
     Config(secret_or_config::SecretOrConfigCommand),
     /// Manage registry credentials
     #[command(subcommand)]

@@ -2,8 +2,8 @@
 
 use crate::cli_context::CliContext;
 use crate::multi_target::each;
-use crate::output::filter::{Fact, FilterKey};
-use crate::output::row_format::ShownFields;
+use crate::output::filter::{Attribute, FilterKey};
+use crate::output::row_format::DisplayFields;
 use crate::output::{DetailArgs, ListArgs, ReadArgs, Row};
 use crate::render::network as render;
 use crate::render::network::NetworkRow;
@@ -109,14 +109,14 @@ impl Row for NetworkRow {
         self.id.as_str()
     }
 
-    fn fact(&self, key: &str) -> Fact<'_> {
+    fn attribute(&self, key: &str) -> Attribute<'_> {
         match key {
-            "driver" => Fact::Equal(vec![self.driver]),
-            "id" => Fact::Begins(vec![self.id.as_str()]),
-            "name" => Fact::Contains(self.name.as_str()),
-            "scope" => Fact::Equal(vec!["swarm"]),
-            "type" => Fact::Equal(vec!["custom"]),
-            _ => Fact::Labels(&self.labels),
+            "driver" => Attribute::Equal(vec![self.driver]),
+            "id" => Attribute::Prefix(vec![self.id.as_str()]),
+            "name" => Attribute::Contains(self.name.as_str()),
+            "scope" => Attribute::Equal(vec!["swarm"]),
+            "type" => Attribute::Equal(vec!["custom"]),
+            _ => Attribute::Labels(&self.labels),
         }
     }
 
@@ -124,7 +124,7 @@ impl Row for NetworkRow {
         self.whole = true;
     }
 
-    fn shown(&self) -> ShownFields {
+    fn shown(&self) -> DisplayFields {
         vec![("Scope", "swarm".to_owned())]
     }
 }

@@ -41,9 +41,9 @@ Exit codes: those of the command; 125: weft itself failed, or the command could 
 /// Polling interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// If the command has not started after this long, the reason is printed.
-const NOTABLE: Duration = Duration::from_secs(1);
+const SLOW_START: Duration = Duration::from_secs(1);
 /// Extra time to collect the final output of a command that is being stopped.
-const LAST_WORDS: Duration = Duration::from_secs(5);
+const FINAL_OUTPUT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum length of a service name.
 const NAME_MAX: usize = 63;
 
@@ -97,15 +97,15 @@ async fn execute(context: &CliContext, args: &RunArgs) -> anyhow::Result<i32> {
         let request = request.clone();
         async move { control.create_service(request).await }
     };
-    let answer = client.retry(create).await?;
-    output::warnings(&answer.warnings);
-    let made = Service::try_from(answer.service.unwrap_or_default())?;
-    let name = &made.spec.name;
+    let response = client.retry(create).await?;
+    output::warnings(&response.warnings);
+    let created = Service::try_from(response.service.unwrap_or_default())?;
+    let name = &created.spec.name;
     if args.detach {
         output::text(name.as_str())?;
         return Ok(0);
     }
-    let mut followed = pin!(follow(context, &client, &made));
+    let mut followed = pin!(follow(context, &client, &created));
     let ended = tokio::select! {
         ended = &mut followed => Some(ended),
         _ = interrupt.recv() => None,
@@ -113,14 +113,14 @@ async fn execute(context: &CliContext, args: &RunArgs) -> anyhow::Result<i32> {
         _ = hangup.recv() => None,
     };
     // Removing the job also stops the command.
-    let removed = remove(context, &client, &made).await;
+    let removed = remove(context, &client, &created).await;
     let Some(ended) = ended else {
         removed?;
         eprintln!("weft: stopping the command; interrupt again to exit immediately");
         tokio::select! {
             _ = &mut followed => {}
             _ = interrupt.recv() => {}
-            () = sleep(made.spec.task.stop_grace.saturating_add(LAST_WORDS)) => {}
+            () = sleep(created.spec.task.stop_grace.saturating_add(FINAL_OUTPUT_TIMEOUT)) => {}
         }
         return Err(Interrupted("weft: interrupted".to_owned()).into());
     };
@@ -147,8 +147,8 @@ async fn remove(context: &CliContext, client: &Client, service: &Service) -> any
 async fn follow(context: &CliContext, client: &Client, service: &Service) -> anyhow::Result<i32> {
     let name = service.spec.name.as_str();
     let mut progress = ProgressReporter::new(name, true, context.terminal.as_ref());
-    let begun = Instant::now();
-    let mut heard: Option<TaskId> = None;
+    let started = Instant::now();
+    let mut logs_read: Option<TaskId> = None;
     let (mut listened, mut passed) = (None, 0);
     loop {
         let tasks = match fetch::tasks(client, service.id.as_str()).await {
@@ -157,29 +157,29 @@ async fn follow(context: &CliContext, client: &Client, service: &Service) -> any
             Err(error) => return Err(error),
         };
         let newest = tasks.iter().max_by_key(|task| (task.meta.created_at, task.id));
-        match newest.map(|task| (task, step(task, heard))) {
-            Some((task, Step::Listen)) => {
+        match newest.map(|task| (task, step(task, logs_read))) {
+            Some((task, Step::ReadLogs)) => {
                 progress.clear();
                 if listened != Some(task.id) {
                     (listened, passed) = (Some(task.id), 0);
                 }
-                match logs::pass_on(client, task.id, &mut passed).await {
+                match logs::print_output(client, task.id, &mut passed).await {
                     // The exit is reported shortly after the last line.
-                    Ok(()) => heard = Some(task.id),
+                    Ok(()) => logs_read = Some(task.id),
                     // The command keeps running through an election or a manager restart.
                     Err(error) if is_transient(&error) => {}
                     Err(error) => return Err(error),
                 }
             }
-            Some((_, Step::Ended(code))) => return Ok(code),
+            Some((_, Step::Exited(code))) => return Ok(code),
             Some((task, Step::Failed)) => {
                 progress.clear();
                 let status = &task.status;
-                let why = [status.error.as_str(), status.message.as_str()];
-                let why = why.into_iter().find(|why| !why.is_empty());
-                bail!("the command did not run: {}", why.unwrap_or("unknown reason"));
+                let reason = [status.error.as_str(), status.message.as_str()];
+                let reason = reason.into_iter().find(|reason| !reason.is_empty());
+                bail!("the command did not run: {}", reason.unwrap_or("unknown reason"));
             }
-            Some((task, Step::Wait)) if heard.is_none() && begun.elapsed() >= NOTABLE => {
+            Some((task, Step::Wait)) if logs_read.is_none() && started.elapsed() >= SLOW_START => {
                 progress.show_error(&task.status.message);
             }
             Some((_, Step::Wait)) | None => {}
@@ -194,22 +194,23 @@ enum Step {
     /// The task has not started, or is being replaced.
     Wait,
     /// The task's output has not been read yet.
-    Listen,
+    ReadLogs,
     /// The command exited with this code.
-    Ended(i32),
+    Exited(i32),
     /// The command never started, or its exit status is unknown.
     Failed,
 }
 
-fn step(task: &Task, heard: Option<TaskId>) -> Step {
+fn step(task: &Task, logs_read: Option<TaskId>) -> Step {
     let state = task.status.state;
-    let begun = task.node.is_some() && state >= TaskState::Starting && state != TaskState::Rejected;
+    let started =
+        task.node.is_some() && state >= TaskState::Starting && state != TaskState::Rejected;
     match (state.is_terminal(), task.status.exit_code) {
-        _ if begun && heard != Some(task.id) => Step::Listen,
+        _ if started && logs_read != Some(task.id) => Step::ReadLogs,
         (false, _) => Step::Wait,
         // Its node is down or drained: another task replaces it.
         (true, _) if task.desired != DesiredState::Running => Step::Wait,
-        (true, Some(code)) => Step::Ended(code),
+        (true, Some(code)) => Step::Exited(code),
         (true, None) => Step::Failed,
     }
 }

@@ -85,11 +85,11 @@ fn the_output_comes_first_and_then_the_exit_code() {
     };
     let id = task(TaskState::Running, None).id;
     assert_eq!(step(&task(TaskState::Pending, None), None), Step::Wait);
-    assert_eq!(step(&task(TaskState::Running, None), None), Step::Listen);
+    assert_eq!(step(&task(TaskState::Running, None), None), Step::ReadLogs);
     assert_eq!(step(&task(TaskState::Running, None), Some(id)), Step::Wait);
     let failed = task(TaskState::Failed, Some(3));
-    assert_eq!(step(&failed, None), Step::Listen);
-    assert_eq!(step(&failed, Some(id)), Step::Ended(3));
+    assert_eq!(step(&failed, None), Step::ReadLogs);
+    assert_eq!(step(&failed, Some(id)), Step::Exited(3));
     assert_eq!(step(&task(TaskState::Rejected, None), None), Step::Failed);
     let mut lost = task(TaskState::Shutdown, None);
     lost.desired = DesiredState::Shutdown;

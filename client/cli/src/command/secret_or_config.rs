@@ -2,8 +2,8 @@
 
 use crate::cli_context::CliContext;
 use crate::multi_target::each;
-use crate::output::filter::{Fact, FilterKey};
-use crate::output::row_format::ShownFields;
+use crate::output::filter::{Attribute, FilterKey};
+use crate::output::row_format::DisplayFields;
 use crate::output::{DetailArgs, ListArgs, ReadArgs, Row};
 use crate::render::secret_or_config as render;
 use crate::render::secret_or_config::SecretOrConfigRow;
@@ -33,6 +33,15 @@ pub(crate) enum SecretOrConfigCommand {
     Rm(RmArgs),
     /// Replace the content of a secret or config and update the services that use it
     Update(UpdateArgs),
+}
+
+/// Rewrites the shared description of a subcommand so that it names only `kind`.
+pub(super) fn help_for(kind: &'static str) -> impl Fn(clap::Command) -> clap::Command {
+    move |command| {
+        let about = command.get_about().map(ToString::to_string).unwrap_or_default();
+        let about = about.replace("secrets or configs", &format!("{kind}s"));
+        command.about(about.replace("secret or config", kind))
+    }
 }
 
 /// Options of `create`.
@@ -94,11 +103,11 @@ impl Row for SecretOrConfigRow {
         self.id.as_str()
     }
 
-    fn fact(&self, key: &str) -> Fact<'_> {
+    fn attribute(&self, key: &str) -> Attribute<'_> {
         match key {
-            "id" => Fact::Begins(vec![self.id.as_str()]),
-            "name" => Fact::Begins(vec![&self.name]),
-            _ => Fact::Labels(&self.labels),
+            "id" => Attribute::Prefix(vec![self.id.as_str()]),
+            "name" => Attribute::Prefix(vec![&self.name]),
+            _ => Attribute::Labels(&self.labels),
         }
     }
 
@@ -106,7 +115,7 @@ impl Row for SecretOrConfigRow {
         self.whole = true;
     }
 
-    fn shown(&self) -> ShownFields {
+    fn shown(&self) -> DisplayFields {
         let time = crate::render::time::rfc3339;
         vec![("CreatedAt", time(self.created_at)), ("UpdatedAt", time(self.data_at))]
     }
@@ -183,8 +192,8 @@ async fn create(
             }
         }
     };
-    let made = client.retry(create).await?.material;
-    output::text(&made.unwrap_or_default().id)
+    let created = client.retry(create).await?.material;
+    output::text(&created.unwrap_or_default().id)
 }
 
 async fn update(
@@ -274,15 +283,15 @@ mod tests {
     fn an_empty_or_oversized_file_is_rejected_locally() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("f");
-        let said = |bytes: usize| {
+        let message = |bytes: usize| {
             std::fs::write(&file, vec![b'x'; bytes]).unwrap();
             content(SecretOrConfigKind::Secret, "pw", &file).map_err(|error| error.to_string())
         };
-        assert!(said(0).unwrap_err().contains("secret pw is empty"));
-        let large = said(MAX_SECRET_OR_CONFIG_BYTES + 1).unwrap_err();
+        assert!(message(0).unwrap_err().contains("secret pw is empty"));
+        let large = message(MAX_SECRET_OR_CONFIG_BYTES + 1).unwrap_err();
         assert!(large.contains("limit 500 KiB"), "{large}");
         assert_eq!(
-            said(MAX_SECRET_OR_CONFIG_BYTES).unwrap().bytes().len(),
+            message(MAX_SECRET_OR_CONFIG_BYTES).unwrap().bytes().len(),
             MAX_SECRET_OR_CONFIG_BYTES
         );
         let gone = content(SecretOrConfigKind::Config, "c", &dir.path().join("gone")).unwrap_err();

@@ -17,7 +17,7 @@ use weft_console::{Lists, Overview};
 const INTERVAL: Duration = Duration::from_secs(2);
 
 /// Keys that quit: q, and Ctrl-C and Ctrl-D, which are ordinary input in raw mode.
-const END: [u8; 4] = [b'q', b'Q', 3, 4];
+const QUIT_KEYS: [u8; 4] = [b'q', b'Q', 3, 4];
 
 /// Shows the cluster until the user quits, or prints it once if there is no terminal.
 pub(super) async fn run(context: &CliContext) -> anyhow::Result<()> {
@@ -28,16 +28,16 @@ pub(super) async fn run(context: &CliContext) -> anyhow::Result<()> {
     }
     let _screen = Screen::enter()?;
     let (mut client, mut overview) = (Some(client), overview);
-    let mut trouble = String::new();
+    let mut error_line = String::new();
     let mut keys = tokio::io::stdin();
     let mut key = [0];
     loop {
         let frame = render::frame(&overview, Some(terminal::size()), context.now());
-        draw(&frame, &trouble)?;
+        draw(&frame, &error_line)?;
         tokio::select! {
             () = sleep(INTERVAL) => {}
             read = keys.read(&mut key) => {
-                if read? == 0 || END.contains(&key[0]) {
+                if read? == 0 || QUIT_KEYS.contains(&key[0]) {
                     return Ok(());
                 }
             }
@@ -50,10 +50,10 @@ pub(super) async fn run(context: &CliContext) -> anyhow::Result<()> {
             },
         };
         match newer {
-            Ok(newer) => (overview, trouble) = (newer, String::new()),
+            Ok(newer) => (overview, error_line) = (newer, String::new()),
             Err(error) => {
                 client = None;
-                trouble = format!("{error:#}; trying again");
+                error_line = format!("{error:#}; trying again");
             }
         }
     }
@@ -65,10 +65,10 @@ async fn read(context: &CliContext, client: &Client) -> anyhow::Result<Overview>
 }
 
 /// Draws over the previous frame without clearing it first, to avoid flicker.
-fn draw(frame: &str, trouble: &str) -> io::Result<()> {
+fn draw(frame: &str, error_line: &str) -> io::Result<()> {
     let mut lines: Vec<&str> = frame.lines().collect();
-    if let (false, Some(first)) = (trouble.is_empty(), lines.first_mut()) {
-        *first = trouble;
+    if let (false, Some(first)) = (error_line.is_empty(), lines.first_mut()) {
+        *first = error_line;
     }
     let mut out = io::stdout().lock();
     write!(out, "\x1b[H{}\x1b[K\x1b[J", lines.join("\x1b[K\r\n"))?;

@@ -3,7 +3,7 @@
 use crate::cli_context::CliContext;
 use crate::multi_target::each;
 use crate::output;
-use crate::output::row_format::ShownFields;
+use crate::output::row_format::DisplayFields;
 use crate::output::{DetailArgs, FormatArgs};
 use crate::render::user as render;
 use anyhow::{Context as _, bail};
@@ -129,7 +129,7 @@ pub(super) async fn run(context: &CliContext, command: UserCommand) -> anyhow::R
                 let names: Vec<&Name> = rows.iter().map(|row| &row.name).collect();
                 return output::lines(&names);
             }
-            let none = |_: &_| ShownFields::new();
+            let none = |_: &_| DisplayFields::new();
             let table = |rows: &[_]| render::table(rows, context.now());
             args.output.print(&rows, none, table)
         }
@@ -160,9 +160,9 @@ async fn create(context: &CliContext, args: CreateArgs) -> anyhow::Result<()> {
         let request = request.clone();
         async move { control.create_user(request).await }
     };
-    let made = client.retry(create).await?;
-    let bundle = bundle(key, made.certificate.unwrap_or_default())?;
-    hand_over(context, &args.name, &path, &bundle)
+    let created = client.retry(create).await?;
+    let bundle = bundle(key, created.certificate.unwrap_or_default())?;
+    write_bundle(context, &args.name, &path, &bundle)
 }
 
 /// Replaces a user's key and writes the new bundle.
@@ -186,11 +186,11 @@ async fn replace_bundle(context: &CliContext, name: &Name, out: &Path) -> anyhow
              user and create it again"
         );
     };
-    hand_over(context, name, &path, &bundle(key, certificate)?)
+    write_bundle(context, name, &path, &bundle(key, certificate)?)
 }
 
 /// Writes a bundle that an admin created for a user.
-fn hand_over(
+fn write_bundle(
     context: &CliContext,
     name: &Name,
     path: &Path,

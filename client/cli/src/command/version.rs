@@ -31,7 +31,7 @@ pub(super) async fn run(context: &CliContext, args: &VersionArgs) -> anyhow::Res
     match args.format {
         Format::Json => output::json(&Versions { client, daemon: daemon.ok() }),
         Format::Table => {
-            let daemon = daemon.unwrap_or_else(|why| unknown_version(&why));
+            let daemon = daemon.unwrap_or_else(|reason| unknown_version(&reason));
             output::text(&format!("weft {client}\ndaemon {daemon}"))
         }
     }
@@ -45,19 +45,22 @@ async fn daemon(context: &CliContext) -> anyhow::Result<String> {
         return Ok(info.map_err(RequestError::from)?.into_inner().version);
     }
     let nodes = fetch::nodes(&client).await?;
-    let answers = |node: &&Node| node.id.as_str() == nodes.own;
-    let node =
-        nodes.all.iter().find(answers).context("the responding manager is not in the node list")?;
+    let responses = |node: &&Node| node.id.as_str() == nodes.own;
+    let node = nodes
+        .all
+        .iter()
+        .find(responses)
+        .context("the responding manager is not in the node list")?;
     Ok(node.description.version.clone())
 }
 
 /// Returns the text to show in place of an unknown version.
-fn unknown_version(why: &anyhow::Error) -> String {
-    match why.downcast_ref() {
+fn unknown_version(reason: &anyhow::Error) -> String {
+    match reason.downcast_ref() {
         Some(Unreachable::Daemon {
             kind: ErrorKind::NotFound | ErrorKind::ConnectionRefused,
             ..
         }) => "not running".to_owned(),
-        Some(_) | None => format!("unknown: {why:#}"),
+        Some(_) | None => format!("unknown: {reason:#}"),
     }
 }

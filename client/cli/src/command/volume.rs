@@ -3,8 +3,8 @@
 use crate::cli_context::CliContext;
 use crate::multi_target::each;
 use crate::output;
-use crate::output::filter::{Fact, FilterKey};
-use crate::output::row_format::ShownFields;
+use crate::output::filter::{Attribute, FilterKey};
+use crate::output::row_format::DisplayFields;
 use crate::output::{DetailArgs, ListArgs, ReadArgs, Row};
 use crate::render::volume as render;
 use crate::render::volume::VolumeRow;
@@ -85,24 +85,24 @@ impl Row for VolumeRow {
         &self.name
     }
 
-    fn fact(&self, key: &str) -> Fact<'_> {
+    fn attribute(&self, key: &str) -> Attribute<'_> {
         match key {
-            "dangling" if self.used_by.is_empty() => Fact::Equal(vec!["true", "1"]),
-            "dangling" => Fact::Equal(vec!["false", "0"]),
-            "driver" => Fact::Equal(vec![&self.driver]),
-            "name" => Fact::Contains(&self.name),
+            "dangling" if self.used_by.is_empty() => Attribute::Equal(vec!["true", "1"]),
+            "dangling" => Attribute::Equal(vec!["false", "0"]),
+            "driver" => Attribute::Equal(vec![&self.driver]),
+            "name" => Attribute::Contains(&self.name),
             "node" => {
                 let names =
                     self.nodes.iter().flat_map(|node| [node.hostname.as_str(), node.id.as_str()]);
-                Fact::Equal(names.collect())
+                Attribute::Equal(names.collect())
             }
-            _ => Fact::Labels(&self.labels),
+            _ => Attribute::Labels(&self.labels),
         }
     }
 
     fn expand(&mut self) {}
 
-    fn shown(&self) -> ShownFields {
+    fn shown(&self) -> DisplayFields {
         let names: Vec<&str> = self.nodes.iter().map(|node| node.hostname.as_str()).collect();
         vec![("Nodes", names.join(", "))]
     }
@@ -150,10 +150,10 @@ async fn create(context: &CliContext, args: CreateArgs) -> anyhow::Result<()> {
 async fn fetch(client: &Client, target: &str) -> anyhow::Result<Vec<VolumeRow>> {
     let request =
         wire::ListVolumesRequest { target: target.to_owned(), read: client.read_options() };
-    let answer =
+    let response =
         client.control().list_volumes(request).await.map_err(RequestError::from)?.into_inner();
-    client.report_revision(answer.shown.as_ref());
-    let rows: Result<_, _> = answer.volumes.into_iter().map(render::row).collect();
+    client.report_revision(response.shown.as_ref());
+    let rows: Result<_, _> = response.volumes.into_iter().map(render::row).collect();
     Ok(rows?)
 }
 
@@ -178,12 +178,12 @@ async fn rm(context: &CliContext, args: RmArgs) -> anyhow::Result<()> {
             let request = request.clone();
             async move { control.remove_volume(request).await }
         };
-        let answer = client.retry(remove).await?;
+        let response = client.retry(remove).await?;
         // Use standard error: scripts parse the names.
-        for note in &answer.notes {
+        for note in &response.notes {
             eprintln!("{note}");
         }
-        output::text(&answer.name)
+        output::text(&response.name)
     })
     .await
 }

@@ -39,10 +39,7 @@ impl Goal {
 
 /// Returns the desired number of tasks; `None` if it depends on the number of eligible nodes.
 pub(crate) fn slots(service: &Service) -> Option<u32> {
-    match service.stopped {
-        true => Some(0),
-        false => service.spec.mode.slots(),
-    }
+    if service.stopped { Some(0) } else { service.spec.mode.slots() }
 }
 
 /// Convergence of a service.
@@ -53,7 +50,7 @@ pub(crate) struct Progress {
     /// State of the rolling update in progress; `None` when it is complete.
     pub(crate) update_status: Option<String>,
     /// The run of a global job has not started, so its number of tasks is not known yet.
-    pub(crate) unbegun: bool,
+    pub(crate) not_started: bool,
     /// Tasks that are up to date and running, or complete.
     pub(crate) done: BTreeSet<TaskId>,
     /// Start times of the `done` tasks that started after the change and are not yet known to work:
@@ -84,8 +81,8 @@ impl Progress {
     /// Reports whether all tasks are up to date.
     pub(crate) fn is_complete(&self) -> bool {
         let left = self.outdated + self.surplus;
-        let begun = self.update_status.is_none() && !self.unbegun;
-        begun && self.done.len() == self.total && left == 0
+        let started = self.update_status.is_none() && !self.not_started;
+        started && self.done.len() == self.total && left == 0
     }
 
     /// Formats the progress line.
@@ -99,7 +96,7 @@ impl Progress {
             (total @ 1.., _) if self.outdated > 0 => {
                 format!("{serving}/{total} tasks {verb}, {done} updated")
             }
-            (0, 0) if self.unbegun => "starting the run".to_owned(),
+            (0, 0) if self.not_started => "starting the run".to_owned(),
             (0, 0) => "all tasks stopped".to_owned(),
             (0, 1) => "1 task stopping".to_owned(),
             (0, surplus) => format!("{surplus} tasks stopping"),
@@ -151,7 +148,7 @@ pub(crate) fn evaluate(service: &Service, tasks: &[Task], goal: &Goal) -> Progre
     }
     let mut progress = Progress {
         is_job: service.spec.mode.is_job(),
-        unbegun: service.spec.mode == Mode::GlobalJob
+        not_started: service.spec.mode == Mode::GlobalJob
             && service.run.is_none_or(|run| run.started == Timestamp::default()),
         total: usize::try_from(goal.wanted).unwrap_or(usize::MAX),
         ..Progress::default()

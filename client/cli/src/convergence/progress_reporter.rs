@@ -42,8 +42,8 @@ impl ProgressReporter {
     }
 
     /// Shows an error of the last poll.
-    pub(crate) fn show_error(&mut self, why: &str) {
-        self.say(why);
+    pub(crate) fn show_error(&mut self, reason: &str) {
+        self.say(reason);
     }
 
     fn say(&mut self, text: &str) {

@@ -309,11 +309,11 @@ fn a_global_job_is_not_complete_before_its_run_has_started() {
         let run = wire::JobRun { iteration: 1, started_ms: started, ..wire::JobRun::default() };
         Some(run.into())
     };
-    for unbegun in [None, run(0)] {
-        job.run = unbegun;
+    for not_started in [None, run(0)] {
+        job.run = not_started;
         let progress = evaluate(&job, &[]);
         assert!(!progress.is_complete());
-        assert_eq!(progress.line(), "the run begins");
+        assert_eq!(progress.line(), "starting the run");
     }
     job.run = run(1);
     assert!(evaluate(&job, &[]).is_complete(), "no node takes part");

@@ -17,7 +17,7 @@ use weft_proto::{NodeId, TaskId};
 
 /// The polling interval is this fraction of the time waited so far, so that it adds little latency.
 /// It is clamped to limit the load on the managers.
-const POLL_PART: u32 = 10;
+const POLL_DIVISOR: u32 = 10;
 const POLL_MIN: Duration = Duration::from_millis(20);
 const POLL_MAX: Duration = Duration::from_millis(200);
 
@@ -42,10 +42,7 @@ pub(crate) struct WaitArgs {
 impl WaitArgs {
     /// Returns the timeout; zero if the user does not want to wait.
     pub(crate) fn limit(&self) -> Duration {
-        match self.detach {
-            true => Duration::ZERO,
-            false => self.wait_timeout,
-        }
+        if self.detach { Duration::ZERO } else { self.wait_timeout }
     }
 
     fn progress_reporter(&self, context: &CliContext, name: &str) -> ProgressReporter {
@@ -59,14 +56,14 @@ impl WaitArgs {
     async fn with_timeout<T>(
         &self,
         watch: impl Future<Output = T>,
-        goes_on: &str,
+        background_note: &str,
     ) -> anyhow::Result<Option<T>> {
         tokio::select! {
             ended = watch => Ok(Some(ended)),
             () = sleep(self.wait_timeout) => Ok(None),
             stopped = tokio::signal::ctrl_c() => {
                 stopped?;
-                Err(Interrupted(format!("\nNo longer waiting: {goes_on}")).into())
+                Err(Interrupted(format!("\nNo longer waiting: {background_note}")).into())
             }
         }
     }
@@ -90,10 +87,10 @@ pub(crate) async fn converge(
     let mut progress_reporter = args.progress_reporter(context, name.as_str());
     let mut last = Progress::default();
     let watch = watch(client, service, &mut progress_reporter, &mut last);
-    let goes_on = format!(
+    let background_note = format!(
         "the cluster keeps working on service {name}; check it with \"weft service ps {name}\""
     );
-    let ended = args.with_timeout(watch, &goes_on).await?;
+    let ended = args.with_timeout(watch, &background_note).await?;
     progress_reporter.finish();
     for warning in &last.warnings {
         eprintln!("weft: {warning}: check the target port that the service publishes");
@@ -132,9 +129,9 @@ async fn watch(
                     last.unprogrammed = now.unprogrammed;
                 }
                 progress_reporter.show(last);
-                if let Some(why) = &last.failure {
+                if let Some(reason) = &last.failure {
                     bail!(
-                        "service {name} cannot converge: {why}; see its output with \"weft \
+                        "service {name} cannot converge: {reason}; see its output with \"weft \
                          service logs {name}\", change it with \"weft service update\", or remove \
                          it with \"weft service rm {name}\""
                     );
@@ -164,8 +161,8 @@ async fn watch(
 }
 
 /// Returns the time until the next poll, for a wait that started at `begun`.
-fn poll_interval(begun: Instant) -> Duration {
-    (begun.elapsed() / POLL_PART).clamp(POLL_MIN, POLL_MAX)
+fn poll_interval(started: Instant) -> Duration {
+    (started.elapsed() / POLL_DIVISOR).clamp(POLL_MIN, POLL_MAX)
 }
 
 /// State of a service as a manager reports it.
@@ -212,8 +209,8 @@ pub(crate) async fn removed_everywhere(
     let name = &service.spec.name;
     let mut progress_reporter = args.progress_reporter(context, name.as_str());
     let watch = watch_removal(client, service, nodes, &mut progress_reporter);
-    let goes_on = format!("service {name} was removed, and its tasks are stopping");
-    let ended = args.with_timeout(watch, &goes_on).await?;
+    let background_note = format!("service {name} was removed, and its tasks are stopping");
+    let ended = args.with_timeout(watch, &background_note).await?;
     progress_reporter.finish();
     match ended {
         Some(lost) => {
@@ -237,7 +234,7 @@ async fn watch_removal(
     nodes: &BTreeSet<NodeId>,
     progress_reporter: &mut ProgressReporter,
 ) -> anyhow::Result<BTreeMap<String, Vec<String>>> {
-    let begun = Instant::now();
+    let started = Instant::now();
     loop {
         match remaining_tasks(client, service, nodes).await {
             Ok(RemainingTasks { surplus, lost }) => {
@@ -254,7 +251,7 @@ async fn watch_removal(
                 _ => return Err(error),
             },
         }
-        sleep(poll_interval(begun)).await;
+        sleep(poll_interval(started)).await;
     }
 }
 
@@ -276,10 +273,11 @@ async fn remaining_tasks(
     let mut remaining = RemainingTasks::default();
     for id in nodes {
         let (tasks, node) = fetch::tasks_of_node(client, *id).await?;
-        let alive = |task: &&Task| task.service == service.id && !task.status.state.is_terminal();
-        let alive = tasks.iter().filter(alive);
-        let answers = |node: &Node| node.status.state != NodeState::Down && !node.is_away();
-        match node.filter(|node| !answers(node)) {
+        let alive = tasks
+            .iter()
+            .filter(|task: &&Task| task.service == service.id && !task.status.state.is_terminal());
+        let responses = |node: &Node| node.status.state != NodeState::Down && !node.is_away();
+        match node.filter(|node| !responses(node)) {
             Some(node) => {
                 let names: Vec<String> = alive.map(Task::name).collect();
                 if !names.is_empty() {

@@ -8,13 +8,13 @@ use weft_proto::wire;
 pub(crate) async fn http_settings(client: &Client) -> anyhow::Result<Option<HttpSettings>> {
     let request = wire::GetClusterRequest { read: client.read_options() };
     match client.control().get_cluster(request).await {
-        Ok(answer) => {
-            let settings = answer.into_inner().settings.unwrap_or_default();
+        Ok(response) => {
+            let settings = response.into_inner().settings.unwrap_or_default();
             Ok(Some(settings.http.unwrap_or_default().try_into()?))
         }
         Err(status) => match RequestError::from(status) {
-            refused if refused.is_denied() => Ok(None),
-            refused => Err(refused.into()),
+            error if error.is_denied() => Ok(None),
+            error => Err(error.into()),
         },
     }
 }

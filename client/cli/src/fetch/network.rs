@@ -8,10 +8,10 @@ use weft_proto::wire;
 pub(crate) async fn networks(client: &Client, target: &str) -> anyhow::Result<Vec<Network>> {
     let request =
         wire::ListNetworksRequest { target: target.to_owned(), read: client.read_options() };
-    let answer =
+    let response =
         client.control().list_networks(request).await.map_err(RequestError::from)?.into_inner();
-    client.report_revision(answer.shown.as_ref());
-    let networks = answer.networks;
+    client.report_revision(response.shown.as_ref());
+    let networks = response.networks;
     let networks: Result<_, _> = networks.into_iter().map(Network::try_from).collect();
     Ok(networks?)
 }

@@ -18,15 +18,15 @@ pub(crate) struct Nodes {
 /// Fetches all nodes.
 pub(crate) async fn nodes(client: &Client) -> anyhow::Result<Nodes> {
     let request = wire::ListNodesRequest { read: client.read_options() };
-    let answer =
+    let response =
         client.control().list_nodes(request).await.map_err(RequestError::from)?.into_inner();
-    client.report_revision(answer.shown.as_ref());
-    let all: Result<_, _> = answer.nodes.into_iter().map(Node::try_from).collect();
+    client.report_revision(response.shown.as_ref());
+    let all: Result<_, _> = response.nodes.into_iter().map(Node::try_from).collect();
     Ok(Nodes {
         all: all?,
-        managers: Managers { leader: answer.leader_node_id, members: answer.members },
-        own: answer.self_node_id,
-        waiting: answer.waiting,
+        managers: Managers { leader: response.leader_node_id, members: response.members },
+        own: response.self_node_id,
+        waiting: response.waiting,
     })
 }
 
@@ -50,8 +50,8 @@ pub(crate) fn find_node<'a>(
         [node] => Ok(node),
         [] => bail!("there is no node {target:?}: list them with \"weft node ls\""),
         several => {
-            let told = |node: &&Node| format!("{} ({})", node.id.short(), node.status.state);
-            let nodes: Vec<String> = several.iter().map(told).collect();
+            let messages = |node: &&Node| format!("{} ({})", node.id.short(), node.status.state);
+            let nodes: Vec<String> = several.iter().map(messages).collect();
             bail!(
                 "{target:?} is ambiguous, it matches nodes {}: use one of these IDs, or a longer \
                  prefix",

@@ -14,14 +14,14 @@ pub(crate) async fn secrets_or_configs(
     let request =
         wire::ListMaterialsRequest { target: target.to_owned(), read: client.read_options() };
     let mut control = client.control();
-    let answer = match kind {
+    let response = match kind {
         SecretOrConfigKind::Secret => control.list_secrets(request).await,
         SecretOrConfigKind::Config => control.list_configs(request).await,
     };
-    let answer = answer.map_err(RequestError::from)?.into_inner();
-    client.report_revision(answer.shown.as_ref());
+    let response = response.map_err(RequestError::from)?.into_inner();
+    client.report_revision(response.shown.as_ref());
     let mut found = Vec::new();
-    for listing in answer.materials {
+    for listing in response.materials {
         let secret_or_config = SecretOrConfig::try_from(listing.material.unwrap_or_default())?;
         found.push((secret_or_config, listing.used_by));
     }

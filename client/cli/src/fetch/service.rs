@@ -26,10 +26,10 @@ pub(crate) async fn services_and_certificates(
 ) -> anyhow::Result<ListedServices> {
     let request =
         wire::ListServicesRequest { target: target.to_owned(), read: client.read_options() };
-    let answer =
+    let response =
         client.control().list_services(request).await.map_err(RequestError::from)?.into_inner();
-    client.report_revision(answer.shown.as_ref());
-    let listings = answer.services;
+    client.report_revision(response.shown.as_ref());
+    let listings = response.services;
     let mut services = Vec::with_capacity(listings.len());
     for listing in listings {
         let service = Service::try_from(listing.service.unwrap_or_default())?;
@@ -41,7 +41,7 @@ pub(crate) async fn services_and_certificates(
         services.push((service, counts));
     }
     let certificates: Result<Vec<_>, _> =
-        answer.certificates.into_iter().map(AcmeCertificate::try_from).collect();
+        response.certificates.into_iter().map(AcmeCertificate::try_from).collect();
     Ok((services, certificates?))
 }
 
@@ -59,7 +59,7 @@ pub(crate) async fn unprogrammed(client: &Client, target: &str) -> anyhow::Resul
     let request =
         wire::GetProgrammedRequest { service: target.to_owned(), read: client.read_options() };
     match client.control().get_programmed(request).await {
-        Ok(answer) => Ok(answer.into_inner().behind_hostnames),
+        Ok(response) => Ok(response.into_inner().behind_hostnames),
         Err(status) if status.code() == Code::Unimplemented => Ok(Vec::new()),
         Err(status) => Err(RequestError::from(status).into()),
     }
@@ -103,12 +103,12 @@ pub(crate) async fn tasks_and_nodes(client: &Client, target: &str) -> anyhow::Re
         node: String::new(),
         read: client.read_options(),
     };
-    let answer =
+    let response =
         client.control().list_tasks(request).await.map_err(RequestError::from)?.into_inner();
-    client.report_revision(answer.shown.as_ref());
-    let tasks: Result<Vec<_>, _> = answer.tasks.into_iter().map(Task::try_from).collect();
-    let nodes: Result<Vec<_>, _> = answer.nodes.into_iter().map(Node::try_from).collect();
-    Ok((tasks?, nodes?, answer.waits))
+    client.report_revision(response.shown.as_ref());
+    let tasks: Result<Vec<_>, _> = response.tasks.into_iter().map(Task::try_from).collect();
+    let nodes: Result<Vec<_>, _> = response.nodes.into_iter().map(Node::try_from).collect();
+    Ok((tasks?, nodes?, response.waits))
 }
 
 /// Fetches a node's tasks, including those of removed services, and the node itself if it has
@@ -122,13 +122,12 @@ pub(crate) async fn tasks_of_node(
         node: node.to_string(),
         read: client.read_options(),
     };
-    let answer = client.control().list_tasks(request).await;
-    let answer = match answer.map_err(RequestError::from) {
-        Ok(answer) => answer.into_inner(),
-        Err(refused) if refused.is_not_found() => return Ok((Vec::new(), None)),
-        Err(refused) => return Err(refused.into()),
+    let response = match client.control().list_tasks(request).await.map_err(RequestError::from) {
+        Ok(response) => response.into_inner(),
+        Err(error) if error.is_not_found() => return Ok((Vec::new(), None)),
+        Err(error) => return Err(error.into()),
     };
-    let tasks: Result<Vec<_>, _> = answer.tasks.into_iter().map(Task::try_from).collect();
-    let nodes: Result<Vec<_>, _> = answer.nodes.into_iter().map(Node::try_from).collect();
+    let tasks: Result<Vec<_>, _> = response.tasks.into_iter().map(Task::try_from).collect();
+    let nodes: Result<Vec<_>, _> = response.nodes.into_iter().map(Node::try_from).collect();
     Ok((tasks?, nodes?.into_iter().find(|found| found.id == node)))
 }

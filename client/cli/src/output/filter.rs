@@ -21,24 +21,24 @@ impl FromStr for Filter {
 
 /// The attribute of a row that a filter is matched against.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Fact<'a> {
+pub(crate) enum Attribute<'a> {
     /// Matches a value equal to one of these.
     Equal(Vec<&'a str>),
     /// Matches a prefix of one of these.
-    Begins(Vec<&'a str>),
+    Prefix(Vec<&'a str>),
     /// Matches a substring.
     Contains(&'a str),
     /// Matches `KEY` and `KEY=VALUE`.
     Labels(&'a BTreeMap<String, String>),
 }
 
-impl Fact<'_> {
-    fn fits(&self, value: &str) -> bool {
+impl Attribute<'_> {
+    fn matches(&self, value: &str) -> bool {
         match self {
-            Fact::Equal(texts) => texts.contains(&value),
-            Fact::Begins(texts) => texts.iter().any(|text| text.starts_with(value)),
-            Fact::Contains(text) => text.contains(value),
-            Fact::Labels(labels) => match value.split_once('=') {
+            Attribute::Equal(texts) => texts.contains(&value),
+            Attribute::Prefix(texts) => texts.iter().any(|text| text.starts_with(value)),
+            Attribute::Contains(text) => text.contains(value),
+            Attribute::Labels(labels) => match value.split_once('=') {
                 Some((key, value)) => labels.get(key).is_some_and(|found| found == value),
                 None => labels.contains_key(value),
             },
@@ -67,14 +67,14 @@ pub(crate) fn check(filters: &[Filter], keys: &[FilterKey]) -> Result<(), String
 }
 
 /// Reports whether an object matches every label filter, and at least one value of every other key.
-pub(crate) fn fits<'a>(filters: &[Filter], fact: impl Fn(&str) -> Fact<'a>) -> bool {
+pub(crate) fn matches<'a>(filters: &[Filter], attribute: impl Fn(&str) -> Attribute<'a>) -> bool {
     filters.iter().all(|filter| {
-        let fact = fact(&filter.key);
+        let attribute = attribute(&filter.key);
         let mut same = filters.iter().filter(|other| other.key == filter.key);
-        match fact {
-            Fact::Labels(_) => fact.fits(&filter.value),
-            Fact::Equal(_) | Fact::Begins(_) | Fact::Contains(_) => {
-                same.any(|other| fact.fits(&other.value))
+        match attribute {
+            Attribute::Labels(_) => attribute.matches(&filter.value),
+            Attribute::Equal(_) | Attribute::Prefix(_) | Attribute::Contains(_) => {
+                same.any(|other| attribute.matches(&other.value))
             }
         }
     })
@@ -91,11 +91,11 @@ mod tests {
     #[test]
     fn values_of_one_key_are_ored_and_labels_and_keys_are_anded() {
         let labels = BTreeMap::from([("a", "1"), ("b", "")].map(|(k, v)| (k.into(), v.into())));
-        let fact = |key: &str| match key {
-            "id" => Fact::Begins(vec!["abc"]),
-            "name" => Fact::Contains("web-1"),
-            "mode" => Fact::Equal(vec!["global"]),
-            _ => Fact::Labels(&labels),
+        let attribute = |key: &str| match key {
+            "id" => Attribute::Prefix(vec!["abc"]),
+            "name" => Attribute::Contains("web-1"),
+            "mode" => Attribute::Equal(vec!["global"]),
+            _ => Attribute::Labels(&labels),
         };
         for (texts, expected) in [
             (&[][..], true),
@@ -110,7 +110,7 @@ mod tests {
             (&["label=a=1", "label=c"], false),
             (&["label=a=2"], false),
         ] {
-            assert_eq!(fits(&parsed(texts), fact), expected, "{texts:?}");
+            assert_eq!(matches(&parsed(texts), attribute), expected, "{texts:?}");
         }
     }
 

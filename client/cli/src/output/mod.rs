@@ -7,9 +7,9 @@ mod template;
 
 pub(crate) use read_args::ReadArgs;
 
-use crate::output::filter::{Fact, Filter, FilterKey};
-use crate::output::row_format::{ListFormat, ShownFields};
-use crate::output::template::{Missing, Problem};
+use crate::output::filter::{Attribute, Filter, FilterKey};
+use crate::output::row_format::{DisplayFields, ListFormat};
+use crate::output::template::{MissingField, Problem};
 use crate::render::json as render;
 use anyhow::bail;
 use clap::{Args, ValueEnum};
@@ -84,12 +84,12 @@ impl DetailArgs {
             }
             ListFormat::Template(template) => {
                 let formatter =
-                    template.formatter(&[], Missing::Shown).map_err(anyhow::Error::msg)?;
+                    template.formatter(&[], MissingField::Shown).map_err(anyhow::Error::msg)?;
                 let formatted = found.iter().map(|one| {
                     formatter.format(&template::object(&value(one)?)).map_err(|problem| {
                         match problem {
                             Problem::NoField(key) => anyhow::anyhow!("there is no field {key}"),
-                            Problem::Other(why) => anyhow::anyhow!("{why}"),
+                            Problem::Other(reason) => anyhow::anyhow!("{reason}"),
                         }
                     })
                 });
@@ -110,13 +110,13 @@ pub(crate) trait Row: Serialize {
     fn id(&self) -> &str;
 
     /// Returns the attribute that a filter with this key is matched against.
-    fn fact(&self, key: &str) -> Fact<'_>;
+    fn attribute(&self, key: &str) -> Attribute<'_>;
 
     /// Disables truncation of long values.
     fn expand(&mut self);
 
     /// Returns the fields that templates format differently from JSON.
-    fn shown(&self) -> ShownFields;
+    fn shown(&self) -> DisplayFields;
 }
 
 impl FormatArgs {
@@ -135,7 +135,7 @@ impl FormatArgs {
     pub(crate) fn print<T: Serialize>(
         &self,
         rows: &[T],
-        shown: impl Fn(&T) -> ShownFields,
+        shown: impl Fn(&T) -> DisplayFields,
         table: impl FnOnce(&[T]) -> String,
     ) -> anyhow::Result<()> {
         let (template, columns) = match &self.format {
@@ -161,7 +161,7 @@ impl ListArgs {
         table: impl FnOnce(&[R]) -> String,
     ) -> anyhow::Result<()> {
         filter::check(&self.filter, R::FILTERS).map_err(anyhow::Error::msg)?;
-        rows.retain(|row| filter::fits(&self.filter, |key| row.fact(key)));
+        rows.retain(|row| filter::matches(&self.filter, |key| row.attribute(key)));
         if self.output.no_trunc {
             rows.iter_mut().for_each(Row::expand);
         }

@@ -1,7 +1,7 @@
 //! Formats the rows of a list: as a table, as JSON, or by a template such as `{{.Name}}: {{.Replicas}}`.
 
 use crate::output::template;
-use crate::output::template::{Formatter, Missing, Problem, ROW_MARK, Template, field_key};
+use crate::output::template::{Formatter, MissingField, Problem, ROW_MARK, Template, field_key};
 use crate::render::table::{aligned, capitalize};
 use serde_json::Value;
 use std::str::FromStr;
@@ -36,7 +36,7 @@ impl FromStr for ListFormat {
 }
 
 /// Fields with a human-readable form that differs from JSON, by their Docker names.
-pub(crate) type ShownFields = Vec<(&'static str, String)>;
+pub(crate) type DisplayFields = Vec<(&'static str, String)>;
 
 /// Formats rows with a template, as a table if `columns` is set.
 ///
@@ -45,11 +45,11 @@ pub(crate) type ShownFields = Vec<(&'static str, String)>;
 pub(crate) fn lines(
     template: &Template,
     columns: bool,
-    rows: &[(Value, ShownFields)],
+    rows: &[(Value, DisplayFields)],
 ) -> Result<Vec<String>, String> {
     let kept: Vec<&str> =
         rows.iter().take(1).flat_map(|(_, shown)| shown.iter().map(|(name, _)| *name)).collect();
-    let formatter = template.formatter(&kept, Missing::Refused)?;
+    let formatter = template.formatter(&kept, MissingField::Refused)?;
     let formatted = rows
         .iter()
         .map(|(row, shown)| line(&formatter, row, shown))
@@ -63,7 +63,7 @@ pub(crate) fn lines(
     Ok(vec![aligned(rows)])
 }
 
-fn line(formatter: &Formatter, row: &Value, shown: &ShownFields) -> Result<String, String> {
+fn line(formatter: &Formatter, row: &Value, shown: &DisplayFields) -> Result<String, String> {
     let mut fields = row.as_object().cloned().unwrap_or_default();
     fields.insert(ROW_MARK.to_owned(), Value::Null);
     for (name, value) in shown {
@@ -72,11 +72,11 @@ fn line(formatter: &Formatter, row: &Value, shown: &ShownFields) -> Result<Strin
     let object = template::object(&Value::Object(fields));
     formatter.format(&object).map_err(|problem| match problem {
         Problem::NoField(key) => unknown(&key, row, shown),
-        Problem::Other(why) => why,
+        Problem::Other(reason) => reason,
     })
 }
 
-fn unknown(key: &str, row: &Value, shown: &ShownFields) -> String {
+fn unknown(key: &str, row: &Value, shown: &DisplayFields) -> String {
     let keys = row.as_object().into_iter().flat_map(|row| row.keys());
     let camel = |key: &str| match key {
         "id" => "ID".to_owned(),

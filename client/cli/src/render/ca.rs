@@ -100,19 +100,19 @@ pub(crate) fn progress(progress: &wire::RotationProgress) -> String {
 }
 
 /// Converts a manager's response.
-pub(crate) fn ca(answer: wire::GetCaResponse, now: Timestamp) -> Ca {
-    let ttl = Duration::from_millis(answer.certificate_ttl_ms);
-    let begun = answer.rotation.as_ref().map(|rotation| {
+pub(crate) fn ca(response: wire::GetCaResponse, now: Timestamp) -> Ca {
+    let ttl = Duration::from_millis(response.certificate_ttl_ms);
+    let begun = response.rotation.as_ref().map(|rotation| {
         let started = Timestamp::from_millis(rotation.started_ms);
         format!("{}, started {}", progress(rotation), time::ago(now, started))
     });
     Ca {
-        root_digest: answer.digest,
-        expires: time::rfc3339(Timestamp::from_millis(answer.not_after_ms)),
-        expires_ms: Timestamp::from_millis(answer.not_after_ms),
+        root_digest: response.digest,
+        expires: time::rfc3339(Timestamp::from_millis(response.not_after_ms)),
+        expires_ms: Timestamp::from_millis(response.not_after_ms),
         certificate_ttl: time::span(ttl),
-        root: answer.root_pem,
-        rotation: answer.rotation.map(|rotation| Rotation {
+        root: response.root_pem,
+        rotation: response.rotation.map(|rotation| Rotation {
             stage: word(rotation.stage()),
             started: time::rfc3339(Timestamp::from_millis(rotation.started_ms)),
             started_ms: Timestamp::from_millis(rotation.started_ms),
@@ -142,9 +142,9 @@ pub(crate) fn text(ca: &Ca) -> String {
         ("Root expires", ca.expires.clone()),
         ("Certificate lifetime", ca.certificate_ttl.clone()),
     ];
-    if let (Some(rotation), Some(begun)) = (&ca.rotation, &ca.begun) {
+    if let (Some(rotation), Some(started)) = (&ca.rotation, &ca.begun) {
         rows.push(("New root digest", rotation.new_root_digest.clone()));
-        rows.push(("Rotation", begun.clone()));
+        rows.push(("Rotation", started.clone()));
         for node in &rotation.waiting {
             rows.push((
                 "Waiting for",

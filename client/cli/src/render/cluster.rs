@@ -91,9 +91,10 @@ impl From<wire::HttpSettings> for HttpRow {
 impl HttpRow {
     /// Formats the ports, and the settings that differ from the defaults.
     fn lines(&self) -> Vec<(&'static str, String)> {
-        let nodes = match self.nodes.is_empty() {
-            true => "all nodes".to_owned(),
-            false => format!("nodes with {}", self.nodes.join(", ")),
+        let nodes = if self.nodes.is_empty() {
+            "all nodes".to_owned()
+        } else {
+            format!("nodes with {}", self.nodes.join(", "))
         };
         let ports = format!("ports {} and {} on {nodes}", self.port, self.https_port);
         let mut lines = vec![("HTTP routes", ports)];
@@ -164,8 +165,8 @@ pub(crate) fn info(
         cluster: cluster.map(|cluster| {
             let settings = cluster.settings.unwrap_or_default();
             // Missing from older managers.
-            let ports = settings.data_ports.unwrap_or_default();
-            let ports = DataPorts::try_from(ports).unwrap_or_default();
+            let ports =
+                DataPorts::try_from(settings.data_ports.unwrap_or_default()).unwrap_or_default();
             ClusterState {
                 root_digest: cluster.root_digest,
                 revision: cluster.revision,

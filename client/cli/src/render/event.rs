@@ -204,9 +204,9 @@ pub(crate) fn line(row: &EventRow) -> String {
         !matches!(field, "status.at" | "status.since" | "previous")
             && !field.starts_with("previous.")
     };
-    let told: Vec<&FieldChange> = row.changes.iter().filter(tells).collect();
-    let more = told.len().saturating_sub(MAX_FIELDS);
-    let mut parts: Vec<String> = told
+    let messages: Vec<&FieldChange> = row.changes.iter().filter(tells).collect();
+    let more = messages.len().saturating_sub(MAX_FIELDS);
+    let mut parts: Vec<String> = messages
         .iter()
         .take(MAX_FIELDS)
         .map(|change| {

@@ -39,9 +39,10 @@ pub(crate) struct BackendRow {
 }
 
 /// Converts a manager's response. Findings that a newer version added are omitted.
-pub(crate) fn explained(answer: wire::ExplainResponse, to: String) -> Explained {
-    let findings = answer.findings.into_iter();
-    let findings = Findings(findings.filter_map(|found| Finding::try_from(found).ok()).collect());
+pub(crate) fn explained(response: wire::ExplainResponse, to: String) -> Explained {
+    let findings = Findings(
+        response.findings.into_iter().filter_map(|found| Finding::try_from(found).ok()).collect(),
+    );
     let row = |backend: wire::explain_response::Backend| BackendRow {
         id: backend.task_id,
         name: backend.task,
@@ -52,11 +53,11 @@ pub(crate) fn explained(answer: wire::ExplainResponse, to: String) -> Explained 
         way: backend.way,
     };
     Explained {
-        task: answer.task,
+        task: response.task,
         to,
         broken: findings.broken().map(|found| found.about.clone()),
         findings,
-        backends: answer.backends.into_iter().map(row).collect(),
+        backends: response.backends.into_iter().map(row).collect(),
     }
 }
 
@@ -66,12 +67,9 @@ pub(crate) fn text(of: &Explained) -> String {
     if !of.backends.is_empty() {
         let row = |backend: &BackendRow| {
             let takes = if backend.takes { "yes" } else { "no" };
-            let why = match backend.takes {
-                true => &backend.way,
-                false => &backend.why,
-            };
+            let reason = if backend.takes { &backend.way } else { &backend.why };
             let (name, node) = (backend.name.clone(), backend.node.clone());
-            [name, node, backend.address.clone(), takes.to_owned(), why.clone()]
+            [name, node, backend.address.clone(), takes.to_owned(), reason.clone()]
         };
         let header = ["BACKEND", "NODE", "ADDRESS", "READY", "DETAILS"];
         let rows = table::table(header, of.backends.iter().map(row));
@@ -102,20 +100,20 @@ Broken: way. nothing comes back from web.2";
 
     #[test]
     fn it_ends_with_the_hop_that_is_broken() {
-        let backend = |n: u8, takes, why: &str, way: &str| wire::explain_response::Backend {
+        let backend = |n: u8, takes, reason: &str, way: &str| wire::explain_response::Backend {
             task_id: format!("t{n}"),
             task: format!("web.{n}"),
             hostname: format!("n{n}"),
             addr: format!("10.0.1.{}", 9 + n),
             takes,
-            why: why.to_owned(),
+            why: reason.to_owned(),
             way: way.to_owned(),
         };
         let findings = [
             Finding::ok("name", "web is 10.0.1.8, of service web"),
             Finding::problem("way", "nothing comes back from web.2", ""),
         ];
-        let answer = wire::ExplainResponse {
+        let response = wire::ExplainResponse {
             task: "ask.1".to_owned(),
             findings: findings.iter().map(Into::into).collect(),
             backends: vec![
@@ -123,7 +121,7 @@ Broken: way. nothing comes back from web.2";
                 backend(2, false, "its node n2 is down", ""),
             ],
         };
-        let mut of = explained(answer, "web:80".to_owned());
+        let mut of = explained(response, "web:80".to_owned());
         assert_eq!(text(&of), TEXT);
         let json = serde_json::to_value(&of).unwrap();
         assert_eq!(json["broken"], "way");

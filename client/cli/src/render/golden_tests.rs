@@ -6,12 +6,11 @@ use crate::render::{cluster, network, node, service, task};
 use crate::test_objects;
 use crate::test_objects::UPDATED;
 use std::time::Duration;
-use weft_proto::fixture;
-use weft_proto::object::{Meta, Network, Node, Service, Task};
+use weft_proto::object::{Network, Node, Service, Task};
 use weft_proto::spec::NetworkSpec;
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
-use weft_proto::{NodeId, wire};
+use weft_proto::{NodeId, fixture, wire};
 
 fn node_id(number: u32) -> NodeId {
     NodeId::from_entropy(u128::MAX / 7 * u128::from(number))

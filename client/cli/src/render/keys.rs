@@ -37,17 +37,17 @@ pub(crate) struct AwaitedRow {
 }
 
 /// Converts a manager's response.
-pub(crate) fn info(answer: wire::GetKeysResponse) -> KeysInfo {
+pub(crate) fn info(response: wire::GetKeysResponse) -> KeysInfo {
     let row = |epoch: &wire::KeyEpoch| EpochRow {
         number: epoch.number,
         phase: KeyPhase::try_from(epoch.phase()).map(|phase| phase.to_string()).unwrap_or_default(),
         born: Timestamp::from_millis(epoch.born_at_ms),
         since: Timestamp::from_millis(epoch.since_ms),
     };
-    let nodes = answer.awaited_node_ids.into_iter().zip(answer.awaited_hostnames);
+    let nodes = response.awaited_node_ids.into_iter().zip(response.awaited_hostnames);
     KeysInfo {
-        rotation_ms: answer.rotation_ms,
-        epochs: answer.epochs.iter().map(row).collect(),
+        rotation_ms: response.rotation_ms,
+        epochs: response.epochs.iter().map(row).collect(),
         awaited: nodes.map(|(node_id, hostname)| AwaitedRow { node_id, hostname }).collect(),
     }
 }
@@ -126,7 +126,7 @@ Epoch 8 is waiting for n2, n3.";
 
     #[test]
     fn keys_are_listed_by_epoch_with_the_nodes_that_lack_the_newest() {
-        let answer = wire::GetKeysResponse {
+        let response = wire::GetKeysResponse {
             epochs: vec![
                 epoch(6, wire::key_epoch::Phase::Retired, 24 * 3_600_000),
                 epoch(7, wire::key_epoch::Phase::Active, 12 * 3_600_000),
@@ -137,7 +137,7 @@ Epoch 8 is waiting for n2, n3.";
             awaited_hostnames: vec!["n2".to_owned(), "n3".to_owned()],
             shown: None,
         };
-        let info = info(answer);
+        let info = info(response);
         assert_eq!(text(&info, Timestamp::from_millis(NOW)), KEYS);
         assert_eq!(active(&info), 7);
         let json = serde_json::to_value(&info).unwrap();

@@ -68,8 +68,7 @@ pub(crate) fn table(rows: &[NetworkRow]) -> String {
 
 /// Formats all details of a network.
 pub(crate) fn inspect(network: &Network) -> String {
-    let labels = &network.spec.labels;
-    let labels = labels.iter().map(|(key, value)| format!("{key}={value}"));
+    let labels = network.spec.labels.iter().map(|(key, value)| format!("{key}={value}"));
     let given = network.spec.ip_range.map_or(network.subnet, IpNet::V4);
     let reserved = network.spec.reserved.iter().map(|(addr, name)| format!("{addr} ({name})"));
     table::pairs(&[

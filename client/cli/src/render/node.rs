@@ -159,9 +159,9 @@ fn row(node: &Node, managers: &Managers, own: &str) -> NodeRow {
 
 /// Returns the reason for a node's status, or a warning about a ready node.
 fn message(node: &Node) -> String {
-    let told = &node.status.message;
-    if !told.is_empty() || node.status.state != NodeState::Ready || !node.lacks_data_addr() {
-        return told.clone();
+    let messages = &node.status.message;
+    if !messages.is_empty() || node.status.state != NodeState::Ready || !node.lacks_data_addr() {
+        return messages.clone();
     }
     let old = node.data_addr;
     let has = match old {
@@ -250,8 +250,7 @@ fn ipv6(description: &NodeDescription) -> String {
 
 /// Formats all details of a node.
 pub(crate) fn inspect(node: &Node, managers: &Managers, now: Timestamp) -> String {
-    let labels = &node.spec.labels;
-    let labels = labels.iter().map(|(key, value)| format!("{key}={value}"));
+    let labels = node.spec.labels.iter().map(|(key, value)| format!("{key}={value}"));
     let description = &node.description;
     let counted = description.generic.iter().map(|(name, count)| format!("{name}={count}"));
     table::pairs(&[

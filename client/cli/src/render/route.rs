@@ -63,7 +63,7 @@ pub(crate) fn rows(services: &[Service], tasks: &[Task], nodes: &[Node]) -> Vec<
         *ready.entry(task.service).or_default() += 1;
     }
     let readings: Vec<Reading> = services.iter().map(read).collect();
-    let neighbours = Neighbours::of(&readings);
+    let neighbours = HostIndex::of(&readings);
     let mut rows = Vec::new();
     for (at, (service, reading)) in services.iter().zip(&readings).enumerate() {
         let ready = ready.get(&service.id).copied().unwrap_or_default();
@@ -86,11 +86,11 @@ pub(crate) fn rows(services: &[Service], tasks: &[Task], nodes: &[Node]) -> Vec<
 
 /// Index of services by route hostname, which avoids comparing all pairs of services.
 #[derive(Debug, Default)]
-struct Neighbours<'a>(BTreeMap<Option<&'a HostPattern>, BTreeSet<usize>>);
+struct HostIndex<'a>(BTreeMap<Option<&'a HostPattern>, BTreeSet<usize>>);
 
-impl<'a> Neighbours<'a> {
+impl<'a> HostIndex<'a> {
     fn of(readings: &'a [Reading]) -> Self {
-        let mut found = Neighbours::default();
+        let mut found = HostIndex::default();
         for (at, reading) in readings.iter().enumerate() {
             for host in reading.routes.iter().flat_map(hosts) {
                 found.0.entry(host).or_default().insert(at);

@@ -14,7 +14,7 @@ const SHOWN: usize = 10;
 pub(crate) struct RouteExplained {
     pub(crate) url: String,
     /// Matching routes; more than one if services share the traffic.
-    pub(crate) takes: Vec<TakingRoute>,
+    pub(crate) takes: Vec<MatchingRoute>,
     /// Set if the request is rejected because some servers would interpret its path as this one,
     /// which has a route.
     pub(crate) ambiguous: Option<String>,
@@ -24,15 +24,15 @@ pub(crate) struct RouteExplained {
 
 /// A route that matches the request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct TakingRoute {
+pub(crate) struct MatchingRoute {
     pub(crate) route: String,
     pub(crate) service: String,
-    pub(crate) tasks: Vec<TaskOfRoute>,
+    pub(crate) tasks: Vec<RouteTask>,
 }
 
 /// Task of a service with the route.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct TaskOfRoute {
+pub(crate) struct RouteTask {
     pub(crate) name: String,
     /// Empty if it is not assigned yet.
     pub(crate) node: String,
@@ -65,7 +65,7 @@ pub(crate) fn explained(
             .iter()
             .filter(|task| task.service == entry.service.id)
             .filter(|task| !task.status.state.is_terminal());
-        TakingRoute {
+        MatchingRoute {
             route: entry.route.line(name),
             service: name.to_owned(),
             tasks: own.map(|task| of_task(task, nodes)).collect(),
@@ -85,9 +85,9 @@ pub(crate) fn explained(
     }
 }
 
-fn of_task(task: &Task, nodes: &[Node]) -> TaskOfRoute {
+fn of_task(task: &Task, nodes: &[Node]) -> RouteTask {
     let node = nodes.iter().find(|node| Some(node.id) == task.node);
-    TaskOfRoute {
+    RouteTask {
         name: task.name(),
         node: node.map_or_else(String::new, |node| node.description.hostname.clone()),
         ready: is_ready(task, nodes),
@@ -99,19 +99,19 @@ fn of_task(task: &Task, nodes: &[Node]) -> TaskOfRoute {
 pub(crate) fn text(of: &RouteExplained) -> String {
     let mut parts = Vec::new();
     if of.takes.is_empty() {
-        let why = match &of.ambiguous {
+        let reason = match &of.ambiguous {
             Some(path) => format!(
                 ", because some servers read its path as {path}, which has a route: write it without \
                  encoded slashes and \";\""
             ),
             None => String::new(),
         };
-        parts.push(format!("No route matches {}{why}", of.url));
+        parts.push(format!("No route matches {}{reason}", of.url));
     }
     for taking in &of.takes {
         let mut text = format!("{} goes to:\n\n{}", of.url, taking.route);
         if !taking.tasks.is_empty() {
-            let row = |task: &TaskOfRoute| {
+            let row = |task: &RouteTask| {
                 let ready = if task.ready { "yes" } else { "no" };
                 [task.name.clone(), task.node.clone(), ready.to_owned(), task.state.clone()]
             };

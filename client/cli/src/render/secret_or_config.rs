@@ -3,11 +3,10 @@
 use crate::render::{table, time};
 use serde::Serialize;
 use std::collections::BTreeMap;
-use weft_proto::Hex;
-use weft_proto::SecretOrConfigId;
 use weft_proto::object::SecretOrConfig;
 use weft_proto::spec::SecretOrConfigKind;
 use weft_proto::time::Timestamp;
+use weft_proto::{Hex, SecretOrConfigId};
 
 /// Secret or config in a list. The keys of its JSON are stable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -108,9 +108,9 @@ pub(crate) fn table(rows: &[ServiceRow]) -> String {
     let mut text = columns(rows);
     let paused =
         rows.iter().filter_map(|row| Some((&row.name, paused(row.update?, &row.update_message)?)));
-    for (index, (name, why)) in paused.enumerate() {
+    for (index, (name, reason)) in paused.enumerate() {
         let gap = if index == 0 { "\n\n" } else { "\n" };
-        text.push_str(&format!("{gap}{name}: {}", table::one_line(&why)));
+        text.push_str(&format!("{gap}{name}: {}", table::one_line(&reason)));
     }
     text
 }
@@ -150,7 +150,7 @@ pub(crate) fn notes(service: &Service, now: Timestamp) -> Vec<String> {
 fn columns(rows: &[ServiceRow]) -> String {
     let header = ["ID", "NAME", "MODE", "REPLICAS", "COMMAND", "PORTS"];
     let line = |row: &ServiceRow| {
-        let command = what_runs(row);
+        let command = image_and_command(row);
         [
             table::id(row.id.as_str(), row.whole),
             row.name.to_string(),
@@ -182,7 +182,7 @@ pub(crate) fn image(image: Option<&ImageRef>) -> String {
 }
 
 /// Formats the command, after the image if there is one.
-fn what_runs(row: &ServiceRow) -> String {
+fn image_and_command(row: &ServiceRow) -> String {
     let image = row.image.iter().map(ToString::to_string);
     let command = Some(command_line(&row.command)).filter(|command| !command.is_empty());
     image.chain(command).collect::<Vec<_>>().join(" ")

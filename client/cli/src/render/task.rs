@@ -184,13 +184,12 @@ fn remark(row: &TaskRow, now: Timestamp) -> String {
         ("", Some(code)) => format!("exit code {code}"),
         (error, _) => error.to_owned(),
     };
-    let told = row.desired_state > DesiredState::Running;
-    let says = match row.state.is_terminal() {
-        true => !told && !row.past,
-        false => {
-            let odd = warning(row.state, &row.message).is_some();
-            told || odd || row.waits || row.state < TaskState::Running
-        }
+    let messages = row.desired_state > DesiredState::Running;
+    let says = if row.state.is_terminal() {
+        !messages && !row.past
+    } else {
+        let odd = warning(row.state, &row.message).is_some();
+        messages || odd || row.waits || row.state < TaskState::Running
     };
     let left = row.waits_until.map(|until| until.since(now).as_secs());
     let message = match left.filter(|seconds| *seconds > 0) {

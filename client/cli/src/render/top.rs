@@ -70,9 +70,11 @@ fn described(managers: &Managers) -> String {
 
 fn problems(problems: &[Problem]) -> Vec<String> {
     let line = |problem: &Problem| {
-        let why = Some(problem.why.as_str()).filter(|why| !why.is_empty());
-        let why = why.map(|why| format!(": {why}")).unwrap_or_default();
-        table::one_line(&format!("! {}{why}", problem.title))
+        let reason = Some(problem.why.as_str())
+            .filter(|reason| !reason.is_empty())
+            .map(|reason| format!(": {reason}"))
+            .unwrap_or_default();
+        table::one_line(&format!("! {}{reason}", problem.title))
     };
     problems.iter().map(line).collect()
 }

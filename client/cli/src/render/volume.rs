@@ -38,10 +38,7 @@ pub(crate) struct VolumeNode {
 /// The manager sent something invalid.
 pub(crate) fn row(listing: wire::VolumeListing) -> Result<VolumeRow, ConvertError> {
     let volume = Volume::try_from(listing.volume.unwrap_or_default())?;
-    let scope = match volume.is_kept_by_node() {
-        true => "local",
-        false => "global",
-    };
+    let scope = if volume.is_kept_by_node() { "local" } else { "global" };
     let mut nodes: Vec<VolumeNode> = volume
         .copies
         .keys()
@@ -95,10 +92,7 @@ fn hostnames(row: &VolumeRow) -> Vec<String> {
 }
 
 fn or_none(texts: &[String]) -> String {
-    match texts.is_empty() {
-        true => "-".to_owned(),
-        false => texts.join(", "),
-    }
+    if texts.is_empty() { "-".to_owned() } else { texts.join(", ") }
 }
 
 #[cfg(test)]

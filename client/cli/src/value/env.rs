@@ -47,7 +47,8 @@ pub(crate) fn resolve(entry: &str, lookup: Lookup<'_>) -> Result<Option<String>,
 
 /// Rejects names that are empty or contain spaces, which come from shell syntax or typos.
 fn check_name(name: &str) -> Result<(), String> {
-    let wrong = |why: &str| Err(format!("invalid name {name:?} of an environment variable: {why}"));
+    let wrong =
+        |reason: &str| Err(format!("invalid name {name:?} of an environment variable: {reason}"));
     let odd = |c: char| c.is_whitespace() || c.is_control() || "\"'`".contains(c);
     match name.strip_prefix("export") {
         _ if name.is_empty() => wrong("expected NAME=VALUE"),
@@ -101,7 +102,7 @@ pub(crate) fn lines(text: &str) -> Result<Vec<String>, String> {
             parsed.iter().try_for_each(|entry| check_name(name(entry)))?;
             Ok(parsed)
         });
-        entries.extend(parsed.map_err(|why| format!("line {}: {why}", index + 1))?);
+        entries.extend(parsed.map_err(|reason| format!("line {}: {reason}", index + 1))?);
     }
     Ok(entries)
 }
@@ -154,15 +155,15 @@ mod tests {
             ("A=1\nB C=2", "line 2: invalid name \"B C\""),
             ("A = 1", "line 1: invalid name \"A \""),
             ("\n=1", "line 2: invalid name \"\""),
-            ("\"A\"=1", "without blanks or quotes"),
-            ("export PATH=$PATH:/x", "line 1: variables of a shell"),
+            ("\"A\"=1", "without spaces or quotes"),
+            ("export PATH=$PATH:/x", "line 1: shell variables"),
             ("export A='1", "not closed"),
         ] {
             let error = lines(file).unwrap_err();
             assert!(error.contains(part), "{file}: {error}");
         }
         let error = resolve("export A=1", &|_| None).unwrap_err();
-        assert!(error.contains("leave out \"export\""), "{error}");
+        assert!(error.contains("remove \"export\""), "{error}");
         let env = ["A=1", "discovery.type=x", "1X=2"].map(str::to_owned);
         assert!(warning(&env).unwrap().contains("variables 1X:"));
         assert_eq!(warning(&env[..2]), None);

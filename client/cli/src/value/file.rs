@@ -41,8 +41,8 @@ impl FileArg {
             file.kind() == self.kind && named
         };
         let target = |name: &str| {
-            let said = self.target.as_deref().filter(|target| !target.is_empty());
-            absolute(self.kind, said.unwrap_or(name))
+            let message = self.target.as_deref().filter(|target| !target.is_empty());
+            absolute(self.kind, message.unwrap_or(name))
         };
         let there = files.iter_mut().find(|file| {
             let name = if is(file) { &file.name } else { &self.source };
@@ -133,13 +133,13 @@ fn parse(text: &str, kind: wire::MaterialKind) -> Result<FileArg, String> {
 }
 
 fn number(key: &str, value: &str) -> Result<u32, String> {
-    let refused = |_| {
+    let error = |_| {
         format!(
             "invalid {key} {value:?}: expected a number, since usernames cannot be resolved \
              outside the task"
         )
     };
-    value.parse().map_err(refused)
+    value.parse().map_err(error)
 }
 
 fn mode(value: &str) -> Result<u32, String> {

@@ -56,9 +56,10 @@ pub(crate) fn parse(text: &str) -> Result<wire::Mount, String> {
             }
         }
     }
-    match mount.target.is_empty() {
-        true => Err("missing target, e.g. type=volume,source=data,target=/data".to_owned()),
-        false => Ok(mount),
+    if mount.target.is_empty() {
+        Err("missing target, e.g. type=volume,source=data,target=/data".to_owned())
+    } else {
+        Ok(mount)
     }
 }
 
@@ -122,10 +123,7 @@ fn fields(text: &str) -> Result<Vec<String>, String> {
             c => last.push(c),
         }
     }
-    match quoted {
-        true => Err("a quote is not closed".to_owned()),
-        false => Ok(fields),
-    }
+    if quoted { Err("a quote is not closed".to_owned()) } else { Ok(fields) }
 }
 
 /// Parses a boolean option, which is true without a value.

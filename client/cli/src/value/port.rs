@@ -101,7 +101,7 @@ pub(crate) fn parse(text: &str) -> Result<PublishedPort, String> {
     }
 }
 
-pub(super) const SHAPE: &str =
+pub(super) const EXPECTED_FORMAT: &str =
     "expected e.g. 8080:80, 8080:80/udp, 80, or published=8080,target=80";
 
 pub(super) fn short(text: &str) -> Result<wire::Port, String> {
@@ -126,8 +126,9 @@ pub(super) fn options(text: &str) -> Result<LongForm, String> {
     let wire = &mut asked.port;
     wire.protocol = wire::Protocol::Tcp.into();
     for pair in text.split(',') {
-        let (key, value) =
-            pair.split_once('=').ok_or_else(|| format!("invalid option {pair:?}: {SHAPE}"))?;
+        let (key, value) = pair
+            .split_once('=')
+            .ok_or_else(|| format!("invalid option {pair:?}: {EXPECTED_FORMAT}"))?;
         match (key, value) {
             ("published", number) => wire.published = port(number)?,
             ("target", number) => wire.target = port(number)?,
@@ -162,7 +163,9 @@ fn long(text: &str) -> Result<PublishedPort, String> {
     };
     let wire = &asked.port;
     if wire.target == 0 {
-        return Err(format!("missing target, the port that the tasks listen on: {SHAPE}"));
+        return Err(format!(
+            "missing target, the port that the tasks listen on: {EXPECTED_FORMAT}"
+        ));
     }
     if asked.mode == PublishMode::Host && wire.published == 0 {
         return Err("mode host requires a published port, e.g. mode=host,published=8080,target=80"
@@ -203,7 +206,7 @@ fn port(text: &str) -> Result<u32, String> {
         Err(_) if text.contains('-') && !text.starts_with('-') => {
             Err(format!("port ranges are not supported ({text}): repeat the flag for each port"))
         }
-        _ => Err(format!("invalid port {text:?} (1 to 65535): {SHAPE}")),
+        _ => Err(format!("invalid port {text:?} (1 to 65535): {EXPECTED_FORMAT}")),
     }
 }
 

@@ -28,7 +28,7 @@ impl FromStr for PortSelector {
             (port::short(text)?, None)
         };
         if port.target == 0 && port.published == 0 {
-            return Err(format!("missing port number: {}", port::SHAPE));
+            return Err(format!("missing port number: {}", port::EXPECTED_FORMAT));
         }
         Ok(PortSelector { text: text.to_owned(), port, mode })
     }
@@ -48,7 +48,7 @@ impl PortSelector {
 }
 
 fn remove(spec: &mut wire::ServiceSpec, wanted: &wire::Port, mode: Option<PublishMode>) -> bool {
-    let fits = |port: &wire::Port| {
+    let matches = |port: &wire::Port| {
         port.protocol == wanted.protocol
             && (wanted.target == 0 || port.target == wanted.target)
             && (wanted.published == 0 || port.published == wanted.published)
@@ -57,8 +57,8 @@ fn remove(spec: &mut wire::ServiceSpec, wanted: &wire::Port, mode: Option<Publis
     let task = spec.task.get_or_insert_default();
     let (ports, hosts) = (&mut spec.ports, &mut task.host_ports);
     let before = ports.len() + hosts.len();
-    ports.retain(|port| mode == Some(PublishMode::Host) || !fits(port));
-    hosts.retain(|port| mode == Some(PublishMode::Mesh) || !fits(port));
+    ports.retain(|port| mode == Some(PublishMode::Host) || !matches(port));
+    hosts.retain(|port| mode == Some(PublishMode::Mesh) || !matches(port));
     let removed = before > ports.len() + hosts.len();
     if removed && wanted.protocol() == wire::Protocol::Tcp {
         let left = |target: &u32| {

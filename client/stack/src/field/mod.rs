@@ -8,7 +8,7 @@ use crate::yaml::{Content, Entry, Node};
 use std::fmt::Display;
 
 /// Minimum similarity, from 0 to 1, for suggesting one name in place of another.
-const SIMILAR: f64 = 0.75;
+const MIN_SIMILARITY: f64 = 0.75;
 
 /// A value, with the key that it belongs to.
 #[derive(Clone, Copy, Debug)]
@@ -32,8 +32,8 @@ impl<'a> Field<'a> {
         Field { name, node, report }
     }
 
-    pub(crate) fn refuse(self, text: impl Into<String>) {
-        self.report.refuse(&self.node.place, text);
+    pub(crate) fn reject(self, text: impl Into<String>) {
+        self.report.reject(&self.node.place, text);
     }
 
     pub(crate) fn hint(self, text: impl Display) {
@@ -44,7 +44,7 @@ impl<'a> Field<'a> {
         let text = self.node.text();
         if text.is_none() {
             let noun = self.node.noun();
-            self.refuse(format!("invalid {}: expected a single value, not {noun}", self.name));
+            self.reject(format!("invalid {}: expected a single value, not {noun}", self.name));
         }
         text
     }
@@ -59,7 +59,7 @@ impl<'a> Field<'a> {
             Ok(value) => Some(value),
             Err(error) => {
                 let text = format!("invalid {} {text:?}: {error}", self.name);
-                self.refuse(text);
+                self.reject(text);
                 None
             }
         }
@@ -87,7 +87,7 @@ impl<'a> Field<'a> {
             Content::Text { .. } | Content::Map(_) => {
                 let noun = self.node.noun();
                 let text = format!("invalid {}: expected a list, not {noun}", self.name);
-                self.refuse(text);
+                self.reject(text);
                 Vec::new()
             }
         }
@@ -134,7 +134,7 @@ impl<'a> Field<'a> {
             };
             if name.trim().is_empty() {
                 let text = format!("invalid item {text:?} of {}: it has no name", self.name);
-                item.refuse(text);
+                item.reject(text);
                 continue;
             }
             put(Pair { name, value, node: item.node });
@@ -143,7 +143,7 @@ impl<'a> Field<'a> {
     }
 
     /// Returns the values of a map with user-defined keys.
-    pub(crate) fn fields_of_names(self) -> Vec<Field<'a>> {
+    pub(crate) fn named_fields(self) -> Vec<Field<'a>> {
         self.fields();
         self.node
             .entries()
@@ -157,7 +157,7 @@ impl<'a> Field<'a> {
         if !matches!(self.node.content, Content::Map(_) | Content::Null) {
             let noun = self.node.noun();
             let text = format!("invalid {}: expected a map, not {noun}", self.name);
-            self.refuse(text);
+            self.reject(text);
         }
         Fields { map: self, known: Vec::new() }
     }
@@ -197,7 +197,7 @@ impl<'a> Fields<'a> {
                 None => "remove it, or prefix it with x- to have it ignored".to_owned(),
             };
             let text = format!("unknown key {key:?} in {}: {remedy}", self.map.name);
-            self.map.report.refuse(&entry.place, text);
+            self.map.report.reject(&entry.place, text);
         }
     }
 }
@@ -207,7 +207,7 @@ pub(crate) fn nearest<'n>(name: &str, known: impl Iterator<Item = &'n str>) -> O
     let name = name.to_ascii_lowercase();
     known
         .map(|known| (strsim::jaro_winkler(&name, known), known))
-        .filter(|(similarity, _)| *similarity >= SIMILAR)
+        .filter(|(similarity, _)| *similarity >= MIN_SIMILARITY)
         .max_by(|(a, _), (b, _)| a.total_cmp(b))
         .map(|(_, known)| known)
 }

@@ -21,7 +21,7 @@ struct Base<'a> {
 pub(super) fn apply(
     loader: &mut Loader<'_>,
     tree: &mut Node,
-    folder: &Path,
+    dir: &Path,
     context: &mut Context<'_>,
 ) {
     let services = tree.get("services").map(Node::entries).unwrap_or_default();
@@ -32,7 +32,7 @@ pub(super) fn apply(
         .collect();
     let mut whole = Vec::new();
     for name in extending {
-        let service = service(loader, tree, &name, folder, context, &mut Vec::new());
+        let service = service(loader, tree, &name, dir, context, &mut Vec::new());
         whole.push((name, service));
     }
     let Some(services) = tree.get_mut("services") else {
@@ -50,7 +50,7 @@ fn service(
     loader: &mut Loader<'_>,
     tree: &Node,
     name: &str,
-    folder: &Path,
+    dir: &Path,
     context: &mut Context<'_>,
     chain: &mut Vec<String>,
 ) -> Option<Node> {
@@ -64,7 +64,7 @@ fn service(
         chain.push(link);
         let chain = chain.join(", which extends ");
         let text = format!("services cannot extend each other in a cycle: {chain}; remove one");
-        report.refuse(&extends.place, text);
+        report.reject(&extends.place, text);
         return None;
     }
     chain.push(link);
@@ -72,11 +72,11 @@ fn service(
     let base = base(field)?;
     let (other, inner): (Option<Rc<Node>>, PathBuf) = match base.file {
         Some(file) => {
-            let path = PathBuf::from(loader.roots(folder).absolute(file.text()?));
+            let path = PathBuf::from(loader.roots(dir).absolute(file.text()?));
             let inner = path.parent().unwrap_or(Path::new("/")).to_owned();
             (Some(other(loader, &path, file, context)?), inner)
         }
-        None => (None, folder.to_owned()),
+        None => (None, dir.to_owned()),
     };
     let from = other.as_deref().unwrap_or(tree);
     let services = from.get("services").map(Node::entries).unwrap_or_default();
@@ -90,7 +90,7 @@ fn service(
             None => "specify a service from that file".to_owned(),
         };
         let (base, file) = (base.name, &from.place.file);
-        field.refuse(format!("there is no service {base} in {file}: {remedy}"));
+        field.reject(format!("there is no service {base} in {file}: {remedy}"));
         return None;
     }
     let base = service(loader, from, base.name, &inner, context, chain)?;
@@ -107,7 +107,7 @@ fn base(field: Field<'_>) -> Option<Base<'_>> {
     let (name, file) = (fields.get("service"), fields.get("file"));
     fields.finish();
     if name.is_none() {
-        field.refuse("extends names no service: add service: NAME");
+        field.reject("extends names no service: add service: NAME");
     }
     let name = name?.text()?;
     Some(Base { name, file })
@@ -123,9 +123,9 @@ fn other(
     if let Some(known) = context.bases.get(path) {
         return known.clone();
     }
-    let folder = path.parent().unwrap_or(Path::new("/"));
+    let dir = path.parent().unwrap_or(Path::new("/"));
     let source = loader.read(path, file.node);
-    let tree = source.and_then(|source| loader.parse(&source, folder, context)).map(Rc::new);
+    let tree = source.and_then(|source| loader.parse(&source, dir, context)).map(Rc::new);
     context.bases.insert(path.to_owned(), tree.clone());
     tree
 }

@@ -18,25 +18,20 @@ struct Item<'a> {
     /// Files to merge; later ones win.
     paths: Vec<Field<'a>>,
     /// Base directory for their relative paths; defaults to the directory of the first file.
-    folder: Option<&'a str>,
+    dir: Option<&'a str>,
     /// Env files for interpolation; defaults to `.env` in that directory.
     env_files: Vec<Field<'a>>,
 }
 
 /// Adds the contents of all included files to `tree`.
-pub(super) fn apply(
-    loader: &mut Loader<'_>,
-    tree: &mut Node,
-    folder: &Path,
-    context: &Context<'_>,
-) {
+pub(super) fn apply(loader: &mut Loader<'_>, tree: &mut Node, dir: &Path, context: &Context<'_>) {
     let Some(include) = tree.remove("include") else {
         return;
     };
     let report = loader.report;
     for field in Field::new("include", &include, report).one_or_more() {
         if let Some(item) = item(field)
-            && let Some(included) = load(loader, &item, folder, context)
+            && let Some(included) = load(loader, &item, dir, context)
         {
             import(tree, included, report);
         }
@@ -46,45 +41,40 @@ pub(super) fn apply(
 fn item(field: Field<'_>) -> Option<Item<'_>> {
     if !matches!(field.node.content, Content::Map(_)) {
         field.text()?;
-        return Some(Item { paths: vec![field], folder: None, env_files: Vec::new() });
+        return Some(Item { paths: vec![field], dir: None, env_files: Vec::new() });
     }
     let mut fields = field.fields();
     let mut many = |key| fields.get(key).map(Field::one_or_more).unwrap_or_default();
     let (paths, env_files) = (many("path"), many("env_file"));
-    let folder = fields.get("project_directory").and_then(Field::text);
+    let dir = fields.get("project_directory").and_then(Field::text);
     fields.finish();
     if paths.is_empty() {
-        field.refuse("include names no file: add path: FILE");
+        field.reject("include names no file: add path: FILE");
         return None;
     }
-    Some(Item { paths, folder, env_files })
+    Some(Item { paths, dir, env_files })
 }
 
-fn load(
-    loader: &mut Loader<'_>,
-    item: &Item<'_>,
-    folder: &Path,
-    outer: &Context<'_>,
-) -> Option<Node> {
+fn load(loader: &mut Loader<'_>, item: &Item<'_>, dir: &Path, outer: &Context<'_>) -> Option<Node> {
     let report = loader.report;
     let mut paths = Vec::new();
     for field in &item.paths {
         let text = field.text()?;
         if text.contains("://") {
-            field.refuse("only local files can be included: download it, and specify its path");
+            field.reject("only local files can be included: download it, and specify its path");
             return None;
         }
-        paths.push((field, PathBuf::from(loader.roots(folder).absolute(text))));
+        paths.push((field, PathBuf::from(loader.roots(dir).absolute(text))));
     }
-    let inner = match item.folder {
-        Some(written) => PathBuf::from(loader.roots(folder).absolute(written)),
+    let inner = match item.dir {
+        Some(written) => PathBuf::from(loader.roots(dir).absolute(written)),
         None => paths.first()?.1.parent()?.to_owned(),
     };
     // Variables of the including project take precedence.
     let lookup = |name: &str| outer.variables.get(name);
     let mut variables = Variables::new(&lookup, false);
     for field in &item.env_files {
-        let path = PathBuf::from(loader.roots(folder).absolute(field.text()?));
+        let path = PathBuf::from(loader.roots(dir).absolute(field.text()?));
         let file = loader.read(&path, field.node)?;
         loader.variables(&path, &file.bytes, &mut variables);
     }
@@ -100,12 +90,12 @@ fn load(
         chain.push(name);
         if circle {
             let text = chain.join(", which includes ");
-            field.refuse(format!("files cannot include each other in a cycle: {text}; remove one"));
+            field.reject(format!("files cannot include each other in a cycle: {text}; remove one"));
             return None;
         }
         loader.included += 1;
         if loader.included > MAX_FILES {
-            field.refuse(format!(
+            field.reject(format!(
                 "more than {MAX_FILES} files are included: include each of them only once"
             ));
             return None;
@@ -155,7 +145,7 @@ fn declare(kind: &str, section: &mut Node, included: Node, report: &Report) {
             continue;
         }
         let (name, place) = (&entry.key, &entry.place);
-        report.refuse(
+        report.reject(
             &own.place,
             format!(
                 "{name} in {kind} conflicts with its definition in the included file ({place}): \

@@ -104,9 +104,10 @@ impl<'a> Loader<'a> {
         let mut trees = Vec::new();
         for file in files {
             context.chain = vec![file.name.as_str().into()];
-            let tree = match verbatim {
-                true => self.parse(file, self.project, &context),
-                false => self.whole(file, self.project, &mut context),
+            let tree = if verbatim {
+                self.parse(file, self.project, &context)
+            } else {
+                self.whole(file, self.project, &mut context)
             };
             trees.extend(tree);
         }
@@ -120,32 +121,27 @@ impl<'a> Loader<'a> {
     }
 
     /// Loads a file with everything that it extends and includes.
-    fn whole(
-        &mut self,
-        file: &SourceFile,
-        folder: &Path,
-        context: &mut Context<'_>,
-    ) -> Option<Node> {
-        let mut tree = self.parse(file, folder, context)?;
-        extends::apply(self, &mut tree, folder, context);
-        include::apply(self, &mut tree, folder, context);
+    fn whole(&mut self, file: &SourceFile, dir: &Path, context: &mut Context<'_>) -> Option<Node> {
+        let mut tree = self.parse(file, dir, context)?;
+        extends::apply(self, &mut tree, dir, context);
+        include::apply(self, &mut tree, dir, context);
         Some(tree)
     }
 
     /// Parses a file, and makes its paths absolute.
-    fn parse(&mut self, file: &SourceFile, folder: &Path, context: &Context<'_>) -> Option<Node> {
+    fn parse(&mut self, file: &SourceFile, dir: &Path, context: &Context<'_>) -> Option<Node> {
         let name: Arc<str> = file.name.as_str().into();
         self.defaults.insert(name.clone(), context.defaults.clone());
         let text = match encoding::decode(&file.bytes) {
             Ok(text) => text,
             Err(error) => {
                 let place = Place { file: name, line: error.line, column: error.column };
-                self.report.refuse(&place, format!("this {}", error.reason));
+                self.report.reject(&place, format!("this {}", error.reason));
                 return None;
             }
         };
         let mut tree = yaml::parse(&name, &text, context.variables, self.report)?;
-        let relative = paths::resolve(&mut tree, self.roots(folder));
+        let relative = paths::resolve(&mut tree, self.roots(dir));
         self.relative.extend(relative);
         Some(tree)
     }
@@ -161,7 +157,7 @@ impl<'a> Loader<'a> {
             Ok(bytes) => Some(SourceFile { name, bytes }),
             Err(error) => {
                 let text = format!("cannot read {name}: {error}");
-                self.report.refuse(&node.place, text);
+                self.report.reject(&node.place, text);
                 None
             }
         }
@@ -177,8 +173,8 @@ impl<'a> Loader<'a> {
     }
 
     /// Reads the `.env` file of a directory, if it exists.
-    fn dot_env(&self, folder: &Path, variables: &mut Variables<'_>) {
-        let path = folder.join(DOT_ENV);
+    fn dot_env(&self, dir: &Path, variables: &mut Variables<'_>) {
+        let path = dir.join(DOT_ENV);
         match (self.sources.read)(&path) {
             Ok(bytes) => self.variables(&path, &bytes, variables),
             // Python virtual environments are often directories named `.env`.
@@ -189,7 +185,7 @@ impl<'a> Loader<'a> {
                 ) => {}
             Err(error) => {
                 let text = format!("cannot read this env file: {error}");
-                self.report.refuse(&self.line(&path, 1), text);
+                self.report.reject(&self.line(&path, 1), text);
             }
         }
     }
@@ -199,7 +195,7 @@ impl<'a> Loader<'a> {
         let text =
             encoding::decode(bytes).map_err(|error| (error.line, format!("this {}", error.reason)));
         if let Err((line, error)) = text.and_then(|text| variables.add_file(&text)) {
-            self.report.refuse(&self.line(path, line), error);
+            self.report.reject(&self.line(path, line), error);
         }
     }
 

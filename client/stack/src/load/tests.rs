@@ -88,7 +88,7 @@ fn extends_errors_are_reported_with_their_location() {
     for (files, text) in [
         (
             vec![(main, "services: {a: {extends: b}, b: {extends: {service: a}}}")],
-            "app/compose.yml:1:25: services cannot extend each other in a circle: a in \
+            "app/compose.yml:1:25: services cannot extend each other in a cycle: a in \
              app/compose.yml, which extends b in app/compose.yml, which extends a in",
         ),
         (
@@ -157,7 +157,7 @@ fn include_errors_are_reported_with_their_location() {
     for (files, text) in [
         (
             vec![(main, "include: [a.yml]"), ("app/a.yml", "include: [compose.yml]")],
-            "app/a.yml:1:11: files cannot include each other in a circle: app/compose.yml, which \
+            "app/a.yml:1:11: files cannot include each other in a cycle: app/compose.yml, which \
              includes app/a.yml, which includes app/compose.yml; remove one",
         ),
         (vec![(main, "include: [gone.yml]")], "app/compose.yml:1:11: cannot read app/gone.yml: "),
@@ -168,7 +168,7 @@ fn include_errors_are_reported_with_their_location() {
                 (main, "include: [a.yml]\nservices: {web: {image: a}}"),
                 ("app/a.yml", "services: {web: {image: b}}"),
             ],
-            "app/compose.yml:2:17: web is in services here, and differs from that of the included \
+            "app/compose.yml:2:17: web in services conflicts with its definition in the included \
              file (app/a.yml:1:12): rename one",
         ),
     ] {

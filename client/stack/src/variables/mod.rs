@@ -4,7 +4,7 @@ mod env_file;
 mod template;
 
 pub(crate) use env_file::{entries, raw_entries};
-pub(crate) use template::Fault;
+pub(crate) use template::TemplateError;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -70,7 +70,7 @@ impl<'a> Variables<'a> {
     ///
     /// # Errors
     /// Every error in `text`.
-    pub(crate) fn replace(&self, text: &str) -> Result<String, Vec<Fault>> {
+    pub(crate) fn replace(&self, text: &str) -> Result<String, Vec<TemplateError>> {
         if self.verbatim || !text.contains('$') {
             return Ok(text.to_owned());
         }

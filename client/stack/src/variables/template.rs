@@ -4,20 +4,17 @@ use crate::variables::Variables;
 
 /// An error in a template.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Fault {
+pub(crate) struct TemplateError {
     /// Byte offset of the dollar sign.
     pub(crate) offset: usize,
     pub(crate) text: String,
 }
 
 /// Interpolates all variables in `text`.
-pub(super) fn replace(text: &str, variables: &Variables<'_>) -> Result<String, Vec<Fault>> {
-    let mut replacer = Replacer { text, at: 0, variables, faults: Vec::new() };
+pub(super) fn replace(text: &str, variables: &Variables<'_>) -> Result<String, Vec<TemplateError>> {
+    let mut replacer = Replacer { text, at: 0, variables, errors: Vec::new() };
     let replaced = replacer.template(false, true);
-    match replacer.faults.is_empty() {
-        true => Ok(replaced),
-        false => Err(replacer.faults),
-    }
+    if replacer.errors.is_empty() { Ok(replaced) } else { Err(replacer.errors) }
 }
 
 /// Returns the length of the variable name at the start of `text`.
@@ -35,7 +32,7 @@ struct Replacer<'a> {
     text: &'a str,
     at: usize,
     variables: &'a Variables<'a>,
-    faults: Vec<Fault>,
+    errors: Vec<TemplateError>,
 }
 
 impl<'a> Replacer<'a> {
@@ -44,7 +41,7 @@ impl<'a> Replacer<'a> {
     }
 
     fn fault(&mut self, offset: usize, text: String) {
-        self.faults.push(Fault { offset, text });
+        self.errors.push(TemplateError { offset, text });
     }
 
     /// Parses to the end, or to the brace that closes a default value. `live` means that the result
@@ -81,9 +78,10 @@ impl<'a> Replacer<'a> {
         let name = &self.rest()[..length];
         self.at += length;
         if length == 0 {
-            let text = match braces {
-                true => "expected a variable name after \"${\"",
-                false => "a single '$' starts a variable",
+            let text = if braces {
+                "expected a variable name after \"${\""
+            } else {
+                "a single '$' starts a variable"
             };
             self.fault(start, format!("{text}: write $$ for a dollar sign"));
             return String::new();
@@ -104,10 +102,13 @@ impl<'a> Replacer<'a> {
         let value = self.variables.get(name);
         let present = value.filter(|value| !strict || !value.is_empty());
         let result = match operator {
-            Some('}') if !strict => match live {
-                true => self.variables.wanted(name),
-                false => String::new(),
-            },
+            Some('}') if !strict => {
+                if live {
+                    self.variables.wanted(name)
+                } else {
+                    String::new()
+                }
+            }
             Some('-') => {
                 self.at += 1;
                 let default = self.template(true, live && present.is_none());
@@ -216,9 +217,9 @@ mod tests {
             ("${EMPTY:?}", 0, "EMPTY has no value; set it"),
         ] {
             let variables = Variables::new(&here, false);
-            let faults = variables.replace(text).unwrap_err();
-            assert_eq!(faults[0].offset, offset, "{text}");
-            assert!(faults[0].text.contains(remedy), "{text}: {faults:?}");
+            let errors = variables.replace(text).unwrap_err();
+            assert_eq!(errors[0].offset, offset, "{text}");
+            assert!(errors[0].text.contains(remedy), "{text}: {errors:?}");
         }
         let both = Variables::new(&here, false).replace("${X:?} ${Y:?}");
         assert_eq!(both.unwrap_err().len(), 2);

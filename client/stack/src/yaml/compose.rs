@@ -95,7 +95,7 @@ impl<'a> Composer<'a> {
             .enumerate()
             .take(place.line + 1)
             .skip(place.line.saturating_sub(3))
-            .filter_map(|(line, text)| Some((line + 1, culprit(text)?)));
+            .filter_map(|(line, text)| Some((line + 1, find_artifact(text)?)));
         match found.last() {
             Some((line, (column, text))) => {
                 Problem { place: Place { line, column, ..place }, text: text.to_owned() }
@@ -142,14 +142,14 @@ impl<'a> Composer<'a> {
 
     fn node(&mut self, event: Event<'a>, span: Span, depth: usize) -> Result<Node, Problem> {
         let place = self.place(&span.start);
-        let refused = |text: &str| Problem { place: place.clone(), text: text.to_owned() };
+        let error = |text: &str| Problem { place: place.clone(), text: text.to_owned() };
         if depth > MAX_DEPTH {
-            return Err(refused("this is nested too deeply: flatten it"));
+            return Err(error("this is nested too deeply: flatten it"));
         }
         let (anchor, content, tag) = match event {
             Event::Alias(id) => {
                 let Some(node) = self.anchors.get(&id).cloned() else {
-                    return Err(refused("this alias contains itself: refer to another anchor"));
+                    return Err(error("this alias contains itself: refer to another anchor"));
                 };
                 self.count(node.size(), &place)?;
                 return Ok(Node { place, ..node });
@@ -168,7 +168,7 @@ impl<'a> Composer<'a> {
             | Event::DocumentStart(_)
             | Event::DocumentEnd
             | Event::SequenceEnd
-            | Event::MappingEnd => return Err(refused("invalid YAML: expected a value here")),
+            | Event::MappingEnd => return Err(error("invalid YAML: expected a value here")),
         };
         self.count(1, &place)?;
         let node = Node { merging: merging(tag.as_deref()), ..Node::new(place, content) };
@@ -199,10 +199,10 @@ impl<'a> Composer<'a> {
         }
         let text = match self.variables.replace(text) {
             Ok(text) => text,
-            Err(faults) => {
-                for fault in faults {
+            Err(errors) => {
+                for fault in errors {
                     let place = self.dollar(span, text, fault.offset);
-                    self.report.refuse(&place, fault.text);
+                    self.report.reject(&place, fault.text);
                 }
                 text.to_owned()
             }
@@ -277,7 +277,7 @@ impl<'a> Composer<'a> {
             } else if let Some(first) = entries.iter().find(|entry| entry.key == key) {
                 let line = first.place.line;
                 let text = format!("duplicate key {key}, first defined in line {line}: remove one");
-                self.report.refuse(&place, text);
+                self.report.reject(&place, text);
             } else {
                 entries.push(Entry { key, place, value });
             }
@@ -292,7 +292,7 @@ impl<'a> Composer<'a> {
 }
 
 /// Finds an invisible character or pasted text in a line, and returns its column and a fix.
-fn culprit(line: &str) -> Option<(usize, &'static str)> {
+fn find_artifact(line: &str) -> Option<(usize, &'static str)> {
     let white = line.len() - line.trim_start().len();
     if let Some(tab) = line[..white].find('\t') {
         let text = "this line is indented with a tab, and YAML allows spaces only: replace it with \
@@ -328,7 +328,7 @@ fn merging(tag: Option<&Tag>) -> Merging {
     match tag.map(|tag| (tag.handle.as_str(), tag.suffix.as_str())) {
         Some(("!", "override")) => Merging::Override,
         Some(("!", "reset")) => Merging::Reset,
-        Some(_) | None => Merging::Usual,
+        Some(_) | None => Merging::Default,
     }
 }
 

@@ -42,15 +42,15 @@ fn an_error_is_reported_at_its_location() {
         ("a: 1\n```\nb: 2\n", "f:2:1: this line was copied"),
         ("a:\n  b: 1\n\tc: 2\n", "f:3:1: this line is indented with a tab"),
         ("a:\n\t- b\n", "f:2:1: this line is indented with a tab"),
-        ("a: 1\nb: 2\na: 3\n", "f:3:1: a is here twice, first in line 1"),
+        ("a: 1\nb: 2\na: 3\n", "f:3:1: duplicate key a, first defined in line 1"),
         ("a: 'x\n", "invalid YAML"),
         ("a: *none\n", "invalid YAML"),
-        ("a: 1\n---\nb: 2\n", "a second document begins here"),
-        ("? [a]\n: b\n", "expected a word as key"),
+        ("a: 1\n---\nb: 2\n", "a second document starts here"),
+        ("? [a]\n: b\n", "expected a string as the key"),
         ("a: {<<: text}\n", "f:1:9: expected a map to merge"),
         ("a: x $?\n", "f:1:6: a single '$'"),
         ("a: >-\n  x $$\n  y ${B:?needed}\n", "f:3:5: variable B has no value: needed"),
-        ("a: \"x\\n$A ${\"\n", "f:1:11: expected a variable's name"),
+        ("a: \"x\\n$A ${\"\n", "f:1:11: expected a variable name"),
     ] {
         let error = read(text).unwrap_err();
         assert!(error.contains(expected), "{text}: {error}");
@@ -71,7 +71,7 @@ fn alias_expansion_is_limited() {
         let items = vec![format!("*a{}", level - 1); 10].join(", ");
         text.push_str(&format!("a{level}: &a{level} [{items}]\n"));
     }
-    assert!(read(&text).unwrap_err().contains("aliases of aliases"));
+    assert!(read(&text).unwrap_err().contains("nested aliases"));
     let deep = format!("a: {}{}", "[".repeat(200), "]".repeat(200));
     assert!(read(&deep).is_err());
 }

@@ -15,7 +15,7 @@ pub(crate) struct Node {
 pub(crate) enum Merging {
     /// Use the default rule for its key.
     #[default]
-    Usual,
+    Default,
     /// Tag `!override`: replaces the earlier value.
     Override,
     /// Tag `!reset`: removes the earlier value.
@@ -45,7 +45,7 @@ pub(crate) struct Entry {
 
 impl Node {
     pub(crate) fn new(place: Place, content: Content) -> Node {
-        Node { place, content, merging: Merging::Usual }
+        Node { place, content, merging: Merging::Default }
     }
 
     /// Returns a string node with the same location as `self`.

@@ -47,10 +47,7 @@ fn scalar(node: &Node, escape: bool, indent: usize) -> String {
     let Content::Text { text, plain } = &node.content else {
         return "null".to_owned();
     };
-    let text = match escape {
-        true => text.replace('$', "$$"),
-        false => text.clone(),
-    };
+    let text = if escape { text.replace('$', "$$") } else { text.clone() };
     let printable = text.chars().all(|c| c == '\n' || !c.is_control());
     let simple = text.ends_with('\n') && !text.ends_with("\n\n") && !text.starts_with([' ', '\n']);
     if printable && simple && text.trim_end() != "" {
@@ -61,10 +58,7 @@ fn scalar(node: &Node, escape: bool, indent: usize) -> String {
         });
         return format!("|{}", lines.collect::<String>());
     }
-    match *plain && value(&text) != Value::String(text.clone()) {
-        true => text,
-        false => word(&text),
-    }
+    if *plain && value(&text) != Value::String(text.clone()) { text } else { word(&text) }
 }
 
 /// Writes a string, quoted unless it would certainly be parsed as a string.
@@ -78,10 +72,7 @@ fn word(text: &str) -> String {
         && !text.contains(": ")
         && !text.ends_with([':', ' '])
         && !reserved.contains(&text.to_ascii_lowercase().as_str());
-    match safe {
-        true => text.to_owned(),
-        false => Value::from(text).to_string(),
-    }
+    if safe { text.to_owned() } else { Value::from(text).to_string() }
 }
 
 /// Converts a tree to JSON. Unquoted scalars become numbers and booleans if that is lossless:

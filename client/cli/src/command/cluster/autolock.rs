@@ -51,10 +51,10 @@ impl AutolockArgs {
         };
         let request = wire::SetAutolockRequest { autolock };
         let client = context.connect().await?;
-        let answer =
+        let response =
             client.control().set_autolock(request).await.map_err(RequestError::from)?.into_inner();
-        let key = Zeroizing::new(answer.unlock_key);
-        report_behind(&answer.behind);
+        let key = Zeroizing::new(response.unlock_key);
+        warn_lagging_managers(&response.behind);
         Ok(Some(if autolock {
             format!(
                 "Autolock is on: managers are locked after a restart.\n\n{}",
@@ -84,10 +84,10 @@ pub(super) async fn unlock(context: &CliContext, args: &UnlockArgs) -> anyhow::R
 pub(super) async fn unlock_key(context: &CliContext, args: &UnlockKeyArgs) -> anyhow::Result<()> {
     let request = wire::GetUnlockKeyRequest { rotate: args.rotate };
     let client = context.connect().await?;
-    let answer =
+    let response =
         client.control().get_unlock_key(request).await.map_err(RequestError::from)?.into_inner();
-    let key = Zeroizing::new(answer.unlock_key);
-    report_behind(&answer.behind);
+    let key = Zeroizing::new(response.unlock_key);
+    warn_lagging_managers(&response.behind);
     if args.quiet {
         return output::text(&key);
     }
@@ -103,7 +103,7 @@ pub(super) async fn unlock_key(context: &CliContext, args: &UnlockKeyArgs) -> an
 }
 
 /// Warns about managers that have not applied the autolock change yet.
-fn report_behind(managers: &[String]) {
+fn warn_lagging_managers(managers: &[String]) {
     if !managers.is_empty() {
         eprintln!(
             "weft: not yet on {}: a manager that is down, unreachable or locked applies the \

@@ -148,7 +148,7 @@ pub(super) async fn restore(context: &CliContext, args: RestoreArgs) -> anyhow::
     let parts =
         std::iter::once(head).chain(data).map(|part| wire::RestorePart { part: Some(part) });
     let request = futures::stream::iter(parts.collect::<Vec<_>>());
-    let made = context
+    let created = context
         .connect()
         .await?
         .local()
@@ -157,14 +157,14 @@ pub(super) async fn restore(context: &CliContext, args: RestoreArgs) -> anyhow::
         .map_err(RequestError::from)?
         .into_inner();
     let summary = Summary {
-        cluster_id: made.cluster_id,
-        revision: made.revision,
-        taken_at: time::rfc3339(Timestamp::from_millis(made.taken_at_ms)),
-        taken_at_ms: Timestamp::from_millis(made.taken_at_ms),
+        cluster_id: created.cluster_id,
+        revision: created.revision,
+        taken_at: time::rfc3339(Timestamp::from_millis(created.taken_at_ms)),
+        taken_at_ms: Timestamp::from_millis(created.taken_at_ms),
         size,
-        node_id: Some(made.node_id),
-        address: Some(made.addr.clone()),
-        fenced: made.fenced,
+        node_id: Some(created.node_id),
+        address: Some(created.addr.clone()),
+        fenced: created.fenced,
     };
     match args.format {
         Format::Json => output::json(&summary),
@@ -175,8 +175,8 @@ pub(super) async fn restore(context: &CliContext, args: RestoreArgs) -> anyhow::
              tasks are rescheduled.\n\n{}",
             backup.cluster.short(),
             summary.taken_at,
-            made.workers,
-            render::cluster::recovered(&summary.fenced, &made.addr)
+            created.workers,
+            render::cluster::recovered(&summary.fenced, &created.addr)
         )),
     }
 }

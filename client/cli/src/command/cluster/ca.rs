@@ -82,7 +82,7 @@ async fn check_users(client: &Client, now: Timestamp) -> anyhow::Result<()> {
         control.list_users(wire::ListUsersRequest::default()).await
     };
     let users = client.retry(list).await?.users;
-    let names = shut_out(&users, &previous, now);
+    let names = locked_out_users(&users, &previous, now);
     if names.is_empty() {
         return Ok(());
     }
@@ -96,7 +96,7 @@ async fn check_users(client: &Client, now: Timestamp) -> anyhow::Result<()> {
 
 /// Returns the users with valid certificates that are no newer than the previous `root`. Releases
 /// that did not record issuers did not record that root either.
-fn shut_out<'a>(users: &'a [wire::User], root: &[u8], now: Timestamp) -> Vec<&'a str> {
+fn locked_out_users<'a>(users: &'a [wire::User], root: &[u8], now: Timestamp) -> Vec<&'a str> {
     let of_root = |user: &&wire::User| {
         let of_it = user.issuer_sha256 == root || user.issuer_sha256.is_empty();
         !root.is_empty() && of_it && user.expires_ms > now.as_millis()
@@ -110,8 +110,8 @@ async fn renew_context(context: &CliContext) {
         Ok(None) => {}
         // Use standard error: scripts parse standard output.
         Ok(Some((name, _))) => eprintln!("weft: the certificate of context {name} was renewed too"),
-        Err(why) => eprintln!(
-            "weft: the certificate of your context could not be renewed ({why:#}): run \"weft user \
+        Err(reason) => eprintln!(
+            "weft: the certificate of your context could not be renewed ({reason:#}): run \"weft user \
              renew\" before the next rotation"
         ),
     }
@@ -139,22 +139,22 @@ async fn fetch(client: &Client) -> anyhow::Result<wire::GetCaResponse> {
 }
 
 /// Waits until no root rotation is in progress, and prints its progress.
-async fn wait(client: &Client, patience: Duration) -> anyhow::Result<()> {
-    let deadline = Instant::now() + patience;
-    let mut told = String::new();
+async fn wait(client: &Client, timeout: Duration) -> anyhow::Result<()> {
+    let deadline = Instant::now() + timeout;
+    let mut messages = String::new();
     while let Some(progress) = fetch(client).await?.rotation {
         let now = render::progress(&progress);
-        if now != told {
+        if now != messages {
             // Use standard error: scripts parse standard output.
             eprintln!("{now}");
-            told = now;
+            messages = now;
         }
         if Instant::now() >= deadline {
             bail!(
                 "the root CA rotation did not complete within {}; it continues in the background: \
                  check it with \"weft cluster ca\", remove permanently lost nodes with \"weft \
                  node rm\", or abort it with \"weft cluster ca --abort\"",
-                crate::render::time::span(patience)
+                crate::render::time::span(timeout)
             );
         }
         sleep(POLL_INTERVAL).await;
@@ -181,7 +181,7 @@ mod tests {
             user("dave", &[], 200),
         ];
         let now = Timestamp::from_millis(100);
-        assert_eq!(shut_out(&users, &[1], now), ["alice", "dave"]);
-        assert!(shut_out(&users, &[], now).is_empty(), "never rotated");
+        assert_eq!(locked_out_users(&users, &[1], now), ["alice", "dave"]);
+        assert!(locked_out_users(&users, &[], now).is_empty(), "never rotated");
     }
 }

@@ -51,11 +51,11 @@ async fn state(
     };
     match ask(false).await {
         Ok(cluster) => Ok((cluster, None)),
-        Err(refused) if refused.is_transient() => {
+        Err(error) if error.is_transient() => {
             let known = ask(true).await;
-            known.map(|known| (known, Some(refused.to_string())))
+            known.map(|known| (known, Some(error.to_string())))
         }
-        Err(refused) => Err(refused),
+        Err(error) => Err(error),
     }
 }
 
@@ -75,7 +75,7 @@ pub(super) async fn run(context: &CliContext, args: &InfoArgs) -> anyhow::Result
                 cluster = Some(known);
             }
             // Still show the daemon's local information.
-            Err(refused) => local.note = refused.to_string(),
+            Err(error) => local.note = error.to_string(),
         }
     }
     let info = render::cluster::info(local, cluster);

@@ -65,7 +65,7 @@ fn init_request(args: InitArgs) -> wire::InitRequest {
 pub(crate) async fn run(context: &CliContext, args: InitArgs) -> anyhow::Result<()> {
     let recovered = args.force_new_cluster;
     let request = init_request(args);
-    let made = context
+    let created = context
         .connect()
         .await?
         .local()
@@ -74,13 +74,13 @@ pub(crate) async fn run(context: &CliContext, args: InitArgs) -> anyhow::Result<
         .map_err(RequestError::from)?
         .into_inner();
     if recovered {
-        return output::text(&render::cluster::recovered(&made.fenced, &made.addr));
+        return output::text(&render::cluster::recovered(&created.fenced, &created.addr));
     }
     output::text(&render::cluster::initialized(
-        &made.node_id,
-        &made.worker_token,
-        &made.addr,
-        &Zeroizing::new(made.unlock_key),
+        &created.node_id,
+        &created.worker_token,
+        &created.addr,
+        &Zeroizing::new(created.unlock_key),
     ))
 }
 

@@ -74,16 +74,16 @@ pub(crate) async fn run(context: &CliContext, args: JoinArgs) -> anyhow::Result<
         availability: wire_availability(args.availability),
     };
     let client = context.connect().await?;
-    let mut told = false;
+    let mut messages = false;
     let joined = loop {
-        let answer =
+        let response =
             client.local().join(request.clone()).await.map_err(RequestError::from)?.into_inner();
-        if !answer.waits {
-            break answer;
+        if !response.waits {
+            break response;
         }
-        if !told {
-            eprintln!("{}", render::cluster::pending_approval(&answer.node_id));
-            told = true;
+        if !messages {
+            eprintln!("{}", render::cluster::pending_approval(&response.node_id));
+            messages = true;
         }
         sleep(POLL_INTERVAL).await;
     };
@@ -110,7 +110,7 @@ mod tests {
         std::fs::write(&file, "WFTKN_1_w\n").unwrap();
         assert_eq!(read_token(None, Some(&file)).unwrap(), "WFTKN_1_w");
         std::fs::write(&file, "\n").unwrap();
-        let refused = read_token(None, Some(&file)).unwrap_err().to_string();
-        assert!(refused.starts_with("there is no join token in"), "{refused}");
+        let error = read_token(None, Some(&file)).unwrap_err().to_string();
+        assert!(error.starts_with("there is no join token in"), "{error}");
     }
 }

@@ -3,7 +3,7 @@
 use crate::cli_context::CliContext;
 use crate::multi_target::each;
 use crate::output::FormatArgs;
-use crate::output::row_format::ShownFields;
+use crate::output::row_format::DisplayFields;
 use crate::render::join_token::TokenRow;
 use crate::value::label::Label;
 use crate::{output, render};
@@ -156,12 +156,12 @@ async fn default_token(
         let request = request.clone();
         async move { control.get_join_token(request).await }
     };
-    let answer = context.connect().await?.retry(get).await?;
+    let response = context.connect().await?.retry(get).await?;
     if quiet {
-        return output::text(&answer.token);
+        return output::text(&response.token);
     }
     let command =
-        render::cluster::join_command(&role.to_string(), &answer.token, &answer.manager_addrs);
+        render::cluster::join_command(&role.to_string(), &response.token, &response.manager_addrs);
     if rotate {
         output::text(&format!(
             "The {role} token was rotated; the old one no longer works.\n\n{command}"
@@ -186,16 +186,16 @@ async fn create(
         approve: limits.approve,
     };
     let client = context.connect().await?;
-    let answer =
+    let response =
         client.control().create_join_token(request).await.map_err(RequestError::from)?.into_inner();
     if quiet {
-        return output::text(&answer.token);
+        return output::text(&response.token);
     }
-    let made = answer.made.unwrap_or_default();
-    let row = render::join_token::row(made, context.now());
+    let created = response.made.unwrap_or_default();
+    let row = render::join_token::row(created, context.now());
     output::text(&format!(
         "{}\n\n{}",
-        render::cluster::join_command(&role.to_string(), &answer.token, &answer.manager_addrs),
+        render::cluster::join_command(&role.to_string(), &response.token, &response.manager_addrs),
         render::join_token::created(&row)
     ))
 }
@@ -203,15 +203,15 @@ async fn create(
 async fn ls(context: &CliContext, args: &LsArgs) -> anyhow::Result<()> {
     let client = context.connect().await?;
     let request = wire::ListJoinTokensRequest {};
-    let answer =
+    let response =
         client.control().list_join_tokens(request).await.map_err(RequestError::from)?.into_inner();
-    let now = Timestamp::from_millis(answer.now_ms);
+    let now = Timestamp::from_millis(response.now_ms);
     let rows: Vec<TokenRow> =
-        answer.tokens.into_iter().map(|token| render::join_token::row(token, now)).collect();
+        response.tokens.into_iter().map(|token| render::join_token::row(token, now)).collect();
     if args.quiet && !args.output.is_json() {
         return output::lines(&rows.iter().map(|row| &row.id).collect::<Vec<_>>());
     }
-    let none = |_: &TokenRow| ShownFields::new();
+    let none = |_: &TokenRow| DisplayFields::new();
     let whole = args.output.shows_all();
     let table = |rows: &[TokenRow]| render::join_token::table(rows, now, whole);
     args.output.print(&rows, none, table)
@@ -221,8 +221,8 @@ async fn rm(context: &CliContext, args: RmArgs) -> anyhow::Result<()> {
     let client = context.connect().await?;
     each(args.targets, async |target| {
         let request = wire::RemoveJoinTokenRequest { target };
-        let answer = client.control().remove_join_token(request).await;
-        output::text(&answer.map_err(RequestError::from)?.into_inner().id)
+        let response = client.control().remove_join_token(request).await;
+        output::text(&response.map_err(RequestError::from)?.into_inner().id)
     })
     .await
 }

@@ -68,25 +68,25 @@ pub(super) async fn run(context: &CliContext, args: &KeysArgs) -> anyhow::Result
 async fn fetch(client: &Client) -> Result<KeysInfo, RequestError> {
     let request = wire::GetKeysRequest { read: client.read_options() };
     let get = |mut control: Control| async move { control.get_keys(request).await };
-    let answer = client.retry(get).await?;
-    client.report_revision(answer.shown.as_ref());
-    Ok(render::info(answer))
+    let response = client.retry(get).await?;
+    client.report_revision(response.shown.as_ref());
+    Ok(render::info(response))
 }
 
 /// Waits until this key or a newer one is in use, and prints which nodes are missing it.
 async fn wait(client: &Client, wanted: u64) -> anyhow::Result<()> {
     let until = Instant::now() + TIMEOUT;
-    let mut told = None;
+    let mut messages = None;
     loop {
         let info = fetch(client).await?;
         if render::active(&info) >= wanted {
             return Ok(());
         }
         let waits = render::waits(&info);
-        if let Some(line) = waits.as_ref().filter(|_| waits != told) {
+        if let Some(line) = waits.as_ref().filter(|_| waits != messages) {
             eprintln!("{line}");
         }
-        told = waits;
+        messages = waits;
         if Instant::now() >= until {
             bail!(
                 "key {wanted} is not in use after {} s: \"weft cluster keys\" shows which nodes \

@@ -2,7 +2,7 @@
 
 use crate::cli_context::CliContext;
 use crate::command::cluster::autolock::AutolockArgs;
-use crate::conflict_retry::until_current;
+use crate::conflict_retry::retry_on_conflict;
 use crate::output;
 use anyhow::Context as _;
 use clap::Args;
@@ -159,7 +159,7 @@ async fn update_http(context: &CliContext, client: &Client, args: &HttpArgs) -> 
                 .with_context(|| format!("cannot read --acme-root {}", path.display()))
         })
         .transpose()?;
-    until_current(async || {
+    retry_on_conflict(async || {
         let request = wire::GetClusterRequest::default();
         let cluster =
             client.control().get_cluster(request).await.map_err(RequestError::from)?.into_inner();
@@ -189,7 +189,7 @@ pub(super) async fn run(context: &CliContext, args: &UpdateArgs) -> anyhow::Resu
         output::text("The cluster was updated.")?;
     }
     match args.autolock.apply(context).await? {
-        Some(told) => output::text(&told),
+        Some(messages) => output::text(&messages),
         None => Ok(()),
     }
 }

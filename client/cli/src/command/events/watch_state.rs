@@ -172,8 +172,8 @@ mod tests {
     #[test]
     fn an_object_is_created_updated_and_removed() {
         let mut state = WatchState::new(4);
-        let made = rows(state.take(change(4, 5, vec![put(service(5, 1, 1, 2))])));
-        assert_eq!(made[0].action, Action::Create);
+        let created = rows(state.take(change(4, 5, vec![put(service(5, 1, 1, 2))])));
+        assert_eq!(created[0].action, Action::Create);
         let changed = rows(state.take(change(5, 6, vec![put(service(6, 1, 9, 5))])));
         assert_eq!(changed[0].action, Action::Update);
         assert_eq!(changed[0].changes.len(), 1, "{changed:?}");

@@ -19,7 +19,7 @@ use weft_proto::wire;
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
 /// Maximum number of tasks to list with the reason they are waiting.
-const NAMED: usize = 3;
+const MAX_LISTED_TASKS: usize = 3;
 
 /// Options for waiting.
 #[derive(Clone, Copy, Debug, Args)]
@@ -74,7 +74,7 @@ pub(super) async fn run(
     args: &DrainNodesArgs,
 ) -> anyhow::Result<()> {
     let mut drained = Vec::new();
-    let refused = each(&args.targets, async |target| {
+    let error = each(&args.targets, async |target| {
         let request = wire::UpdateNodeRequest {
             target: target.clone(),
             availability: Some(wire::Availability::Drain.into()),
@@ -85,11 +85,11 @@ pub(super) async fn run(
             let request = request.clone();
             async move { control.update_node(request).await }
         };
-        let answer = client.retry(update).await?;
-        let node = Node::try_from(answer.node.unwrap_or_default())?;
+        let response = client.retry(update).await?;
+        let node = Node::try_from(response.node.unwrap_or_default())?;
         output::text(node.id.as_str())?;
         // Use standard error: scripts parse the ID.
-        for note in &answer.notes {
+        for note in &response.notes {
             eprintln!("{note}");
         }
         drained.push(node);
@@ -97,9 +97,9 @@ pub(super) async fn run(
     })
     .await;
     if !args.wait || drained.is_empty() {
-        return refused;
+        return error;
     }
-    both(refused, wait(client, args.timeout, &drained).await)
+    both(error, wait(client, args.timeout, &drained).await)
 }
 
 /// Waits until the drained nodes are safe to reboot, and prints what is blocking them.
@@ -108,23 +108,23 @@ pub(super) async fn run(
 /// The nodes are not safe to reboot before the timeout. Transient errors are printed and retried.
 pub(super) async fn wait(client: &Client, limit: Duration, nodes: &[Node]) -> anyhow::Result<()> {
     let deadline = Instant::now() + limit;
-    let mut told = String::new();
+    let mut messages = String::new();
     loop {
-        let reason = match obstacle(client, nodes).await {
-            Ok(Obstacle::None { note }) => {
+        let reason = match blocker(client, nodes).await {
+            Ok(Blocker::None { note }) => {
                 if let Some(note) = note {
                     eprintln!("weft: {note}");
                 }
                 eprintln!("{}: no task is left; safe to reboot", names(nodes));
                 return Ok(());
             }
-            Ok(Obstacle::Tasks(left) | Obstacle::Quorum(left)) => left,
+            Ok(Blocker::Tasks(left) | Blocker::Quorum(left)) => left,
             Err(error) if is_transient(&error) => format!("{error}; trying again"),
             Err(error) => return Err(error),
         };
-        if told != reason {
+        if messages != reason {
             eprintln!("{reason}");
-            told.clone_from(&reason);
+            messages.clone_from(&reason);
         }
         if Instant::now() >= deadline {
             let names = names(nodes);
@@ -145,7 +145,7 @@ fn names(nodes: &[Node]) -> String {
 
 /// What prevents nodes from being rebooted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Obstacle {
+enum Blocker {
     /// Nothing; `note` warns about the effect of the reboot, if any.
     None { note: Option<String> },
     /// Tasks that have not stopped.
@@ -154,11 +154,11 @@ enum Obstacle {
     Quorum(String),
 }
 
-async fn obstacle(client: &Client, nodes: &[Node]) -> anyhow::Result<Obstacle> {
+async fn blocker(client: &Client, nodes: &[Node]) -> anyhow::Result<Blocker> {
     for node in nodes {
         let tasks = tasks(client, node).await?;
         if !tasks.is_empty() {
-            return Ok(Obstacle::Tasks(left(&node.description.hostname, &tasks)));
+            return Ok(Blocker::Tasks(left(&node.description.hostname, &tasks)));
         }
     }
     let managers = fetch::nodes(client).await?.managers;
@@ -171,8 +171,8 @@ fn left(host: &str, tasks: &[Task]) -> String {
         "" => task.name(),
         message => format!("{} ({message})", task.name()),
     };
-    let shown: Vec<String> = tasks.iter().take(NAMED).map(reason).collect();
-    let more = match tasks.len().saturating_sub(NAMED) {
+    let shown: Vec<String> = tasks.iter().take(MAX_LISTED_TASKS).map(reason).collect();
+    let more = match tasks.len().saturating_sub(MAX_LISTED_TASKS) {
         0 => String::new(),
         more => format!(" and {more} more"),
     };
@@ -182,7 +182,7 @@ fn left(host: &str, tasks: &[Task]) -> String {
 
 /// Checks whether the cluster keeps its quorum without these nodes. A cluster with fewer than three
 /// managers cannot lose any, so there is no point in waiting.
-fn quorum(managers: &Managers, nodes: &[Node]) -> Obstacle {
+fn quorum(managers: &Managers, nodes: &[Node]) -> Blocker {
     let going: BTreeSet<&str> = nodes.iter().map(|node| node.id.as_str()).collect();
     let (going, others): (Vec<_>, Vec<_>) = managers
         .members
@@ -191,12 +191,12 @@ fn quorum(managers: &Managers, nodes: &[Node]) -> Obstacle {
         .partition(|member| going.contains(member.node_id.as_str()));
     let all = going.len() + others.len();
     let needed = all / 2 + 1;
-    let answers =
+    let responses =
         |member: &&&wire::ManagerMember| member.reachable || member.node_id == managers.leader;
-    let others = others.iter().filter(answers).count();
-    let note = |text: String| Obstacle::None { note: Some(text) };
+    let others = others.iter().filter(responses).count();
+    let note = |text: String| Blocker::None { note: Some(text) };
     if going.is_empty() || others >= needed {
-        Obstacle::None { note: None }
+        Blocker::None { note: None }
     } else if all < 3 {
         note(format!(
             "the cluster has {all} of the 3 managers needed to tolerate a failure: until {} is \
@@ -206,7 +206,7 @@ fn quorum(managers: &Managers, nodes: &[Node]) -> Obstacle {
     } else if others + going.len() > needed {
         note("reboot them one at a time: without all of them, too few managers are left".to_owned())
     } else {
-        Obstacle::Quorum(format!(
+        Blocker::Quorum(format!(
             "{others} of {all} managers would be reachable without {}, and {needed} are needed: \
              waiting for the others",
             names(nodes)
@@ -218,9 +218,9 @@ fn quorum(managers: &Managers, nodes: &[Node]) -> Obstacle {
 async fn tasks(client: &Client, node: &Node) -> anyhow::Result<Vec<Task>> {
     let request =
         wire::ListTasksRequest { service: String::new(), node: node.id.to_string(), read: None };
-    let answer =
+    let response =
         client.control().list_tasks(request).await.map_err(RequestError::from)?.into_inner();
-    let tasks: Result<Vec<Task>, _> = answer.tasks.into_iter().map(Task::try_from).collect();
+    let tasks: Result<Vec<Task>, _> = response.tasks.into_iter().map(Task::try_from).collect();
     let mut tasks = tasks?;
     tasks.retain(|task| !task.status.state.is_terminal());
     Ok(tasks)
@@ -254,7 +254,7 @@ mod tests {
     }
 
     /// Returns what prevents the first `going` managers from being rebooted.
-    fn without(going: u32, reachable: &[bool]) -> Obstacle {
+    fn without(going: u32, reachable: &[bool]) -> Blocker {
         let id = |number: u32| weft_proto::NodeId::from_entropy(u128::from(number)).to_string();
         let members = (0..).zip(reachable).map(|(number, reachable)| wire::ManagerMember {
             node_id: id(number),
@@ -292,16 +292,16 @@ mod tests {
 
     #[test]
     fn a_manager_is_not_rebooted_if_the_others_are_too_few() {
-        let safe = Obstacle::None { note: None };
+        let safe = Blocker::None { note: None };
         assert_eq!(without(0, &[true]), safe, "a worker");
         assert_eq!(without(1, &[true; 3]), safe);
         assert_eq!(without(2, &[true; 5]), safe);
-        let waits = |obstacle: Obstacle| matches!(obstacle, Obstacle::Quorum(_));
+        let waits = |blocker: Blocker| matches!(blocker, Blocker::Quorum(_));
         assert!(waits(without(1, &[true, true, false])));
         assert!(waits(without(2, &[true, true, true, false, false])));
-        let warned = |obstacle: Obstacle| matches!(obstacle, Obstacle::None { note: Some(_) });
+        let warned = |blocker: Blocker| matches!(blocker, Blocker::None { note: Some(_) });
         assert!(warned(without(1, &[true])), "the only one");
         assert!(warned(without(1, &[true, true])));
-        assert!(warned(without(2, &[true; 3])), "one after the other");
+        assert!(warned(without(2, &[true; 3])), "one at a time");
     }
 }

@@ -7,8 +7,8 @@ use crate::cli_context::CliContext;
 use crate::command::node::drain::{DrainArgs, DrainNodesArgs};
 use crate::command::node::role::RoleArgs;
 use crate::multi_target::each;
-use crate::output::filter::{Fact, FilterKey};
-use crate::output::row_format::ShownFields;
+use crate::output::filter::{Attribute, FilterKey};
+use crate::output::row_format::DisplayFields;
 use crate::output::{DetailArgs, ListArgs, ReadArgs, Row};
 use crate::render::node::NodeRow;
 use crate::render::table::capitalize;
@@ -134,14 +134,14 @@ impl Row for NodeRow {
         self.id.as_str()
     }
 
-    fn fact(&self, key: &str) -> Fact<'_> {
+    fn attribute(&self, key: &str) -> Attribute<'_> {
         match key {
-            "id" => Fact::Begins(vec![self.id.as_str()]),
-            "membership" if self.status == "pending" => Fact::Equal(vec!["pending"]),
-            "membership" => Fact::Equal(vec!["accepted"]),
-            "name" => Fact::Begins(vec![&self.hostname]),
-            "role" => Fact::Equal(vec![&self.role]),
-            _ => Fact::Labels(&self.labels),
+            "id" => Attribute::Prefix(vec![self.id.as_str()]),
+            "membership" if self.status == "pending" => Attribute::Equal(vec!["pending"]),
+            "membership" => Attribute::Equal(vec!["accepted"]),
+            "name" => Attribute::Prefix(vec![&self.hostname]),
+            "role" => Attribute::Equal(vec![&self.role]),
+            _ => Attribute::Labels(&self.labels),
         }
     }
 
@@ -149,7 +149,7 @@ impl Row for NodeRow {
         self.whole = true;
     }
 
-    fn shown(&self) -> ShownFields {
+    fn shown(&self) -> DisplayFields {
         vec![
             ("Availability", capitalize(&self.availability.to_string())),
             ("EngineVersion", self.version.clone()),
@@ -204,10 +204,10 @@ async fn ps(context: &CliContext, client: &Client, args: PsArgs) -> anyhow::Resu
             node: fetch::find_node(&nodes.all, &nodes.own, target)?.id.to_string(),
             read: client.read_options(),
         };
-        let answer =
+        let response =
             client.control().list_tasks(request).await.map_err(RequestError::from)?.into_inner();
-        client.report_revision(answer.shown.as_ref());
-        for task in answer.tasks {
+        client.report_revision(response.shown.as_ref());
+        for task in response.tasks {
             tasks.push(Task::try_from(task)?);
         }
         Ok(())
@@ -243,11 +243,11 @@ async fn update(context: &CliContext, client: &Client, args: UpdateArgs) -> anyh
         let request = request.clone();
         async move { control.update_node(request).await }
     };
-    let answer = client.retry(update).await?;
-    let node = Node::try_from(answer.node.unwrap_or_default())?;
+    let response = client.retry(update).await?;
+    let node = Node::try_from(response.node.unwrap_or_default())?;
     output::text(node.id.as_str())?;
     // Use standard error: scripts parse the ID.
-    for note in &answer.notes {
+    for note in &response.notes {
         eprintln!("{note}");
     }
     if drain.wait && node.spec.availability == spec::Availability::Drain {
@@ -259,8 +259,8 @@ async fn update(context: &CliContext, client: &Client, args: UpdateArgs) -> anyh
 async fn decide(client: &Client, args: ApprovalArgs, accept: bool) -> anyhow::Result<()> {
     each(args.targets, async |target| {
         let request = wire::DecideNodeRequest { target, accept };
-        let answer = client.control().decide_node(request).await;
-        output::text(&answer.map_err(RequestError::from)?.into_inner().node_id)
+        let response = client.control().decide_node(request).await;
+        output::text(&response.map_err(RequestError::from)?.into_inner().node_id)
     })
     .await
 }
@@ -275,7 +275,7 @@ async fn rm(
     let before = fetch::nodes(client).await?;
     let managed = |id: &str| before.managers.members.iter().any(|m| m.node_id == id);
     let mut fewer = false;
-    let refused = each(targets, async |target: String| {
+    let error = each(targets, async |target: String| {
         let request = wire::RemoveNodeRequest {
             // Remove by ID, so that a retry gets the same response.
             target: fetch::find_node(&before.all, &before.own, &target)?.id.to_string(),
@@ -287,11 +287,11 @@ async fn rm(
             let request = request.clone();
             async move { control.remove_node(request).await }
         };
-        let answer = client.retry(remove).await?;
-        for volume in &answer.lost_volumes {
+        let response = client.retry(remove).await?;
+        for volume in &response.lost_volumes {
             eprintln!("volume {volume} is lost with {target}; its name is free");
         }
-        let id = answer.node_id;
+        let id = response.node_id;
         fewer |= managed(&id);
         output::text(&id)
     })
@@ -311,5 +311,5 @@ async fn rm(
             }
         }
     }
-    refused
+    error
 }

@@ -19,7 +19,7 @@ use weft_proto::{NodeId, Role, wire};
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Timeout of a poll to a manager that is being demoted. It may be waiting for a leader that no
 /// longer knows it, and become a worker in the meantime.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
+const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Options of `weft node promote` and `weft node demote`.
 #[derive(Debug, Args)]
@@ -56,15 +56,15 @@ pub(super) async fn run(client: &Client, args: &RoleArgs, role: Role) -> anyhow:
     let nodes = fetch::nodes(client).await?;
     let targets = in_order(&nodes, &args.targets, role)?;
     let mut changes = Vec::new();
-    let refused = each(targets, async |target| {
+    let error = each(targets, async |target| {
         changes.push(one(client, args, target, role).await?);
         Ok(())
     })
     .await;
-    if refused.is_ok() || !changes.is_empty() {
+    if error.is_ok() || !changes.is_empty() {
         print(args, &changes)?;
     }
-    refused
+    error
 }
 
 /// Sorts the nodes so that the responding manager is demoted last: it cannot demote others
@@ -117,7 +117,7 @@ async fn one(client: &Client, args: &RoleArgs, target: &str, role: Role) -> anyh
     }
     let deadline = Instant::now() + args.wait_timeout;
     let own = role == Role::Worker && before.own == change.id;
-    let answer_timeout = if own { ANSWER_TIMEOUT } else { args.wait_timeout };
+    let poll_timeout = if own { POLL_TIMEOUT } else { args.wait_timeout };
     loop {
         // A demoted node can no longer report the status of the managers.
         if own && is_worker(client).await {
@@ -128,7 +128,7 @@ async fn one(client: &Client, args: &RoleArgs, target: &str, role: Role) -> anyh
             return Ok(change);
         }
         // A timeout is not a failure: a leadership transfer may be in progress.
-        if let Ok(Ok(now)) = timeout(answer_timeout, fetch::nodes(client)).await
+        if let Ok(Ok(now)) = timeout(poll_timeout, fetch::nodes(client)).await
             && is(&now, &change.id, role)
         {
             change.after = now.managers.quorum();

@@ -16,7 +16,7 @@ const TOKEN_USER: &str = "<token>";
 /// A credentials file: `~/.docker/config.json`, or Podman's `auth.json`.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-struct LoginFile {
+struct CredentialsFile {
     auths: BTreeMap<String, Entry>,
     /// Name of the default credential helper.
     #[serde(rename = "credsStore")]
@@ -37,7 +37,7 @@ struct Entry {
 
 /// Output of a credential helper.
 #[derive(Deserialize)]
-struct Kept {
+struct HelperOutput {
     #[serde(rename = "Username")]
     username: String,
     #[serde(rename = "Secret")]
@@ -57,9 +57,9 @@ pub(super) fn find(
         let Ok(text) = std::fs::read(path).map(Zeroizing::new) else {
             continue;
         };
-        let file: LoginFile = serde_json::from_slice(&text)
+        let file: CredentialsFile = serde_json::from_slice(&text)
             .with_context(|| format!("invalid credentials file {}", path.display()))?;
-        if let Some(login) = login(file, registry, ask_helper)
+        if let Some(login) = login(file, registry, run_helper)
             .with_context(|| format!("cannot read the credentials in {}", path.display()))?
         {
             return Ok(Some(login));
@@ -78,9 +78,9 @@ fn registry_of(key: &str) -> &str {
 }
 
 fn login(
-    file: LoginFile,
+    file: CredentialsFile,
     registry: &str,
-    ask: impl Fn(&str, &str) -> anyhow::Result<Option<Kept>>,
+    ask: impl Fn(&str, &str) -> anyhow::Result<Option<HelperOutput>>,
 ) -> anyhow::Result<Option<Zeroizing<Vec<u8>>>> {
     let is_it = |key: &str| registry_of(key) == registry;
     let own = file.helpers.iter().find(|(key, _)| is_it(key));
@@ -101,8 +101,7 @@ fn login(
     let Some((_, entry)) = found.filter(|(_, entry)| !entry.auth.is_empty()) else {
         return Ok(None);
     };
-    let text = STANDARD.decode(&entry.auth).context("it is not base64")?;
-    let text = Zeroizing::new(text);
+    let text = Zeroizing::new(STANDARD.decode(&entry.auth).context("it is not base64")?);
     let text = std::str::from_utf8(&text).context("it is not UTF-8")?;
     let (user, password) = text.split_once(':').context("it has no password")?;
     let password = password.trim_end_matches('\0');
@@ -118,7 +117,7 @@ fn encode(fields: &[(&str, &str)]) -> anyhow::Result<Zeroizing<Vec<u8>>> {
 }
 
 /// Runs a credential helper; returns `None` if it has no credentials for this registry.
-fn ask_helper(name: &str, key: &str) -> anyhow::Result<Option<Kept>> {
+fn run_helper(name: &str, key: &str) -> anyhow::Result<Option<HelperOutput>> {
     if Path::new(name).components().count() != 1 {
         bail!("invalid helper {name:?}: expected a name such as pass");
     }
@@ -133,15 +132,15 @@ fn ask_helper(name: &str, key: &str) -> anyhow::Result<Option<Kept>> {
         stdin.write_all(key.as_bytes())?;
     }
     let output = child.wait_with_output()?;
-    let said = Zeroizing::new(output.stdout);
+    let message = Zeroizing::new(output.stdout);
     if !output.status.success() {
-        let said = String::from_utf8_lossy(&said);
-        if said.contains("credentials not found") {
+        let message = String::from_utf8_lossy(&message);
+        if message.contains("credentials not found") {
             return Ok(None);
         }
-        bail!("{program} fails: {}", said.trim());
+        bail!("{program} fails: {}", message.trim());
     }
-    let kept = serde_json::from_slice(&said);
+    let kept = serde_json::from_slice(&message);
     Ok(Some(kept.with_context(|| format!("{program} returned no credentials"))?))
 }
 
@@ -153,7 +152,8 @@ mod tests {
         let file = serde_json::from_str(file).unwrap();
         let ask = |helper: &str, key: &str| {
             let has = helper == "pass" && key == "r.example";
-            Ok(has.then(|| Kept { username: TOKEN_USER.to_owned(), secret: "t".to_owned() }))
+            Ok(has
+                .then(|| HelperOutput { username: TOKEN_USER.to_owned(), secret: "t".to_owned() }))
         };
         let login = login(file, registry, ask).unwrap()?;
         Some(serde_json::from_slice(&login).unwrap())

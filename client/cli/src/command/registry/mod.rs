@@ -115,13 +115,13 @@ async fn login(context: &CliContext, args: &LoginArgs) -> anyhow::Result<()> {
 ///
 /// # Errors
 /// The user has no credentials for that registry, or no permission to store them.
-pub(crate) async fn share_login(
+pub(crate) async fn send_credentials(
     context: &CliContext,
     client: &Client,
     image: &ImageRef,
 ) -> anyhow::Result<()> {
     let registry = image.registry();
-    if !share_if_known(context, client, registry).await? {
+    if !send_if_known(context, client, registry).await? {
         bail!(
             "you are not logged in to {registry}: run \"docker login {registry}\", or \"weft \
              registry login {registry}\" without --with-registry-auth"
@@ -135,13 +135,13 @@ pub(crate) async fn share_login(
 ///
 /// # Errors
 /// Credentials cannot be read, or the cluster is unreachable.
-pub(crate) async fn share_logins(
+pub(crate) async fn send_all_credentials(
     context: &CliContext,
     client: &Client,
     registries: &BTreeSet<String>,
 ) -> anyhow::Result<()> {
     for registry in registries {
-        match share_if_known(context, client, registry).await {
+        match send_if_known(context, client, registry).await {
             Ok(true) => {}
             Ok(false) => eprintln!(
                 "weft: you are not logged in to {registry}: its images are pulled with the \
@@ -159,12 +159,12 @@ pub(crate) async fn share_logins(
 }
 
 /// Stores the user's credentials for a registry in the cluster; returns false if there are none.
-async fn share_if_known(
+async fn send_if_known(
     context: &CliContext,
     client: &Client,
     registry: &str,
 ) -> anyhow::Result<bool> {
-    let Some(login) = docker_credentials::find(&environment::login_files(), registry)? else {
+    let Some(login) = docker_credentials::find(&environment::credential_files(), registry)? else {
         return Ok(false);
     };
     let registry = registry.to_owned();
@@ -209,8 +209,8 @@ async fn is_known(client: &Client, name: &str) -> anyhow::Result<bool> {
         .any(|(secret, _)| secret.spec.name.as_str() == name))
 }
 
-fn drop_answer<T>(answer: tonic::Response<T>) -> tonic::Response<()> {
-    answer.map(drop)
+fn drop_answer<T>(response: tonic::Response<T>) -> tonic::Response<()> {
+    response.map(drop)
 }
 
 /// Reads the password, strips the trailing newline, and builds the content of the secret.

@@ -1,8 +1,7 @@
 //! `weft route create` and `weft route rm`. Routes are service labels, so no task is restarted.
 
 use crate::cli_context::CliContext;
-use crate::command::service::create::print_warnings;
-use crate::conflict_retry::until_current;
+use crate::conflict_retry::retry_on_conflict;
 use crate::convergence::wait;
 use crate::convergence::wait::WaitArgs;
 use crate::value::label::Label;
@@ -62,10 +61,11 @@ pub(crate) struct RmArgs {
 }
 
 fn route_name(text: &str) -> Result<String, String> {
-    let fits = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
-    match !text.is_empty() && text.chars().all(fits) {
-        true => Ok(text.to_owned()),
-        false => Err("expected letters, digits, '-' and '_'".to_owned()),
+    let matches = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
+    if !text.is_empty() && text.chars().all(matches) {
+        Ok(text.to_owned())
+    } else {
+        Err("expected letters, digits, '-' and '_'".to_owned())
     }
 }
 
@@ -79,7 +79,7 @@ fn prefix(name: Option<&str>) -> String {
 }
 
 /// Converts the options to route labels.
-fn described(args: &CreateArgs) -> Labels {
+fn route_labels(args: &CreateArgs) -> Labels {
     let listed = |texts: &[String]| (!texts.is_empty()).then(|| texts.join(","));
     let settings = [
         ("host", listed(&args.host)),
@@ -113,7 +113,7 @@ fn added(labels: &Labels, args: &CreateArgs, names: &[String]) -> Result<Labels,
         });
     }
     let mut labels = labels.clone();
-    labels.extend(described(args));
+    labels.extend(route_labels(args));
     Ok(labels)
 }
 
@@ -163,9 +163,10 @@ pub(super) async fn create(context: &CliContext, args: &CreateArgs) -> anyhow::R
         .filter(|route| route.dialect == Dialect::Weft && route.name == name)
         .map(|route| route.line(service.spec.name.as_str()))
         .collect();
-    match lines.is_empty() {
-        true => output::text(&format!("{}: {prefix}* was set", service.spec.name)),
-        false => output::text(&lines.join("\n")),
+    if lines.is_empty() {
+        output::text(&format!("{}: {prefix}* was set", service.spec.name))
+    } else {
+        output::text(&lines.join("\n"))
     }
 }
 
@@ -186,9 +187,10 @@ async fn relabel(
     change: impl Fn(&Service) -> Result<Labels, String>,
 ) -> anyhow::Result<Service> {
     let client = context.connect().await?;
-    let answer = until_current(async || {
+    let response = retry_on_conflict(async || {
         let (old, _) = fetch::service(&client, target).await?;
-        let labels = change(&old).map_err(|why| anyhow!("service {}: {why}", old.spec.name))?;
+        let labels =
+            change(&old).map_err(|reason| anyhow!("service {}: {reason}", old.spec.name))?;
         let label = |(key, value): (String, String)| wire::Label { key, value };
         let spec = wire::ServiceSpec {
             labels: labels.into_iter().map(label).collect(),
@@ -208,8 +210,8 @@ async fn relabel(
         Ok(client.retry(update).await?)
     })
     .await?;
-    print_warnings(&answer.warnings);
-    let service = Service::try_from(answer.service.unwrap_or_default())?;
+    output::warnings(&response.warnings);
+    let service = Service::try_from(response.service.unwrap_or_default())?;
     wait::converge(context, &client, wait, &service).await?;
     Ok(service)
 }
@@ -266,8 +268,8 @@ mod tests {
         assert!(removed(&two, Some("x"), &names).unwrap_err().contains("api"));
         assert!(removed(&tier, None, &[]).is_err());
         let foreign = labels(&[("com.docker.lb.hosts", "a.example")]);
-        let refused = removed(&foreign, None, &[]).unwrap_err();
-        assert!(refused.contains("--label-rm"), "{refused}");
+        let error = removed(&foreign, None, &[]).unwrap_err();
+        assert!(error.contains("--label-rm"), "{error}");
     }
 
     #[test]
@@ -277,7 +279,7 @@ mod tests {
         assert!(
             Cli::try_parse_from([&words[..], &["--host", "a", "--name", "a.b"]].concat()).is_err()
         );
-        let default = described(&parsed(&["--opt", "default=true"]));
+        let default = route_labels(&parsed(&["--opt", "default=true"]));
         assert_eq!(default, labels(&[("weft.http.default", "true")]));
     }
 }

@@ -74,8 +74,8 @@ pub(crate) async fn explain_url(
 }
 
 pub(super) async fn run(context: &CliContext, args: &ExplainArgs) -> anyhow::Result<ExitCode> {
-    let target =
-        Target::parse(&args.url).map_err(|why| anyhow!("invalid address {:?}: {why}", args.url))?;
+    let target = Target::parse(&args.url)
+        .map_err(|reason| anyhow!("invalid address {:?}: {reason}", args.url))?;
     let client = context.connect().await?;
     let services: Vec<Service> =
         fetch::services(&client, "").await?.into_iter().map(|(service, _)| service).collect();
@@ -91,10 +91,7 @@ pub(super) async fn run(context: &CliContext, args: &ExplainArgs) -> anyhow::Res
         Format::Json => output::json(&explained)?,
         Format::Table => output::text(&route_explain::text(&explained))?,
     }
-    Ok(match explained.takes.is_empty() {
-        true => ExitCode::FAILURE,
-        false => ExitCode::SUCCESS,
-    })
+    Ok(if explained.takes.is_empty() { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
 /// Returns the routes of a service cluster, with their services.

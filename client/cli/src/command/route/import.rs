@@ -37,7 +37,7 @@ struct CheckedRoute {
 }
 
 /// Name of a service with its routes.
-type Known = (String, Vec<Route>);
+type ServiceRoutes = (String, Vec<Route>);
 
 /// Prints a row for each route and each problem.
 ///
@@ -60,7 +60,11 @@ pub(super) fn run(args: &ImportArgs) -> anyhow::Result<()> {
 }
 
 /// Checks one file. `known` collects the services of all files checked so far.
-fn check(path: &Path, rows: &mut Vec<CheckedRoute>, known: &mut Vec<Known>) -> anyhow::Result<()> {
+fn check(
+    path: &Path,
+    rows: &mut Vec<CheckedRoute>,
+    known: &mut Vec<ServiceRoutes>,
+) -> anyhow::Result<()> {
     let file = path.display().to_string();
     let project = FileArgs::of(path).read(false)?;
     let every = ["*".to_owned()];
@@ -90,10 +94,11 @@ fn check(path: &Path, rows: &mut Vec<CheckedRoute>, known: &mut Vec<Known>) -> a
         rows.extend(problems.map(|problem| row(None, Some(problem.to_string()))));
         if reading.routes.is_empty()
             && reading.problems.is_empty()
-            && let Some(label) = mislaid(&service.spec)
+            && let Some(label) = misplaced_label(&service.spec)
         {
-            let said = format!("label {label} is on the containers only: move it to deploy.labels");
-            rows.push(row(None, Some(said)));
+            let message =
+                format!("label {label} is on the containers only: move it to deploy.labels");
+            rows.push(row(None, Some(message)));
         }
         known.push((service.name.clone(), reading.routes));
     }
@@ -102,7 +107,7 @@ fn check(path: &Path, rows: &mut Vec<CheckedRoute>, known: &mut Vec<Known>) -> a
 
 /// Returns a routing label that is set on the containers instead of the service. That is where
 /// Traefik reads it outside Swarm mode.
-fn mislaid(spec: &wire::ServiceSpec) -> Option<&str> {
+fn misplaced_label(spec: &wire::ServiceSpec) -> Option<&str> {
     let options = spec.task.iter().filter_map(|task| task.options.as_ref());
     options
         .flat_map(|options| &options.labels)

@@ -2,8 +2,8 @@
 
 use crate::cli_context::CliContext;
 use crate::fetch;
-use crate::output::filter::{Fact, FilterKey};
-use crate::output::row_format::ShownFields;
+use crate::output::filter::{Attribute, FilterKey};
+use crate::output::row_format::DisplayFields;
 use crate::output::{ListArgs, Row};
 use crate::render::route::RouteRow;
 use crate::render::{route, route_certificate};
@@ -16,17 +16,17 @@ impl Row for RouteRow {
         self.service_id.as_str()
     }
 
-    fn fact(&self, key: &str) -> Fact<'_> {
+    fn attribute(&self, key: &str) -> Attribute<'_> {
         match key {
-            "host" => Fact::Contains(&self.hosts),
-            "service" => Fact::Equal(vec![self.service.as_str(), self.service_id.as_str()]),
-            _ => Fact::Labels(&self.labels),
+            "host" => Attribute::Contains(&self.hosts),
+            "service" => Attribute::Equal(vec![self.service.as_str(), self.service_id.as_str()]),
+            _ => Attribute::Labels(&self.labels),
         }
     }
 
     fn expand(&mut self) {}
 
-    fn shown(&self) -> ShownFields {
+    fn shown(&self) -> DisplayFields {
         Vec::new()
     }
 }

@@ -302,47 +302,80 @@ impl ContainerChanges {
         let mut dns = options.dns.take().unwrap_or_default();
         let mut list = ListChange { warnings };
         list.change(
-            ("mount at", &mut task.mounts),
-            (self.mount_add, &self.mount_rm),
+            "mount at",
+            &mut task.mounts,
+            self.mount_add,
+            &self.mount_rm,
             |mount, target| same_path(&mount.target, target),
             |old, new| same_path(&old.target, &new.target),
         );
-        let groups = (self.group_add, &self.group_rm);
-        list.change_words("supplementary group", &mut options.groups, groups);
-        let security = (self.security_opt_add, &self.security_opt_rm);
-        list.change_words("security option", &mut options.security_opt, security);
+        list.change_strings(
+            "supplementary group",
+            &mut options.groups,
+            self.group_add,
+            &self.group_rm,
+        );
+        list.change_strings(
+            "security option",
+            &mut options.security_opt,
+            self.security_opt_add,
+            &self.security_opt_rm,
+        );
         list.change(
-            ("device", &mut options.devices),
-            (self.device_add, &self.device_rm),
+            "device",
+            &mut options.devices,
+            self.device_add,
+            &self.device_rm,
             |device, source| device.source == source,
             |old, new| old.source == new.source,
         );
         list.change(
-            ("ulimit", &mut options.ulimits),
-            (self.ulimit_add, &self.ulimit_rm),
+            "ulimit",
+            &mut options.ulimits,
+            self.ulimit_add,
+            &self.ulimit_rm,
             |limit, name| limit.name == name,
             |old, new| old.name == new.name,
         );
-        let sysctls = (labels(self.sysctl_add), self.sysctl_rm.as_slice());
-        let kind = ("kernel parameter", &mut options.sysctls);
-        list.change(kind, sysctls, has_key, by_key);
+        list.change(
+            "kernel parameter",
+            &mut options.sysctls,
+            labels(self.sysctl_add),
+            &self.sysctl_rm,
+            has_key,
+            by_key,
+        );
         // A host may have several addresses, as in any hosts file.
         list.change(
-            ("host entry", &mut options.extra_hosts),
-            (self.host_add, &self.host_rm),
+            "host entry",
+            &mut options.extra_hosts,
+            self.host_add,
+            &self.host_rm,
             |entry, gone| entry.name == gone || host(gone).is_ok_and(|gone| *entry == gone),
             |old, new| old == new,
         );
-        let container_labels =
-            (labels(self.container_label_add), self.container_label_rm.as_slice());
-        let kind = ("container label", &mut options.labels);
-        list.change(kind, container_labels, has_key, by_key);
+        list.change(
+            "container label",
+            &mut options.labels,
+            labels(self.container_label_add),
+            &self.container_label_rm,
+            has_key,
+            by_key,
+        );
         let servers = self.dns_add.iter().map(ToString::to_string).collect();
-        list.change_words("DNS server", &mut dns.servers, (servers, &self.dns_rm));
-        let search = (self.dns_search_add, &self.dns_search_rm);
-        list.change_words("DNS search domain", &mut dns.search, search);
-        let dns_options = (self.dns_option_add, &self.dns_option_rm);
-        list.change_words("DNS option", &mut dns.options, dns_options);
+        list.change_strings("DNS server", &mut dns.servers, servers, &self.dns_rm);
+        list.change_strings(
+            "DNS search domain",
+            &mut dns.search,
+            self.dns_search_add,
+            &self.dns_search_rm,
+        );
+        list.change_strings(
+            "DNS option",
+            &mut dns.options,
+            self.dns_option_add,
+            &self.dns_option_rm,
+        );
         options.dns = given(dns);
         // Adding a capability cancels an earlier drop, and vice versa.
         let (added, dropped) = (&mut options.cap_add, &mut options.cap_drop);
@@ -372,14 +405,16 @@ impl ListChange<'_> {
     /// `same` item.
     fn change<T: Clone>(
         &mut self,
-        (kind, list): (&str, &mut Vec<T>),
-        (added, gone): (Vec<T>, &[String]),
+        kind: &str,
+        list: &mut Vec<T>,
+        added: Vec<T>,
+        removed: &[String],
         is: impl Fn(&T, &str) -> bool,
         same: impl Fn(&T, &T) -> bool,
     ) {
         let before = list.clone();
-        for gone in gone {
-            self.warnings.remove(list, kind, gone, |item| is(item, gone));
+        for name in removed {
+            self.warnings.remove(list, kind, name, |item| is(item, name));
         }
         for item in added {
             match list.iter_mut().find(|old| same(old, &item)) {
@@ -390,15 +425,14 @@ impl ListChange<'_> {
         keep_order(list, &before, same);
     }
 
-    fn change_words(
+    fn change_strings(
         &mut self,
         kind: &str,
         list: &mut Vec<String>,
-        changes: (Vec<String>, &Vec<String>),
+        added: Vec<String>,
+        removed: &[String],
     ) {
-        let is = |item: &String, gone: &str| item == gone;
-        let (added, gone) = changes;
-        self.change((kind, list), (added, gone), is, |old, new| old == new);
+        self.change(kind, list, added, removed, |item, name| item == name, |old, new| old == new);
     }
 }
 

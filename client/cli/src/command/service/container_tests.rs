@@ -85,8 +85,8 @@ fn added_items_can_be_removed() {
     assert_eq!(task.mounts, []);
     let (again, warnings) = updated(task.clone(), "--mount-rm /data --host-rm db");
     assert_eq!(again, task);
-    let missing = ["mount at /data", "host entry db"];
-    let missing = missing.map(|what| format!("the service has no {what}: nothing to remove"));
+    let missing = ["mount at /data", "host entry db"]
+        .map(|what| format!("the service has no {what}: nothing to remove"));
     assert_eq!(warnings, missing);
 }
 

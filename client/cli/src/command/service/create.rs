@@ -25,32 +25,33 @@ use weft_proto::{Name, wire};
 
 const EXAMPLES: &str = "\
 Examples:
-  # three replicas of nginx, published on port 8080 of every node
+  # Run three replicas of nginx, published on port 8080 of every node
   weft service create --name web --replicas 3 --publish 8080:80 -- nginx -g 'daemon off;'
 
-  # a container image, with its data in a volume and its password in a secret
-  weft service create --name db --image postgres:17 --secret pw \
+  # Run a container image, with its data in a volume and its password in a secret
+  weft service create --name db --image postgres:17 --secret pw \\
       --env POSTGRES_PASSWORD_FILE=/run/secrets/pw --volume db:/var/lib/postgresql/data
 
-  # a database that other services on the network reach as redis and as cache
+  # Run a database that other services on the network reach as redis or cache
   weft network create backend
   weft service create --name redis --network name=backend,alias=cache \\
       --limit-memory 256M -- redis-server --save '' --protected-mode no
 
-  # on nodes with SSDs only; updates start the new task before they stop the old one
+  # Run only on nodes with SSDs; during updates, start the new task before stopping the old one
   weft service create --name api --replicas 4 --constraint node.labels.disk==ssd \\
       --update-order start-first --update-delay 10s --env-file api.env -- /usr/bin/api
 
-  # published on the task's own node only (no routing mesh), with a health check
+  # Publish a port only on the task's own node (no routing mesh), and add a health check
   weft service create --name dns --mode global --publish mode=host,published=53,target=53,protocol=udp \\
       --health-cmd 'dig +short @127.0.0.1 health.test' --health-interval 10s -- dnsmasq -k
 
-  # one task on every node; and a job that runs every night at 04:30 UTC until it succeeds
+  # Run one task on every node, and a nightly job at 04:30 UTC that is retried on failure
   weft service create --name agent --mode global -- /usr/bin/node-agent
   weft service create --name backup --mode replicated-job --schedule '30 4 * * *' \\
       --restart-max-attempts 3 -- /usr/bin/backup
 
-What a task writes outside of mounts is lost when it ends, also in an update. A database needs one.";
+Data that a task writes outside a mount is lost when the task stops, including during an update.
+Use a volume for persistent data.";
 
 /// Options of `weft service create`.
 #[derive(Debug, Args)]
@@ -202,17 +203,17 @@ pub(super) async fn run(context: &CliContext, mut args: CreateArgs) -> anyhow::R
         eprintln!("weft: {warning}");
     }
     let client = context.connect().await?;
-    image::share_login(context, &client, &spec, with_login).await?;
+    image::send_credentials(context, &client, &spec, with_login).await?;
     let request = wire::CreateServiceRequest { spec: Some(spec), request_id: context.request_id() };
     let create = |mut control: Control| {
         let request = request.clone();
         async move { control.create_service(request).await }
     };
-    let answer = client.retry(create).await?;
-    let service = Service::try_from(answer.service.unwrap_or_default())?;
+    let response = client.retry(create).await?;
+    let service = Service::try_from(response.service.unwrap_or_default())?;
     output::text(service.id.as_str())?;
-    output::warnings(&answer.warnings);
-    image::warn_of_tag(service.spec.task.image.as_ref(), None);
+    output::warnings(&response.warnings);
+    image::warn_if_unresolved(service.spec.task.image.as_ref(), None);
     if let Some(note) = render::first_run(&service, context.now()) {
         eprintln!("weft: {note}");
     }

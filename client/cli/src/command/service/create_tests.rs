@@ -231,8 +231,8 @@ fn secrets_and_configs_reach_the_spec() {
             (wire::MaterialKind::Config, "c", "/etc/c", Some(0o400)),
         ]
     );
-    let refused = parsed(&split("--hostname {{.Nope}} prog")).unwrap_err();
-    assert!(refused.contains("unknown placeholder {{.Nope}}"), "{refused}");
+    let error = parsed(&split("--hostname {{.Nope}} prog")).unwrap_err();
+    assert!(error.contains("unknown placeholder {{.Nope}}"), "{error}");
 }
 
 #[test]

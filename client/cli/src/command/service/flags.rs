@@ -172,9 +172,10 @@ impl ServiceFlags {
         set(&mut reservations.memory_bytes, self.reserve_memory);
 
         // A job that succeeded is not restarted.
-        let default = match spec.replicated_job.is_some() || spec.global_job.is_some() {
-            true => &defaults::JOB_RESTART,
-            false => &defaults::RESTART,
+        let default = if spec.replicated_job.is_some() || spec.global_job.is_some() {
+            &defaults::JOB_RESTART
+        } else {
+            &defaults::RESTART
         };
         let restart = task.restart.get_or_insert_with(|| wire::RestartPolicy::from(default));
         let condition = self.restart_condition.map(|condition| match condition {

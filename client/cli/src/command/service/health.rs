@@ -42,8 +42,8 @@ impl HealthFlags {
             return Ok(());
         }
         let times = [self.health_interval, self.health_timeout, self.health_start_period];
-        let said = times.iter().any(Option::is_some) || self.health_retries.is_some();
-        if self.health_cmd.is_some() || (image && said) {
+        let message = times.iter().any(Option::is_some) || self.health_retries.is_some();
+        if self.health_cmd.is_some() || (image && message) {
             task.health.get_or_insert_with(|| wire::HealthCheck {
                 command: Vec::new(),
                 interval_ms: millis(defaults::HEALTH_INTERVAL),
@@ -56,7 +56,7 @@ impl HealthFlags {
             check.command = ["/bin/sh", "-c", &command].map(str::to_owned).to_vec();
         }
         let Some(check) = &mut task.health else {
-            if said {
+            if message {
                 bail!("the service has no health check: specify its command with --health-cmd");
             }
             return Ok(());

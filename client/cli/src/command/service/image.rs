@@ -12,7 +12,7 @@ use weft_proto::wire;
 ///
 /// # Errors
 /// The service has no image, or the user has no credentials.
-pub(super) async fn share_login(
+pub(super) async fn send_credentials(
     context: &CliContext,
     client: &Client,
     spec: &wire::ServiceSpec,
@@ -26,17 +26,17 @@ pub(super) async fn share_login(
         .as_ref()
         .and_then(|task| task.image.as_ref())
         .context("--with-registry-auth is for images: specify one with --image")?;
-    registry::share_login(context, client, &image.reference.parse()?).await
+    registry::send_credentials(context, client, &image.reference.parse()?).await
 }
 
 /// Warns if no manager could resolve the image's digest. `before` is the image that it replaces.
-pub(super) fn warn_of_tag(image: Option<&Image>, before: Option<&Image>) {
-    if let Some(warning) = image.filter(|_| image != before).and_then(only_tagged) {
+pub(super) fn warn_if_unresolved(image: Option<&Image>, before: Option<&Image>) {
+    if let Some(warning) = image.filter(|_| image != before).and_then(unresolved_warning) {
         eprintln!("Warning: {warning}");
     }
 }
 
-fn only_tagged(image: &Image) -> Option<String> {
+fn unresolved_warning(image: &Image) -> Option<String> {
     let reference = &image.reference;
     let known = image.digest.is_some() || reference.digest().is_some();
     (!known && image.pull != PullPolicy::Never).then(|| {
@@ -57,13 +57,13 @@ mod tests {
     fn an_image_without_a_digest_may_differ_between_nodes() {
         let digest = format!("sha256:{}", "0".repeat(64));
         let mut image = Image::of("r.example/a:1".parse().unwrap());
-        assert!(only_tagged(&image).unwrap().contains("r.example/a:1"));
+        assert!(unresolved_warning(&image).unwrap().contains("r.example/a:1"));
         image.pull = PullPolicy::Never;
-        assert_eq!(only_tagged(&image), None);
+        assert_eq!(unresolved_warning(&image), None);
         image.pull = PullPolicy::Missing;
         image.digest = digest.parse().ok();
-        assert_eq!(only_tagged(&image), None);
+        assert_eq!(unresolved_warning(&image), None);
         let exact = Image::of(format!("a@{digest}").parse().unwrap());
-        assert_eq!(only_tagged(&exact), None);
+        assert_eq!(unresolved_warning(&exact), None);
     }
 }

@@ -28,7 +28,7 @@ pub(crate) struct InspectArgs {
 
 /// Service with all details. The keys of its JSON are stable.
 #[derive(Debug, Serialize)]
-struct Shown<'a> {
+struct ServiceDetails<'a> {
     #[serde(flatten)]
     service: &'a Service,
     #[serde(flatten)]
@@ -56,7 +56,7 @@ pub(super) async fn run(context: &CliContext, args: &InspectArgs) -> anyhow::Res
         .map(|network| (network.id, network))
         .collect();
     let now = context.now();
-    let shown = services.iter().map(|(service, counts)| Shown {
+    let shown = services.iter().map(|(service, counts)| ServiceDetails {
         service,
         counts: *counts,
         vips6: render::vips6(service, &networks),

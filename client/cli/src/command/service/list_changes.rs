@@ -94,10 +94,10 @@ impl Warnings {
         list: &mut Vec<T>,
         kind: &str,
         item: impl Display,
-        fits: impl Fn(&T) -> bool,
+        matches: impl Fn(&T) -> bool,
     ) {
         let before = list.len();
-        list.retain(|entry| !fits(entry));
+        list.retain(|entry| !matches(entry));
         if list.len() == before {
             self.missing(kind, item);
         }
@@ -129,8 +129,8 @@ impl ListChanges {
         let mut warnings = Warnings::default();
         self.change_ports(spec, &mut warnings)?;
         for key in &self.label_rm {
-            let fits = |label: &wire::Label| label.key == *key;
-            warnings.remove(&mut spec.labels, "label", key, fits);
+            let matches = |label: &wire::Label| label.key == *key;
+            warnings.remove(&mut spec.labels, "label", key, matches);
         }
         for label in &self.label_add {
             let labels = &mut spec.labels;
@@ -210,8 +210,8 @@ impl ListChanges {
     ) -> anyhow::Result<()> {
         let old = env.clone();
         for name in &self.env_rm {
-            let fits = |entry: &String| env::name(entry) == name;
-            warnings.remove(env, "environment variable", name, fits);
+            let matches = |entry: &String| env::name(entry) == name;
+            warnings.remove(env, "environment variable", name, matches);
         }
         warnings.0.extend(env::warning(&self.env_add));
         for entry in &self.env_add {
@@ -233,10 +233,10 @@ impl ListChanges {
         let configs = (wire::MaterialKind::Config, &self.config_rm);
         for (kind, gone) in [secrets, configs] {
             for gone in gone {
-                let fits = |file: &wire::FileReference| {
+                let matches = |file: &wire::FileReference| {
                     file.kind() == kind && (file.name == *gone || file.material_id == *gone)
                 };
-                warnings.remove(files, file::noun(kind), gone, fits);
+                warnings.remove(files, file::noun(kind), gone, matches);
             }
         }
         for added in self.secret_add.iter().chain(&self.config_add) {
@@ -252,8 +252,8 @@ impl ListChanges {
     fn change_placement(&self, task: &mut wire::TaskSpec, warnings: &mut Warnings) {
         let old = task.constraints.clone();
         for gone in self.constraint_rm.iter().map(ToString::to_string) {
-            let fits = |constraint: &String| *constraint == gone;
-            warnings.remove(&mut task.constraints, "constraint", &gone, fits);
+            let matches = |constraint: &String| *constraint == gone;
+            warnings.remove(&mut task.constraints, "constraint", &gone, matches);
         }
         for added in self.constraint_add.iter().map(ToString::to_string) {
             if !task.constraints.contains(&added) {
@@ -262,8 +262,8 @@ impl ListChanges {
         }
         keep_order(&mut task.constraints, &old, |old, new| old == new);
         for gone in &self.placement_pref_rm {
-            let fits = |other: &wire::SpreadPreference| other.key == gone.key;
-            warnings.remove(&mut task.preferences, "placement preference", gone, fits);
+            let matches = |other: &wire::SpreadPreference| other.key == gone.key;
+            warnings.remove(&mut task.preferences, "placement preference", gone, matches);
         }
         for added in self.placement_pref_add.iter().map(preference) {
             if !task.preferences.contains(&added) {
@@ -272,8 +272,8 @@ impl ListChanges {
         }
         let generic = &mut task.reserved_generic;
         for gone in &self.generic_resource_rm {
-            let fits = |other: &wire::GenericResource| other.name == *gone;
-            warnings.remove(generic, "reserved generic resource", gone, fits);
+            let matches = |other: &wire::GenericResource| other.name == *gone;
+            warnings.remove(generic, "reserved generic resource", gone, matches);
         }
         for added in &self.generic_resource_add {
             match generic.iter_mut().find(|old| old.name == added.name.as_str()) {

@@ -96,7 +96,7 @@ pub(super) async fn run(context: &CliContext, args: LogsArgs) -> anyhow::Result<
         client.control().service_logs(request).await.map_err(RequestError::from)?.into_inner();
     while let Some(line) = lines.message().await.map_err(RequestError::from)? {
         if !args.raw {
-            sources.learn(&names, &line).await;
+            sources.resolve_names(&names, &line).await;
         }
         print(&args, &sources, &line)?;
     }
@@ -105,7 +105,7 @@ pub(super) async fn run(context: &CliContext, args: LogsArgs) -> anyhow::Result<
 
 /// Prints a task's output until it exits. `passed` counts the printed lines, which a later call
 /// skips.
-pub(crate) async fn pass_on(
+pub(crate) async fn print_output(
     client: &Client,
     task: TaskId,
     passed: &mut usize,
@@ -133,7 +133,7 @@ pub(crate) async fn pass_on(
 impl Sources {
     /// Resolves the task and node names of a line from the service's tasks: a user who can read
     /// logs can list tasks, but not necessarily nodes. Each name is resolved once.
-    async fn learn(&mut self, client: &Client, line: &wire::LogLine) {
+    async fn resolve_names(&mut self, client: &Client, line: &wire::LogLine) {
         let Some((service, _)) = line.task_name.rsplit_once('.') else {
             return;
         };

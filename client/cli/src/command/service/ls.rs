@@ -2,8 +2,8 @@
 
 use crate::cli_context::CliContext;
 use crate::fetch;
-use crate::output::filter::{Fact, FilterKey};
-use crate::output::row_format::ShownFields;
+use crate::output::filter::{Attribute, FilterKey};
+use crate::output::row_format::DisplayFields;
 use crate::output::{ListArgs, Row};
 use crate::render::service;
 use crate::render::service::ServiceRow;
@@ -20,12 +20,12 @@ impl Row for ServiceRow {
         self.id.as_str()
     }
 
-    fn fact(&self, key: &str) -> Fact<'_> {
+    fn attribute(&self, key: &str) -> Attribute<'_> {
         match key {
-            "id" => Fact::Begins(vec![self.id.as_str()]),
-            "mode" => Fact::Equal(vec![&self.mode]),
-            "name" => Fact::Begins(vec![self.name.as_str()]),
-            _ => Fact::Labels(&self.labels),
+            "id" => Attribute::Prefix(vec![self.id.as_str()]),
+            "mode" => Attribute::Equal(vec![&self.mode]),
+            "name" => Attribute::Prefix(vec![self.name.as_str()]),
+            _ => Attribute::Labels(&self.labels),
         }
     }
 
@@ -33,7 +33,7 @@ impl Row for ServiceRow {
         self.whole = true;
     }
 
-    fn shown(&self) -> ShownFields {
+    fn shown(&self) -> DisplayFields {
         vec![
             ("Image", service::image(self.image.as_ref())),
             ("Ports", service::all_ports(self)),

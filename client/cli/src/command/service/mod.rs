@@ -21,7 +21,7 @@ mod vip_scheduler;
 use crate::cli_context::CliContext;
 use crate::output::ListArgs;
 use clap::Subcommand;
-use start_stop::{Switch, SwitchArgs};
+use start_stop::{Operation, StartStopArgs};
 
 /// Subcommands of `weft service`. Targets are names, IDs or unique ID prefixes.
 #[derive(Debug, Subcommand)]
@@ -35,12 +35,12 @@ pub(crate) enum ServiceCommand {
     /// Scale one or more services
     Scale(scale::ScaleArgs),
     /// Restart one or more services with a rolling update; stopped services are started
-    Restart(SwitchArgs),
+    Restart(StartStopArgs),
     /// Stop one or more services; they keep their spec and replica count, and updates do not start
     /// them
-    Stop(SwitchArgs),
+    Stop(StartStopArgs),
     /// Start one or more stopped services
-    Start(SwitchArgs),
+    Start(StartStopArgs),
     /// List services
     #[command(visible_alias = "list")]
     Ls(ListArgs),
@@ -61,9 +61,9 @@ pub(super) async fn run(context: &CliContext, command: ServiceCommand) -> anyhow
         ServiceCommand::Update(args) => rollback::update(context, *args).await,
         ServiceCommand::Rollback(args) => rollback::run(context, &args).await,
         ServiceCommand::Scale(args) => scale::run(context, &args).await,
-        ServiceCommand::Restart(args) => start_stop::run(context, Switch::Restart, &args).await,
-        ServiceCommand::Stop(args) => start_stop::run(context, Switch::Stop, &args).await,
-        ServiceCommand::Start(args) => start_stop::run(context, Switch::Start, &args).await,
+        ServiceCommand::Restart(args) => start_stop::run(context, Operation::Restart, &args).await,
+        ServiceCommand::Stop(args) => start_stop::run(context, Operation::Stop, &args).await,
+        ServiceCommand::Start(args) => start_stop::run(context, Operation::Start, &args).await,
         ServiceCommand::Ls(list) => ls::run(context, list).await,
         ServiceCommand::Ps(args) => ps::run(context, args).await,
         ServiceCommand::Inspect(args) => inspect::run(context, &args).await,

@@ -3,8 +3,8 @@
 use crate::cli_context::CliContext;
 use crate::fetch;
 use crate::multi_target::each;
-use crate::output::filter::{Fact, FilterKey};
-use crate::output::row_format::ShownFields;
+use crate::output::filter::{Attribute, FilterKey};
+use crate::output::row_format::DisplayFields;
 use crate::output::{ListArgs, Row};
 use crate::render::table::capitalize;
 use crate::render::task::TaskRow;
@@ -35,17 +35,17 @@ impl Row for TaskRow {
         self.id.as_str()
     }
 
-    fn fact(&self, key: &str) -> Fact<'_> {
+    fn attribute(&self, key: &str) -> Attribute<'_> {
         match key {
-            "desired-state" => Fact::Equal(vec![match self.desired_state {
+            "desired-state" => Attribute::Equal(vec![match self.desired_state {
                 DesiredState::Running => "running",
                 DesiredState::Shutdown | DesiredState::Remove => "shutdown",
             }]),
-            "id" => Fact::Begins(vec![self.id.as_str()]),
-            "name" => Fact::Begins(vec![&self.name]),
+            "id" => Attribute::Prefix(vec![self.id.as_str()]),
+            "name" => Attribute::Prefix(vec![&self.name]),
             _ => {
                 let id = self.node_id.as_ref().map(NodeId::as_str);
-                Fact::Equal(id.into_iter().chain(self.node.as_deref()).collect())
+                Attribute::Equal(id.into_iter().chain(self.node.as_deref()).collect())
             }
         }
     }
@@ -54,7 +54,7 @@ impl Row for TaskRow {
         self.whole = true;
     }
 
-    fn shown(&self) -> ShownFields {
+    fn shown(&self) -> DisplayFields {
         vec![
             ("CurrentState", capitalize(&self.state.to_string())),
             ("DesiredState", capitalize(&self.desired_state.to_string())),

@@ -23,7 +23,7 @@ pub(crate) struct RmArgs {
 pub(super) async fn run(context: &CliContext, args: &RmArgs) -> anyhow::Result<()> {
     let client = context.connect().await?;
     let mut removed = Vec::with_capacity(args.targets.len());
-    let refused = each(&args.targets, async |target| {
+    let error = each(&args.targets, async |target| {
         let (service, _) = fetch::service(&client, target).await?;
         let (tasks, _) = fetch::tasks(&client, service.id.as_str()).await?;
         let nodes: BTreeSet<NodeId> = tasks.iter().filter_map(|task| task.node).collect();
@@ -44,5 +44,5 @@ pub(super) async fn run(context: &CliContext, args: &RmArgs) -> anyhow::Result<(
     let waited = each(&removed, async |(service, nodes)| {
         wait::removed_everywhere(context, &client, &args.wait, service, nodes).await
     });
-    both(refused, waited.await)
+    both(error, waited.await)
 }

@@ -1,7 +1,7 @@
 //! `weft service scale`.
 
 use crate::cli_context::CliContext;
-use crate::conflict_retry::until_current;
+use crate::conflict_retry::retry_on_conflict;
 use crate::convergence::wait;
 use crate::convergence::wait::WaitArgs;
 use crate::multi_target::{both, each};
@@ -48,8 +48,8 @@ impl FromStr for Scale {
 pub(super) async fn run(context: &CliContext, args: &ScaleArgs) -> anyhow::Result<()> {
     let client = context.connect().await?;
     let mut changed = Vec::with_capacity(args.targets.len());
-    let refused = each(&args.targets, async |scale| {
-        let service = until_current(async || one(context, &client, scale).await).await?;
+    let error = each(&args.targets, async |scale| {
+        let service = retry_on_conflict(async || one(context, &client, scale).await).await?;
         let name = service.spec.name.clone();
         changed.push(service);
         output::text(&format!("{name} scaled to {}", scale.replicas))
@@ -57,7 +57,7 @@ pub(super) async fn run(context: &CliContext, args: &ScaleArgs) -> anyhow::Resul
     .await;
     let waited =
         each(&changed, async |service| wait::converge(context, &client, &args.wait, service).await);
-    both(refused, waited.await)
+    both(error, waited.await)
 }
 
 /// Scales one service, starting from its current spec.
@@ -84,9 +84,9 @@ async fn one(context: &CliContext, client: &Client, scale: &Scale) -> anyhow::Re
         let request = request.clone();
         async move { control.update_service(request).await }
     };
-    let answer = client.retry(update).await?;
-    output::warnings(&answer.warnings);
-    Ok(Service::try_from(answer.service.unwrap_or_default())?)
+    let response = client.retry(update).await?;
+    output::warnings(&response.warnings);
+    Ok(Service::try_from(response.service.unwrap_or_default())?)
 }
 
 #[cfg(test)]

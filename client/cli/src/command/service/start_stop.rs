@@ -1,7 +1,7 @@
 //! `weft service restart`, `weft service stop` and `weft service start`.
 
 use crate::cli_context::CliContext;
-use crate::conflict_retry::until_current;
+use crate::conflict_retry::retry_on_conflict;
 use crate::convergence::wait;
 use crate::convergence::wait::WaitArgs;
 use crate::multi_target::{both, each};
@@ -13,7 +13,7 @@ use weft_proto::wire;
 
 /// Options of `weft service restart`, `stop` and `start`.
 #[derive(Debug, Args)]
-pub(crate) struct SwitchArgs {
+pub(crate) struct StartStopArgs {
     /// Service names, IDs or unique ID prefixes
     #[arg(required = true, value_name = "SERVICE")]
     targets: Vec<String>,
@@ -23,7 +23,7 @@ pub(crate) struct SwitchArgs {
 
 /// The operation to apply to the services.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Switch {
+pub(super) enum Operation {
     /// Replace their tasks, or start them if they are stopped.
     Restart,
     Stop,
@@ -34,18 +34,18 @@ pub(super) enum Switch {
 /// concurrently.
 pub(super) async fn run(
     context: &CliContext,
-    switch: Switch,
-    args: &SwitchArgs,
+    switch: Operation,
+    args: &StartStopArgs,
 ) -> anyhow::Result<()> {
     let client = context.connect().await?;
     let mut changed = Vec::with_capacity(args.targets.len());
-    let refused = each(&args.targets, async |target| {
+    let error = each(&args.targets, async |target| {
         let service = match switch {
-            Switch::Restart => {
-                until_current(async || restart(context, &client, target).await).await?
+            Operation::Restart => {
+                retry_on_conflict(async || restart(context, &client, target).await).await?
             }
-            Switch::Stop => stop(context, &client, target).await?,
-            Switch::Start => start(context, &client, target).await?,
+            Operation::Stop => stop(context, &client, target).await?,
+            Operation::Start => start(context, &client, target).await?,
         };
         let name = service.spec.name.to_string();
         changed.push(service);
@@ -54,7 +54,7 @@ pub(super) async fn run(
     .await;
     let waited =
         each(&changed, async |service| wait::converge(context, &client, &args.wait, service).await);
-    both(refused, waited.await)
+    both(error, waited.await)
 }
 
 async fn restart(context: &CliContext, client: &Client, target: &str) -> anyhow::Result<Service> {

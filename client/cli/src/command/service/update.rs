@@ -116,7 +116,7 @@ pub(super) async fn run(context: &CliContext, mut args: UpdateArgs) -> anyhow::R
     for warning in &warnings.0 {
         eprintln!("weft: {warning}");
     }
-    image::share_login(context, &client, &spec, with_login).await?;
+    image::send_credentials(context, &client, &spec, with_login).await?;
     let request = wire::UpdateServiceRequest {
         target: old.id.to_string(),
         // Optimistic locking: a concurrent change makes this one fail.
@@ -130,15 +130,15 @@ pub(super) async fn run(context: &CliContext, mut args: UpdateArgs) -> anyhow::R
         let request = request.clone();
         async move { control.update_service(request).await }
     };
-    let answer = client.retry(update).await?;
-    let service = Service::try_from(answer.service.unwrap_or_default())?;
+    let response = client.retry(update).await?;
+    let service = Service::try_from(response.service.unwrap_or_default())?;
     output::text(service.id.as_str())?;
-    output::warnings(&answer.warnings);
+    output::warnings(&response.warnings);
     let before = old.spec.task.image.as_ref();
-    image::warn_of_tag(service.spec.task.image.as_ref(), before);
+    image::warn_if_unresolved(service.spec.task.image.as_ref(), before);
     if rebalance {
         let name = &service.spec.name;
-        let note = match answer.moving {
+        let note = match response.moving {
             0 => format!("{name} is already balanced: no task has to move."),
             1 => format!("Moving 1 task of {name}."),
             moving => format!("Moving {moving} tasks of {name}."),

@@ -84,15 +84,15 @@ fn an_addition_never_displaces_another_entry() {
 #[test]
 fn adding_an_existing_entry_changes_nothing() {
     let mut old = test_objects::service(3);
-    let made = "--publish-add 9000:90 --env-add B=2 --network-add name=other,alias=o \
+    let created = "--publish-add 9000:90 --env-add B=2 --network-add name=other,alias=o \
                 --constraint-add node.hostname!=n1 --label-add x=y --generic-resource-add gpu=1 \
                 --placement-pref-add spread=node.labels.zone \
                 --publish-add published=443,target=443,proxy-protocol=v2";
-    let mut made = changed(made).unwrap();
+    let mut created = changed(created).unwrap();
     let other = weft_proto::NetworkId::from_entropy(6).to_string();
-    made.task.as_mut().unwrap().networks[1].network_id = other.clone();
-    old.spec = made.clone().try_into().unwrap();
-    let made = wire::ServiceSpec::from(&old.spec);
+    created.task.as_mut().unwrap().networks[1].network_id = other.clone();
+    old.spec = created.clone().try_into().unwrap();
+    let created = wire::ServiceSpec::from(&old.spec);
     let other = format!("--network-add {other}");
     for line in [
         "--publish-add 8080:80",
@@ -114,7 +114,7 @@ fn adding_an_existing_entry_changes_nothing() {
                 network.network_id = test_objects::network().to_string();
             }
         }
-        assert_eq!(again, made, "{line}");
+        assert_eq!(again, created, "{line}");
         assert_eq!(warnings, Warnings::default(), "{line}");
     }
 }

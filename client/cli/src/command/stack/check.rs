@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use weft_stack::Problems;
 
 /// File extensions of stack files.
-const ENDINGS: [&str; 2] = ["yml", "yaml"];
+const EXTENSIONS: [&str; 2] = ["yml", "yaml"];
 
 /// Prints a row for each file, and for each YAML file in a directory.
 ///
@@ -20,10 +20,7 @@ const ENDINGS: [&str; 2] = ["yml", "yaml"];
 pub(super) fn run(paths: &[PathBuf], format: Format) -> anyhow::Result<()> {
     let mut rows = Vec::new();
     for path in paths {
-        let files = match path.is_dir() {
-            true => files_of(path)?,
-            false => vec![path.clone()],
-        };
+        let files = if path.is_dir() { files_of(path)? } else { vec![path.clone()] };
         rows.extend(files.iter().map(|file| row(file)));
     }
     match format {
@@ -32,26 +29,26 @@ pub(super) fn run(paths: &[PathBuf], format: Format) -> anyhow::Result<()> {
     }
     match rows.iter().filter(|row| !row.problems.is_empty()).count() {
         0 => Ok(()),
-        refused => bail!(
-            "{refused} of {} files cannot be deployed; run \"weft stack config -c FILE\" for \
+        error => bail!(
+            "{error} of {} files cannot be deployed; run \"weft stack config -c FILE\" for \
              details",
             rows.len()
         ),
     }
 }
 
-fn files_of(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
-    let unreadable = || format!("cannot read directory {}", folder.display());
+fn files_of(dir: &Path) -> anyhow::Result<Vec<PathBuf>> {
+    let unreadable = || format!("cannot read directory {}", dir.display());
     let mut files = Vec::new();
-    for entry in std::fs::read_dir(folder).with_context(unreadable)? {
+    for entry in std::fs::read_dir(dir).with_context(unreadable)? {
         let path = entry.with_context(unreadable)?.path();
-        let ending = path.extension().and_then(|ending| ending.to_str());
-        if path.is_file() && ending.is_some_and(|ending| ENDINGS.contains(&ending)) {
+        let extension = path.extension().and_then(|extension| extension.to_str());
+        if path.is_file() && extension.is_some_and(|extension| EXTENSIONS.contains(&extension)) {
             files.push(path);
         }
     }
     if files.is_empty() {
-        bail!("there is no .yml or .yaml file in {}", folder.display());
+        bail!("there is no .yml or .yaml file in {}", dir.display());
     }
     files.sort();
     Ok(files)
@@ -99,8 +96,8 @@ mod tests {
         assert_eq!(rows[0].problems.len(), 2, "{rows:?}");
         assert_eq!((rows[1].services, rows[1].hints.len()), (1, 1), "{rows:?}");
         assert!(run(&[dir.path().join("b.yml")], Format::Table).is_ok());
-        let refused = run(&[dir.path().to_owned()], Format::Json).unwrap_err();
-        assert!(refused.to_string().starts_with("1 of 2 files"), "{refused}");
+        let error = run(&[dir.path().to_owned()], Format::Json).unwrap_err();
+        assert!(error.to_string().starts_with("1 of 2 files"), "{error}");
         let gone = row(&dir.path().join("gone.yml"));
         assert!(gone.problems[0].contains("cannot read stack file"), "{gone:?}");
         std::fs::create_dir(dir.path().join("empty")).unwrap();

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use weft_stack::{Project, SourceFile, Sources};
 
 /// File names to try when no file is specified, as in Docker Compose.
-const USUAL: [&str; 4] =
+const DEFAULT_FILES: [&str; 4] =
     ["compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml"];
 
 /// Maximum size of a stack file and of any file it references. Real ones have a few KiB.
@@ -37,9 +37,10 @@ fn read_file(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let file = std::fs::File::open(path)?;
     file.take(MAX_BYTES + 1).read_to_end(&mut bytes)?;
-    match bytes.len() as u64 > MAX_BYTES {
-        true => Err(io::Error::other(format!("it is too large (limit {} MiB)", MAX_BYTES >> 20))),
-        false => Ok(bytes),
+    if bytes.len() as u64 > MAX_BYTES {
+        Err(io::Error::other(format!("it is too large (limit {} MiB)", MAX_BYTES >> 20)))
+    } else {
+        Ok(bytes)
     }
 }
 
@@ -54,7 +55,7 @@ impl FileArgs {
         let here = std::env::current_dir().context("cannot find the current directory")?;
         let mut paths = self.compose_file.clone();
         if paths.is_empty() {
-            let mut usual = USUAL.iter().map(PathBuf::from);
+            let mut usual = DEFAULT_FILES.iter().map(PathBuf::from);
             let Some(found) = usual.find(|name| here.join(name).is_file()) else {
                 bail!(
                     "there is no compose.yaml or docker-compose.yml in the current directory: \
@@ -64,24 +65,23 @@ impl FileArgs {
             paths.push(found);
         }
         let files: anyhow::Result<Vec<SourceFile>> = paths.iter().map(|path| read(path)).collect();
-        let folder = paths
+        let dir = paths
             .first()
             .filter(|path| path.as_path() != Path::new("-"))
             .and_then(|path| here.join(path).parent().map(Path::to_owned))
             .unwrap_or(here);
-        Ok(Project::read(&files?, &folder, SOURCES, verbatim)?)
+        Ok(Project::read(&files?, &dir, SOURCES, verbatim)?)
     }
 }
 
 fn read(path: &Path) -> anyhow::Result<SourceFile> {
-    let (name, mut input): (String, Box<dyn Read>) = match path == Path::new("-") {
-        true => ("standard input".to_owned(), Box::new(io::stdin().lock())),
-        false => {
-            let name = path.display().to_string();
-            let file = std::fs::File::open(path)
-                .with_context(|| format!("cannot read stack file {name}"))?;
-            (name, Box::new(file))
-        }
+    let (name, mut input): (String, Box<dyn Read>) = if path == Path::new("-") {
+        ("standard input".to_owned(), Box::new(io::stdin().lock()))
+    } else {
+        let name = path.display().to_string();
+        let file =
+            std::fs::File::open(path).with_context(|| format!("cannot read stack file {name}"))?;
+        (name, Box::new(file))
     };
     let mut bytes = Vec::new();
     input

@@ -2,7 +2,7 @@
 
 use crate::cli_context::CliContext;
 use crate::fetch;
-use crate::output::row_format::ShownFields;
+use crate::output::row_format::DisplayFields;
 use crate::output::{FormatArgs, ReadArgs};
 use crate::render::stack;
 use crate::render::stack::StackRow;
@@ -20,6 +20,6 @@ pub(crate) struct LsArgs {
 pub(super) async fn run(context: &CliContext, args: LsArgs) -> anyhow::Result<()> {
     let client = context.connect().await?.with_read_options(args.read);
     let rows = stack::rows(&fetch::services(&client, "").await?);
-    let none = |_: &StackRow| ShownFields::new();
+    let none = |_: &StackRow| DisplayFields::new();
     args.output.print(&rows, none, stack::table)
 }

@@ -39,9 +39,10 @@ pub(super) async fn services(
 /// Formats the error for an unknown stack, listing the existing ones.
 pub(super) fn unknown(stack: &Name, stacks: &BTreeSet<String>) -> String {
     let names: Vec<&str> = stacks.iter().map(String::as_str).collect();
-    match names.is_empty() {
-        true => format!("there is no stack {stack}: there are no stacks yet"),
-        false => format!("there is no stack {stack}: there are {}", names.join(", ")),
+    if names.is_empty() {
+        format!("there is no stack {stack}: there are no stacks yet")
+    } else {
+        format!("there is no stack {stack}: there are {}", names.join(", "))
     }
 }
 
@@ -70,7 +71,7 @@ pub(super) async fn files(
 pub(super) async fn all_volumes(client: &Client) -> anyhow::Result<Vec<Volume>> {
     let request = wire::ListVolumesRequest { target: String::new(), read: client.read_options() };
     let listed = match client.control().list_volumes(request).await {
-        Ok(answer) => answer.into_inner().volumes,
+        Ok(response) => response.into_inner().volumes,
         Err(status) if status.code() == Code::Unimplemented => return Ok(Vec::new()),
         Err(status) => return Err(RequestError::from(status).into()),
     };

@@ -61,7 +61,7 @@ impl Cluster {
         let Some((old, counts)) = services.find(same) else {
             return ServiceChange::Create;
         };
-        let new = self.settled(&preserve_unmanaged_fields(spec.clone(), &old.spec), old);
+        let new = self.complete_spec(&preserve_unmanaged_fields(spec.clone(), &old.spec), old);
         match read(&new).map(|new| new.written_like(&old.spec)) {
             Some(new) if new == old.spec => {
                 let updating = old.update.as_ref().is_some_and(|update| !update.state.has_ended());
@@ -77,7 +77,7 @@ impl Cluster {
 
     /// Completes a spec with what only the cluster knows: IDs, versions, the resolved digest, and
     /// settings of `old` made by other commands. Otherwise every deployment would restart tasks.
-    fn settled(&self, spec: &wire::ServiceSpec, old: &Service) -> wire::ServiceSpec {
+    fn complete_spec(&self, spec: &wire::ServiceSpec, old: &Service) -> wire::ServiceSpec {
         let mut spec = spec.clone();
         let before = wire::ServiceSpec::from(&old.spec).task.unwrap_or_default();
         let task = spec.task.get_or_insert_default();

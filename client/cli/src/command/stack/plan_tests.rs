@@ -128,8 +128,8 @@ fn a_dry_run_lists_changes_without_creating_objects() {
 
 /// Returns the sample stack files of the repository.
 fn samples() -> Vec<PathBuf> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../stack/tests/files");
-    std::fs::read_dir(folder)
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../stack/tests/files");
+    std::fs::read_dir(dir)
         .into_iter()
         .flatten()
         .flatten()

@@ -10,21 +10,22 @@ impl Cluster {
     /// Returns the problems that depend on the state of the cluster.
     pub(super) fn problems(&self, stack: &Stack) -> Vec<Problem> {
         let mut problems = self.missing(stack);
-        problems.extend(self.taken(stack));
+        problems.extend(self.name_conflicts(stack));
         problems
     }
 
     /// Finds objects that the stack would create, but that already exist with another owner.
-    fn taken(&self, stack: &Stack) -> Vec<Problem> {
+    fn name_conflicts(&self, stack: &Stack) -> Vec<Problem> {
         let mut problems = Vec::new();
         let mut refuse = |place: &Place, text: String| {
             problems.push(Problem { place: place.clone(), text });
         };
         for service in &stack.services {
             let name = service.spec.name.as_str();
-            let taken = |other: &Service| other.spec.name.as_str().eq_ignore_ascii_case(name);
+            let name_conflicts =
+                |other: &Service| other.spec.name.as_str().eq_ignore_ascii_case(name);
             let Some(other) =
-                self.services.iter().map(|(other, _)| other).find(|other| taken(other))
+                self.services.iter().map(|(other, _)| other).find(|other| name_conflicts(other))
             else {
                 continue;
             };

@@ -9,19 +9,19 @@ fn stack(text: &str) -> Stack {
         environment: &|_| None,
         read: &|_| Err(std::io::ErrorKind::NotFound.into()),
     };
-    let folder = std::path::Path::new("/");
-    let project = weft_stack::Project::read(&[file], folder, sources, false).unwrap();
+    let dir = std::path::Path::new("/");
+    let project = weft_stack::Project::read(&[file], dir, sources, false).unwrap();
     project.stack("shop", &[], sources).unwrap()
 }
 
-fn told(cluster: &Cluster, text: &str) -> Vec<String> {
+fn messages(cluster: &Cluster, text: &str) -> Vec<String> {
     let problems = cluster.problems(&stack(text));
     problems.iter().map(Problem::to_string).collect()
 }
 
 #[test]
 fn external_objects_must_exist() {
-    let missing = told(
+    let missing = messages(
         &cluster().0,
         "services: {a: {image: a, networks: [front, back], secrets: [pw, other]}}\n\
          networks: {front: {external: true}, back: {external: true}}\n\
@@ -40,7 +40,7 @@ fn a_service_with_another_owner_is_rejected() {
         service.spec.name = name.parse().unwrap();
         let label = owner.map(|owner| (STACK_LABEL.to_owned(), owner.to_owned()));
         service.spec.labels.extend(label);
-        told(&cluster, "services: {web: {image: a}, db: {image: a}}")
+        messages(&cluster, "services: {web: {image: a}, db: {image: a}}")
     };
     assert_eq!(existing("shop_web", Some("shop")), [] as [&str; 0]);
     assert_eq!(existing("web", Some("bank")), [] as [&str; 0]);
@@ -48,7 +48,7 @@ fn a_service_with_another_owner_is_rejected() {
         (
             "shop_web",
             Some("bank"),
-            "f.yml:1:17: service shop_web belongs to stack bank: give this one another name",
+            "f.yml:1:17: service shop_web belongs to stack bank: use a different name",
         ),
         ("shop_web", None, "belongs to no stack: remove it with"),
         ("shop_WEB", Some("shop"), "differs from shop_web in case only"),
@@ -63,14 +63,14 @@ fn a_service_with_another_owner_is_rejected() {
 fn a_secret_with_another_owner_is_not_overwritten() {
     let text = "services: {web: {image: a}}\nsecrets: {pw: {name: pw, content: new}}";
     let (mut cluster, _) = cluster();
-    let problems = told(&cluster, text);
+    let problems = messages(&cluster, text);
     assert!(
         problems[0].starts_with("f.yml:2:15: secret pw exists, and belongs to no stack: use it"),
         "{problems:?}"
     );
     let own = (DOCKER_STACK_LABEL.to_owned(), "shop".to_owned());
     cluster.files[0].spec.labels.extend([own]);
-    assert_eq!(told(&cluster, text), [] as [&str; 0]);
+    assert_eq!(messages(&cluster, text), [] as [&str; 0]);
 }
 
 #[test]
@@ -81,13 +81,13 @@ fn volumes_that_differ_from_the_file_get_a_hint() {
          slot: {external: true, name: 's-{{.Task.Slot}}'}}",
     );
     let (mut cluster, _) = cluster();
-    let told = |cluster: &Cluster| {
+    let messages = |cluster: &Cluster| {
         let hints = cluster.volume_hints(&stack);
         hints.iter().map(|hint| hint.text.clone()).collect::<Vec<_>>()
     };
-    let missing = told(&cluster);
+    let missing = messages(&cluster);
     assert_eq!(missing.len(), 1, "{missing:?}");
-    assert!(missing[0].starts_with("there is no volume out yet"), "{missing:?}");
+    assert!(missing[0].starts_with("external volume out does not exist yet"), "{missing:?}");
     let volume = |name: &str| {
         let spec = weft_proto::wire::VolumeSpec {
             name: name.to_owned(),
@@ -101,7 +101,7 @@ fn volumes_that_differ_from_the_file_get_a_hint() {
         weft_proto::object::Volume::try_from(volume).unwrap()
     };
     cluster.volumes = vec![volume("shop_data"), volume("out")];
-    let differs = told(&cluster);
+    let differs = messages(&cluster);
     assert_eq!(differs.len(), 1, "{differs:?}");
     assert!(differs[0].contains("exists with another driver"), "{differs:?}");
 }

@@ -1,7 +1,7 @@
 //! Requests that change one object of a stack. They are retried while there is no leader.
 
 use crate::cli_context::CliContext;
-use crate::command::service::create::print_warnings;
+use crate::output;
 use weft_client::{Client, Control, RequestError};
 use weft_proto::object::Service;
 use weft_proto::spec::SecretOrConfigKind;
@@ -10,12 +10,12 @@ use weft_stack::File;
 
 /// The connection used to change objects.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Calls<'a> {
+pub(super) struct Requests<'a> {
     pub(super) context: &'a CliContext,
     pub(super) client: &'a Client,
 }
 
-impl Calls<'_> {
+impl Requests<'_> {
     pub(super) async fn create_network(&self, spec: &wire::NetworkSpec) -> anyhow::Result<()> {
         let request = wire::CreateNetworkRequest {
             spec: Some(spec.clone()),
@@ -78,9 +78,9 @@ impl Calls<'_> {
             let request = request.clone();
             async move { control.create_service(request).await }
         };
-        let made = self.client.retry(create).await?;
-        print_warnings(&made.warnings);
-        Ok(Service::try_from(made.service.unwrap_or_default())?)
+        let created = self.client.retry(create).await?;
+        output::warnings(&created.warnings);
+        Ok(Service::try_from(created.service.unwrap_or_default())?)
     }
 
     /// Replaces the spec, unless the service has changed since `old` was read. With
@@ -103,9 +103,9 @@ impl Calls<'_> {
             let request = request.clone();
             async move { control.update_service(request).await }
         };
-        let made = self.client.retry(update).await?;
-        print_warnings(&made.warnings);
-        Ok(Service::try_from(made.service.unwrap_or_default())?)
+        let created = self.client.retry(update).await?;
+        output::warnings(&created.warnings);
+        Ok(Service::try_from(created.service.unwrap_or_default())?)
     }
 
     pub(super) async fn remove_service(&self, service: &Service) -> anyhow::Result<()> {

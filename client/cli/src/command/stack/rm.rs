@@ -3,7 +3,7 @@
 use crate::cli_context::CliContext;
 use crate::command::secret_or_config;
 use crate::command::stack::members;
-use crate::command::stack::requests::Calls;
+use crate::command::stack::requests::Requests;
 use crate::convergence::wait;
 use crate::convergence::wait::WaitArgs;
 use crate::{fetch, output};
@@ -21,7 +21,7 @@ use weft_proto::{Name, NodeId};
 const STOPPING: &str = "still stopping";
 
 /// Delay between attempts to remove such an object.
-const PAUSE: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Options of `weft stack rm`.
 #[derive(Debug, Args)]
@@ -47,10 +47,10 @@ struct Members {
 
 pub(super) async fn run(context: &CliContext, args: RmArgs) -> anyhow::Result<()> {
     let client = context.connect().await?;
-    let calls = Calls { context, client: &client };
+    let requests = Requests { context, client: &client };
     for stack in &args.stacks {
         let members = find(&client, stack, args.volumes).await?;
-        remove(calls, stack, members, &args.wait).await?;
+        remove(requests, stack, members, &args.wait).await?;
     }
     Ok(())
 }
@@ -79,10 +79,7 @@ async fn find(client: &Client, stack: &Name, volumes: bool) -> anyhow::Result<Me
         services: services.collect(),
         files,
         networks: members::networks(client, stack).await?,
-        volumes: match volumes {
-            true => members::volumes(client, stack).await?,
-            false => Vec::new(),
-        },
+        volumes: if volumes { members::volumes(client, stack).await? } else { Vec::new() },
     };
     let left = members.files.len() + members.networks.len() + members.volumes.len();
     if members.services.is_empty() && left == 0 {
@@ -93,27 +90,27 @@ async fn find(client: &Client, stack: &Name, volumes: bool) -> anyhow::Result<Me
 
 /// Removes services first, since they use the other objects until their tasks have stopped.
 async fn remove(
-    calls: Calls<'_>,
+    requests: Requests<'_>,
     stack: &Name,
     members: Members,
     wait: &WaitArgs,
 ) -> anyhow::Result<()> {
     let mut stopping = Vec::new();
     for service in members.services {
-        let (tasks, _) = fetch::tasks(calls.client, service.id.as_str()).await?;
+        let (tasks, _) = fetch::tasks(requests.client, service.id.as_str()).await?;
         let nodes: BTreeSet<NodeId> = tasks.iter().filter_map(|task| task.node).collect();
-        calls.remove_service(&service).await?;
+        requests.remove_service(&service).await?;
         output::text(&format!("remove service {}", service.spec.name))?;
         stopping.push((service, nodes));
     }
     for (service, nodes) in &stopping {
-        wait::removed_everywhere(calls.context, calls.client, wait, service, nodes).await?;
+        wait::removed_everywhere(requests.context, requests.client, wait, service, nodes).await?;
     }
     let files = members.files.into_iter().map(Object::File);
     let networks = members.networks.into_iter().map(Object::Network);
     let volumes = members.volumes.into_iter().map(Object::Volume);
     let objects = files.chain(networks).chain(volumes).collect();
-    let left = remove_objects(calls, objects, wait.limit()).await?;
+    let left = remove_objects(requests, objects, wait.limit()).await?;
     if left.is_empty() {
         return Ok(());
     }
@@ -140,18 +137,18 @@ impl Object {
     }
 
     /// Removes the object, and returns notes for the user.
-    async fn remove(&self, calls: Calls<'_>) -> Result<Vec<String>, RequestError> {
+    async fn remove(&self, requests: Requests<'_>) -> Result<Vec<String>, RequestError> {
         match self {
             Object::File(file) => {
                 let (kind, id) = (file.kind, file.id.as_str());
-                secret_or_config::remove(calls.context, calls.client, kind, id)
+                secret_or_config::remove(requests.context, requests.client, kind, id)
                     .await
                     .map(|_| Vec::new())
             }
             Object::Network(network) => {
-                calls.remove_network(network.id.as_str()).await.map(|()| Vec::new())
+                requests.remove_network(network.id.as_str()).await.map(|()| Vec::new())
             }
-            Object::Volume(volume) => calls.remove_volume(volume.id.as_str()).await,
+            Object::Volume(volume) => requests.remove_volume(volume.id.as_str()).await,
         }
     }
 }
@@ -159,16 +156,16 @@ impl Object {
 /// Removes objects, and returns the remaining ones with the reasons. It retries instead of waiting
 /// first, because users who are restricted to a stack cannot see the tasks of removed services.
 async fn remove_objects(
-    calls: Calls<'_>,
+    requests: Requests<'_>,
     mut objects: Vec<Object>,
     limit: Duration,
 ) -> anyhow::Result<Vec<String>> {
-    let begun = Instant::now();
+    let started = Instant::now();
     loop {
         let mut left = Vec::new();
         let mut reasons = Vec::new();
         for object in objects {
-            match object.remove(calls).await {
+            match object.remove(requests).await {
                 Ok(notes) => {
                     output::text(&format!("remove {}", object.name()))?;
                     notes.iter().for_each(|note| eprintln!("{note}"));
@@ -180,10 +177,10 @@ async fn remove_objects(
             }
         }
         let stopping = reasons.iter().any(|reason| reason.contains(STOPPING));
-        if !stopping || begun.elapsed() >= limit {
+        if !stopping || started.elapsed() >= limit {
             return Ok(reasons);
         }
         objects = left;
-        sleep(PAUSE).await;
+        sleep(RETRY_DELAY).await;
     }
 }

@@ -1,7 +1,7 @@
 //! Defines the template functions that Docker adds to Go's.
 
 use crate::output::template::translate::SHOW;
-use crate::output::template::values::{in_words, to_json};
+use crate::output::template::values::{display, to_json};
 use gotmpl::{Result, Template, TemplateError, Value};
 
 /// Registers the functions. `absent` is printed for missing values.
@@ -14,7 +14,7 @@ pub(super) fn add(template: Template, absent: &'static str) -> Template {
     template
         .func(SHOW, move |arguments| {
             let value = arguments.last().unwrap_or(&Value::Nil);
-            Ok(Value::String(in_words(value, absent).into()))
+            Ok(Value::String(display(value, absent).into()))
         })
         .func("json", |arguments| {
             let value = argument(arguments, 0)?;
@@ -29,7 +29,7 @@ pub(super) fn add(template: Template, absent: &'static str) -> Template {
             let Value::List(items) = argument(arguments, 0)? else {
                 return Err(wrong("join: expected a list"));
             };
-            let items: Vec<String> = items.iter().map(|item| in_words(item, "")).collect();
+            let items: Vec<String> = items.iter().map(|item| display(item, "")).collect();
             Ok(Value::String(items.join(&separator).into()))
         })
         .func("split", |arguments| {
@@ -69,10 +69,7 @@ fn title(text: &str) -> String {
     text.chars()
         .flat_map(|letter| {
             let first = !std::mem::replace(&mut within, letter.is_alphanumeric());
-            match first {
-                true => letter.to_uppercase().collect::<Vec<_>>(),
-                false => vec![letter],
-            }
+            if first { letter.to_uppercase().collect::<Vec<_>>() } else { vec![letter] }
         })
         .collect()
 }
@@ -86,16 +83,16 @@ fn argument(arguments: &[Value], place: usize) -> Result<&Value> {
 }
 
 fn word(arguments: &[Value], place: usize) -> Result<String> {
-    Ok(in_words(argument(arguments, place)?, ""))
+    Ok(display(argument(arguments, place)?, ""))
 }
 
 /// Maximum width for padding and truncation; wider than any terminal.
-const MOST: usize = 10_000;
+const MAX_WIDTH: usize = 10_000;
 
 fn number(arguments: &[Value], place: usize) -> Result<usize> {
-    let number = argument(arguments, place)?.as_int();
-    let number = number
+    let number = argument(arguments, place)?
+        .as_int()
         .and_then(|number| usize::try_from(number).ok())
         .ok_or_else(|| wrong("expected a non-negative number"))?;
-    Ok(number.min(MOST))
+    Ok(number.min(MAX_WIDTH))
 }

@@ -21,7 +21,7 @@ pub(crate) struct Template(String);
 
 /// How to handle a field that an object does not have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Missing {
+pub(super) enum MissingField {
     /// Fail, since all rows of a list have the same fields.
     Refused,
     /// Print `<no value>`, as Go does, since unset fields are omitted.
@@ -49,7 +49,7 @@ impl FromStr for Template {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let template = Template(text.to_owned());
-        template.formatter(&[], Missing::Refused)?;
+        template.formatter(&[], MissingField::Refused)?;
         check_blocks(text).map_err(|problem| format!("invalid template: {problem}"))?;
         Ok(template)
     }
@@ -60,11 +60,15 @@ impl Template {
     ///
     /// # Errors
     /// The syntax is invalid.
-    pub(super) fn formatter(&self, kept: &[&str], missing: Missing) -> Result<Formatter, String> {
+    pub(super) fn formatter(
+        &self,
+        kept: &[&str],
+        missing: MissingField,
+    ) -> Result<Formatter, String> {
         let (text, headings) = translate(&self.0, kept);
         let (missing_key, absent) = match missing {
-            Missing::Refused => (MissingKey::Error, ""),
-            Missing::Shown => (MissingKey::Invalid, "<no value>"),
+            MissingField::Refused => (MissingKey::Error, ""),
+            MissingField::Shown => (MissingKey::Invalid, "<no value>"),
         };
         let template = gotmpl::Template::new("").missing_key(missing_key);
         let template = functions::add(template, absent)
@@ -113,7 +117,7 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    fn shown(template: &str, missing: Missing) -> String {
+    fn shown(template: &str, missing: MissingField) -> String {
         let service = json!({
             "id": "abc",
             "spec": {
@@ -151,16 +155,16 @@ mod tests {
             ("a\\tb\\n{{/* .Name */}}{{- .ID -}}  c", "a\tb\nabcc"),
             ("{{$name := .Spec.Name}}{{$name}}", "web"),
         ] {
-            assert_eq!(shown(template, Missing::Shown), text, "{template}");
+            assert_eq!(shown(template, MissingField::Shown), text, "{template}");
         }
     }
 
     #[test]
     fn a_missing_field_is_an_error_only_in_a_list() {
-        assert_eq!(shown("{{.Colour}}", Missing::Shown), "<no value>");
-        let refused = shown("{{.Colour}}", Missing::Refused);
-        assert_eq!(refused, "NoField(\"colour\")");
-        assert_eq!(shown("{{.Update}}", Missing::Refused), "");
+        assert_eq!(shown("{{.Colour}}", MissingField::Shown), "<no value>");
+        let error = shown("{{.Colour}}", MissingField::Refused);
+        assert_eq!(error, "NoField(\"colour\")");
+        assert_eq!(shown("{{.Update}}", MissingField::Refused), "");
     }
 
     #[test]

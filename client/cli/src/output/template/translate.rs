@@ -150,9 +150,10 @@ fn rename_fields(body: &str, kept: &[&str], headings: &mut BTreeMap<String, Stri
         };
         let (name, next) = after.split_at(word(after).len());
         // Label keys are user-defined and must not be renamed.
-        let key = match kept.contains(&name) || owner.ends_with("Labels") {
-            true => name.to_owned(),
-            false => field_key(name),
+        let key = if kept.contains(&name) || owner.ends_with("Labels") {
+            name.to_owned()
+        } else {
+            field_key(name)
         };
         text.push('.');
         text.push_str(&key);

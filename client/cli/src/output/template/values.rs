@@ -54,16 +54,16 @@ pub(super) fn to_json(value: &Value) -> Json {
 }
 
 /// Formats a value as in a table cell: `80, 443` and `a=1,b=2`.
-pub(super) fn in_words(value: &Value, absent: &str) -> String {
+pub(super) fn display(value: &Value, absent: &str) -> String {
     if let Value::Nil = value {
         absent.to_owned()
     } else if let Value::List(items) = value {
-        items.iter().map(|item| in_words(item, "")).collect::<Vec<_>>().join(", ")
+        items.iter().map(|item| display(item, "")).collect::<Vec<_>>().join(", ")
     } else if let Value::Map(fields) = value {
         fields
             .iter()
             .filter(|(key, _)| !key.starts_with('\0'))
-            .map(|(key, value)| format!("{key}={}", in_words(value, "")))
+            .map(|(key, value)| format!("{key}={}", display(value, "")))
             .collect::<Vec<_>>()
             .join(",")
     } else {

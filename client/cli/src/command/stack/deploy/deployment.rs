@@ -3,7 +3,7 @@
 use crate::command::stack::deploy::args::DeployArgs;
 use crate::command::stack::members;
 use crate::command::stack::plan::Cluster;
-use crate::command::stack::requests::Calls;
+use crate::command::stack::requests::Requests;
 use crate::{fetch, output};
 use anyhow::{Context as _, bail};
 use std::collections::BTreeSet;
@@ -32,12 +32,12 @@ impl Cluster {
 
 /// A deployment in progress.
 pub(super) struct Deployment<'a> {
-    pub(super) calls: Calls<'a>,
+    pub(super) requests: Requests<'a>,
     pub(super) cluster: Cluster,
     pub(super) stack: &'a Stack,
     pub(super) args: &'a DeployArgs,
     /// Changes that have been printed.
-    pub(super) told: BTreeSet<String>,
+    pub(super) announced: BTreeSet<String>,
     /// Tasks can run on more than one node.
     pub(super) several_nodes: bool,
 }
@@ -50,19 +50,16 @@ impl Deployment<'_> {
             problems.extend(self.stack.local_paths.iter().cloned());
         }
         problems.sort();
-        match problems.is_empty() {
-            true => Ok(()),
-            false => Err(Problems(problems).into()),
-        }
+        if problems.is_empty() { Ok(()) } else { Err(Problems(problems).into()) }
     }
 
     /// Prints a change once, and returns whether to apply it (false in a dry run).
     pub(super) fn announce(&mut self, verb: &str, kind: &str, name: &str) -> anyhow::Result<bool> {
         let prefix = if self.args.dry_run { "would " } else { "" };
         let text = format!("{prefix}{verb} {kind} {name}");
-        if !self.told.contains(&text) {
+        if !self.announced.contains(&text) {
             output::text(&text)?;
-            self.told.insert(text);
+            self.announced.insert(text);
         }
         Ok(!self.args.dry_run)
     }
@@ -74,14 +71,14 @@ impl Deployment<'_> {
             if self.cluster.network(name).is_some() {
                 self.compare_network(wanted);
             } else if self.announce("create", "network", name)? {
-                self.calls
+                self.requests
                     .create_network(&wanted.spec)
                     .await
                     .with_context(|| format!("{}: cannot create the network", wanted.place))?;
             }
         }
-        if !self.told.is_empty() && !self.args.dry_run {
-            self.cluster.networks = fetch::networks(self.calls.client, "").await?;
+        if !self.announced.is_empty() && !self.args.dry_run {
+            self.cluster.networks = fetch::networks(self.requests.client, "").await?;
         }
         Ok(())
     }
@@ -127,7 +124,7 @@ impl Deployment<'_> {
             }
             let Some(version) = version else {
                 if self.announce("create", &kind.to_string(), name)? {
-                    self.calls
+                    self.requests
                         .create_file(file, data.bytes())
                         .await
                         .with_context(|| format!("{}: cannot create the {kind}", file.place))?;
@@ -146,7 +143,7 @@ impl Deployment<'_> {
             }
             // A no-op if the data is unchanged.
             let newest = self
-                .calls
+                .requests
                 .update_file(file, data.bytes())
                 .await
                 .with_context(|| format!("{}: cannot update the {kind}", file.place))?;
@@ -157,14 +154,14 @@ impl Deployment<'_> {
         }
         if updated {
             // Services that use them have changed, too.
-            self.cluster = Cluster::fetch(self.calls.client, self.stack).await?;
+            self.cluster = Cluster::fetch(self.requests.client, self.stack).await?;
         }
         Ok(())
     }
 
     async fn config_differs(&self, file: &File) -> anyhow::Result<bool> {
         let found =
-            fetch::secrets_or_configs(self.calls.client, file.kind, &file.spec.name).await?;
+            fetch::secrets_or_configs(self.requests.client, file.kind, &file.spec.name).await?;
         let same = found.first().is_some_and(|(old, _)| old.data() == file.data.as_ref());
         Ok(!same)
     }

@@ -12,7 +12,7 @@ use crate::command::stack::deploy::deployment::Deployment;
 use crate::command::stack::deploy::services::Rollout;
 use crate::command::stack::files;
 use crate::command::stack::plan::Cluster;
-use crate::command::stack::requests::Calls;
+use crate::command::stack::requests::Requests;
 use std::collections::BTreeSet;
 use weft_client::{Client, RequestError};
 use weft_proto::object::{Node, NodeState};
@@ -36,11 +36,11 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
     }
     let client = context.connect().await?;
     let mut deployment = Deployment {
-        calls: Calls { context, client: &client },
+        requests: Requests { context, client: &client },
         cluster: Cluster::fetch(&client, &stack).await?,
         stack: &stack,
         args: &args,
-        told: BTreeSet::new(),
+        announced: BTreeSet::new(),
         several_nodes: several_nodes(&client).await?,
     };
     deployment.check()?;
@@ -49,7 +49,7 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
     }
     if args.with_registry_auth && !args.dry_run {
         // Do this first: managers query the registries for the digests of new images.
-        registry::share_logins(context, &client, &registries(&stack)).await?;
+        registry::send_all_credentials(context, &client, &registries(&stack)).await?;
     }
     let mut attempt = 1;
     let rollout = loop {
@@ -64,7 +64,7 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
             changed => break changed?,
         }
     };
-    if deployment.told.is_empty() {
+    if deployment.announced.is_empty() {
         eprintln!("weft: stack {} is up to date", stack.name);
     }
     deployment.converge(rollout).await

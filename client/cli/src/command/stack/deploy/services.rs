@@ -16,7 +16,7 @@ use weft_stack::Condition;
 
 /// Maximum number of services to wait for concurrently; each wait polls a manager up to 20 times a
 /// second.
-const WAITS: usize = 8;
+const MAX_CONCURRENT_WAITS: usize = 8;
 
 /// The outcome of deploying the services of a stack.
 #[derive(Debug, Default)]
@@ -40,7 +40,7 @@ impl Deployment<'_> {
             let member =
                 members::is_member(labels, &self.args.stack) && !labels.contains_key(RUN_LABEL);
             if member && !self.stack.has(name) && self.announce("remove", "service", name)? {
-                self.calls.remove_service(service).await?;
+                self.requests.remove_service(service).await?;
             }
         }
         self.cluster.services = services;
@@ -53,10 +53,10 @@ impl Deployment<'_> {
         let cluster = std::mem::take(&mut self.cluster);
         for service in &self.stack.services {
             let name = &service.spec.name;
-            let made = match cluster.service(&service.spec) {
+            let created = match cluster.service(&service.spec) {
                 ServiceChange::Keep(old, runs) => {
                     let renewed = self
-                        .renew_image(old)
+                        .refresh_digest(old)
                         .await
                         .with_context(|| format!("{}: cannot update {name}", service.place))?;
                     if old.stopped {
@@ -79,9 +79,9 @@ impl Deployment<'_> {
                     let mut spec = update.spec;
                     let always = self.args.resolve_image == ResolveImage::Always;
                     if always {
-                        forget_digest(&mut spec);
+                        clear_digest(&mut spec);
                     }
-                    self.calls
+                    self.requests
                         .update_service(old, spec, always)
                         .await
                         .with_context(|| format!("{}: cannot update {name}", service.place))?
@@ -91,13 +91,13 @@ impl Deployment<'_> {
                         continue;
                     }
                     self.await_dependencies(service, &mut rollout).await?;
-                    self.calls
+                    self.requests
                         .create_service(&service.spec)
                         .await
                         .with_context(|| format!("{}: cannot create {name}", service.place))?
                 }
             };
-            rollout.present.insert(service.name.clone(), made);
+            rollout.present.insert(service.name.clone(), created);
         }
         self.cluster = cluster;
         Ok(rollout)
@@ -105,21 +105,21 @@ impl Deployment<'_> {
 
     /// Resolves the digest of an unchanged image name again. Returns the updated service if the
     /// digest changed.
-    async fn renew_image(&mut self, old: &Service) -> anyhow::Result<Option<Service>> {
+    async fn refresh_digest(&mut self, old: &Service) -> anyhow::Result<Option<Service>> {
         let moves = |image: &weft_proto::spec::Image| image.reference.digest().is_none();
         let asked = self.args.resolve_image == ResolveImage::Always && !self.args.dry_run;
         if !asked || !old.spec.task.image.as_ref().is_some_and(moves) {
             return Ok(None);
         }
         let mut spec = wire::ServiceSpec::from(&old.spec);
-        forget_digest(&mut spec);
-        let made = self.calls.update_service(old, spec, true).await?;
-        if made.meta.version == old.meta.version {
+        clear_digest(&mut spec);
+        let created = self.requests.update_service(old, spec, true).await?;
+        if created.meta.version == old.meta.version {
             return Ok(None);
         }
-        let what = format!("{}\n  image (newer content)", made.spec.name);
+        let what = format!("{}\n  image (newer content)", created.spec.name);
         self.announce("update", "service", &what)?;
-        Ok(Some(made))
+        Ok(Some(created))
     }
 
     /// Waits for the dependencies of a new service. The service is created even if they fail:
@@ -136,8 +136,8 @@ impl Deployment<'_> {
             if dependency.condition == Condition::Started || !rollout.settled.insert(before.id) {
                 continue;
             }
-            let (calls, args) = (self.calls, &self.args.wait);
-            match wait::converge(calls.context, calls.client, args, before).await {
+            let (requests, args) = (self.requests, &self.args.wait);
+            match wait::converge(requests.context, requests.client, args, before).await {
                 Ok(()) => {}
                 Err(error) if error.is::<Interrupted>() => return Err(error),
                 Err(error) => rollout.failures.push(format!("{error:#}")),
@@ -153,11 +153,11 @@ impl Deployment<'_> {
         }
         let Rollout { present, settled, mut failures } = rollout;
         let left = present.into_values().filter(|service| !settled.contains(&service.id));
-        let (calls, args) = (self.calls, &self.args.wait);
+        let (requests, args) = (self.requests, &self.args.wait);
         let wait = |service: Service| async move {
-            wait::converge(calls.context, calls.client, args, &service).await
+            wait::converge(requests.context, requests.client, args, &service).await
         };
-        let mut waits = stream::iter(left).map(wait).buffered(WAITS);
+        let mut waits = stream::iter(left).map(wait).buffered(MAX_CONCURRENT_WAITS);
         while let Some(ended) = waits.next().await {
             match ended {
                 Ok(()) => {}
@@ -174,7 +174,7 @@ impl Deployment<'_> {
 }
 
 /// Clears the digest, so that the manager resolves the image again.
-fn forget_digest(spec: &mut wire::ServiceSpec) {
+fn clear_digest(spec: &mut wire::ServiceSpec) {
     let image = spec.task.as_mut().and_then(|task| task.image.as_mut());
     if let Some(image) = image {
         image.digest.clear();
