@@ -165,7 +165,7 @@ mod tests {
             answered: BTreeMap::from([to(2, 1500)]),
         };
         let found = evaluate(&path_mtu).unwrap();
-        assert!(found.grade == Grade::Ok && found.says.contains("1 of 2 answered"));
+        assert!(found.grade == Grade::Ok && found.says.contains("1 of 2 replied"));
         path_mtu.answered.extend([to(3, 1500)]);
         assert!(!evaluate(&path_mtu).unwrap().says.contains("should"));
         path_mtu.answered.extend([to(3, 1450)]);

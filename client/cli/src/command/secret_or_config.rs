@@ -280,6 +280,17 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_help_of_each_kind_names_only_that_kind() {
+        let root = <crate::test_cli::Cli as clap::CommandFactory>::command();
+        for (kind, other) in [("secret", "config"), ("config", "secret")] {
+            for command in root.find_subcommand(kind).unwrap().get_subcommands() {
+                let about = command.get_about().unwrap().to_string();
+                assert!(about.contains(kind) && !about.contains(other), "{about}");
+            }
+        }
+    }
+
+    #[test]
     fn an_empty_or_oversized_file_is_rejected_locally() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("f");

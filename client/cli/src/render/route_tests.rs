@@ -145,6 +145,6 @@ fn a_request_is_explained_with_its_candidate_tasks() {
     let squeezed = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
     assert_eq!(squeezed(&text), squeezed(EXPLAINED));
     let nobody = explain("http://other.example.com/");
-    assert!(nobody.starts_with("No route takes http://other.example.com/"), "{nobody}");
+    assert!(nobody.starts_with("No route matches http://other.example.com/"), "{nobody}");
     assert!(nobody.ends_with("Not shown: 2 for other hosts"), "{nobody}");
 }

@@ -138,7 +138,7 @@ fn invalid_input_is_rejected_with_the_expected_format() {
         ("--constraint node.colour==red x", "unknown constraint key"),
         ("--limit-cpu many x", "e.g. 2 or 0.5"),
         ("--limit-memory 64Q x", "e.g. 64M"),
-        ("--restart-delay 5 x", "e.g. 500ms, 5s"),
+        ("--restart-delay 5 x", "e.g. 10s, 1m30s or 500ms"),
         ("--stop-signal SIGNOPE x", "expected a signal"),
         ("--mode everywhere x", "replicated-job"),
         ("--mode global --replicas 2 x", "one task on every eligible node"),

@@ -28,7 +28,10 @@ fn external_objects_must_exist() {
          secrets: {pw: {external: true}, other: {external: true}}",
     );
     assert_eq!(missing.len(), 2, "{missing:?}");
-    assert!(missing[0].starts_with("f.yml:2:43: there is no network back"), "{missing:?}");
+    assert!(
+        missing[0].starts_with("f.yml:2:43: external network back does not exist"),
+        "{missing:?}"
+    );
     assert!(missing[1].contains("weft secret create other FILE"), "{missing:?}");
 }
 
@@ -65,7 +68,8 @@ fn a_secret_with_another_owner_is_not_overwritten() {
     let (mut cluster, _) = cluster();
     let problems = messages(&cluster, text);
     assert!(
-        problems[0].starts_with("f.yml:2:15: secret pw exists, and belongs to no stack: use it"),
+        problems[0]
+            .starts_with("f.yml:2:15: secret pw exists, and belongs to no stack: declare it"),
         "{problems:?}"
     );
     let own = (DOCKER_STACK_LABEL.to_owned(), "shop".to_owned());
