@@ -4,8 +4,12 @@
 
 mod connection;
 pub mod contexts;
+mod error;
+mod retry;
 mod stale_reads;
 pub mod task_stream;
 pub mod text_file;
 
-pub use connection::{Client, Control, RequestError, Unreachable, default_socket, is_denied};
+pub use connection::{Client, Control, default_socket};
+pub use error::{RequestError, Unreachable, is_denied};
+pub use stale_reads::{STALE, stale_read};

@@ -4,6 +4,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use weft_proto::wire;
 
+/// Read options that accept any revision. Such a read works without a quorum.
+pub const STALE: Option<wire::ReadOptions> = stale_read(0);
+
+/// Returns read options for a stale read that waits until the manager has `min_revision`.
+pub const fn stale_read(min_revision: u64) -> Option<wire::ReadOptions> {
+    Some(wire::ReadOptions { stale: true, min_revision })
+}
+
 /// Consistency of all lists that one command reads.
 #[derive(Clone, Debug, Default)]
 pub(super) struct StaleReads {
@@ -35,10 +43,7 @@ impl StaleReads {
     }
 
     pub(super) fn options(&self) -> Option<wire::ReadOptions> {
-        self.stale.then(|| wire::ReadOptions {
-            stale: true,
-            min_revision: self.seen.load(Ordering::Relaxed),
-        })
+        if self.stale { stale_read(self.seen.load(Ordering::Relaxed)) } else { None }
     }
 
     /// Note about a stale answer; none if the read is linearizable or the revision was reported

@@ -1,6 +1,5 @@
 //! Makes the few changes that the page offers, after it asked. Managers check who may.
 
-use crate::cluster::STALE;
 use crate::error::{ApiError, Result};
 use crate::json::Json;
 use crate::server::{Console, Person};
@@ -9,6 +8,7 @@ use axum::extract::Path;
 use axum::http::StatusCode;
 use axum::routing::post;
 use serde::Deserialize;
+use weft_client::STALE;
 use weft_proto::wire;
 
 pub(crate) fn routes() -> Router<Console> {

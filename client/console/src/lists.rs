@@ -1,7 +1,7 @@
 //! Reads the lists of one manager, which everything on the page is derived from.
 
-use crate::cluster::Control;
 use tonic::{Code, Status};
+use weft_client::{Control, stale_read};
 use weft_proto::wire;
 
 /// Nodes, services, tasks and networks, as one manager knows them.
@@ -21,7 +21,7 @@ impl Lists {
     /// # Errors
     /// The manager refused, or the connection broke.
     pub async fn read(mut control: Control, revision: u64) -> Result<Self, Status> {
-        let read = at_least(revision);
+        let read = stale_read(revision);
         let request = wire::ListServicesRequest { read, ..wire::ListServicesRequest::default() };
         // The first one says who asks.
         let services = control.list_services(request).await?.into_inner();
@@ -65,15 +65,11 @@ impl Lists {
     }
 }
 
-fn at_least(min_revision: u64) -> Option<wire::ReadOptions> {
-    Some(wire::ReadOptions { stale: true, min_revision })
-}
-
 async fn nodes(
     mut control: Control,
     revision: u64,
 ) -> Result<Option<wire::ListNodesResponse>, Status> {
-    let request = wire::ListNodesRequest { read: at_least(revision) };
+    let request = wire::ListNodesRequest { read: stale_read(revision) };
     match control.list_nodes(request).await {
         Ok(listed) => Ok(Some(listed.into_inner())),
         // Older managers do not say that somebody is limited to a stack.

@@ -4,7 +4,7 @@
 //! since only they have the managers' own reasons, and compared with what the page has. However much
 //! happens, that takes a fifth of the time at most.
 
-use crate::cluster::{Cluster, Control};
+use crate::cluster::Cluster;
 use crate::diff::{Changes, changes};
 use crate::error::ApiError;
 use crate::event::{Event, KINDS, Tracker};
@@ -27,6 +27,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until};
 use tonic::{Status, Streaming};
+use weft_client::Control;
 use weft_proto::time::Clock;
 use weft_proto::wire;
 

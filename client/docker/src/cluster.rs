@@ -5,22 +5,15 @@ use crate::error::{ApiError, Result};
 use std::sync::Arc;
 use tonic::Code;
 use tonic::transport::Channel;
+use weft_client::{Client, Control, STALE};
 use weft_proto::time::{Clock, Timestamp};
 use weft_proto::wire;
-use weft_proto::wire::control_client::ControlClient;
 use weft_proto::wire::local_client::LocalClient;
-
-/// Large enough for the lists of the largest cluster: 10,000 tasks of a few hundred bytes each.
-const MESSAGE_MAX: usize = 64 << 20;
-
-/// Reads the state of the manager at hand, which needs no majority.
-pub(crate) const STALE: Option<wire::ReadOptions> =
-    Some(wire::ReadOptions { stale: true, min_revision: 0 });
 
 /// Connection to a cluster, shared by all handlers.
 #[derive(Clone, Debug)]
 pub struct Cluster {
-    channel: Channel,
+    client: Client,
     /// The daemon of this machine is at the other end, and answers for its node.
     is_local: bool,
     engine: Engine,
@@ -30,23 +23,23 @@ pub struct Cluster {
 impl Cluster {
     /// Calls the cluster through the daemon of this machine, and the node's own container engine.
     pub fn local(channel: Channel, engine: Engine, clock: Arc<dyn Clock>) -> Self {
-        Cluster { channel, is_local: true, engine, clock }
+        Cluster { client: Client::new(channel), is_local: true, engine, clock }
     }
 
     /// Calls the cluster through a manager elsewhere, with the rights of the channel's certificate.
     pub fn remote(channel: Channel, clock: Arc<dyn Clock>) -> Self {
-        Cluster { channel, is_local: false, engine: Engine::none(), clock }
+        Cluster { client: Client::new(channel), is_local: false, engine: Engine::none(), clock }
     }
 
     /// Client for calls about the cluster.
-    pub(crate) fn control(&self) -> ControlClient<Channel> {
-        ControlClient::new(self.channel.clone()).max_decoding_message_size(MESSAGE_MAX)
+    pub(crate) fn control(&self) -> Control {
+        self.client.control()
     }
 
     /// Client for changes of this node.
     pub(crate) fn node(&self) -> Result<LocalClient<Channel>> {
         if self.is_local {
-            return Ok(LocalClient::new(self.channel.clone()));
+            return Ok(self.client.local());
         }
         Err(ApiError::unsupported(
             "this is a connection to a remote cluster: run the command on the node itself",

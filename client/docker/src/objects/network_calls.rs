@@ -1,7 +1,7 @@
 //! Handles requests about networks.
 
 use crate::body::{Body, Json};
-use crate::cluster::{Cluster, STALE};
+use crate::cluster::Cluster;
 use crate::error::{ApiError, Result};
 use crate::filters::Filters;
 use crate::objects::amount::labels;
@@ -14,6 +14,7 @@ use axum::http::StatusCode;
 use axum::routing::{get, post};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use weft_client::STALE;
 use weft_proto::spec::HOST_NETWORK;
 use weft_proto::wire;
 

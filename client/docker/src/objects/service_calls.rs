@@ -1,7 +1,7 @@
 //! Handles requests about services.
 
 use crate::body::{Body, Json};
-use crate::cluster::{Cluster, STALE};
+use crate::cluster::Cluster;
 use crate::error::{ApiError, Result};
 use crate::filters::Filters;
 use crate::objects::addresses::Networks;
@@ -16,6 +16,7 @@ use axum::routing::{get, post};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tonic::{Code, Status};
+use weft_client::STALE;
 use weft_proto::{spec, wire};
 
 /// How often a change is tried again when the service changed between reading and writing it. Its own

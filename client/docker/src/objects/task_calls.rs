@@ -1,7 +1,7 @@
 //! Handles requests about tasks.
 
 use crate::body::Json;
-use crate::cluster::{Cluster, STALE};
+use crate::cluster::Cluster;
 use crate::error::{ApiError, Result};
 use crate::filters::Filters;
 use crate::objects::addresses::Networks;
@@ -14,6 +14,7 @@ use axum::extract::{Path, Query, State};
 use axum::routing::get;
 use serde::Deserialize;
 use std::collections::BTreeMap;
+use weft_client::STALE;
 use weft_proto::wire;
 
 const KNOWN: [&str; 8] = [

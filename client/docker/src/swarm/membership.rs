@@ -1,7 +1,7 @@
 //! Creates a cluster, joins this node to one, and takes it out again.
 
 use crate::body::{Body, Json};
-use crate::cluster::{Cluster, STALE};
+use crate::cluster::Cluster;
 use crate::error::{ApiError, Result};
 use crate::node::Availability;
 use crate::query::Flag;
@@ -10,6 +10,7 @@ use axum::extract::{Query, State};
 use serde::Deserialize;
 use std::time::Duration;
 use tokio::time::sleep;
+use weft_client::STALE;
 use weft_proto::defaults::{CERTIFICATE_TTLS, SUBNET_PREFIX};
 use weft_proto::wire;
 

@@ -1,9 +1,10 @@
 //! Describes the node's place in its cluster, as `docker info` shows it.
 
-use crate::cluster::{Cluster, STALE};
+use crate::cluster::Cluster;
 use crate::swarm::ClusterInfo;
 use serde::Serialize;
 use tonic::Code;
+use weft_client::STALE;
 use weft_proto::wire;
 
 /// State of this node, in Docker's words.

@@ -1,0 +1,41 @@
+//! Retries idempotent requests across leader elections and daemon restarts.
+
+use crate::connection::{Client, Control};
+use crate::error::RequestError;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+use tonic::{Response, Status};
+
+/// How long requests are retried: longer than an election or a daemon restart takes, shorter than
+/// managers remember request IDs.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+
+impl Client {
+    /// Retries a call while there is no leader or the connection is broken, and prints one notice
+    /// to stderr. Only for idempotent calls, such as those with a `request_id`.
+    pub async fn retry<T, F>(&self, mut call: impl FnMut(Control) -> F) -> Result<T, RequestError>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        let deadline = Instant::now() + RETRY_TIMEOUT;
+        let mut reported = false;
+        loop {
+            let error = match call(self.control()).await {
+                Ok(response) => return Ok(response.into_inner()),
+                Err(status) => RequestError::from(status),
+            };
+            if !error.is_retryable() {
+                return Err(error);
+            }
+            if Instant::now() >= deadline {
+                return Err(error.maybe_applied());
+            }
+            if !reported {
+                eprintln!("weft: {error}; retrying for {} s", RETRY_TIMEOUT.as_secs());
+                reported = true;
+            }
+            sleep(RETRY_DELAY).await;
+        }
+    }
+}
