@@ -6,6 +6,7 @@ use crate::problem::Problem;
 use crate::row::{Health, NetworkRow, NodeRow, ServiceRow, Surroundings, TaskRow};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
+use weft_proto::quorum::Margin;
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
@@ -48,10 +49,12 @@ impl Managers {
         let Some(listed) = &lists.nodes else {
             return Managers { answered: shown.hostname, ..Managers::default() };
         };
-        let voters = listed.members.iter().filter(|member| member.voter);
-        let answers = |member: &&wire::ManagerMember| {
-            member.reachable || member.node_id == listed.leader_node_id
-        };
+        // The leader counts as reachable, even if the responding manager has not marked it so.
+        let mut members = listed.members.clone();
+        for member in &mut members {
+            member.reachable |= member.node_id == listed.leader_node_id;
+        }
+        let margin = Margin::of(&members);
         let leader = listed
             .nodes
             .iter()
@@ -61,14 +64,14 @@ impl Managers {
             known: true,
             answered: shown.hostname,
             leader: leader.unwrap_or_else(|| listed.leader_node_id.clone()),
-            voters: crate::row::count(voters.clone().count()),
-            reachable: crate::row::count(voters.filter(answers).count()),
+            voters: crate::row::count(margin.voters),
+            reachable: crate::row::count(margin.answering),
         }
     }
 
-    /// Managers that are needed to change anything.
-    pub fn needed(&self) -> u32 {
-        self.voters / 2 + 1
+    /// Returns the quorum margin.
+    pub(crate) fn margin(&self) -> Margin {
+        Margin { voters: self.voters as usize, answering: self.reachable as usize }
     }
 
     /// Somebody leads, so changes are possible and what is shown is new.

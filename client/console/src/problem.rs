@@ -51,7 +51,8 @@ fn no_leader(managers: &Managers) -> Option<Problem> {
     if managers.has_leader() {
         return None;
     }
-    let (reachable, voters, needed) = (managers.reachable, managers.voters, managers.needed());
+    let margin = managers.margin();
+    let (reachable, voters, needed) = (managers.reachable, managers.voters, margin.needed());
     let problem = |title: &str, why, remedy: &str, command: &str| Problem {
         grade: Grade::Problem,
         kind: "cluster",
@@ -62,7 +63,7 @@ fn no_leader(managers: &Managers) -> Option<Problem> {
         command: command.to_owned(),
     };
     let seen_by = &managers.answered;
-    if reachable >= needed {
+    if margin.spare().is_some() {
         return Some(problem(
             "The managers are electing a leader",
             format!("{seen_by} reaches {reachable} of {voters} managers."),
@@ -137,7 +138,7 @@ fn of_node(node: &NodeRow, managers: &Managers) -> Option<Problem> {
 
 /// Says how many more managers may fail.
 fn spare(managers: &Managers) -> String {
-    match managers.reachable.saturating_sub(managers.needed()) {
+    match managers.margin().spare().unwrap_or(0) {
         0 => "If one more fails, nothing can be changed any more.".to_owned(),
         1 => "The cluster tolerates 1 more failure.".to_owned(),
         more => format!("The cluster tolerates {more} more failures."),

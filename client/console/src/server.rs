@@ -19,6 +19,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
+use weft_proto::Hex;
 use weft_proto::time::{Clock, Timestamp};
 
 /// Limit of a request's body, all of which are a few words.
@@ -87,8 +88,7 @@ impl Console {
     }
 
     fn secret(&self) -> String {
-        let bytes = (self.0.chance)();
-        bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+        Hex(&(self.0.chance)()).to_string()
     }
 
     fn sign_ins(&self) -> MutexGuard<'_, SignIns<Cluster>> {

@@ -4,7 +4,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde::Serialize;
-use weft_proto::wire;
+use weft_proto::{Hex, wire};
 
 /// `TLSInfo` of a node or a cluster. Empty if it is not known.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -36,13 +36,9 @@ impl TlsInfo {
 
     /// That of a node: the cluster's, unless another root issued its certificate.
     pub(crate) fn of_node(node: &wire::Node, ca: &wire::GetCaResponse, cluster: &Self) -> Self {
-        let issuer = node.certificate.as_ref().map(|own| hex(&own.issuer_sha256));
+        let issuer = node.certificate.as_ref().map(|own| Hex(&own.issuer_sha256).to_string());
         if issuer.as_ref() == Some(&ca.digest) { cluster.clone() } else { TlsInfo::default() }
     }
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[cfg(test)]
