@@ -5,6 +5,8 @@
 mod connection;
 pub mod contexts;
 mod error;
+#[cfg(feature = "test-util")]
+pub mod fake;
 mod retry;
 mod stale_reads;
 pub mod task_stream;

@@ -66,10 +66,10 @@ fn every_word_of_the_rig_is_understood() {
     ok(&fake, &contract::init("192.0.2.1"));
     ok(&fake, &contract::join("tok", "192.0.2.1", "192.0.2.2"));
     {
-        let memory = fake.memory.lock().unwrap();
-        let init = memory.init.as_ref().unwrap();
+        let state = fake.state.lock().unwrap();
+        let init = state.init.as_ref().unwrap();
         assert_eq!(init.advertise_addr, "192.0.2.1");
-        let join = memory.join.as_ref().unwrap();
+        let join: wire::JoinRequest = fake.cluster.requests("Join").pop().unwrap();
         assert_eq!((&*join.token, &*join.remote_addr), ("tok", "192.0.2.1:2377"));
         assert_eq!(join.advertise_addr, "192.0.2.2");
     }
@@ -100,7 +100,7 @@ fn init_says_how_others_join_and_works_without_cluster() {
     let fake = Fake::start();
     let text = ok(&fake, &["init", "--default-addr-pool", "10.20.0.0/16"]);
     assert!(text.contains("weft cluster join --token secret-token 192.0.2.1:2377"), "{text}");
-    let pools = fake.memory.lock().unwrap().init.clone().unwrap().address_pools;
+    let pools = fake.state.lock().unwrap().init.clone().unwrap().address_pools;
     assert_eq!(pools, ["10.20.0.0/16"]);
     assert_eq!(refused(&fake, "init"), "weft: this node is in a cluster already\n");
     assert!(refused(&fake, "leave").contains("use --force"));
@@ -136,7 +136,7 @@ fn a_token_for_a_purpose_is_made_listed_and_removed() {
     // The short form, and only the token.
     let short = ["cluster", "join-token", "worker", "--ttl", "30m", "-q"];
     assert_eq!(ok(&fake, &short), "told-once\n");
-    let made = fake.memory.lock().unwrap().tokens.clone();
+    let made = fake.state.lock().unwrap().tokens.clone();
     assert_eq!((made[0].role(), made[1].role()), (wire::NodeRole::Manager, wire::NodeRole::Worker));
     assert_eq!((made[0].uses_left, made[1].uses_left), (Some(2), None));
     assert!(made[0].approve && made[0].name == "rack 7" && made[0].labels[0].key == "zone");
@@ -157,7 +157,7 @@ fn a_token_for_a_purpose_is_made_listed_and_removed() {
 #[test]
 fn who_waits_to_be_let_in_reads_for_what_and_asks_again() {
     let fake = Fake::start();
-    fake.memory.lock().unwrap().waits = 2;
+    fake.state.lock().unwrap().pending_joins = 2;
     let run = weft(&fake.socket(), &["join", "--token", "tok", "192.0.2.1"]);
     assert_eq!(run.code, 0, "{run:?}");
     assert_eq!(run.err.matches("waiting for approval").count(), 1, "{run:?}");
@@ -165,7 +165,8 @@ fn who_waits_to_be_let_in_reads_for_what_and_asks_again() {
     assert!(run.out.contains("joined the cluster"), "{run:?}");
     assert_eq!(ok(&fake, &["node", "accept", "n7"]), "n7\n");
     assert_eq!(ok(&fake, &["node", "reject", "n8"]), "n8\n");
-    let decided = fake.memory.lock().unwrap().decided.clone();
+    let requests: Vec<wire::DecideNodeRequest> = fake.cluster.requests("DecideNode");
+    let decided: Vec<_> = requests.into_iter().map(|node| (node.target, node.accept)).collect();
     assert_eq!(decided, [("n7".to_owned(), true), ("n8".to_owned(), false)]);
 }
 
@@ -198,7 +199,7 @@ fn a_service_lives_its_life() {
 #[test]
 fn whoever_may_not_list_nodes_has_services_and_their_logs() {
     let fake = Fake::start();
-    fake.memory.lock().unwrap().limited = true;
+    fake.state.lock().unwrap().limited = true;
     ok(&fake, &["network", "create", "net"]);
     let create = "service create --name web --network net --vip-scheduler lc sleep 9";
     let update = "service update web --force";
@@ -238,7 +239,7 @@ fn a_stack_brings_the_logins_that_its_images_need() {
         assert_eq!(run.code, 0, "{run:?}");
         run
     };
-    let logins = || std::mem::take(&mut fake.memory.lock().unwrap().secrets);
+    let logins = || std::mem::take(&mut fake.state.lock().unwrap().secrets);
     let would = ["stack", "deploy", "--with-registry-auth", "--dry-run", "-c", &file, "shop"];
     ok(&fake, &would);
     deploy("--quiet");
@@ -248,7 +249,7 @@ fn a_stack_brings_the_logins_that_its_images_need() {
     assert_eq!(logins(), [("registry.r.example_5000".to_owned(), login)]);
     assert!(run.err.contains("no login at docker.io"), "{run:?}");
     // People who are limited to a stack cannot give the cluster a login, and go on with what it has.
-    fake.memory.lock().unwrap().limited = true;
+    fake.state.lock().unwrap().limited = true;
     let run = deploy("--with-registry-auth");
     assert!(run.err.contains("not for you"), "{run:?}");
     assert!(logins().is_empty());
@@ -278,8 +279,8 @@ fn what_servers_refuse_is_shown_in_their_words_only() {
     assert!(refused(&fake, "service ps ghost").contains("there is no service \"ghost\""));
     assert!(refused(&fake, "node inspect n9").contains("there is no node \"n9\""));
     assert!(refused(&fake, "network create --opt encrypted=maybe n").contains("use true or false"));
-    assert!(fake.memory.lock().unwrap().networks.is_empty());
-    fake.memory.lock().unwrap().worker = true;
+    assert!(fake.state.lock().unwrap().networks.is_empty());
+    fake.state.lock().unwrap().worker = true;
     assert!(refused(&fake, "node ls").contains("there is one at 192.0.2.9:2377"));
     let info = ok(&fake, &["cluster", "info"]);
     assert!(info.contains("worker") && info.contains("192.0.2.9:2377"), "{info}");
@@ -331,7 +332,7 @@ fn the_programs_version_is_told_whatever_the_daemon_says() {
         run.out.strip_prefix(&own).unwrap().to_owned()
     };
     assert_eq!(version(&fake.socket()), "daemon 9.9.9\n");
-    fake.memory.lock().unwrap().limited = true;
+    fake.state.lock().unwrap().limited = true;
     let refused = version(&fake.socket());
     assert_eq!(refused, "daemon unknown: not for you: on the node itself\n");
     let json = json(&fake, &["version", "--format", "json"]);
@@ -389,7 +390,7 @@ fn an_unlock_key_is_checked_before_it_is_sent_and_shown_on_demand_only() {
     };
     let key = ok(&fake, &["cluster", "unlock-key", "--quiet"]);
     assert!(unlock(&key).err.contains("not locked"));
-    fake.memory.lock().unwrap().locked = true;
+    fake.state.lock().unwrap().locked = true;
     let right = unlock(&key);
     assert_eq!(right.code, 0, "{right:?}");
     let mistyped = unlock(&key.replacen("4vv", "4vw", 1));
@@ -431,15 +432,15 @@ fn the_root_is_shown_changed_and_waited_for_and_certificates_get_another_life() 
     let (cert, key) = (file("a.crt"), file("a.key"));
     let given = ["cluster", "ca", "--rotate", "--detach", "--cert", &cert, "--key", &key];
     ok(&fake, &given);
-    let sent = fake.memory.lock().unwrap().root.clone();
-    assert_eq!(sent, Some(("a.crt".to_owned(), "a.key".to_owned())));
+    let sent: wire::RotateCaRequest = fake.cluster.requests("RotateCa").pop().unwrap();
+    assert_eq!((&*sent.cert_pem, &*sent.key_pem), ("a.crt", "a.key"));
     let half = weft(&fake.socket(), &given[..given.len() - 2]);
     assert_eq!(half.code, 2, "{half:?}");
     assert!(refused(&fake, "cluster ca --abort").contains("nothing to call off"));
 
     ok(&fake, &["cluster", "update", "--cert-ttl", "12h"]);
-    let sent = fake.memory.lock().unwrap().certificate_ttl_ms;
-    assert_eq!(sent, Some(12 * 3_600_000));
+    let sent: wire::UpdateClusterRequest = fake.cluster.requests("UpdateCluster").pop().unwrap();
+    assert_eq!(sent.certificate_ttl_ms, Some(12 * 3_600_000));
     let odd = weft(&fake.socket(), &["cluster", "update", "--cert-ttl", "soon"]);
     assert_eq!(odd.code, 2, "{odd:?}");
 }
@@ -455,10 +456,10 @@ fn a_command_runs_once_with_its_output_and_exit_code_and_leaves_nothing() {
     assert!(run.err.contains("oh no"), "{run:?}");
     let failed = weft(&fake.socket(), &words("run --like web -e A=1 fail -x"));
     assert_eq!(failed.code, 3, "{failed:?}");
-    assert_eq!(fake.memory.lock().unwrap().services.len(), 1);
+    assert_eq!(fake.state.lock().unwrap().services.len(), 1);
     let detached = ok(&fake, &words("run --like web --name later --detach -- true"));
     assert_eq!(detached, "later\n");
-    assert_eq!(fake.memory.lock().unwrap().services.len(), 2);
+    assert_eq!(fake.state.lock().unwrap().services.len(), 2);
     let unknown = weft(&fake.socket(), &words("run --like nobody -- true"));
     assert_eq!(unknown.code, 125, "{unknown:?}");
 }
@@ -474,9 +475,9 @@ fn a_service_is_stopped_started_and_restarted() {
     // A restart starts it, and the next one replaces its tasks.
     for forced in [0, 1] {
         ok(&fake, &words("service restart --detach web"));
-        let memory = fake.memory.lock().unwrap();
-        let spec = memory.services[0].spec.as_ref().unwrap();
-        assert!(!memory.services[0].stopped);
+        let state = fake.state.lock().unwrap();
+        let spec = state.services[0].spec.as_ref().unwrap();
+        assert!(!state.services[0].stopped);
         assert_eq!(spec.task.as_ref().unwrap().force_update, forced);
         assert_eq!(spec.replicated.unwrap().replicas, 2);
     }

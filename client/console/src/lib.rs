@@ -11,8 +11,6 @@ mod diff;
 mod error;
 mod event;
 mod explain;
-#[cfg(test)]
-mod fake;
 mod files;
 mod guard;
 mod history;

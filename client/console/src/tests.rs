@@ -18,6 +18,7 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use tonic::Status;
 use tonic::transport::Channel;
 use tower::ServiceExt;
+use weft_client::fake::{FixedClock, NOW_MS};
 use weft_proto::wire;
 
 const ADDRESS: &str = "127.0.0.1:8090";
@@ -37,7 +38,7 @@ struct Browser {
 impl Browser {
     /// Opens the page through a new link.
     async fn open(person: Cluster) -> Browser {
-        let console = Console::new(Site::loopback(8090), Arc::new(fixture::Still), chance);
+        let console = Console::new(Site::loopback(8090), Arc::new(FixedClock), chance);
         let link = console.invite(person);
         let mut browser = Browser { routes: console.routes(), cookie: String::new() };
         let code = link.strip_prefix("/#sign-in=").unwrap();
@@ -87,7 +88,7 @@ async fn text(answer: Response) -> String {
 
 #[tokio::test]
 async fn only_who_opened_a_link_sees_the_cluster() {
-    let browser = Browser::open(fixture::cluster(2).connect("ada")).await;
+    let browser = Browser::open(fixture::connect(&fixture::cluster(2), "ada")).await;
     let stranger =
         Browser { routes: browser.routes.clone(), cookie: "weft-console-8090=guess".to_owned() };
     for path in ["/api/live", "/api/logs?target=web&tail=9", "/api/audit"] {
@@ -105,7 +106,7 @@ async fn only_who_opened_a_link_sees_the_cluster() {
 
 #[tokio::test]
 async fn every_answer_keeps_other_pages_out() {
-    let browser = Browser::open(fixture::cluster(2).connect("ada")).await;
+    let browser = Browser::open(fixture::connect(&fixture::cluster(2), "ada")).await;
     for path in ["/", "/main.js", "/api/live", "/nothing"] {
         let answer = browser.get(path).await;
         let policy = answer.headers()["content-security-policy"].to_str().unwrap();
@@ -149,7 +150,7 @@ fn the_page_is_complete_small_and_without_inline_code() {
 #[tokio::test]
 async fn a_page_gets_everything_first_and_then_what_changes() {
     let fake = fixture::cluster(2);
-    let browser = Browser::open(fake.connect("ada, prod")).await;
+    let browser = Browser::open(fixture::connect(&fake, "ada, prod")).await;
     let mut live = browser.live().await;
     let first = live.next().await.unwrap();
     assert_eq!(first["me"], json!({"name": "ada, prod", "role": "operator", "stack": ""}));
@@ -160,7 +161,7 @@ async fn a_page_gets_everything_first_and_then_what_changes() {
     assert_eq!(first["problems"], json!([]));
     // The page's scripts know these names.
     let mut task = first["tasks"]["put"][0].clone();
-    assert_eq!(task["since"].take(), json!(fixture::NOW_MS - 60_000));
+    assert_eq!(task["since"].take(), json!(NOW_MS - 60_000));
     assert_eq!(
         task,
         json!({
@@ -207,13 +208,13 @@ async fn a_page_gets_everything_first_and_then_what_changes() {
 async fn people_of_one_stack_see_their_nodes_by_their_tasks() {
     let fake = fixture::cluster(2);
     fixture::limit_to_stack(&fake, "shop");
-    fake.refuse("ListNodes", Status::permission_denied("not for you"));
-    let browser = Browser::open(fake.connect("bob")).await;
+    fake.set_error("ListNodes", Status::permission_denied("not for you"));
+    let browser = Browser::open(fixture::connect(&fake, "bob")).await;
     let first = browser.live().await.next().await.unwrap();
     assert_eq!(first["me"]["stack"], "shop");
     assert_eq!(first["managers"]["known"], false);
     assert_eq!(first["nodes"]["put"][0]["name"], "n1");
-    assert!(fake.asked::<wire::ListNodesRequest>("ListNodes").is_empty());
+    assert!(fake.requests::<wire::ListNodesRequest>("ListNodes").is_empty());
 }
 
 #[tokio::test]
@@ -231,8 +232,8 @@ async fn a_page_is_told_when_no_manager_answers() {
 async fn a_refusal_is_shown_in_the_managers_words() {
     let fake = fixture::cluster(2);
     let why = "weft audit is not permitted for users of role operator: ask an admin";
-    fake.refuse("ListAudit", Status::permission_denied(why));
-    let browser = Browser::open(fake.connect("ada")).await;
+    fake.set_error("ListAudit", Status::permission_denied(why));
+    let browser = Browser::open(fixture::connect(&fake, "ada")).await;
     let answer = browser.get("/api/audit").await;
     assert_eq!(answer.status(), StatusCode::FORBIDDEN);
     assert_eq!(text(answer).await, json!({ "error": why }).to_string());
@@ -241,11 +242,11 @@ async fn a_refusal_is_shown_in_the_managers_words() {
 #[tokio::test]
 async fn scaling_changes_nothing_else_and_no_newer_service() {
     let fake = fixture::cluster(2);
-    fake.answer("UpdateService", &[wire::UpdateServiceResponse::default()]);
-    let browser = Browser::open(fake.connect("ada")).await;
+    fake.set_response("UpdateService", &wire::UpdateServiceResponse::default());
+    let browser = Browser::open(fixture::connect(&fake, "ada")).await;
     let answer = browser.post("/api/services/s1/scale", "{\"replicas\": 5}").await;
     assert_eq!(answer.status(), StatusCode::NO_CONTENT);
-    let asked: Vec<wire::UpdateServiceRequest> = fake.asked("UpdateService");
+    let asked: Vec<wire::UpdateServiceRequest> = fake.requests("UpdateService");
     let mut spec = fixture::service(2).spec.unwrap();
     spec.replicated = Some(wire::ReplicatedMode { replicas: 5 });
     assert_eq!(asked[0].spec, Some(spec));

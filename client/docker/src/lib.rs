@@ -10,8 +10,6 @@ mod cluster;
 mod engine;
 mod error;
 mod events;
-#[cfg(test)]
-mod fake;
 mod filters;
 mod logs;
 mod loose_json;

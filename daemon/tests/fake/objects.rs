@@ -1,8 +1,28 @@
-//! The node and the tasks that the fake's cluster has.
+//! Objects of the fake cluster: its node, tasks and log lines.
 
-use super::{NOW, meta, node_id};
 use weft_proto::task_state::{DesiredState, TaskState};
-use weft_proto::{TaskId, wire};
+use weft_proto::{fixture, wire};
+
+pub(super) const NOW: i64 = 1_795_187_045_000;
+
+pub(super) fn node_id() -> String {
+    fixture::node_id(11).to_string()
+}
+
+pub(super) fn meta(version: u64) -> wire::Meta {
+    wire::Meta { version, created_at_ms: NOW, updated_at_ms: NOW }
+}
+
+pub(super) fn log_line(text: &str, stderr: bool) -> wire::LogLine {
+    wire::LogLine {
+        task_name: "web.1".to_owned(),
+        node_id: node_id(),
+        at_ms: NOW,
+        stderr,
+        line: text.as_bytes().to_vec(),
+        ..wire::LogLine::default()
+    }
+}
 
 pub(super) fn node() -> wire::Node {
     wire::Node {
@@ -37,7 +57,7 @@ pub(super) fn member() -> wire::ManagerMember {
         voter: true,
         leader: true,
         reachable: true,
-        agents: 0,
+        ..wire::ManagerMember::default()
     }
 }
 
@@ -61,7 +81,7 @@ pub(super) fn tasks(service: &wire::Service) -> Vec<wire::Task> {
                 if attempt + 1 == count { DesiredState::Running } else { DesiredState::Shutdown };
             all.push(wire::Task {
                 meta: Some(wire::Meta { created_at_ms: NOW + i64::from(attempt), ..meta(3) }),
-                id: TaskId::from_entropy(number).to_string(),
+                id: fixture::task_id(number).to_string(),
                 service_id: service.id.clone(),
                 service_name: spec.name.clone(),
                 slot,

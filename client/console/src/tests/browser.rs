@@ -1,12 +1,12 @@
 //! The page in a real browser, with a thousand tasks. `make console` runs it: CI has no browser.
 
 use super::{chance, fixture};
-use crate::fake::FakeCluster;
 use crate::server::{Console, Site, serve};
 use std::sync::Arc;
 use tokio::net::TcpListener;
 use tokio::process::Command;
 use tokio_util::sync::{CancellationToken, DropGuard};
+use weft_client::fake::FakeCluster;
 use weft_proto::time::SystemClock;
 
 /// Opens a page, and returns its document after some seconds, with what its scripts complained about.
@@ -53,7 +53,7 @@ impl Page {
     /// window may look at it too early.
     async fn of_person(&self) -> String {
         for _ in 0..LOOKS {
-            let link = self.console.invite(self.cluster.connect("ada"));
+            let link = self.console.invite(fixture::connect(&self.cluster, "ada"));
             let (document, said) = open(&format!("{}{link}", self.address)).await;
             assert_eq!(said, "", "the scripts complain");
             if !document.contains("Looking at the cluster") {

@@ -1,22 +1,16 @@
 //! A cluster with one node and one service.
 
-use crate::fake::FakeCluster;
-use std::time::{Duration, SystemTime};
+use crate::cluster::Cluster;
+use futures::FutureExt;
+use std::sync::Arc;
+use weft_client::fake::{FakeCluster, NOW_MS};
 use weft_proto::task_state::{DesiredState, TaskState};
-use weft_proto::time::Clock;
 use weft_proto::wire;
 
-/// The time in tests: 2023-11-14T22:13:20Z.
-pub(super) const NOW_MS: i64 = 1_700_000_000_000;
-
-/// Clock that stands still.
-#[derive(Debug)]
-pub(super) struct Still;
-
-impl Clock for Still {
-    fn now(&self) -> SystemTime {
-        SystemTime::UNIX_EPOCH + Duration::from_millis(NOW_MS.unsigned_abs())
-    }
+/// Connects a user to a fake cluster.
+pub(super) fn connect(fake: &FakeCluster, user: &str) -> Cluster {
+    let fake = fake.clone();
+    Cluster::new(user, Arc::new(move || std::future::ready(Ok(fake.channel())).boxed()))
 }
 
 fn shown(revision: u64) -> Option<wire::Shown> {
@@ -179,22 +173,20 @@ fn scaled() -> wire::WatchEvent {
 
 /// A cluster where this many tasks run.
 pub(super) fn cluster(count: u32) -> FakeCluster {
-    let fake = FakeCluster::default();
-    fake.answer("ListNodes", &[nodes()]);
-    fake.answer("ListServices", &[services(count, count)]);
-    fake.answer("ListTasks", &[tasks((1..=count).map(task).collect())]);
-    fake.answer("ListNetworks", &[networks()]);
-    // Two messages: a stream.
-    fake.answer("Watch", &[scaled(), wire::WatchEvent::default()]);
-    fake
+    FakeCluster::default()
+        .returns("ListNodes", &nodes())
+        .returns("ListServices", &services(count, count))
+        .returns("ListTasks", &tasks((1..=count).map(task).collect()))
+        .returns("ListNetworks", &networks())
+        .streams_and_stays_open("Watch", &[scaled(), wire::WatchEvent::default()])
 }
 
 /// One of the tasks ends.
 pub(super) fn fail_first_task(fake: &FakeCluster, count: u32) {
     let others = (2..=count).map(task);
     let all = [failed(1)].into_iter().chain(others);
-    fake.answer("ListServices", &[services(count - 1, count)]);
-    fake.answer("ListTasks", &[tasks(all.collect())]);
+    fake.set_response("ListServices", &services(count - 1, count));
+    fake.set_response("ListTasks", &tasks(all.collect()));
 }
 
 /// A second node is down, and an update waits for somebody who looks at it. The person may only look.
@@ -207,7 +199,7 @@ pub(super) fn show_trouble_to_viewer(fake: &FakeCluster) {
         ..wire::NodeStatus::default()
     });
     all.nodes.push(dead);
-    fake.answer("ListNodes", &[all]);
+    fake.set_response("ListNodes", &all);
     let mut listed = services(1, 2);
     listed.role = wire::UserRole::Viewer.into();
     for listing in &mut listed.services {
@@ -220,11 +212,11 @@ pub(super) fn show_trouble_to_viewer(fake: &FakeCluster) {
             });
         }
     }
-    fake.answer("ListServices", &[listed]);
+    fake.set_response("ListServices", &listed);
 }
 
 /// The person is limited to a stack.
 pub(super) fn limit_to_stack(fake: &FakeCluster, stack: &str) {
     let services = wire::ListServicesResponse { stack: stack.to_owned(), ..services(2, 2) };
-    fake.answer("ListServices", &[services]);
+    fake.set_response("ListServices", &services);
 }

@@ -5,11 +5,12 @@ use crate::lists::Lists;
 use crate::overview::Overview;
 use crate::problem::Grade;
 use crate::row::Health;
+use weft_client::fake::NOW_MS;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
 
-const NOW: Timestamp = Timestamp::from_millis(fixture::NOW_MS);
+const NOW: Timestamp = Timestamp::from_millis(NOW_MS);
 
 /// Three managers, two services' worth of nothing, and one service with two tasks.
 fn lists() -> Lists {
@@ -106,7 +107,7 @@ fn a_task_gets_some_time_to_start() {
         lists.services = fixture::services(1, 2);
         lists.tasks.tasks[0].status = Some(wire::TaskStatus {
             state: TaskState::Pending.number(),
-            at_ms: fixture::NOW_MS - age_ms,
+            at_ms: NOW_MS - age_ms,
             message: "no node has enough memory".to_owned(),
             ..wire::TaskStatus::default()
         });

@@ -1,6 +1,7 @@
 use super::*;
-use crate::fake::FakeCluster;
+use crate::tests::Connect;
 use base64::engine::general_purpose::URL_SAFE;
+use weft_client::fake::FakeCluster;
 
 fn spec() -> wire::ServiceSpec {
     let image = wire::Image {
@@ -21,12 +22,12 @@ fn headers(login: &str) -> HeaderMap {
 #[tokio::test]
 async fn a_login_becomes_that_of_the_cluster_at_the_registry_of_the_image() {
     let fake = FakeCluster::default()
-        .refuses("UpdateSecret", Status::not_found("no such secret"))
-        .answers("CreateSecret", &wire::CreateMaterialResponse::default());
+        .fails("UpdateSecret", Status::not_found("no such secret"))
+        .returns("CreateSecret", &wire::CreateMaterialResponse::default());
     let login = headers(r#"{"username":"ci","password":"pw","serveraddress":"x"}"#);
     let warnings = keep(&fake.connect(), &login, &spec()).await.unwrap();
     assert!(warnings.is_empty());
-    let asked: Vec<wire::CreateMaterialRequest> = fake.asked("CreateSecret");
+    let asked: Vec<wire::CreateMaterialRequest> = fake.requests("CreateSecret");
     let (made, text) = (asked[0].spec.clone().unwrap(), &asked[0].data);
     assert_eq!(made.name, "registry.registry.example_5000");
     assert_eq!(made.labels[0].value, "registry.example:5000");
@@ -36,18 +37,18 @@ async fn a_login_becomes_that_of_the_cluster_at_the_registry_of_the_image() {
 #[tokio::test]
 async fn the_token_of_a_login_helper_is_kept_in_place_of_a_password() {
     let fake =
-        FakeCluster::default().answers("UpdateSecret", &wire::UpdateMaterialResponse::default());
+        FakeCluster::default().returns("UpdateSecret", &wire::UpdateMaterialResponse::default());
     let login = headers(r#"{"identitytoken":"t","serveraddress":"x"}"#);
     let warnings = keep(&fake.connect(), &login, &spec()).await.unwrap();
     assert!(warnings.is_empty(), "{warnings:?}");
-    let asked: Vec<wire::UpdateMaterialRequest> = fake.asked("UpdateSecret");
+    let asked: Vec<wire::UpdateMaterialRequest> = fake.requests("UpdateSecret");
     assert_eq!(asked[0].data, br#"{"identitytoken":"t"}"#);
 }
 
 #[tokio::test]
 async fn who_may_not_keep_a_login_still_gets_a_service() {
     let refusal = Status::permission_denied("you are limited to stack shop");
-    let fake = FakeCluster::default().refuses("UpdateSecret", refusal);
+    let fake = FakeCluster::default().fails("UpdateSecret", refusal);
     let login = headers(r#"{"username":"ci","password":"pw"}"#);
     let warnings = keep(&fake.connect(), &login, &spec()).await.unwrap();
     assert!(warnings[0].contains("limited to stack shop"), "{warnings:?}");

@@ -63,7 +63,7 @@ async fn dockers_command_line_shows_nodes_and_tokens_and_changes_nodes() {
     let command = "docker swarm join --token WEFT-1-secret 192.0.2.1:2377";
     assert!(join.contains(command), "{join}");
     served.docker(&["node", "update", "--availability", "drain", "n2"]).await;
-    let asked: Vec<wire::UpdateNodeRequest> = fake.asked("UpdateNode");
+    let asked: Vec<wire::UpdateNodeRequest> = fake.requests("UpdateNode");
     assert_eq!(asked[0].availability(), wire::Availability::Drain);
     assert_eq!(asked[0].version, 7);
     assert!(served.docker(&["version"]).await.contains("25.0.0+weft"));
@@ -94,9 +94,9 @@ async fn docker_py_reads_and_changes_nodes_and_the_swarm() {
     let fake = two_nodes();
     let served = Served::start(fake.connect());
     served.run("/usr/bin/python3", &["-c", SCRIPT]).await;
-    let asked: Vec<wire::UpdateNodeRequest> = fake.asked("UpdateNode");
+    let asked: Vec<wire::UpdateNodeRequest> = fake.requests("UpdateNode");
     assert_eq!(asked[0].add_labels, [label("zone", "b")]);
     assert_eq!(asked[0].remove_labels, ["disk"]);
-    let tokens: Vec<wire::GetJoinTokenRequest> = fake.asked("GetJoinToken");
+    let tokens: Vec<wire::GetJoinTokenRequest> = fake.requests("GetJoinToken");
     assert_eq!(tokens.iter().filter(|token| token.rotate).count(), 1);
 }

@@ -22,11 +22,11 @@ fn cluster() -> FakeCluster {
         ..wire::ListNodesResponse::default()
     };
     cluster_with_web()
-        .answers("ListTasks", &tasks)
-        .answers("ListNodes", &nodes)
-        .answers("Info", &wire::InfoResponse::default())
-        .answers("GetCa", &wire::GetCaResponse::default())
-        .answers("UpdateService", &wire::UpdateServiceResponse::default())
+        .returns("ListTasks", &tasks)
+        .returns("ListNodes", &nodes)
+        .returns("Info", &wire::InfoResponse::default())
+        .returns("GetCa", &wire::GetCaResponse::default())
+        .returns("UpdateService", &wire::UpdateServiceResponse::default())
 }
 
 async fn read(cluster: &Cluster, path: &str) -> Value {
@@ -77,7 +77,7 @@ async fn swarm_cronjob_starts_a_job_by_a_forced_update() {
     let path = format!("/v1.41/services/{WEB}/update?registryAuthFrom=spec&version={index}");
     let done = ask(&cluster, "POST", &path, &service["Spec"].to_string()).await;
     assert_eq!(done.status, StatusCode::OK, "{}", done.text);
-    let asked: Vec<wire::UpdateServiceRequest> = fake.asked("UpdateService");
+    let asked: Vec<wire::UpdateServiceRequest> = fake.requests("UpdateService");
     let spec = asked[0].spec.clone().unwrap();
     assert_eq!(spec.task.unwrap().force_update, index);
     assert_eq!(spec.replicated.unwrap().replicas, 1);

@@ -1,7 +1,6 @@
 //! A container engine behind the API: requests reach it unchanged, and so do whole connections.
 
 use super::*;
-use crate::engine::Engine;
 use std::path::Path;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{UnixListener, UnixStream};
@@ -111,7 +110,7 @@ async fn networks_of_the_engine_stand_beside_those_of_the_cluster() {
         ..wire::ListNetworksResponse::default()
     };
     let dir = tempfile::tempdir().unwrap();
-    let fake = two_nodes().answers("ListNetworks", &found);
+    let fake = two_nodes().returns("ListNetworks", &found);
     let cluster = fake.connect_with(engine_in(dir.path()));
     let networks = ask(&cluster, "GET", "/v1.44/networks", "").await.json();
     let names: Vec<_> = networks.as_array().unwrap().iter().map(|n| &n["Name"]).collect();
@@ -122,7 +121,7 @@ async fn networks_of_the_engine_stand_beside_those_of_the_cluster() {
     assert_eq!(made["bytes"], new.len());
 
     let missing = tonic::Status::not_found("there is no network");
-    let fake = FakeCluster::default().refuses("ListNetworks", missing);
+    let fake = FakeCluster::default().fails("ListNetworks", missing);
     let second = tempfile::tempdir().unwrap();
     let cluster = fake.connect_with(engine_in(second.path()));
     let local = ask(&cluster, "GET", "/networks/app_default", "").await;

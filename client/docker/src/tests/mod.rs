@@ -10,13 +10,32 @@ mod services;
 mod stacks;
 
 use crate::cluster::Cluster;
-use crate::fake::FakeCluster;
+use crate::engine::Engine;
 use crate::server::routes;
 use axum::body::{Body, to_bytes};
 use axum::http::{HeaderMap, Request, StatusCode};
 use serde_json::Value;
+use std::sync::Arc;
 use tower::ServiceExt;
+use weft_client::fake::{FakeCluster, FixedClock};
 use weft_proto::wire;
+
+/// Connects the API's handlers to a fake cluster.
+pub(crate) trait Connect {
+    /// Connects as the local daemon does, with a container engine.
+    fn connect_with(&self, engine: Engine) -> Cluster;
+
+    /// Connects as the local daemon does, without a container engine.
+    fn connect(&self) -> Cluster {
+        self.connect_with(Engine::none())
+    }
+}
+
+impl Connect for FakeCluster {
+    fn connect_with(&self, engine: Engine) -> Cluster {
+        Cluster::local(self.channel(), engine, Arc::new(FixedClock))
+    }
+}
 
 /// An answer as a client sees it.
 #[derive(Debug)]
@@ -116,11 +135,11 @@ fn two_nodes() -> FakeCluster {
         ..wire::GetJoinTokenResponse::default()
     };
     FakeCluster::default()
-        .answers("ListNodes", &nodes)
-        .answers("Info", &info)
-        .answers("GetCluster", &cluster)
-        .answers("GetCa", &wire::GetCaResponse::default())
-        .answers("GetJoinToken", &token)
-        .answers("UpdateCluster", &wire::UpdateClusterResponse {})
-        .answers("UpdateNode", &wire::UpdateNodeResponse::default())
+        .returns("ListNodes", &nodes)
+        .returns("Info", &info)
+        .returns("GetCluster", &cluster)
+        .returns("GetCa", &wire::GetCaResponse::default())
+        .returns("GetJoinToken", &token)
+        .returns("UpdateCluster", &wire::UpdateClusterResponse {})
+        .returns("UpdateNode", &wire::UpdateNodeResponse::default())
 }

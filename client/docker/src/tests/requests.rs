@@ -76,7 +76,7 @@ async fn an_update_of_a_node_brings_the_version_that_the_client_saw() {
     let spec = r#"{"Labels":{},"Role":"manager","Availability":"drain"}"#;
     let done = ask(&cluster, "POST", "/v1.41/nodes/b2b/update?version=7", spec).await;
     assert_eq!(done.status, StatusCode::OK, "{}", done.text);
-    let asked: Vec<wire::UpdateNodeRequest> = fake.asked("UpdateNode");
+    let asked: Vec<wire::UpdateNodeRequest> = fake.requests("UpdateNode");
     assert_eq!((asked[0].version, asked[0].role), (7, None));
     assert_eq!(asked[0].remove_labels, ["disk"]);
 
@@ -86,9 +86,9 @@ async fn an_update_of_a_node_brings_the_version_that_the_client_saw() {
         ..wire::ListNodesResponse::default()
     };
     let fake = FakeCluster::default()
-        .answers("ListNodes", &nodes)
-        .answers("GetCa", &wire::GetCaResponse::default())
-        .refuses("UpdateNode", outdated);
+        .returns("ListNodes", &nodes)
+        .returns("GetCa", &wire::GetCaResponse::default())
+        .fails("UpdateNode", outdated);
     let late = ask(&fake.connect(), "POST", "/nodes/c3/update?version=6", spec).await;
     assert_eq!(late.status, StatusCode::INTERNAL_SERVER_ERROR);
     assert!(late.text.contains("update out of sequence"), "{}", late.text);
@@ -107,9 +107,9 @@ async fn ansible_finds_all_settings_of_the_swarm_and_sends_them_back_unchanged()
     let path = "/swarm/update?version=3&rotateWorkerToken=true&rotateManagerToken=false";
     let done = ask(&cluster, "POST", path, &spec).await;
     assert_eq!(done.status, StatusCode::OK, "{}", done.text);
-    let updates: Vec<wire::UpdateClusterRequest> = fake.asked("UpdateCluster");
+    let updates: Vec<wire::UpdateClusterRequest> = fake.requests("UpdateCluster");
     assert_eq!((updates[0].version, updates[0].certificate_ttl_ms), (3, None));
-    let tokens: Vec<wire::GetJoinTokenRequest> = fake.asked("GetJoinToken");
+    let tokens: Vec<wire::GetJoinTokenRequest> = fake.requests("GetJoinToken");
     let rotated: Vec<_> = tokens.iter().filter(|token| token.rotate).collect();
     assert_eq!(rotated.len(), 1);
     assert_eq!(rotated[0].role(), wire::NodeRole::Worker);
@@ -141,9 +141,9 @@ async fn a_node_without_a_cluster_is_told_by_dockers_code_and_sentence() {
     metadata.insert(NOT_A_MANAGER, MetadataValue::from_static("1"));
     let info = wire::InfoResponse { state: "none".to_owned(), ..wire::InfoResponse::default() };
     let fake = FakeCluster::default()
-        .refuses("GetCluster", status.clone())
-        .refuses("ListNodes", status)
-        .answers("Info", &info);
+        .fails("GetCluster", status.clone())
+        .fails("ListNodes", status)
+        .returns("Info", &info);
     let cluster = fake.connect();
     for path in ["/swarm", "/nodes"] {
         let refused = ask(&cluster, "GET", path, "").await;
@@ -190,8 +190,8 @@ async fn logs_and_events_are_streamed_until_they_end() {
     let events = events.map(|kind| wire::WatchEvent { kind: Some(kind) });
     let present = wire::GetClusterResponse { revision: 9, ..wire::GetClusterResponse::default() };
     let fake = FakeCluster::default()
-        .answers("ListServices", &found)
-        .answers("GetCluster", &present)
+        .returns("ListServices", &found)
+        .returns("GetCluster", &present)
         .streams("ServiceLogs", &[line])
         .streams("Watch", &events);
     let cluster = fake.connect();
@@ -202,7 +202,7 @@ async fn logs_and_events_are_streamed_until_they_end() {
     let events = ask(&cluster, "GET", path, "").await;
     assert_eq!(events.text.lines().count(), 1, "{}", events.text);
     assert_eq!(events.json()["Actor"]["Attributes"]["type"], "overlay");
-    let asked: Vec<wire::WatchRequest> = fake.asked("Watch");
+    let asked: Vec<wire::WatchRequest> = fake.requests("Watch");
     assert_eq!((asked[0].since_ms, asked[0].until_revision), (1_500_000_000_000, 9));
 }
 
@@ -214,10 +214,10 @@ async fn a_remote_cluster_answers_without_its_nodes_own_calls() {
     };
     nodes.self_node_id = "a1".to_owned();
     let fake = FakeCluster::default()
-        .answers("ListNodes", &nodes)
-        .answers("GetCluster", &wire::GetClusterResponse::default())
-        .answers("GetCa", &wire::GetCaResponse::default());
-    let cluster = fake.connect_remotely();
+        .returns("ListNodes", &nodes)
+        .returns("GetCluster", &wire::GetClusterResponse::default())
+        .returns("GetCa", &wire::GetCaResponse::default());
+    let cluster = Cluster::remote(fake.channel(), Arc::new(FixedClock));
     let info = ask(&cluster, "GET", "/info", "").await.json();
     assert_eq!(info["Name"], "n1");
     assert_eq!(info["Swarm"]["ControlAvailable"], true);
@@ -226,8 +226,8 @@ async fn a_remote_cluster_answers_without_its_nodes_own_calls() {
 
     // Somebody who is limited to a stack may not look at nodes.
     let denied = Status::permission_denied("only your stack");
-    let fake = FakeCluster::default().refuses("ListNodes", denied);
-    let cluster = fake.connect_remotely();
+    let fake = FakeCluster::default().fails("ListNodes", denied);
+    let cluster = Cluster::remote(fake.channel(), Arc::new(FixedClock));
     let pong = ask(&cluster, "GET", "/_ping", "").await;
     assert_eq!(pong.headers["Swarm"], "active/manager");
     let info = ask(&cluster, "GET", "/info", "").await.json();

@@ -22,8 +22,8 @@ fn found(name: &str) -> wire::ListMaterialsResponse {
 #[tokio::test]
 async fn labels_and_data_change_and_the_same_labels_do_not() {
     let fake = FakeCluster::default()
-        .answers("ListSecrets", &found("pw"))
-        .answers("UpdateSecret", &wire::UpdateMaterialResponse::default());
+        .returns("ListSecrets", &found("pw"))
+        .returns("UpdateSecret", &wire::UpdateMaterialResponse::default());
     let cluster = fake.connect();
     let secret = ask(&cluster, "GET", "/secrets/pw", "").await.json();
     let path = format!("/secrets/pwid/update?version={}", secret["Version"]["Index"]);
@@ -35,7 +35,7 @@ async fn labels_and_data_change_and_the_same_labels_do_not() {
         let done = ask(&cluster, "POST", &path, spec).await;
         assert_eq!(done.status, StatusCode::OK, "{}", done.text);
     }
-    let asked: Vec<wire::UpdateMaterialRequest> = fake.asked("UpdateSecret");
+    let asked: Vec<wire::UpdateMaterialRequest> = fake.requests("UpdateSecret");
     assert_eq!(asked.len(), 2, "the first one changes nothing");
     let labels = asked[0].labels.clone().unwrap().labels;
     assert_eq!((labels, asked[0].data.len()), (vec![label("a", "2")], 0));
@@ -46,7 +46,7 @@ async fn labels_and_data_change_and_the_same_labels_do_not() {
 
 #[tokio::test]
 async fn secrets_are_found_by_all_names_of_a_stack_at_once() {
-    let cluster = FakeCluster::default().answers("ListConfigs", &found("site")).connect();
+    let cluster = FakeCluster::default().returns("ListConfigs", &found("site")).connect();
     for (filter, count) in [
         (r#"{"name":{"site":true,"other":true}}"#, 1),
         (r#"{"names":["sit"]}"#, 0),

@@ -51,7 +51,7 @@ fn networks() -> wire::ListNetworksResponse {
 }
 
 pub(super) fn cluster_with_web() -> FakeCluster {
-    FakeCluster::default().answers("ListServices", &web(2, 7)).answers("ListNetworks", &networks())
+    FakeCluster::default().returns("ListServices", &web(2, 7)).returns("ListNetworks", &networks())
 }
 
 pub(super) fn query(filters: &str) -> String {
@@ -84,10 +84,10 @@ async fn services_are_filtered_as_in_swarm_mode() {
 #[tokio::test]
 async fn an_update_succeeds_while_a_rolling_update_changes_the_service() {
     let fake = cluster_with_web()
-        .answers("ListServices", &web(2, 7))
-        .answers("ListServices", &web(2, 8))
-        .refuses("UpdateService", Status::aborted("changed meanwhile"))
-        .answers("UpdateService", &wire::UpdateServiceResponse::default());
+        .returns("ListServices", &web(2, 7))
+        .returns("ListServices", &web(2, 8))
+        .fails("UpdateService", Status::aborted("changed meanwhile"))
+        .returns("UpdateService", &wire::UpdateServiceResponse::default());
     let cluster = fake.connect();
     let mut service = ask(&cluster, "GET", "/services/web", "").await.json();
     service["Spec"]["Mode"]["Replicated"]["Replicas"] = 5.into();
@@ -96,7 +96,7 @@ async fn an_update_succeeds_while_a_rolling_update_changes_the_service() {
     let done = ask(&cluster, "POST", &path, &service["Spec"].to_string()).await;
     assert_eq!(done.status, StatusCode::OK, "{}", done.text);
     assert_eq!(done.json()["Warnings"], serde_json::json!([]));
-    let asked: Vec<wire::UpdateServiceRequest> = fake.asked("UpdateService");
+    let asked: Vec<wire::UpdateServiceRequest> = fake.requests("UpdateService");
     let versions: Vec<u64> = asked.iter().map(|asked| asked.version).collect();
     assert_eq!(versions, [7, 8]);
     let spec = asked[1].spec.as_ref().unwrap();
@@ -109,9 +109,9 @@ async fn a_stopped_service_has_no_replicas_and_keeps_their_number() {
     let mut stored = web(3, 7);
     stored.services[0].service.as_mut().unwrap().stopped = true;
     let fake = FakeCluster::default()
-        .answers("ListServices", &stored)
-        .answers("ListNetworks", &networks())
-        .answers("UpdateService", &wire::UpdateServiceResponse::default());
+        .returns("ListServices", &stored)
+        .returns("ListNetworks", &networks())
+        .returns("UpdateService", &wire::UpdateServiceResponse::default());
     let cluster = fake.connect();
     let mut service = ask(&cluster, "GET", "/services/web", "").await.json();
     assert_eq!(service["Spec"]["Mode"]["Replicated"]["Replicas"], 0);
@@ -121,7 +121,7 @@ async fn a_stopped_service_has_no_replicas_and_keeps_their_number() {
         service["Spec"]["Mode"]["Replicated"]["Replicas"] = sent.into();
         let done = ask(&cluster, "POST", &path, &service["Spec"].to_string()).await;
         assert_eq!(done.status, StatusCode::OK, "{}", done.text);
-        let asked: Vec<wire::UpdateServiceRequest> = fake.asked("UpdateService");
+        let asked: Vec<wire::UpdateServiceRequest> = fake.requests("UpdateService");
         let spec = asked.last().unwrap().spec.as_ref().unwrap();
         assert_eq!(spec.replicated.unwrap().replicas, replicas);
     }
@@ -138,9 +138,9 @@ async fn a_network_that_is_sent_by_name_keeps_its_fixed_address() {
         ..wire::NetworkAttachment::default()
     }];
     let fake = FakeCluster::default()
-        .answers("ListServices", &stored)
-        .answers("ListNetworks", &networks())
-        .answers("UpdateService", &wire::UpdateServiceResponse::default());
+        .returns("ListServices", &stored)
+        .returns("ListNetworks", &networks())
+        .returns("UpdateService", &wire::UpdateServiceResponse::default());
     let cluster = fake.connect();
     let mut service = ask(&cluster, "GET", "/services/web", "").await.json();
     service["Spec"]["TaskTemplate"]["Networks"][0]["Target"] = "shop_default".into();
@@ -148,14 +148,14 @@ async fn a_network_that_is_sent_by_name_keeps_its_fixed_address() {
     let path = format!("/services/web/update?version={version}");
     let done = ask(&cluster, "POST", &path, &service["Spec"].to_string()).await;
     assert_eq!(done.status, StatusCode::OK, "{}", done.text);
-    let asked: Vec<wire::UpdateServiceRequest> = fake.asked("UpdateService");
+    let asked: Vec<wire::UpdateServiceRequest> = fake.requests("UpdateService");
     let task = asked[0].spec.as_ref().unwrap().task.as_ref().unwrap();
     assert_eq!(task.networks[0].address, "10.0.1.9");
 }
 
 #[tokio::test]
 async fn an_update_of_a_spec_that_somebody_else_changed_is_refused_unless_both_want_the_same() {
-    let fake = cluster_with_web().answers("ListServices", &web(3, 9));
+    let fake = cluster_with_web().returns("ListServices", &web(3, 9));
     let cluster = fake.connect();
     let service = ask(&cluster, "GET", "/services/web", "").await.json();
     let path = format!("/services/web/update?version={}", service["Version"]["Index"]);
@@ -170,27 +170,27 @@ async fn an_update_of_a_spec_that_somebody_else_changed_is_refused_unless_both_w
     spec["Mode"]["Replicated"]["Replicas"] = 3.into();
     let done = ask(&cluster, "POST", &path, &spec.to_string()).await;
     assert_eq!(done.status, StatusCode::OK, "{}", done.text);
-    assert!(fake.asked::<wire::UpdateServiceRequest>("UpdateService").is_empty());
+    assert!(fake.requests::<wire::UpdateServiceRequest>("UpdateService").is_empty());
 }
 
 #[tokio::test]
 async fn a_rollback_ignores_the_spec_that_comes_with_it() {
     let fake =
-        cluster_with_web().answers("RollbackService", &wire::RollbackServiceResponse::default());
+        cluster_with_web().returns("RollbackService", &wire::RollbackServiceResponse::default());
     let cluster = fake.connect();
     let service = ask(&cluster, "GET", "/services/web", "").await.json();
     let version = &service["Version"]["Index"];
     let path = format!("/services/web/update?version={version}&rollback=previous");
     let done = ask(&cluster, "POST", &path, &service["Spec"].to_string()).await;
     assert_eq!(done.status, StatusCode::OK, "{}", done.text);
-    let asked: Vec<wire::RollbackServiceRequest> = fake.asked("RollbackService");
+    let asked: Vec<wire::RollbackServiceRequest> = fake.requests("RollbackService");
     assert_eq!((asked[0].target.as_str(), asked[0].version), (WEB, 7));
 }
 
 #[tokio::test]
 async fn a_service_without_a_name_gets_one_and_what_is_left_out_is_said() {
     let fake =
-        FakeCluster::default().answers("CreateService", &wire::CreateServiceResponse::default());
+        FakeCluster::default().returns("CreateService", &wire::CreateServiceResponse::default());
     let spec = r#"{"TaskTemplate":{"ContainerSpec":{"Image":"reg.example/team/my_app:1","Env":["A=1","B"],
         "Init":false,"DNSConfig":{},"Privileges":{"CredentialSpec":null,"SELinuxContext":null},
         "HealthCheck":{"Test":["CMD","true"]},"Mounts":null}},"Mode":{"Replicated":{}}}"#;
@@ -198,7 +198,7 @@ async fn a_service_without_a_name_gets_one_and_what_is_left_out_is_said() {
     assert_eq!(made.status, StatusCode::CREATED, "{}", made.text);
     let warning = made.json()["Warnings"][0].to_string();
     assert!(warning.contains("variable B"), "{warning}");
-    let asked: Vec<wire::CreateServiceRequest> = fake.asked("CreateService");
+    let asked: Vec<wire::CreateServiceRequest> = fake.requests("CreateService");
     let spec = asked[0].spec.clone().unwrap();
     assert!(spec.name.starts_with("my-app-"), "{}", spec.name);
     let task = spec.task.unwrap();
@@ -209,8 +209,8 @@ async fn a_service_without_a_name_gets_one_and_what_is_left_out_is_said() {
 #[tokio::test]
 async fn dockers_command_line_puts_a_service_on_the_network_of_its_nodes() {
     let fake = FakeCluster::default()
-        .refuses("ListNetworks", Status::not_found("there is no network host"))
-        .answers("CreateService", &wire::CreateServiceResponse::default());
+        .fails("ListNetworks", Status::not_found("there is no network host"))
+        .returns("CreateService", &wire::CreateServiceResponse::default());
     let cluster = fake.connect();
     let network = ask(&cluster, "GET", "/networks/host?scope=swarm", "").await;
     assert_eq!(network.status, StatusCode::OK, "{}", network.text);
@@ -222,7 +222,7 @@ async fn dockers_command_line_puts_a_service_on_the_network_of_its_nodes() {
     );
     let made = ask(&cluster, "POST", "/services/create", &spec).await;
     assert_eq!(made.status, StatusCode::CREATED, "{}", made.text);
-    let asked: Vec<wire::CreateServiceRequest> = fake.asked("CreateService");
+    let asked: Vec<wire::CreateServiceRequest> = fake.requests("CreateService");
     let task = asked[0].spec.clone().unwrap().task.unwrap();
     assert!(task.networks.is_empty() && task.options.unwrap().host_network);
 }
@@ -270,7 +270,7 @@ async fn tasks_are_filtered_by_what_waiting_clients_ask_for() {
         nodes: vec![node("n1id", "n1")],
         ..wire::ListTasksResponse::default()
     };
-    let cluster = cluster_with_web().answers("ListTasks", &tasks).connect();
+    let cluster = cluster_with_web().returns("ListTasks", &tasks).connect();
     for (filters, found) in [
         (r#"{"_up-to-date":{"true":true},"service":{"web":true}}"#, "t1"),
         (r#"{"name":["web.2"]}"#, "t2"),

@@ -51,7 +51,7 @@ fn material(id: &str, name: &str) -> wire::ListMaterialsResponse {
 
 /// A cluster with the network, the secret and the config of the stack.
 fn prepared(services: &wire::ListServicesResponse) -> FakeCluster {
-    with_files(services).answers("CreateService", &wire::CreateServiceResponse::default())
+    with_files(services).returns("CreateService", &wire::CreateServiceResponse::default())
 }
 
 fn with_files(services: &wire::ListServicesResponse) -> FakeCluster {
@@ -70,13 +70,13 @@ fn with_files(services: &wire::ListServicesResponse) -> FakeCluster {
         ..wire::ListNetworksResponse::default()
     };
     two_nodes()
-        .answers("ListNetworks", &networks)
-        .answers("ListSecrets", &material(&id(2), "shop_pw"))
-        .answers("ListConfigs", &material(&id(3), "shop_site"))
-        .answers("UpdateSecret", &wire::UpdateMaterialResponse::default())
-        .answers("UpdateConfig", &wire::UpdateMaterialResponse::default())
-        .answers("ListServices", services)
-        .answers("UpdateService", &wire::UpdateServiceResponse::default())
+        .returns("ListNetworks", &networks)
+        .returns("ListSecrets", &material(&id(2), "shop_pw"))
+        .returns("ListConfigs", &material(&id(3), "shop_site"))
+        .returns("UpdateSecret", &wire::UpdateMaterialResponse::default())
+        .returns("UpdateConfig", &wire::UpdateMaterialResponse::default())
+        .returns("ListServices", services)
+        .returns("UpdateService", &wire::UpdateServiceResponse::default())
 }
 
 fn id(n: u128) -> String {
@@ -113,7 +113,7 @@ fn stored(mut spec: wire::ServiceSpec) -> ServiceSpec {
 async fn a_stack_that_is_deployed_again_changes_nothing() {
     let first = prepared(&wire::ListServicesResponse::default());
     deploy(&first).await;
-    let asked: Vec<wire::CreateServiceRequest> = first.asked("CreateService");
+    let asked: Vec<wire::CreateServiceRequest> = first.requests("CreateService");
     let made = stored(asked[0].spec.clone().unwrap());
     assert_eq!(made.name.as_str(), "shop_web");
     assert_eq!(made.labels["com.docker.stack.namespace"], "shop");
@@ -133,7 +133,7 @@ async fn a_stack_that_is_deployed_again_changes_nothing() {
     };
     let second = prepared(&services);
     deploy(&second).await;
-    let asked: Vec<wire::UpdateServiceRequest> = second.asked("UpdateService");
+    let asked: Vec<wire::UpdateServiceRequest> = second.requests("UpdateService");
     let again = stored(asked[0].spec.clone().unwrap());
     assert_eq!(again.written_like(&made), made);
 }
@@ -146,9 +146,9 @@ async fn what_another_deployment_of_the_stack_has_just_made_counts_as_made() {
     spec.labels = vec![label("com.docker.stack.namespace", "shop")];
     let taken = || Status::already_exists("there is one of this name");
     let fake = with_files(&services)
-        .refuses("CreateService", taken())
-        .refuses("CreateNetwork", taken())
-        .refuses("CreateSecret", taken());
+        .fails("CreateService", taken())
+        .fails("CreateNetwork", taken())
+        .fails("CreateSecret", taken());
     let cluster = fake.connect();
     let service = ask(&cluster, "GET", "/services/web", "").await.json();
     let mut other = service["Spec"].clone();
@@ -175,7 +175,7 @@ async fn what_another_deployment_of_the_stack_has_just_made_counts_as_made() {
         let answer = ask(&cluster, "POST", path, &body.to_string()).await;
         assert_eq!(answer.status, status, "{body}: {}", answer.text);
     }
-    let changed: Vec<wire::UpdateMaterialRequest> = fake.asked("UpdateSecret");
+    let changed: Vec<wire::UpdateMaterialRequest> = fake.requests("UpdateSecret");
     assert_eq!((changed.len(), changed[0].data.as_slice()), (1, &b"a"[..]));
 }
 
@@ -183,13 +183,13 @@ async fn what_another_deployment_of_the_stack_has_just_made_counts_as_made() {
 async fn a_stack_is_removed_without_errors() {
     let network = wire::RemoveNetworkResponse::default();
     let fake = prepared(&wire::ListServicesResponse::default())
-        .refuses("RemoveNetwork", Status::failed_precondition("still stopping"))
-        .answers("RemoveNetwork", &network)
-        .answers("RemoveSecret", &wire::RemoveMaterialResponse::default())
-        .answers("RemoveConfig", &wire::RemoveMaterialResponse::default());
+        .fails("RemoveNetwork", Status::failed_precondition("still stopping"))
+        .returns("RemoveNetwork", &network)
+        .returns("RemoveSecret", &wire::RemoveMaterialResponse::default())
+        .returns("RemoveConfig", &wire::RemoveMaterialResponse::default());
     let served = Served::start(fake.connect());
     served.docker(&["stack", "rm", "shop"]).await;
-    let removed: Vec<wire::RemoveNetworkRequest> = fake.asked("RemoveNetwork");
+    let removed: Vec<wire::RemoveNetworkRequest> = fake.requests("RemoveNetwork");
     assert_eq!((removed.len(), removed[0].target.as_str()), (2, id(1).as_str()));
-    assert_eq!(fake.asked::<wire::RemoveMaterialRequest>("RemoveSecret").len(), 1);
+    assert_eq!(fake.requests::<wire::RemoveMaterialRequest>("RemoveSecret").len(), 1);
 }

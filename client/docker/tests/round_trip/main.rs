@@ -6,7 +6,10 @@ use axum::body::{Body, to_bytes};
 use axum::http::{Request, StatusCode};
 use proptest::prelude::*;
 use serde_json::Value;
+use std::sync::Arc;
 use tower::ServiceExt;
+use weft_client::fake::{FakeCluster, FixedClock};
+use weft_docker::{Cluster, Engine};
 use weft_proto::{addr, defaults, key, name, object, spec, time, wire};
 
 #[expect(dead_code, reason = "more kinds of objects than are needed here")]
@@ -19,20 +22,9 @@ mod role {
     pub(crate) use weft_proto::Role;
 }
 
-/// The fake cluster of this crate's own tests, likewise.
-#[expect(dead_code, reason = "more answers than are needed here")]
-#[path = "../../src/fake.rs"]
-mod fake;
-mod cluster {
-    pub(crate) use weft_docker::Cluster;
-}
-mod engine {
-    pub(crate) use weft_docker::Engine;
-}
-
 const ID: &str = "4zv3k7c1m0b9x8w2q5t6r7y8u";
 
-async fn ask(cluster: &weft_docker::Cluster, method: &str, path: &str, body: String) -> Value {
+async fn ask(cluster: &Cluster, method: &str, path: &str, body: String) -> Value {
     let request = Request::builder().method(method).uri(path).body(Body::from(body)).unwrap();
     let answer = weft_docker::routes(cluster.clone()).oneshot(request).await;
     let (parts, body) = answer.unwrap().into_parts();
@@ -52,15 +44,15 @@ async fn read_and_send_back(stored: &wire::ServiceSpec) -> wire::ServiceSpec {
         services: vec![listing],
         ..wire::ListServicesResponse::default()
     };
-    let fake = fake::FakeCluster::default()
-        .answers("ListServices", &services)
-        .answers("ListNetworks", &wire::ListNetworksResponse::default())
-        .answers("UpdateService", &wire::UpdateServiceResponse::default());
-    let cluster = fake.connect();
+    let fake = FakeCluster::default()
+        .returns("ListServices", &services)
+        .returns("ListNetworks", &wire::ListNetworksResponse::default())
+        .returns("UpdateService", &wire::UpdateServiceResponse::default());
+    let cluster = Cluster::local(fake.channel(), Engine::none(), Arc::new(FixedClock));
     let shown = ask(&cluster, "GET", &format!("/services/{ID}"), String::new()).await;
     let update = format!("/services/{ID}/update?version={}", shown["Version"]["Index"]);
     ask(&cluster, "POST", &update, shown["Spec"].to_string()).await;
-    let mut asked: Vec<wire::UpdateServiceRequest> = fake.asked("UpdateService");
+    let mut asked: Vec<wire::UpdateServiceRequest> = fake.requests("UpdateService");
     asked.remove(0).spec.unwrap()
 }
 

@@ -1,7 +1,7 @@
 //! Imports what a Docker 20.10 in Swarm mode answered.
 
 use super::*;
-use crate::fake::FakeCluster;
+use crate::tests::Connect;
 use axum::Router;
 use axum::http::Uri;
 use axum::response::IntoResponse;
@@ -9,6 +9,7 @@ use serde_json::Value;
 use std::path::PathBuf;
 use tokio::net::UnixListener;
 use tonic::Status;
+use weft_client::fake::FakeCluster;
 use weft_proto::spec::ServiceSpec;
 use weft_proto::{NetworkId, wire};
 
@@ -78,24 +79,24 @@ fn empty() -> FakeCluster {
     let made = |network| wire::CreateNetworkResponse { network: Some(network) };
     let config = wire::CreateMaterialResponse { material: Some(material(3, "shop_page", b"")) };
     FakeCluster::default()
-        .answers("ListNodes", &nodes)
-        .answers("UpdateNode", &wire::UpdateNodeResponse::default())
-        .answers("CreateNetwork", &made(network(1, "shop_inner", "")))
-        .answers("CreateNetwork", &made(network(2, "backend", "")))
-        .answers("CreateConfig", &config)
-        .refuses("ListVolumes", Status::not_found("there is no volume"))
-        .answers("CreateVolume", &wire::CreateVolumeResponse::default())
-        .answers("CreateService", &wire::CreateServiceResponse::default())
-        .answers("CreateStoppedService", &wire::CreateServiceResponse::default())
-        .answers("UpdateService", &wire::UpdateServiceResponse::default())
+        .returns("ListNodes", &nodes)
+        .returns("UpdateNode", &wire::UpdateNodeResponse::default())
+        .returns("CreateNetwork", &made(network(1, "shop_inner", "")))
+        .returns("CreateNetwork", &made(network(2, "backend", "")))
+        .returns("CreateConfig", &config)
+        .fails("ListVolumes", Status::not_found("there is no volume"))
+        .returns("CreateVolume", &wire::CreateVolumeResponse::default())
+        .returns("CreateService", &wire::CreateServiceResponse::default())
+        .returns("CreateStoppedService", &wire::CreateServiceResponse::default())
+        .returns("UpdateService", &wire::UpdateServiceResponse::default())
 }
 
 fn new() -> FakeCluster {
     empty()
-        .answers("ListNetworks", &wire::ListNetworksResponse::default())
-        .answers("ListConfigs", &listed(None))
-        .answers("ListSecrets", &listed(None))
-        .answers("ListServices", &wire::ListServicesResponse::default())
+        .returns("ListNetworks", &wire::ListNetworksResponse::default())
+        .returns("ListConfigs", &listed(None))
+        .returns("ListSecrets", &listed(None))
+        .returns("ListServices", &wire::ListServicesResponse::default())
 }
 
 /// A cluster that has all that the services use, and these services.
@@ -112,10 +113,10 @@ fn prepared(services: Vec<wire::Service>) -> FakeCluster {
         ..wire::ListServicesResponse::default()
     };
     empty()
-        .answers("ListNetworks", &networks)
-        .answers("ListConfigs", &listed(Some(material(3, "shop_page", b"port 80\n"))))
-        .answers("ListSecrets", &listed(Some(material(4, "shop_pw", b""))))
-        .answers("ListServices", &services)
+        .returns("ListNetworks", &networks)
+        .returns("ListConfigs", &listed(Some(material(3, "shop_page", b"port 80\n"))))
+        .returns("ListSecrets", &listed(Some(material(4, "shop_pw", b""))))
+        .returns("ListServices", &services)
 }
 
 async fn run(fake: &FakeCluster, options: &ImportOptions) -> Vec<Imported> {
@@ -129,7 +130,7 @@ fn outcomes(done: &[Imported]) -> Vec<(&str, &str, Outcome)> {
 }
 
 fn created(fake: &FakeCluster) -> Vec<wire::ServiceSpec> {
-    let asked: Vec<wire::CreateServiceRequest> = fake.asked("CreateService");
+    let asked: Vec<wire::CreateServiceRequest> = fake.requests("CreateService");
     asked.into_iter().filter_map(|asked| asked.spec).collect()
 }
 
@@ -155,19 +156,19 @@ async fn a_first_import_makes_what_it_can_and_says_what_to_do_for_the_rest() {
     assert_eq!(done[4].command.as_deref(), Some(command));
     assert_eq!(done[5].details, "create first: shop_pw");
 
-    let networks: Vec<wire::CreateNetworkRequest> = fake.asked("CreateNetwork");
+    let networks: Vec<wire::CreateNetworkRequest> = fake.requests("CreateNetwork");
     let network = networks[1].spec.clone().unwrap();
     assert_eq!((&*network.subnet, network.attachable), ("10.99.0.0/24", true));
-    let configs: Vec<wire::CreateMaterialRequest> = fake.asked("CreateConfig");
+    let configs: Vec<wire::CreateMaterialRequest> = fake.requests("CreateConfig");
     assert_eq!(configs[0].data, b"port 80\n");
-    let volumes: Vec<wire::CreateVolumeRequest> = fake.asked("CreateVolume");
+    let volumes: Vec<wire::CreateVolumeRequest> = fake.requests("CreateVolume");
     assert_eq!(volumes[0].spec.as_ref().unwrap().options.len(), 3);
     let [agent, db] = created(&fake).try_into().unwrap();
     let task = agent.task.unwrap();
     assert!(task.networks.is_empty() && task.options.unwrap().host_network);
     assert_eq!(db.name, "shop_db");
     assert_eq!(db.task.unwrap().networks[0].network_id, id(1));
-    let jobs: Vec<wire::CreateServiceRequest> = fake.asked("CreateStoppedService");
+    let jobs: Vec<wire::CreateServiceRequest> = fake.requests("CreateStoppedService");
     assert_eq!(jobs[0].spec.as_ref().unwrap().name, "job", "it would run again");
 }
 
