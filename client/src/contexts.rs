@@ -29,7 +29,7 @@ pub struct Contexts {
 
 /// Failure to store or find a context.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "the message of each variant says what it is and names its fields")]
+#[allow(missing_docs, reason = "the error messages document the variants")]
 pub enum ContextError {
     #[error("no directory for contexts: set HOME or WEFT_CONFIG")]
     NoDirectory,
@@ -183,7 +183,7 @@ pub fn read(path: &Path) -> Result<Bundle, ContextError> {
         .map_err(|source| ContextError::Bundle { path: path.to_owned(), source })
 }
 
-/// Writes key, certificate and roots under the names that Docker's tools look for.
+/// Writes the key, certificate and roots under the file names that Docker's tools expect.
 pub fn write_for_docker(dir: &Path, bundle: &Bundle) -> Result<(), ContextError> {
     let credentials = &bundle.credentials;
     let roots: String = credentials.roots().iter().map(RootCert::to_pem).collect();
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn contexts_are_kept_chosen_and_forgotten_and_nobody_else_reads_them() {
+    fn contexts_are_stored_selected_and_removed_and_private_to_their_owner() {
         let dir = tempfile::tempdir().unwrap();
         let contexts = Contexts::new(dir.path().join("weft"));
         assert_eq!(contexts.names().unwrap(), []);
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn docker_finds_key_and_certificates_and_nobody_else_reads_the_key() {
+    fn files_for_docker_have_its_names_and_the_key_is_private() {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path().join("docker");
         for _ in ["new", "renewed"] {
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_bundle_is_named() {
+    fn a_corrupt_bundle_is_named_in_the_error() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("x.weft");
         fs::write(&path, "{}").unwrap();

@@ -1,5 +1,6 @@
 //! Client library for the cluster's API: connections, contexts and retries. The command line, the
-//! Docker API server and the console are built on it.
+//! Docker API server and the console are built on it. The feature `test-util` adds a fake cluster
+//! for their tests.
 #![forbid(unsafe_code)]
 
 mod connection;

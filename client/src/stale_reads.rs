@@ -1,4 +1,4 @@
-//! Stale reads: reads from the answering manager's replica, without asking the leader.
+//! Stale reads, which a manager serves from its own replica without contacting the leader.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,9 +16,9 @@ pub const fn stale_read(min_revision: u64) -> Option<wire::ReadOptions> {
 #[derive(Clone, Debug, Default)]
 pub(super) struct StaleReads {
     stale: bool,
-    /// Greatest revision seen, so that no list is older than the one before it.
+    /// Highest revision seen, so that reads are monotonic.
     seen: Arc<AtomicU64>,
-    /// Greatest revision that the user was told of.
+    /// Highest revision reported to the user.
     told: Arc<AtomicU64>,
 }
 
@@ -31,13 +31,13 @@ impl StaleReads {
         }
     }
 
-    /// For lists that belong to the last one: as new as that or newer, without asking the leader
-    /// again.
+    /// Returns the settings for follow-up reads: at least as recent as the last read, without
+    /// contacting the leader again.
     pub(super) fn continued(&self) -> Self {
         StaleReads {
             stale: true,
             seen: Arc::clone(&self.seen),
-            // The user asked for no stale read, and gets none.
+            // The user did not request a stale read, so no note is printed.
             told: Arc::new(AtomicU64::new(u64::MAX)),
         }
     }
@@ -46,8 +46,8 @@ impl StaleReads {
         if self.stale { stale_read(self.seen.load(Ordering::Relaxed)) } else { None }
     }
 
-    /// Note about a stale answer; none if the read is linearizable or the revision was reported
-    /// before.
+    /// Returns a note about a stale response; `None` if the read is linearizable or the revision
+    /// was already reported.
     pub(super) fn note(&self, shown: &wire::Shown) -> Option<String> {
         self.seen.fetch_max(shown.revision, Ordering::Relaxed);
         let told = self.told.fetch_max(shown.revision, Ordering::Relaxed);
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_never_reads_back_in_time_and_says_once_what_it_shows() {
+    fn reads_are_monotonic_and_each_revision_is_reported_once() {
         let reading = StaleReads::new(wire::ReadOptions { stale: true, min_revision: 7 });
         assert_eq!(reading.options().unwrap().min_revision, 7);
         let note = reading.note(&shown(7)).unwrap();
@@ -85,14 +85,14 @@ mod tests {
     }
 
     #[test]
-    fn an_ordinary_list_is_as_new_as_can_be_and_says_nothing() {
+    fn a_default_read_is_linearizable_and_has_no_note() {
         let reading = StaleReads::default();
         assert_eq!(reading.options(), None);
         assert_eq!(reading.note(&shown(7)), None);
     }
 
     #[test]
-    fn a_continued_read_is_as_new_as_the_last_one_and_says_nothing() {
+    fn a_continued_read_is_as_recent_as_the_last_one_and_has_no_note() {
         let reads = StaleReads::default();
         assert_eq!(reads.options(), None);
         reads.note(&shown(7));

@@ -1,5 +1,4 @@
-//! Reaches into tasks through a manager: opens a stream, and passes data between it and the streams of this
-//! side.
+//! Opens a stream into a task through a manager, and relays data between it and local streams.
 
 use crate::{Client, RequestError};
 use std::io;
@@ -13,31 +12,31 @@ use weft_proto::wire;
 use weft_proto::wire::access_frame::Kind;
 use weft_proto::wire::{AccessEnded, AccessFrame};
 
-/// An open way into a task. Dropping it ends what runs there.
+/// An open stream into a task. Dropping it terminates whatever it started there.
 #[derive(Debug)]
 pub struct TaskStream {
     to_task: mpsc::Sender<AccessFrame>,
     from_task: Streaming<AccessFrame>,
-    /// What the task's side said first.
+    /// The first frame from the task's node.
     pub begun: wire::AccessBegun,
 }
 
-/// A way into a task was not opened, or broke.
+/// A stream into a task could not be opened, or broke.
 #[derive(Debug, thiserror::Error)]
 pub enum StreamError {
-    /// The manager refused it, or the connection was lost.
+    /// The manager rejected the request, or the connection was lost.
     #[error(transparent)]
     Request(#[from] RequestError),
-    /// The task's side could not do it.
+    /// The task's node could not carry out the request.
     #[error("{}", .0.message)]
     Refused(AccessEnded),
-    /// Reading or writing failed on this side.
+    /// A local read or write failed.
     #[error(transparent)]
     Io(#[from] io::Error),
 }
 
 impl TaskStream {
-    /// Opens a way into a task, and waits until the command runs, or data can flow.
+    /// Opens a stream into a task, and waits until the command is running or data can flow.
     pub async fn open(
         client: &Client,
         target: &str,
@@ -46,7 +45,7 @@ impl TaskStream {
         let (to_task, queue) = mpsc::channel(FRAMES);
         let start =
             Kind::Start(wire::AccessStart { target: target.to_owned(), kind: Some(order.into()) });
-        // There is room for it.
+        // The queue is empty, so this cannot fail.
         let _ = to_task.try_send(start.into());
         let answer = client.control().access(ReceiverStream::new(queue)).await;
         let mut from_task = match answer {
@@ -61,7 +60,7 @@ impl TaskStream {
         }
     }
 
-    /// Waits until the stream ends by itself.
+    /// Waits until the stream is closed by the other side.
     pub async fn ended(&mut self) -> StreamError {
         loop {
             match self.from_task.message().await {
@@ -72,8 +71,8 @@ impl TaskStream {
         }
     }
 
-    /// Passes data on until the task's side ends, and returns how. All its output was written then.
-    /// `events` are frames to send in between, such as signals.
+    /// Relays data until the task's side finishes and all its output is written, and returns how it
+    /// ended. `events` are extra frames to send, such as signals.
     pub async fn pass_on(
         self,
         mut input: impl AsyncRead + Unpin,
@@ -116,11 +115,11 @@ impl TaskStream {
                     match frame.kind {
                         Some(Kind::Ended(ended)) => break ended,
                         Some(Kind::Credit(granted)) => credit.grant(granted),
-                        // Half of a connection has ended.
+                        // The connection was half-closed.
                         Some(Kind::End(_)) => chunks = None,
                         Some(chunk @ (Kind::Data(_) | Kind::Errors(_))) => {
                             if let Some(chunks) = &chunks {
-                                // There is room for a window; an error shows in `writing`.
+                                // The queue holds a full window; errors surface in `writing`.
                                 let _ = chunks.try_send(chunk);
                             }
                         }
@@ -137,7 +136,7 @@ impl TaskStream {
     }
 }
 
-/// Writes output as it comes, and grants credit for more.
+/// Writes output as it arrives, and grants credit for more.
 async fn write(
     mut queue: mpsc::Receiver<Kind>,
     mut output: impl AsyncWrite + Unpin,

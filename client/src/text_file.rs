@@ -9,7 +9,7 @@ const MARK: char = '\u{feff}';
 
 /// Reason why bytes are not text.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[allow(missing_docs, reason = "the message of each variant says what it is and names its fields")]
+#[allow(missing_docs, reason = "the error messages document the variants")]
 pub enum TextError {
     #[error("line {line} is not UTF-8: save the file as UTF-8")]
     Encoding { line: usize },
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_is_the_same_however_it_was_saved() {
+    fn all_encodings_decode_to_the_same_text() {
         let written = "A=1\r\nÄ=€ 𝄞\n";
         let marked = format!("{MARK}{written}");
         let wide = |text: &str, unit: fn(u16) -> [u8; 2]| -> Vec<u8> {
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_text_is_refused_with_its_line() {
+    fn binary_data_is_rejected_with_its_line_number() {
         for (bytes, part) in [
             (&b"A=1\nB=caf\xe9\n"[..], "line 2 is not UTF-8"),
             (b"\xff\xfeA\0\n\0B", "line 2 is not UTF-8"),

@@ -1,5 +1,5 @@
-//! The program itself, run against a fake daemon on a socket of its own: answers, error texts,
-//! exit codes, and the exact words the rig says.
+//! Runs the binary against a fake daemon, and checks its output, error messages and exit codes, and
+//! the command lines that the rig uses.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 mod fake;
@@ -11,7 +11,7 @@ use std::process::Command;
 use weft_proto::wire;
 use weft_rig::contract;
 
-/// What a run of the program left behind.
+/// Exit code and output of one run.
 #[derive(Debug)]
 struct Run {
     code: i32,
@@ -23,7 +23,7 @@ fn weft(socket: &Path, args: &[impl AsRef<std::ffi::OsStr>]) -> Run {
     weft_with(socket, args, &[])
 }
 
-/// Runs the program with environment variables that are paths.
+/// Runs the binary with extra environment variables.
 fn weft_with(
     socket: &Path,
     args: &[impl AsRef<std::ffi::OsStr>],
@@ -61,7 +61,7 @@ fn refused(fake: &Fake, line: &str) -> String {
 }
 
 #[test]
-fn every_word_of_the_rig_is_understood() {
+fn every_command_line_of_the_rig_works() {
     let fake = Fake::start();
     ok(&fake, &contract::init("192.0.2.1"));
     ok(&fake, &contract::join("tok", "192.0.2.1", "192.0.2.2"));
@@ -96,7 +96,7 @@ fn every_word_of_the_rig_is_understood() {
 }
 
 #[test]
-fn init_says_how_others_join_and_works_without_cluster() {
+fn init_prints_the_join_command_and_works_without_the_cluster_prefix() {
     let fake = Fake::start();
     let text = ok(&fake, &["init", "--default-addr-pool", "10.20.0.0/16"]);
     assert!(text.contains("weft cluster join --token secret-token 192.0.2.1:2377"), "{text}");
@@ -110,7 +110,7 @@ fn init_says_how_others_join_and_works_without_cluster() {
 }
 
 #[test]
-fn a_token_for_a_purpose_is_made_listed_and_removed() {
+fn a_custom_join_token_is_created_listed_and_removed() {
     let fake = Fake::start();
     let text = ok(
         &fake,
@@ -155,7 +155,7 @@ fn a_token_for_a_purpose_is_made_listed_and_removed() {
 }
 
 #[test]
-fn who_waits_to_be_let_in_reads_for_what_and_asks_again() {
+fn a_join_that_needs_approval_reports_it_once_and_retries() {
     let fake = Fake::start();
     fake.state.lock().unwrap().pending_joins = 2;
     let run = weft(&fake.socket(), &["join", "--token", "tok", "192.0.2.1"]);
@@ -171,7 +171,7 @@ fn who_waits_to_be_let_in_reads_for_what_and_asks_again() {
 }
 
 #[test]
-fn a_service_lives_its_life() {
+fn a_service_is_created_scaled_updated_and_removed() {
     let fake = Fake::start();
     ok(&fake, &["network", "create", "net"]);
     let create = ["service", "create", "--name", "web", "--network", "net", "sleep", "9"];
@@ -197,7 +197,7 @@ fn a_service_lives_its_life() {
 }
 
 #[test]
-fn whoever_may_not_list_nodes_has_services_and_their_logs() {
+fn services_and_logs_work_without_permission_to_list_nodes() {
     let fake = Fake::start();
     fake.state.lock().unwrap().limited = true;
     ok(&fake, &["network", "create", "net"]);
@@ -213,7 +213,7 @@ fn whoever_may_not_list_nodes_has_services_and_their_logs() {
 }
 
 #[test]
-fn a_stack_brings_the_logins_that_its_images_need() {
+fn a_stack_deploy_stores_the_registry_credentials_of_its_images() {
     let fake = Fake::start();
     let dir = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| {
@@ -248,7 +248,8 @@ fn a_stack_brings_the_logins_that_its_images_need() {
     let login = br#"{"password":"pw","username":"me"}"#.to_vec();
     assert_eq!(logins(), [("registry.r.example_5000".to_owned(), login)]);
     assert!(run.err.contains("no login at docker.io"), "{run:?}");
-    // People who are limited to a stack cannot give the cluster a login, and go on with what it has.
+    // Users who are restricted to a stack cannot store credentials, so the deploy continues with
+    // the existing ones.
     fake.state.lock().unwrap().limited = true;
     let run = deploy("--with-registry-auth");
     assert!(run.err.contains("not for you"), "{run:?}");
@@ -270,7 +271,7 @@ fn a_service_that_cannot_work_is_reported_with_its_error() {
 }
 
 #[test]
-fn what_servers_refuse_is_shown_in_their_words_only() {
+fn server_errors_are_printed_unchanged() {
     let fake = Fake::start();
     assert_eq!(
         refused(&fake, "service create --network nope x"),
@@ -287,7 +288,7 @@ fn what_servers_refuse_is_shown_in_their_words_only() {
 }
 
 #[test]
-fn command_lines_that_make_no_sense_end_with_code_two() {
+fn invalid_command_lines_exit_with_code_two() {
     let nowhere = Path::new("/nonexistent/weft.sock");
     for line in [
         "",
@@ -312,7 +313,7 @@ fn command_lines_that_make_no_sense_end_with_code_two() {
 }
 
 #[test]
-fn without_a_daemon_the_way_to_start_it_is_told() {
+fn without_a_daemon_the_error_explains_how_to_start_it() {
     let run = weft(Path::new("/nonexistent/weft.sock"), &["node", "ls"]);
     assert_eq!(run.code, 1);
     assert_eq!(
@@ -323,7 +324,7 @@ fn without_a_daemon_the_way_to_start_it_is_told() {
 }
 
 #[test]
-fn the_programs_version_is_told_whatever_the_daemon_says() {
+fn the_client_version_is_printed_whatever_the_daemon_returns() {
     let own = format!("weft {}\n", env!("CARGO_PKG_VERSION"));
     let fake = Fake::start();
     let version = |socket: &Path| {
@@ -342,7 +343,7 @@ fn the_programs_version_is_told_whatever_the_daemon_says() {
 }
 
 #[test]
-fn shells_get_a_completion_and_the_shim_is_not_for_people() {
+fn completion_is_generated_and_the_shim_is_hidden() {
     let nowhere = Path::new("/nonexistent");
     assert!(weft(nowhere, &["completion", "bash"]).out.contains("_weft"));
     let help = weft(nowhere, &["--help"]).out;
@@ -352,7 +353,7 @@ fn shells_get_a_completion_and_the_shim_is_not_for_people() {
 }
 
 #[test]
-fn a_backup_that_came_in_part_becomes_no_file() {
+fn a_truncated_backup_leaves_no_file() {
     let fake = Fake::start();
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("backup");
@@ -367,7 +368,7 @@ fn a_backup_that_came_in_part_becomes_no_file() {
 }
 
 #[test]
-fn a_node_says_where_it_moved_to() {
+fn update_addr_prints_the_new_addresses() {
     let fake = Fake::start();
     let args = ["cluster", "update-addr", "--advertise-addr", "192.0.2.9:2377"];
     assert_eq!(
@@ -410,7 +411,7 @@ fn an_unlock_key_is_checked_before_it_is_sent_and_shown_on_demand_only() {
 }
 
 #[test]
-fn the_root_is_shown_changed_and_waited_for_and_certificates_get_another_life() {
+fn the_ca_is_shown_and_rotated_and_the_certificate_ttl_is_changed() {
     let fake = Fake::start();
     let shown = json(&fake, &["cluster", "ca", "--format", "json"]);
     assert_eq!(shown["root_digest"], "digest");
@@ -505,7 +506,7 @@ fn details_are_formatted_by_templates_and_times_are_readable() {
 }
 
 #[test]
-fn a_drain_says_what_is_left_and_that_a_single_manager_is_missed() {
+fn a_drain_reports_remaining_tasks_and_warns_about_a_single_manager() {
     let fake = Fake::start();
     let words = |line: &'static str| line.split(' ').collect::<Vec<_>>();
     let run = weft(&fake.socket(), &words("node drain n1 --wait"));

@@ -1,10 +1,10 @@
-// Asks before it changes anything, and shows the command that does the same.
+// Confirmation dialogs for changes. Each shows the equivalent command.
 
 import { h } from './dom.js';
-import { ask } from './store.js';
-import { command } from './parts.js';
+import { request } from './store.js';
+import { command } from './components.js';
 
-// Opens a dialog. `run` gets what was typed, and returns what to tell then.
+// Opens a dialog. `run` gets the input, and returns the notice to display.
 function confirm({ title, text, field, line, yes, run }) {
   const error = h('p.says', { role: 'alert' });
   const shown = h('p', {}, command(line(field?.value)));
@@ -19,11 +19,11 @@ function confirm({ title, text, field, line, yes, run }) {
         event.preventDefault();
         submit.disabled = true;
         try {
-          const told = await run(input && Number(input.value));
-          document.querySelector('#notice').textContent = told;
+          const result = await run(input && Number(input.value));
+          document.querySelector('#notice').textContent = result;
           dialog.close();
-        } catch (refused) {
-          error.textContent = refused.message;
+        } catch (failure) {
+          error.textContent = failure.message;
           submit.disabled = false;
         }
       },
@@ -31,7 +31,7 @@ function confirm({ title, text, field, line, yes, run }) {
     h('h2', { id: 'question' }, title),
     h('p', {}, text),
     field && h('p', {}, h('label', {}, field.name, ' ', input)),
-    h('p.quiet', {}, 'The same on the command line:'), shown, error,
+    h('p.quiet', {}, 'Equivalent command:'), shown, error,
     h('div.buttons', {}, h('button', { type: 'button', onclick: () => dialog.close() }, 'Cancel'), submit)));
   dialog.addEventListener('close', () => dialog.remove());
   document.body.append(dialog);
@@ -40,44 +40,44 @@ function confirm({ title, text, field, line, yes, run }) {
 
 export const scale = (service) => confirm({
   title: `Scale ${service.name}`,
-  text: `It has ${service.wanted} now.`,
+  text: `Current number of tasks: ${service.wanted}.`,
   field: { name: 'Tasks', value: service.wanted },
   line: (count) => `weft service scale ${service.name}=${count}`,
   yes: 'Scale',
   run: async (replicas) => {
-    await ask(`/api/services/${service.id}/scale`, { replicas });
+    await request(`/api/services/${service.id}/scale`, { replicas });
     return `${service.name} is scaled to ${replicas}.`;
   },
 });
 
 export const rollBack = (service) => confirm({
   title: `Roll ${service.name} back?`,
-  text: 'Its tasks are replaced one after another, with what the service was before its last change.',
+  text: 'Its tasks are replaced one after another, using the spec from before the last change.',
   line: () => `weft service rollback ${service.name}`,
   yes: 'Roll back',
   run: async () => {
-    await ask(`/api/services/${service.id}/rollback`, {});
+    await request(`/api/services/${service.id}/rollback`, {});
     return `${service.name} is rolled back.`;
   },
 });
 
 const setAvailability = async (node, availability) => {
-  const notes = await ask(`/api/nodes/${node.id}/availability`, { availability });
+  const notes = await request(`/api/nodes/${node.id}/availability`, { availability });
   return notes.join(' ');
 };
 
 export const drain = (node) => confirm({
   title: `Drain ${node.name}?`,
-  text: 'Its tasks move to other nodes, and it gets no new ones until you allow it again.',
+  text: 'Its tasks move to other nodes, and it gets no new ones until you activate it again.',
   line: () => `weft node update ${node.name} --availability drain`,
   yes: 'Drain',
   run: async () => `${node.name} is being drained. ${await setAvailability(node, 'drain')}`,
 });
 
-export const takeBack = (node) => confirm({
-  title: `Give ${node.name} tasks again?`,
-  text: 'It gets new tasks from now on. Those that run elsewhere stay there.',
+export const activate = (node) => confirm({
+  title: `Activate ${node.name}?`,
+  text: 'It accepts new tasks again. Tasks that run on other nodes stay there.',
   line: () => `weft node update ${node.name} --availability active`,
-  yes: 'Give it tasks',
-  run: async () => `${node.name} gets tasks again. ${await setAvailability(node, 'active')}`,
+  yes: 'Activate',
+  run: async () => `${node.name} is active again. ${await setAvailability(node, 'active')}`,
 });

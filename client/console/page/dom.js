@@ -1,6 +1,6 @@
-// Makes elements, and changes those on the page into new ones without losing focus, selection or scrolling.
+// Creates elements, and patches the DOM in place without losing focus, selection or scroll position.
 
-// h('a.name', { href }, 'text', element, [more]) makes an element. Handlers are properties: onclick.
+// h('a.name', { href }, 'text', element, [more]) creates an element. Handlers are properties: onclick.
 export function h(what, attributes, ...children) {
   const [tag, ...classes] = what.split('.');
   const element = document.createElement(tag);
@@ -16,15 +16,15 @@ export function h(what, attributes, ...children) {
 }
 
 const HANDLERS = ['onclick', 'oninput', 'onchange', 'onsubmit'];
-// What people or the element itself have changed stays.
+// Attributes that the user or the element itself controls are preserved.
 const OWN = { DETAILS: ['open'], DIALOG: ['open'] };
 
 const keyOf = (node) => (node.nodeType === Node.ELEMENT_NODE ? node.getAttribute('data-key') : null);
-const fits = (a, b) => a.nodeName === b.nodeName && keyOf(a) === keyOf(b);
+const matches = (a, b) => a.nodeName === b.nodeName && keyOf(a) === keyOf(b);
 
-// Makes `old` equal to `next`, and returns the element that is on the page then.
+// Makes `old` equal to `next`, and returns the element that ends up in the DOM.
 export function morph(old, next) {
-  if (!fits(old, next)) {
+  if (!matches(old, next)) {
     old.replaceWith(next);
     return next;
   }
@@ -40,7 +40,7 @@ export function morph(old, next) {
     if (old.getAttribute(name) !== value) old.setAttribute(name, value);
   }
   for (const handler of HANDLERS) old[handler] = next[handler];
-  // Custom elements look after what is in them.
+  // Custom elements manage their own children.
   if (!old.nodeName.includes('-')) children(old, next);
   return old;
 }
@@ -54,10 +54,10 @@ function children(old, next) {
   for (const child of [...next.childNodes]) {
     const key = keyOf(child);
     const known = key === null ? null : keyed.get(key);
-    if (known && known !== place && fits(known, child)) {
+    if (known && known !== place && matches(known, child)) {
       old.insertBefore(known, place);
       morph(known, child);
-    } else if (place && fits(place, child)) {
+    } else if (place && matches(place, child)) {
       place = morph(place, child).nextSibling;
     } else {
       old.insertBefore(child, place);

@@ -1,9 +1,9 @@
-// Shows what happened: events of the cluster, and the audit log.
+// Views of the cluster's events and the audit log.
 
 import { h } from './dom.js';
-import { ask, store } from './store.js';
-import { filter, filterText, link, nodeName, refresh, state, table } from './parts.js';
-import { clock } from './words.js';
+import { request, store } from './store.js';
+import { filter, filterText, link, nodeName, refresh, state, table } from './components.js';
+import { clock } from './format.js';
 
 const FILTER = 'Filter events';
 const PLACES = { node: 'nodes', service: 'services', task: 'tasks', network: 'networks' };
@@ -26,20 +26,20 @@ export const eventTable = (label, rows) => table({
 
 export function events() {
   const text = filterText(FILTER);
-  const fits = (event) => !text || `${event.kind} ${event.name} ${event.text} ${nodeName(event.node ?? '')}`.toLowerCase().includes(text);
-  return { title: 'Events', content: [h('div.bar', {}, filter(FILTER)), eventTable('Events', store.events.filter(fits))] };
+  const matches = (event) => !text || `${event.kind} ${event.name} ${event.text} ${nodeName(event.node ?? '')}`.toLowerCase().includes(text);
+  return { title: 'Events', content: [h('div.bar', {}, filter(FILTER)), eventTable('Events', store.events.filter(matches))] };
 }
 
 const AUDIT = 'Filter changes';
-// Shortest time between two readings: most changes are the cluster's own.
-const PAUSE = 5_000;
+// Minimum interval between two fetches: most revisions are not user changes.
+const MIN_INTERVAL = 5_000;
 let audited = { revision: -1, at: 0, records: [], error: '', busy: false };
 
 async function read() {
   audited.busy = true;
   const { revision } = store;
   try {
-    audited = { revision, at: Date.now(), records: await ask('/api/audit'), error: '', busy: false };
+    audited = { revision, at: Date.now(), records: await request('/api/audit'), error: '', busy: false };
   } catch (error) {
     audited = { revision, at: Date.now(), records: [], error: error.message, busy: false };
   }
@@ -47,7 +47,7 @@ async function read() {
 }
 
 export function audit() {
-  if (audited.revision < store.revision && !audited.busy && Date.now() - audited.at > PAUSE) read();
+  if (audited.revision < store.revision && !audited.busy && Date.now() - audited.at > MIN_INTERVAL) read();
   const text = filterText(AUDIT);
   const rows = audited.records
     .filter((record) => !text || `${record.actor} ${record.summary}`.toLowerCase().includes(text))
@@ -60,6 +60,6 @@ export function audit() {
   ];
   const content = audited.error
     ? h('p.says', {}, audited.error)
-    : table({ label: 'Changes by people', rows, columns: changes, empty: audited.revision < 0 ? 'Reading…' : 'There are no such changes.' });
+    : table({ label: 'Changes by users', rows, columns: changes, empty: audited.revision < 0 ? 'Loading…' : 'There are no such changes.' });
   return { title: 'Audit log', content: [h('div.bar', {}, filter(AUDIT)), content] };
 }

@@ -1,4 +1,4 @@
-// Signs people in, chooses the view by the address, and draws it again when something changes.
+// Signs the user in, selects the view from the URL, and redraws it on changes.
 
 import './logs.js';
 import { h, morph } from './dom.js';
@@ -6,11 +6,11 @@ import { audit, events } from './history.js';
 import { network, networks } from './networks.js';
 import { node, nodes } from './nodes.js';
 import { overview } from './overview.js';
-import { command, onRedraw } from './parts.js';
+import { command, onRedraw } from './components.js';
 import { service, services } from './services.js';
-import { ask, follow, mayAudit, store } from './store.js';
+import { request, follow, mayAudit, store } from './store.js';
 import { task, tasks } from './tasks.js';
-import { clock } from './words.js';
+import { clock } from './format.js';
 
 const VIEWS = [
   ['', 'Overview', overview],
@@ -21,7 +21,7 @@ const VIEWS = [
   ['events', 'Events', events],
   ['audit', 'Audit', audit],
 ];
-// Times pass without messages.
+// Relative times change even when no messages arrive.
 const TICK = 5_000;
 
 const route = () => location.hash.replace(/^#\/?/, '').split('/');
@@ -32,8 +32,8 @@ function connection() {
   return { live: ['good', 'Live'], connecting: ['working', 'Connecting'], broken: ['bad', 'Reconnecting'], out: ['past', 'Signed out'] }[state];
 }
 
-async function leave() {
-  await ask('/api/sign-out', '').catch(() => {});
+async function signOut() {
+  await request('/api/sign-out', '').catch(() => {});
   location.reload();
 }
 
@@ -41,13 +41,13 @@ function header(place) {
   const [health, text] = connection();
   const shown = VIEWS.filter(([path]) => (path !== 'audit' || mayAudit()) && (path !== 'nodes' || !store.me.stack));
   const { name, role, stack } = store.me;
-  const rights = [role, stack && `of stack ${stack}`].filter(Boolean).join(' ');
+  const permissions = [role, stack && `of stack ${stack}`].filter(Boolean).join(' ');
   return h('header', {},
     h('a.brand', { href: '#/' }, 'Weft'),
     store.state !== 'out' && h('nav', { 'aria-label': 'Views' }, shown.map(([path, title]) => h('a', { href: `#/${path}`, 'aria-current': path === place && 'page' }, title))),
     h('div.who', {},
       h(`span.state.${health}`, { role: 'status' }, text),
-      name && store.state !== 'out' && h('details', { 'data-key': 'me' }, h('summary', {}, name), h('div', {}, h('p', {}, `You are ${rights || 'signed in'}.`), h('button', { type: 'button', onclick: leave }, 'Sign out')))));
+      name && store.state !== 'out' && h('details', { 'data-key': 'me' }, h('summary', {}, name), h('div', {}, h('p', {}, `You are ${permissions || 'signed in'}.`), h('button', { type: 'button', onclick: signOut }, 'Sign out')))));
 }
 
 function signedOut() {
@@ -57,12 +57,12 @@ function signedOut() {
       store.trouble && h('p.says', {}, store.trouble),
       h('p', {}, 'Run this where you run weft, and open the link that it prints:'),
       h('p', {}, command('weft console')),
-      h('p.quiet', {}, 'A link works once, within five minutes, and with your own rights.'),
+      h('p.quiet', {}, 'A link works once, within five minutes, and with your own permissions.'),
     ],
   };
 }
 
-// What is shown may be old: says so, and since when.
+// Warns that the data may be stale, and since when.
 function banner() {
   if (store.state !== 'broken') return null;
   const since = store.revision ? ` This is the cluster as it was at ${clock(store.seen)}.` : '';
@@ -74,52 +74,52 @@ let drawn = null;
 function draw() {
   const [place, id] = route();
   const [, , all, one] = VIEWS.find(([path]) => path === place) ?? VIEWS[0];
-  const begun = store.state !== 'connecting' && (store.state === 'live' || store.revision > 0);
-  let view = { title: 'Looking at the cluster…', content: null };
+  const started = store.state !== 'connecting' && (store.state === 'live' || store.revision > 0);
+  let view = { title: 'Loading the cluster…', content: null };
   if (store.state === 'out') view = signedOut();
-  else if (begun) view = id && one ? one(decodeURIComponent(id)) : all();
+  else if (started) view = id && one ? one(decodeURIComponent(id)) : all();
   morph(document.querySelector('header'), header(place));
   const main = morph(document.querySelector('main'), h('main', { id: 'main', tabindex: -1 }, banner(),
     h('div.title', { 'data-key': 'title' }, h('h1', { tabindex: -1 }, view.title), view.aside), view.content));
   document.title = view.title === 'Overview' ? 'Weft' : `${view.title} · Weft`;
   if (drawn !== null && drawn !== location.hash) {
-    // Another view: readers and keyboards begin at its heading.
+    // The view changed: move the focus to its heading, for screen readers and keyboards.
     scrollTo(0, 0);
     main.querySelector('h1').focus({ preventScroll: true });
   }
   drawn = location.hash;
 }
 
-// Many changes at once are drawn once.
+// Coalesces bursts of changes into one redraw.
 let due = false;
-function soon() {
+function scheduleDraw() {
   if (due) return;
   due = true;
   const run = () => { due = false; draw(); };
-  // Hidden pages draw nothing by themselves.
+  // Hidden pages get no animation frames.
   if (document.hidden) setTimeout(run, 1_000);
   else requestAnimationFrame(run);
 }
 
-async function begin() {
+async function start() {
   const code = /^#sign-in=(\w+)$/.exec(location.hash)?.[1];
   if (code) {
-    // Not kept in the history: it works once.
+    // Keep the one-time code out of the browser's history.
     history.replaceState(null, '', '/#/');
     try {
-      await ask('/api/sign-in', code);
+      await request('/api/sign-in', code);
     } catch (error) {
       store.trouble = error.message;
     }
   }
-  await follow(soon);
+  await follow(scheduleDraw);
 }
 
-onRedraw(soon);
+onRedraw(scheduleDraw);
 addEventListener('hashchange', () => (location.hash.startsWith('#sign-in=') ? location.reload() : draw()));
 document.querySelector('#skip').addEventListener('click', (event) => {
   event.preventDefault();
   document.querySelector('h1')?.focus();
 });
-setInterval(soon, TICK);
-begin();
+setInterval(scheduleDraw, TICK);
+start();

@@ -1,8 +1,8 @@
 // Draws networks as lines through the nodes, with the tasks that are on them.
 
 import { h } from './dom.js';
-import { ask, mayChange, store } from './store.js';
-import { facts, refresh, state, table } from './parts.js';
+import { request, mayChange, store } from './store.js';
+import { facts, refresh, state, table } from './components.js';
 import { taskTable } from './tasks.js';
 
 const RANK = { bad: 0, working: 1, good: 2 };
@@ -62,10 +62,10 @@ const outside = () => [...store.services.values()]
 const portColumns = [
   { name: 'Port', kind: 'main', cell: ({ port }) => h('code', {}, port) },
   { name: 'Service', cell: ({ service }) => h('a', { href: `#/services/${service.id}` }, service.name) },
-  { name: 'State', kind: 'status', cell: ({ service }) => state(service.health, service.running ? `${service.running} answer` : 'nobody answers') },
+  { name: 'State', kind: 'status', cell: ({ service }) => state(service.health, service.running ? `${service.running} running` : 'no running tasks') },
 ];
 
-// The way that was checked last.
+// The most recent connection check.
 let checked = null;
 
 async function check(event) {
@@ -75,7 +75,7 @@ async function check(event) {
   checked = { busy: true, way };
   refresh();
   try {
-    checked = { way, answer: await ask('/api/explain', way) };
+    checked = { way, response: await request('/api/explain', way) };
   } catch (error) {
     checked = { way, error: error.message };
   }
@@ -84,29 +84,29 @@ async function check(event) {
 
 const backends = [
   { name: 'Task', kind: 'main', cell: (backend) => backend.task || backend.addr },
-  { name: 'Connections', kind: 'status', cell: (backend) => state(backend.takes ? 'good' : 'bad', backend.takes ? 'gets some' : 'gets none') },
+  { name: 'Connections', kind: 'status', cell: (backend) => state(backend.takes ? 'good' : 'bad', backend.takes ? 'accepting' : 'not accepting') },
   { name: 'Node', cell: (backend) => backend.node },
   { name: 'Path', kind: 'note', cell: (backend) => [backend.way, backend.why].filter(Boolean).join('; ') },
 ];
 
 function explained() {
   if (!checked) return null;
-  if (checked.busy) return h('p.quiet', {}, 'Asking the nodes…');
+  if (checked.busy) return h('p.quiet', {}, 'Querying the nodes…');
   if (checked.error) return h('p.says', {}, checked.error);
-  const { findings, backends: rows, task } = checked.answer;
+  const { findings, backends: rows, task } = checked.response;
   return [
     h('h3', {}, `From ${task} to ${checked.way.name}`),
     h('ol.findings', {}, findings.map((finding) => h('li', {}, state(finding.grade, finding.says), finding.remedy && h('p', {}, finding.remedy)))),
-    rows.length > 0 && table({ label: 'Tasks that may answer', rows: rows.map((row) => ({ ...row, key: row.addr })), columns: backends, empty: '' }),
+    rows.length > 0 && table({ label: 'Backend tasks', rows: rows.map((row) => ({ ...row, key: row.addr })), columns: backends, empty: '' }),
   ];
 }
 
-function wayForm() {
+function connectionForm() {
   const running = [...store.tasks.values()].filter((task) => task.state === 'running' && task.wanted);
   const names = running.map((task) => task.name).sort((a, b) => a.localeCompare(b, 'en', { numeric: true }));
   return h('section', { 'aria-label': 'Check a connection' },
     h('h2', {}, 'Check a connection'),
-    h('p.quiet', {}, 'Looks for what stops connections from a task, on its node and on those that answer.'),
+    h('p.quiet', {}, 'Finds what blocks connections from a task, on its node and on the destination nodes.'),
     h('form.bar', { onsubmit: check },
       h('label', {}, 'From task', h('input', { name: 'task', list: 'tasks', required: true, autocomplete: 'off' })),
       h('label', {}, 'to', h('input', { name: 'name', list: 'names', required: true, placeholder: 'service or address', autocomplete: 'off' })),
@@ -124,7 +124,7 @@ export function networks() {
     content: [
       list.length ? picture(list) : h('p.quiet', {}, 'There are no networks.'),
       list.length > 0 && h('p.legend', {}, h('span.encrypted', {}, 'encrypted between nodes'), h('span.clear', {}, 'clear text between nodes')),
-      mayChange() && wayForm(),
+      mayChange() && connectionForm(),
       h('h2', {}, 'Reachable from outside'),
       table({ label: 'Published ports', rows: outside(), columns: portColumns, empty: 'No service publishes a port.' }),
     ],
@@ -133,7 +133,7 @@ export function networks() {
 
 export function network(id) {
   const found = store.networks.get(id);
-  if (!found) return { title: 'Network', content: h('p.quiet', {}, 'There is no such network, or not any more.') };
+  if (!found) return { title: 'Network', content: h('p.quiet', {}, 'This network does not exist, or was removed.') };
   const tasks = [...store.tasks.values()].filter((task) => task.health !== 'past' && task.addresses.some((address) => address.network === id));
   return {
     title: found.name,

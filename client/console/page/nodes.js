@@ -2,10 +2,10 @@
 
 import { h } from './dom.js';
 import { mayChange, store } from './store.js';
-import { drain, takeBack } from './actions.js';
-import { byHealth, facts, state, table, time } from './parts.js';
+import { drain, activate } from './actions.js';
+import { byHealth, facts, state, table, time } from './components.js';
 import { taskTable } from './tasks.js';
-import { bytes, cpus } from './words.js';
+import { bytes, cpus } from './format.js';
 
 const tasksOf = (id) => [...store.tasks.values()].filter((task) => task.node === id && task.health !== 'past');
 const STATES = { active: '', pause: 'gets no new tasks', drain: 'drained' };
@@ -37,10 +37,10 @@ export const nodes = () => ({ title: 'Nodes', content: nodeTable(false) });
 
 export function node(id) {
   const found = store.nodes.get(id);
-  if (!found) return { title: 'Node', content: h('p.quiet', {}, 'There is no such node, or not any more.') };
+  if (!found) return { title: 'Node', content: h('p.quiet', {}, 'This node does not exist, or was removed.') };
   const change = found.availability === 'active'
     ? h('button', { type: 'button', onclick: () => drain(found) }, 'Drain…')
-    : h('button', { type: 'button', onclick: () => takeBack(found) }, 'Give it tasks again…');
+    : h('button', { type: 'button', onclick: () => activate(found) }, 'Activate…');
   const offered = mayChange() && !store.me.stack && found.state !== 'pending';
   return {
     title: found.name,

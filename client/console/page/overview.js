@@ -4,9 +4,9 @@ import { h } from './dom.js';
 import { store } from './store.js';
 import { eventTable } from './history.js';
 import { nodeTable } from './nodes.js';
-import { byHealth, problems } from './parts.js';
+import { byHealth, problems } from './components.js';
 import { serviceTable } from './services.js';
-import { number, plural } from './words.js';
+import { number, plural } from './format.js';
 
 function spare({ voters, reachable }) {
   const left = reachable - Math.floor(voters / 2) - 1;

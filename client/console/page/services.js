@@ -3,7 +3,7 @@
 import { h } from './dom.js';
 import { mayChange, store } from './store.js';
 import { rollBack, scale } from './actions.js';
-import { byHealth, facts, filter, filterText, joined, networkLink, progress, state, table, time } from './parts.js';
+import { byHealth, facts, filter, filterText, joined, networkLink, progress, state, table, time } from './components.js';
 import { taskTable } from './tasks.js';
 
 const FILTER = 'Filter by name, stack or image';
@@ -25,8 +25,8 @@ export const serviceTable = (rows, brief) => table({ label: brief ? 'Services' :
 
 export function services() {
   const text = filterText(FILTER);
-  const fits = (service) => !text || `${service.name} ${service.stack} ${service.runs}`.toLowerCase().includes(text);
-  const rows = [...store.services.values()].filter(fits).sort(byHealth);
+  const matches = (service) => !text || `${service.name} ${service.stack} ${service.runs}`.toLowerCase().includes(text);
+  const rows = [...store.services.values()].filter(matches).sort(byHealth);
   return { title: 'Services', content: [h('div.bar', {}, filter(FILTER)), serviceTable(rows, false)] };
 }
 
@@ -35,14 +35,14 @@ function update(service) {
   if (!update) return null;
   return h(`section.update`, { 'aria-label': 'Last update' },
     h('h2', {}, 'Last update'),
-    h('p', {}, state(update.paused ? 'bad' : update.active ? 'working' : 'good', update.state), ' began ', time(update.started)),
+    h('p', {}, state(update.paused ? 'bad' : update.active ? 'working' : 'good', update.state), ' started ', time(update.started)),
     (update.active || update.paused) && progress(service),
     update.active && update.message && h('p', {}, update.message));
 }
 
 export function service(id) {
   const found = store.services.get(id);
-  if (!found) return { title: 'Service', content: h('p.quiet', {}, 'There is no such service, or not any more.') };
+  if (!found) return { title: 'Service', content: h('p.quiet', {}, 'This service does not exist, or was removed.') };
   const tasks = [...store.tasks.values()].filter((task) => task.service === id).sort(byHealth);
   const scalable = ['replicated', 'job'].includes(found.mode);
   return {

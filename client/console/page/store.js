@@ -1,17 +1,17 @@
-// Holds what the cluster is like now, as the console streams it, and connects again when the stream breaks.
+// Holds the cluster's state as the console streams it, and reconnects when the stream breaks.
 
 const LISTS = ['nodes', 'services', 'tasks', 'networks'];
-// Most events that are kept: what somebody scrolls through.
+// Maximum number of retained events.
 const EVENTS = 500;
-// The console sends something every two seconds. After this time it is gone.
-const SILENCE = 10_000;
+// The console sends a message every two seconds. After this long it counts as unreachable.
+const TIMEOUT = 10_000;
 const RETRY = 1_000;
 
 export const store = {
-  // connecting, live, broken, or out: nobody is signed in.
+  // connecting, live, broken, or out (signed out).
   state: 'connecting',
   trouble: '',
-  // Time of the last news of the cluster, and how far the console's clock is ahead of ours.
+  // Time of the last update, and how far the console's clock is ahead of ours.
   seen: 0,
   ahead: 0,
   me: { name: '', role: '', stack: '' },
@@ -30,7 +30,7 @@ export const now = () => Date.now() + store.ahead;
 export const mayChange = () => store.me.role !== 'viewer';
 export const mayAudit = () => !store.me.stack && ['admin', ''].includes(store.me.role);
 
-// Takes in a message of the stream.
+// Applies a message from the stream.
 export function apply(message) {
   store.ahead = message.at - Date.now();
   if (message.trouble) {
@@ -53,9 +53,9 @@ export function apply(message) {
   }
 }
 
-// Passes on each line of an answer as an object.
-export async function lines(answer, take) {
-  const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
+// Calls `take` with each JSON line of a response.
+export async function lines(response, take) {
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = '';
   for (;;) {
     const { done, value } = await reader.read();
@@ -66,46 +66,46 @@ export async function lines(answer, take) {
   }
 }
 
-// Asks the console, and returns its answer. A refusal is an error with its reason.
-export async function ask(path, body) {
+// Sends a request to the console, and returns its response. Throws the server's message on failure.
+export async function request(path, body) {
   const options = body === undefined ? {} : { method: 'POST', body: typeof body === 'string' ? body : JSON.stringify(body) };
-  const answer = await fetch(path, options);
-  if (answer.ok) return answer.status === 204 ? null : answer.json();
-  const told = await answer.json().catch(() => ({}));
-  const error = new Error(told.error ?? `the console answered with ${answer.status}`);
-  error.status = answer.status;
+  const response = await fetch(path, options);
+  if (response.ok) return response.status === 204 ? null : response.json();
+  const result = await response.json().catch(() => ({}));
+  const error = new Error(result.error ?? `the console responded with ${response.status}`);
+  error.status = response.status;
   throw error;
 }
 
-// Follows the stream for as long as the page is open and somebody is signed in.
+// Follows the stream for as long as the page is open and the user is signed in.
 export async function follow(changed) {
   for (;;) {
     const stop = new AbortController();
     let timer;
     const listen = () => {
       clearTimeout(timer);
-      timer = setTimeout(() => stop.abort(), SILENCE);
+      timer = setTimeout(() => stop.abort(), TIMEOUT);
     };
-    let trouble = 'the console ended the stream';
+    let trouble = 'the console closed the stream';
     try {
       listen();
-      const answer = await fetch('/api/live', { signal: stop.signal });
-      if (answer.status === 401) {
+      const response = await fetch('/api/live', { signal: stop.signal });
+      if (response.status === 401) {
         store.state = 'out';
         changed();
         return;
       }
-      if (!answer.ok) throw new Error((await answer.json()).error);
+      if (!response.ok) throw new Error((await response.json()).error);
       store.events = [];
-      await lines(answer, (message) => {
+      await lines(response, (message) => {
         listen();
         apply(message);
         changed();
       });
     } catch (error) {
-      // Browsers do not say more than that nobody answered.
-      const silent = error instanceof TypeError || error.name === 'AbortError';
-      trouble = silent ? 'the console does not answer; is “weft console” still running?' : error.message;
+      // Browsers give no details about network errors.
+      const unreachable = error instanceof TypeError || error.name === 'AbortError';
+      trouble = unreachable ? 'the console is not responding; is “weft console” still running?' : error.message;
     } finally {
       clearTimeout(timer);
     }

@@ -2,8 +2,8 @@
 
 import { h } from './dom.js';
 import { store } from './store.js';
-import { number } from './words.js';
-import { byHealth, choice, chosen, facts, filter, filterText, networkLink, nodeLink, nodeName, serviceLink, state, table, time } from './parts.js';
+import { number } from './format.js';
+import { byHealth, choice, chosen, facts, filter, filterText, networkLink, nodeLink, nodeName, serviceLink, state, table, time } from './components.js';
 
 const FILTER = 'Filter by name, node or message';
 const WHICH = 'Which tasks';
@@ -24,8 +24,8 @@ const SHOWN = {
 
 export function tasks() {
   const text = filterText(FILTER);
-  const fits = (task) => !text || `${task.name} ${nodeName(task.node)} ${task.says} ${task.state}`.toLowerCase().includes(text);
-  const rows = [...store.tasks.values()].filter(SHOWN[chosen(WHICH, 'present')]).filter(fits).sort(byHealth);
+  const matches = (task) => !text || `${task.name} ${nodeName(task.node)} ${task.says} ${task.state}`.toLowerCase().includes(text);
+  const rows = [...store.tasks.values()].filter(SHOWN[chosen(WHICH, 'present')]).filter(matches).sort(byHealth);
   return {
     title: 'Tasks',
     content: [
@@ -37,7 +37,7 @@ export function tasks() {
 
 export function task(id) {
   const found = store.tasks.get(id);
-  if (!found) return { title: 'Task', content: h('p.quiet', {}, 'This task is gone: its slot has had others since.') };
+  if (!found) return { title: 'Task', content: h('p.quiet', {}, 'This task was removed from the history of its slot.') };
   const addresses = found.addresses.map(({ network, addr }) => h('li', {}, addr, ' on ', networkLink(network)));
   return {
     title: found.name,
@@ -48,7 +48,7 @@ export function task(id) {
         ['Service', serviceLink(found.service)],
         ['Node', nodeLink(found.node)],
         ['Since', time(found.since)],
-        ['Version', found.outdated ? 'older than its service; waits to be replaced' : 'as its service'],
+        ['Version', found.outdated ? 'outdated; waiting to be replaced' : 'up to date'],
         ['Addresses', addresses.length && h('ul', {}, addresses)],
         ['ID', h('code', {}, found.id)],
       ]),

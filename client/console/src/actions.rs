@@ -1,4 +1,5 @@
-//! Makes the few changes that the page offers, after it asked. Managers check who may.
+//! Handles the changes that the page offers: scale, rollback and node availability. Managers
+//! enforce permissions.
 
 use crate::error::{ApiError, Result};
 use crate::json::Json;
@@ -45,7 +46,7 @@ async fn scale(
     }
     let request = wire::UpdateServiceRequest {
         target: service.id,
-        // If somebody else changed it meanwhile, their change stays.
+        // Fails instead of overwriting a concurrent change.
         version: service.meta.unwrap_or_default().version,
         spec: Some(spec),
         ..wire::UpdateServiceRequest::default()
@@ -91,6 +92,6 @@ async fn set_availability(
         ..wire::UpdateNodeRequest::default()
     };
     let answer = person.cluster.control().await?.update_node(request).await?;
-    // What a drain leaves behind, in words.
+    // Notes about tasks that a drain leaves on the node.
     Ok(Json(answer.into_inner().notes))
 }

@@ -1,4 +1,4 @@
-//! Connects to the cluster, and again when the connection breaks: pages stay open for days.
+//! Connects to the cluster, and reconnects after a failure: pages stay open for days.
 
 use crate::error::{ApiError, Result};
 use futures::future::BoxFuture;
@@ -8,10 +8,10 @@ use tokio::sync::Mutex;
 use tonic::transport::Channel;
 use weft_client::{Client, Control};
 
-/// Connects to a manager that answers, or says why there is none.
+/// Connects to a reachable manager, or returns the reason why there is none.
 pub type Connect = Arc<dyn Fn() -> BoxFuture<'static, Result<Channel, String>> + Send + Sync>;
 
-/// Connection of one person to their cluster, shared by all their pages.
+/// One user's connection to the cluster, shared by all their pages.
 #[derive(Clone)]
 pub struct Cluster {
     connect: Connect,
@@ -26,15 +26,15 @@ impl fmt::Debug for Cluster {
 }
 
 impl Cluster {
-    /// Calls the cluster through what `connect` returns. `person` is shown on the page, as in
-    /// "alice, prod".
+    /// Creates a connection that is opened on demand with `connect`. `user` is displayed on the
+    /// page, as in "alice, prod".
     pub fn new(person: &str, connect: Connect) -> Self {
         Cluster { connect, client: Arc::default(), person: person.into() }
     }
 
-    /// Returns a client, over a new connection if there is none.
+    /// Returns a client, connecting first if necessary.
     pub(crate) async fn control(&self) -> Result<Control> {
-        // Held while connecting: the pages of one person need one connection.
+        // Held while connecting, so that a user's pages share one connection.
         let mut client = self.client.lock().await;
         if let Some(client) = &*client {
             return Ok(client.control());
@@ -43,12 +43,12 @@ impl Cluster {
         Ok(client.insert(Client::new(channel)).control())
     }
 
-    /// Forgets the connection, which is broken or leads to a manager that cannot help.
+    /// Drops the connection, because it is broken or its manager cannot serve requests.
     pub(crate) async fn disconnect(&self) {
         *self.client.lock().await = None;
     }
 
-    /// Whose connection it is.
+    /// Returns the display name of the user.
     pub(crate) fn person(&self) -> &str {
         &self.person
     }

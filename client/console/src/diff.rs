@@ -1,4 +1,4 @@
-//! Compares lists with what a page has already, so that only changes are sent.
+//! Diffs lists against what a page already has, so that only changes are sent.
 
 use crate::row::Row;
 use serde::Serialize;
@@ -10,7 +10,7 @@ pub(crate) struct Changes<R> {
     /// New and changed rows.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     put: Vec<R>,
-    /// IDs of rows that are gone.
+    /// IDs of removed rows.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     gone: Vec<String>,
 }
@@ -41,7 +41,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_a_page_does_not_have_is_sent() {
+    fn only_new_changed_and_removed_rows_are_sent() {
         let old = [network("a", true), network("b", true), network("c", true)];
         let new = [network("b", true), network("c", false), network("d", true)];
         assert_eq!(changes(&old, &old), None);

@@ -1,4 +1,4 @@
-//! Answers failed requests with a status code, and a message in JSON that the page shows.
+//! Error responses: a status code, and a JSON message that the page displays.
 
 use crate::json::Json;
 use axum::http::StatusCode;
@@ -9,7 +9,7 @@ use tonic::{Code, Status};
 /// Result of a handler.
 pub(crate) type Result<T, E = ApiError> = std::result::Result<T, E>;
 
-/// A request that failed, with what the person is told.
+/// A failed request, with the message for the user.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub(crate) struct ApiError {
@@ -18,12 +18,12 @@ pub(crate) struct ApiError {
 }
 
 impl ApiError {
-    /// The request is wrong.
+    /// The request is invalid.
     pub(crate) fn invalid(message: impl Into<String>) -> Self {
         ApiError::new(StatusCode::BAD_REQUEST, message)
     }
 
-    /// Nobody is signed in.
+    /// The request has no valid session.
     pub(crate) fn signed_out() -> Self {
         ApiError::new(
             StatusCode::UNAUTHORIZED,
@@ -31,12 +31,12 @@ impl ApiError {
         )
     }
 
-    /// The request comes from another page, or is for another server.
+    /// The request has a foreign origin or host.
     pub(crate) fn foreign(message: impl Into<String>) -> Self {
         ApiError::new(StatusCode::FORBIDDEN, message)
     }
 
-    /// No manager answers.
+    /// No manager is reachable.
     pub(crate) fn unavailable(message: impl Into<String>) -> Self {
         ApiError::new(StatusCode::SERVICE_UNAVAILABLE, message)
     }
@@ -52,7 +52,7 @@ impl From<Status> for ApiError {
             Code::InvalidArgument | Code::FailedPrecondition | Code::OutOfRange => {
                 StatusCode::BAD_REQUEST
             }
-            // Not 401, which the page takes for the end of its own session.
+            // Not 401, which the page treats as an expired session.
             Code::PermissionDenied | Code::Unauthenticated => StatusCode::FORBIDDEN,
             Code::NotFound => StatusCode::NOT_FOUND,
             Code::AlreadyExists | Code::Aborted => StatusCode::CONFLICT,

@@ -1,8 +1,7 @@
-//! Tells what happens in the cluster, from the changes that a manager streams. Pure.
+//! Derives events from a manager's watch stream. Pure.
 //!
-//! Objects change more often than anything happens: a task has eight states before it runs, and nodes
-//! report themselves all the time. Of each object a few facts are compared, and only their changes are
-//! told.
+//! Most object changes are not worth an event: a task has eight states before it runs, and nodes
+//! update their status constantly. So only a few attributes of each object are compared.
 
 use serde::Serialize;
 use std::collections::{BTreeMap, VecDeque};
@@ -14,7 +13,7 @@ use weft_proto::wire::object_key::Kind as KeyKind;
 use weft_proto::wire::watch_event::Kind as Happening;
 use weft_proto::wire::watch_step::Kind as Step;
 
-/// Kinds of objects that events are about.
+/// Kinds of objects that have events.
 pub(crate) const KINDS: [ObjectKind; 8] = [
     ObjectKind::Node,
     ObjectKind::Network,
@@ -26,10 +25,10 @@ pub(crate) const KINDS: [ObjectKind; 8] = [
     ObjectKind::User,
 ];
 
-/// Most events that are kept until they are sent: what a page shows.
+/// Maximum number of unsent events: as many as a page displays.
 const KEPT: usize = 300;
 
-/// Something that happened.
+/// An event, as the page displays it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Event {
     pub(crate) revision: u64,
@@ -41,18 +40,18 @@ pub(crate) struct Event {
     /// ID of a task's node.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) node: String,
-    /// What happened to it.
+    /// Description of the event.
     pub(crate) text: String,
-    /// Nobody wanted that.
+    /// The event is a failure.
     pub(crate) bad: bool,
 }
 
 /// Kind and ID.
 type Key = (&'static str, String);
-/// What is compared: a name that may be empty, and a value.
+/// The compared attributes, as name and value. The name may be empty.
 type Facts = Vec<(&'static str, String)>;
 
-/// Follows a stream of changes, across several connections.
+/// Turns a watch stream into events, across reconnects.
 #[derive(Debug, Default)]
 pub(crate) struct Tracker {
     revision: u64,
@@ -60,7 +59,7 @@ pub(crate) struct Tracker {
     news: VecDeque<Event>,
 }
 
-/// An object as far as events need it.
+/// The parts of an object that events need.
 struct Seen {
     key: Key,
     name: String,
@@ -71,22 +70,22 @@ struct Seen {
 }
 
 impl Tracker {
-    /// Revision up to which everything was seen.
+    /// Returns the revision up to which all changes were processed.
     pub(crate) fn revision(&self) -> u64 {
         self.revision
     }
 
-    /// Reports whether something happened since [`Tracker::take_news`].
+    /// Reports whether there are new events since [`Tracker::take_events`].
     pub(crate) fn has_news(&self) -> bool {
         !self.news.is_empty()
     }
 
-    /// Returns what happened, in order.
+    /// Returns the new events, oldest first.
     pub(crate) fn take_news(&mut self) -> Vec<Event> {
         std::mem::take(&mut self.news).into()
     }
 
-    /// Takes in the next message of a stream.
+    /// Processes the next message of the stream.
     pub(crate) fn follow(&mut self, event: wire::WatchEvent) {
         match event.kind {
             Some(Happening::Snapshot(portion)) => {
@@ -135,7 +134,7 @@ impl Tracker {
             Step::Deleted(deleted) => {
                 let key = removed(deleted.key?)?;
                 self.known.remove(&key);
-                // Old tasks are swept away when their slot has had enough others.
+                // Removing a task only trims the history of its slot.
                 let is_told = key.0 != "task";
                 let text = "removed".to_owned();
                 is_told.then(|| event(key, deleted.name, String::new(), text, false))
@@ -148,7 +147,8 @@ fn event((kind, id): Key, name: String, node: String, text: String, bad: bool) -
     Event { revision: 0, at: 0, kind, id, name, node, text, bad }
 }
 
-/// Says which facts changed; empty if none did. Without an old version only what speaks for itself is told.
+/// Describes the changed attributes; empty if there are none. Without an old version, only unnamed
+/// attributes are included.
 fn changed(old: Option<&[(&'static str, String)]>, new: &Facts) -> String {
     let told = new.iter().filter_map(|(name, value)| {
         let before = old.and_then(|old| old.iter().find(|(other, _)| other == name));
@@ -237,12 +237,13 @@ fn see(object: wire::Object) -> Option<Seen> {
     })
 }
 
-/// The last word of an enumeration's name on the wire: `AVAILABILITY_DRAIN`.
+/// Returns the last word of a protobuf enum name: `drain` for `AVAILABILITY_DRAIN`.
 fn word_of(name: &str) -> String {
     name.rsplit('_').next().unwrap_or_default().to_lowercase()
 }
 
-/// What to tell of a task; empty on its way to running.
+/// Describes a task's state and whether it is a failure. The text is empty while the task is
+/// starting.
 fn task_text(task: &wire::Task) -> (String, bool) {
     let status = task.status.clone().unwrap_or_default();
     let because = |what: &str| match (status.error.as_str(), status.exit_code) {
@@ -256,7 +257,7 @@ fn task_text(task: &wire::Task) -> (String, bool) {
         Some(TaskState::Shutdown) => ("stopped".to_owned(), false),
         Some(TaskState::Failed) => (because("failed"), true),
         Some(TaskState::Rejected) => (because("rejected"), true),
-        Some(TaskState::Orphaned) => ("given up with its node".to_owned(), true),
+        Some(TaskState::Orphaned) => ("orphaned: its node is lost".to_owned(), true),
         Some(
             TaskState::New
             | TaskState::Pending
@@ -359,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn what_happens_is_told_and_not_each_step_on_the_way() {
+    fn outcomes_are_reported_but_intermediate_states_are_not() {
         let mut tracker = Tracker::default();
         for (revision, state) in [(1, TaskState::Pending), (2, TaskState::Starting)] {
             tracker.follow(change(revision, None, task(state, "")));
@@ -373,11 +374,11 @@ mod tests {
     }
 
     #[test]
-    fn a_change_is_told_with_what_it_was_before() {
+    fn a_change_is_reported_with_the_previous_value() {
         let mut tracker = Tracker::default();
         tracker.follow(change(1, None, service(2, 9)));
         tracker.follow(change(2, None, service(3, 1)));
-        // Not changed in any way that concerns people.
+        // No change that matters to users.
         tracker.follow(change(3, None, service(3, 1)));
         let mut other = Tracker::default();
         other.follow(change(4, Some(service(3, 1)), service(0, 1)));

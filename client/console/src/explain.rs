@@ -1,4 +1,4 @@
-//! Checks the way from a task to a name, as `weft explain` does.
+//! Checks the network path from a task to a name, as `weft explain` does.
 
 use crate::error::Result;
 use crate::json::Json;
@@ -17,12 +17,12 @@ pub(crate) fn routes() -> Router<Console> {
 struct Way {
     task: String,
     name: String,
-    /// 0: any.
+    /// 0 means any port.
     #[serde(default)]
     port: u32,
 }
 
-/// What was found, in the order of the way.
+/// The findings, in path order.
 #[derive(Debug, Serialize)]
 struct Explained {
     task: String,
@@ -37,13 +37,13 @@ struct Finding {
     remedy: String,
 }
 
-/// A task that may answer.
+/// A task behind the name.
 #[derive(Debug, Serialize)]
 struct Backend {
     task: String,
     node: String,
     addr: String,
-    /// It gets connections.
+    /// It receives connections.
     takes: bool,
     why: String,
     way: String,

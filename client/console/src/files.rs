@@ -1,4 +1,4 @@
-//! Holds the files of the page, which are part of the program.
+//! Serves the page's static files, which are embedded in the binary.
 
 use axum::Router;
 use axum::http::header::CONTENT_TYPE;
@@ -9,7 +9,7 @@ const STYLE: &str = "text/css; charset=utf-8";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 const PICTURE: &str = "image/svg+xml";
 
-/// A path, its type, and the text.
+/// Path, content type and content.
 pub(crate) type File = (&'static str, &'static str, &'static str);
 
 macro_rules! file {
@@ -18,7 +18,7 @@ macro_rules! file {
     };
 }
 
-/// All files. Nothing in them is secret: what the page shows comes from the API.
+/// All files. They need no session: cluster data comes only from the API.
 pub(crate) const FILES: &[File] = &[
     ("/", HTML, include_str!("../page/index.html")),
     file!("console.css", STYLE),
@@ -26,8 +26,8 @@ pub(crate) const FILES: &[File] = &[
     file!("main.js", SCRIPT),
     file!("dom.js", SCRIPT),
     file!("store.js", SCRIPT),
-    file!("words.js", SCRIPT),
-    file!("parts.js", SCRIPT),
+    file!("format.js", SCRIPT),
+    file!("components.js", SCRIPT),
     file!("overview.js", SCRIPT),
     file!("services.js", SCRIPT),
     file!("tasks.js", SCRIPT),
@@ -38,7 +38,6 @@ pub(crate) const FILES: &[File] = &[
     file!("actions.js", SCRIPT),
 ];
 
-/// Serves them.
 pub(crate) fn routes<S: Clone + Send + Sync + 'static>() -> Router<S> {
     FILES.iter().fold(Router::new(), |router, (path, kind, text)| {
         router.route(path, get(async || ([(CONTENT_TYPE, *kind)], *text)))

@@ -1,14 +1,15 @@
-//! Refuses requests that other pages made, and tells browsers what this page may do.
+//! Rejects cross-site requests and DNS rebinding, and sets the security headers.
 
 use crate::error::{ApiError, Result};
 use axum::http::{HeaderMap, HeaderValue, Method, header};
 
-/// Nothing but the page's own files: no inline code, no other servers, no frames.
+/// Content security policy: only the page's own files, with no inline code, other origins or
+/// frames.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
      connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
      require-trusted-types-for 'script'; trusted-types 'none'";
 
-/// Headers of every answer.
+/// Headers of every response.
 const HEADERS: [(&str, &str); 8] = [
     ("content-security-policy", POLICY),
     ("x-frame-options", "DENY"),
@@ -23,14 +24,14 @@ const HEADERS: [(&str, &str); 8] = [
 /// Address at which the page is served.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Site {
-    /// Names that it has.
+    /// Accepted values of the `Host` header.
     hosts: [String; 2],
     cookie: String,
 }
 
 impl Site {
-    /// On the loopback address of the person's own machine. The name must be right: other pages could
-    /// point a name of their own to this address, and read the answers.
+    /// A site on the loopback address of the user's machine. The host name is checked, because
+    /// another site could rebind its own name to this address and read the responses.
     pub fn loopback(port: u16) -> Self {
         Site {
             hosts: ["127.0.0.1", "localhost"].map(|host| format!("{host}:{port}")),
@@ -39,7 +40,7 @@ impl Site {
         }
     }
 
-    /// Checks that a request is meant for this page, and that one that changes something comes from it.
+    /// Checks the `Host` header, and the origin of requests that change something.
     pub(crate) fn check(&self, method: &Method, headers: &HeaderMap) -> Result<()> {
         let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
         let host = text(header::HOST).unwrap_or_default();
@@ -65,7 +66,7 @@ impl Site {
         format!("{}={secret}; Path=/; HttpOnly; SameSite=Strict{gone}", self.cookie)
     }
 
-    /// Finds the secret in the cookies of a request.
+    /// Finds the session secret in the cookies of a request.
     pub(crate) fn secret<'a>(&self, headers: &'a HeaderMap) -> Option<&'a str> {
         headers
             .get_all(header::COOKIE)
@@ -76,7 +77,7 @@ impl Site {
     }
 }
 
-/// Adds the headers of every answer.
+/// Adds the security headers to a response.
 pub(crate) fn protect(headers: &mut HeaderMap) {
     for (name, value) in HEADERS {
         headers.insert(name, HeaderValue::from_static(value));
@@ -115,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_is_kept_from_scripts_other_sites_and_other_ports() {
+    fn the_session_cookie_is_hidden_from_scripts_other_sites_and_other_ports() {
         let site = Site::loopback(8090);
         let cookie = site.cookie("abc");
         assert_eq!(cookie, "weft-console-8090=abc; Path=/; HttpOnly; SameSite=Strict");

@@ -1,4 +1,4 @@
-//! Shows the audit log to those who may read it.
+//! Serves the audit log to users who may read it.
 
 use crate::error::Result;
 use crate::json::Json;
@@ -9,7 +9,7 @@ use axum::routing::get;
 use serde::{Deserialize, Serialize};
 use weft_proto::wire;
 
-/// Records that are shown at most: one page to look through.
+/// Maximum number of records: about one page.
 const RECORDS: u32 = 500;
 
 pub(crate) fn routes() -> Router<Console> {
@@ -20,11 +20,11 @@ pub(crate) fn routes() -> Router<Console> {
 #[serde(default)]
 #[derive(Default)]
 struct AuditQuery {
-    /// Part of the identity of who made the change.
+    /// Substring of the actor's identity.
     actor: String,
 }
 
-/// A change by somebody.
+/// An audit record.
 #[derive(Debug, Serialize)]
 struct Record {
     revision: u64,

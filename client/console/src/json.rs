@@ -1,4 +1,4 @@
-//! Reads and writes JSON: whole bodies, and streams with one object a line.
+//! Reads and writes JSON: whole bodies, and streams with one object per line.
 
 use crate::error::ApiError;
 use axum::body::{Body, Bytes};
@@ -13,7 +13,8 @@ use std::convert::Infallible;
 
 /// A JSON body.
 ///
-/// Not axum's: its feature brings `serde_json` into every crate that talks gRPC.
+/// axum's extractor is not used, because its feature would add `serde_json` to every crate that
+/// uses gRPC.
 #[derive(Clone, Debug)]
 pub(crate) struct Json<T>(pub(crate) T);
 
@@ -47,7 +48,7 @@ pub(crate) fn line(value: &impl Serialize) -> Bytes {
     text.into()
 }
 
-/// Answers with lines as they come.
+/// Builds a streaming response from lines.
 pub(crate) fn stream(lines: impl Stream<Item = Bytes> + Send + 'static) -> Response {
     let body = Body::from_stream(lines.map(Ok::<_, Infallible>));
     ([(CONTENT_TYPE, "application/x-ndjson")], body).into_response()

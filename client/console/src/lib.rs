@@ -1,8 +1,7 @@
-//! Serves a page that shows a cluster as it is now, as a client of the cluster's own API.
+//! Serves a live web view of a cluster, as a client of the cluster's API.
 //!
-//! Whoever opens the page sees and may do what their certificate permits: each request becomes calls of
-//! `weft.v1.Control` over a connection of that person. `weft top` shows the same [`Overview`] in a
-//! terminal.
+//! Users have the permissions of their certificate: each request becomes calls to `weft.v1.Control`
+//! over that user's connection. `weft top` shows the same [`Overview`] in a terminal.
 #![forbid(unsafe_code)]
 
 mod actions;

@@ -1,4 +1,4 @@
-//! Reads the lists of one manager, which everything on the page is derived from.
+//! Reads from one manager the lists that the whole page is derived from.
 
 use tonic::{Code, Status};
 use weft_client::{Control, stale_read};
@@ -7,7 +7,7 @@ use weft_proto::wire;
 /// Nodes, services, tasks and networks, as one manager knows them.
 #[derive(Clone, Debug, Default)]
 pub struct Lists {
-    /// `None` for people who are limited to a stack: they may not list nodes.
+    /// `None` for users who are restricted to a stack, since they may not list nodes.
     pub(crate) nodes: Option<wire::ListNodesResponse>,
     pub(crate) services: wire::ListServicesResponse,
     pub(crate) tasks: wire::ListTasksResponse,
@@ -15,15 +15,15 @@ pub struct Lists {
 }
 
 impl Lists {
-    /// Reads them from the state of the answering manager, which needs no majority, as soon as it has
-    /// `revision`.
+    /// Reads the lists as soon as the manager has `revision`. These are stale reads, which need no
+    /// quorum.
     ///
     /// # Errors
-    /// The manager refused, or the connection broke.
+    /// The manager rejected a request, or the connection broke.
     pub async fn read(mut control: Control, revision: u64) -> Result<Self, Status> {
         let read = stale_read(revision);
         let request = wire::ListServicesRequest { read, ..wire::ListServicesRequest::default() };
-        // The first one says who asks.
+        // Read first, because the response has the caller's role and stack.
         let services = control.list_services(request).await?.into_inner();
         let is_limited = !services.stack.is_empty();
         let (mut for_tasks, mut for_networks) = (control.clone(), control.clone());
@@ -43,7 +43,7 @@ impl Lists {
         Ok(Lists { nodes, services, tasks: tasks.into_inner(), networks: networks.into_inner() })
     }
 
-    /// Asks again how the managers are, of which the state knows nothing.
+    /// Refreshes the managers' reachability, which is not part of the replicated state.
     pub(crate) async fn refresh_managers(&mut self, control: Control) -> Result<(), Status> {
         if self.nodes.is_some() {
             self.nodes = nodes(control, self.revision()).await?;
@@ -51,12 +51,12 @@ impl Lists {
         Ok(())
     }
 
-    /// Revision that all lists have at least: that of the first one.
+    /// Returns the minimum revision of all lists, which is that of the first one read.
     pub(crate) fn revision(&self) -> u64 {
         self.services.shown.as_ref().map_or(0, |shown| shown.revision)
     }
 
-    /// All nodes, or those of the tasks if the person may not list them.
+    /// Returns all nodes, or only the nodes of the tasks if the user may not list nodes.
     pub(crate) fn known_nodes(&self) -> &[wire::Node] {
         match &self.nodes {
             Some(listed) => &listed.nodes,
@@ -72,7 +72,7 @@ async fn nodes(
     let request = wire::ListNodesRequest { read: stale_read(revision) };
     match control.list_nodes(request).await {
         Ok(listed) => Ok(Some(listed.into_inner())),
-        // Older managers do not say that somebody is limited to a stack.
+        // Older managers do not report that a user is restricted to a stack.
         Err(status) if status.code() == Code::PermissionDenied => Ok(None),
         Err(status) => Err(status),
     }

@@ -1,8 +1,9 @@
-//! Streams the cluster to a page: everything first, then changes, for as long as the page is open.
+//! Streams the cluster's state to a page: a full snapshot, then changes, for as long as the page is
+//! open.
 //!
-//! The manager's watch says when something changed, and what happened. The lists are then read again,
-//! since only they have the managers' own reasons, and compared with what the page has. However much
-//! happens, that takes a fifth of the time at most.
+//! The manager's watch signals changes and provides the events. The lists are then read again,
+//! since only they have the managers' status messages, and diffed against what the page has.
+//! Refreshing takes at most a fifth of the time, however busy the cluster is.
 
 use crate::cluster::Cluster;
 use crate::diff::{Changes, changes};
@@ -31,16 +32,16 @@ use weft_client::Control;
 use weft_proto::time::Clock;
 use weft_proto::wire;
 
-/// Messages on their way to a slow page; it gets fewer and larger ones then.
+/// Number of queued messages. A slow page receives fewer, larger messages.
 const QUEUE: usize = 2;
-/// Shortest time between two messages: people do not read faster.
+/// Minimum interval between two refreshes: users cannot read faster.
 const PAUSE: Duration = Duration::from_millis(200);
-/// Time between two looks at what nobody reports: managers that do not answer, and waits that become too
-/// long. The page also learns from it that the connection is alive.
+/// Interval for polling what the watch does not report: unreachable managers, and tasks that have
+/// waited too long. It also serves as the page's heartbeat.
 const LOOK: Duration = Duration::from_secs(2);
-/// Pause before the cluster is asked again after a failure.
+/// Delay before reconnecting after a failure.
 const RETRY: Duration = Duration::from_secs(1);
-/// Events of the past that a page begins with.
+/// How far back the events of a new page go.
 const PAST: Duration = Duration::from_secs(15 * 60);
 
 pub(crate) fn routes() -> Router<Console> {
@@ -65,12 +66,12 @@ async fn live(State(console): State<Console>, person: Person) -> Response {
     json::stream(lines)
 }
 
-/// A message to the page. What is absent has not changed.
+/// A message to the page. Absent fields are unchanged.
 #[derive(Debug, Default, Serialize)]
 struct Message<'a> {
     /// Time of this machine, in milliseconds of Unix time.
     at: i64,
-    /// Everything follows: what the page has is outdated.
+    /// Marks a full snapshot, which replaces all that the page has.
     #[serde(skip_serializing_if = "Option::is_none")]
     me: Option<Me<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -89,16 +90,16 @@ struct Message<'a> {
     networks: Option<Changes<NetworkRow>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     events: Vec<Event>,
-    /// Why the cluster cannot be asked now.
+    /// Why the cluster is unavailable.
     #[serde(skip_serializing_if = "Option::is_none")]
     trouble: Option<&'a str>,
 }
 
-/// Who looks, and what they may do. Managers check each call all the same.
+/// The signed-in user and their permissions. Managers still check every call.
 #[derive(Debug, Serialize)]
 struct Me<'a> {
     name: &'a str,
-    /// `viewer`, `operator` or `admin`; empty if the manager is of an older release.
+    /// `viewer`, `operator` or `admin`; empty if the manager runs an older release.
     role: &'static str,
     stack: &'a str,
 }
@@ -118,9 +119,8 @@ impl<'a> Me<'a> {
     }
 }
 
-/// Why nothing more can be told.
+/// Why streaming stopped.
 enum Interrupted {
-    /// Nobody looks any more.
     PageClosed,
     Cluster(ApiError),
 }
@@ -131,18 +131,18 @@ impl<E: Into<ApiError>> From<E> for Interrupted {
     }
 }
 
-/// What one page is told.
+/// The stream of one page.
 struct Feed {
     cluster: Cluster,
     clock: Arc<dyn Clock>,
     page: mpsc::Sender<Bytes>,
-    /// What the page has; `None` before its first view.
+    /// What the page has; `None` before the first snapshot.
     shown: Option<Overview>,
     tracker: Tracker,
 }
 
 impl Feed {
-    /// Tells the page everything until it is closed, over as many connections as that takes.
+    /// Streams to the page until it is closed, reconnecting as needed.
     async fn run(mut self) {
         loop {
             let error = match self.follow().await {
@@ -159,11 +159,11 @@ impl Feed {
         }
     }
 
-    /// Follows one connection until it breaks.
+    /// Streams from one connection until it breaks.
     async fn follow(&mut self) -> Result<Infallible, Interrupted> {
         let control = self.cluster.control().await?;
         let mut lists = Lists::read(control.clone(), 0).await?;
-        // What changes from now on is compared with the whole.
+        // Start over with a full snapshot.
         self.shown = None;
         self.show(&lists).await?;
         let mut changes = self.watch(control.clone()).await?;
@@ -174,7 +174,7 @@ impl Feed {
             let is_behind = self.tracker.revision() > lists.revision();
             tokio::select! {
                 event = changes.message() => {
-                    let ended = || Status::unavailable("the manager ended the stream");
+                    let ended = || Status::unavailable("the manager closed the stream");
                     self.tracker.follow(event?.ok_or_else(ended)?);
                 }
                 () = sleep_until(next), if is_behind || self.tracker.has_news() => {
@@ -193,7 +193,8 @@ impl Feed {
         }
     }
 
-    /// Watches from where the last connection ended; the first one begins in the recent past.
+    /// Resumes the watch where the last connection ended. The first watch starts in the recent
+    /// past.
     async fn watch(&self, mut control: Control) -> Result<Streaming<wire::WatchEvent>, Status> {
         let request = wire::WatchRequest {
             since_revision: self.tracker.revision(),
@@ -204,7 +205,7 @@ impl Feed {
         Ok(control.watch(request).await?.into_inner())
     }
 
-    /// Sends what the page does not have.
+    /// Sends the changes since the last message.
     async fn show(&mut self, lists: &Lists) -> Result<(), Interrupted> {
         let new = Overview::new(lists, self.clock.timestamp());
         let old = self.shown.take();

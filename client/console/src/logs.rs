@@ -1,4 +1,4 @@
-//! Streams the output of services and tasks.
+//! Streams the logs of services and tasks.
 
 use crate::error::Result;
 use crate::json;
@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use tonic::Status;
 use weft_proto::wire;
 
-/// Most lines that are sent at once.
+/// Maximum number of lines in one chunk.
 const PORTION: usize = 256;
 
 pub(crate) fn routes() -> Router<Console> {
@@ -24,7 +24,7 @@ pub(crate) fn routes() -> Router<Console> {
 struct LogsQuery {
     /// A service or task.
     target: String,
-    /// Lines of each task to begin with.
+    /// Number of past lines per task.
     tail: u32,
 }
 
@@ -36,7 +36,7 @@ struct Line {
     /// Written to standard error.
     err: bool,
     text: String,
-    /// Not from the task.
+    /// A message from Weft, not from the task.
     #[serde(skip_serializing_if = "String::is_empty")]
     note: String,
 }

@@ -1,4 +1,4 @@
-//! Puts the lists of one manager together to what people look at. Pure.
+//! Combines the lists of one manager into the overview that users see. Pure.
 
 use crate::lists::Lists;
 use crate::problem;
@@ -11,14 +11,14 @@ use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
 
-/// A cluster as it is now, with what is wrong on top.
+/// The current state of a cluster, and its problems.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Overview {
     /// The managers.
     pub managers: Managers,
-    /// What somebody has to look at, the worst first.
+    /// What needs attention, most severe first.
     pub problems: Vec<Problem>,
-    /// Nodes, and machines that ask to join, by name.
+    /// Nodes, including those that await approval, by name.
     pub nodes: Vec<NodeRow>,
     /// Services by name.
     pub services: Vec<ServiceRow>,
@@ -28,18 +28,18 @@ pub struct Overview {
     pub networks: Vec<NetworkRow>,
 }
 
-/// How many managers there are, and how many answer.
+/// Summary of the managers and their reachability.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Managers {
-    /// False for people of one stack, who may not know.
+    /// False for users who are restricted to a stack and may not list nodes.
     pub known: bool,
-    /// Host name of the manager that answered.
+    /// Host name of the manager that responded.
     pub answered: String,
     /// Host name of the leader; empty if there is none.
     pub leader: String,
-    /// Managers with a vote.
+    /// Number of voting managers.
     pub voters: u32,
-    /// Those of them that answer each other.
+    /// Number of reachable voting managers.
     pub reachable: u32,
 }
 
@@ -74,14 +74,14 @@ impl Managers {
         Margin { voters: self.voters as usize, answering: self.reachable as usize }
     }
 
-    /// Somebody leads, so changes are possible and what is shown is new.
+    /// Reports whether there is a leader, so that changes are possible and the data is current.
     pub fn has_leader(&self) -> bool {
         !self.known || !self.leader.is_empty()
     }
 }
 
 impl Overview {
-    /// Puts lists together at time `now`.
+    /// Builds the overview at time `now`.
     pub fn new(lists: &Lists, now: Timestamp) -> Self {
         let mut nodes = nodes(lists);
         nodes.sort_by(|a, b| (&a.name, &a.id).cmp(&(&b.name, &b.id)));
@@ -115,7 +115,7 @@ impl Overview {
         }
     }
 
-    /// Number of tasks that run.
+    /// Returns the number of running tasks.
     pub fn running(&self) -> usize {
         let runs =
             |task: &&TaskRow| task.state == TaskState::Running && task.health != Health::Past;

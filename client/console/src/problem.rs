@@ -1,39 +1,39 @@
-//! Finds what is wrong with a cluster, and says in words what to do about it. Pure.
+//! Finds the problems of a cluster, and suggests fixes. Pure.
 
 use crate::overview::Managers;
 use crate::row::{Health, NodeRow, ServiceRow};
 use serde::Serialize;
 
-/// How bad a problem is.
+/// Severity of a problem.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Grade {
     /// Something does not work.
     Problem,
-    /// It works, with less to spare.
+    /// It works, but is degraded.
     Warning,
 }
 
-/// Something that somebody has to look at.
+/// Something that needs attention.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Problem {
-    /// How bad it is.
+    /// Severity.
     pub grade: Grade,
     /// Kind of the object: `cluster`, `node` or `service`.
     pub kind: &'static str,
-    /// Its ID; empty for the cluster.
+    /// ID of the object; empty for the cluster.
     pub id: String,
     /// What is wrong, in one sentence.
     pub title: String,
-    /// Why, as far as it is known.
+    /// The cause, if known.
     pub why: String,
-    /// What to do.
+    /// The suggested fix.
     pub remedy: String,
-    /// A command for it; empty if there is none.
+    /// A command for the fix; empty if there is none.
     pub command: String,
 }
 
-/// Finds all problems, the worst first.
+/// Finds all problems, most severe first.
 pub(crate) fn find(
     managers: &Managers,
     nodes: &[NodeRow],
@@ -42,7 +42,7 @@ pub(crate) fn find(
     let mut found: Vec<Problem> = no_leader(managers).into_iter().collect();
     found.extend(nodes.iter().filter_map(|node| of_node(node, managers)));
     found.extend(services.iter().filter_map(of_service));
-    // Stable: the cluster comes before its nodes, and these before the services that suffer from them.
+    // The sort is stable, so causes come before effects: cluster, nodes, services.
     found.sort_by_key(|problem| problem.grade);
     found
 }
@@ -77,7 +77,8 @@ fn no_leader(managers: &Managers) -> Option<Problem> {
             "{seen_by} reaches {reachable} of {voters} managers, and {needed} are needed. Services \
              keep running, and what this page shows may be old."
         ),
-        "Start the missing managers. Only if they are lost for good, run on one that is left:",
+        "Start the missing managers. Only if they are permanently lost, run this on a remaining \
+         one:",
         "weft cluster init --force-new-cluster",
     ))
 }
@@ -100,43 +101,43 @@ fn of_node(node: &NodeRow, managers: &Managers) -> Option<Problem> {
             Grade::Problem,
             format!("Node {name} is down"),
             sentence(&node.message),
-            "Start the machine or its daemon. If it is lost for good:",
+            "Start the machine or its daemon. If it is permanently lost:",
             format!("weft node rm --force {name}"),
         ),
         "pending" => problem(
             Grade::Warning,
-            format!("{name} asks to join the cluster"),
-            format!("It comes from {}.", node.address),
+            format!("{name} is requesting to join the cluster"),
+            format!("Its address is {}.", node.address),
             "If you know this machine:",
             format!("weft node accept {}", node.id.chars().take(12).collect::<String>()),
         ),
         _ if node.unreached => problem(
             Grade::Problem,
-            format!("Other nodes do not reach the tasks of {name}"),
+            format!("Other nodes cannot reach the tasks of {name}"),
             sentence(&node.message),
-            "Run this on it, with the address that it has now:",
+            "Run this on the node, with its current address:",
             "weft cluster update-addr --advertise-addr ADDR".to_owned(),
         ),
-        // While nobody leads, the one problem that matters was told already.
+        // Without a leader, the problem that matters has already been reported.
         _ if node.manager == "unreachable" && managers.has_leader() => problem(
             Grade::Problem,
-            format!("Manager {name} does not answer the others"),
+            format!("Manager {name} is unreachable from the other managers"),
             spare(managers),
-            "Run this on it, to see its daemon:",
+            "Run this on the node to check its daemon:",
             "systemctl status weft".to_owned(),
         ),
         _ if node.state == "ready" && !node.message.is_empty() => problem(
             Grade::Warning,
             format!("Node {name} needs attention"),
             sentence(&node.message),
-            "Run this on it, to see what is wrong:",
+            "Run this on the node to see what is wrong:",
             "weft doctor".to_owned(),
         ),
         _ => None,
     }
 }
 
-/// Says how many more managers may fail.
+/// Describes how many more manager failures the cluster tolerates.
 fn spare(managers: &Managers) -> String {
     match managers.margin().spare().unwrap_or(0) {
         0 => "If one more fails, nothing can be changed any more.".to_owned(),
@@ -154,7 +155,7 @@ fn of_service(service: &ServiceRow) -> Option<Problem> {
     let (title, remedy, command) = match paused {
         Some(update) if update.state == "paused" => (
             format!("The update of {name} is paused"),
-            "Mend the cause and update it again, or go back:",
+            "Fix the cause and update it again, or roll back:",
             format!("weft service rollback {name}"),
         ),
         Some(_) => (
@@ -190,10 +191,10 @@ fn of_service(service: &ServiceRow) -> Option<Problem> {
     })
 }
 
-/// Makes a sentence of a reason.
+/// Capitalizes a reason and ends it with a period.
 fn sentence(text: &str) -> String {
     let mut letters = text.chars();
-    // Not the names of tasks, as in "web.1: exit code 1".
+    // Do not capitalize task names, as in "web.1: exit code 1".
     let first = match letters.next() {
         Some(first) if !text.contains(": ") => first.to_uppercase().collect::<String>(),
         Some(first) => first.to_string(),

@@ -1,6 +1,6 @@
-//! Describes nodes, services, tasks and networks as the page shows them: one row each, in words.
+//! Table rows for nodes, services, tasks and networks.
 //!
-//! Rows are compared to find out what to send, so they hold no times that pass by themselves.
+//! Rows are compared to decide what to send, so they contain no relative times.
 
 mod network;
 mod node;
@@ -18,20 +18,20 @@ use serde::Serialize;
 use std::time::Duration;
 use weft_proto::wire;
 
-/// Time that a task may take to get going before it counts as a problem: longer than a usual start.
+/// How long a task may take to start before that counts as a problem.
 const PATIENCE: Duration = Duration::from_secs(15);
 
-/// How something is, for the colour and order of its row.
+/// Health of an object, which determines the color and order of its row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Health {
-    /// Somebody has to do something.
+    /// Needs attention.
     Bad,
-    /// On its way.
+    /// In transition.
     Working,
-    /// As it should be.
+    /// Healthy.
     Good,
-    /// Over, and of interest to historians.
+    /// Finished, and kept as history.
     Past,
 }
 
@@ -52,7 +52,7 @@ macro_rules! rows {
 }
 rows!(NodeRow, ServiceRow, TaskRow, NetworkRow);
 
-/// Name of the stack in an object's labels; empty if it belongs to none.
+/// Returns the stack name from an object's labels; empty if there is none.
 fn stack(labels: &[wire::Label]) -> String {
     use weft_proto::spec::{DOCKER_STACK_LABEL, STACK_LABEL};
     let value = |key| labels.iter().find(|label| label.key == key);

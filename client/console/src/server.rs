@@ -1,4 +1,4 @@
-//! Serves the page and its API to people who are signed in.
+//! Serves the page and its API to signed-in users.
 
 pub use crate::guard::Site;
 
@@ -22,13 +22,13 @@ use tokio_util::sync::CancellationToken;
 use weft_proto::Hex;
 use weft_proto::time::{Clock, Timestamp};
 
-/// Limit of a request's body, all of which are a few words.
+/// Maximum size of a request body. All bodies are tiny.
 const BODY_MAX: usize = 16 << 10;
 
-/// Source of secrets.
+/// Source of random bytes for secrets.
 type Chance = fn() -> [u8; 32];
 
-/// The console: who is signed in, and where it is served.
+/// The console server: its address and its sessions.
 #[derive(Clone)]
 pub struct Console(Arc<Shared>);
 
@@ -46,16 +46,17 @@ impl fmt::Debug for Console {
 }
 
 impl Console {
-    /// Time in which a link has to be opened.
+    /// How long a sign-in link is valid.
     pub const LINK_TTL: Duration = sign_in::LINK_TTL;
 
-    /// Creates a console where nobody is signed in. `chance` must be fit for secrets.
+    /// Creates a console without sessions. `random` must be cryptographically secure.
     pub fn new(site: Site, clock: Arc<dyn Clock>, chance: Chance) -> Self {
         Console(Arc::new(Shared { site, clock, chance, sign_ins: Mutex::default() }))
     }
 
-    /// Creates a link that signs one browser in as a person, once. Returns what follows the page's
-    /// address. Browsers do not send this part, so no log and no referrer has it.
+    /// Creates a one-time sign-in link for a user, and returns the part that follows the page's
+    /// address. The code is in the fragment, which browsers do not send, so it appears in no log or
+    /// referrer.
     pub fn invite(&self, person: Cluster) -> String {
         let code = self.secret();
         self.sign_ins().invite(code.clone(), person, self.now());
@@ -108,19 +109,19 @@ pub async fn serve(
     axum::serve(listener, console.routes()).with_graceful_shutdown(stop.cancelled_owned()).await
 }
 
-/// The person who makes a request. Handlers with it are closed to everybody else.
+/// The signed-in user of a request. Handlers that extract it reject requests without a session.
 #[derive(Clone, Debug)]
 pub(crate) struct Person {
     pub(crate) cluster: Cluster,
     ended: CancellationToken,
-    /// Time that is left of the session.
+    /// Remaining lifetime of the session.
     left: Duration,
 }
 
 impl Person {
-    /// Resolves at the end of the session.
+    /// Resolves when the session expires or the user signs out.
     pub(crate) async fn leaves(self) {
-        // Either way it is over.
+        // Both outcomes end the session.
         let _ = tokio::time::timeout(self.left, self.ended.cancelled()).await;
     }
 }
@@ -154,7 +155,7 @@ async fn enter(State(console): State<Console>, code: String) -> Result<Response>
     if !console.sign_ins().enter(&code, secret.clone(), now) {
         return Err(ApiError::new(
             StatusCode::UNAUTHORIZED,
-            "this link was opened before, or is too old: \"weft console\" prints a new one",
+            "this link was already used, or has expired: \"weft console\" prints a new one",
         ));
     }
     let cookie = console.0.site.cookie(&secret);

@@ -1,34 +1,34 @@
-//! Signs people in by links that work once, and remembers them until they leave. Pure.
+//! Tracks one-time sign-in links and sessions. Pure.
 //!
-//! Links and sessions are found by secrets of 256 random bits in hash maps with random keys, so neither
-//! guesses nor the time of an answer lead to one.
+//! Both are keyed by secrets of 256 random bits, in hash maps with random seeds, so neither
+//! guessing nor timing reveals one.
 
 use std::collections::HashMap;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 use weft_proto::time::Timestamp;
 
-/// Time in which a link has to be opened.
+/// How long a sign-in link is valid.
 pub(crate) const LINK_TTL: Duration = Duration::from_secs(5 * 60);
-/// Time after which people need another link: a working day.
+/// Lifetime of a session: a working day.
 pub(crate) const SESSION_TTL: Duration = Duration::from_secs(12 * 60 * 60);
-/// Most links and sessions of each kind at once; the oldest make room.
+/// Maximum number of links, and of sessions. The oldest are evicted.
 const MAX: usize = 1_000;
 
-/// Links that were not opened yet, and people who are signed in. `P`: what belongs to a person.
+/// Unused links and active sessions. `P` is the data stored per user.
 #[derive(Debug)]
 pub(crate) struct SignIns<P> {
     links: HashMap<String, (P, Timestamp)>,
     sessions: HashMap<String, Session<P>>,
 }
 
-/// A person who is signed in.
+/// The session of a signed-in user.
 #[derive(Clone, Debug)]
 pub(crate) struct Session<P> {
     pub(crate) person: P,
-    /// End of the session.
+    /// Expiry time.
     pub(crate) until: Timestamp,
-    /// Cancelled when the person signs out.
+    /// Cancelled when the user signs out.
     pub(crate) ended: CancellationToken,
 }
 
@@ -39,14 +39,14 @@ impl<P> Default for SignIns<P> {
 }
 
 impl<P: Clone> SignIns<P> {
-    /// Adds a link for a person.
+    /// Adds a link for a user.
     pub(crate) fn invite(&mut self, code: String, person: P, now: Timestamp) {
         self.links.retain(|_, (_, until)| *until > now);
         make_room(&mut self.links, |(_, until)| *until);
         self.links.insert(code, (person, now.after(LINK_TTL)));
     }
 
-    /// Uses a link up, and begins a session. Returns false if there is no such link, or not any more.
+    /// Consumes a link and starts a session. Returns false if the link is unknown, used or expired.
     pub(crate) fn enter(&mut self, code: &str, secret: String, now: Timestamp) -> bool {
         let Some((person, until)) = self.links.remove(code) else {
             return false;
@@ -62,13 +62,13 @@ impl<P: Clone> SignIns<P> {
         true
     }
 
-    /// Finds who has a secret.
+    /// Finds the unexpired session with this secret.
     pub(crate) fn find(&self, secret: &str, now: Timestamp) -> Option<Session<P>> {
         let session = self.sessions.get(secret);
         session.filter(|session| session.until > now).cloned()
     }
 
-    /// Ends a session, with its open streams.
+    /// Ends a session and closes its streams.
     pub(crate) fn leave(&mut self, secret: &str) {
         if let Some(session) = self.sessions.remove(secret) {
             session.ended.cancel();
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_works_once_and_for_some_minutes() {
+    fn a_link_works_once_and_expires() {
         let mut sign_ins = invited();
         assert!(!sign_ins.enter("guess", "s".to_owned(), START));
         assert!(sign_ins.enter("link", "secret".to_owned(), START));
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_session_ends_by_itself_and_when_its_person_leaves() {
+    fn a_session_ends_on_expiry_and_on_sign_out() {
         let mut sign_ins = invited();
         assert!(sign_ins.enter("link", "secret".to_owned(), START));
         let session = sign_ins.find("secret", START).unwrap();
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn links_that_nobody_opens_do_not_pile_up() {
+    fn unused_links_do_not_accumulate() {
         let mut sign_ins = SignIns::default();
         for number in 0..=MAX {
             let at = START.after(Duration::from_millis(number as u64));

@@ -1,4 +1,4 @@
-//! Tests whole requests: what browsers send, and what they get.
+//! Tests the console through HTTP requests, as browsers send them.
 
 mod browser;
 mod fixture;
@@ -23,7 +23,7 @@ use weft_proto::wire;
 
 const ADDRESS: &str = "127.0.0.1:8090";
 
-/// Different each time, as secrets are.
+/// Returns different bytes on every call.
 fn chance() -> [u8; 32] {
     static NEXT: AtomicU8 = AtomicU8::new(0);
     [NEXT.fetch_add(1, Ordering::Relaxed); 32]
@@ -87,7 +87,7 @@ async fn text(answer: Response) -> String {
 }
 
 #[tokio::test]
-async fn only_who_opened_a_link_sees_the_cluster() {
+async fn only_signed_in_users_see_the_cluster() {
     let browser = Browser::open(fixture::connect(&fixture::cluster(2), "ada")).await;
     let stranger =
         Browser { routes: browser.routes.clone(), cookie: "weft-console-8090=guess".to_owned() };
@@ -105,7 +105,7 @@ async fn only_who_opened_a_link_sees_the_cluster() {
 }
 
 #[tokio::test]
-async fn every_answer_keeps_other_pages_out() {
+async fn every_response_has_security_headers_and_foreign_origins_are_rejected() {
     let browser = Browser::open(fixture::connect(&fixture::cluster(2), "ada")).await;
     for path in ["/", "/main.js", "/api/live", "/nothing"] {
         let answer = browser.get(path).await;
@@ -139,7 +139,7 @@ fn the_page_is_complete_small_and_without_inline_code() {
     let html = FILES[0].2;
     assert!(!html.contains("style=") && !html.contains(" on"), "{html}");
     assert_eq!(html.matches("<script").count(), 1);
-    // All at once, and not one after another as they are imported.
+    // Preloaded in parallel, instead of one import after another.
     for path in paths.iter().filter(|path| path.ends_with(".js")) {
         assert!(html.contains(&format!("=\"{path}\"")), "{path} is not named");
     }
@@ -148,7 +148,7 @@ fn the_page_is_complete_small_and_without_inline_code() {
 }
 
 #[tokio::test]
-async fn a_page_gets_everything_first_and_then_what_changes() {
+async fn a_page_gets_a_snapshot_and_then_changes() {
     let fake = fixture::cluster(2);
     let browser = Browser::open(fixture::connect(&fake, "ada, prod")).await;
     let mut live = browser.live().await;
@@ -159,7 +159,7 @@ async fn a_page_gets_everything_first_and_then_what_changes() {
         json!({"known": true, "answered": "n1", "leader": "n1", "voters": 1, "reachable": 1})
     );
     assert_eq!(first["problems"], json!([]));
-    // The page's scripts know these names.
+    // The page's scripts depend on these keys.
     let mut task = first["tasks"]["put"][0].clone();
     assert_eq!(task["since"].take(), json!(NOW_MS - 60_000));
     assert_eq!(
@@ -187,7 +187,7 @@ async fn a_page_gets_everything_first_and_then_what_changes() {
     assert_eq!(first["nodes"]["put"][0]["manager"], "leader");
     assert_eq!(first["networks"]["put"][0]["encrypted"], true);
 
-    // One task fails, and the manager says that something happened.
+    // One task fails, and the watch reports a change.
     fixture::fail_first_task(&fake, 2);
     let mut events = Vec::new();
     let change = loop {
@@ -205,7 +205,7 @@ async fn a_page_gets_everything_first_and_then_what_changes() {
 }
 
 #[tokio::test]
-async fn people_of_one_stack_see_their_nodes_by_their_tasks() {
+async fn users_of_one_stack_see_the_nodes_of_their_tasks() {
     let fake = fixture::cluster(2);
     fixture::limit_to_stack(&fake, "shop");
     fake.set_error("ListNodes", Status::permission_denied("not for you"));
@@ -218,7 +218,7 @@ async fn people_of_one_stack_see_their_nodes_by_their_tasks() {
 }
 
 #[tokio::test]
-async fn a_page_is_told_when_no_manager_answers() {
+async fn a_page_is_notified_when_no_manager_is_reachable() {
     let nobody = || {
         let refused: Result<Channel, _> = Err("no manager answers".to_owned());
         std::future::ready(refused).boxed()
@@ -229,7 +229,7 @@ async fn a_page_is_told_when_no_manager_answers() {
 }
 
 #[tokio::test]
-async fn a_refusal_is_shown_in_the_managers_words() {
+async fn a_managers_error_message_is_passed_through() {
     let fake = fixture::cluster(2);
     let why = "weft audit is not permitted for users of role operator: ask an admin";
     fake.set_error("ListAudit", Status::permission_denied(why));
@@ -240,7 +240,7 @@ async fn a_refusal_is_shown_in_the_managers_words() {
 }
 
 #[tokio::test]
-async fn scaling_changes_nothing_else_and_no_newer_service() {
+async fn scaling_changes_only_replicas_and_sends_the_version() {
     let fake = fixture::cluster(2);
     fake.set_response("UpdateService", &wire::UpdateServiceResponse::default());
     let browser = Browser::open(fixture::connect(&fake, "ada")).await;

@@ -1,4 +1,5 @@
-//! Reads and writes JSON bodies as Docker does: requests of any content type, also empty ones.
+//! Reads and writes JSON bodies as Docker does: requests may have any content type, and may be
+//! empty.
 
 use crate::error::ApiError;
 use crate::loose_json;
@@ -28,9 +29,10 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for Body<T> {
     }
 }
 
-/// JSON answer. Clients print the raw text when the content type names a character set.
+/// JSON response. Its content type has no charset, because clients would then print the raw text.
 ///
-/// Not axum's: its feature brings `serde_json` into every crate that talks gRPC.
+/// axum's type is not used, because its feature would add `serde_json` to every crate that uses
+/// gRPC.
 #[derive(Clone, Debug)]
 pub(crate) struct Json<T>(pub(crate) T);
 
@@ -40,7 +42,7 @@ impl<T: Serialize> IntoResponse for Json<T> {
             Ok(text) => ([(CONTENT_TYPE, "application/json")], text).into_response(),
             Err(err) => ApiError::new(
                 StatusCode::INTERNAL_SERVER_ERROR,
-                format!("cannot write the answer as JSON: {err}"),
+                format!("cannot serialize the response as JSON: {err}"),
             )
             .into_response(),
         }

@@ -1,4 +1,4 @@
-//! Connects to the cluster: clients for the handlers.
+//! The handlers' connection to the cluster and to the local container engine.
 
 use crate::engine::Engine;
 use crate::error::{ApiError, Result};
@@ -14,29 +14,29 @@ use weft_proto::wire::local_client::LocalClient;
 #[derive(Clone, Debug)]
 pub struct Cluster {
     client: Client,
-    /// The daemon of this machine is at the other end, and answers for its node.
+    /// The peer is the local daemon, which also serves calls about its node.
     is_local: bool,
     engine: Engine,
     clock: Arc<dyn Clock>,
 }
 
 impl Cluster {
-    /// Calls the cluster through the daemon of this machine, and the node's own container engine.
+    /// Uses the local daemon and the node's container engine.
     pub fn local(channel: Channel, engine: Engine, clock: Arc<dyn Clock>) -> Self {
         Cluster { client: Client::new(channel), is_local: true, engine, clock }
     }
 
-    /// Calls the cluster through a manager elsewhere, with the rights of the channel's certificate.
+    /// Uses a remote manager, with the permissions of the channel's certificate.
     pub fn remote(channel: Channel, clock: Arc<dyn Clock>) -> Self {
         Cluster { client: Client::new(channel), is_local: false, engine: Engine::none(), clock }
     }
 
-    /// Client for calls about the cluster.
+    /// Returns a client for calls about the cluster.
     pub(crate) fn control(&self) -> Control {
         self.client.control()
     }
 
-    /// Client for changes of this node.
+    /// Returns a client for calls about this node.
     pub(crate) fn node(&self) -> Result<LocalClient<Channel>> {
         if self.is_local {
             return Ok(self.client.local());
@@ -46,7 +46,7 @@ impl Cluster {
         ))
     }
 
-    /// Describes the node that answers.
+    /// Describes the node at the other end of the connection.
     pub(crate) async fn info(&self) -> Result<wire::InfoResponse> {
         if self.is_local {
             let info = self.node()?.info(wire::InfoRequest {}).await?;
@@ -55,7 +55,7 @@ impl Cluster {
         let request = wire::ListNodesRequest { read: STALE };
         match self.control().list_nodes(request).await {
             Ok(nodes) => Ok(remote_info(nodes.into_inner())),
-            // People of one stack may use the manager, but not look at nodes.
+            // Users who are restricted to a stack may use the manager, but not list nodes.
             Err(status) if status.code() == Code::PermissionDenied => {
                 Ok(remote_info(wire::ListNodesResponse::default()))
             }
@@ -63,18 +63,18 @@ impl Cluster {
         }
     }
 
-    /// The node's own container engine.
+    /// Returns the node's container engine.
     pub(crate) fn engine(&self) -> &Engine {
         &self.engine
     }
 
-    /// The time now.
+    /// Returns the current time.
     pub(crate) fn now(&self) -> Timestamp {
         self.clock.timestamp()
     }
 }
 
-/// Describes a remote manager by what it says of all nodes.
+/// Describes a remote manager from its node list.
 fn remote_info(nodes: wire::ListNodesResponse) -> wire::InfoResponse {
     let id = nodes.self_node_id;
     let own = nodes.nodes.into_iter().find(|node| node.id == id).unwrap_or_default();

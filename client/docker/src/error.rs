@@ -1,4 +1,4 @@
-//! Answers failed requests as Docker does: a status code, and a message in JSON.
+//! Error responses in Docker's format: a status code and a JSON message.
 
 use crate::body::Json;
 use axum::http::StatusCode;
@@ -9,13 +9,14 @@ use tonic::{Code, Status};
 /// Result of a handler.
 pub(crate) type Result<T, E = ApiError> = std::result::Result<T, E>;
 
-/// Ansible looks for the last four words and tries again.
+/// Ansible matches on the last four words, and retries.
 const OUT_OF_SEQUENCE: &str = "rpc error: code = Unknown desc = update out of sequence";
 
-/// Marks the status of calls that this node cannot serve because it is not a manager, or locked.
+/// Metadata key that marks calls which this node cannot serve because it is not a manager, or is
+/// locked.
 pub const NOT_A_MANAGER: &str = "weft-not-a-manager";
 
-/// A request that failed, with what the client is told.
+/// A failed request, with the message for the client.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub(crate) struct ApiError {
@@ -24,7 +25,7 @@ pub(crate) struct ApiError {
 }
 
 impl ApiError {
-    /// The request is wrong.
+    /// The request is invalid.
     pub(crate) fn invalid(message: impl Into<String>) -> Self {
         ApiError::new(StatusCode::BAD_REQUEST, message)
     }
@@ -34,12 +35,12 @@ impl ApiError {
         ApiError::new(StatusCode::NOT_FOUND, message)
     }
 
-    /// Docker can do this, Weft cannot.
+    /// Docker supports this, but Weft does not.
     pub(crate) fn unsupported(message: impl Into<String>) -> Self {
         ApiError::new(StatusCode::NOT_IMPLEMENTED, message)
     }
 
-    /// The cluster, or this node's part in it, cannot serve the request now.
+    /// The cluster or this node cannot serve the request right now.
     pub(crate) fn unavailable(message: impl Into<String>) -> Self {
         ApiError::new(StatusCode::SERVICE_UNAVAILABLE, message)
     }
@@ -57,7 +58,7 @@ impl ApiError {
 impl From<Status> for ApiError {
     fn from(status: Status) -> Self {
         if status.metadata().contains_key(NOT_A_MANAGER) {
-            // Scripts look for Docker's sentence, and Ansible for its code.
+            // Scripts match on Docker's message, and Ansible on its status code.
             let why = status.message();
             return ApiError::unavailable(format!("This node is not a swarm manager: {why}"));
         }
@@ -102,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_that_is_no_manager_is_told_by_dockers_sentence_and_code() {
+    fn a_non_manager_responds_with_dockers_message_and_code() {
         let mut status = Status::failed_precondition("this node is not part of a cluster");
         assert_eq!(ApiError::from(status.clone()).status, StatusCode::BAD_REQUEST);
         status
@@ -114,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_of_an_outdated_object_has_the_words_that_ansible_looks_for() {
+    fn a_version_conflict_has_the_message_that_ansible_matches() {
         let error = ApiError::from(Status::aborted("service web was changed meanwhile"));
         assert_eq!(error.status, StatusCode::INTERNAL_SERVER_ERROR);
         assert!(error.message.ends_with("update out of sequence"));

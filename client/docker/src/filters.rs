@@ -1,4 +1,4 @@
-//! Reads the `filters` parameter of lists.
+//! Parses the `filters` parameter of list requests.
 
 use crate::error::{ApiError, Result};
 use serde::Deserialize;
@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Filters(BTreeMap<String, Vec<String>>);
 
-/// Go's clients send a set of values, Python's and old ones a list.
+/// Go clients send a set of values; Python clients and old ones send a list.
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum Values {
@@ -17,7 +17,7 @@ enum Values {
 }
 
 impl Filters {
-    /// Parses the parameter, of which only the `known` keys are allowed.
+    /// Parses the parameter. Only the `known` keys are allowed.
     pub(crate) fn parse(text: Option<&str>, known: &[&str]) -> Result<Self> {
         let Some(text) = text.filter(|text| !text.is_empty()) else {
             return Ok(Filters::default());
@@ -34,18 +34,18 @@ impl Filters {
         Ok(Filters(read.into_iter().map(|(key, v)| (key, values(v))).collect()))
     }
 
-    /// Values of a key; none if it was not given.
+    /// Returns the values of a key; empty if it was not given.
     pub(crate) fn values(&self, key: &str) -> &[String] {
         self.0.get(key).map_or(&[], Vec::as_slice)
     }
 
-    /// Reports whether any value of the key satisfies `fits`, or none was given.
+    /// Reports whether any value of the key satisfies the predicate, or the key was not given.
     pub(crate) fn any(&self, key: &str, fits: impl FnMut(&String) -> bool) -> bool {
         let values = self.values(key);
         values.is_empty() || values.iter().any(fits)
     }
 
-    /// Reports whether `labels` has every label that the key asks for: `name` or `name=value`.
+    /// Reports whether `labels` has every label that the key requires: `name` or `name=value`.
     pub(crate) fn labels(&self, key: &str, labels: &BTreeMap<String, String>) -> bool {
         self.values(key).iter().all(|wanted| match wanted.split_once('=') {
             Some((name, value)) => labels.get(name).is_some_and(|has| has == value),
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sets_of_go_and_lists_of_python_mean_the_same() {
+    fn go_sets_and_python_lists_are_equivalent() {
         let go = Filters::parse(Some(r#"{"label":{"a=b":true,"c":true}}"#), &["label"]);
         let python = Filters::parse(Some(r#"{"label":["a=b","c"]}"#), &["label"]);
         assert_eq!(go, python);
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_filter_is_refused_by_name() {
+    fn an_unknown_filter_is_rejected_by_name() {
         let error = Filters::parse(Some(r#"{"colour":["red"]}"#), &["label"]).unwrap_err();
         assert_eq!(error.message, "invalid filter 'colour'");
     }

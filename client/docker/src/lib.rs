@@ -1,8 +1,8 @@
 //! Serves Docker's Engine API for a cluster, as a client of the cluster's own API.
 //!
-//! Each request becomes calls of `weft.v1.Control` and `weft.v1.Local`, so rights, stacks, audit and
-//! "any manager serves" hold for Docker's tools as for every other client. Requests about single
-//! containers go to the node's own container engine.
+//! Each request becomes calls to `weft.v1.Control` and `weft.v1.Local`, so Docker's tools get the
+//! same permissions, stack restrictions and audit log as every other client, on any manager.
+//! Requests about standalone containers go to the node's container engine.
 #![forbid(unsafe_code)]
 
 mod body;

@@ -1,23 +1,23 @@
-//! Reads JSON as Go does, which Docker's clients rely on: the case of a field's name does not matter,
-//! and `null` leaves a field at its default.
+//! Parses JSON as Go does, which Docker's clients rely on: field names are case-insensitive, and
+//! `null` leaves a field at its default.
 
 use serde::de::value::{MapDeserializer, SeqDeserializer};
 use serde::de::{DeserializeOwned, IntoDeserializer, Visitor};
 use serde::{Deserializer, forward_to_deserialize_any};
 use serde_json::{Error, Map, Value};
 
-/// Reads a value. Its structs need `#[serde(default)]` where fields may be absent.
+/// Parses a value. Its structs need `#[serde(default)]` where fields may be absent.
 pub(crate) fn from_slice<T: DeserializeOwned>(text: &[u8]) -> Result<T, Error> {
     let value: Value = serde_json::from_slice(text)?;
     T::deserialize(Loose(value))
 }
 
-/// Value whose structs are read by [`fit`].
+/// A value whose structs are read through [`normalize_keys`].
 #[derive(Clone, Debug)]
 struct Loose(Value);
 
-/// Renames the keys of an object to the fields that they mean, and drops what is `null`. A key that
-/// is written as the field wins, wherever it stands.
+/// Renames the keys of an object to the matching field names, and drops `null` values. An exact
+/// match wins, regardless of its position.
 fn fit(object: Map<String, Value>, fields: &'static [&'static str]) -> Vec<(String, Loose)> {
     let exact: Vec<&str> =
         fields.iter().copied().filter(|field| object.contains_key(*field)).collect();
@@ -30,7 +30,7 @@ fn fit(object: Map<String, Value>, fields: &'static [&'static str]) -> Vec<(Stri
             Some(field) => (*field).to_owned(),
             None => key,
         };
-        // Two spellings of one field, neither of them its own: the last one counts.
+        // Of two inexact spellings of one field, the last one wins.
         fitted.retain(|(known, _)| *known != key);
         fitted.push((key, Loose(value)));
     }
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn the_case_of_fields_does_not_matter_at_any_depth_but_that_of_labels_does() {
+    fn fields_are_case_insensitive_at_any_depth_but_labels_are_not() {
         let outer = read(
             r#"{"HealthCheck":{"test":["CMD","a"],"INTERVAL":7,"Ratio":1},
                 "ports":[{"interval":1}],"Labels":{"Test":"a","test":"b"},"Unknown":{"a":[1]}}"#,
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn a_field_under_its_own_name_wins_wherever_it_stands() {
+    fn an_exact_field_name_wins_in_any_position() {
         for text in
             [r#"{"Ports":[{"Interval":1}],"ports":[]}"#, r#"{"ports":[],"Ports":[{"Interval":1}]}"#]
         {
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_refused() {
+    fn mismatched_types_are_rejected() {
         for text in [r#"{"Ports":7}"#, r#"{"Ports":[{"Interval":"x"}]}"#, "[", "7"] {
             assert!(from_slice::<Outer>(text.as_bytes()).is_err(), "{text}");
         }

@@ -1,4 +1,4 @@
-//! Writes the version and times that every object has.
+//! The version and timestamps that every object has.
 
 use crate::time::rfc3339;
 use serde::Serialize;

@@ -1,13 +1,12 @@
-//! Reads flags in queries: clients write `1`, `true` or `True`.
+//! Parses boolean query parameters: clients send `1`, `true` or `True`.
 
 use serde::{Deserialize, Deserializer};
 
-/// Flag of a query; absent is off.
+/// A boolean query parameter; false if absent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Flag(bool);
 
 impl Flag {
-    /// Whether it is set.
     pub(crate) fn is_on(self) -> bool {
         self.0
     }
@@ -15,7 +14,7 @@ impl Flag {
 
 impl<'de> Deserialize<'de> for Flag {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        // Docker takes every other text for true.
+        // Docker treats every other value as true.
         let text = String::deserialize(deserializer)?.trim().to_lowercase();
         Ok(Flag(!["", "0", "no", "false", "none"].contains(&text.as_str())))
     }
@@ -33,7 +32,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flag_is_on_unless_it_says_no() {
+    fn a_flag_is_on_unless_it_has_a_false_value() {
         for (query, on) in [
             ("follow=1", true),
             ("follow=true", true),

@@ -1,4 +1,4 @@
-//! Serves the API on a socket, with the headers that Docker's clients expect on every answer.
+//! Serves the API on a socket, with the headers that Docker's clients expect on every response.
 
 use crate::cluster::Cluster;
 use crate::error::ApiError;
@@ -18,8 +18,8 @@ use tokio::net::UnixListener;
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 
-/// Limit of a request's body: a config has at most 500 KiB, and a spec a few hundred. What goes to
-/// the container engine, such as the context of a build, has no limit here.
+/// Maximum size of a request body: a config is at most 500 KiB, and a spec a few hundred. Bodies
+/// that are forwarded to the container engine, such as build contexts, are not limited.
 pub(crate) const BODY_MAX: usize = 4 << 20;
 
 /// Serves the API on a Unix socket until `stop`.
@@ -34,7 +34,8 @@ pub async fn serve(
     axum::serve(listener, routes(cluster)).with_graceful_shutdown(stop.cancelled_owned()).await
 }
 
-/// Serves the API on one connection, until it ends. Without a cluster, its client is a stranger, and told so.
+/// Serves the API on one connection until it closes. Without a cluster, the client is
+/// unauthenticated, and every request gets a 401.
 ///
 /// # Errors
 /// The connection broke.
@@ -58,7 +59,7 @@ async fn stranger() -> ApiError {
     )
 }
 
-/// All routes, with and without a version in front of their paths.
+/// Returns all routes, with and without a version prefix.
 pub fn routes(cluster: Cluster) -> Router {
     let api = Router::new()
         .merge(system::routes())
@@ -73,7 +74,7 @@ pub fn routes(cluster: Cluster) -> Router {
         .layer(from_fn_with_state(cluster.clone(), engine::with_local_networks))
         .layer(DefaultBodyLimit::max(BODY_MAX))
         .with_state(cluster);
-    // Around the routes, since layers see a request only after its route was chosen.
+    // Wraps the router, since layers see a request only after it has been routed.
     Router::new().fallback(move |request| answer(api.clone(), request))
 }
 
@@ -112,9 +113,9 @@ async fn page_not_found(request: Request) -> ApiError {
     ApiError::not_found("page not found")
 }
 
-/// Reads a body that nobody needs. Otherwise the connection is closed while clients still write, and
-/// they report that instead of the answer.
+/// Drains an unneeded body. Otherwise the connection closes while the client is still writing, and
+/// it reports that instead of the response.
 pub(crate) async fn discard(body: Body) {
-    // More than this is the context of a build, and not worth the time.
+    // Anything larger is a build context, which is not worth draining.
     drop(to_bytes(body, BODY_MAX).await);
 }

@@ -1,17 +1,17 @@
-//! Writes and reads times as Docker does: RFC 3339 in answers, Unix seconds in queries.
+//! Formats and parses times as Docker does: RFC 3339 in responses, Unix seconds in queries.
 
 use crate::error::{ApiError, Result};
 use chrono::{DateTime, SecondsFormat};
 
-/// Writes a time in milliseconds since the epoch, with nine digits of the second.
+/// Formats milliseconds since the epoch, with nine fractional digits.
 pub(crate) fn rfc3339(millis: i64) -> String {
     DateTime::from_timestamp_millis(millis)
         .unwrap_or_default()
         .to_rfc3339_opts(SecondsFormat::Nanos, true)
 }
 
-/// Reads a time of a query, such as `since`: seconds since the epoch with up to nine decimals. The
-/// result is in milliseconds; `None` if it is absent, empty or zero.
+/// Parses a time in a query, such as `since`: seconds since the epoch with up to nine decimals.
+/// Returns milliseconds, or `None` if it is absent, empty or zero.
 pub(crate) fn from_query(name: &str, text: Option<&str>) -> Result<Option<i64>> {
     let Some(text) = text.filter(|text| !text.is_empty()) else {
         return Ok(None);
@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_have_nine_digits_of_the_second() {
+    fn responses_have_nine_fractional_digits() {
         assert_eq!(rfc3339(1_700_000_000_007), "2023-11-14T22:13:20.007000000Z");
     }
 

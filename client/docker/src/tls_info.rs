@@ -1,5 +1,5 @@
-//! Describes who issues certificates: clients compare a node's issuer with the cluster's to see
-//! whether a rotation has reached it.
+//! Describes certificate issuers. Clients compare a node's issuer with the cluster's to see whether
+//! a rotation has reached it.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -34,7 +34,7 @@ impl TlsInfo {
         }
     }
 
-    /// That of a node: the cluster's, unless another root issued its certificate.
+    /// Returns a node's info, which is the cluster's unless another root issued its certificate.
     pub(crate) fn of_node(node: &wire::Node, ca: &wire::GetCaResponse, cluster: &Self) -> Self {
         let issuer = node.certificate.as_ref().map(|own| Hex(&own.issuer_sha256).to_string());
         if issuer.as_ref() == Some(&ca.digest) { cluster.clone() } else { TlsInfo::default() }
@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_nodes_with_a_certificate_of_the_present_root_share_its_description() {
+    fn only_nodes_with_a_certificate_from_the_current_root_share_its_info() {
         let ca =
             wire::GetCaResponse { digest: "0aff".to_owned(), ..wire::GetCaResponse::default() };
         let cluster = TlsInfo { trust_root: "root".to_owned(), ..TlsInfo::default() };
@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_certificate_is_not_described() {
+    fn an_invalid_certificate_has_no_info() {
         assert_eq!(TlsInfo::of(&wire::GetCaResponse::default()), TlsInfo::default());
     }
 }

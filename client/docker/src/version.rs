@@ -1,4 +1,4 @@
-//! Reads the API version in front of a path.
+//! Parses the API version prefix of a path.
 
 use crate::error::{ApiError, Result};
 use axum::http::Uri;
@@ -6,7 +6,7 @@ use axum::http::uri::PathAndQuery;
 use std::fmt;
 use std::str::FromStr;
 
-/// Version of Docker that the API is that of. Scripts compare its beginning with Docker's versions.
+/// The Docker version whose API is served. Scripts compare its prefix with Docker's versions.
 pub(crate) const SERVER_VERSION: &str = concat!("25.0.0+weft", env!("CARGO_PKG_VERSION"));
 
 /// Version of Docker's API.
@@ -17,9 +17,9 @@ pub(crate) struct ApiVersion {
 }
 
 impl ApiVersion {
-    /// The newest one that is served: clients of Docker 29 refuse older servers.
+    /// The newest supported version. Docker 29 clients refuse older servers.
     pub(crate) const NEWEST: Self = Self::v1(44);
-    /// The oldest one that is served.
+    /// The oldest supported version.
     pub(crate) const OLDEST: Self = Self::v1(24);
 
     /// Version `1.minor`.
@@ -51,7 +51,7 @@ impl FromStr for ApiVersion {
     }
 }
 
-/// Takes the version off the path of a request; `None` if it has none.
+/// Strips the version from the path of a request; `None` if it has none.
 pub(crate) fn take(uri: &mut Uri) -> Result<Option<ApiVersion>> {
     let path = uri.path_and_query().map_or("/", PathAndQuery::as_str);
     let Some((version, rest)) = path
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn the_version_is_taken_off_the_path_and_the_query_stays() {
+    fn the_version_is_stripped_from_the_path_and_the_query_is_kept() {
         let plain = |path: &str| Ok((None, path.to_owned()));
         assert_eq!(taken("/version"), plain("/version"));
         assert_eq!(taken("/volumes/v1"), plain("/volumes/v1"));
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn versions_out_of_range_are_refused_with_the_range() {
+    fn versions_out_of_range_are_rejected_with_the_range() {
         let refused = |path| taken(path).unwrap_err().message;
         assert!(refused("/v1.45/info").ends_with("Maximum supported API version is 1.44"));
         assert!(refused("/v1.23/info").contains("Minimum supported API version is 1.24"));

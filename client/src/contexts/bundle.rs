@@ -26,7 +26,7 @@ pub struct Bundle {
 }
 
 impl Bundle {
-    /// Returns a channel that changes to another manager when one is gone; `None` without managers.
+    /// Returns a channel that fails over between the managers; `None` if there are none.
     pub fn channel(&self) -> Option<Channel> {
         let (first, others) = self.managers.split_first()?;
         let credentials = self.credentials.clone();
@@ -34,9 +34,9 @@ impl Bundle {
     }
 }
 
-/// Reason why a text is not a valid bundle.
+/// Reason why a bundle is invalid.
 #[derive(Debug, thiserror::Error)]
-#[allow(missing_docs, reason = "the message of each variant says what it is and names its fields")]
+#[allow(missing_docs, reason = "the error messages document the variants")]
 pub enum BundleError {
     #[error("not a bundle of \"weft user create\"")]
     Json(#[source] serde_json::Error),
@@ -66,7 +66,7 @@ struct Read {
 #[derive(Serialize)]
 struct Written<'a> {
     layout: u32,
-    /// Informative only.
+    /// Informational only.
     user: &'a str,
     cluster: &'a str,
     managers: &'a [SocketAddr],
@@ -156,7 +156,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_bundle_survives_its_file_and_is_not_shown() {
+    fn a_bundle_round_trips_and_its_key_is_redacted() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("alice.weft");
         let made = bundle("alice");
@@ -172,7 +172,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_together_is_refused() {
+    fn an_inconsistent_bundle_is_rejected() {
         let (one, other) = (bundle("alice"), bundle("bob"));
         let text = one.to_text();
         let key = |of: &Bundle| of.credentials.key().to_pem().replace('\n', "\\n");

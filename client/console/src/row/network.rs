@@ -1,4 +1,4 @@
-//! Describes networks. Who is on them follows from the addresses of tasks.
+//! Network rows. The page derives a network's members from the addresses of tasks.
 
 use crate::row::stack;
 use serde::Serialize;
@@ -7,17 +7,17 @@ use weft_proto::wire;
 /// An overlay network.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct NetworkRow {
-    /// Its ID.
+    /// Network ID.
     pub id: String,
-    /// Its name.
+    /// Network name.
     pub name: String,
-    /// Its stack; empty if it belongs to none.
+    /// Stack name; empty if there is none.
     pub stack: String,
-    /// Its addresses: IPv4, and IPv6 if it has any.
+    /// The IPv4 subnet, and the IPv6 subnet if there is one.
     pub subnets: Vec<String>,
     /// Traffic between nodes is encrypted.
     pub encrypted: bool,
-    /// Its tasks do not reach the outside through it.
+    /// The network has no external connectivity.
     pub internal: bool,
 }
 

@@ -1,20 +1,20 @@
-//! Describes nodes, with what the managers know of each other.
+//! Node rows, including the reachability of managers.
 
 use crate::row::Health;
 use serde::Serialize;
 use weft_proto::object::Node;
 use weft_proto::wire;
 
-/// A machine of the cluster, or one that asks to join.
+/// A node of the cluster, or one that awaits approval.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct NodeRow {
-    /// Its ID.
+    /// Node ID.
     pub id: String,
-    /// Its host name.
+    /// Host name.
     pub name: String,
-    /// How it is.
+    /// Overall health.
     pub health: Health,
-    /// `ready`, `down`, `unknown`, or `pending` if somebody has to accept it.
+    /// `ready`, `down`, `unknown`, or `pending` if it awaits approval.
     pub state: &'static str,
     /// Time of the last change of state, in milliseconds of Unix time.
     pub since: i64,
@@ -24,25 +24,25 @@ pub struct NodeRow {
     pub availability: &'static str,
     /// `leader`, `reachable` or `unreachable`; empty on workers.
     pub manager: &'static str,
-    /// Address for other nodes.
+    /// Address that other nodes use.
     pub address: String,
-    /// Release that it runs.
+    /// Weft version.
     pub version: String,
     /// Billionths of a CPU.
     pub nano_cpus: u64,
     /// Memory in bytes.
     pub memory: u64,
-    /// It can encrypt, and so carry encrypted networks.
+    /// It supports encrypted networks.
     pub encrypts: bool,
     /// Labels, as `key=value`.
     pub labels: Vec<String>,
-    /// Its data path address is none of its own, so other nodes do not reach its tasks.
+    /// Its data path address is not assigned to it, so other nodes cannot reach its tasks.
     #[serde(skip)]
     pub(crate) unreached: bool,
 }
 
 impl NodeRow {
-    /// Describes a node. `listed` is absent for people who may not list nodes.
+    /// Builds the row of a node. `listed` is `None` for users who may not list nodes.
     pub(crate) fn new(node: &wire::Node, listed: Option<&wire::ListNodesResponse>) -> Self {
         let spec = node.spec.clone().unwrap_or_default();
         let description = node.description.clone().unwrap_or_default();
@@ -92,7 +92,7 @@ impl NodeRow {
         }
     }
 
-    /// Describes a machine that waits to be accepted.
+    /// Builds the row of a node that awaits approval.
     pub(crate) fn waiting(waiting: &wire::WaitingNode) -> Option<Self> {
         let node = waiting.node.clone()?;
         let description = node.description.unwrap_or_default();
@@ -103,7 +103,7 @@ impl NodeRow {
             health: Health::Bad,
             state: "pending",
             since: node.asked_ms,
-            message: "asks to join".to_owned(),
+            message: "awaiting approval".to_owned(),
             availability: "active",
             manager: "",
             address: node.data_addr,
@@ -134,7 +134,7 @@ fn manager(node: &wire::Node, listed: Option<&wire::ListNodesResponse>) -> &'sta
     }
 }
 
-/// Without a leader nobody notices that a node is down, so what the state says of others is old.
+/// Without a leader, node failures go undetected, so the stored state of other nodes is stale.
 fn state(
     state: wire::NodeState,
     id: &str,

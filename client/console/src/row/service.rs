@@ -1,4 +1,4 @@
-//! Describes services: how many tasks run, and what keeps the others.
+//! Service rows: how many tasks are running, and why the others are not.
 
 use crate::row::{Health, PATIENCE, TaskRow, stack};
 use serde::Serialize;
@@ -8,32 +8,32 @@ use weft_proto::time::Timestamp;
 use weft_proto::wire;
 use weft_proto::wire::update_status::State as UpdateState;
 
-/// Time during which a service that lost a task is not said to be well between two attempts.
+/// For this long after a task has failed, its service counts as unhealthy between restart attempts.
 const RECENTLY: Duration = Duration::from_secs(60);
 
-/// Most reasons that are told at once.
+/// Maximum number of reasons in one message.
 const REASONS: usize = 3;
 
 /// A service.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ServiceRow {
-    /// Its ID.
+    /// Service ID.
     pub id: String,
-    /// Its name.
+    /// Service name.
     pub name: String,
-    /// Its stack; empty if it belongs to none.
+    /// Stack name; empty if there is none.
     pub stack: String,
-    /// How it is.
+    /// Overall health.
     pub health: Health,
-    /// Why it is not well, or what it is doing.
+    /// Status message: why it is unhealthy, or what is in progress.
     pub says: String,
     /// `replicated`, `global`, `job` or `global job`.
     pub mode: &'static str,
-    /// Tasks that run.
+    /// Number of running tasks.
     pub running: u32,
-    /// Tasks that should run; for a job, that should complete.
+    /// Desired number of running tasks; for a job, of completed tasks.
     pub wanted: u32,
-    /// For a job: tasks that completed.
+    /// For a job, the number of completed tasks.
     pub completed: Option<u32>,
     /// Image, or command line.
     pub runs: String,
@@ -47,7 +47,7 @@ pub struct ServiceRow {
     pub schedule: String,
     /// Time of the last change, in milliseconds of Unix time.
     pub changed: i64,
-    /// It can go back to what it was before.
+    /// It has a previous spec to roll back to.
     pub has_previous: bool,
 }
 
@@ -56,13 +56,13 @@ pub struct ServiceRow {
 pub struct UpdateRow {
     /// `updating`, `paused`, `completed`, `rolling back`, `rollback paused` or `rolled back`.
     pub state: &'static str,
-    /// It has not ended.
+    /// It is in progress.
     pub active: bool,
-    /// Somebody has to decide how it goes on.
+    /// It is paused until a user intervenes.
     pub paused: bool,
     /// Why it is in this state.
     pub message: String,
-    /// When it began, in milliseconds of Unix time.
+    /// Start time, in milliseconds of Unix time.
     pub started: i64,
     /// Running tasks that have the new spec.
     pub done: u32,
@@ -93,7 +93,7 @@ impl UpdateRow {
 }
 
 impl ServiceRow {
-    /// Describes a service; `tasks` are its own.
+    /// Builds the row of a service from its listing and its tasks.
     pub(crate) fn new(listing: &wire::ServiceListing, tasks: &[&TaskRow], now: Timestamp) -> Self {
         let service = listing.service.clone().unwrap_or_default();
         let spec = service.spec.unwrap_or_default();
@@ -137,7 +137,7 @@ impl ServiceRow {
         row
     }
 
-    /// Says how the service is, and why.
+    /// Returns the health of the service, and the reason for it.
     fn judge(&self, tasks: &[&TaskRow], now: Timestamp) -> (Health, String) {
         let bad = || tasks.iter().filter(|task| task.health == Health::Bad);
         let reasons = |tasks: &mut dyn Iterator<Item = &&TaskRow>| {
@@ -200,7 +200,7 @@ fn port(port: &wire::Port) -> String {
     format!("{}->{}/{protocol}", port.published, port.target)
 }
 
-/// A number of tasks, of which no service has billions.
+/// Converts a count, which never comes near the limit.
 pub(crate) fn count(tasks: usize) -> u32 {
     u32::try_from(tasks).unwrap_or(u32::MAX)
 }

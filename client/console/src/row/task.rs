@@ -1,4 +1,4 @@
-//! Describes tasks, with the reason why one does not run.
+//! Task rows, with the reason why a task is not running.
 
 use crate::row::{Health, PATIENCE};
 use serde::Serialize;
@@ -9,23 +9,23 @@ use weft_proto::wire;
 /// A task.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct TaskRow {
-    /// Its ID.
+    /// Task ID.
     pub id: String,
-    /// Its name, as in `web.1`.
+    /// Task name, as in `web.1`.
     pub name: String,
     /// ID of its service.
     pub service: String,
     /// ID of its node; empty until it has one.
     pub node: String,
-    /// How it is.
+    /// Overall health.
     pub health: Health,
-    /// Its state.
+    /// Observed state.
     pub state: TaskState,
     /// Time of the last change of state, in milliseconds of Unix time.
     pub since: i64,
-    /// Why it does not run, or what is odd about it; empty if it is as it should be.
+    /// Status message: why it is not running, or a warning; empty if it is healthy.
     pub says: String,
-    /// The cluster wants it to run, and has nothing else in its place.
+    /// Its desired state is running, and it has not been replaced.
     pub wanted: bool,
     /// It runs an older spec than its service has.
     pub outdated: bool,
@@ -42,13 +42,13 @@ pub struct Address {
     pub addr: String,
 }
 
-/// Message of a task that is as it should be; what is odd follows after a comma.
+/// Status message of a healthy task. A warning may follow after a comma.
 const RUNS: &str = "running";
 
-/// What the other lists say about a task.
+/// Information about a task from the other lists.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Surroundings<'a> {
-    /// Spec of its service now; `None` if the service was removed.
+    /// Current spec of its service; `None` if the service was removed.
     pub(crate) spec: Option<&'a wire::TaskSpec>,
     /// Its node is down.
     pub(crate) is_lost: bool,
@@ -57,7 +57,7 @@ pub(crate) struct Surroundings<'a> {
 }
 
 impl TaskRow {
-    /// Describes a task.
+    /// Builds the row of a task.
     pub(crate) fn new(task: &wire::Task, around: Surroundings<'_>, now: Timestamp) -> Self {
         let status = task.status.clone().unwrap_or_default();
         let state = state(status.state);
@@ -95,13 +95,14 @@ impl TaskRow {
         }
     }
 
-    /// Counts as one of the tasks that its service should have.
+    /// Reports whether it counts toward the desired tasks of its service.
     pub fn is_current(&self) -> bool {
         self.wanted && !self.state.is_terminal()
     }
 }
 
-/// Reads a state. One that a newer manager has counts as the known one before it.
+/// Converts a state number. An unknown one, from a newer manager, maps to the preceding known
+/// state.
 fn state(number: u32) -> TaskState {
     TASK_STATES
         .iter()
@@ -112,7 +113,7 @@ fn state(number: u32) -> TaskState {
 }
 
 fn says(status: &wire::TaskStatus, state: TaskState, wanted: bool) -> String {
-    // The exit code of a task that was stopped is expected.
+    // A task that was stopped is expected to have a non-zero exit code.
     let code = status.exit_code.filter(|code| *code != 0 && state != TaskState::Shutdown);
     let error = match (status.error.as_str(), code) {
         ("", Some(code)) => format!("exit code {code}"),
@@ -123,7 +124,7 @@ fn says(status: &wire::TaskStatus, state: TaskState, wanted: bool) -> String {
         Some(odd) if state == TaskState::Running => odd.trim_start_matches(", "),
         Some(_) | None => &status.message,
     };
-    // What happens next to the slot of an old task is not its own story.
+    // The message of an old task describes its slot, not the task.
     let message = if state.is_terminal() && !wanted { "" } else { message };
     match (error.as_str(), message) {
         (_, "") => error,

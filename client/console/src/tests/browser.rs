@@ -9,7 +9,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use weft_client::fake::FakeCluster;
 use weft_proto::time::SystemClock;
 
-/// Opens a page, and returns its document after some seconds, with what its scripts complained about.
+/// Opens a page, and returns its DOM after a few seconds, along with its console errors.
 async fn open(url: &str) -> (String, String) {
     let home = tempfile::tempdir().unwrap();
     let output = Command::new("chromium")
@@ -49,14 +49,14 @@ impl Page {
         }
     }
 
-    /// Signs a person in, and returns what she sees once the page has heard of the cluster: a browser without a
-    /// window may look at it too early.
+    /// Signs a user in, and returns the DOM once the page has loaded the cluster. A headless
+    /// browser may dump it too early.
     async fn of_person(&self) -> String {
         for _ in 0..LOOKS {
             let link = self.console.invite(fixture::connect(&self.cluster, "ada"));
             let (document, said) = open(&format!("{}{link}", self.address)).await;
             assert_eq!(said, "", "the scripts complain");
-            if !document.contains("Looking at the cluster") {
+            if !document.contains("Loading the cluster") {
                 return document;
             }
         }
@@ -64,7 +64,7 @@ impl Page {
     }
 }
 
-/// How often to look at a page.
+/// How often to load a page before giving up.
 const LOOKS: usize = 20;
 
 fn has(document: &str, words: &[&str]) {
@@ -75,7 +75,7 @@ fn has(document: &str, words: &[&str]) {
 
 #[tokio::test]
 #[ignore = "needs Chromium: run make console"]
-async fn a_browser_shows_a_thousand_tasks_and_nothing_to_strangers() {
+async fn a_browser_shows_a_thousand_tasks_and_nothing_without_a_session() {
     let page = Page::serve(fixture::cluster(1_000)).await;
     let words = ["Nothing needs attention", "1,000", "1000/1000", "Live"];
     has(&page.of_person().await, &words);

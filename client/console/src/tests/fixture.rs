@@ -80,7 +80,7 @@ pub(super) fn service(replicas: u32) -> wire::Service {
     }
 }
 
-/// Services as a manager lists them, `running` of the tasks being up.
+/// A service list in which `running` of the `wanted` tasks are up.
 pub(super) fn services(running: u32, wanted: u32) -> wire::ListServicesResponse {
     wire::ListServicesResponse {
         services: vec![wire::ServiceListing {
@@ -153,7 +153,7 @@ pub(super) fn networks() -> wire::ListNetworksResponse {
     wire::ListNetworksResponse { networks: vec![network], shown: shown(5) }
 }
 
-/// Somebody scaled the service at a later revision than the lists have, so they are read again.
+/// A scaling event that is newer than the lists, so that they are read again.
 fn scaled() -> wire::WatchEvent {
     let object =
         |replicas| wire::Object { kind: Some(wire::object::Kind::Service(service(replicas))) };
@@ -171,7 +171,7 @@ fn scaled() -> wire::WatchEvent {
     }
 }
 
-/// A cluster where this many tasks run.
+/// A cluster with this many running tasks.
 pub(super) fn cluster(count: u32) -> FakeCluster {
     FakeCluster::default()
         .returns("ListNodes", &nodes())
@@ -181,7 +181,7 @@ pub(super) fn cluster(count: u32) -> FakeCluster {
         .streams_and_stays_open("Watch", &[scaled(), wire::WatchEvent::default()])
 }
 
-/// One of the tasks ends.
+/// Makes the first task fail.
 pub(super) fn fail_first_task(fake: &FakeCluster, count: u32) {
     let others = (2..=count).map(task);
     let all = [failed(1)].into_iter().chain(others);
@@ -189,7 +189,7 @@ pub(super) fn fail_first_task(fake: &FakeCluster, count: u32) {
     fake.set_response("ListTasks", &tasks(all.collect()));
 }
 
-/// A second node is down, and an update waits for somebody who looks at it. The person may only look.
+/// Adds a node that is down and a paused update, and makes the user a viewer.
 pub(super) fn show_trouble_to_viewer(fake: &FakeCluster) {
     let mut all = nodes();
     let mut dead = node("n2");
@@ -215,7 +215,7 @@ pub(super) fn show_trouble_to_viewer(fake: &FakeCluster) {
     fake.set_response("ListServices", &listed);
 }
 
-/// The person is limited to a stack.
+/// Restricts the user to a stack.
 pub(super) fn limit_to_stack(fake: &FakeCluster, stack: &str) {
     let services = wire::ListServicesResponse { stack: stack.to_owned(), ..services(2, 2) };
     fake.set_response("ListServices", &services);

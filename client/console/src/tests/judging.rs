@@ -1,4 +1,4 @@
-//! What people are told to look at.
+//! Tests which problems the overview reports.
 
 use super::fixture;
 use crate::lists::Lists;
@@ -12,7 +12,7 @@ use weft_proto::wire;
 
 const NOW: Timestamp = Timestamp::from_millis(NOW_MS);
 
-/// Three managers, two services' worth of nothing, and one service with two tasks.
+/// Three managers, and one service with two tasks.
 fn lists() -> Lists {
     let member = |name: &str| wire::ManagerMember {
         node_id: name.to_owned(),
@@ -39,7 +39,7 @@ fn titles(lists: &Lists) -> Vec<String> {
 }
 
 #[test]
-fn a_cluster_that_is_well_has_no_problems() {
+fn a_healthy_cluster_has_no_problems() {
     let overview = Overview::new(&lists(), NOW);
     assert_eq!(overview.problems, []);
     assert_eq!(overview.running(), 2);
@@ -47,7 +47,7 @@ fn a_cluster_that_is_well_has_no_problems() {
 }
 
 #[test]
-fn managers_that_are_missing_are_told_by_what_that_means() {
+fn unreachable_managers_are_reported_with_their_effect_on_the_quorum() {
     let mut lists = lists();
     let listed = lists.nodes.as_mut().unwrap();
     listed.members[2].reachable = false;
@@ -69,7 +69,7 @@ fn managers_that_are_missing_are_told_by_what_that_means() {
 }
 
 #[test]
-fn a_node_that_is_down_comes_before_the_services_that_suffer_from_it() {
+fn a_node_that_is_down_is_listed_before_the_affected_services() {
     let mut lists = lists();
     let down = wire::NodeStatus {
         state: wire::NodeState::Down.into(),
@@ -83,7 +83,7 @@ fn a_node_that_is_down_comes_before_the_services_that_suffer_from_it() {
 }
 
 #[test]
-fn a_task_that_failed_is_a_problem_until_another_one_has_its_place() {
+fn a_failed_task_is_a_problem_until_it_is_replaced() {
     let mut lists = lists();
     lists.services = fixture::services(1, 2);
     lists.tasks.tasks[0] = fixture::failed(1);
@@ -118,7 +118,7 @@ fn a_task_gets_some_time_to_start() {
 }
 
 #[test]
-fn an_update_is_told_by_how_far_it_is_and_why_it_stopped() {
+fn an_update_is_reported_with_its_progress_and_why_it_paused() {
     use wire::update_status::State;
     let mut lists = lists();
     // The other one runs an older image.

@@ -1,4 +1,4 @@
-//! Forwards requests to a container engine, whole connections included (`docker exec -it`).
+//! Forwards requests to a container engine, including upgraded connections (`docker exec -it`).
 
 use crate::error::{ApiError, Result};
 use crate::version::ApiVersion;
@@ -14,11 +14,11 @@ use std::path::Path;
 use tokio::io::copy_bidirectional;
 use tokio::net::UnixStream;
 
-/// Limit of the answer to a ping, which says `OK`.
+/// Maximum size of a ping response, which is just `OK`.
 const PING_MAX: usize = 1024;
 
-/// Forwards a request, and returns the engine's answer. A client that asked for the connection
-/// itself (`Upgrade`) is connected to the engine.
+/// Forwards a request, and returns the engine's response. If the connection is upgraded, the client
+/// is connected directly to the engine.
 pub(super) async fn forward(socket: &Path, mut request: Request) -> Result<Response> {
     let silent = |error: &dyn Error| silent(socket, error);
     let mut engine = connect(socket).await?;
@@ -36,7 +36,7 @@ pub(super) async fn forward(socket: &Path, mut request: Request) -> Result<Respo
     Ok(answer.map(Body::new))
 }
 
-/// Sends a request of our own to the engine.
+/// Sends a GET request to the engine.
 pub(crate) async fn ask(socket: &Path, path_and_query: &str) -> Result<Response> {
     let request = Request::get(path_and_query)
         .header(header::HOST, "docker")
@@ -51,7 +51,7 @@ async fn connect(socket: &Path) -> Result<SendRequest<Body>> {
         .await
         .map_err(|err| silent(socket, &err))?;
     tokio::spawn(async move {
-        // The request fails too, and tells its client.
+        // The request fails too, and reports the error to its client.
         drop(connection.with_upgrades().await);
     });
     Ok(engine)
@@ -59,12 +59,12 @@ async fn connect(socket: &Path) -> Result<SendRequest<Body>> {
 
 fn silent(socket: &Path, error: &dyn Error) -> ApiError {
     ApiError::unavailable(format!(
-        "the container engine does not answer at {}: {error}",
+        "the container engine is unreachable at {}: {error}",
         socket.display()
     ))
 }
 
-/// Asks for the newest version that the engine speaks: clients have agreed on one with us.
+/// Queries the engine's newest API version. Clients negotiated theirs with us, not with the engine.
 async fn newest_version(engine: &mut SendRequest<Body>) -> hyper::Result<Option<ApiVersion>> {
     let mut ping = Request::new(Body::empty());
     *ping.uri_mut() = Uri::from_static("/_ping");
@@ -72,7 +72,7 @@ async fn newest_version(engine: &mut SendRequest<Body>) -> hyper::Result<Option<
     let pong = engine.send_request(ping).await?;
     let version = pong.headers().get("Api-Version");
     let version = version.and_then(|version| version.to_str().ok()?.parse().ok());
-    // Read to its end, so that the connection is free again.
+    // Drain the body, so that the connection can be reused.
     drop(to_bytes(Body::new(pong.into_body()), PING_MAX).await);
     engine.ready().await?;
     Ok(version)
@@ -85,7 +85,7 @@ fn with_version(uri: &Uri, version: ApiVersion) -> Result<Uri> {
         .map_err(|err| ApiError::invalid(format!("invalid path: {err}")))
 }
 
-/// Copies in both directions until both sides have ended.
+/// Copies in both directions until both sides have closed.
 async fn join(client: OnUpgrade, engine: OnUpgrade) {
     let joined = async {
         let (client, engine) = tokio::try_join!(client, engine)?;
@@ -93,6 +93,6 @@ async fn join(client: OnUpgrade, engine: OnUpgrade) {
         Ok::<_, Box<dyn Error + Send + Sync>>(())
     };
     if let Err(err) = joined.await {
-        tracing::debug!(%err, "a connection to the container engine broke off");
+        tracing::debug!(%err, "a connection to the container engine was interrupted");
     }
 }

@@ -1,5 +1,5 @@
-//! Hands requests about single containers, images, volumes and builds to the node's own container
-//! engine, or answers that there is none.
+//! Forwards requests about standalone containers, images, volumes and builds to the node's
+//! container engine, or responds that there is none.
 
 mod forward;
 mod networks;
@@ -19,7 +19,7 @@ use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// Paths that belong to the engine. Everything below them does too.
+/// Path prefixes that belong to the engine.
 const PATHS: [&str; 10] = [
     "/auth",
     "/build",
@@ -33,12 +33,12 @@ const PATHS: [&str; 10] = [
     "/volumes",
 ];
 
-/// The node's own container engine, which may come and go.
+/// The node's container engine, which may appear or disappear at any time.
 #[derive(Clone)]
 pub struct Engine(Arc<dyn Fn() -> Option<PathBuf> + Send + Sync>);
 
 impl Engine {
-    /// The engine whose socket `find` returns; it is called for each request.
+    /// Creates an engine whose socket is looked up with `find` on each request.
     pub fn new(find: impl Fn() -> Option<PathBuf> + Send + Sync + 'static) -> Self {
         Engine(Arc::new(find))
     }
@@ -48,7 +48,7 @@ impl Engine {
         Engine::new(|| None)
     }
 
-    /// Its socket, if there is one now.
+    /// Returns the socket, if there currently is one.
     pub(crate) fn socket(&self) -> Option<PathBuf> {
         (self.0)()
     }
@@ -64,11 +64,11 @@ pub(crate) fn routes() -> Router<Cluster> {
     let paths = PATHS.into_iter().fold(Router::new(), |routes, path| {
         routes.route(path, any(pass)).route(&format!("{path}/{{*rest}}"), any(pass))
     });
-    // Builds speak gRPC over an upgraded connection; `/system/df` counts what the engine stores.
+    // Builds use gRPC over an upgraded connection; `/system/df` reports the engine's disk usage.
     paths.route("/grpc", any(pass)).route("/system/df", any(pass))
 }
 
-/// Passes a request on unchanged, and its answer back.
+/// Proxies a request unchanged.
 async fn pass(State(cluster): State<Cluster>, request: Request) -> Result<Response> {
     match cluster.engine().socket() {
         Some(socket) => forward::forward(&socket, request).await,

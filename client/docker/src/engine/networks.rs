@@ -1,5 +1,5 @@
-//! Shows the networks of the node's container engine beside those of the cluster, as Docker does:
-//! single containers and `docker compose` need them.
+//! Serves the container engine's networks alongside the cluster's, as Docker does. Standalone
+//! containers and `docker compose` need them.
 
 use crate::body::Json;
 use crate::cluster::Cluster;
@@ -16,21 +16,21 @@ use serde::Deserialize;
 use serde_json::Value;
 use std::path::Path;
 
-/// Limit of the lists that are joined: a network has about 1 KB.
+/// Maximum size of each of the merged lists. A network takes about 1 KB.
 const LIST_MAX: usize = 64 << 20;
 
-/// Who answers a request about networks.
+/// Who serves a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Answerer {
-    /// The cluster alone: not about networks.
+    /// Only the cluster: the request is not about networks.
     Cluster,
-    /// The engine alone.
+    /// Only the engine.
     Engine,
-    /// Both: the answers are joined.
+    /// Both, with the responses merged.
     Both,
-    /// The cluster, and the engine if it has no such network there.
+    /// The cluster, or the engine if the cluster has no such network.
     ClusterFirst,
-    /// The one that has the driver in the body.
+    /// Whichever provides the driver named in the body.
     ByDriver,
 }
 
@@ -49,7 +49,7 @@ impl Answerer {
     }
 }
 
-/// What decides where a new network belongs.
+/// The fields that decide where a new network is created.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 struct NewNetwork {
@@ -58,13 +58,13 @@ struct NewNetwork {
 }
 
 impl NewNetwork {
-    /// Docker makes a local bridge where nothing is said.
+    /// Docker creates a local bridge by default.
     fn is_local(&self) -> bool {
         self.driver != "overlay" && self.scope != "swarm"
     }
 }
 
-/// Answers requests about networks together with the engine, if there is one.
+/// Middleware that shares network requests with the engine, if there is one.
 pub(crate) async fn with_local_networks(
     State(cluster): State<Cluster>,
     request: Request,
@@ -85,7 +85,7 @@ pub(crate) async fn with_local_networks(
         Answerer::ClusterFirst => {
             let again = without_body(&request);
             let own = next.run(request).await;
-            // Workers know no networks of the cluster.
+            // Workers cannot look up cluster networks.
             match own.status() {
                 StatusCode::NOT_FOUND | StatusCode::SERVICE_UNAVAILABLE => {
                     forward(&socket, again).await
@@ -97,7 +97,7 @@ pub(crate) async fn with_local_networks(
             let (parts, body) = request.into_parts();
             let body =
                 to_bytes(body, BODY_MAX).await.map_err(|err| ApiError::invalid(err.to_string()))?;
-            // What cannot be read is refused by the cluster, with the reason.
+            // An invalid body goes to the cluster, which rejects it with a reason.
             let new = loose_json::from_slice::<NewNetwork>(&body);
             let request = Request::from_parts(parts, Body::from(body));
             if new.is_ok_and(|new| new.is_local()) {
@@ -108,7 +108,7 @@ pub(crate) async fn with_local_networks(
     }
 }
 
-/// The same request once more.
+/// Copies a request, except for its body.
 fn without_body(request: &Request) -> Request {
     let mut again = Request::new(Body::empty());
     again.method_mut().clone_from(request.method());
@@ -118,8 +118,8 @@ fn without_body(request: &Request) -> Request {
     again
 }
 
-/// Appends the networks of the engine to those of the cluster. One that refuses, because it does not
-/// know a filter for example, has none to add. On a worker, the engine's are all there are.
+/// Appends the engine's networks to the cluster's. If the engine rejects the request, for example
+/// because of an unknown filter, nothing is added. A worker lists only the engine's networks.
 async fn join(own: Response, socket: &Path, path: &str) -> Result<Response> {
     let is_worker = own.status() == StatusCode::SERVICE_UNAVAILABLE;
     if own.status() != StatusCode::OK && !is_worker {
@@ -153,7 +153,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn networks_of_single_containers_are_the_engines() {
+    fn networks_of_standalone_containers_belong_to_the_engine() {
         for (method, path, answerer) in [
             (Method::GET, "/networks", Answerer::Both),
             (Method::GET, "/networks/web", Answerer::ClusterFirst),

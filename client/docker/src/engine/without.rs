@@ -1,5 +1,5 @@
-//! Answers requests for a container engine on a node that has none: lists are empty, and what would
-//! change something is refused with the reason.
+//! Responds to container engine requests on a node without an engine: lists are empty, and changes
+//! are rejected with an explanation.
 
 use crate::body::Json;
 use crate::error::{ApiError, Result};
@@ -10,7 +10,7 @@ use serde_json::json;
 const NO_ENGINE: &str = "there is no container engine here: install Docker or Podman on this node to \
                          run single containers, or create a service instead";
 
-/// Answers a request. Clients of services read these lists on the way, and stop at errors.
+/// Responds to a request. Clients that manage services also read these lists, and abort on errors.
 pub(super) fn answer(method: &Method, path: &str) -> Result<Response> {
     let path: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
     let body = match (method.as_str(), path.as_slice()) {
@@ -19,7 +19,7 @@ pub(super) fn answer(method: &Method, path: &str) -> Result<Response> {
         ("GET", ["system", "df"]) => json!({
             "LayersSize": 0, "Images": [], "Containers": [], "Volumes": [], "BuildCache": [],
         }),
-        // Portainer and Terraform look for these words.
+        // Portainer and Terraform match on this text.
         ("GET", ["containers", id, "json"])
         | ("POST", ["containers", id, "wait"])
         | ("DELETE", ["containers", id]) => {
@@ -32,7 +32,7 @@ pub(super) fn answer(method: &Method, path: &str) -> Result<Response> {
         ("GET", ["volumes", name]) => {
             return Err(ApiError::not_found(format!("get {name}: no such volume")));
         }
-        // Clients then leave the tag as it is, and warn.
+        // Clients then keep the tag unresolved, and print a warning.
         ("GET", ["distribution", name @ .., "json"]) => {
             let name = name.join("/");
             return Err(ApiError::not_found(format!(
@@ -51,7 +51,7 @@ mod tests {
     use axum::http::StatusCode;
 
     #[test]
-    fn lists_are_empty_and_changes_are_refused_with_the_reason() {
+    fn lists_are_empty_and_changes_are_rejected_with_a_reason() {
         let asked = |method: Method, path| answer(&method, path);
         for path in ["/containers/json", "/images/json", "/volumes", "/plugins", "/system/df"] {
             assert_eq!(asked(Method::GET, path).unwrap().status(), StatusCode::OK);

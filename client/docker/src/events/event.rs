@@ -44,7 +44,7 @@ impl Action {
     }
 }
 
-/// An event as Docker writes it.
+/// An event in Docker's format.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Event {
@@ -85,21 +85,21 @@ impl Event {
         }
     }
 
-    /// Its time, in milliseconds.
+    /// Returns its time, in milliseconds.
     pub(super) fn at_ms(&self) -> i64 {
         self.nanos / 1_000_000
     }
 
-    /// The event as a line of JSON.
+    /// Formats the event as a line of JSON.
     pub(super) fn line(&self) -> String {
-        // It has only texts and numbers, so it can always be written.
+        // Strings and numbers only, which always serialize.
         let mut line = serde_json::to_string(self).unwrap_or_default();
         line.push('\n');
         line
     }
 
-    /// Reports whether the event passes all filters. One that names objects of another type lets no
-    /// event of this type pass, as with Docker.
+    /// Reports whether the event matches all filters. As in Docker, a filter on objects of another
+    /// type excludes all events of this type.
     pub(super) fn passes(&self, filters: &Filters) -> bool {
         let name = self.actor.attributes.get("name").map_or("", String::as_str);
         let is_named = |value: &String| {
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn an_event_is_written_as_docker_writes_it() {
+    fn an_event_is_serialized_in_dockers_format() {
         let expected = concat!(
             r#"{"Type":"service","Action":"update","Actor":{"ID":"a1b2","Attributes":{"name":"web"}},"#,
             r#""scope":"swarm","time":1700000000,"timeNano":1700000000007000000}"#,
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn an_event_passes_when_one_value_of_each_filter_fits() {
+    fn an_event_matches_when_one_value_of_each_filter_matches() {
         for (text, passes) in [
             (r#"{"type":["service"]}"#, true),
             (r#"{"type":["node"]}"#, false),

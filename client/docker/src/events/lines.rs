@@ -1,14 +1,14 @@
-//! Regroups a stream of bytes into whole lines, so that two streams can be mixed.
+//! Splits a byte stream at line boundaries, so that two streams can be interleaved.
 
 use crate::events::EventLines;
 use axum::body::Bytes;
 use futures::{Stream, StreamExt, stream};
 
-/// Limit of a line: an event has a few KB.
+/// Maximum length of a line. An event takes a few KB.
 const LINE_MAX: usize = 1 << 20;
 
-/// Passes on whole lines. What is left at the end of the stream is dropped, and the stream ends at
-/// errors and endless lines.
+/// Yields complete lines. A trailing partial line is dropped. An error or an overlong line ends the
+/// stream.
 pub(super) fn whole<E: Send + 'static>(
     chunks: impl Stream<Item = Result<Bytes, E>> + Send + 'static,
 ) -> EventLines {
@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn lines_stay_whole_however_they_arrive() {
+    async fn lines_stay_intact_however_they_are_chunked() {
         let chunks = ["{\"a\"", ":1}\n{\"b\":2}\n{", "\"c\":3}\n", "{"];
         let chunks = chunks.map(|chunk| Ok::<_, ()>(Bytes::from(chunk)));
         let lines: Vec<_> = whole(stream::iter(chunks)).map(Result::unwrap).collect().await;

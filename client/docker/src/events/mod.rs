@@ -1,4 +1,5 @@
-//! Streams what happens: changes of the cluster's objects, and events of the node's container engine.
+//! Serves `/events`: changes to cluster objects, merged with the events of the node's container
+//! engine.
 
 mod event;
 mod lines;
@@ -46,7 +47,7 @@ struct EventsQuery {
     filters: Option<String>,
 }
 
-/// Lines of JSON, each one event.
+/// Lines of JSON, one per event.
 type EventLines = BoxStream<'static, std::io::Result<Bytes>>;
 
 async fn events(
@@ -64,7 +65,7 @@ async fn events(
     Ok((headers, body).into_response())
 }
 
-/// Events of the cluster. A worker has none, and its engine's are still of use.
+/// Streams the cluster's events. A worker has none, but still serves those of its engine.
 async fn cluster_events(
     cluster: &Cluster,
     filters: &Filters,
@@ -74,11 +75,11 @@ async fn cluster_events(
     let now = cluster.now().as_millis();
     let past = until.is_some_and(|until| until <= now);
     let mut control = cluster.control();
-    // What has happened is told up to the present revision; then a stream into the past is complete.
+    // A range that lies in the past is complete once the watch reaches the current revision.
     let until_revision = if past {
         let request = wire::GetClusterRequest { read: None };
         let present = control.get_cluster(request).await;
-        // On a worker the watch fails as well, which is handled there.
+        // On a worker the watch fails too, which is handled below.
         present.map_or(0, |present| present.get_ref().revision)
     } else {
         0
@@ -114,31 +115,31 @@ async fn cluster_events(
     })
 }
 
-/// Ends a stream after some milliseconds.
+/// Ends a stream after `millis` milliseconds.
 fn after(millis: i64, lines: EventLines) -> EventLines {
     let time = Duration::from_millis(u64::try_from(millis).unwrap_or_default());
     lines.take_until(tokio::time::sleep(time)).boxed()
 }
 
-/// Changes that are being watched.
+/// State of a running watch.
 struct Watched {
     changes: Streaming<wire::WatchEvent>,
     tracker: Tracker,
     filters: Filters,
-    /// Time of the last event, in milliseconds.
+    /// Later events are dropped. In milliseconds.
     until: Option<i64>,
-    /// Revision at which the stream is complete; 0: never.
+    /// Revision at which the stream is complete; 0 means never.
     until_revision: u64,
 }
 
 impl Watched {
-    /// The lines of the next change; `None` at the end.
+    /// Returns the lines of the next change; `None` at the end.
     async fn next(mut self) -> Option<(std::io::Result<Bytes>, Self)> {
         loop {
             let event = match self.changes.message().await {
                 Ok(event) => event?,
                 Err(status) => {
-                    // Breaks the connection, so that clients connect again.
+                    // Aborts the connection, so that clients reconnect.
                     let broken = std::io::Error::other(status.message().to_owned());
                     return Some((Err(broken), self));
                 }
@@ -161,7 +162,7 @@ impl Watched {
     }
 }
 
-/// Events of the node's container engine, unless only the cluster's are asked for.
+/// Streams the container engine's events, unless the filters select only cluster events.
 async fn engine_events(
     cluster: &Cluster,
     filters: &Filters,
@@ -181,16 +182,16 @@ async fn engine_events(
             if until.is_some() {
                 return lines;
             }
-            // The engine went away. Clients then connect again, and miss nothing.
-            let gone = std::io::Error::other("the container engine closed its events");
+            // The engine went away. The error makes clients reconnect, so they miss nothing.
+            let gone = std::io::Error::other("the container engine closed its event stream");
             lines.chain(stream::once(async { Err(gone) })).boxed()
         }
         Ok(answer) => {
-            tracing::warn!(status = %answer.status(), "the container engine gives no events");
+            tracing::warn!(status = %answer.status(), "cannot stream the container engine's events");
             stream::empty().boxed()
         }
         Err(err) => {
-            tracing::warn!(%err, "the container engine gives no events");
+            tracing::warn!(%err, "cannot stream the container engine's events");
             stream::empty().boxed()
         }
     }

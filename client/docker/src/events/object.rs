@@ -1,4 +1,4 @@
-//! Reads from an object what its events tell: its name, and what changed.
+//! Extracts event attributes from an object: its name, and what changed.
 
 use crate::node::state_word;
 use std::collections::BTreeMap;
@@ -6,17 +6,17 @@ use weft_proto::wire;
 use weft_proto::wire::object::Kind;
 use weft_proto::wire::object_key;
 
-/// What events tell of an object.
+/// The parts of an object that events need.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Seen {
     pub(super) r#type: &'static str,
     pub(super) id: String,
     name: String,
-    /// Values whose changes are told, with the names of their attributes.
+    /// The values whose changes are reported.
     values: BTreeMap<Value, String>,
 }
 
-/// A value whose changes are told.
+/// A value whose changes are reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Value {
     Availability,
@@ -28,7 +28,7 @@ enum Value {
 }
 
 impl Value {
-    /// Names of the attributes with the value before and after a change.
+    /// Returns the attribute names for the old and the new value.
     fn attributes(self) -> (&'static str, &'static str) {
         match self {
             Self::Availability => ("availability.old", "availability.new"),
@@ -42,7 +42,7 @@ impl Value {
 }
 
 impl Seen {
-    /// Reads an object; `None` if Docker has no events of its kind.
+    /// Converts an object; `None` if Docker has no events for its kind.
     pub(super) fn read(object: wire::Object) -> Option<Self> {
         let seen = |r#type, id, name, values| Seen { r#type, id, name, values };
         let no_values = BTreeMap::new();
@@ -69,12 +69,12 @@ impl Seen {
         })
     }
 
-    /// Its type and ID.
+    /// Returns its type and ID.
     pub(super) fn key(&self) -> (&'static str, String) {
         (self.r#type, self.id.clone())
     }
 
-    /// Attributes of an event: the name, and the values that differ from those `before`.
+    /// Returns the attributes of an event: the name, and the values that differ from `before`.
     pub(super) fn attributes(&self, before: Option<&Seen>) -> BTreeMap<&'static str, String> {
         let mut attributes = name(self.r#type, self.name.clone());
         let Some(before) = before else {
@@ -93,7 +93,7 @@ impl Seen {
     }
 }
 
-/// Attributes that events of each type have.
+/// Returns the attributes that all events of a type have.
 fn name(r#type: &'static str, name: String) -> BTreeMap<&'static str, String> {
     let mut attributes = BTreeMap::from([("name", name)]);
     if r#type == "network" {
@@ -102,7 +102,7 @@ fn name(r#type: &'static str, name: String) -> BTreeMap<&'static str, String> {
     attributes
 }
 
-/// Type, ID and attributes of an object that was removed.
+/// Returns the type, ID and attributes of a removed object.
 pub(super) fn removed(
     deleted: wire::WatchDeleted,
 ) -> Option<(&'static str, String, BTreeMap<&'static str, String>)> {

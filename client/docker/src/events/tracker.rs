@@ -8,14 +8,14 @@ use weft_proto::wire;
 use weft_proto::wire::watch_event::Kind;
 use weft_proto::wire::watch_step::Kind as StepKind;
 
-/// Events of one message, and the revision up to which everything was told.
+/// The events of one message, and the revision up to which all events were reported.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Progress {
     pub(super) events: Vec<Event>,
     pub(super) revision: u64,
 }
 
-/// The objects that a watch has told of, to see what changes.
+/// Remembers the objects of a watch, to detect what changes.
 #[derive(Debug, Default)]
 pub(super) struct Tracker {
     seen: BTreeMap<(&'static str, String), Seen>,
@@ -23,11 +23,11 @@ pub(super) struct Tracker {
 }
 
 impl Tracker {
-    /// Takes the next message of the stream.
+    /// Processes the next message of the stream.
     pub(super) fn take(&mut self, event: wire::WatchEvent) -> Progress {
         let mut events = Vec::new();
         match event.kind {
-            // After a resync: what happened in between is lost, the present state is not.
+            // After a resync, intermediate changes are lost, but the current state is known.
             Some(Kind::Snapshot(portion)) => {
                 for seen in portion.objects.into_iter().filter_map(Seen::read) {
                     self.seen.insert(seen.key(), seen);
@@ -42,11 +42,11 @@ impl Tracker {
                 events.extend(steps.filter_map(|step| self.step(step, change.at_ms)));
             }
             Some(Kind::Resync(resync)) => {
-                tracing::warn!(reason = resync.reason, "a client of /events missed some");
+                tracing::warn!(reason = resync.reason, "a client of /events missed some events");
                 self.seen.clear();
             }
             Some(Kind::Progress(progress)) => self.revision = progress.revision,
-            // Of a newer version.
+            // Sent by a newer version.
             None => {}
         }
         Progress { events, revision: self.revision }

@@ -1,19 +1,19 @@
-//! Writes lines of logs as Docker does: in frames that name their stream.
+//! Encodes log lines as Docker does: in frames that identify their stream.
 
 use crate::time::rfc3339;
 use axum::body::Bytes;
 use tonic::Status;
 use weft_proto::wire;
 
-/// What clients want to see.
+/// The output options that the client requested.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Format {
     pub(super) stdout: bool,
     pub(super) stderr: bool,
     pub(super) timestamps: bool,
-    /// ID of the service, to name where each line comes from.
+    /// ID of the service, if each line is to identify its source.
     pub(super) details: Option<String>,
-    /// With frames; terminals have none.
+    /// Whether lines are framed. Terminal output is not.
     pub(super) framed: bool,
 }
 
@@ -22,12 +22,12 @@ pub(super) struct Format {
 enum Stream {
     Stdout = 1,
     Stderr = 2,
-    /// Errors of the server, after which clients stop reading.
+    /// Server errors, after which clients stop reading.
     Failure = 3,
 }
 
 impl Format {
-    /// Writes a line; `None` if it is not wanted.
+    /// Encodes a line; `None` if it is filtered out.
     pub(super) fn frame(&self, line: &wire::LogLine) -> Option<Bytes> {
         let is_note = !line.note.is_empty();
         let stream = if line.stderr || is_note { Stream::Stderr } else { Stream::Stdout };
@@ -36,7 +36,7 @@ impl Format {
             Stream::Stderr => self.stderr,
             Stream::Failure => true,
         };
-        // Docker's client fails at a line with details that do not name a task.
+        // Docker's client fails on a line whose details name no task.
         if !wanted || (self.details.is_some() && line.task_id.is_empty()) {
             return None;
         }
@@ -66,7 +66,7 @@ impl Format {
         Some(self.framed(stream, text))
     }
 
-    /// Writes the end of a stream that broke.
+    /// Encodes the error that ends a broken stream.
     pub(super) fn failure(&self, status: &Status) -> std::io::Result<Bytes> {
         if self.framed {
             let text = status.message().as_bytes().to_vec();
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn details_name_node_service_and_task_behind_the_time() {
+    fn details_name_node_service_and_task_after_the_timestamp() {
         let format = Format { timestamps: true, details: Some("s1".to_owned()), ..all() };
         let frame = format.frame(&line("hello")).unwrap();
         let text = std::str::from_utf8(&frame[8..]).unwrap();
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_note_is_told_on_stderr_if_the_client_can_read_it() {
+    fn a_note_goes_to_stderr_if_the_client_can_parse_it() {
         let mut note = line("");
         note.note = "n2 does not answer".to_owned();
         let told = all().frame(&note).unwrap();

@@ -37,13 +37,13 @@ struct LogsQuery {
     tail: Option<String>,
 }
 
-/// Whose logs are asked for.
+/// The source of the requested logs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Source {
     /// A service or task.
     target: String,
     service_id: String,
-    /// Its tasks have terminals, whose output has no frames.
+    /// Its tasks have terminals, so the output is not framed.
     tty: bool,
 }
 
@@ -82,7 +82,7 @@ async fn task_logs(
     logs(&cluster, source, &query, version).await
 }
 
-/// Finds a task by its ID or the beginning of it.
+/// Finds a task by its ID or an ID prefix.
 fn task(tasks: Vec<wire::Task>, target: &str) -> Result<Source> {
     let mut found =
         tasks.into_iter().filter(|task| !target.is_empty() && task.id.starts_with(target));
@@ -100,11 +100,11 @@ fn has_tty(task: Option<wire::TaskSpec>) -> bool {
     options.is_some_and(|options| options.tty)
 }
 
-/// Builds the request for the manager. A number of lines is that of each task, as with Docker.
+/// Builds the request for the manager. As in Docker, `tail` applies to each task.
 fn request(target: String, query: &LogsQuery) -> Result<wire::ServiceLogsRequest> {
     let tail = match query.tail.as_deref() {
         None | Some("" | "all") => None,
-        // Docker takes negative numbers for all lines.
+        // Docker treats a negative number as all lines.
         Some(text) if text.starts_with('-') && text.parse::<i64>().is_ok() => None,
         Some(text) => Some(text.parse().map_err(|_| {
             ApiError::invalid(format!("invalid tail {text:?}: expected a number of lines, or all"))
@@ -147,7 +147,7 @@ async fn logs(
     let frames = lines.filter_map(move |line| {
         let frame = match line {
             Ok(line) => format.frame(&line).map(Ok),
-            // Tells the client, who has the status of success already.
+            // Reported in the stream, since the client has already received a success status.
             Err(status) => Some(format.failure(&status)),
         };
         std::future::ready(frame)
@@ -161,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn queries_of_clients_become_requests() {
+    fn client_queries_become_requests() {
         let read = |query: &str| {
             let uri = format!("http://docker/logs?{query}").parse().unwrap();
             let Query(query) = Query::<LogsQuery>::try_from_uri(&uri).unwrap();
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_task_is_found_by_the_beginning_of_its_id() {
+    fn a_task_is_found_by_an_id_prefix() {
         let named = |id: &str| wire::Task {
             id: id.to_owned(),
             service_id: "s1".to_owned(),

@@ -1,4 +1,4 @@
-//! Turns the spec that a client sends into the changes of a node.
+//! Turns the node spec that a client sends into an update request.
 
 use crate::error::{ApiError, Result};
 use crate::node::shown::ShownNode;
@@ -6,8 +6,8 @@ use crate::node::spec;
 use crate::node::spec::{Availability, NodeSpec};
 use weft_proto::wire;
 
-/// Builds the request for what differs. Clients send the whole spec; what is missing in it is gone,
-/// except for the role and the availability, which a node always has.
+/// Builds a request from the differences. Clients send the whole spec, so omitted values are
+/// removed, except for the role and the availability, which a node always has.
 pub(super) fn request(
     node: &ShownNode,
     spec: &NodeSpec,
@@ -15,7 +15,7 @@ pub(super) fn request(
 ) -> Result<wire::UpdateNodeRequest> {
     if !spec.name.is_empty() && spec.name != node.hostname() {
         return Err(ApiError::unsupported(format!(
-            "invalid Name {:?}: a node is called by its host name, {}",
+            "invalid Name {:?}: a node's name is its host name, {}",
             spec.name,
             node.hostname()
         )));
@@ -28,7 +28,7 @@ pub(super) fn request(
     Ok(wire::UpdateNodeRequest {
         target: node.id.clone(),
         availability: Some(wire::Availability::from(availability).into()),
-        // Only admins may send one.
+        // Sent only if it changed, since only admins may set a role.
         role: (!spec.role.eq_ignore_ascii_case(&old.role)).then(|| role.into()),
         add_labels: added
             .map(|(key, value)| wire::Label { key: key.clone(), value: value.clone() })
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn a_spec_replaces_the_whole_one() {
+    fn a_spec_replaces_the_stored_one_entirely() {
         let change =
             asked(r#"{"Labels":{"disk":"2","zone":"b"},"Role":"worker","Availability":"drain"}"#)
                 .unwrap();
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_read_changes_nothing() {
+    fn an_unchanged_spec_changes_nothing() {
         let spec = serde_json::to_string(&node().spec).unwrap();
         let change = asked(&spec).unwrap();
         assert!(change.add_labels.is_empty() && change.remove_labels.is_empty());
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn a_role_is_sent_when_it_changes_and_nonsense_is_refused() {
+    fn a_role_is_sent_when_it_changes_and_invalid_values_are_rejected() {
         let promoted = asked(r#"{"Role":"manager","Availability":"active"}"#).unwrap();
         assert_eq!(promoted.role(), wire::NodeRole::Manager);
         for (text, words) in [

@@ -1,4 +1,4 @@
-//! Lists, changes and removes nodes.
+//! Lists, updates and removes nodes.
 
 mod edit;
 mod shown;
@@ -64,8 +64,8 @@ async fn nodes(cluster: &Cluster) -> Result<Vec<ShownNode>> {
     Ok(shown::nodes(answer, &ca))
 }
 
-/// Reports whether a node passes the filters. Nodes that wait for approval are not listed, so all
-/// of them are accepted members.
+/// Reports whether a node matches the filters. Nodes that await approval are not listed, so all
+/// nodes are accepted members.
 fn fits(node: &ShownNode, filters: &Filters) -> bool {
     let no_labels = BTreeMap::new();
     filters.any("id", |id| node.id.starts_with(id.as_str()))
@@ -73,11 +73,11 @@ fn fits(node: &ShownNode, filters: &Filters) -> bool {
         && filters.any("role", |role| node.spec.role == role.to_lowercase())
         && filters.any("membership", |membership| membership == "accepted")
         && filters.labels("node.label", &node.spec.labels)
-        // Labels of the engine, which Weft's nodes do not have.
+        // Engine labels, which Weft's nodes do not have.
         && filters.labels("label", &no_labels)
 }
 
-/// Finds a node as Docker does: by its ID, else by its host name, else by the beginning of its ID.
+/// Finds a node as Docker does: by ID, then by host name, then by ID prefix.
 async fn find(cluster: &Cluster, target: &str) -> Result<ShownNode> {
     let mut nodes = nodes(cluster).await?;
     let mut found = |fits: &dyn Fn(&ShownNode) -> bool| {

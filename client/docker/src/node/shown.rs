@@ -1,4 +1,4 @@
-//! Describes nodes as Docker does.
+//! Converts nodes to Docker's format.
 
 use crate::node::spec::NodeSpec;
 use crate::object_meta::ObjectMeta;
@@ -7,7 +7,7 @@ use serde::Serialize;
 use std::collections::BTreeMap;
 use weft_proto::wire;
 
-/// A node.
+/// A node in Docker's format.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct ShownNode {
@@ -98,13 +98,13 @@ struct ManagerStatus {
 }
 
 impl ShownNode {
-    /// Its host name, which is also its name.
+    /// Returns its host name, which is also its name.
     pub(super) fn hostname(&self) -> &str {
         &self.description.hostname
     }
 }
 
-/// Describes all nodes of an answer.
+/// Converts all nodes of a response.
 pub(super) fn nodes(answer: wire::ListNodesResponse, ca: &wire::GetCaResponse) -> Vec<ShownNode> {
     let tls_info = TlsInfo::of(ca);
     let managers = answer.members;
@@ -161,7 +161,7 @@ fn shown(node: wire::Node, member: Option<&wire::ManagerMember>, tls_info: TlsIn
     }
 }
 
-/// Docker's word for a node's state.
+/// Returns Docker's name for a node's state.
 pub(crate) fn state(state: wire::NodeState) -> &'static str {
     match state {
         wire::NodeState::Ready => "ready",

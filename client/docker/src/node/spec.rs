@@ -1,4 +1,4 @@
-//! Defines what people choose for a node: role, availability and labels.
+//! Defines the user-editable settings of a node: role, availability and labels.
 
 use crate::error::ApiError;
 use serde::{Deserialize, Serialize};
@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 use weft_proto::wire;
 
-/// Spec of a node. The words are checked when it is applied.
+/// Spec of a node. Its values are validated when it is applied.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 pub(super) struct NodeSpec {
@@ -20,11 +20,11 @@ pub(super) struct NodeSpec {
 /// Availability of a node for tasks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Availability {
-    /// Gets new tasks.
+    /// Accepts new tasks.
     Active,
-    /// Keeps its tasks.
+    /// Keeps its tasks, but accepts no new ones.
     Pause,
-    /// Loses its tasks.
+    /// Its tasks are moved away.
     Drain,
 }
 
@@ -54,7 +54,7 @@ impl From<Availability> for wire::Availability {
 }
 
 impl NodeSpec {
-    /// The spec of a node.
+    /// Converts a stored spec.
     pub(super) fn of(spec: wire::NodeSpec) -> Self {
         let role = match spec.role() {
             wire::NodeRole::Manager => "manager",
@@ -75,7 +75,7 @@ impl NodeSpec {
     }
 }
 
-/// Reads a role.
+/// Parses a role.
 pub(super) fn role(text: &str) -> Result<wire::NodeRole, ApiError> {
     match text.to_lowercase().as_str() {
         "worker" => Ok(wire::NodeRole::Worker),

@@ -1,5 +1,5 @@
-//! Writes addresses on networks as all of Docker's clients read them: with the prefix length of the
-//! subnet. One without it ends the whole refresh of Prometheus and Traefik.
+//! Formats addresses as Docker's clients expect them: with the prefix length of the subnet. A
+//! single address without one aborts the whole refresh in Prometheus and Traefik.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -17,7 +17,6 @@ impl From<Vec<wire::Network>> for Networks {
 }
 
 impl Networks {
-    /// The network with an ID.
     pub(crate) fn get(&self, id: &str) -> Option<&wire::Network> {
         self.0.get(id)
     }

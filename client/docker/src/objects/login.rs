@@ -1,6 +1,8 @@
-//! Keeps the login that a client sends along with a service, for nodes that pull its image.
+//! Stores the registry credentials that a client sends with a service, so that nodes can pull its
+//! image.
 //!
-//! In Swarm mode it belongs to the service. In Weft, a registry has one login for the whole cluster.
+//! In Swarm mode they belong to the service. Weft has one set of credentials per registry for the
+//! whole cluster.
 
 use crate::cluster::Cluster;
 use crate::error::{ApiError, Result};
@@ -14,7 +16,7 @@ use weft_proto::spec::{ImageRef, LOGIN_LABEL};
 use weft_proto::wire;
 
 const HEADER: &str = "X-Registry-Auth";
-/// Clients pad or do not.
+/// Clients differ in whether they pad.
 const BASE64: GeneralPurpose = GeneralPurpose::new(
     &base64::alphabet::URL_SAFE,
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
@@ -29,7 +31,7 @@ struct Login {
     registrytoken: String,
 }
 
-/// Stores the login of a request about a service. Returns warnings.
+/// Stores the credentials in a service request's headers. Returns warnings.
 pub(super) async fn keep(
     cluster: &Cluster,
     headers: &HeaderMap,
@@ -50,10 +52,10 @@ pub(super) async fn keep(
         (_, user) if !user.is_empty() => {
             serde_json::json!({"username": user, "password": login.password})
         }
-        // It would have ended before most tasks start.
+        // A registry token would expire before most tasks start.
         _ => {
             return Ok(vec![format!(
-                "the login at {registry} is a token for a short time, which is not kept: use \
+                "the credentials for {registry} are a short-lived token, which is not stored: use \
                  \"weft registry login\""
             )]);
         }
@@ -61,9 +63,9 @@ pub(super) async fn keep(
     let data = Data::new(text.to_string().into_bytes());
     match store(cluster, name.as_str(), registry, &data).await {
         Ok(()) => Ok(Vec::new()),
-        // Nodes use the one that the cluster has.
+        // Nodes use the cluster's existing credentials.
         Err(status) if status.code() == Code::PermissionDenied => {
-            Ok(vec![format!("the login at {registry} is not kept: {}", status.message())])
+            Ok(vec![format!("the credentials for {registry} are not stored: {}", status.message())])
         }
         Err(status) => Err(status.into()),
     }
@@ -74,7 +76,7 @@ fn read(headers: &HeaderMap) -> Result<Option<Login>> {
     let Some(header) = header.filter(|header| !header.is_empty()) else {
         return Ok(None);
     };
-    // Some clients use the other alphabet.
+    // Some clients use the standard base64 alphabet.
     let header: Vec<u8> = header
         .iter()
         .map(|byte| match byte {
@@ -92,7 +94,7 @@ fn read(headers: &HeaderMap) -> Result<Option<Login>> {
     Ok(is_given.then_some(login))
 }
 
-/// Changes the login, or creates it. The same one again changes nothing.
+/// Updates or creates the secret with the credentials. Idempotent.
 async fn store(cluster: &Cluster, name: &str, registry: &str, data: &Data) -> Result<(), Status> {
     let mut control = cluster.control();
     let request = wire::UpdateMaterialRequest {

@@ -20,7 +20,7 @@ fn headers(login: &str) -> HeaderMap {
 }
 
 #[tokio::test]
-async fn a_login_becomes_that_of_the_cluster_at_the_registry_of_the_image() {
+async fn credentials_are_stored_for_the_registry_of_the_image() {
     let fake = FakeCluster::default()
         .fails("UpdateSecret", Status::not_found("no such secret"))
         .returns("CreateSecret", &wire::CreateMaterialResponse::default());
@@ -35,7 +35,7 @@ async fn a_login_becomes_that_of_the_cluster_at_the_registry_of_the_image() {
 }
 
 #[tokio::test]
-async fn the_token_of_a_login_helper_is_kept_in_place_of_a_password() {
+async fn an_identity_token_is_stored_instead_of_a_password() {
     let fake =
         FakeCluster::default().returns("UpdateSecret", &wire::UpdateMaterialResponse::default());
     let login = headers(r#"{"identitytoken":"t","serveraddress":"x"}"#);
@@ -46,7 +46,7 @@ async fn the_token_of_a_login_helper_is_kept_in_place_of_a_password() {
 }
 
 #[tokio::test]
-async fn who_may_not_keep_a_login_still_gets_a_service() {
+async fn credentials_that_cannot_be_stored_are_only_a_warning() {
     let refusal = Status::permission_denied("you are limited to stack shop");
     let fake = FakeCluster::default().fails("UpdateSecret", refusal);
     let login = headers(r#"{"username":"ci","password":"pw"}"#);
@@ -58,7 +58,7 @@ async fn who_may_not_keep_a_login_still_gets_a_service() {
 }
 
 #[tokio::test]
-async fn no_login_is_nothing_to_keep() {
+async fn nothing_is_stored_without_credentials() {
     let cluster = FakeCluster::default().connect();
     for headers in [HeaderMap::new(), headers("{}"), headers(r#"{"username":""}"#)] {
         assert!(keep(&cluster, &headers, &spec()).await.unwrap().is_empty());

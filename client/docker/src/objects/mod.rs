@@ -1,4 +1,4 @@
-//! Serves services, tasks, networks, secrets and configs in Docker's form.
+//! Serves services, tasks, networks, secrets and configs in Docker's format.
 
 mod addresses;
 mod amount;
@@ -25,7 +25,6 @@ pub use import::{ImportError, ImportOptions, Imported, Outcome, import_swarm};
 use crate::cluster::Cluster;
 use axum::Router;
 
-/// Routes of this module.
 pub(crate) fn routes() -> Router<Cluster> {
     Router::new()
         .merge(service_calls::routes())

@@ -1,4 +1,4 @@
-//! Converts networks, of which Docker has another form than of everything else in a cluster.
+//! Converts networks, whose format in Docker differs from that of all other cluster objects.
 
 use crate::error::{ApiError, Result};
 use crate::objects::amount::{labels, wire_labels};
@@ -13,10 +13,10 @@ use weft_proto::{defaults, wire};
 pub(super) const OVERLAY: &str = "overlay";
 pub(super) const SWARM: &str = "swarm";
 const ENCRYPTED: &str = "encrypted";
-/// Owner of the address that Docker's clients take for the gateway. Weft needs none, and gives it to
-/// nobody.
+/// Name under which the gateway address is reserved. Weft needs no gateway, and never assigns that
+/// address.
 const GATEWAY: &str = "gateway";
-/// Options of drivers that change nothing here: Weft finds the right size of packets by itself.
+/// Driver option that has no effect here: Weft detects the MTU automatically.
 const IGNORED_OPTION: &str = "com.docker.network.driver.mtu";
 
 #[derive(Clone, Debug, Serialize)]
@@ -61,7 +61,7 @@ struct Pool {
     ip_range: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     gateway: String,
-    /// Name and address.
+    /// Addresses by name.
     #[serde(skip_serializing_if = "Labels::is_empty")]
     auxiliary_addresses: Labels,
     #[serde(flatten)]
@@ -107,8 +107,8 @@ impl From<wire::Network> for Network {
 }
 
 impl Network {
-    /// The network that each node has of its own. Docker's command line asks for it before it creates a service
-    /// with `--network host`.
+    /// The host network of each node. The Docker CLI inspects it before it creates a service with
+    /// `--network host`.
     pub(super) fn of_nodes() -> Self {
         let network = wire::Network {
             id: HOST_NETWORK.to_owned(),
@@ -122,7 +122,7 @@ impl Network {
     }
 }
 
-/// Request for a network.
+/// Request to create a network.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub(super) struct NewNetwork {
@@ -139,7 +139,7 @@ pub(super) struct NewNetwork {
     attachable: bool,
     options: Labels,
     labels: Labels,
-    /// Names are unique here anyway.
+    /// Ignored: names are always unique here.
     #[serde(rename = "CheckDuplicate")]
     _check_duplicate: Option<Value>,
     #[serde(flatten)]
@@ -147,7 +147,7 @@ pub(super) struct NewNetwork {
 }
 
 impl NewNetwork {
-    /// Reads it; `warnings` gets what is left out.
+    /// Converts the request. Ignored settings are added to `warnings`.
     pub(super) fn read(&self, warnings: &mut Vec<String>) -> Result<wire::NetworkSpec> {
         self.unknown.refuse("the network's")?;
         if !matches!(self.driver.as_str(), "" | OVERLAY) {
@@ -175,7 +175,7 @@ impl NewNetwork {
         Ok(spec)
     }
 
-    /// Docker only looks whether the option is there; Weft encrypts unless it says no.
+    /// Docker only checks whether the option is present. Weft encrypts unless it is set to false.
     fn encrypted(&self, warnings: &mut Vec<String>) -> Result<bool> {
         let mut encrypted = defaults::NETWORK_ENCRYPTED;
         for (option, value) in &self.options {
@@ -188,7 +188,7 @@ impl NewNetwork {
                     return Err(ApiError::invalid(problem));
                 }
                 (IGNORED_OPTION, _) => warnings.push(format!(
-                    "option {option} is left out: Weft finds the size of packets by itself"
+                    "option {option} is ignored: Weft detects the MTU automatically"
                 )),
                 _ => return Err(unsupported(&format!("option {option} of networks"))),
             }
@@ -218,7 +218,7 @@ impl Ipam {
             }
             subnet.clone_from(&pool.subnet);
             if is_v6 {
-                // Addresses of IPv6 follow from those of IPv4.
+                // IPv6 addresses are derived from the IPv4 addresses.
                 if !pool.ip_range.is_empty() || !pool.auxiliary_addresses.is_empty() {
                     return Err(unsupported("ranges and reserved addresses of IPv6"));
                 }

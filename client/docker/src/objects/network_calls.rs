@@ -84,7 +84,7 @@ async fn inspect(
         Err(error) if error.status == StatusCode::NOT_FOUND => None,
         found => found?.into_iter().next(),
     };
-    // Without a scope, the engine of this node answers for its own.
+    // Without a scope, the local engine serves its own host network.
     let of_nodes = id == HOST_NETWORK && query.scope.as_deref() == Some(SWARM);
     match found {
         Some(network) => Ok(Json(network.into())),

@@ -20,7 +20,7 @@ fn a_network_of_a_stack_gets_the_defaults_of_weft() {
 }
 
 #[test]
-fn subnet_gateway_and_reserved_addresses_come_back() {
+fn subnet_gateway_and_reserved_addresses_round_trip() {
     let config = json!([
         {"Subnet": "10.7.0.0/24", "IPRange": "10.7.0.128/25", "Gateway": "10.7.0.1",
          "AuxiliaryAddresses": {"printer": "10.7.0.9"}},
@@ -46,7 +46,7 @@ fn subnet_gateway_and_reserved_addresses_come_back() {
 }
 
 #[test]
-fn what_weft_has_no_network_for_is_refused() {
+fn unsupported_networks_are_rejected() {
     for (request, words) in [
         (json!({"Driver": "bridge"}), "driver bridge"),
         (json!({"Scope": "local"}), "scope local"),

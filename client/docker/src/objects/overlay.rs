@@ -1,9 +1,10 @@
-//! Lays what a client sent over what is stored: values that come back as they were shown stay, with
-//! all that Docker's form cannot say.
+//! Merges what a client sent into the stored spec. Values that come back unchanged keep their
+//! stored form, including whatever Docker's format cannot express.
 
 use crate::error::Result;
 
-/// Reads a value, unless it is the one that was shown.
+/// Returns the stored value if the client sent back what it was shown, and otherwise converts the
+/// new one.
 pub(crate) fn keep<J: PartialEq, W: Clone>(
     sent: &J,
     shown: &J,
@@ -16,8 +17,8 @@ pub(crate) fn keep<J: PartialEq, W: Clone>(
     }
 }
 
-/// Reads a list. An item that was shown stays; another one is read together with the stored one that
-/// it replaces, if `is_similar` finds one.
+/// Merges a list. Unchanged items keep their stored form. Any other item is converted along with
+/// the stored item that it replaces, if `is_similar` finds one.
 pub(crate) fn keep_items<J: PartialEq, W: Clone>(
     sent: &[J],
     stored: &[W],
@@ -48,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn items_that_come_back_keep_what_was_not_shown() {
+    fn unchanged_items_keep_their_hidden_fields() {
         let stored = [("a", 1), ("a", 2), ("b", 3), ("bc", 4)];
         let laid = |sent: &[&'static str]| {
             keep_items(

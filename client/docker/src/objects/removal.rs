@@ -1,7 +1,7 @@
 //! Removes networks, secrets and configs, and waits for tasks that are stopping.
 //!
-//! `docker stack rm` removes everything at once. In Swarm mode only tasks that are still wanted hold a
-//! removal up; in Weft every task does that still runs.
+//! `docker stack rm` removes everything at once. In Swarm mode only tasks that should be running
+//! block a removal; in Weft, every task that is still running does.
 
 use crate::cluster::Cluster;
 use crate::error::Result;
@@ -11,18 +11,18 @@ use tonic::{Code, Status};
 use weft_proto::spec::SecretOrConfigKind;
 use weft_proto::wire;
 
-/// Clients in Python give up after 60 seconds.
+/// Python clients time out after 60 seconds.
 const PATIENCE: Duration = Duration::from_secs(45);
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// What is removed.
+/// Kind of the object to remove.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Kind {
     Network,
     SecretOrConfig(SecretOrConfigKind),
 }
 
-/// Removes an object as soon as no stopping task uses it. One that a service uses is refused at once.
+/// Removes an object as soon as no stopping task uses it. Fails immediately if a service uses it.
 pub(super) async fn remove(cluster: &Cluster, kind: Kind, target: &str) -> Result<()> {
     let end = Instant::now() + PATIENCE;
     loop {
@@ -56,7 +56,7 @@ async fn attempt(cluster: &Cluster, kind: Kind, target: &str) -> Result<(), Stat
     Ok(())
 }
 
-/// Checks whether a service uses the object, and not only tasks that are stopping.
+/// Reports whether a service uses the object, as opposed to only tasks that are stopping.
 async fn has_services(cluster: &Cluster, kind: Kind, target: &str) -> Result<bool> {
     let mut control = cluster.control();
     let target = target.to_owned();
@@ -82,7 +82,7 @@ async fn has_services(cluster: &Cluster, kind: Kind, target: &str) -> Result<boo
     }
 }
 
-/// Checks whether a service is on a network.
+/// Reports whether a service is attached to a network.
 pub(super) fn uses(listing: &wire::ServiceListing, network: &str) -> bool {
     let spec = listing.service.as_ref().and_then(|s| s.spec.as_ref());
     let task = spec.and_then(|spec| spec.task.as_ref());

@@ -1,7 +1,7 @@
-//! Numbers the contents of objects, for clients that change what they have read.
+//! Derives an object's version from a hash of its content, for optimistic concurrency.
 //!
-//! In Swarm mode, the version of a service also grows with each step of its rolling update, so changes
-//! fail while one is under way. This number only depends on what a client can change.
+//! In Swarm mode, a service's version also increases with each step of a rolling update, so changes
+//! fail while one is in progress. This version depends only on what a client can change.
 
 use crate::error::{ApiError, Result};
 use crate::object_meta::ObjectMeta;
@@ -10,10 +10,10 @@ use serde::Serialize;
 use std::hash::{DefaultHasher, Hasher};
 use weft_proto::wire;
 
-/// Clients in JavaScript read no greater number exactly.
+/// The largest integer that JavaScript clients read exactly.
 const MAX: u64 = (1 << 53) - 1;
 
-/// Returns the number of a content.
+/// Returns the version of this content.
 pub(crate) fn of(content: &impl Serialize) -> Result<u64> {
     let text = serde_json::to_vec(content).map_err(|error| {
         let problem = format!("cannot write JSON: {error}");
@@ -21,18 +21,18 @@ pub(crate) fn of(content: &impl Serialize) -> Result<u64> {
     })?;
     let mut hasher = DefaultHasher::new();
     hasher.write(&text);
-    // Zero would mean any.
+    // Zero would mean any version.
     Ok((hasher.finish() & MAX).max(1))
 }
 
-/// Shows the number in place of the object's own version.
+/// Returns the metadata with `number` in place of the stored version.
 pub(crate) fn shown(meta: Option<wire::Meta>, number: u64) -> ObjectMeta {
     let meta = meta.unwrap_or_default();
     let version = number;
     ObjectMeta::from(Some(wire::Meta { version, ..meta }))
 }
 
-/// Checks whether the client of a request has seen this content. Its `version` is the number that it saw.
+/// Reports whether the version that a client sent is the current one.
 pub(crate) fn is_seen(given: Option<&str>, number: u64) -> Result<bool> {
     let given = given.unwrap_or_default();
     let given: u64 = given.parse().map_err(|_| {
@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_number_stands_for_a_content() {
+    fn the_version_identifies_the_content() {
         let number = of(&["a"]).unwrap();
         assert_eq!(number, of(&["a"]).unwrap());
         assert_ne!(number, of(&["b"]).unwrap());

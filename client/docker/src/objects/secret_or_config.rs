@@ -12,7 +12,7 @@ use weft_proto::object::Data;
 use weft_proto::spec::Labels;
 use weft_proto::wire;
 
-/// The language of templates, which is also Weft's.
+/// The template language, which Weft uses too.
 const GOLANG: &str = "golang";
 
 #[derive(Clone, Debug, Serialize)]
@@ -25,7 +25,7 @@ pub(super) struct SecretOrConfig {
     pub(super) spec: Spec,
 }
 
-/// `data`: in base64; of a secret only in requests.
+/// `data` is base64. For a secret it appears only in requests.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub(super) struct Spec {
@@ -35,7 +35,7 @@ pub(super) struct Spec {
     data: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     templating: Option<Driver>,
-    /// Store outside of the cluster.
+    /// External secret store.
     #[serde(skip_serializing)]
     driver: Option<Driver>,
     #[serde(flatten)]
@@ -49,7 +49,7 @@ struct Driver {
     options: Labels,
 }
 
-/// Without the data.
+/// Omits the data.
 impl std::fmt::Debug for Spec {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Spec")
@@ -60,7 +60,7 @@ impl std::fmt::Debug for Spec {
 }
 
 impl SecretOrConfig {
-    /// Shows one, and the number that changes of it have to name.
+    /// Converts to Docker's format, and returns the version that updates must send.
     pub(super) fn show(object: wire::Material) -> Result<(SecretOrConfig, u64)> {
         let stored = object.spec.unwrap_or_default();
         let current = object.versions.last();
@@ -81,7 +81,7 @@ impl SecretOrConfig {
 }
 
 impl Spec {
-    /// Reads the spec of a new one.
+    /// Converts the spec of a new secret or config.
     pub(super) fn read(&self) -> Result<wire::MaterialSpec> {
         self.unknown.refuse("Spec")?;
         if let Some(driver) = self.driver.as_ref().filter(|driver| !driver.name.is_empty()) {
@@ -102,7 +102,7 @@ impl Spec {
         }
     }
 
-    /// Reads the data.
+    /// Decodes the data.
     pub(super) fn data(&self) -> Result<Data> {
         let bytes = STANDARD
             .decode(&self.data)
@@ -110,7 +110,7 @@ impl Spec {
         Ok(Data::new(bytes))
     }
 
-    /// Refuses changes that neither Docker nor Weft can make. `old`: what was shown.
+    /// Rejects changes that neither Docker nor Weft supports. `old` is what the client was shown.
     pub(super) fn check_change(&self, old: &Spec) -> Result<()> {
         let new = self.read()?;
         if !new.name.is_empty() && new.name != old.name {
@@ -118,7 +118,7 @@ impl Spec {
             return Err(ApiError::invalid(problem));
         }
         if new.template != old.is_template()? {
-            let problem = "cannot make a template of it or stop it from being one: create another";
+            let problem = "cannot turn templating on or off: create another";
             return Err(ApiError::invalid(format!("{}: {problem}", old.name)));
         }
         Ok(())
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn data_is_in_base64_and_absent_where_there_is_none() {
+    fn data_is_base64_and_omitted_when_empty() {
         let (config, _) = SecretOrConfig::show(stored(1, b"hello")).unwrap();
         let shown = serde_json::to_value(&config).unwrap();
         assert_eq!(shown["Spec"]["Data"], "aGVsbG8=");
@@ -162,14 +162,14 @@ mod tests {
     }
 
     #[test]
-    fn the_number_changes_with_the_data() {
+    fn the_version_changes_with_the_data() {
         let number = |object| SecretOrConfig::show(object).unwrap().1;
         assert_eq!(number(stored(1, b"a")), number(stored(1, b"")));
         assert_ne!(number(stored(1, b"a")), number(stored(2, b"a")));
     }
 
     #[test]
-    fn other_stores_and_new_names_are_refused() {
+    fn external_stores_and_renames_are_rejected() {
         let spec = |value| serde_json::from_value::<Spec>(value).unwrap();
         let vault = spec(json!({"Name": "pw", "Driver": {"Name": "vault"}}));
         assert!(vault.read().unwrap_err().message.contains("driver vault"));

@@ -1,4 +1,4 @@
-//! Handles requests about secrets and configs, which differ in their kind only.
+//! Handles requests about secrets and configs, which differ only in their kind.
 
 use crate::body::{Body, Json};
 use crate::cluster::Cluster;
@@ -115,7 +115,7 @@ async fn create(
                 })
                 .ok_or(refused)?
                 .id;
-            // Nothing changes where the data is the same.
+            // Changes nothing if the data is the same.
             change(&cluster, kind, &id, sent.data()?.bytes(), None).await?;
             id
         }
@@ -149,8 +149,8 @@ struct UpdateQuery {
     version: Option<String>,
 }
 
-/// Changes labels, as Docker does, and data, which Docker refuses: services then get it by a rolling
-/// update.
+/// Updates the labels, as Docker does, and also the data, which Docker rejects. Services then get
+/// the new data through a rolling update.
 async fn update(
     State(cluster): State<Cluster>,
     Extension(kind): Extension<SecretOrConfigKind>,

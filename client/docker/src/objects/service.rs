@@ -1,4 +1,4 @@
-//! Shows services as Docker does.
+//! Converts services to Docker's format.
 
 use crate::error::Result;
 use crate::object_meta::ObjectMeta;
@@ -18,15 +18,15 @@ pub(crate) struct Service {
     #[serde(flatten)]
     meta: ObjectMeta,
     pub(crate) spec: ServiceSpec,
-    /// The present one before the first change: shepherd reads it after an update without a change, which
-    /// Swarm counts as one.
+    /// Equals the current spec until the first change. shepherd reads it after a no-op update,
+    /// which Swarm counts as a change.
     previous_spec: ServiceSpec,
     endpoint: Endpoint,
     #[serde(skip_serializing_if = "Option::is_none")]
     update_status: Option<UpdateStatus>,
     #[serde(skip_serializing_if = "Option::is_none")]
     service_status: Option<ServiceStatus>,
-    /// Docker's command line ends without it where there is a job.
+    /// The Docker CLI crashes on a job without it.
     #[serde(skip_serializing_if = "Option::is_none")]
     job_status: Option<JobStatus>,
 }
@@ -83,7 +83,7 @@ pub(crate) struct Iteration {
 }
 
 impl Service {
-    /// Shows a service; `with_status`: with its numbers of tasks.
+    /// Converts a service. `with_status` adds its task counts.
     pub(crate) fn show(
         listing: &wire::ServiceListing,
         networks: &Networks,
@@ -122,7 +122,7 @@ impl Service {
     }
 }
 
-/// Formats a time that zero stands for "not yet".
+/// Formats a time, where zero means "not yet".
 fn at(millis: i64) -> Option<String> {
     (millis != 0).then(|| rfc3339(millis))
 }
@@ -146,7 +146,7 @@ fn endpoint(
     }
 }
 
-/// Ends the wait of clients that changed a stopped service: its tasks do not come.
+/// Releases clients that wait after updating a stopped service, whose tasks will not start.
 fn nothing_to_wait_for() -> UpdateStatus {
     UpdateStatus {
         state: "completed",
@@ -156,14 +156,14 @@ fn nothing_to_wait_for() -> UpdateStatus {
     }
 }
 
-/// Shows the latest update. Docker forgets it with every change, Weft not if only the number of tasks
-/// changed; and clients that wait would take an old "completed" for the end, and an old "paused" for a
-/// failure.
+/// Converts the latest update. Docker clears it on every change, while Weft retains it when a
+/// service is only scaled. Waiting clients would mistake an old "completed" for success, and an old
+/// "paused" for failure.
 fn shown_update(update: &wire::UpdateStatus, converged: bool) -> Option<UpdateStatus> {
     let state = match update.state() {
         State::Unspecified => return None,
         State::Completed if !converged => return None,
-        // The service was scaled since.
+        // The service has been scaled since.
         State::Paused | State::RollbackPaused if update.ended_ms.is_none() => return None,
         State::Updating => "updating",
         State::Paused => "paused",
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn what_clients_cannot_do_without_is_always_there() {
+    fn fields_that_clients_require_are_always_present() {
         let job = wire::ServiceSpec {
             replicated_job: Some(wire::ReplicatedJobMode { completions: 3, max_concurrent: 0 }),
             ..wire::ServiceSpec::default()

@@ -19,10 +19,10 @@ use tonic::{Code, Status};
 use weft_client::STALE;
 use weft_proto::{spec, wire};
 
-/// How often a change is tried again when the service changed between reading and writing it. Its own
-/// rolling update does that a few times a second.
+/// How often an update is attempted if the service changes between the read and the write. A
+/// rolling update changes it a few times per second.
 const ATTEMPTS: usize = 20;
-/// Longest name of a service.
+/// Maximum length of a service name.
 const NAME_MAX: usize = 63;
 
 pub(super) fn routes() -> Router<Cluster> {
@@ -40,7 +40,7 @@ struct ListQuery {
     status: Flag,
 }
 
-/// Lists services, for the `networks` of which addresses are written.
+/// Lists services, along with the networks that are needed to format their addresses.
 pub(super) async fn fetch(
     cluster: &Cluster,
     target: &str,
@@ -127,7 +127,7 @@ async fn create(
     Ok((StatusCode::CREATED, Json(Created { id, warnings })))
 }
 
-/// Finds the service that another client has just created, if both deploy the same stack.
+/// Finds the identical service that a concurrent deployment of the same stack has just created.
 async fn made_at_once(
     cluster: &Cluster,
     sent: &ServiceSpec,
@@ -158,7 +158,7 @@ async fn fresh(cluster: &Cluster, target: &str) -> Result<Option<wire::Service>>
         .and_then(|listing| listing.service))
 }
 
-/// Names a service after its image and the time.
+/// Generates a service name from its image and the time.
 fn invented_name(image: &str, now: u64) -> String {
     let last = image.rsplit('/').next().unwrap_or_default();
     let plain: String = last
@@ -208,7 +208,8 @@ async fn update(
         let stored = stopped::shown_spec(&service);
         let number = revision::of(&ServiceSpec::from(&stored))?;
         if !revision::is_seen(query.version.as_deref(), number)? {
-            // Of two clients that deploy one stack at once, the second finds all done.
+            // If two clients deploy one stack concurrently, the second finds its change already
+            // applied.
             return match !rolls_back && is_done(&cluster, &sent, &stored, number).await? {
                 true => Ok(Json(Updated::default())),
                 false => Err(ApiError::out_of_sequence()),
@@ -229,14 +230,15 @@ async fn update(
         };
         match written {
             Ok(warnings) => return Ok(Json(Updated { warnings })),
-            // Something else of it changed. If it was the spec, the next round says so.
+            // The service changed concurrently. If its spec did, the next attempt detects that.
             Err(status) if status.code() == Code::Aborted && attempt < ATTEMPTS => attempt += 1,
             Err(status) => return Err(status.into()),
         }
     }
 }
 
-/// Checks whether the stored spec, whose number this is, already says what a client sends.
+/// Reports whether the stored spec, whose version is `number`, already matches what the client
+/// sent.
 async fn is_done(
     cluster: &Cluster,
     sent: &ServiceSpec,
@@ -249,7 +251,7 @@ async fn is_done(
     if revision::of(&ServiceSpec::from(&laid))? == number {
         return Ok(true);
     }
-    // Managers write some things in another way than clients, which means the same.
+    // Managers normalize some values, so equal specs may be spelled differently.
     let read = |spec: &wire::ServiceSpec| spec::ServiceSpec::try_from(spec.clone()).ok();
     Ok(match (read(&laid), read(stored)) {
         (Some(laid), Some(stored)) => laid.written_like(&stored) == stored,
@@ -257,7 +259,7 @@ async fn is_done(
     })
 }
 
-/// Takes over what the registry said of an image, if its name is the same.
+/// Copies the resolved digest and architectures if the image reference is unchanged.
 fn keep_digest(spec: &mut wire::ServiceSpec, stored: &wire::ServiceSpec) {
     let image = spec.task.as_mut().and_then(|task| task.image.as_mut());
     let known = stored.task.as_ref().and_then(|task| task.image.as_ref());
@@ -270,13 +272,13 @@ fn keep_digest(spec: &mut wire::ServiceSpec, stored: &wire::ServiceSpec) {
     }
 }
 
-/// Checks whether an attachment has something that Docker cannot say. `docker stack` names networks by name,
-/// and it would not be recognised.
+/// Reports whether an attachment has a fixed address, which Docker's format cannot express. `docker
+/// stack` refers to networks by name, so the attachment would not be matched.
 fn has_fixed_address(stored: &wire::ServiceSpec) -> bool {
     stored.task.iter().flat_map(|task| &task.networks).any(|network| !network.address.is_empty())
 }
 
-/// Names networks by ID, as stored specs do.
+/// Replaces network names with IDs, which stored specs use.
 async fn with_network_ids(cluster: &Cluster, sent: &ServiceSpec) -> Result<ServiceSpec> {
     let mut sent = sent.clone();
     let request = wire::ListNetworksRequest { target: String::new(), read: STALE };

@@ -1,4 +1,4 @@
-//! Shows stopped services, which Docker does not know, as services without replicas.
+//! Presents stopped services, which Docker does not have, as services with zero replicas.
 
 use weft_proto::wire;
 
@@ -11,8 +11,8 @@ pub(crate) fn shown_spec(service: &wire::Service) -> wire::ServiceSpec {
     spec
 }
 
-/// Restores the number of replicas in a spec that a client read and sends back. Another number than the one
-/// it was shown is meant.
+/// Restores the replica count in a spec that a client read and sent back. Any count other than the
+/// zero it was shown is a deliberate change.
 pub(crate) fn keep_replicas(service: &wire::Service, spec: &mut wire::ServiceSpec) {
     let stored = service.spec.as_ref().and_then(|spec| spec.replicated);
     let as_shown = spec.replicated.is_some_and(|mode| mode.replicas == 0);

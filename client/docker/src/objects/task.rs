@@ -1,4 +1,4 @@
-//! Shows tasks as Docker does.
+//! Converts tasks to Docker's format.
 
 use crate::object_meta::ObjectMeta;
 use crate::objects::addresses::Networks;
@@ -22,7 +22,7 @@ pub(crate) struct Task {
     spec: TaskSpec,
     #[serde(rename = "ServiceID")]
     service_id: String,
-    /// Absent for global services: clients call their tasks by the node.
+    /// Absent for global services, whose tasks clients name after the node.
     #[serde(skip_serializing_if = "Option::is_none")]
     slot: Option<u32>,
     #[serde(rename = "NodeID", skip_serializing_if = "String::is_empty")]
@@ -46,7 +46,7 @@ struct TaskStatus {
     port_status: PortStatus,
 }
 
-/// Without an ID: clients that got one would ask this node for the container.
+/// Has no container ID: clients would look for that container on this node.
 #[derive(Clone, Copy, Debug, Serialize)]
 struct ContainerStatus {
     #[serde(rename = "ContainerID")]
@@ -99,7 +99,7 @@ struct Driver {
 const OVERLAY: Driver = Driver { name: "overlay" };
 
 impl Task {
-    /// Shows a task of a service in `mode`.
+    /// Converts a task of a service in `mode`.
     pub(crate) fn show(task: wire::Task, mode: &Mode, networks: &Networks) -> Task {
         let spec = task.spec.unwrap_or_default();
         let status = task.status.unwrap_or_default();
@@ -141,7 +141,7 @@ impl Task {
     }
 }
 
-/// Names the state that a task is to reach. Those of jobs are to end.
+/// Returns the name of a task's desired state. For jobs, that is to complete.
 pub(crate) fn desired(number: u32, mode: &Mode) -> &'static str {
     match DesiredState::from_number(number) {
         Some(DesiredState::Running) | None if mode.is_job() => "complete",
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn a_job_is_to_complete() {
+    fn the_desired_state_of_a_job_is_complete() {
         let job = shown(r#"{"GlobalJob":{}}"#);
         assert_eq!(job["DesiredState"], "complete");
         assert_eq!(job["JobIteration"]["Index"], 0);

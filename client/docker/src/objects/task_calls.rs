@@ -25,7 +25,7 @@ const KNOWN: [&str; 8] = [
     "node",
     "runtime",
     "service",
-    // Whether a task has the service's present spec. Of clients that wait.
+    // Whether a task has the service's current spec. Used by clients that wait for convergence.
     "_up-to-date",
 ];
 
@@ -39,7 +39,7 @@ struct ListQuery {
     filters: Option<String>,
 }
 
-/// Tasks, and what belongs to them.
+/// Tasks, with the objects that they refer to.
 struct Found {
     tasks: Vec<wire::Task>,
     nodes: Vec<wire::Node>,

@@ -1,17 +1,17 @@
-//! Refuses fields of requests that Weft does not know, if they are set to something.
+//! Rejects request fields that Weft does not know, unless they are empty.
 
 use crate::error::{ApiError, Result};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// Fields of an object that no other field of its type takes.
+/// The fields of an object that its type does not declare.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub(crate) struct Unknown(BTreeMap<String, Value>);
 
 impl Unknown {
-    /// Refuses the first one that asks for something. `object`: where they are, as in `Placement`.
+    /// Rejects the first field that is set. `object` is its path in the message, as in `Placement`.
     pub(crate) fn refuse(&self, object: &str) -> Result<()> {
         match self.set().next() {
             None => Ok(()),
@@ -25,12 +25,12 @@ impl Unknown {
     }
 }
 
-/// Says that a field is not supported.
+/// Returns the error for an unsupported field.
 pub(crate) fn unsupported(field: &str) -> ApiError {
     ApiError::unsupported(format!("Weft does not support {field}: leave it out"))
 }
 
-/// Those that ask for nothing do not count.
+/// Empty fields are ignored.
 impl PartialEq for Unknown {
     fn eq(&self, other: &Self) -> bool {
         self.set().eq(other.set())
@@ -48,7 +48,7 @@ fn is_set(value: &Value) -> bool {
     }
 }
 
-/// Reads the body of a request. A `null` counts as missing: Go's clients write it for empty lists.
+/// Parses a request body. `null` counts as missing: Go clients send it for empty lists.
 pub(crate) fn read<T: serde::de::DeserializeOwned>(mut body: Value) -> Result<T> {
     remove_nulls(&mut body);
     serde_json::from_value(body)
@@ -72,7 +72,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn only_fields_that_ask_for_something_are_refused() {
+    fn only_non_empty_fields_are_rejected() {
         let unknown = |value| serde_json::from_value::<Unknown>(value).unwrap();
         let empty = json!({"A": null, "B": "", "C": [], "D": {"E": {"F": 0}}, "G": false});
         unknown(empty.clone()).refuse("Spec").unwrap();

@@ -26,11 +26,11 @@ pub(crate) struct ClusterInfo {
 }
 
 impl ClusterInfo {
-    /// Asks the manager of this node.
+    /// Queries this node's manager.
     pub(crate) async fn ask(cluster: &Cluster, read: Option<wire::ReadOptions>) -> Result<Self> {
         let request = wire::GetClusterRequest { read };
         let answer = cluster.control().get_cluster(request).await?.into_inner();
-        // It needs a majority: without one, the cluster is shown without its root.
+        // This call needs a quorum. Without one, the root CA is omitted.
         let ca = cluster.control().get_ca(wire::GetCaRequest {}).await;
         let ca = match (ca, read) {
             (Ok(ca), _) => ca.into_inner(),

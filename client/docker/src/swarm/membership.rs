@@ -1,4 +1,4 @@
-//! Creates a cluster, joins this node to one, and takes it out again.
+//! Handles `swarm init`, `swarm join` and `swarm leave`.
 
 use crate::body::{Body, Json};
 use crate::cluster::Cluster;
@@ -14,12 +14,12 @@ use weft_client::STALE;
 use weft_proto::defaults::{CERTIFICATE_TTLS, SUBNET_PREFIX};
 use weft_proto::wire;
 
-/// How often an approval is asked for before the client is told to come back; as long as Docker waits
-/// for a join.
+/// How often to poll for approval before the client is told to retry. This takes as long as Docker
+/// waits for a join.
 const APPROVAL_POLLS: u32 = 20;
 const APPROVAL_POLL: Duration = Duration::from_secs(1);
 
-/// How often a new cluster is asked for its first node: five seconds in all.
+/// How often to poll a new cluster for its first node: five seconds in total.
 const READY_POLLS: u32 = 100;
 const READY_POLL: Duration = Duration::from_millis(50);
 
@@ -58,7 +58,7 @@ pub(super) struct LeaveQuery {
 impl InitRequest {
     fn read(self) -> Result<wire::InitRequest> {
         self.spec.check()?;
-        // It is set once the cluster exists, which is too late to refuse it.
+        // Validated now, because it is set only after the cluster has been created.
         let ttl = self.spec.certificate_ttl_ms().map(Duration::from_millis);
         if ttl.is_some_and(|ttl| !CERTIFICATE_TTLS.contains(&ttl)) {
             return Err(ApiError::invalid(
@@ -85,8 +85,8 @@ impl InitRequest {
     }
 }
 
-/// Managers listen on all addresses, at the port that they advertise. Clients send `0.0.0.0:2377`
-/// unless they are told otherwise.
+/// Managers listen on all addresses, on the port that they advertise. Clients send `0.0.0.0:2377`
+/// by default.
 fn check_listen_addr(listen: &str) -> Result<()> {
     let addr = listen.rsplit_once(':').map_or(listen, |(addr, _)| addr);
     if ["", "0.0.0.0", "[::]", "::"].contains(&addr) {
@@ -105,10 +105,10 @@ fn availability(text: &str) -> Result<i32> {
     }
 }
 
-/// Refuses a node that is part of a cluster, in the words that scripts look for.
+/// Fails if the node is already part of a cluster, with the message that scripts match on.
 async fn check_is_new(cluster: &Cluster) -> Result<()> {
     let info = cluster.info().await?;
-    // A node whose certificate has expired joins its own cluster again.
+    // A node whose certificate has expired may rejoin its cluster.
     let not_after = info.certificate_not_after_ms;
     let has_expired = not_after != 0 && not_after < cluster.now().as_millis();
     if ["none", "joining"].contains(&info.state.as_str()) || has_expired {
@@ -120,7 +120,7 @@ async fn check_is_new(cluster: &Cluster) -> Result<()> {
     ))
 }
 
-/// Creates a cluster; answers with the node's ID.
+/// Creates a cluster, and responds with the node's ID.
 pub(super) async fn init(
     State(cluster): State<Cluster>,
     Body(request): Body<InitRequest>,
@@ -142,8 +142,8 @@ pub(super) async fn init(
     Ok(Json(made.node_id))
 }
 
-/// Waits until the cluster sees this node, as Docker does. It takes a moment, and clients list the
-/// nodes next.
+/// Waits until the cluster lists this node, as Docker does. That takes a moment, and clients list
+/// the nodes next.
 async fn wait_until_ready(cluster: &Cluster, node: &str) {
     for _ in 0..READY_POLLS {
         let request = wire::ListNodesRequest { read: STALE };
@@ -160,7 +160,7 @@ async fn wait_until_ready(cluster: &Cluster, node: &str) {
     }
 }
 
-/// Joins a cluster through the first of the given managers that lets this node in.
+/// Joins a cluster through the first of the given managers that accepts this node.
 pub(super) async fn join(
     State(cluster): State<Cluster>,
     Body(request): Body<JoinRequest>,
@@ -201,7 +201,7 @@ async fn join_through(cluster: &Cluster, request: wire::JoinRequest) -> Result<(
     )))
 }
 
-/// Takes this node out of its cluster.
+/// Removes this node from its cluster.
 pub(super) async fn leave(
     State(cluster): State<Cluster>,
     Query(query): Query<LeaveQuery>,
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn the_request_of_dockers_client_says_what_it_says() {
+    fn the_init_request_of_the_docker_cli_is_parsed() {
         let request = read(INIT).unwrap();
         assert_eq!(request.advertise_addr, "192.0.2.1");
         assert_eq!(request.availability(), wire::Availability::Active);
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_cluster_cannot_have_is_refused() {
+    fn unsupported_cluster_settings_are_rejected() {
         for (text, words) in [
             (r#"{"SubnetSize":26}"#, "SubnetSize"),
             (r#"{"Spec":{"CAConfig":{"NodeCertExpiry":9000000000}}}"#, "NodeCertExpiry"),

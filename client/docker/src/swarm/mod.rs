@@ -1,5 +1,5 @@
-//! Answers requests about the cluster as a whole: its settings and join tokens, and this node's way in
-//! and out.
+//! Handles requests about the cluster as a whole: settings, join tokens, and this node's
+//! membership.
 
 mod cluster_info;
 mod membership;
@@ -29,7 +29,7 @@ pub(crate) fn routes() -> Router<Cluster> {
         .route("/swarm/unlock", post(unlock::unlock))
 }
 
-/// Answer of `GET /swarm`.
+/// Response to `GET /swarm`.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct Swarm {
@@ -54,7 +54,7 @@ async fn inspect(State(cluster): State<Cluster>) -> Result<Json<Swarm>> {
     Ok(Json(Swarm { info, join_tokens }))
 }
 
-/// The standing join token of a role; with `rotate` a new one.
+/// Returns the default join token of a role, or a new one with `rotate`.
 async fn join_token(cluster: &Cluster, role: wire::NodeRole, rotate: bool) -> Result<String> {
     let request =
         wire::GetJoinTokenRequest { role: role.into(), rotate, request_id: String::new() };

@@ -1,4 +1,4 @@
-//! Defines the settings of a swarm, and refuses those that Weft does not have.
+//! Defines the settings of a swarm, and rejects those that Weft does not support.
 
 use crate::error::{ApiError, Result};
 use serde::{Deserialize, Serialize};
@@ -18,7 +18,7 @@ pub(crate) struct SwarmSpec {
     dispatcher: Dispatcher,
     #[serde(rename = "CAConfig")]
     pub(super) ca: CaConfig,
-    /// Ansible expects it, also when it is empty.
+    /// Ansible expects it even when it is empty.
     task_defaults: TaskDefaults,
     pub(super) encryption_config: EncryptionConfig,
 }
@@ -29,7 +29,7 @@ struct Orchestration {
     task_history_retention_limit: Option<usize>,
 }
 
-/// Weft has no such settings: zero.
+/// Weft has no such settings, so they are all zero.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 struct Raft {
@@ -46,7 +46,7 @@ struct Dispatcher {
     heartbeat_period: u64,
 }
 
-/// Settings of the certificate authority.
+/// Settings of the CA.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 pub(super) struct CaConfig {
@@ -58,7 +58,7 @@ pub(super) struct CaConfig {
     pub(super) signing_ca_cert: String,
     #[serde(rename = "SigningCAKey", skip_serializing_if = "String::is_empty")]
     pub(super) signing_ca_key: String,
-    /// Counter: a greater one than was read asks for a new root.
+    /// A counter. Increasing it requests a new root.
     pub(super) force_rotate: u64,
 }
 
@@ -77,7 +77,7 @@ pub(super) struct EncryptionConfig {
 }
 
 impl SwarmSpec {
-    /// The settings of a cluster.
+    /// Builds the settings of a cluster.
     pub(super) fn of(certificate_ttl_ms: u64, autolock: bool) -> Self {
         SwarmSpec {
             name: "default".to_owned(),
@@ -93,12 +93,12 @@ impl SwarmSpec {
         }
     }
 
-    /// The asked validity of certificates; `None` if nothing was said.
+    /// Returns the requested certificate lifetime, if one was specified.
     pub(super) fn certificate_ttl_ms(&self) -> Option<u64> {
         Some(self.ca.node_cert_expiry / 1_000_000).filter(|ttl| *ttl != 0)
     }
 
-    /// Refuses what Weft cannot do. Docker's own defaults pass, since clients send them.
+    /// Rejects unsupported settings. Docker's defaults are accepted, since clients send them.
     pub(super) fn check(&self) -> Result<()> {
         let history = self.orchestration.task_history_retention_limit;
         let heartbeat = u64::try_from(Duration::from_secs(5).as_nanos()).unwrap_or_default();
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_read_can_be_sent_back_and_so_can_dockers_defaults() {
+    fn unchanged_settings_and_dockers_defaults_are_accepted() {
         let own = SwarmSpec::of(86_400_000, true);
         let text = serde_json::to_string(&own).unwrap();
         assert_eq!(read(&text), own);
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_that_weft_lacks_are_refused_by_name() {
+    fn unsupported_settings_are_rejected_by_name() {
         for (text, field) in [
             (r#"{"Orchestration":{"TaskHistoryRetentionLimit":9}}"#, "TaskHistoryRetentionLimit"),
             (r#"{"Dispatcher":{"HeartbeatPeriod":1}}"#, "HeartbeatPeriod"),

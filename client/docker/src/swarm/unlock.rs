@@ -1,4 +1,4 @@
-//! Unlocks this manager after a restart, and returns the key for it.
+//! Unlocks this manager after a restart, and serves the unlock key.
 
 use crate::body::{Body, Json};
 use crate::cluster::Cluster;
@@ -14,7 +14,7 @@ pub(super) struct UnlockKey {
     unlock_key: String,
 }
 
-/// The key that unlocks managers; empty while autolock is off.
+/// Returns the key that unlocks managers; empty while autolock is off.
 pub(super) async fn unlock_key(State(cluster): State<Cluster>) -> Result<Json<UnlockKey>> {
     let request = wire::GetClusterRequest { read: None };
     let mut unlock_key = String::new();

@@ -19,7 +19,7 @@ pub(super) struct UpdateQuery {
     rotate_manager_unlock_key: Flag,
 }
 
-/// Applies what differs from the present settings. Clients send all of them back.
+/// Applies what differs from the current settings. Clients send all settings back.
 pub(super) async fn update(
     State(cluster): State<Cluster>,
     Query(query): Query<UpdateQuery>,
@@ -31,7 +31,7 @@ pub(super) async fn update(
     let present = control.get_cluster(request).await?.into_inner();
     let ttl = present.settings.unwrap_or_default().certificate_ttl_ms;
     let changed_ttl = spec.certificate_ttl_ms().filter(|asked| *asked != ttl);
-    // Also without a change: it checks the version before anything else is done.
+    // Called even without a change, to check the version before anything else is done.
     if query.version != 0 || changed_ttl.is_some() {
         let request = wire::UpdateClusterRequest {
             certificate_ttl_ms: changed_ttl,
@@ -54,7 +54,7 @@ pub(super) async fn update(
         let request = wire::GetUnlockKeyRequest { rotate: true };
         control.get_unlock_key(request).await?;
     }
-    // The root is shown without this counter, so any number is a greater one.
+    // Responses never include this counter, so any non-zero value is an increase.
     if spec.ca.force_rotate != 0 {
         let request = wire::RotateCaRequest {
             cert_pem: spec.ca.signing_ca_cert,

@@ -1,4 +1,4 @@
-//! Answers `docker info`: the node's place in its cluster, over what its container engine says.
+//! Serves `docker info`: the container engine's response, overlaid with the node's cluster state.
 
 use crate::body::Json;
 use crate::cluster::Cluster;
@@ -14,13 +14,13 @@ use axum::http::StatusCode;
 use serde_json::{Map, Value, json};
 use weft_proto::wire;
 
-/// Limit of the engine's own answer, which has some KB.
+/// Maximum size of the engine's response, which takes a few KB.
 const ENGINE_INFO_MAX: usize = 4 << 20;
 
 pub(super) async fn info(State(cluster): State<Cluster>) -> Result<Json<Value>> {
     let local = cluster.info().await?;
     let mut info = machine_info(&Machine::read(), &local);
-    // Without an engine, or with a silent one, the rest is still true.
+    // The rest is still valid if the engine is missing or unresponsive.
     info.extend(engine_info(&cluster).await.unwrap_or_default());
     add_own(&mut info, &local, cluster.now().as_millis());
     let swarm = SwarmState::ask(&cluster, local).await;
@@ -31,7 +31,7 @@ pub(super) async fn info(State(cluster): State<Cluster>) -> Result<Json<Value>> 
     Ok(Json(Value::Object(info)))
 }
 
-/// What the node's container engine says of itself.
+/// Queries the container engine's own `/info`.
 async fn engine_info(cluster: &Cluster) -> Option<Map<String, Value>> {
     let socket = cluster.engine().socket()?;
     let answer = engine::ask(&socket, "/info").await.ok()?;
@@ -39,7 +39,7 @@ async fn engine_info(cluster: &Cluster) -> Option<Map<String, Value>> {
     serde_json::from_slice(&text).ok()
 }
 
-/// What holds without a container engine.
+/// Returns the fields that need no container engine.
 fn machine_info(machine: &Machine, local: &wire::InfoResponse) -> Map<String, Value> {
     let mut info = no_engine_info();
     info.extend(object(json!({
@@ -56,7 +56,7 @@ fn machine_info(machine: &Machine, local: &wire::InfoResponse) -> Map<String, Va
     info
 }
 
-/// What Docker's clients read of an engine, where there is none.
+/// Returns placeholders for the engine fields that Docker's clients read.
 fn no_engine_info() -> Map<String, Value> {
     let plugins = json!({
         "Volume": ["local"],
@@ -81,7 +81,7 @@ fn no_engine_info() -> Map<String, Value> {
         "CPUSet": true,
         "PidsLimit": true,
         "IPv4Forwarding": true,
-        // Older clients warn where these are missing.
+        // Older clients warn if these are missing.
         "OomKillDisable": true,
         "BridgeNfIptables": true,
         "BridgeNfIp6tables": true,
@@ -95,7 +95,7 @@ fn no_engine_info() -> Map<String, Value> {
     }))
 }
 
-/// Adds what is Weft's own, whatever the engine says.
+/// Adds Weft's own fields, overriding the engine's.
 fn add_own(info: &mut Map<String, Value>, local: &wire::InfoResponse, now_ms: i64) {
     info.extend(object(json!({
         "Name": local.hostname,
@@ -107,7 +107,7 @@ fn add_own(info: &mut Map<String, Value>, local: &wire::InfoResponse, now_ms: i6
         let warning = Value::String(format!("WARNING: {}", local.note));
         match info.get_mut("Warnings") {
             Some(Value::Array(warnings)) => warnings.push(warning),
-            // An engine without warnings says `null`.
+            // An engine without warnings returns `null`.
             Some(_) | None => {
                 info.insert("Warnings".to_owned(), Value::Array(vec![warning]));
             }

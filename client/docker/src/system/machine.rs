@@ -1,4 +1,4 @@
-//! Reads what Docker's clients show of a machine: its kernel, distribution, processors and memory.
+//! Reads the host details that Docker's clients display: kernel, distribution, CPUs and memory.
 
 use std::fs;
 
@@ -11,14 +11,14 @@ pub(crate) struct Machine {
     pub(crate) distribution: String,
     /// Version of the distribution.
     pub(crate) distribution_version: String,
-    /// Processors.
+    /// Number of CPUs.
     pub(crate) cpus: usize,
     /// Memory in bytes.
     pub(crate) memory: u64,
 }
 
 impl Machine {
-    /// Reads this machine. What cannot be read stays empty: it is only shown.
+    /// Inspects this machine. Unreadable values stay empty, since they are only informational.
     pub(crate) fn read() -> Self {
         let read = |path| fs::read_to_string(path).unwrap_or_default();
         let release = read("/etc/os-release");
@@ -31,7 +31,7 @@ impl Machine {
         }
     }
 
-    /// The processor's architecture as Go names it, as clients expect in some places.
+    /// Returns the architecture under its Go name, which clients expect in some fields.
     pub(crate) fn go_arch(&self) -> &'static str {
         match std::env::consts::ARCH {
             "x86_64" => "amd64",
@@ -54,7 +54,7 @@ fn value<'a>(release: &'a str, key: &str) -> Option<&'a str> {
     )
 }
 
-/// Reads the total memory, which the kernel writes in KiB.
+/// Parses the total memory, which the kernel reports in KiB.
 fn memory(meminfo: &str) -> u64 {
     let total = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:"));
     total
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_of_the_system_are_read_as_they_are_written() {
+    fn os_release_and_meminfo_are_parsed() {
         let release =
             "NAME=Debian\nPRETTY_NAME=\"Debian GNU/Linux 12 (bookworm)\"\nVERSION_ID='12'\n";
         assert_eq!(value(release, "PRETTY_NAME"), Some("Debian GNU/Linux 12 (bookworm)"));

@@ -1,4 +1,4 @@
-//! Answers questions about the daemon: is it there, which version, and what node is it.
+//! Serves `/_ping`, `/version` and `/info`.
 
 mod info;
 mod machine;
@@ -23,7 +23,7 @@ pub(crate) fn routes() -> Router<Cluster> {
         .route("/info", get(info::info))
 }
 
-/// Answers a ping, which also tells clients whether this node can manage services.
+/// Responds to a ping, which also tells clients whether this node can manage services.
 async fn ping(State(cluster): State<Cluster>) -> impl IntoResponse {
     let info = cluster.info().await;
     let swarm = info.map_or("error", |info| match info.state.as_str() {
@@ -74,11 +74,11 @@ mod tests {
     fn scripts_that_compare_versions_as_text_find_a_new_docker() {
         let version = describe_version(&Machine::read());
         let text = version["Version"].as_str().unwrap();
-        // shepherd asks so, before it uses an option.
+        // shepherd makes this comparison before it uses an option.
         assert!(text >= "17.05", "{text}");
         assert_eq!(version["ApiVersion"], "1.44");
         assert!(!version["KernelVersion"].as_str().unwrap().is_empty());
-        // Portainer shows other pages for Podman.
+        // Portainer shows different pages for Podman.
         assert!(!version.to_string().to_lowercase().contains("podman"));
     }
 }

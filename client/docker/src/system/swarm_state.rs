@@ -1,4 +1,4 @@
-//! Describes the node's place in its cluster, as `docker info` shows it.
+//! Describes the node's cluster membership, as `docker info` shows it.
 
 use crate::cluster::Cluster;
 use crate::swarm::ClusterInfo;
@@ -7,22 +7,22 @@ use tonic::Code;
 use weft_client::STALE;
 use weft_proto::wire;
 
-/// State of this node, in Docker's words.
+/// State of this node, in Docker's terms.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum LocalNodeState {
     /// Not part of a cluster.
     Inactive,
-    /// Joining one.
+    /// Joining a cluster.
     Pending,
-    /// Part of one.
+    /// Part of a cluster.
     Active,
-    /// Waits for its unlock key.
+    /// Waiting for its unlock key.
     Locked,
 }
 
 impl LocalNodeState {
-    /// Reads the state that the daemon reports.
+    /// Parses the state that the daemon reports.
     pub(crate) fn read(state: &str) -> Self {
         match state {
             "none" => Self::Inactive,
@@ -32,7 +32,7 @@ impl LocalNodeState {
         }
     }
 
-    /// Docker's word.
+    /// Returns Docker's name for the state.
     pub(crate) fn as_str(self) -> &'static str {
         match self {
             Self::Inactive => "inactive",
@@ -43,7 +43,7 @@ impl LocalNodeState {
     }
 }
 
-/// `Swarm` in the answer of `/info`.
+/// `Swarm` in the response to `/info`.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct SwarmState {
@@ -71,8 +71,8 @@ struct RemoteManager {
 }
 
 impl SwarmState {
-    /// Asks the manager of this node, if it is one. Its own state will do: `docker info` must answer
-    /// when there is no leader.
+    /// Queries this node's manager, if it is one. Uses stale reads, since `docker info` must work
+    /// without a leader.
     pub(super) async fn ask(cluster: &Cluster, local: wire::InfoResponse) -> Self {
         let mut state = Self::of(local);
         if !state.control_available {
@@ -82,7 +82,7 @@ impl SwarmState {
         let nodes = cluster.control().list_nodes(request).await;
         match (nodes, ClusterInfo::ask(cluster, STALE).await) {
             (Ok(nodes), Ok(info)) => state.add(&nodes.into_inner(), info),
-            // People of one stack may use the manager, but not look at nodes.
+            // Users who are restricted to a stack may use the manager, but not list nodes.
             (Err(refused), _) if refused.code() == Code::PermissionDenied => {}
             (Err(refused), _) => refused.message().clone_into(&mut state.error),
             (_, Err(refused)) => state.error = refused.message,
@@ -90,7 +90,7 @@ impl SwarmState {
         state
     }
 
-    /// What the daemon knows itself.
+    /// Builds the state from only what the local daemon knows.
     fn of(local: wire::InfoResponse) -> Self {
         let managers: Vec<_> = local
             .manager_addrs

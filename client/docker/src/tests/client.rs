@@ -1,11 +1,11 @@
-//! Docker's own command line against the API, on a socket of the test.
+//! Runs the Docker CLI and docker-py against the API on a temporary socket.
 
 use super::*;
 use tokio::net::UnixListener;
 use tokio::process::Command;
 use tokio_util::sync::CancellationToken;
 
-/// A served socket.
+/// The API, served on a socket.
 pub(super) struct Served {
     pub(super) dir: tempfile::TempDir,
     stop: CancellationToken,
@@ -25,7 +25,7 @@ impl Served {
         self.run("docker", words).await
     }
 
-    /// Runs a program of deploy/install-deps.sh with the socket as `DOCKER_HOST`.
+    /// Runs a program from deploy/install-deps.sh with the socket as `DOCKER_HOST`.
     async fn run(&self, program: &str, words: &[&str]) -> String {
         let socket = self.dir.path().join("docker.sock");
         let output = Command::new(program)
@@ -48,7 +48,7 @@ impl Drop for Served {
 }
 
 #[tokio::test]
-async fn dockers_command_line_shows_nodes_and_tokens_and_changes_nodes() {
+async fn the_docker_cli_shows_nodes_and_tokens_and_updates_nodes() {
     let fake = two_nodes();
     let served = Served::start(fake.connect());
     let info = served.docker(&["info"]).await;

@@ -1,4 +1,4 @@
-//! Replays what programs that are built on Docker's API send, and reads what they read of the answers.
+//! Replays the requests of third-party tools, and checks the response fields that they read.
 
 use super::client::Served;
 use super::services::{WEB, cluster_with_web, query, task};
@@ -7,7 +7,7 @@ use serde_json::json;
 
 const NODE: &str = "n1id";
 
-/// Two nodes, and a service with one task that runs.
+/// Two nodes, and a service with one running task.
 fn cluster() -> FakeCluster {
     let mut running = task("t1", 1, "httpd");
     running.addresses =
@@ -38,7 +38,7 @@ async fn read(cluster: &Cluster, path: &str) -> Value {
 #[tokio::test]
 async fn traefik_finds_the_addresses_of_tasks_and_of_services() {
     let cluster = cluster().connect();
-    // Up to release 3.6.0 it speaks the oldest version, whatever the server says.
+    // Up to release 3.6.0 it uses the oldest API version, whatever the server reports.
     for version in ["/v1.24", "/v1.44"] {
         let get = async |path: String| read(&cluster, &format!("{version}{path}")).await;
         get("/version".to_owned()).await;

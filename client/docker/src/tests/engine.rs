@@ -1,4 +1,4 @@
-//! A container engine behind the API: requests reach it unchanged, and so do whole connections.
+//! Tests that requests and upgraded connections reach the container engine unchanged.
 
 use super::*;
 use std::path::Path;
@@ -6,7 +6,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{UnixListener, UnixStream};
 use tokio_util::sync::CancellationToken;
 
-/// Engine with an old version that echoes: paths as JSON, and upgraded connections byte by byte.
+/// An engine with an old API version. It echoes paths as JSON, and upgraded connections byte by
+/// byte.
 async fn serve_engine(listener: UnixListener) {
     let echo = axum::Router::new().fallback(|mut request: Request<Body>| async move {
         let path = request.uri().to_string();
@@ -40,10 +41,10 @@ fn engine_in(dir: &Path) -> Engine {
 }
 
 #[tokio::test]
-async fn requests_about_containers_reach_the_engine_in_a_version_that_it_speaks() {
+async fn container_requests_reach_the_engine_in_a_version_that_it_supports() {
     let dir = tempfile::tempdir().unwrap();
     let cluster = two_nodes().connect_with(engine_in(dir.path()));
-    // The context of a build has no limit.
+    // Build contexts have no size limit.
     let context = "x".repeat(6 << 20);
     for (method, path, body, reached) in [
         ("GET", "/v1.44/containers/json?all=1", "", "/v1.41/containers/json?all=1"),
@@ -60,7 +61,7 @@ async fn requests_about_containers_reach_the_engine_in_a_version_that_it_speaks(
 }
 
 #[tokio::test]
-async fn an_engine_that_does_not_answer_is_named() {
+async fn an_unreachable_engine_is_named_in_the_error() {
     let dir = tempfile::tempdir().unwrap();
     let socket = dir.path().join("nobody.sock");
     let cluster = two_nodes().connect_with(Engine::new(move || Some(socket.clone())));
@@ -89,7 +90,7 @@ async fn a_terminal_is_connected_to_its_container_until_both_sides_hang_up() {
     }
     assert!(head.starts_with(b"HTTP/1.1 101"));
     client.write_all(b"ls -l\n").await.unwrap();
-    // `docker run -i` closes its half when the input ends, and waits for the rest of the output.
+    // `docker run -i` half-closes when its input ends, and waits for the remaining output.
     client.shutdown().await.unwrap();
     let mut output = String::new();
     client.read_to_string(&mut output).await.unwrap();
@@ -99,7 +100,7 @@ async fn a_terminal_is_connected_to_its_container_until_both_sides_hang_up() {
 }
 
 #[tokio::test]
-async fn networks_of_the_engine_stand_beside_those_of_the_cluster() {
+async fn engine_networks_are_listed_alongside_cluster_networks() {
     let network = wire::Network {
         id: "w1".to_owned(),
         spec: Some(wire::NetworkSpec { name: "shop".to_owned(), ..wire::NetworkSpec::default() }),

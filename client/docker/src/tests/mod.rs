@@ -1,4 +1,4 @@
-//! Tests whole requests: what clients send, and what they get.
+//! Tests the API through HTTP requests, as clients send them.
 
 mod client;
 mod clients;
@@ -37,7 +37,7 @@ impl Connect for FakeCluster {
     }
 }
 
-/// An answer as a client sees it.
+/// A response as a client sees it.
 #[derive(Debug)]
 struct Answer {
     status: StatusCode,
@@ -97,7 +97,7 @@ fn node(id: &str, hostname: &str) -> wire::Node {
     }
 }
 
-/// A cluster with two nodes, of which the first one answers and leads.
+/// A cluster with two nodes. The first is the leader, and serves the requests.
 fn two_nodes() -> FakeCluster {
     let ids = ["a1".repeat(12) + "x", "b2".repeat(12) + "x"];
     let member = wire::ManagerMember {

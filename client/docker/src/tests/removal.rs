@@ -1,4 +1,4 @@
-//! Removal of what tasks still use.
+//! Tests removing objects that tasks still use.
 
 use super::*;
 use tonic::Status;
@@ -26,7 +26,7 @@ async fn a_removal_waits_for_tasks_that_are_stopping() {
 }
 
 #[tokio::test]
-async fn what_a_service_uses_is_refused_at_once() {
+async fn removing_an_object_that_a_service_uses_fails_immediately() {
     let used = wire::MaterialListing {
         used_by: vec!["web".to_owned()],
         ..wire::MaterialListing::default()

@@ -1,4 +1,4 @@
-//! Requests as clients were seen to send them.
+//! Tests requests that were captured from real clients.
 
 use super::*;
 use crate::error::NOT_A_MANAGER;
@@ -6,7 +6,7 @@ use tonic::Status;
 use tonic::metadata::MetadataValue;
 
 #[tokio::test]
-async fn a_ping_tells_version_and_role_with_and_without_a_version_in_its_path() {
+async fn a_ping_reports_version_and_role_with_and_without_a_version_prefix() {
     let cluster = two_nodes().connect();
     for path in ["/_ping", "/v1.24/_ping"] {
         let pong = ask(&cluster, "GET", path, "").await;
@@ -32,7 +32,7 @@ async fn errors_are_json_and_have_the_headers_too() {
     ] {
         let refused = ask(&cluster, method, path, "").await;
         assert_eq!(refused.status.as_u16(), status, "{path}: {}", refused.text);
-        // With a charset behind it, Docker's client prints the JSON itself.
+        // If a charset follows, Docker's client prints the raw JSON.
         assert_eq!(refused.headers["Content-Type"], "application/json");
         assert_eq!(refused.headers["Api-Version"], "1.44");
         let said = refused.json()["message"].as_str().unwrap().to_owned();
@@ -41,7 +41,7 @@ async fn errors_are_json_and_have_the_headers_too() {
 }
 
 #[tokio::test]
-async fn a_body_that_is_too_large_or_no_json_is_refused() {
+async fn an_oversized_or_malformed_body_is_rejected() {
     let cluster = two_nodes().connect();
     let large = format!("{{\"Name\":\"{}\"}}", "x".repeat(5 << 20));
     let refused = ask(&cluster, "POST", "/nodes/n1/update", &large).await;
@@ -70,7 +70,7 @@ async fn nodes_are_listed_with_what_traefik_prometheus_and_portainer_read() {
 }
 
 #[tokio::test]
-async fn an_update_of_a_node_brings_the_version_that_the_client_saw() {
+async fn a_node_update_carries_the_version_that_the_client_saw() {
     let fake = two_nodes();
     let cluster = fake.connect();
     let spec = r#"{"Labels":{},"Role":"manager","Availability":"drain"}"#;
@@ -135,7 +135,7 @@ async fn portainer_finds_a_manager_and_the_keys_of_its_snapshot() {
 }
 
 #[tokio::test]
-async fn a_node_without_a_cluster_is_told_by_dockers_code_and_sentence() {
+async fn a_node_without_a_cluster_responds_with_dockers_code_and_message() {
     let mut status = Status::failed_precondition("this node is not part of a cluster");
     let metadata = status.metadata_mut();
     metadata.insert(NOT_A_MANAGER, MetadataValue::from_static("1"));
@@ -207,7 +207,7 @@ async fn logs_and_events_are_streamed_until_they_end() {
 }
 
 #[tokio::test]
-async fn a_remote_cluster_answers_without_its_nodes_own_calls() {
+async fn a_remote_cluster_is_served_without_node_local_calls() {
     let mut nodes = wire::ListNodesResponse {
         nodes: vec![node("a1", "n1")],
         ..wire::ListNodesResponse::default()
@@ -224,7 +224,7 @@ async fn a_remote_cluster_answers_without_its_nodes_own_calls() {
     let refused = ask(&cluster, "POST", "/swarm/leave", "").await;
     assert_eq!(refused.status, StatusCode::NOT_IMPLEMENTED);
 
-    // Somebody who is limited to a stack may not look at nodes.
+    // Users who are restricted to a stack may not list nodes.
     let denied = Status::permission_denied("only your stack");
     let fake = FakeCluster::default().fails("ListNodes", denied);
     let cluster = Cluster::remote(fake.channel(), Arc::new(FixedClock));

@@ -61,7 +61,7 @@ async fn secrets_are_found_by_all_names_of_a_stack_at_once() {
 }
 
 #[tokio::test]
-async fn data_that_is_not_in_base64_is_refused() {
+async fn data_that_is_not_base64_is_rejected() {
     let cluster = FakeCluster::default().connect();
     let body = r#"{"Name":"pw","Data":"not base64"}"#;
     let refused = ask(&cluster, "POST", "/secrets/create", body).await;

@@ -1,4 +1,4 @@
-//! Services and their tasks, as clients ask for them.
+//! Tests requests about services and their tasks.
 
 use super::*;
 use tonic::Status;
@@ -6,7 +6,7 @@ use weft_proto::task_state::{DesiredState, TaskState};
 
 pub(super) const WEB: &str = "4zv3k7c1m0b9x8w2q5t6r7y8u";
 
-/// A service with these replicas; its version is that of the log, which clients do not see.
+/// A service with this many replicas. `version` is its stored version, which clients do not see.
 pub(super) fn web(replicas: u32, version: u64) -> wire::ListServicesResponse {
     let spec = wire::ServiceSpec {
         name: "web".to_owned(),
@@ -154,7 +154,7 @@ async fn a_network_that_is_sent_by_name_keeps_its_fixed_address() {
 }
 
 #[tokio::test]
-async fn an_update_of_a_spec_that_somebody_else_changed_is_refused_unless_both_want_the_same() {
+async fn an_update_of_a_concurrently_changed_spec_is_rejected_unless_both_changes_agree() {
     let fake = cluster_with_web().returns("ListServices", &web(3, 9));
     let cluster = fake.connect();
     let service = ask(&cluster, "GET", "/services/web", "").await.json();
@@ -165,7 +165,7 @@ async fn an_update_of_a_spec_that_somebody_else_changed_is_refused_unless_both_w
     let without = ask(&cluster, "POST", "/services/web/update", "{}").await;
     assert_eq!(without.status, StatusCode::BAD_REQUEST);
 
-    // The same change by two clients at once, as by two deployments of a stack.
+    // Two clients make the same change concurrently, as two deployments of a stack do.
     let mut spec = service["Spec"].clone();
     spec["Mode"]["Replicated"]["Replicas"] = 3.into();
     let done = ask(&cluster, "POST", &path, &spec.to_string()).await;
@@ -188,7 +188,7 @@ async fn a_rollback_ignores_the_spec_that_comes_with_it() {
 }
 
 #[tokio::test]
-async fn a_service_without_a_name_gets_one_and_what_is_left_out_is_said() {
+async fn an_unnamed_service_gets_a_name_and_ignored_settings_get_warnings() {
     let fake =
         FakeCluster::default().returns("CreateService", &wire::CreateServiceResponse::default());
     let spec = r#"{"TaskTemplate":{"ContainerSpec":{"Image":"reg.example/team/my_app:1","Env":["A=1","B"],
@@ -207,7 +207,7 @@ async fn a_service_without_a_name_gets_one_and_what_is_left_out_is_said() {
 }
 
 #[tokio::test]
-async fn dockers_command_line_puts_a_service_on_the_network_of_its_nodes() {
+async fn the_docker_cli_attaches_a_service_to_the_host_network() {
     let fake = FakeCluster::default()
         .fails("ListNetworks", Status::not_found("there is no network host"))
         .returns("CreateService", &wire::CreateServiceResponse::default());
@@ -228,7 +228,7 @@ async fn dockers_command_line_puts_a_service_on_the_network_of_its_nodes() {
 }
 
 #[tokio::test]
-async fn what_weft_cannot_do_is_refused_by_its_name() {
+async fn unsupported_fields_are_rejected_by_name() {
     let cluster = FakeCluster::default().connect();
     for (field, name) in [
         (r#""Isolation":"hyperv""#, "Isolation"),
@@ -264,7 +264,7 @@ pub(super) fn task(id: &str, slot: u32, command: &str) -> wire::Task {
 }
 
 #[tokio::test]
-async fn tasks_are_filtered_by_what_waiting_clients_ask_for() {
+async fn tasks_are_filtered_as_waiting_clients_request() {
     let tasks = wire::ListTasksResponse {
         tasks: vec![task("t1", 1, "httpd"), task("t2", 2, "old")],
         nodes: vec![node("n1id", "n1")],

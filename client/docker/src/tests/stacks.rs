@@ -1,4 +1,4 @@
-//! Stacks that Docker's own command line deploys.
+//! Tests stacks that the Docker CLI deploys.
 
 use super::client::Served;
 use super::*;
@@ -94,7 +94,8 @@ async fn deploy(fake: &FakeCluster) {
     served.docker(&words).await;
 }
 
-/// Returns the spec as the cluster stores it: with the network's ID, paths and versions of files.
+/// Returns the spec as the cluster stores it: with the network's ID, and the paths and versions of
+/// files.
 fn stored(mut spec: wire::ServiceSpec) -> ServiceSpec {
     let task = spec.task.as_mut().unwrap();
     for network in &mut task.networks {
@@ -139,7 +140,7 @@ async fn a_stack_that_is_deployed_again_changes_nothing() {
 }
 
 #[tokio::test]
-async fn what_another_deployment_of_the_stack_has_just_made_counts_as_made() {
+async fn objects_of_a_concurrent_deployment_of_the_stack_count_as_created() {
     let mut services = services::web(2, 7);
     let service = services.services[0].service.as_mut().unwrap();
     let spec = service.spec.as_mut().unwrap();

@@ -1,4 +1,4 @@
-//! Takes the arbitrary specs of the domain's own tests.
+//! Reuses the proptest strategies of `weft-proto`.
 
 pub(crate) use weft_proto::convert::*;
 

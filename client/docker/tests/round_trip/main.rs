@@ -1,5 +1,5 @@
-//! Tests that a service which a client reads and sends back unchanged is unchanged, over HTTP and with
-//! every spec that Weft can hold.
+//! Tests that reading a service and sending it back over HTTP changes nothing, for every spec that
+//! Weft can store.
 #![expect(clippy::unwrap_used, reason = "a test that cannot read an answer fails")]
 
 use axum::body::{Body, to_bytes};
@@ -14,7 +14,7 @@ use weft_proto::{addr, defaults, key, name, object, spec, time, wire};
 
 #[expect(dead_code, reason = "more kinds of objects than are needed here")]
 mod convert;
-/// Modules of the domain, where its arbitrary specs look for them.
+/// Modules of `weft-proto`, at the paths where its strategies expect them.
 mod id {
     pub(crate) use weft_proto::*;
 }
@@ -34,7 +34,7 @@ async fn ask(cluster: &Cluster, method: &str, path: &str, body: String) -> Value
     serde_json::from_slice(&body).unwrap()
 }
 
-/// Reads a service and sends it back; returns what is to be stored.
+/// Reads a service and sends it back. Returns the spec that would be stored.
 async fn read_and_send_back(stored: &wire::ServiceSpec) -> wire::ServiceSpec {
     let service =
         wire::Service { id: ID.to_owned(), spec: Some(stored.clone()), ..wire::Service::default() };

@@ -1,9 +1,9 @@
-//! Replaces the identifiers that objects have in Swarm by those that they have here.
+//! Maps the IDs that objects have in Swarm to their IDs in this cluster.
 
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// Identifiers of objects here, by those in Swarm. They are random, so kinds need not be told apart.
+/// Local IDs, by Swarm ID. IDs are random, so one map serves all kinds.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Ids(BTreeMap<String, String>);
 
@@ -12,12 +12,12 @@ impl Ids {
         self.0.insert(swarm.to_owned(), here.to_owned());
     }
 
-    /// Checks whether an identifier is one of an object here.
+    /// Reports whether an ID belongs to an object in this cluster.
     pub(super) fn has(&self, here: &str) -> bool {
         self.0.values().any(|id| id == here)
     }
 
-    /// Replaces them in all texts of a spec, also at the end of constraints: `node.id==ID`.
+    /// Replaces IDs in all strings of a spec, including at the end of constraints: `node.id==ID`.
     pub(super) fn replace(&self, value: &mut Value) {
         match value {
             Value::String(text) => {

@@ -1,7 +1,9 @@
-//! Copies the networks, configs and services of a Swarm cluster into this one, through Docker's Engine API.
+//! Copies the networks, configs and services of a Swarm cluster into this one, through Docker's
+//! Engine API.
 //!
-//! A copy can be repeated: people create the secrets, whose data Docker gives to nobody, join further nodes,
-//! and go on. Therefore nothing that is here already is changed, except for services that are still stopped.
+//! An import is meant to be repeated: in between, users create the secrets, whose data Docker never
+//! reveals, and join more nodes. Existing objects are therefore left unchanged, except for services
+//! that are still stopped.
 
 mod ids;
 mod networks;
@@ -24,57 +26,57 @@ use std::path::Path;
 /// What to copy, and how.
 #[derive(Clone, Debug, Default)]
 pub struct ImportOptions {
-    /// Services or stacks to copy, with what they use; none: everything.
+    /// Services or stacks to copy, with their dependencies. Empty means everything.
     pub only: Vec<String>,
-    /// New services are stopped.
+    /// Create new services in the stopped state.
     pub stopped: bool,
-    /// Nothing is changed.
+    /// Only report what would be done.
     pub dry_run: bool,
 }
 
-/// What became of one object.
+/// The result of importing one object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Imported {
     /// As in `weft KIND ls`.
     pub kind: &'static str,
-    /// Its name.
+    /// Name of the object.
     pub name: String,
-    /// Whether it is here now.
+    /// What happened to it.
     pub outcome: Outcome,
     /// Differences, reasons and warnings.
     pub details: String,
-    /// Command that creates what only a person can.
+    /// Command with which the user creates what the import cannot.
     pub command: Option<String>,
 }
 
-/// Whether an object is here now.
+/// What happened to an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// It was created.
     Created,
-    /// It was changed to what it is in Swarm.
+    /// It was updated to match Swarm.
     Updated,
-    /// It was here, with the same settings.
+    /// It already existed, with the same settings.
     Same,
-    /// It was here with other settings, which it keeps.
+    /// It already existed with different settings, which are kept.
     Kept,
-    /// Nothing needs it.
+    /// Nothing uses it.
     Unused,
-    /// Something has to be done first; then the import can be repeated.
+    /// The user must do something first, and then repeat the import.
     Waits,
-    /// It cannot be made.
+    /// It cannot be created.
     Refused,
 }
 
-/// Failure of a whole import. What was copied before stays.
+/// Failure of a whole import. Objects that were already copied remain.
 #[derive(Debug, thiserror::Error)]
 #[error(transparent)]
 pub struct ImportError(#[from] ApiError);
 
-/// Copies what the Docker at `socket` knows of its swarm.
+/// Imports the swarm of the Docker daemon at `socket`.
 ///
 /// # Errors
-/// Either cluster does not answer, or there is no such service or stack.
+/// Either cluster is unreachable, or there is no such service or stack.
 pub async fn import_swarm(
     socket: &Path,
     cluster: &Cluster,
@@ -102,14 +104,14 @@ struct Import<'a> {
     cluster: &'a Cluster,
     options: &'a ImportOptions,
     swarm: &'a Swarm,
-    /// What the chosen services use, by its identifier in Swarm.
+    /// Swarm IDs of the objects that the selected services use.
     used: BTreeSet<String>,
     ids: Ids,
     done: Vec<Imported>,
 }
 
 impl Import<'_> {
-    /// Whether an object belongs to what was asked for.
+    /// Reports whether an object is part of the selection.
     fn wants(&self, id: &str) -> bool {
         self.options.only.is_empty() || self.used.contains(id)
     }
@@ -118,10 +120,10 @@ impl Import<'_> {
         self.done.push(Imported { kind, name: name.to_owned(), outcome, details, command: None });
     }
 
-    /// Records that an object cannot be made, and goes on with the others.
+    /// Records that an object cannot be created, so that the import can continue.
     ///
     /// # Errors
-    /// The same would happen to the others.
+    /// The error would affect all other objects too.
     fn refuse(&mut self, kind: &'static str, name: &str, error: ApiError) -> Result<()> {
         match error.status {
             StatusCode::SERVICE_UNAVAILABLE | StatusCode::UNAUTHORIZED => Err(error),

@@ -12,7 +12,7 @@ use weft_proto::spec::HOST_NETWORK;
 use weft_proto::{NetworkId, wire};
 
 const KIND: &str = "network";
-/// Fields that mean the same in a request for a network.
+/// Fields that have the same meaning in a create request.
 const FIELDS: [&str; 9] = [
     "Name",
     "Driver",
@@ -24,7 +24,7 @@ const FIELDS: [&str; 9] = [
     "Options",
     "Labels",
 ];
-/// Swarm's own numbers of a network between its nodes.
+/// Option with the VXLAN IDs that Swarm assigned to a network.
 const NUMBERS: &str = "com.docker.network.driver.overlay.vxlanid_list";
 
 impl Import<'_> {
@@ -34,7 +34,7 @@ impl Import<'_> {
         for shown in &self.swarm.networks {
             let text = |field: &str| shown[field].as_str().unwrap_or_default().to_owned();
             let (id, name) = (text("Id"), text("Name"));
-            // Each cluster has a routing mesh of its own.
+            // Each cluster has its own routing mesh.
             let is_ours = text("Scope") == SWARM && shown["Ingress"] != true;
             if !is_ours || !self.wants(&id) {
                 continue;
@@ -73,8 +73,8 @@ impl Import<'_> {
         Ok(())
     }
 
-    /// Finds services that use the network of their machine. Swarm has an identifier for it, and no list
-    /// with it.
+    /// Maps the ID of the host network for services that use it. Swarm has an ID for it, but does
+    /// not list it.
     async fn network_of_nodes(&mut self) {
         let listed = |id: &&str| self.swarm.networks.iter().any(|known| known["Id"] == **id);
         let mut unlisted: BTreeSet<&str> =
@@ -88,7 +88,7 @@ impl Import<'_> {
     }
 }
 
-/// Reads a network that Docker shows as if a client asked for it.
+/// Parses a listed network as if it were a create request.
 fn read(shown: &Value, warnings: &mut Vec<String>) -> Result<wire::NetworkSpec> {
     let mut request = shown.clone();
     if let Some(fields) = request.as_object_mut() {
@@ -100,7 +100,7 @@ fn read(shown: &Value, warnings: &mut Vec<String>) -> Result<wire::NetworkSpec> 
     unknown::read::<NewNetwork>(request)?.read(warnings)
 }
 
-/// Networks are never changed, so this only tells.
+/// Reports the differences. Existing networks are never changed.
 fn compare(wanted: &wire::NetworkSpec, here: &wire::Network) -> (Outcome, String) {
     let spec = here.spec.clone().unwrap_or_default();
     let mut differences = Vec::new();

@@ -1,4 +1,4 @@
-//! Gives nodes the labels that machines of the same names have in Swarm, since constraints ask for them.
+//! Copies node labels from the Swarm nodes with the same names, since constraints depend on them.
 
 use crate::error::Result;
 use crate::objects::amount::{labels, wire_labels};

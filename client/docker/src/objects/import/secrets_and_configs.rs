@@ -1,4 +1,5 @@
-//! Creates configs, and says how to create the secrets: Docker gives their data to nobody.
+//! Creates configs, and prints the commands that create the secrets: Docker never reveals their
+//! data.
 
 use crate::error::Result;
 use crate::objects::import::swarm::SecretOrConfig;
@@ -49,13 +50,13 @@ impl Import<'_> {
         let mut differs = false;
         if kind == SecretOrConfigKind::Config {
             let wanted = unknown::read::<Spec>(object.spec.clone())?.data()?;
-            // Only who asks for one by name gets its data.
+            // The data is returned only when a config is requested by name.
             let here = fetch(self.cluster, kind, name, None).await?;
             let newest = here.first().and_then(|config| config.versions.last());
             differs = newest.is_some_and(|newest| newest.data != wanted.bytes());
         }
         let (outcome, details) = match differs {
-            true => (Outcome::Kept, "it has other data than in Swarm"),
+            true => (Outcome::Kept, "its data differs from that in Swarm"),
             false => (Outcome::Same, ""),
         };
         self.record(word(kind), name, outcome, details.to_owned());
@@ -71,7 +72,7 @@ impl Import<'_> {
         let spec: Spec = unknown::read(object.spec.clone())?;
         let made = match kind {
             SecretOrConfigKind::Secret if !self.used.contains(&object.id) => {
-                let why = "no service has it".to_owned();
+                let why = "no service uses it".to_owned();
                 self.record(word(kind), name, Outcome::Unused, why);
                 return Ok(());
             }
@@ -80,7 +81,7 @@ impl Import<'_> {
                     kind: word(kind),
                     name: name.to_owned(),
                     outcome: Outcome::Waits,
-                    details: "Docker does not give its data away".to_owned(),
+                    details: "Docker does not reveal its data".to_owned(),
                     command: Some(command(&spec.read()?)),
                 });
                 return Ok(());
@@ -104,7 +105,7 @@ fn word(kind: SecretOrConfigKind) -> &'static str {
     }
 }
 
-/// Command that creates a secret as it is in Swarm, for a file with its data.
+/// Returns the command that creates a secret like Swarm's from a file with its data.
 fn command(spec: &wire::MaterialSpec) -> String {
     let labels = spec.labels.iter().map(|label| format!("--label {} ", quoted(label)));
     let template = if spec.template { "--template " } else { "" };
@@ -126,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_command_keeps_labels_whatever_is_in_them() {
+    fn the_command_preserves_labels_with_any_content() {
         let label =
             |key: &str, value: &str| wire::Label { key: key.to_owned(), value: value.to_owned() };
         let spec = wire::MaterialSpec {

@@ -1,4 +1,4 @@
-//! Creates services, and brings those that are still stopped up to date.
+//! Creates services, and updates those that are still stopped.
 
 use crate::error::{ApiError, Result};
 use crate::objects::import::ids::Ids;
@@ -57,7 +57,7 @@ impl Import<'_> {
             return self.bring_up_to_date(here, spec, wanted).await;
         }
         self.volumes(&task).await?;
-        // A job has run there, and would run again.
+        // A job has already run in Swarm, and would run again.
         let stopped = self.options.stopped || Mode::from(&spec).is_job();
         if !self.options.dry_run {
             let request =
@@ -76,7 +76,7 @@ impl Import<'_> {
         Ok(())
     }
 
-    /// Updates a service that is stopped. One that runs was taken over, and is not Swarm's any more.
+    /// Updates a stopped service. A running one has been migrated, and no longer follows Swarm.
     async fn bring_up_to_date(
         &mut self,
         here: &wire::Service,
@@ -99,7 +99,7 @@ impl Import<'_> {
         }
         let fields = fields.into_iter().collect::<Vec<_>>().join(", ");
         if !here.stopped {
-            let details = format!("it runs here, with another {fields} than in Swarm");
+            let details = format!("it is running here, and differs from Swarm in {fields}");
             self.record(KIND, &name, Outcome::Kept, details);
             return Ok(());
         }
@@ -116,7 +116,7 @@ impl Import<'_> {
         Ok(())
     }
 
-    /// Says what a task uses that is not here.
+    /// Reports what a task uses that does not exist in this cluster.
     async fn missing(&self, task: &wire::TaskSpec) -> Option<(Outcome, String)> {
         for network in &task.networks {
             let id = &network.network_id;
@@ -129,7 +129,7 @@ impl Import<'_> {
             }
             let name = self.swarm.network_name(id).await;
             let why = format!(
-                "it is on the network {name} of its machine, which services have no way to here: \
+                "it is on the node-local network {name}, which services cannot attach to here: \
                  publish its ports with mode=host, or use the network host"
             );
             return Some((Outcome::Refused, why));
@@ -142,7 +142,7 @@ impl Import<'_> {
     }
 }
 
-/// Explains the refusal of a manager that does not know the call.
+/// Explains the error of a manager that is too old to implement the call.
 fn older(status: Status) -> ApiError {
     match status.code() == Code::Unimplemented {
         true => ApiError::unsupported(
@@ -152,7 +152,7 @@ fn older(status: Status) -> ApiError {
     }
 }
 
-/// Returns the spec that a service of Swarm has here. `stored`: its present one here.
+/// Translates the spec of a Swarm service. `stored` is its current spec in this cluster.
 fn translated(
     service: &Service,
     ids: &Ids,
@@ -162,7 +162,7 @@ fn translated(
     let mut shown = service.spec.clone();
     ids.replace(&mut shown);
     let mut sent: ServiceSpec = unknown::read(shown)?;
-    // Load balancers know the numbers that Swarm chose.
+    // Keep the port numbers that Swarm assigned: load balancers are configured with them.
     if service.endpoint.ports.len() == sent.endpoint_spec.ports.len() {
         sent.endpoint_spec.ports.clone_from(&service.endpoint.ports);
     }
@@ -170,14 +170,14 @@ fn translated(
     let old = stored.unwrap_or(&new);
     let image = &mut sent.task_template.container_spec.image;
     let known = ServiceSpec::from(old).task_template.container_spec.image;
-    // Managers here looked the digest up.
+    // Keep the digest that this cluster's managers resolved.
     if known.split('@').next() == Some(image.as_str()) {
         *image = known;
     }
     let mut spec = sent.lay(old, warnings)?;
     let restarts = old.task.as_ref().map_or(0, |task| task.force_update);
     spec.task.get_or_insert_default().force_update = restarts;
-    // There it was scaled to zero because it moves.
+    // It was scaled to zero in Swarm as part of the migration.
     if let (Some(new), Some(old)) = (&mut spec.replicated, old.replicated)
         && new.replicas == 0
     {
@@ -186,11 +186,11 @@ fn translated(
     Ok(spec)
 }
 
-/// Checks a spec as managers do.
+/// Validates a spec as managers do.
 fn read(spec: &wire::ServiceSpec) -> Result<spec::ServiceSpec> {
     let mut spec = spec.clone();
     for file in &mut spec.task.get_or_insert_default().files {
-        // Managers fill in the newest, and the directory.
+        // Managers fill in the latest version and the default directory.
         file.version = file.version.max(1);
         if !file.target.starts_with('/') {
             let dir = match file.kind() {
@@ -203,7 +203,7 @@ fn read(spec: &wire::ServiceSpec) -> Result<spec::ServiceSpec> {
     spec::ServiceSpec::try_from(spec).map_err(|error| ApiError::invalid(error.to_string()))
 }
 
-/// Collects the fields that differ. Labels are one.
+/// Collects the names of the fields that differ. `Labels` counts as one field.
 fn differing(old: &Value, new: &Value, fields: &mut BTreeSet<String>) {
     let (Some(old), Some(new)) = (old.as_object(), new.as_object()) else {
         return;

@@ -14,19 +14,20 @@ use std::path::{Path, PathBuf};
 use weft_proto::spec::{Labels, stack_of};
 use weft_proto::wire;
 
-/// Limit of a list: a thousand services of some kilobytes, and as many configs of 500 KiB at most.
+/// Maximum size of a list: a thousand services of a few kilobytes, or as many configs of up to 500
+/// KiB.
 const LIST_MAX: usize = 1 << 30;
 
-/// What a Swarm cluster has.
+/// The objects of a Swarm cluster.
 #[derive(Debug)]
 pub(super) struct Swarm {
     socket: PathBuf,
     pub(super) nodes: Vec<Node>,
-    /// As Docker shows them, those of its machine too.
+    /// As Docker lists them, including node-local networks.
     pub(super) networks: Vec<Value>,
     pub(super) secrets: Vec<SecretOrConfig>,
     pub(super) configs: Vec<SecretOrConfig>,
-    /// Of the machine that was asked.
+    /// Only those of the queried node.
     pub(super) volumes: Vec<Volume>,
     pub(super) services: Vec<Service>,
 }
@@ -75,7 +76,8 @@ struct Volumes {
     volumes: Vec<Volume>,
 }
 
-/// A service. Its spec is read when it is copied, so that one which is not understood stops no other.
+/// A service. Its spec is parsed only when it is copied, so that an unsupported one does not block
+/// the others.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub(super) struct Service {
@@ -86,11 +88,11 @@ pub(super) struct Service {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub(super) struct Endpoint {
-    /// With the numbers that Swarm chose.
+    /// With the port numbers that Swarm assigned.
     pub(super) ports: Vec<Port>,
 }
 
-/// What tells which services are meant.
+/// The fields by which services are selected.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 struct Named {
@@ -103,7 +105,7 @@ impl Service {
         self.spec["Name"].as_str().unwrap_or_default()
     }
 
-    /// Returns the networks that its spec names; none if there is no such list.
+    /// Returns the IDs of the networks in its spec, if there are any.
     pub(super) fn network_ids(&self) -> impl Iterator<Item = &str> {
         self.spec["TaskTemplate"]["Networks"]
             .as_array()
@@ -117,7 +119,7 @@ impl Service {
         named.name == name || stack_of(&named.labels) == Some(name)
     }
 
-    /// Returns the networks, secrets and configs that it names; none if its spec cannot be read.
+    /// Returns the IDs of its networks, secrets and configs; empty if its spec cannot be parsed.
     fn used_ids(&self) -> Vec<String> {
         let spec = unknown::read::<ServiceSpec>(self.spec.clone());
         let task = spec
@@ -132,9 +134,9 @@ impl Service {
 }
 
 impl Swarm {
-    /// Reads all of it.
+    /// Reads all objects.
     pub(super) async fn read(socket: &Path) -> Result<Self> {
-        // First, since only managers answer it, and Docker says so in words.
+        // First, because only managers serve it, and other nodes return a clear error.
         let services = get(socket, "/services").await?;
         Ok(Swarm {
             socket: socket.to_owned(),
@@ -147,7 +149,7 @@ impl Swarm {
         })
     }
 
-    /// Leaves only services and stacks of these names; all if there are none.
+    /// Retains only the services and stacks with these names, or all if no names are given.
     pub(super) fn choose(&mut self, names: &[String]) -> Result<()> {
         let services = &self.services;
         let unknown = |name: &&String| !services.iter().any(|service| service.is_meant(name));
@@ -165,12 +167,12 @@ impl Swarm {
         Ok(())
     }
 
-    /// Identifiers of the networks, secrets and configs that the services use.
+    /// Returns the IDs of the networks, secrets and configs that the services use.
     pub(super) fn used_ids(&self) -> BTreeSet<String> {
         self.services.iter().flat_map(Service::used_ids).collect()
     }
 
-    /// Asks for the name of a network that is in no list, as `host`.
+    /// Queries the name of an unlisted network, such as `host`.
     pub(super) async fn network_name(&self, id: &str) -> String {
         let found = get::<Named>(&self.socket, &format!("/networks/{id}")).await;
         match found {
@@ -180,7 +182,7 @@ impl Swarm {
     }
 }
 
-/// Asks Docker. Without a version in the path, it answers in its newest.
+/// Sends a GET request to Docker. Without a version in the path, it uses its newest.
 async fn get<T: DeserializeOwned>(socket: &Path, path: &str) -> Result<T> {
     let answer = ask(socket, path).await?;
     let server = answer.headers().get(SERVER);
@@ -192,17 +194,17 @@ async fn get<T: DeserializeOwned>(socket: &Path, path: &str) -> Result<T> {
     }
     let status = answer.status();
     let text = to_bytes(answer.into_body(), LIST_MAX).await.map_err(|err| {
-        ApiError::unavailable(format!("Docker's answer about {path} broke off: {err}"))
+        ApiError::unavailable(format!("Docker's response to {path} was interrupted: {err}"))
     })?;
     let value: Value = serde_json::from_slice(&text).map_err(|err| {
         let socket = socket.display();
         ApiError::invalid(format!("{socket} does not speak Docker's API: {err}"))
     })?;
     if !status.is_success() {
-        let why = value["message"].as_str().unwrap_or("it gives no reason");
-        return Err(ApiError::new(status, format!("Docker refuses: {why}")));
+        let why = value["message"].as_str().unwrap_or("no reason given");
+        return Err(ApiError::new(status, format!("Docker rejected the request: {why}")));
     }
-    // Go's servers write null for an empty list.
+    // Go servers encode an empty list as null.
     match value.is_null() {
         true => unknown::read(Value::Array(Vec::new())),
         false => unknown::read(value),

@@ -1,4 +1,4 @@
-//! Imports what a Docker 20.10 in Swarm mode answered.
+//! Imports responses recorded from Docker 20.10 in Swarm mode.
 
 use super::*;
 use crate::tests::Connect;
@@ -15,7 +15,7 @@ use weft_proto::{NetworkId, wire};
 
 const RECORDED: &str = include_str!("recorded.json");
 
-/// Serves the answers on a socket of the test. Paths that were not recorded are refused.
+/// Serves the recorded responses on a temporary socket. Other paths return an error.
 fn docker(dir: &Path, server: &'static str) -> PathBuf {
     let socket = dir.join("docker.sock");
     let listener = UnixListener::bind(&socket).unwrap();
@@ -65,7 +65,7 @@ fn listed(material: Option<wire::Material>) -> wire::ListMaterialsResponse {
     }
 }
 
-/// A cluster with one node and nothing else, which takes everything.
+/// An empty single-node cluster that accepts every change.
 fn empty() -> FakeCluster {
     let node = wire::Node {
         id: id(90),
@@ -99,7 +99,7 @@ fn new() -> FakeCluster {
         .returns("ListServices", &wire::ListServicesResponse::default())
 }
 
-/// A cluster that has all that the services use, and these services.
+/// A cluster with these services and all their dependencies.
 fn prepared(services: Vec<wire::Service>) -> FakeCluster {
     let networks =
         vec![network(1, "shop_inner", "10.0.1.0/24"), network(2, "backend", "10.99.0.0/24")];
@@ -135,7 +135,7 @@ fn created(fake: &FakeCluster) -> Vec<wire::ServiceSpec> {
 }
 
 #[tokio::test]
-async fn a_first_import_makes_what_it_can_and_says_what_to_do_for_the_rest() {
+async fn a_first_import_creates_what_it_can_and_explains_the_rest() {
     let fake = new();
     let done = run(&fake, &ImportOptions::default()).await;
     let expected = [
@@ -173,7 +173,7 @@ async fn a_first_import_makes_what_it_can_and_says_what_to_do_for_the_rest() {
 }
 
 #[tokio::test]
-async fn a_dry_run_says_the_same_and_changes_nothing() {
+async fn a_dry_run_reports_the_same_and_changes_nothing() {
     let (real, dry) = (new(), new());
     let options = ImportOptions { dry_run: true, ..ImportOptions::default() };
     let done = run(&dry, &options).await;
@@ -224,7 +224,7 @@ async fn a_second_import_changes_nothing() {
         let second = prepared(vec![stored(spec, false)]);
         let done = run(&second, &only(&name)).await;
         let same = done.iter().all(|done| {
-            // The fake has neither labels of nodes nor volumes.
+            // The fake stores neither node labels nor volumes.
             ["node", "volume"].contains(&done.kind) || done.outcome == Outcome::Same
         });
         assert!(same && done.len() > 1, "{done:#?}");
@@ -250,7 +250,7 @@ async fn a_stopped_service_follows_swarm_and_a_running_one_does_not() {
 }
 
 #[tokio::test]
-async fn a_stack_is_chosen_by_its_name_and_a_wrong_name_is_told_the_right_ones() {
+async fn a_stack_is_selected_by_name_and_an_unknown_name_lists_the_known_ones() {
     let fake = new();
     let done = run(&fake, &only("shop")).await;
     let names = outcomes(&done);
@@ -265,7 +265,7 @@ async fn a_stack_is_chosen_by_its_name_and_a_wrong_name_is_told_the_right_ones()
 }
 
 #[tokio::test]
-async fn wefts_own_socket_is_not_imported_from() {
+async fn importing_from_wefts_own_socket_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let socket = docker(dir.path(), "Weft/0.1.0 (linux)");
     let refused = import_swarm(&socket, &new().connect(), &ImportOptions::default()).await;

@@ -1,4 +1,4 @@
-//! Records the volumes that services mount, so that their data is looked for where it is.
+//! Creates the volumes that services mount, so that their existing data is found.
 
 use crate::error::Result;
 use crate::objects::amount::wire_labels;
@@ -11,8 +11,8 @@ use weft_proto::wire::mount::Kind;
 const KIND: &str = "volume";
 
 impl Import<'_> {
-    /// Creates the volumes of a task. One with placeholders in its name is several, which come with the
-    /// tasks.
+    /// Creates the volumes of a task. Volumes with templated names are skipped: they are created
+    /// with their tasks.
     pub(super) async fn volumes(&mut self, task: &wire::TaskSpec) -> Result<()> {
         for mount in &task.mounts {
             let name = &mount.source;
@@ -48,7 +48,7 @@ impl Import<'_> {
         }
     }
 
-    /// Driver and options are those of the mount, or else of the volume that somebody made before.
+    /// Takes the driver and options from the mount, or else from the existing volume in Swarm.
     fn volume_spec(&self, mount: &wire::Mount) -> wire::VolumeSpec {
         let mut spec = wire::VolumeSpec {
             name: mount.source.clone(),

@@ -1,4 +1,4 @@
-//! Converts what Docker calls the container of a task: its program, and how that is isolated.
+//! Converts a task's `ContainerSpec`: what it runs, and how that is isolated.
 
 use crate::error::{ApiError, Result};
 use crate::objects::amount::{labels, millis, nanos, wire_labels};
@@ -18,7 +18,7 @@ use weft_proto::wire::MaterialKind;
 #[serde(rename_all = "PascalCase", default)]
 pub(crate) struct ContainerSpec {
     pub(crate) image: String,
-    /// Of the container, which are others than those of the service.
+    /// Container labels, as opposed to service labels.
     pub(crate) labels: Labels,
     /// Entry point.
     pub(crate) command: Vec<String>,
@@ -40,7 +40,7 @@ pub(crate) struct ContainerSpec {
     mounts: Vec<Mount>,
     #[serde(skip_serializing_if = "Option::is_none")]
     stop_grace_period: Option<i64>,
-    /// Docker's own documentation has the other spelling, and so have clients made from it.
+    /// Docker's documentation uses the other spelling, and so do clients generated from it.
     #[serde(alias = "HealthCheck", skip_serializing_if = "Option::is_none")]
     healthcheck: Option<Healthcheck>,
     hosts: Vec<String>,
@@ -48,7 +48,7 @@ pub(crate) struct ContainerSpec {
     dns_config: DnsConfig,
     secrets: Vec<SecretReference>,
     configs: Vec<ConfigReference>,
-    /// Of Windows.
+    /// Windows only.
     #[serde(skip_serializing)]
     isolation: String,
     sysctls: Labels,
@@ -135,7 +135,7 @@ impl From<&wire::TaskSpec> for ContainerSpec {
 }
 
 impl ContainerSpec {
-    /// Writes it into a spec, in place of the stored one.
+    /// Applies it to a stored spec.
     pub(super) fn lay(&self, spec: &mut wire::TaskSpec, warnings: &mut Vec<String>) -> Result<()> {
         self.unknown.refuse("ContainerSpec")?;
         if !matches!(self.isolation.as_str(), "" | "default") {
@@ -173,12 +173,12 @@ impl ContainerSpec {
         Ok(())
     }
 
-    /// Returns the environment. Docker takes a name without a value to unset what the image has.
+    /// Returns the environment. In Docker, a name without a value unsets the image's variable.
     fn variables(&self, warnings: &mut Vec<String>) -> Vec<String> {
         let (set, unset): (Vec<_>, Vec<_>) = self.env.iter().partition(|v| v.contains('='));
         for name in unset {
             warnings.push(format!(
-                "variable {name} has no value and is left out: the image's own stays"
+                "variable {name} has no value and is ignored: the image's value applies"
             ));
         }
         set.into_iter().cloned().collect()
@@ -218,7 +218,7 @@ impl ContainerSpec {
     }
 }
 
-/// Reads a line of `/etc/hosts`: an address and its names.
+/// Parses a line of `/etc/hosts`: an address and its names.
 fn read_host(line: &str) -> Result<Vec<wire::ExtraHost>> {
     let mut words = line.split_whitespace();
     let addr = words.next().unwrap_or_default();
@@ -238,7 +238,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hosts_are_lines_of_the_file() {
+    fn hosts_are_lines_of_etc_hosts() {
         let hosts = read_host("192.0.2.1 db db.example").unwrap();
         let names: Vec<_> = hosts.iter().map(|host| host.name.as_str()).collect();
         assert_eq!((names, &*hosts[0].addr), (vec!["db", "db.example"], "192.0.2.1"));

@@ -1,5 +1,5 @@
-//! Converts published ports, which Weft keeps in two lists: those of the routing mesh, and those that
-//! only the task's own node answers.
+//! Converts published ports, which Weft stores in two lists: routing mesh ports and host-mode
+//! ports.
 
 use crate::error::{ApiError, Result};
 use crate::objects::overlay::keep_items;
@@ -39,12 +39,12 @@ fn is_zero(port: &u32) -> bool {
 }
 
 impl Port {
-    /// Shows a port of the routing mesh.
+    /// Converts a routing mesh port.
     pub(crate) fn of_ingress(port: &wire::Port) -> Port {
         Port::of(port, INGRESS)
     }
 
-    /// Shows a port that only the task's own node answers.
+    /// Converts a host-mode port.
     pub(crate) fn of_host(port: &wire::Port) -> Port {
         Port::of(port, HOST)
     }
@@ -77,7 +77,7 @@ impl Port {
         }
     }
 
-    /// Reads a port in place of `old`, whose limit to certain addresses stays.
+    /// Converts a port that replaces `old`, preserving its address restriction.
     fn read(&self, old: Option<&wire::Port>) -> Result<wire::Port> {
         self.unknown.refuse("Ports")?;
         Ok(wire::Port {
@@ -106,7 +106,7 @@ impl From<&wire::ServiceSpec> for EndpointSpec {
 }
 
 impl EndpointSpec {
-    /// Writes it into a spec, in place of the stored one.
+    /// Applies it to a stored spec.
     pub(super) fn lay(&self, spec: &mut wire::ServiceSpec) -> Result<()> {
         self.unknown.refuse("EndpointSpec")?;
         let mode = match self.mode.as_str() {
@@ -123,7 +123,7 @@ impl EndpointSpec {
         for port in &self.ports {
             let [ingress, host] = &mut by_mode;
             let port = Port {
-                // Names are for people, and not kept.
+                // Port names are informational, and not stored.
                 name: String::new(),
                 protocol: match port.protocol.as_str() {
                     "" => "tcp".to_owned(),
@@ -159,7 +159,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_port_that_moves_keeps_its_limit_to_addresses() {
+    fn a_changed_port_keeps_its_address_restriction() {
         let port = |published, address: &str| wire::Port {
             protocol: wire::Protocol::Tcp.into(),
             target: 80,

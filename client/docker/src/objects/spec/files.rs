@@ -26,7 +26,7 @@ pub(crate) struct SecretReference {
 pub(crate) struct ConfigReference {
     #[serde(rename = "File")]
     file: File,
-    /// For credentials of Windows, instead of a file.
+    /// Set instead of a file for Windows credential specs.
     #[serde(rename = "Runtime", skip_serializing)]
     runtime: Option<Value>,
     #[serde(rename = "ConfigID")]
@@ -51,7 +51,7 @@ struct File {
 }
 
 impl File {
-    /// Shows a file. Its directory is left out if it is the default one, as clients write it.
+    /// Converts a file. The default directory is omitted, as clients do.
     fn of(file: &wire::FileReference) -> File {
         let target = &file.target;
         let short = match file.kind() {
@@ -112,7 +112,7 @@ impl From<&wire::FileReference> for ConfigReference {
     }
 }
 
-/// Shows the references of one kind.
+/// Converts the references of one kind.
 pub(super) fn show<T: for<'a> From<&'a wire::FileReference>>(
     files: &[wire::FileReference],
     kind: MaterialKind,
@@ -120,7 +120,7 @@ pub(super) fn show<T: for<'a> From<&'a wire::FileReference>>(
     files.iter().filter(|file| file.kind() == kind).map(T::from).collect()
 }
 
-/// Reads the files of a task. One that comes back stays, with the version of its data.
+/// Applies the files of a task. An unchanged file keeps the version of its data.
 pub(super) fn lay(
     secrets: &[SecretReference],
     configs: &[ConfigReference],
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_comes_back_keeps_the_version_of_its_data() {
+    fn an_unchanged_file_keeps_the_version_of_its_data() {
         let old = [stored(MaterialKind::Secret, "/run/secrets/pw")];
         let mut sent = show::<SecretReference>(&old, MaterialKind::Secret);
         assert_eq!(lay(&sent, &[], &old).unwrap(), old);
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_config_that_is_no_file_is_refused() {
+    fn a_config_without_a_file_is_rejected() {
         let sent = r#"{"ConfigID":"x","ConfigName":"x","Runtime":{}}"#;
         let sent: ConfigReference = serde_json::from_str(sent).unwrap();
         assert!(lay(&[], &[sent], &[]).unwrap_err().message.contains("Runtime"));

@@ -13,15 +13,16 @@ const SHELL: [&str; 2] = ["/bin/sh", "-c"];
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub(crate) struct Healthcheck {
-    /// Empty: the image's own; `NONE`; `CMD` and words; `CMD-SHELL` and a line for the shell.
+    /// Empty to inherit from the image; `NONE`; `CMD` with arguments; or `CMD-SHELL` with a command
+    /// line.
     test: Vec<String>,
     interval: i64,
     timeout: i64,
-    /// Ansible takes a zero for a difference.
+    /// Ansible treats a zero as a difference.
     #[serde(skip_serializing_if = "is_zero")]
     start_period: i64,
     retries: i64,
-    /// Time between checks until the first success. Weft checks each second then.
+    /// Interval between checks until the first success. Weft always uses one second.
     #[serde(skip_serializing)]
     start_interval: i64,
     #[serde(flatten)]
@@ -59,7 +60,7 @@ impl From<&wire::HealthCheck> for Healthcheck {
 }
 
 impl Healthcheck {
-    /// Reads it; `None` if it leaves everything to the image.
+    /// Converts it; `None` if it inherits everything from the image.
     pub(super) fn lay(
         &self,
         stored: Option<&wire::HealthCheck>,
@@ -85,8 +86,8 @@ impl Healthcheck {
             }
             _ => {
                 return Err(ApiError::invalid(format!(
-                    "invalid Healthcheck.Test {:?}: expected NONE, CMD with words, or CMD-SHELL with \
-                     a line",
+                    "invalid Healthcheck.Test {:?}: expected NONE, CMD with arguments, or \
+                     CMD-SHELL with a command line",
                     self.test
                 )));
             }
@@ -119,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn tests_are_read_and_shown_as_in_an_image() {
+    fn tests_have_the_same_format_as_in_an_image() {
         for (test, command) in [
             (r#"["CMD-SHELL","curl -f x || exit 1"]"#, "/bin/sh|-c|curl -f x || exit 1"),
             (r#"["CMD","curl","x"]"#, "curl|x"),
@@ -134,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_one_is_none_and_one_without_a_test_is_the_images_own() {
+    fn an_empty_check_is_none_and_a_missing_test_is_inherited() {
         assert_eq!(read(r#"{"Test":[],"Interval":0}"#).unwrap(), None);
         let own = read(r#"{"Interval":1000000000}"#).unwrap().unwrap();
         assert_eq!((own.command.len(), own.interval_ms), (0, 1000));

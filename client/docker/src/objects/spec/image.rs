@@ -1,13 +1,14 @@
-//! Converts what a task runs: an image with its entry point and arguments, or a program of the node.
+//! Converts what a task runs: an image with its entry point and arguments, or an executable on the
+//! node.
 
 use crate::objects::spec::container::ContainerSpec;
 use weft_proto::wire;
 
-/// Stands for no image: the arguments are a program of the node. Docker's form has no other way to say
-/// it.
+/// Placeholder for no image: the arguments name an executable on the node. Docker's format has no
+/// other way to express that.
 pub(crate) const PROCESS: &str = "weft.local/process";
 
-/// Shows the image, with the digest that was found for it.
+/// Returns the image reference, with its resolved digest.
 pub(super) fn show(spec: &wire::TaskSpec) -> String {
     match &spec.image {
         None => PROCESS.to_owned(),
@@ -18,18 +19,18 @@ pub(super) fn show(spec: &wire::TaskSpec) -> String {
     }
 }
 
-/// Shows the entry point; empty: the image's own.
+/// Returns the entry point; empty if the image's own applies.
 pub(super) fn show_command(spec: &wire::TaskSpec) -> Vec<String> {
     let entrypoint = spec.image.as_ref().and_then(|i| i.entrypoint.as_ref());
     match entrypoint {
         None => Vec::new(),
-        // As Docker says that there is to be none.
+        // Docker's way to clear the entry point.
         Some(none) if none.words.is_empty() => vec![String::new()],
         Some(entrypoint) => entrypoint.words.clone(),
     }
 }
 
-/// Writes image, entry point and arguments into a spec, in place of the stored ones.
+/// Applies the image, entry point and arguments to a stored spec.
 pub(super) fn lay(sent: &ContainerSpec, spec: &mut wire::TaskSpec) {
     if is_process(&sent.image) {
         spec.set_runtime(wire::Runtime::Process);
@@ -55,22 +56,22 @@ pub(super) fn lay(sent: &ContainerSpec, spec: &mut wire::TaskSpec) {
     spec.command.clone_from(&sent.args);
 }
 
-/// Returns the short name of an image. Docker's clients leave out its usual registry, and add the tag that is meant
-/// without one.
+/// Returns the short name of an image. Docker's clients omit the default registry, and add the
+/// default tag.
 fn familiar(image: &str) -> &str {
     let name = image.strip_prefix("docker.io/").unwrap_or(image);
     let name = name.strip_prefix("library/").unwrap_or(name);
     name.strip_suffix(":latest").unwrap_or(name)
 }
 
-/// Whether an image stands for none. Docker's clients add a tag.
+/// Reports whether an image is the [`PROCESS`] placeholder. Docker's clients add a tag to it.
 pub(crate) fn is_process(image: &str) -> bool {
     let rest = image.strip_prefix(PROCESS);
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with([':', '@']))
 }
 
-/// Takes the digest from a reference that has a tag as well: clients add it, and people go on to speak
-/// of the tag.
+/// Splits the digest off a reference that also has a tag. Clients add the digest, while users keep
+/// referring to the tag.
 fn split(image: &str) -> (String, String) {
     match image.split_once('@') {
         Some((name, digest)) if name.rsplit('/').next().is_some_and(|n| n.contains(':')) => {
@@ -112,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn one_reserved_image_stands_for_a_program_of_the_node() {
+    fn a_reserved_image_stands_for_an_executable_on_the_node() {
         let none = wire::TaskSpec::default();
         let spec = laid("weft.local/process:latest", &["sleep"], &["9"], &none);
         assert_eq!((spec.image.as_ref(), spec.runtime()), (None, wire::Runtime::Process));
@@ -122,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn an_image_stays_when_dockers_clients_spell_it_in_their_way() {
+    fn an_image_is_unchanged_when_clients_normalize_its_name() {
         let none = wire::TaskSpec::default();
         let long = laid("docker.io/library/redis", &[], &[], &none);
         assert_eq!(laid("redis:latest", &[], &[], &long), long);

@@ -1,4 +1,4 @@
-//! Converts specs of services: from what is stored to Docker's JSON, and back over what is stored.
+//! Converts service specs to Docker's JSON, and applies that JSON back onto stored specs.
 
 mod container;
 mod endpoint;

@@ -6,7 +6,7 @@ use crate::objects::overlay::keep;
 use serde::{Deserialize, Serialize};
 use weft_proto::wire;
 
-/// One of these. Clients in Python write the first two in lower case.
+/// Exactly one of these is set. Python clients spell the first two in lower case.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default, deny_unknown_fields)]
 pub(crate) struct Mode {
@@ -30,7 +30,7 @@ pub(crate) struct Replicated {
     pub(crate) replicas: Option<u64>,
 }
 
-/// Docker's command line needs both numbers.
+/// The Docker CLI needs both numbers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default, deny_unknown_fields)]
 pub(crate) struct ReplicatedJob {
@@ -58,7 +58,7 @@ impl From<&wire::ServiceSpec> for Mode {
 }
 
 impl Mode {
-    /// Name, for filters.
+    /// Returns the name that filters use.
     pub(crate) fn name(&self) -> &'static str {
         match self {
             Mode { global: Some(_), .. } => "global",
@@ -68,17 +68,17 @@ impl Mode {
         }
     }
 
-    /// Whether its tasks have numbers.
+    /// Reports whether its tasks have slot numbers.
     pub(crate) fn has_slots(&self) -> bool {
         self.global.is_none() && self.global_job.is_none()
     }
 
-    /// Whether its tasks end.
+    /// Reports whether its tasks run to completion.
     pub(crate) fn is_job(&self) -> bool {
         self.replicated_job.is_some() || self.global_job.is_some()
     }
 
-    /// Writes it into a spec, in place of the stored one.
+    /// Applies it to a stored spec.
     pub(super) fn lay(&self, spec: &mut wire::ServiceSpec) -> Result<()> {
         let given = [
             self.replicated.is_some(),
@@ -115,7 +115,7 @@ impl ReplicatedJob {
         let completions = self.total_completions.unwrap_or(at_once);
         Ok(wire::ReplicatedJobMode {
             completions: count("TotalCompletions", completions)?,
-            // All at once stays all at once.
+            // Unlimited concurrency stays unlimited.
             max_concurrent: keep(
                 &Some(at_once),
                 &shown.and_then(|shown| shown.max_concurrent),
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn modes_in_lower_case_count() {
+    fn lower_case_modes_are_accepted() {
         let spec = laid(r#"{"replicated":{"Replicas":2}}"#, wire::ServiceSpec::default());
         assert_eq!(spec.unwrap().replicated.unwrap().replicas, 2);
         let spec = laid(r#"{"global":{}}"#, wire::ServiceSpec::default());
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_job_that_runs_all_at_once_says_how_many_that_are_and_stays_so() {
+    fn a_job_with_unlimited_concurrency_shows_a_number_and_stays_unlimited() {
         let stored = wire::ServiceSpec {
             replicated_job: Some(wire::ReplicatedJobMode { completions: 7, max_concurrent: 0 }),
             ..wire::ServiceSpec::default()

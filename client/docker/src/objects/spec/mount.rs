@@ -23,7 +23,7 @@ pub(crate) struct Mount {
     volume_options: VolumeOptions,
     #[serde(skip_serializing_if = "is_default")]
     tmpfs_options: TmpfsOptions,
-    /// Of Docker's virtual machines on other systems. Means nothing on Linux.
+    /// For Docker's virtual machines on other systems. No effect on Linux.
     #[serde(skip_serializing)]
     consistency: String,
     #[serde(flatten)]
@@ -65,7 +65,7 @@ struct VolumeDriver {
 #[serde(rename_all = "PascalCase", default)]
 struct TmpfsOptions {
     size_bytes: i64,
-    /// 0: 1777.
+    /// 0 means 1777.
     mode: u32,
     #[serde(flatten)]
     unknown: Unknown,
@@ -73,7 +73,7 @@ struct TmpfsOptions {
 
 impl From<&wire::Mount> for Mount {
     fn from(mount: &wire::Mount) -> Self {
-        // Ansible compares it with what people wrote, and they write the default too.
+        // Ansible compares it with the playbook, where users also spell out the default.
         let propagation = match (mount.kind(), mount.propagation.as_str()) {
             (Kind::Bind, "") => Propagation::default().name(),
             (_, propagation) => propagation,
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn an_option_that_weft_lacks_is_refused_by_name() {
+    fn an_unsupported_option_is_rejected_by_name() {
         let error = |json| read(json).unwrap_err().message;
         let json =
             r#"{"Type":"bind","Source":"/","Target":"/x","BindOptions":{"NonRecursive":true}}"#;

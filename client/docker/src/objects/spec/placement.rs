@@ -14,7 +14,7 @@ pub(crate) struct Placement {
     preferences: Vec<Preference>,
     #[serde(skip_serializing_if = "is_zero")]
     max_replicas: u64,
-    /// What the registry says that the image is for.
+    /// The platforms of the image, according to its registry.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     platforms: Vec<Platform>,
     #[serde(flatten)]
@@ -72,7 +72,7 @@ impl From<&wire::TaskSpec> for Placement {
 }
 
 impl Placement {
-    /// Writes it into a spec, in place of the stored one.
+    /// Applies it to a stored spec.
     pub(super) fn lay(&self, spec: &mut wire::TaskSpec) -> Result<()> {
         self.unknown.refuse("Placement")?;
         spec.constraints.clone_from(&self.constraints);
@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn platforms_are_the_processors_of_the_image() {
+    fn platforms_are_the_architectures_of_the_image() {
         let sent = r#"{"Platforms":[{"Architecture":"x86_64","OS":"linux"},
             {"Architecture":"amd64","OS":"windows"}]}"#;
         let sent: Placement = serde_json::from_str(sent).unwrap();

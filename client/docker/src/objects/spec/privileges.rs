@@ -1,4 +1,4 @@
-//! Converts security options, which Docker's services have in another form than its containers.
+//! Converts security options, whose format in Docker differs between services and containers.
 
 use crate::error::{ApiError, Result};
 use crate::objects::unknown::Unknown;
@@ -46,7 +46,7 @@ struct AppArmor {
 }
 
 impl Privileges {
-    /// Shows the options of a task that this form can say.
+    /// Converts those options of a task that this format can express.
     pub(super) fn of(options: &[String]) -> Privileges {
         let mut shown = Privileges::default();
         for option in options {
@@ -55,7 +55,7 @@ impl Privileges {
         shown
     }
 
-    /// Shows an option; false if this form cannot say it.
+    /// Adds an option; false if this format cannot express it.
     fn show(&mut self, option: &str) -> bool {
         let (key, value) = option.split_once(['=', ':']).unwrap_or((option, ""));
         let selinux = &mut self.selinux_context;
@@ -80,8 +80,8 @@ impl Privileges {
         true
     }
 
-    /// Returns the options of a task whose stored ones are `stored`. Those that this form cannot say
-    /// stay.
+    /// Returns the new options of a task. Those in `stored` that this format cannot express are
+    /// preserved.
     pub(super) fn lay(&self, stored: &[String]) -> Result<Vec<String>> {
         if *self == Privileges::of(stored) {
             return Ok(stored.to_vec());
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn options_are_said_in_both_forms() {
+    fn options_convert_in_both_directions() {
         let options = texts(&[
             "label=user:u",
             "seccomp={\"defaultAction\":\"SCMP_ACT_ALLOW\"}",
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn what_docker_cannot_say_is_never_dropped() {
+    fn options_that_docker_cannot_express_are_preserved() {
         let stored = texts(&["apparmor=strict", "no-new-privileges:true"]);
         assert_eq!(Privileges::of(&stored).lay(&stored).unwrap(), stored);
         let without = Privileges::default().lay(&stored).unwrap();
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn what_weft_cannot_do_is_refused() {
+    fn unsupported_options_are_rejected() {
         let json = r#"{"CredentialSpec":{"Config":"x"}}"#;
         let sent: Privileges = serde_json::from_str(json).unwrap();
         let error = sent.lay(&[]).unwrap_err();

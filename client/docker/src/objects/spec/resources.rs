@@ -98,7 +98,7 @@ impl GenericResource {
 }
 
 impl ResourceRequirements {
-    /// Writes them into a spec, in place of the stored ones.
+    /// Applies them to a stored spec.
     pub(super) fn lay(&self, spec: &mut wire::TaskSpec) -> Result<()> {
         self.unknown.refuse("Resources")?;
         self.limits.unknown.refuse("Resources.Limits")?;

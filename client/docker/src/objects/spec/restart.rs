@@ -43,7 +43,7 @@ impl RestartPolicy {
         let stored = stored.copied().unwrap_or_default();
         let default = u64::try_from(defaults::RESTART_DELAY.as_millis()).unwrap_or(u64::MAX);
         let condition = match self.condition.as_str() {
-            // The default of a job is another one than that of a service.
+            // Jobs and services have different defaults.
             "" => wire::RestartCondition::Unspecified,
             "none" => wire::RestartCondition::None,
             "on-failure" => wire::RestartCondition::OnFailure,

@@ -1,4 +1,4 @@
-//! Converts specs of services.
+//! Converts service specs.
 
 use crate::error::Result;
 use crate::objects::amount::{labels, wire_labels};
@@ -24,7 +24,7 @@ pub(crate) struct ServiceSpec {
     rollback_config: Option<UpdateConfig>,
     /// Traefik and Terraform need it.
     pub(crate) endpoint_spec: EndpointSpec,
-    /// Old clients have them here instead of in the task's spec.
+    /// Old clients send networks here instead of in the task spec.
     #[serde(skip_serializing)]
     networks: Vec<NetworkAttachment>,
     #[serde(flatten)]
@@ -49,8 +49,8 @@ impl From<&wire::ServiceSpec> for ServiceSpec {
 }
 
 impl ServiceSpec {
-    /// Returns the spec that a client means who was shown `stored`; for a new service, an empty one.
-    /// `warnings` gets what is left out.
+    /// Applies this spec to `stored`, which is what the client was shown, or empty for a new
+    /// service. Ignored settings are added to `warnings`.
     pub(crate) fn lay(
         &self,
         stored: &wire::ServiceSpec,
@@ -79,7 +79,7 @@ impl ServiceSpec {
         if !self.mode.has_slots() && is_new && !task.preferences.is_empty() {
             task.preferences.clear();
             warnings.push(
-                "placement preferences are left out: a global service has one task on every node"
+                "placement preferences are ignored: a global service has one task on every node"
                     .to_owned(),
             );
         }

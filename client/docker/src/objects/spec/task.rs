@@ -1,4 +1,4 @@
-//! Converts specs of tasks.
+//! Converts task specs.
 
 use crate::error::Result;
 use crate::objects::amount::{labels, wire_labels};
@@ -17,7 +17,7 @@ const CONTAINER: &str = "container";
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub(crate) struct TaskSpec {
-    /// Docker's command line and Prometheus end without it.
+    /// The Docker CLI and Prometheus crash without it.
     pub(crate) container_spec: ContainerSpec,
     resources: ResourceRequirements,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -32,12 +32,12 @@ pub(crate) struct TaskSpec {
     unknown: Unknown,
 }
 
-/// `target`: an ID, or a name.
+/// `target` is an ID or a name.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub(super) struct NetworkAttachment {
     target: String,
-    /// Ansible takes an empty list for a difference.
+    /// Ansible treats an empty list as a difference.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     aliases: Vec<String>,
     #[serde(flatten)]
@@ -62,7 +62,7 @@ impl From<&wire::NetworkAttachment> for NetworkAttachment {
 }
 
 impl NetworkAttachment {
-    /// The network of the node, as Docker shows it beside the others.
+    /// The host network, which Docker lists like any other attachment.
     fn of_node() -> Self {
         NetworkAttachment { target: HOST_NETWORK.to_owned(), ..NetworkAttachment::default() }
     }
@@ -91,7 +91,7 @@ impl From<&wire::TaskSpec> for TaskSpec {
 }
 
 impl TaskSpec {
-    /// Replaces the names of networks by their IDs.
+    /// Replaces network names with IDs.
     pub(crate) fn set_network_ids(&mut self, known: &[wire::Network]) {
         for network in &mut self.networks {
             let is_it =
@@ -102,7 +102,7 @@ impl TaskSpec {
         }
     }
 
-    /// Writes it into a spec, in place of the stored one.
+    /// Applies it to a stored spec.
     pub(super) fn lay(&self, spec: &mut wire::TaskSpec, warnings: &mut Vec<String>) -> Result<()> {
         self.unknown.refuse("TaskTemplate")?;
         if !matches!(self.runtime.as_str(), "" | CONTAINER) {
@@ -138,7 +138,7 @@ impl TaskSpec {
             name: driver.name.clone(),
             options: wire_labels(&driver.options),
         });
-        // Without a name, it is the engine's default.
+        // An empty name means the engine's default.
         let log_driver = log_driver.filter(|driver| !driver.name.is_empty());
         if log_driver.is_some() || spec.options.is_some() {
             spec.options.get_or_insert_default().log_driver = log_driver;

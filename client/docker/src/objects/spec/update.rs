@@ -46,7 +46,7 @@ impl From<&wire::UpdateConfig> for UpdateConfig {
 }
 
 impl UpdateConfig {
-    /// Reads it; `field`: its own name.
+    /// Applies it to the stored settings. `field` is its name in error messages.
     pub(super) fn lay(
         &self,
         field: &str,
@@ -85,7 +85,7 @@ impl UpdateConfig {
             })?,
             order: order.into(),
             monitor_ms: keep(&self.monitor, &shown.monitor, &stored.monitor_ms, |monitor| {
-                // None is the default.
+                // Zero means the default.
                 let monitor = millis("Monitor", *monitor)?;
                 Ok((monitor > 0).then_some(monitor))
             })?,
@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_third_comes_back_as_a_third() {
+    fn a_ratio_of_one_third_round_trips() {
         let sent = r#"{"Parallelism":2,"Delay":10000000000,"MaxFailureRatio":0.33333334}"#;
         let sent: UpdateConfig = serde_json::from_str(sent).unwrap();
         let read = sent.lay("UpdateConfig", None).unwrap();
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named() {
+    fn errors_name_the_invalid_field() {
         let error = |json: &str| {
             let sent: UpdateConfig = serde_json::from_str(json).unwrap();
             sent.lay("UpdateConfig", None).unwrap_err().message

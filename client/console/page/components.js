@@ -1,11 +1,11 @@
-// Makes what several views have: states, tables, problems, links.
+// Components that several views share: states, tables, problems, links.
 
 import { h } from './dom.js';
 import { store } from './store.js';
-import { ago, clock, number } from './words.js';
+import { ago, clock, number } from './format.js';
 
 const PAGE = 100;
-// How many rows of each table are shown, and what people typed into its filter.
+// How many rows of each table are shown, and the text in its filter.
 const shown = new Map();
 const typed = new Map();
 let redraw = () => {};
@@ -16,7 +16,7 @@ export const refresh = () => redraw();
 const RANK = { bad: 0, working: 1, good: 2, past: 3 };
 export const byHealth = (a, b) => RANK[a.health] - RANK[b.health] || a.name.localeCompare(b.name, 'en', { numeric: true });
 
-// A state in words; its colour only repeats them.
+// A state as text. Its color is only a redundant cue.
 export const state = (health, text) => h(`span.state.${health}`, {}, text);
 export const time = (at) => h('time', { datetime: new Date(at).toISOString(), title: clock(at) }, ago(at));
 
@@ -51,7 +51,7 @@ export const problems = (list) => h('ul.problems', {}, list.map((problem) => h(`
   problem.why && h('p', {}, problem.why),
   h('p.remedy', {}, problem.remedy, ' ', problem.command && command(problem.command)))));
 
-// A rolling update as it happens.
+// Progress of a rolling update.
 export const progress = (service) => h('div.progress', {},
   h('progress', { max: Math.max(service.wanted, 1), value: service.update.done, 'aria-label': `Update of ${service.name}` }),
   h('span', {}, `${service.update.done} of ${service.wanted} tasks`));
@@ -84,7 +84,7 @@ export const filter = (label) => h('input.filter', {
   oninput: (event) => { typed.set(label, event.target.value); redraw(); },
 });
 
-// Buttons of which one is chosen.
+// A group of mutually exclusive buttons.
 export const choice = (label, options) => {
   const chosen = typed.get(label) ?? options[0][0];
   return h('div.choice', { role: 'group', 'aria-label': label }, options.map(([value, text]) => h('button', {

@@ -1,4 +1,4 @@
-// Puts numbers and times into words.
+// Formats numbers and times.
 
 import { now } from './store.js';
 
@@ -7,7 +7,7 @@ const UNITS = [[86_400, 'd'], [3_600, 'h'], [60, 'min'], [1, 's']];
 export const number = (value) => value.toLocaleString('en');
 export const plural = (count, noun) => `${number(count)} ${noun}${count === 1 ? '' : 's'}`;
 
-// "5 min ago". Two of a unit say more than one of the next.
+// "5 min ago". Uses the largest unit of which there are at least two.
 export function ago(at) {
   if (!at) return '';
   const seconds = Math.max(0, Math.round((now() - at) / 1000));
@@ -18,7 +18,7 @@ export function ago(at) {
 
 const sameDay = (a, b) => a.toDateString() === b.toDateString();
 
-// Time of the day, and the day if it is another one.
+// Time of day, with the date if it is not today.
 export function clock(at) {
   const time = new Date(at);
   const day = sameDay(time, new Date()) ? '' : `${time.toLocaleDateString('en-CA')} `;
