@@ -156,7 +156,7 @@ mod tests {
             )
         );
         let error = error.or_in_contexts(["ada", "prod"].map(|name| name.parse().unwrap()).into());
-        let told = "weft context use ada\" (contexts: ada, prod)";
-        assert!(error.to_string().ends_with(told), "{error}");
+        let reported = "weft context use ada\" (contexts: ada, prod)";
+        assert!(error.to_string().ends_with(reported), "{error}");
     }
 }

@@ -182,9 +182,9 @@ mod tests {
 
     #[test]
     fn a_server_error_is_displayed_unchanged() {
-        let refused = RequestError::from(Status::not_found("there is no service \"x\": list them"));
-        assert_eq!(refused.to_string(), "there is no service \"x\": list them");
-        assert!(!refused.is_transient());
+        let error = RequestError::from(Status::not_found("there is no service \"x\": list them"));
+        assert_eq!(error.to_string(), "there is no service \"x\": list them");
+        assert!(!error.is_transient());
         assert!(RequestError::from(Status::unavailable("no leader")).is_transient());
         assert!(RequestError::from(Status::already_exists("taken")).is_overtaken());
         let silent = RequestError::from(Status::new(Code::Internal, ""));

@@ -19,7 +19,7 @@ pub(super) struct StaleReads {
     /// Highest revision seen, so that reads are monotonic.
     seen: Arc<AtomicU64>,
     /// Highest revision reported to the user.
-    told: Arc<AtomicU64>,
+    reported: Arc<AtomicU64>,
 }
 
 impl StaleReads {
@@ -27,7 +27,7 @@ impl StaleReads {
         StaleReads {
             stale: options.stale,
             seen: Arc::new(AtomicU64::new(options.min_revision)),
-            told: Arc::default(),
+            reported: Arc::default(),
         }
     }
 
@@ -38,7 +38,7 @@ impl StaleReads {
             stale: true,
             seen: Arc::clone(&self.seen),
             // The user did not request a stale read, so no note is printed.
-            told: Arc::new(AtomicU64::new(u64::MAX)),
+            reported: Arc::new(AtomicU64::new(u64::MAX)),
         }
     }
 
@@ -50,8 +50,8 @@ impl StaleReads {
     /// was already reported.
     pub(super) fn note(&self, shown: &wire::Shown) -> Option<String> {
         self.seen.fetch_max(shown.revision, Ordering::Relaxed);
-        let told = self.told.fetch_max(shown.revision, Ordering::Relaxed);
-        if !self.stale || told >= shown.revision {
+        let reported = self.reported.fetch_max(shown.revision, Ordering::Relaxed);
+        if !self.stale || reported >= shown.revision {
             return None;
         }
         let manager = match shown.hostname.as_str() {

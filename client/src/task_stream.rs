@@ -47,9 +47,9 @@ impl TaskStream {
             Kind::Start(wire::AccessStart { target: target.to_owned(), kind: Some(order.into()) });
         // The queue is empty, so this cannot fail.
         let _ = to_task.try_send(start.into());
-        let answer = client.control().access(ReceiverStream::new(queue)).await;
-        let mut from_task = match answer {
-            Ok(answer) => answer.into_inner(),
+        let response = client.control().access(ReceiverStream::new(queue)).await;
+        let mut from_task = match response {
+            Ok(response) => response.into_inner(),
             Err(status) => return Err(client.older_manager(status).await.into()),
         };
         let first = from_task.message().await.map_err(RequestError::from)?;

@@ -5,7 +5,7 @@ use std::{fs, io};
 use zeroize::Zeroizing;
 
 /// Byte order mark.
-const MARK: char = '\u{feff}';
+const BOM: char = '\u{feff}';
 
 /// Reason why bytes are not text.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -43,7 +43,7 @@ pub fn decode(bytes: &[u8]) -> Result<Zeroizing<String>, TextError> {
             }
         },
     };
-    if text.starts_with(MARK) {
+    if text.starts_with(BOM) {
         text.remove(0);
     }
     match text.split('\n').position(|line| line.contains('\0')) {
@@ -80,7 +80,7 @@ mod tests {
     #[test]
     fn all_encodings_decode_to_the_same_text() {
         let written = "A=1\r\nÄ=€ 𝄞\n";
-        let marked = format!("{MARK}{written}");
+        let marked = format!("{BOM}{written}");
         let wide = |text: &str, unit: fn(u16) -> [u8; 2]| -> Vec<u8> {
             text.encode_utf16().flat_map(unit).collect()
         };

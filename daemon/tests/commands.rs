@@ -54,7 +54,7 @@ fn json(fake: &Fake, args: &[impl AsRef<std::ffi::OsStr>]) -> Value {
     serde_json::from_str(&ok(fake, args)).unwrap()
 }
 
-fn refused(fake: &Fake, line: &str) -> String {
+fn fails(fake: &Fake, line: &str) -> String {
     let run = weft(&fake.socket(), &line.split(' ').collect::<Vec<_>>());
     assert_eq!(run.code, 1, "{run:?}");
     run.err
@@ -102,8 +102,8 @@ fn init_prints_the_join_command_and_works_without_the_cluster_prefix() {
     assert!(text.contains("weft cluster join --token secret-token 192.0.2.1:2377"), "{text}");
     let pools = fake.state.lock().unwrap().init.clone().unwrap().address_pools;
     assert_eq!(pools, ["10.20.0.0/16"]);
-    assert_eq!(refused(&fake, "init"), "weft: this node is in a cluster already\n");
-    assert!(refused(&fake, "leave").contains("use --force"));
+    assert_eq!(fails(&fake, "init"), "weft: this node is in a cluster already\n");
+    assert!(fails(&fake, "leave").contains("use --force"));
     ok(&fake, &["leave", "--force"]);
     let text = ok(&fake, &["cluster", "join-token", "worker", "--rotate"]);
     assert!(text.contains("join --token token-NODE_ROLE_WORKER-true"), "{text}");
@@ -136,16 +136,21 @@ fn a_custom_join_token_is_created_listed_and_removed() {
     // The short form, and only the token.
     let short = ["cluster", "join-token", "worker", "--ttl", "30m", "-q"];
     assert_eq!(ok(&fake, &short), "told-once\n");
-    let made = fake.state.lock().unwrap().tokens.clone();
-    assert_eq!((made[0].role(), made[1].role()), (wire::NodeRole::Manager, wire::NodeRole::Worker));
-    assert_eq!((made[0].uses_left, made[1].uses_left), (Some(2), None));
-    assert!(made[0].approve && made[0].name == "rack 7" && made[0].labels[0].key == "zone");
+    let created = fake.state.lock().unwrap().tokens.clone();
+    assert_eq!(
+        (created[0].role(), created[1].role()),
+        (wire::NodeRole::Manager, wire::NodeRole::Worker)
+    );
+    assert_eq!((created[0].uses_left, created[1].uses_left), (Some(2), None));
+    assert!(
+        created[0].approve && created[0].name == "rack 7" && created[0].labels[0].key == "zone"
+    );
     let rows = json(&fake, &["cluster", "join-token", "ls", "--format", "json"]);
     assert_eq!(rows[0]["name"], "rack 7");
     assert!(!rows.to_string().contains("sha256"), "{rows}");
     let ids = ok(&fake, &["cluster", "join-token", "ls", "-q"]);
     let ids: Vec<&str> = ids.lines().collect();
-    assert_eq!(ids, [made[0].id.as_str(), made[1].id.as_str()]);
+    assert_eq!(ids, [created[0].id.as_str(), created[1].id.as_str()]);
     ok(&fake, &["cluster", "join-token", "rm", ids[0], ids[1]]);
     assert!(ok(&fake, &["cluster", "join-token", "ls"]).contains("default token"));
     assert_eq!(
@@ -259,10 +264,10 @@ fn a_stack_deploy_stores_the_registry_credentials_of_its_images() {
 #[test]
 fn a_service_that_cannot_work_is_reported_with_its_error() {
     let fake = Fake::start();
-    let err = refused(&fake, "service create --name bad -- fail");
+    let err = fails(&fake, "service create --name bad -- fail");
     assert!(err.contains("bad.1 ended 3 times: cannot start fail: no such file"), "{err}");
     assert!(err.contains("weft service logs bad"), "{err}");
-    let err = refused(&fake, "service create --name slow --wait-timeout 500ms -- wait");
+    let err = fails(&fake, "service create --name slow --wait-timeout 500ms -- wait");
     assert!(err.contains("slow.1: no node has 1 TiB of memory free"), "{err}");
     assert!(err.contains("did not converge within 500ms"), "{err}");
     let table = ok(&fake, &["service", "ps", "slow"]);
@@ -274,15 +279,15 @@ fn a_service_that_cannot_work_is_reported_with_its_error() {
 fn server_errors_are_printed_unchanged() {
     let fake = Fake::start();
     assert_eq!(
-        refused(&fake, "service create --network nope x"),
+        fails(&fake, "service create --network nope x"),
         "weft: there is no network \"nope\"\n"
     );
-    assert!(refused(&fake, "service ps ghost").contains("there is no service \"ghost\""));
-    assert!(refused(&fake, "node inspect n9").contains("there is no node \"n9\""));
-    assert!(refused(&fake, "network create --opt encrypted=maybe n").contains("use true or false"));
+    assert!(fails(&fake, "service ps ghost").contains("there is no service \"ghost\""));
+    assert!(fails(&fake, "node inspect n9").contains("there is no node \"n9\""));
+    assert!(fails(&fake, "network create --opt encrypted=maybe n").contains("use true or false"));
     assert!(fake.state.lock().unwrap().networks.is_empty());
     fake.state.lock().unwrap().worker = true;
-    assert!(refused(&fake, "node ls").contains("there is one at 192.0.2.9:2377"));
+    assert!(fails(&fake, "node ls").contains("there is one at 192.0.2.9:2377"));
     let info = ok(&fake, &["cluster", "info"]);
     assert!(info.contains("worker") && info.contains("192.0.2.9:2377"), "{info}");
 }
@@ -334,8 +339,8 @@ fn the_client_version_is_printed_whatever_the_daemon_returns() {
     };
     assert_eq!(version(&fake.socket()), "daemon 9.9.9\n");
     fake.state.lock().unwrap().limited = true;
-    let refused = version(&fake.socket());
-    assert_eq!(refused, "daemon unknown: not for you: on the node itself\n");
+    let output = version(&fake.socket());
+    assert_eq!(output, "daemon unknown: not for you: on the node itself\n");
     let json = json(&fake, &["version", "--format", "json"]);
     assert_eq!(json["daemon"], Value::Null);
     let nobody = version(Path::new("/nonexistent"));
@@ -357,14 +362,14 @@ fn a_truncated_backup_leaves_no_file() {
     let fake = Fake::start();
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("backup");
-    let said = refused(&fake, &format!("cluster backup {}", file.display()));
-    assert!(said.contains("truncated backup"), "{said}");
+    let stderr = fails(&fake, &format!("cluster backup {}", file.display()));
+    assert!(stderr.contains("truncated backup"), "{stderr}");
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0);
     std::fs::write(&file, "precious").unwrap();
-    let said = refused(&fake, &format!("cluster backup {}", file.display()));
-    assert!(said.contains("already exists"), "{said}");
-    let said = refused(&fake, &format!("cluster restore {}", file.display()));
-    assert!(said.contains("not a backup of a cluster"), "{said}");
+    let stderr = fails(&fake, &format!("cluster backup {}", file.display()));
+    assert!(stderr.contains("already exists"), "{stderr}");
+    let stderr = fails(&fake, &format!("cluster restore {}", file.display()));
+    assert!(stderr.contains("not a backup of a cluster"), "{stderr}");
 }
 
 #[test]
@@ -401,10 +406,10 @@ fn an_unlock_key_is_checked_before_it_is_sent_and_shown_on_demand_only() {
     assert!(other.err.contains("WFLK_"), "{other:?}");
     assert!(!format!("{right:?}{mistyped:?}{other:?}").contains(key.trim()));
 
-    let told = ok(&fake, &["cluster", "update", "--autolock=true"]);
-    assert!(told.contains(key.trim()), "{told}");
-    let told = ok(&fake, &["cluster", "update", "--autolock=false"]);
-    assert!(!told.contains(key.trim()), "{told}");
+    let stdout = ok(&fake, &["cluster", "update", "--autolock=true"]);
+    assert!(stdout.contains(key.trim()), "{stdout}");
+    let stdout = ok(&fake, &["cluster", "update", "--autolock=false"]);
+    assert!(!stdout.contains(key.trim()), "{stdout}");
     let rotated = ok(&fake, &["cluster", "unlock-key", "--rotate"]);
     assert!(rotated.contains("keep the old"), "{rotated}");
     assert_eq!(weft(&fake.socket(), &["cluster", "update"]).code, 2);
@@ -437,7 +442,7 @@ fn the_ca_is_shown_and_rotated_and_the_certificate_ttl_is_changed() {
     assert_eq!((&*sent.cert_pem, &*sent.key_pem), ("a.crt", "a.key"));
     let half = weft(&fake.socket(), &given[..given.len() - 2]);
     assert_eq!(half.code, 2, "{half:?}");
-    assert!(refused(&fake, "cluster ca --abort").contains("nothing to call off"));
+    assert!(fails(&fake, "cluster ca --abort").contains("nothing to call off"));
 
     ok(&fake, &["cluster", "update", "--cert-ttl", "12h"]);
     let sent: wire::UpdateClusterRequest = fake.cluster.requests("UpdateCluster").pop().unwrap();
@@ -482,8 +487,8 @@ fn a_service_is_stopped_started_and_restarted() {
         assert_eq!(spec.task.as_ref().unwrap().force_update, forced);
         assert_eq!(spec.replicated.unwrap().replicas, 2);
     }
-    let refused = refused(&fake, "service stop --detach nobody");
-    assert!(refused.contains("there is no service"), "{refused}");
+    let output = fails(&fake, "service stop --detach nobody");
+    assert!(output.contains("there is no service"), "{output}");
 }
 
 #[test]

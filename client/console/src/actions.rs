@@ -3,7 +3,7 @@
 
 use crate::error::{ApiError, Result};
 use crate::json::Json;
-use crate::server::{Console, Person};
+use crate::server::{Console, User};
 use axum::Router;
 use axum::extract::Path;
 use axum::http::StatusCode;
@@ -25,11 +25,11 @@ struct Scale {
 }
 
 async fn scale(
-    person: Person,
+    user: User,
     Path(target): Path<String>,
     Json(scale): Json<Scale>,
 ) -> Result<StatusCode> {
-    let mut control = person.cluster.control().await?;
+    let mut control = user.cluster.control().await?;
     let request = wire::ListServicesRequest { target, read: STALE };
     let found = control.list_services(request).await?.into_inner().services;
     let service = found.into_iter().find_map(|found| found.service).unwrap_or_default();
@@ -55,10 +55,10 @@ async fn scale(
     Ok(StatusCode::NO_CONTENT)
 }
 
-async fn roll_back(person: Person, Path(target): Path<String>) -> Result<StatusCode> {
+async fn roll_back(user: User, Path(target): Path<String>) -> Result<StatusCode> {
     let request =
         wire::RollbackServiceRequest { target, ..wire::RollbackServiceRequest::default() };
-    let mut control = person.cluster.control().await?;
+    let mut control = user.cluster.control().await?;
     control.rollback_service(request).await?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -77,7 +77,7 @@ struct NodeChange {
 }
 
 async fn set_availability(
-    person: Person,
+    user: User,
     Path(target): Path<String>,
     Json(change): Json<NodeChange>,
 ) -> Result<Json<Vec<String>>> {
@@ -91,7 +91,7 @@ async fn set_availability(
         availability: Some(availability.into()),
         ..wire::UpdateNodeRequest::default()
     };
-    let answer = person.cluster.control().await?.update_node(request).await?;
+    let response = user.cluster.control().await?.update_node(request).await?;
     // Notes about tasks that a drain leaves on the node.
-    Ok(Json(answer.into_inner().notes))
+    Ok(Json(response.into_inner().notes))
 }

@@ -16,20 +16,20 @@ pub type Connect = Arc<dyn Fn() -> BoxFuture<'static, Result<Channel, String>> +
 pub struct Cluster {
     connect: Connect,
     client: Arc<Mutex<Option<Client>>>,
-    person: Arc<str>,
+    user: Arc<str>,
 }
 
 impl fmt::Debug for Cluster {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Cluster").field("person", &self.person).finish_non_exhaustive()
+        f.debug_struct("Cluster").field("user", &self.user).finish_non_exhaustive()
     }
 }
 
 impl Cluster {
     /// Creates a connection that is opened on demand with `connect`. `user` is displayed on the
     /// page, as in "alice, prod".
-    pub fn new(person: &str, connect: Connect) -> Self {
-        Cluster { connect, client: Arc::default(), person: person.into() }
+    pub fn new(user: &str, connect: Connect) -> Self {
+        Cluster { connect, client: Arc::default(), user: user.into() }
     }
 
     /// Returns a client, connecting first if necessary.
@@ -49,7 +49,7 @@ impl Cluster {
     }
 
     /// Returns the display name of the user.
-    pub(crate) fn person(&self) -> &str {
-        &self.person
+    pub(crate) fn user(&self) -> &str {
+        &self.user
     }
 }

@@ -10,7 +10,7 @@ use weft_proto::wire;
 use weft_proto::wire::ObjectKind;
 use weft_proto::wire::object::Kind;
 use weft_proto::wire::object_key::Kind as KeyKind;
-use weft_proto::wire::watch_event::Kind as Happening;
+use weft_proto::wire::watch_event::Kind as WatchKind;
 use weft_proto::wire::watch_step::Kind as Step;
 
 /// Kinds of objects that have events.
@@ -26,7 +26,7 @@ pub(crate) const KINDS: [ObjectKind; 8] = [
 ];
 
 /// Maximum number of unsent events: as many as a page displays.
-const KEPT: usize = 300;
+const MAX_EVENTS: usize = 300;
 
 /// An event, as the page displays it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -49,22 +49,22 @@ pub(crate) struct Event {
 /// Kind and ID.
 type Key = (&'static str, String);
 /// The compared attributes, as name and value. The name may be empty.
-type Facts = Vec<(&'static str, String)>;
+type Attributes = Vec<(&'static str, String)>;
 
 /// Turns a watch stream into events, across reconnects.
 #[derive(Debug, Default)]
 pub(crate) struct Tracker {
     revision: u64,
-    known: BTreeMap<Key, Facts>,
-    news: VecDeque<Event>,
+    known: BTreeMap<Key, Attributes>,
+    events: VecDeque<Event>,
 }
 
 /// The parts of an object that events need.
-struct Seen {
+struct Observed {
     key: Key,
     name: String,
     node: String,
-    facts: Facts,
+    attributes: Attributes,
     is_new: bool,
     bad: bool,
 }
@@ -76,26 +76,26 @@ impl Tracker {
     }
 
     /// Reports whether there are new events since [`Tracker::take_events`].
-    pub(crate) fn has_news(&self) -> bool {
-        !self.news.is_empty()
+    pub(crate) fn has_events(&self) -> bool {
+        !self.events.is_empty()
     }
 
     /// Returns the new events, oldest first.
-    pub(crate) fn take_news(&mut self) -> Vec<Event> {
-        std::mem::take(&mut self.news).into()
+    pub(crate) fn take_events(&mut self) -> Vec<Event> {
+        std::mem::take(&mut self.events).into()
     }
 
     /// Processes the next message of the stream.
     pub(crate) fn follow(&mut self, event: wire::WatchEvent) {
         match event.kind {
-            Some(Happening::Snapshot(portion)) => {
-                let seen = portion.objects.into_iter().filter_map(see);
-                self.known.extend(seen.map(|seen| (seen.key, seen.facts)));
-                if portion.last {
-                    self.revision = portion.revision;
+            Some(WatchKind::Snapshot(batch)) => {
+                let seen = batch.objects.into_iter().filter_map(observe);
+                self.known.extend(seen.map(|seen| (seen.key, seen.attributes)));
+                if batch.last {
+                    self.revision = batch.revision;
                 }
             }
-            Some(Happening::Change(change)) => {
+            Some(WatchKind::Change(change)) => {
                 self.revision = self.revision.max(change.revision);
                 for step in change.steps {
                     let event = self.step(step).map(|event| Event {
@@ -103,31 +103,31 @@ impl Tracker {
                         at: change.at_ms,
                         ..event
                     });
-                    if self.news.len() >= KEPT {
-                        self.news.pop_front();
+                    if self.events.len() >= MAX_EVENTS {
+                        self.events.pop_front();
                     }
-                    self.news.extend(event);
+                    self.events.extend(event);
                 }
             }
-            Some(Happening::Progress(progress)) => {
+            Some(WatchKind::Progress(progress)) => {
                 self.revision = self.revision.max(progress.revision);
             }
             // A snapshot follows.
-            Some(Happening::Resync(_)) | None => {}
+            Some(WatchKind::Resync(_)) | None => {}
         }
     }
 
     fn step(&mut self, step: wire::WatchStep) -> Option<Event> {
-        if let Some(before) = step.before.and_then(see) {
-            self.known.entry(before.key).or_insert(before.facts);
+        if let Some(before) = step.before.and_then(observe) {
+            self.known.entry(before.key).or_insert(before.attributes);
         }
         match step.kind? {
             Step::Put(object) => {
-                let seen = see(object)?;
-                let old = self.known.insert(seen.key.clone(), seen.facts.clone());
+                let seen = observe(object)?;
+                let old = self.known.insert(seen.key.clone(), seen.attributes.clone());
                 let text = match &old {
                     None if seen.is_new && seen.key.0 != "task" => "created".to_owned(),
-                    old => changed(old.as_deref(), &seen.facts),
+                    old => changed(old.as_deref(), &seen.attributes),
                 };
                 (!text.is_empty()).then(|| event(seen.key, seen.name, seen.node, text, seen.bad))
             }
@@ -135,22 +135,23 @@ impl Tracker {
                 let key = removed(deleted.key?)?;
                 self.known.remove(&key);
                 // Removing a task only trims the history of its slot.
-                let is_told = key.0 != "task";
+                let is_reported = key.0 != "task";
                 let text = "removed".to_owned();
-                is_told.then(|| event(key, deleted.name, String::new(), text, false))
+                is_reported.then(|| event(key, deleted.name, String::new(), text, false))
             }
         }
     }
 }
 
-fn event((kind, id): Key, name: String, node: String, text: String, bad: bool) -> Event {
+fn event(key: Key, name: String, node: String, text: String, bad: bool) -> Event {
+    let (kind, id) = key;
     Event { revision: 0, at: 0, kind, id, name, node, text, bad }
 }
 
 /// Describes the changed attributes; empty if there are none. Without an old version, only unnamed
 /// attributes are included.
-fn changed(old: Option<&[(&'static str, String)]>, new: &Facts) -> String {
-    let told = new.iter().filter_map(|(name, value)| {
+fn changed(old: Option<&[(&'static str, String)]>, new: &Attributes) -> String {
+    let changes = new.iter().filter_map(|(name, value)| {
         let before = old.and_then(|old| old.iter().find(|(other, _)| other == name));
         match (before, *name) {
             (Some((_, before)), _) if before == value => None,
@@ -161,14 +162,14 @@ fn changed(old: Option<&[(&'static str, String)]>, new: &Facts) -> String {
             (None, _) => None,
         }
     });
-    told.filter(|text| !text.is_empty()).collect::<Vec<_>>().join(", ")
+    changes.filter(|text| !text.is_empty()).collect::<Vec<_>>().join(", ")
 }
 
 fn shown(value: &str) -> &str {
     if value.is_empty() { "none" } else { value }
 }
 
-fn see(object: wire::Object) -> Option<Seen> {
+fn observe(object: wire::Object) -> Option<Observed> {
     let kind = object.kind?;
     let (word, id, meta) = match &kind {
         Kind::Node(node) => ("node", &node.id, node.meta),
@@ -184,12 +185,18 @@ fn see(object: wire::Object) -> Option<Seen> {
     let meta = meta.unwrap_or_default();
     let key = (word, id.clone());
     let is_new = meta.created_at_ms == meta.updated_at_ms;
-    let seen =
-        |name: String, facts| Seen { key, name, node: String::new(), facts, is_new, bad: false };
+    let seen = |name: String, attributes| Observed {
+        key,
+        name,
+        node: String::new(),
+        attributes,
+        is_new,
+        bad: false,
+    };
     Some(match kind {
         Kind::Task(task) => {
             let (text, bad) = task_text(&task);
-            Seen {
+            Observed {
                 node: task.node_id,
                 bad,
                 ..seen(format!("{}.{}", task.service_name, task.slot), vec![("", text)])
@@ -199,14 +206,14 @@ fn see(object: wire::Object) -> Option<Seen> {
             let spec = node.spec.unwrap_or_default();
             let status = node.status.unwrap_or_default();
             let state = status.state();
-            let facts = vec![
-                ("", word_of(state.as_str_name())),
-                ("availability", word_of(spec.availability().as_str_name())),
-                ("role", word_of(spec.role().as_str_name())),
+            let attributes = vec![
+                ("", enum_word(state.as_str_name())),
+                ("availability", enum_word(spec.availability().as_str_name())),
+                ("role", enum_word(spec.role().as_str_name())),
             ];
-            Seen {
+            Observed {
                 bad: state == wire::NodeState::Down,
-                ..seen(node.description.unwrap_or_default().hostname, facts)
+                ..seen(node.description.unwrap_or_default().hostname, attributes)
             }
         }
         Kind::Service(service) => {
@@ -215,12 +222,12 @@ fn see(object: wire::Object) -> Option<Seen> {
                 matches!(update.state(), State::Paused | State::RollbackPaused)
             });
             let name = service.spec.clone().unwrap_or_default().name;
-            Seen { bad, ..seen(name, service_facts(service)) }
+            Observed { bad, ..seen(name, service_attributes(service)) }
         }
         Kind::Network(network) => seen(network.spec.unwrap_or_default().name, Vec::new()),
         Kind::Volume(volume) => seen(volume.spec.unwrap_or_default().name, Vec::new()),
         Kind::User(user) => {
-            let role = word_of(user.role().as_str_name());
+            let role = enum_word(user.role().as_str_name());
             seen(user.name, vec![("role", role), ("stack", user.stack)])
         }
         Kind::Secret(object) | Kind::Config(object) => {
@@ -238,7 +245,7 @@ fn see(object: wire::Object) -> Option<Seen> {
 }
 
 /// Returns the last word of a protobuf enum name: `drain` for `AVAILABILITY_DRAIN`.
-fn word_of(name: &str) -> String {
+fn enum_word(name: &str) -> String {
     name.rsplit('_').next().unwrap_or_default().to_lowercase()
 }
 
@@ -270,7 +277,7 @@ fn task_text(task: &wire::Task) -> (String, bool) {
     }
 }
 
-fn service_facts(service: wire::Service) -> Facts {
+fn service_attributes(service: wire::Service) -> Attributes {
     let spec = service.spec.unwrap_or_default();
     let task = spec.task.unwrap_or_default();
     let replicas = spec
@@ -320,7 +327,7 @@ mod tests {
             wire::WatchStep { kind: Some(Step::Put(object(after))), before: before.map(object) };
         let change =
             wire::WatchChange { revision, previous: revision - 1, at_ms: 5, steps: vec![step] };
-        wire::WatchEvent { kind: Some(Happening::Change(change)) }
+        wire::WatchEvent { kind: Some(WatchKind::Change(change)) }
     }
 
     fn task(state: TaskState, error: &str) -> Kind {
@@ -351,12 +358,12 @@ mod tests {
     }
 
     fn told(tracker: &mut Tracker) -> Vec<String> {
-        let news = tracker.take_news().into_iter();
+        let events = tracker.take_events().into_iter();
         let line = |event: Event| {
             let mark = if event.bad { "!" } else { "" };
             format!("{mark}{} {} {}", event.kind, event.name, event.text)
         };
-        news.map(line).collect()
+        events.map(line).collect()
     }
 
     #[test]
@@ -365,7 +372,7 @@ mod tests {
         for (revision, state) in [(1, TaskState::Pending), (2, TaskState::Starting)] {
             tracker.follow(change(revision, None, task(state, "")));
         }
-        assert!(!tracker.has_news());
+        assert!(!tracker.has_events());
         tracker.follow(change(3, None, task(TaskState::Running, "")));
         tracker.follow(change(4, None, task(TaskState::Running, "")));
         tracker.follow(change(5, None, task(TaskState::Failed, "out of memory")));
@@ -389,12 +396,12 @@ mod tests {
     #[test]
     fn only_the_latest_events_are_kept() {
         let mut tracker = Tracker::default();
-        for revision in 1..=(KEPT as u64 + 7) {
+        for revision in 1..=(MAX_EVENTS as u64 + 7) {
             let replicas = u32::try_from(revision).unwrap();
             tracker.follow(change(revision, None, service(replicas, 1)));
         }
-        let news = tracker.take_news();
-        assert_eq!(news.len(), KEPT);
-        assert_eq!(news.last().unwrap().revision, KEPT as u64 + 7);
+        let events = tracker.take_events();
+        assert_eq!(events.len(), MAX_EVENTS);
+        assert_eq!(events.last().unwrap().revision, MAX_EVENTS as u64 + 7);
     }
 }

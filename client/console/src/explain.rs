@@ -2,7 +2,7 @@
 
 use crate::error::Result;
 use crate::json::Json;
-use crate::server::{Console, Person};
+use crate::server::{Console, User};
 use axum::Router;
 use axum::routing::post;
 use serde::{Deserialize, Serialize};
@@ -14,7 +14,7 @@ pub(crate) fn routes() -> Router<Console> {
 }
 
 #[derive(Debug, Deserialize)]
-struct Way {
+struct ExplainRequest {
     task: String,
     name: String,
     /// 0 means any port.
@@ -24,7 +24,7 @@ struct Way {
 
 /// The findings, in path order.
 #[derive(Debug, Serialize)]
-struct Explained {
+struct Explanation {
     task: String,
     findings: Vec<Finding>,
     backends: Vec<Backend>,
@@ -49,10 +49,10 @@ struct Backend {
     way: String,
 }
 
-async fn explain(person: Person, Json(way): Json<Way>) -> Result<Json<Explained>> {
+async fn explain(user: User, Json(way): Json<ExplainRequest>) -> Result<Json<Explanation>> {
     let request = wire::ExplainRequest { task: way.task, name: way.name, port: way.port };
-    let answer = person.cluster.control().await?.explain(request).await?.into_inner();
-    let findings = answer.findings.into_iter().map(|finding| Finding {
+    let response = user.cluster.control().await?.explain(request).await?.into_inner();
+    let findings = response.findings.into_iter().map(|finding| Finding {
         grade: match finding.grade() {
             Grade::Ok => "good",
             Grade::Warning => "working",
@@ -61,7 +61,7 @@ async fn explain(person: Person, Json(way): Json<Way>) -> Result<Json<Explained>
         says: finding.says,
         remedy: finding.remedy,
     });
-    let backends = answer.backends.into_iter().map(|backend| Backend {
+    let backends = response.backends.into_iter().map(|backend| Backend {
         task: backend.task,
         node: backend.hostname,
         addr: backend.addr,
@@ -69,8 +69,8 @@ async fn explain(person: Person, Json(way): Json<Way>) -> Result<Json<Explained>
         why: backend.why,
         way: backend.way,
     });
-    Ok(Json(Explained {
-        task: answer.task,
+    Ok(Json(Explanation {
+        task: response.task,
         findings: findings.collect(),
         backends: backends.collect(),
     }))

@@ -5,14 +5,13 @@
 #![forbid(unsafe_code)]
 
 mod actions;
+mod assets;
+mod audit;
 mod cluster;
 mod diff;
 mod error;
 mod event;
 mod explain;
-mod files;
-mod guard;
-mod history;
 mod json;
 mod lists;
 mod live;
@@ -20,8 +19,9 @@ mod logs;
 mod overview;
 mod problem;
 mod row;
+mod security;
 mod server;
-mod sign_in;
+mod sessions;
 #[cfg(test)]
 mod tests;
 

@@ -27,12 +27,7 @@ impl Lists {
         let services = control.list_services(request).await?.into_inner();
         let is_limited = !services.stack.is_empty();
         let (mut for_tasks, mut for_networks) = (control.clone(), control.clone());
-        let nodes = async {
-            match is_limited {
-                true => Ok(None),
-                false => nodes(control, revision).await,
-            }
-        };
+        let nodes = async { if is_limited { Ok(None) } else { nodes(control, revision).await } };
         let tasks = for_tasks
             .list_tasks(wire::ListTasksRequest { read, ..wire::ListTasksRequest::default() });
         let networks = for_networks.list_networks(wire::ListNetworksRequest {

@@ -14,7 +14,7 @@ use crate::lists::Lists;
 use crate::overview::{Managers, Overview};
 use crate::problem::Problem;
 use crate::row::{NetworkRow, NodeRow, ServiceRow, TaskRow};
-use crate::server::{Console, Person};
+use crate::server::{Console, User};
 use axum::Router;
 use axum::body::Bytes;
 use axum::extract::State;
@@ -35,23 +35,23 @@ use weft_proto::wire;
 /// Number of queued messages. A slow page receives fewer, larger messages.
 const QUEUE: usize = 2;
 /// Minimum interval between two refreshes: users cannot read faster.
-const PAUSE: Duration = Duration::from_millis(200);
+const MIN_INTERVAL: Duration = Duration::from_millis(200);
 /// Interval for polling what the watch does not report: unreachable managers, and tasks that have
 /// waited too long. It also serves as the page's heartbeat.
-const LOOK: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Delay before reconnecting after a failure.
-const RETRY: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// How far back the events of a new page go.
-const PAST: Duration = Duration::from_secs(15 * 60);
+const EVENT_HISTORY: Duration = Duration::from_secs(15 * 60);
 
 pub(crate) fn routes() -> Router<Console> {
     Router::new().route("/api/live", get(live))
 }
 
-async fn live(State(console): State<Console>, person: Person) -> Response {
+async fn live(State(console): State<Console>, user: User) -> Response {
     let (page, lines) = mpsc::channel(QUEUE);
     let feed = Feed {
-        cluster: person.cluster.clone(),
+        cluster: user.cluster.clone(),
         clock: console.clock(),
         page,
         shown: None,
@@ -60,7 +60,7 @@ async fn live(State(console): State<Console>, person: Person) -> Response {
     tokio::spawn(async move {
         tokio::select! {
             () = feed.run() => {}
-            () = person.leaves() => {}
+            () = user.session_ended() => {}
         }
     });
     json::stream(lines)
@@ -107,7 +107,7 @@ struct Me<'a> {
 impl<'a> Me<'a> {
     fn new(cluster: &'a Cluster, lists: &'a Lists) -> Self {
         Me {
-            name: cluster.person(),
+            name: cluster.user(),
             role: match lists.services.role() {
                 wire::UserRole::Viewer => "viewer",
                 wire::UserRole::Operator => "operator",
@@ -155,7 +155,7 @@ impl Feed {
             if self.send(message).await.is_err() {
                 return;
             }
-            sleep(RETRY).await;
+            sleep(RETRY_DELAY).await;
         }
     }
 
@@ -168,8 +168,8 @@ impl Feed {
         self.show(&lists).await?;
         let mut changes = self.watch(control.clone()).await?;
         let mut next = Instant::now();
-        let mut look = interval(LOOK);
-        look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut poll = interval(POLL_INTERVAL);
+        poll.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             let is_behind = self.tracker.revision() > lists.revision();
             tokio::select! {
@@ -177,15 +177,15 @@ impl Feed {
                     let ended = || Status::unavailable("the manager closed the stream");
                     self.tracker.follow(event?.ok_or_else(ended)?);
                 }
-                () = sleep_until(next), if is_behind || self.tracker.has_news() => {
-                    let began = Instant::now();
+                () = sleep_until(next), if is_behind || self.tracker.has_events() => {
+                    let started = Instant::now();
                     if is_behind {
                         lists = Lists::read(control.clone(), self.tracker.revision()).await?;
                     }
                     self.show(&lists).await?;
-                    next = Instant::now() + PAUSE.max(began.elapsed() * 4);
+                    next = Instant::now() + MIN_INTERVAL.max(started.elapsed() * 4);
                 }
-                _ = look.tick() => {
+                _ = poll.tick() => {
                     lists.refresh_managers(control.clone()).await?;
                     self.show(&lists).await?;
                 }
@@ -198,7 +198,7 @@ impl Feed {
     async fn watch(&self, mut control: Control) -> Result<Streaming<wire::WatchEvent>, Status> {
         let request = wire::WatchRequest {
             since_revision: self.tracker.revision(),
-            since_ms: self.clock.timestamp().before(PAST).as_millis(),
+            since_ms: self.clock.timestamp().before(EVENT_HISTORY).as_millis(),
             kinds: KINDS.map(i32::from).to_vec(),
             ..wire::WatchRequest::default()
         };
@@ -229,7 +229,7 @@ impl Feed {
             services: changes(services, &new.services),
             tasks: changes(tasks, &new.tasks),
             networks: changes(networks, &new.networks),
-            events: self.tracker.take_news(),
+            events: self.tracker.take_events(),
             ..Message::default()
         };
         self.send(message).await?;

@@ -2,7 +2,7 @@
 
 use crate::error::Result;
 use crate::json;
-use crate::server::{Console, Person};
+use crate::server::{Console, User};
 use axum::Router;
 use axum::body::Bytes;
 use axum::extract::Query;
@@ -14,7 +14,7 @@ use tonic::Status;
 use weft_proto::wire;
 
 /// Maximum number of lines in one chunk.
-const PORTION: usize = 256;
+const CHUNK_LINES: usize = 256;
 
 pub(crate) fn routes() -> Router<Console> {
     Router::new().route("/api/logs", get(logs))
@@ -57,24 +57,24 @@ impl From<Result<wire::LogLine, Status>> for Line {
     }
 }
 
-async fn logs(person: Person, Query(query): Query<LogsQuery>) -> Result<Response> {
+async fn logs(user: User, Query(query): Query<LogsQuery>) -> Result<Response> {
     let request = wire::ServiceLogsRequest {
         target: query.target,
         follow: true,
         tail: query.tail,
         ..wire::ServiceLogsRequest::default()
     };
-    let lines = person
+    let lines = user
         .cluster
         .control()
         .await?
         .service_logs(request)
         .await?
         .into_inner()
-        .ready_chunks(PORTION);
+        .ready_chunks(CHUNK_LINES);
     let lines = lines.map(|lines| {
         let lines = lines.into_iter().map(|line| json::line(&Line::from(line)));
         Bytes::from(lines.collect::<Vec<_>>().concat())
     });
-    Ok(json::stream(lines.take_until(Box::pin(person.leaves()))))
+    Ok(json::stream(lines.take_until(Box::pin(user.session_ended()))))
 }

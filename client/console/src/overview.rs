@@ -3,7 +3,7 @@
 use crate::lists::Lists;
 use crate::problem;
 use crate::problem::Problem;
-use crate::row::{Health, NetworkRow, NodeRow, ServiceRow, Surroundings, TaskRow};
+use crate::row::{Health, NetworkRow, NodeRow, ServiceRow, TaskContext, TaskRow};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use weft_proto::quorum::Margin;
@@ -158,12 +158,12 @@ fn tasks(lists: &Lists, nodes: &[NodeRow], now: Timestamp) -> Vec<TaskRow> {
     let rows = tasks.iter().map(|task| {
         // The newest of a slot comes first.
         let is_newest = seen.insert(place(task));
-        let around = Surroundings {
+        let context = TaskContext {
             spec: specs.get(task.service_id.as_str()).copied(),
             is_lost: down.contains(task.node_id.as_str()),
             is_replaced: !is_newest || taken.contains(&place(task)),
         };
-        TaskRow::new(task, around, now)
+        TaskRow::new(task, context, now)
     });
     rows.collect()
 }

@@ -175,10 +175,7 @@ fn of_service(service: &ServiceRow) -> Option<Problem> {
         }
     };
     Some(Problem {
-        grade: match service.running >= service.wanted {
-            true => Grade::Warning,
-            false => Grade::Problem,
-        },
+        grade: if service.running >= service.wanted { Grade::Warning } else { Grade::Problem },
         kind: "service",
         id: service.id.clone(),
         title,

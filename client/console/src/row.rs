@@ -11,7 +11,7 @@ pub use network::NetworkRow;
 pub use node::NodeRow;
 pub(crate) use service::count;
 pub use service::{ServiceRow, UpdateRow};
-pub(crate) use task::Surroundings;
+pub(crate) use task::TaskContext;
 pub use task::TaskRow;
 
 use serde::Serialize;
@@ -19,7 +19,7 @@ use std::time::Duration;
 use weft_proto::wire;
 
 /// How long a task may take to start before that counts as a problem.
-const PATIENCE: Duration = Duration::from_secs(15);
+const START_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Health of an object, which determines the color and order of its row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]

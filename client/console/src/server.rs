@@ -1,11 +1,11 @@
 //! Serves the page and its API to signed-in users.
 
-pub use crate::guard::Site;
+pub use crate::security::Site;
 
 use crate::cluster::Cluster;
 use crate::error::{ApiError, Result};
-use crate::sign_in::SignIns;
-use crate::{actions, explain, files, guard, history, live, logs, sign_in};
+use crate::sessions::Sessions;
+use crate::{actions, assets, audit, explain, live, logs, security, sessions};
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, FromRequestParts, Request, State};
 use axum::http::header::SET_COOKIE;
@@ -26,7 +26,7 @@ use weft_proto::time::{Clock, Timestamp};
 const BODY_MAX: usize = 16 << 10;
 
 /// Source of random bytes for secrets.
-type Chance = fn() -> [u8; 32];
+type Random = fn() -> [u8; 32];
 
 /// The console server: its address and its sessions.
 #[derive(Clone)]
@@ -35,8 +35,8 @@ pub struct Console(Arc<Shared>);
 struct Shared {
     site: Site,
     clock: Arc<dyn Clock>,
-    chance: Chance,
-    sign_ins: Mutex<SignIns<Cluster>>,
+    random: Random,
+    sessions: Mutex<Sessions<Cluster>>,
 }
 
 impl fmt::Debug for Console {
@@ -47,36 +47,36 @@ impl fmt::Debug for Console {
 
 impl Console {
     /// How long a sign-in link is valid.
-    pub const LINK_TTL: Duration = sign_in::LINK_TTL;
+    pub const LINK_TTL: Duration = sessions::LINK_TTL;
 
     /// Creates a console without sessions. `random` must be cryptographically secure.
-    pub fn new(site: Site, clock: Arc<dyn Clock>, chance: Chance) -> Self {
-        Console(Arc::new(Shared { site, clock, chance, sign_ins: Mutex::default() }))
+    pub fn new(site: Site, clock: Arc<dyn Clock>, random: Random) -> Self {
+        Console(Arc::new(Shared { site, clock, random, sessions: Mutex::default() }))
     }
 
     /// Creates a one-time sign-in link for a user, and returns the part that follows the page's
     /// address. The code is in the fragment, which browsers do not send, so it appears in no log or
     /// referrer.
-    pub fn invite(&self, person: Cluster) -> String {
+    pub fn invite(&self, user: Cluster) -> String {
         let code = self.secret();
-        self.sign_ins().invite(code.clone(), person, self.now());
+        self.sessions().invite(code.clone(), user, self.now());
         format!("/#sign-in={code}")
     }
 
     /// All routes.
     pub fn routes(&self) -> Router {
         Router::new()
-            .merge(files::routes())
+            .merge(assets::routes())
             .merge(live::routes())
             .merge(logs::routes())
-            .merge(history::routes())
+            .merge(audit::routes())
             .merge(explain::routes())
             .merge(actions::routes())
-            .route("/api/sign-in", post(enter))
-            .route("/api/sign-out", post(leave))
-            .fallback(nothing_there)
+            .route("/api/sign-in", post(sign_in))
+            .route("/api/sign-out", post(sign_out))
+            .fallback(not_found)
             .layer(DefaultBodyLimit::max(BODY_MAX))
-            .layer(from_fn_with_state(self.clone(), guarded))
+            .layer(from_fn_with_state(self.clone(), check_request))
             .with_state(self.clone())
     }
 
@@ -89,11 +89,11 @@ impl Console {
     }
 
     fn secret(&self) -> String {
-        Hex(&(self.0.chance)()).to_string()
+        Hex(&(self.0.random)()).to_string()
     }
 
-    fn sign_ins(&self) -> MutexGuard<'_, SignIns<Cluster>> {
-        self.0.sign_ins.lock().unwrap_or_else(PoisonError::into_inner)
+    fn sessions(&self) -> MutexGuard<'_, Sessions<Cluster>> {
+        self.0.sessions.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -111,48 +111,48 @@ pub async fn serve(
 
 /// The signed-in user of a request. Handlers that extract it reject requests without a session.
 #[derive(Clone, Debug)]
-pub(crate) struct Person {
+pub(crate) struct User {
     pub(crate) cluster: Cluster,
     ended: CancellationToken,
     /// Remaining lifetime of the session.
     left: Duration,
 }
 
-impl Person {
+impl User {
     /// Resolves when the session expires or the user signs out.
-    pub(crate) async fn leaves(self) {
+    pub(crate) async fn session_ended(self) {
         // Both outcomes end the session.
         let _ = tokio::time::timeout(self.left, self.ended.cancelled()).await;
     }
 }
 
-impl FromRequestParts<Console> for Person {
+impl FromRequestParts<Console> for User {
     type Rejection = ApiError;
 
     async fn from_request_parts(parts: &mut Parts, console: &Console) -> Result<Self> {
         let now = console.now();
         let secret = console.0.site.secret(&parts.headers);
         let session = secret
-            .and_then(|secret| console.sign_ins().find(secret, now))
+            .and_then(|secret| console.sessions().find(secret, now))
             .ok_or_else(ApiError::signed_out)?;
-        Ok(Person { left: session.until.since(now), cluster: session.person, ended: session.ended })
+        Ok(User { left: session.until.since(now), cluster: session.user, ended: session.ended })
     }
 }
 
-async fn guarded(State(console): State<Console>, request: Request, next: Next) -> Response {
-    let meant = console.0.site.check(request.method(), request.headers());
-    let mut response = match meant {
+async fn check_request(State(console): State<Console>, request: Request, next: Next) -> Response {
+    let checked = console.0.site.check(request.method(), request.headers());
+    let mut response = match checked {
         Ok(()) => next.run(request).await,
-        Err(refused) => refused.into_response(),
+        Err(error) => error.into_response(),
     };
-    guard::protect(response.headers_mut());
+    security::add_headers(response.headers_mut());
     response
 }
 
-async fn enter(State(console): State<Console>, code: String) -> Result<Response> {
+async fn sign_in(State(console): State<Console>, code: String) -> Result<Response> {
     let secret = console.secret();
     let now = console.now();
-    if !console.sign_ins().enter(&code, secret.clone(), now) {
+    if !console.sessions().sign_in(&code, secret.clone(), now) {
         return Err(ApiError::new(
             StatusCode::UNAUTHORIZED,
             "this link was already used, or has expired: \"weft console\" prints a new one",
@@ -162,14 +162,14 @@ async fn enter(State(console): State<Console>, code: String) -> Result<Response>
     Ok((StatusCode::NO_CONTENT, [(SET_COOKIE, cookie)]).into_response())
 }
 
-async fn leave(State(console): State<Console>, headers: HeaderMap) -> Response {
+async fn sign_out(State(console): State<Console>, headers: HeaderMap) -> Response {
     if let Some(secret) = console.0.site.secret(&headers) {
-        console.sign_ins().leave(secret);
+        console.sessions().sign_out(secret);
     }
     let cookie = console.0.site.cookie("");
     (StatusCode::NO_CONTENT, [(SET_COOKIE, cookie)]).into_response()
 }
 
-async fn nothing_there() -> ApiError {
+async fn not_found() -> ApiError {
     ApiError::new(StatusCode::NOT_FOUND, "there is no such page")
 }

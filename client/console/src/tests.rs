@@ -2,10 +2,10 @@
 
 mod browser;
 mod fixture;
-mod judging;
+mod problems;
 
+use crate::assets::FILES;
 use crate::cluster::Cluster;
-use crate::files::FILES;
 use crate::server::{Console, Site};
 use axum::Router;
 use axum::body::Body;
@@ -24,7 +24,7 @@ use weft_proto::wire;
 const ADDRESS: &str = "127.0.0.1:8090";
 
 /// Returns different bytes on every call.
-fn chance() -> [u8; 32] {
+fn random() -> [u8; 32] {
     static NEXT: AtomicU8 = AtomicU8::new(0);
     [NEXT.fetch_add(1, Ordering::Relaxed); 32]
 }
@@ -37,21 +37,21 @@ struct Browser {
 
 impl Browser {
     /// Opens the page through a new link.
-    async fn open(person: Cluster) -> Browser {
-        let console = Console::new(Site::loopback(8090), Arc::new(FixedClock), chance);
-        let link = console.invite(person);
+    async fn open(user: Cluster) -> Browser {
+        let console = Console::new(Site::loopback(8090), Arc::new(FixedClock), random);
+        let link = console.invite(user);
         let mut browser = Browser { routes: console.routes(), cookie: String::new() };
         let code = link.strip_prefix("/#sign-in=").unwrap();
-        let answer = browser.post("/api/sign-in", code).await;
-        assert_eq!(answer.status(), StatusCode::NO_CONTENT);
-        let cookie = answer.headers()["set-cookie"].to_str().unwrap();
+        let response = browser.post("/api/sign-in", code).await;
+        assert_eq!(response.status(), StatusCode::NO_CONTENT);
+        let cookie = response.headers()["set-cookie"].to_str().unwrap();
         browser.cookie = cookie.split(';').next().unwrap().to_owned();
         let again = browser.post("/api/sign-in", code).await;
         assert_eq!(again.status(), StatusCode::UNAUTHORIZED, "it works once");
         browser
     }
 
-    async fn ask(&self, method: &str, path: &str, body: &str) -> Response {
+    async fn send(&self, method: &str, path: &str, body: &str) -> Response {
         let request = Request::builder()
             .method(method)
             .uri(path)
@@ -63,41 +63,41 @@ impl Browser {
     }
 
     async fn get(&self, path: &str) -> Response {
-        self.ask("GET", path, "").await
+        self.send("GET", path, "").await
     }
 
     async fn post(&self, path: &str, body: &str) -> Response {
-        self.ask("POST", path, body).await
+        self.send("POST", path, body).await
     }
 
     /// Opens the stream, and returns its messages.
     async fn live(&self) -> impl StreamExt<Item = Value> + Unpin {
-        let answer = self.get("/api/live").await;
-        assert_eq!(answer.status(), StatusCode::OK);
-        answer
+        let response = self.get("/api/live").await;
+        assert_eq!(response.status(), StatusCode::OK);
+        response
             .into_body()
             .into_data_stream()
             .map(|line| serde_json::from_slice(&line.unwrap()).unwrap())
     }
 }
 
-async fn text(answer: Response) -> String {
-    let body = axum::body::to_bytes(answer.into_body(), usize::MAX).await;
+async fn text(response: Response) -> String {
+    let body = axum::body::to_bytes(response.into_body(), usize::MAX).await;
     String::from_utf8(body.unwrap().to_vec()).unwrap()
 }
 
 #[tokio::test]
 async fn only_signed_in_users_see_the_cluster() {
     let browser = Browser::open(fixture::connect(&fixture::cluster(2), "ada")).await;
-    let stranger =
+    let anonymous =
         Browser { routes: browser.routes.clone(), cookie: "weft-console-8090=guess".to_owned() };
     for path in ["/api/live", "/api/logs?target=web&tail=9", "/api/audit"] {
-        let answer = stranger.get(path).await;
-        assert_eq!(answer.status(), StatusCode::UNAUTHORIZED, "{path}");
-        assert!(text(answer).await.contains("weft console"), "{path}");
+        let response = anonymous.get(path).await;
+        assert_eq!(response.status(), StatusCode::UNAUTHORIZED, "{path}");
+        assert!(text(response).await.contains("weft console"), "{path}");
     }
-    let answer = stranger.post("/api/services/web/scale", "{\"replicas\": 0}").await;
-    assert_eq!(answer.status(), StatusCode::UNAUTHORIZED);
+    let response = anonymous.post("/api/services/web/scale", "{\"replicas\": 0}").await;
+    assert_eq!(response.status(), StatusCode::UNAUTHORIZED);
     assert_eq!(browser.get("/api/live").await.status(), StatusCode::OK);
     browser.post("/api/sign-out", "").await;
     let left = browser.get("/api/live").await;
@@ -108,12 +108,12 @@ async fn only_signed_in_users_see_the_cluster() {
 async fn every_response_has_security_headers_and_foreign_origins_are_rejected() {
     let browser = Browser::open(fixture::connect(&fixture::cluster(2), "ada")).await;
     for path in ["/", "/main.js", "/api/live", "/nothing"] {
-        let answer = browser.get(path).await;
-        let policy = answer.headers()["content-security-policy"].to_str().unwrap();
+        let response = browser.get(path).await;
+        let policy = response.headers()["content-security-policy"].to_str().unwrap();
         assert!(policy.contains("default-src 'none'"), "{path}");
         assert!(!policy.contains("unsafe"), "{path}");
-        assert_eq!(answer.headers()["x-frame-options"], "DENY", "{path}");
-        assert_eq!(answer.headers()["cache-control"], "no-store", "{path}");
+        assert_eq!(response.headers()["x-frame-options"], "DENY", "{path}");
+        assert_eq!(response.headers()["cache-control"], "no-store", "{path}");
     }
     let foreign = Request::post("/api/sign-out")
         .header("host", ADDRESS)
@@ -121,8 +121,8 @@ async fn every_response_has_security_headers_and_foreign_origins_are_rejected() 
         .header("cookie", &browser.cookie)
         .body(Body::empty())
         .unwrap();
-    let refused = browser.routes.clone().oneshot(foreign).await.unwrap();
-    assert_eq!(refused.status(), StatusCode::FORBIDDEN);
+    let error = browser.routes.clone().oneshot(foreign).await.unwrap();
+    assert_eq!(error.status(), StatusCode::FORBIDDEN);
     assert_eq!(browser.get("/api/live").await.status(), StatusCode::OK);
 }
 
@@ -220,8 +220,8 @@ async fn users_of_one_stack_see_the_nodes_of_their_tasks() {
 #[tokio::test]
 async fn a_page_is_notified_when_no_manager_is_reachable() {
     let nobody = || {
-        let refused: Result<Channel, _> = Err("no manager answers".to_owned());
-        std::future::ready(refused).boxed()
+        let error: Result<Channel, _> = Err("no manager answers".to_owned());
+        std::future::ready(error).boxed()
     };
     let browser = Browser::open(Cluster::new("ada", Arc::new(nobody))).await;
     let first = browser.live().await.next().await.unwrap();
@@ -234,9 +234,9 @@ async fn a_managers_error_message_is_passed_through() {
     let why = "weft audit is not permitted for users of role operator: ask an admin";
     fake.set_error("ListAudit", Status::permission_denied(why));
     let browser = Browser::open(fixture::connect(&fake, "ada")).await;
-    let answer = browser.get("/api/audit").await;
-    assert_eq!(answer.status(), StatusCode::FORBIDDEN);
-    assert_eq!(text(answer).await, json!({ "error": why }).to_string());
+    let response = browser.get("/api/audit").await;
+    assert_eq!(response.status(), StatusCode::FORBIDDEN);
+    assert_eq!(text(response).await, json!({ "error": why }).to_string());
 }
 
 #[tokio::test]
@@ -244,13 +244,13 @@ async fn scaling_changes_only_replicas_and_sends_the_version() {
     let fake = fixture::cluster(2);
     fake.set_response("UpdateService", &wire::UpdateServiceResponse::default());
     let browser = Browser::open(fixture::connect(&fake, "ada")).await;
-    let answer = browser.post("/api/services/s1/scale", "{\"replicas\": 5}").await;
-    assert_eq!(answer.status(), StatusCode::NO_CONTENT);
-    let asked: Vec<wire::UpdateServiceRequest> = fake.requests("UpdateService");
+    let response = browser.post("/api/services/s1/scale", "{\"replicas\": 5}").await;
+    assert_eq!(response.status(), StatusCode::NO_CONTENT);
+    let requests: Vec<wire::UpdateServiceRequest> = fake.requests("UpdateService");
     let mut spec = fixture::service(2).spec.unwrap();
     spec.replicated = Some(wire::ReplicatedMode { replicas: 5 });
-    assert_eq!(asked[0].spec, Some(spec));
-    assert_eq!(asked[0].version, 3);
+    assert_eq!(requests[0].spec, Some(spec));
+    assert_eq!(requests[0].version, 3);
     let wrong = browser.post("/api/services/s1/scale", "{}").await;
     assert_eq!(wrong.status(), StatusCode::BAD_REQUEST);
     assert!(text(wrong).await.contains("replicas"));

@@ -40,9 +40,9 @@ impl Filters {
     }
 
     /// Reports whether any value of the key satisfies the predicate, or the key was not given.
-    pub(crate) fn any(&self, key: &str, fits: impl FnMut(&String) -> bool) -> bool {
+    pub(crate) fn any(&self, key: &str, matches: impl FnMut(&String) -> bool) -> bool {
         let values = self.values(key);
-        values.is_empty() || values.iter().any(fits)
+        values.is_empty() || values.iter().any(matches)
     }
 
     /// Reports whether `labels` has every label that the key requires: `name` or `name=value`.

@@ -5,6 +5,7 @@
 //! Requests about standalone containers go to the node's container engine.
 #![forbid(unsafe_code)]
 
+mod api_version;
 mod body;
 mod cluster;
 mod engine;
@@ -24,7 +25,6 @@ mod system;
 mod tests;
 mod time;
 mod tls_info;
-mod version;
 
 pub use cluster::Cluster;
 pub use engine::Engine;

@@ -18,11 +18,14 @@ struct Loose(Value);
 
 /// Renames the keys of an object to the matching field names, and drops `null` values. An exact
 /// match wins, regardless of its position.
-fn fit(object: Map<String, Value>, fields: &'static [&'static str]) -> Vec<(String, Loose)> {
+fn normalize_keys(
+    object: Map<String, Value>,
+    fields: &'static [&'static str],
+) -> Vec<(String, Loose)> {
     let exact: Vec<&str> =
         fields.iter().copied().filter(|field| object.contains_key(*field)).collect();
     let entries = object.into_iter().filter(|(_, value)| !value.is_null());
-    let mut fitted: Vec<(String, Loose)> = Vec::new();
+    let mut normalized: Vec<(String, Loose)> = Vec::new();
     for (key, value) in entries {
         let field = fields.iter().find(|field| field.eq_ignore_ascii_case(&key));
         let key = match field {
@@ -31,10 +34,10 @@ fn fit(object: Map<String, Value>, fields: &'static [&'static str]) -> Vec<(Stri
             None => key,
         };
         // Of two inexact spellings of one field, the last one wins.
-        fitted.retain(|(known, _)| *known != key);
-        fitted.push((key, Loose(value)));
+        normalized.retain(|(known, _)| *known != key);
+        normalized.push((key, Loose(value)));
     }
-    fitted
+    normalized
 }
 
 impl<'de> IntoDeserializer<'de, Error> for Loose {
@@ -85,7 +88,7 @@ impl<'de> Deserializer<'de> for Loose {
     ) -> Result<V::Value, Error> {
         match self.0 {
             Value::Object(object) => {
-                visitor.visit_map(MapDeserializer::new(fit(object, fields).into_iter()))
+                visitor.visit_map(MapDeserializer::new(normalize_keys(object, fields).into_iter()))
             }
             other @ (Value::Null
             | Value::Bool(_)

@@ -1,9 +1,9 @@
 //! Serves the API on a socket, with the headers that Docker's clients expect on every response.
 
+use crate::api_version::ApiVersion;
 use crate::cluster::Cluster;
 use crate::error::ApiError;
-use crate::version::ApiVersion;
-use crate::{engine, events, logs, node, objects, swarm, system, version};
+use crate::{api_version, engine, events, logs, node, objects, swarm, system};
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::extract::{DefaultBodyLimit, Request};
@@ -43,7 +43,7 @@ pub async fn serve_connection(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     cluster: Option<Cluster>,
 ) -> hyper::Result<()> {
-    let routes = cluster.map_or_else(|| Router::new().fallback(stranger), routes);
+    let routes = cluster.map_or_else(|| Router::new().fallback(unauthenticated), routes);
     let service = hyper::service::service_fn(move |request: hyper::Request<Incoming>| {
         routes.clone().oneshot(request.map(Body::new))
     });
@@ -51,7 +51,7 @@ pub async fn serve_connection(
     connection.with_upgrades().await
 }
 
-async fn stranger() -> ApiError {
+async fn unauthenticated() -> ApiError {
     ApiError::new(
         StatusCode::UNAUTHORIZED,
         "this port needs the certificate of a user: write it with \"weft context export\", and set \
@@ -75,11 +75,11 @@ pub fn routes(cluster: Cluster) -> Router {
         .layer(DefaultBodyLimit::max(BODY_MAX))
         .with_state(cluster);
     // Wraps the router, since layers see a request only after it has been routed.
-    Router::new().fallback(move |request| answer(api.clone(), request))
+    Router::new().fallback(move |request| respond(api.clone(), request))
 }
 
-async fn answer(api: Router, mut request: Request) -> Response {
-    let mut response = match version::take(request.uri_mut()) {
+async fn respond(api: Router, mut request: Request) -> Response {
+    let mut response = match api_version::take(request.uri_mut()) {
         Ok(version) => {
             if let Some(version) = version {
                 request.extensions_mut().insert(version);
@@ -89,9 +89,9 @@ async fn answer(api: Router, mut request: Request) -> Response {
                 Err(never) => match never {},
             }
         }
-        Err(refused) => {
+        Err(error) => {
             discard(request.into_body()).await;
-            refused.into_response()
+            error.into_response()
         }
     };
     add_headers(response.headers_mut());

@@ -52,8 +52,8 @@ mod tests {
         assert_eq!(read(Some("1700000000.25")), Some(1_700_000_000_250));
         assert_eq!(read(Some("1700000000.123456789")), Some(1_700_000_000_123));
         for wrong in ["10m", "1.x", "99999999999999999999", "9223372036854775807"] {
-            let refused = from_query("since", Some(wrong)).unwrap_err();
-            assert!(refused.message.starts_with("invalid since"), "{refused}");
+            let error = from_query("since", Some(wrong)).unwrap_err();
+            assert!(error.message.starts_with("invalid since"), "{error}");
         }
     }
 }

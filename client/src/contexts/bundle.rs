@@ -12,9 +12,9 @@ use weft_pki::{CertificateChain, PrivateKey, RootCert, UserCredentials, user_cha
 use zeroize::Zeroizing;
 
 /// Version of the file format.
-const LAYOUT: u32 = 1;
+const FORMAT_VERSION: u32 = 1;
 /// Maximum number of managers: more than any cluster has.
-const MANAGERS: usize = 64;
+const MAX_MANAGERS: usize = 64;
 
 /// Credentials of a user, with the addresses of the managers.
 #[derive(Clone, Debug)]
@@ -42,7 +42,7 @@ pub enum BundleError {
     Json(#[source] serde_json::Error),
     #[error("unsupported layout version {0}: use a newer weft")]
     Layout(u32),
-    #[error("expected 1 to {MANAGERS} managers")]
+    #[error("expected 1 to {MAX_MANAGERS} managers")]
     Managers,
     #[error(transparent)]
     Key(#[from] weft_pki::KeyError),
@@ -83,7 +83,7 @@ impl Bundle {
         roots: Vec<RootCert>,
         managers: Vec<SocketAddr>,
     ) -> Result<Self, BundleError> {
-        if managers.is_empty() || managers.len() > MANAGERS {
+        if managers.is_empty() || managers.len() > MAX_MANAGERS {
             return Err(BundleError::Managers);
         }
         let credentials = Arc::new(UserCredentials::new(key, chain, roots)?);
@@ -93,7 +93,7 @@ impl Bundle {
     /// Parses the output of [`Bundle::to_text`].
     pub fn from_text(text: &str) -> Result<Self, BundleError> {
         let read: Read = serde_json::from_str(text).map_err(BundleError::Json)?;
-        if read.layout != LAYOUT {
+        if read.layout != FORMAT_VERSION {
             return Err(BundleError::Layout(read.layout));
         }
         let key = Zeroizing::new(read.key);
@@ -114,7 +114,7 @@ impl Bundle {
         let key = credentials.key().to_pem();
         let roots = credentials.roots().iter().map(RootCert::to_pem);
         let written = Written {
-            layout: LAYOUT,
+            layout: FORMAT_VERSION,
             user: credentials.identity().name.as_str(),
             cluster: credentials.identity().cluster.as_str(),
             managers: &self.managers,

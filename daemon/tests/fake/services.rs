@@ -132,10 +132,8 @@ fn list_services(
         .map(|service| {
             let replicated = service.spec.as_ref().unwrap().replicated;
             // The tasks of a job complete immediately.
-            let tasks = replicated.map_or(0, |mode| match service.stopped {
-                true => 0,
-                false => mode.replicas,
-            });
+            let tasks =
+                replicated.map_or(0, |mode| if service.stopped { 0 } else { mode.replicas });
             wire::ServiceListing {
                 service: Some(service.clone()),
                 running: tasks,

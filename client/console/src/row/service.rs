@@ -1,6 +1,6 @@
 //! Service rows: how many tasks are running, and why the others are not.
 
-use crate::row::{Health, PATIENCE, TaskRow, stack};
+use crate::row::{Health, START_TIMEOUT, TaskRow, stack};
 use serde::Serialize;
 use std::time::Duration;
 use weft_proto::task_state::TaskState;
@@ -9,10 +9,10 @@ use weft_proto::wire;
 use weft_proto::wire::update_status::State as UpdateState;
 
 /// For this long after a task has failed, its service counts as unhealthy between restart attempts.
-const RECENTLY: Duration = Duration::from_secs(60);
+const FAILURE_WINDOW: Duration = Duration::from_secs(60);
 
 /// Maximum number of reasons in one message.
-const REASONS: usize = 3;
+const MAX_REASONS: usize = 3;
 
 /// A service.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -133,18 +133,18 @@ impl ServiceRow {
             changed,
             has_previous: service.previous.is_some(),
         };
-        (row.health, row.says) = row.judge(tasks, now);
+        (row.health, row.says) = row.assess(tasks, now);
         row
     }
 
     /// Returns the health of the service, and the reason for it.
-    fn judge(&self, tasks: &[&TaskRow], now: Timestamp) -> (Health, String) {
+    fn assess(&self, tasks: &[&TaskRow], now: Timestamp) -> (Health, String) {
         let bad = || tasks.iter().filter(|task| task.health == Health::Bad);
         let reasons = |tasks: &mut dyn Iterator<Item = &&TaskRow>| {
             tasks
                 .filter(|task| !task.says.is_empty())
                 .map(|task| format!("{}: {}", task.name, task.says))
-                .take(REASONS)
+                .take(MAX_REASONS)
                 .collect::<Vec<_>>()
                 .join("; ")
         };
@@ -169,13 +169,13 @@ impl ServiceRow {
         }
         let failed = |task: &&&TaskRow| {
             let is_failed = matches!(task.state, TaskState::Failed | TaskState::Rejected);
-            is_failed && now.since(Timestamp::from_millis(task.since)) < RECENTLY
+            is_failed && now.since(Timestamp::from_millis(task.since)) < FAILURE_WINDOW
         };
         if tasks.iter().any(|task| failed(&task)) {
             return (Health::Bad, reasons(&mut tasks.iter().filter(failed)));
         }
         let current = || tasks.iter().filter(|task| task.is_current());
-        let is_stuck = now.since(Timestamp::from_millis(self.changed)) > PATIENCE;
+        let is_stuck = now.since(Timestamp::from_millis(self.changed)) > START_TIMEOUT;
         if current().next().is_none() && is_stuck && self.completed.is_none() {
             return (Health::Bad, "it has no tasks".to_owned());
         }

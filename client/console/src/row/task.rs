@@ -1,6 +1,6 @@
 //! Task rows, with the reason why a task is not running.
 
-use crate::row::{Health, PATIENCE};
+use crate::row::{Health, START_TIMEOUT};
 use serde::Serialize;
 use weft_proto::task_state::{DesiredState, TASK_STATES, TaskState};
 use weft_proto::time::Timestamp;
@@ -43,11 +43,11 @@ pub struct Address {
 }
 
 /// Status message of a healthy task. A warning may follow after a comma.
-const RUNS: &str = "running";
+const RUNNING: &str = "running";
 
 /// Information about a task from the other lists.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Surroundings<'a> {
+pub(crate) struct TaskContext<'a> {
     /// Current spec of its service; `None` if the service was removed.
     pub(crate) spec: Option<&'a wire::TaskSpec>,
     /// Its node is down.
@@ -58,22 +58,22 @@ pub(crate) struct Surroundings<'a> {
 
 impl TaskRow {
     /// Builds the row of a task.
-    pub(crate) fn new(task: &wire::Task, around: Surroundings<'_>, now: Timestamp) -> Self {
+    pub(crate) fn new(task: &wire::Task, context: TaskContext<'_>, now: Timestamp) -> Self {
         let status = task.status.clone().unwrap_or_default();
         let state = state(status.state);
-        let is_over = around.is_replaced && state.is_terminal();
+        let is_over = context.is_replaced && state.is_terminal();
         let wanted = task.desired_state == DesiredState::Running.number() && !is_over;
         let says = says(&status, state, wanted);
         let age = now.since(Timestamp::from_millis(status.at_ms));
-        let odd = status.message.starts_with("running, ");
+        let warning = status.message.starts_with("running, ");
         let health = match (state.is_terminal(), wanted) {
             (true, false) => Health::Past,
             (true, true) if state == TaskState::Complete => Health::Past,
             (true, true) => Health::Bad,
             (false, false) => Health::Working,
-            (false, true) if around.is_lost || odd || !status.error.is_empty() => Health::Bad,
+            (false, true) if context.is_lost || warning || !status.error.is_empty() => Health::Bad,
             (false, true) if state == TaskState::Running => Health::Good,
-            (false, true) if age > PATIENCE && !says.is_empty() => Health::Bad,
+            (false, true) if age > START_TIMEOUT && !says.is_empty() => Health::Bad,
             (false, true) => Health::Working,
         };
         let addresses = task.addresses.iter().map(|address| Address {
@@ -90,7 +90,7 @@ impl TaskRow {
             since: status.at_ms,
             says,
             wanted,
-            outdated: around.spec.is_some() && task.spec.as_ref() != around.spec,
+            outdated: context.spec.is_some() && task.spec.as_ref() != context.spec,
             addresses: addresses.collect(),
         }
     }
@@ -119,9 +119,9 @@ fn says(status: &wire::TaskStatus, state: TaskState, wanted: bool) -> String {
         ("", Some(code)) => format!("exit code {code}"),
         (error, _) => error.to_owned(),
     };
-    let message = match status.message.strip_prefix(RUNS) {
+    let message = match status.message.strip_prefix(RUNNING) {
         Some("") => "",
-        Some(odd) if state == TaskState::Running => odd.trim_start_matches(", "),
+        Some(warning) if state == TaskState::Running => warning.trim_start_matches(", "),
         Some(_) | None => &status.message,
     };
     // The message of an old task describes its slot, not the task.

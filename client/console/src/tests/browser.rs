@@ -1,6 +1,6 @@
 //! The page in a real browser, with a thousand tasks. `make console` runs it: CI has no browser.
 
-use super::{chance, fixture};
+use super::{fixture, random};
 use crate::server::{Console, Site, serve};
 use std::sync::Arc;
 use tokio::net::TcpListener;
@@ -21,9 +21,9 @@ async fn open(url: &str) -> (String, String) {
         .await
         .expect("chromium is missing: run make console");
     let errors = String::from_utf8_lossy(&output.stderr).into_owned();
-    let said = errors.lines().filter(|line| line.contains("CONSOLE"));
+    let messages = errors.lines().filter(|line| line.contains("CONSOLE"));
     let document = String::from_utf8_lossy(&output.stdout).into_owned();
-    (document, said.collect::<Vec<_>>().join("\n"))
+    (document, messages.collect::<Vec<_>>().join("\n"))
 }
 
 /// The page of a cluster.
@@ -38,7 +38,7 @@ impl Page {
     async fn serve(cluster: FakeCluster) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
-        let console = Console::new(Site::loopback(port), Arc::new(SystemClock), chance);
+        let console = Console::new(Site::loopback(port), Arc::new(SystemClock), random);
         let stop = CancellationToken::new();
         tokio::spawn(serve(listener, console.clone(), stop.clone()));
         Page {
@@ -51,11 +51,11 @@ impl Page {
 
     /// Signs a user in, and returns the DOM once the page has loaded the cluster. A headless
     /// browser may dump it too early.
-    async fn of_person(&self) -> String {
-        for _ in 0..LOOKS {
+    async fn load_signed_in(&self) -> String {
+        for _ in 0..ATTEMPTS {
             let link = self.console.invite(fixture::connect(&self.cluster, "ada"));
-            let (document, said) = open(&format!("{}{link}", self.address)).await;
-            assert_eq!(said, "", "the scripts complain");
+            let (document, messages) = open(&format!("{}{link}", self.address)).await;
+            assert_eq!(messages, "", "the scripts complain");
             if !document.contains("Loading the cluster") {
                 return document;
             }
@@ -65,7 +65,7 @@ impl Page {
 }
 
 /// How often to load a page before giving up.
-const LOOKS: usize = 20;
+const ATTEMPTS: usize = 20;
 
 fn has(document: &str, words: &[&str]) {
     for word in words {
@@ -78,7 +78,7 @@ fn has(document: &str, words: &[&str]) {
 async fn a_browser_shows_a_thousand_tasks_and_nothing_without_a_session() {
     let page = Page::serve(fixture::cluster(1_000)).await;
     let words = ["Nothing needs attention", "1,000", "1000/1000", "Live"];
-    has(&page.of_person().await, &words);
+    has(&page.load_signed_in().await, &words);
     let (document, _) = open(&page.address).await;
     has(&document, &["You are not signed in"]);
     assert!(!document.contains("1000/1000"), "{document}");
@@ -89,7 +89,7 @@ async fn a_browser_shows_a_thousand_tasks_and_nothing_without_a_session() {
 async fn a_browser_shows_a_dead_node_and_a_paused_update_to_a_viewer() {
     let cluster = fixture::cluster(2);
     fixture::show_trouble_to_viewer(&cluster);
-    let document = Page::serve(cluster).await.of_person().await;
+    let document = Page::serve(cluster).await.load_signed_in().await;
     let words = [
         "2 things need attention",
         "Node n2 is down",

@@ -1,7 +1,7 @@
 //! Forwards requests to a container engine, including upgraded connections (`docker exec -it`).
 
+use crate::api_version::ApiVersion;
 use crate::error::{ApiError, Result};
-use crate::version::ApiVersion;
 use axum::body::{Body, to_bytes};
 use axum::extract::Request;
 use axum::http::{StatusCode, Uri, header};
@@ -20,24 +20,24 @@ const PING_MAX: usize = 1024;
 /// Forwards a request, and returns the engine's response. If the connection is upgraded, the client
 /// is connected directly to the engine.
 pub(super) async fn forward(socket: &Path, mut request: Request) -> Result<Response> {
-    let silent = |error: &dyn Error| silent(socket, error);
+    let unreachable = |error: &dyn Error| unreachable(socket, error);
     let mut engine = connect(socket).await?;
-    if let Some(asked) = request.extensions_mut().remove::<ApiVersion>() {
-        let newest = newest_version(&mut engine).await.map_err(|err| silent(&err))?;
-        let version = newest.map_or(asked, |newest| asked.min(newest));
+    if let Some(requested) = request.extensions_mut().remove::<ApiVersion>() {
+        let newest = newest_version(&mut engine).await.map_err(|err| unreachable(&err))?;
+        let version = newest.map_or(requested, |newest| requested.min(newest));
         *request.uri_mut() = with_version(request.uri(), version)?;
     }
     let client = hyper::upgrade::on(&mut request);
-    let mut answer = engine.send_request(request).await.map_err(|err| silent(&err))?;
-    if answer.status() == StatusCode::SWITCHING_PROTOCOLS {
-        let engine = hyper::upgrade::on(&mut answer);
+    let mut response = engine.send_request(request).await.map_err(|err| unreachable(&err))?;
+    if response.status() == StatusCode::SWITCHING_PROTOCOLS {
+        let engine = hyper::upgrade::on(&mut response);
         tokio::spawn(join(client, engine));
     }
-    Ok(answer.map(Body::new))
+    Ok(response.map(Body::new))
 }
 
 /// Sends a GET request to the engine.
-pub(crate) async fn ask(socket: &Path, path_and_query: &str) -> Result<Response> {
+pub(crate) async fn send_get(socket: &Path, path_and_query: &str) -> Result<Response> {
     let request = Request::get(path_and_query)
         .header(header::HOST, "docker")
         .body(Body::empty())
@@ -46,10 +46,10 @@ pub(crate) async fn ask(socket: &Path, path_and_query: &str) -> Result<Response>
 }
 
 async fn connect(socket: &Path) -> Result<SendRequest<Body>> {
-    let stream = UnixStream::connect(socket).await.map_err(|err| silent(socket, &err))?;
+    let stream = UnixStream::connect(socket).await.map_err(|err| unreachable(socket, &err))?;
     let (engine, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream))
         .await
-        .map_err(|err| silent(socket, &err))?;
+        .map_err(|err| unreachable(socket, &err))?;
     tokio::spawn(async move {
         // The request fails too, and reports the error to its client.
         drop(connection.with_upgrades().await);
@@ -57,7 +57,7 @@ async fn connect(socket: &Path) -> Result<SendRequest<Body>> {
     Ok(engine)
 }
 
-fn silent(socket: &Path, error: &dyn Error) -> ApiError {
+fn unreachable(socket: &Path, error: &dyn Error) -> ApiError {
     ApiError::unavailable(format!(
         "the container engine is unreachable at {}: {error}",
         socket.display()

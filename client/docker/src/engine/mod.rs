@@ -3,9 +3,9 @@
 
 mod forward;
 mod networks;
-mod without;
+mod no_engine;
 
-pub(crate) use forward::ask;
+pub(crate) use forward::send_get;
 pub(crate) use networks::with_local_networks;
 
 use crate::cluster::Cluster;
@@ -62,20 +62,20 @@ impl fmt::Debug for Engine {
 
 pub(crate) fn routes() -> Router<Cluster> {
     let paths = PATHS.into_iter().fold(Router::new(), |routes, path| {
-        routes.route(path, any(pass)).route(&format!("{path}/{{*rest}}"), any(pass))
+        routes.route(path, any(proxy)).route(&format!("{path}/{{*rest}}"), any(proxy))
     });
     // Builds use gRPC over an upgraded connection; `/system/df` reports the engine's disk usage.
-    paths.route("/grpc", any(pass)).route("/system/df", any(pass))
+    paths.route("/grpc", any(proxy)).route("/system/df", any(proxy))
 }
 
 /// Proxies a request unchanged.
-async fn pass(State(cluster): State<Cluster>, request: Request) -> Result<Response> {
+async fn proxy(State(cluster): State<Cluster>, request: Request) -> Result<Response> {
     match cluster.engine().socket() {
         Some(socket) => forward::forward(&socket, request).await,
         None => {
-            let (asked, body) = request.into_parts();
+            let (parts, body) = request.into_parts();
             discard(body).await;
-            without::answer(&asked.method, asked.uri.path())
+            no_engine::respond(&parts.method, parts.uri.path())
         }
     }
 }

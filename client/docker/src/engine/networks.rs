@@ -3,7 +3,7 @@
 
 use crate::body::Json;
 use crate::cluster::Cluster;
-use crate::engine::forward::{ask, forward};
+use crate::engine::forward::{forward, send_get};
 use crate::error::{ApiError, Result};
 use crate::loose_json;
 use crate::server::BODY_MAX;
@@ -21,7 +21,7 @@ const LIST_MAX: usize = 64 << 20;
 
 /// Who serves a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Answerer {
+enum Backend {
     /// Only the cluster: the request is not about networks.
     Cluster,
     /// Only the engine.
@@ -34,7 +34,7 @@ enum Answerer {
     ByDriver,
 }
 
-impl Answerer {
+impl Backend {
     fn of(method: &Method, path: &str) -> Self {
         let path: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
         match (method.as_str(), path.as_slice()) {
@@ -70,19 +70,19 @@ pub(crate) async fn with_local_networks(
     request: Request,
     next: Next,
 ) -> Result<Response> {
-    let answerer = Answerer::of(request.method(), request.uri().path());
-    let Some(socket) = cluster.engine().socket().filter(|_| answerer != Answerer::Cluster) else {
+    let backend = Backend::of(request.method(), request.uri().path());
+    let Some(socket) = cluster.engine().socket().filter(|_| backend != Backend::Cluster) else {
         return Ok(next.run(request).await);
     };
-    match answerer {
-        Answerer::Cluster => Ok(next.run(request).await),
-        Answerer::Engine => forward(&socket, request).await,
-        Answerer::Both => {
+    match backend {
+        Backend::Cluster => Ok(next.run(request).await),
+        Backend::Engine => forward(&socket, request).await,
+        Backend::Both => {
             let path = request.uri().to_string();
             let own = next.run(request).await;
             join(own, &socket, &path).await
         }
-        Answerer::ClusterFirst => {
+        Backend::ClusterFirst => {
             let again = without_body(&request);
             let own = next.run(request).await;
             // Workers cannot look up cluster networks.
@@ -93,7 +93,7 @@ pub(crate) async fn with_local_networks(
                 _ => Ok(own),
             }
         }
-        Answerer::ByDriver => {
+        Backend::ByDriver => {
             let (parts, body) = request.into_parts();
             let body =
                 to_bytes(body, BODY_MAX).await.map_err(|err| ApiError::invalid(err.to_string()))?;
@@ -125,7 +125,7 @@ async fn join(own: Response, socket: &Path, path: &str) -> Result<Response> {
     if own.status() != StatusCode::OK && !is_worker {
         return Ok(own);
     }
-    let Ok(local) = ask(socket, path).await else {
+    let Ok(local) = send_get(socket, path).await else {
         return Ok(own);
     };
     if local.status() != StatusCode::OK {
@@ -136,13 +136,14 @@ async fn join(own: Response, socket: &Path, path: &str) -> Result<Response> {
     Ok(Json(networks).into_response())
 }
 
-async fn list(answer: Response) -> Result<Vec<Value>> {
+async fn list(response: Response) -> Result<Vec<Value>> {
     let unreadable = |err: String| {
         let message = format!("cannot read a list of networks: {err}");
         ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, message)
     };
-    let text =
-        to_bytes(answer.into_body(), LIST_MAX).await.map_err(|err| unreadable(err.to_string()))?;
+    let text = to_bytes(response.into_body(), LIST_MAX)
+        .await
+        .map_err(|err| unreadable(err.to_string()))?;
     let list: Option<Vec<Value>> =
         serde_json::from_slice(&text).map_err(|err| unreadable(err.to_string()))?;
     Ok(list.unwrap_or_default())
@@ -154,16 +155,16 @@ mod tests {
 
     #[test]
     fn networks_of_standalone_containers_belong_to_the_engine() {
-        for (method, path, answerer) in [
-            (Method::GET, "/networks", Answerer::Both),
-            (Method::GET, "/networks/web", Answerer::ClusterFirst),
-            (Method::DELETE, "/networks/web", Answerer::ClusterFirst),
-            (Method::POST, "/networks/create", Answerer::ByDriver),
-            (Method::POST, "/networks/prune", Answerer::Engine),
-            (Method::POST, "/networks/web/connect", Answerer::Engine),
-            (Method::GET, "/services", Answerer::Cluster),
+        for (method, path, backend) in [
+            (Method::GET, "/networks", Backend::Both),
+            (Method::GET, "/networks/web", Backend::ClusterFirst),
+            (Method::DELETE, "/networks/web", Backend::ClusterFirst),
+            (Method::POST, "/networks/create", Backend::ByDriver),
+            (Method::POST, "/networks/prune", Backend::Engine),
+            (Method::POST, "/networks/web/connect", Backend::Engine),
+            (Method::GET, "/services", Backend::Cluster),
         ] {
-            assert_eq!(Answerer::of(&method, path), answerer, "{path}");
+            assert_eq!(Backend::of(&method, path), backend, "{path}");
         }
         for (text, local) in [
             (r#"{"Name":"a","Driver":"overlay"}"#, false),

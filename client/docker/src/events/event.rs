@@ -100,7 +100,7 @@ impl Event {
 
     /// Reports whether the event matches all filters. As in Docker, a filter on objects of another
     /// type excludes all events of this type.
-    pub(super) fn passes(&self, filters: &Filters) -> bool {
+    pub(super) fn matches(&self, filters: &Filters) -> bool {
         let name = self.actor.attributes.get("name").map_or("", String::as_str);
         let is_named = |value: &String| {
             self.actor.id.starts_with(value.as_str()) || name.starts_with(value.as_str())
@@ -141,7 +141,7 @@ mod tests {
 
     #[test]
     fn an_event_matches_when_one_value_of_each_filter_matches() {
-        for (text, passes) in [
+        for (text, matches) in [
             (r#"{"type":["service"]}"#, true),
             (r#"{"type":["node"]}"#, false),
             (r#"{"type":{"node":true,"service":true}}"#, true),
@@ -157,7 +157,7 @@ mod tests {
             ("{}", true),
         ] {
             let filters = Filters::parse(Some(text), &FILTERS).unwrap();
-            assert_eq!(event().passes(&filters), passes, "{text}");
+            assert_eq!(event().matches(&filters), matches, "{text}");
         }
     }
 }

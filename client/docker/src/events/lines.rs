@@ -9,7 +9,7 @@ const LINE_MAX: usize = 1 << 20;
 
 /// Yields complete lines. A trailing partial line is dropped. An error or an overlong line ends the
 /// stream.
-pub(super) fn whole<E: Send + 'static>(
+pub(super) fn complete_lines<E: Send + 'static>(
     chunks: impl Stream<Item = Result<Bytes, E>> + Send + 'static,
 ) -> EventLines {
     let state = (chunks.boxed(), Vec::new());
@@ -38,7 +38,8 @@ mod tests {
     async fn lines_stay_intact_however_they_are_chunked() {
         let chunks = ["{\"a\"", ":1}\n{\"b\":2}\n{", "\"c\":3}\n", "{"];
         let chunks = chunks.map(|chunk| Ok::<_, ()>(Bytes::from(chunk)));
-        let lines: Vec<_> = whole(stream::iter(chunks)).map(Result::unwrap).collect().await;
+        let lines: Vec<_> =
+            complete_lines(stream::iter(chunks)).map(Result::unwrap).collect().await;
         assert_eq!(lines, ["{\"a\":1}\n{\"b\":2}\n", "{\"c\":3}\n"]);
     }
 }

@@ -101,14 +101,14 @@ async fn cluster_events(
         }
         Err(status) => return Err(status.into()),
     };
-    let watched = Watched {
+    let watched = Watch {
         changes,
         tracker: Tracker::default(),
         filters: filters.clone(),
         until,
         until_revision,
     };
-    let lines = stream::unfold(watched, Watched::next).boxed();
+    let lines = stream::unfold(watched, Watch::next).boxed();
     Ok(match until {
         Some(until) if !past => after(until - now, lines),
         Some(_) | None => lines,
@@ -122,7 +122,7 @@ fn after(millis: i64, lines: EventLines) -> EventLines {
 }
 
 /// State of a running watch.
-struct Watched {
+struct Watch {
     changes: Streaming<wire::WatchEvent>,
     tracker: Tracker,
     filters: Filters,
@@ -132,7 +132,7 @@ struct Watched {
     until_revision: u64,
 }
 
-impl Watched {
+impl Watch {
     /// Returns the lines of the next change; `None` at the end.
     async fn next(mut self) -> Option<(std::io::Result<Bytes>, Self)> {
         loop {
@@ -149,7 +149,7 @@ impl Watched {
             let lines: String = progress
                 .events
                 .iter()
-                .filter(|event| in_time(event) && event.passes(&self.filters))
+                .filter(|event| in_time(event) && event.matches(&self.filters))
                 .map(Event::line)
                 .collect();
             if !lines.is_empty() {
@@ -176,9 +176,9 @@ async fn engine_events(
         return stream::empty().boxed();
     };
     let path = format!("/events?{}", query.unwrap_or_default());
-    match engine::ask(&socket, &path).await {
-        Ok(answer) if answer.status() == StatusCode::OK => {
-            let lines = lines::whole(answer.into_body().into_data_stream());
+    match engine::send_get(&socket, &path).await {
+        Ok(response) if response.status() == StatusCode::OK => {
+            let lines = lines::complete_lines(response.into_body().into_data_stream());
             if until.is_some() {
                 return lines;
             }
@@ -186,8 +186,8 @@ async fn engine_events(
             let gone = std::io::Error::other("the container engine closed its event stream");
             lines.chain(stream::once(async { Err(gone) })).boxed()
         }
-        Ok(answer) => {
-            tracing::warn!(status = %answer.status(), "cannot stream the container engine's events");
+        Ok(response) => {
+            tracing::warn!(status = %response.status(), "cannot stream the container engine's events");
             stream::empty().boxed()
         }
         Err(err) => {

@@ -1,6 +1,6 @@
 //! Extracts event attributes from an object: its name, and what changed.
 
-use crate::node::state_word;
+use crate::node::state_name;
 use std::collections::BTreeMap;
 use weft_proto::wire;
 use weft_proto::wire::object::Kind;
@@ -8,7 +8,7 @@ use weft_proto::wire::object_key;
 
 /// The parts of an object that events need.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Seen {
+pub(super) struct Observed {
     pub(super) r#type: &'static str,
     pub(super) id: String,
     name: String,
@@ -41,10 +41,10 @@ impl Value {
     }
 }
 
-impl Seen {
+impl Observed {
     /// Converts an object; `None` if Docker has no events for its kind.
     pub(super) fn read(object: wire::Object) -> Option<Self> {
-        let seen = |r#type, id, name, values| Seen { r#type, id, name, values };
+        let seen = |r#type, id, name, values| Observed { r#type, id, name, values };
         let no_values = BTreeMap::new();
         Some(match object.kind? {
             Kind::Node(node) => {
@@ -75,7 +75,7 @@ impl Seen {
     }
 
     /// Returns the attributes of an event: the name, and the values that differ from `before`.
-    pub(super) fn attributes(&self, before: Option<&Seen>) -> BTreeMap<&'static str, String> {
+    pub(super) fn attributes(&self, before: Option<&Observed>) -> BTreeMap<&'static str, String> {
         let mut attributes = name(self.r#type, self.name.clone());
         let Some(before) = before else {
             return attributes;
@@ -140,7 +140,7 @@ fn node_values(node: &wire::Node) -> BTreeMap<Value, String> {
     BTreeMap::from([
         (Value::Availability, availability.to_owned()),
         (Value::Role, role.to_owned()),
-        (Value::State, state_word(status.state()).to_owned()),
+        (Value::State, state_name(status.state()).to_owned()),
     ])
 }
 

@@ -2,7 +2,7 @@
 
 use crate::events::event::{Action, Event};
 use crate::events::object;
-use crate::events::object::Seen;
+use crate::events::object::Observed;
 use std::collections::BTreeMap;
 use weft_proto::wire;
 use weft_proto::wire::watch_event::Kind;
@@ -18,7 +18,7 @@ pub(super) struct Progress {
 /// Remembers the objects of a watch, to detect what changes.
 #[derive(Debug, Default)]
 pub(super) struct Tracker {
-    seen: BTreeMap<(&'static str, String), Seen>,
+    seen: BTreeMap<(&'static str, String), Observed>,
     revision: u64,
 }
 
@@ -28,12 +28,12 @@ impl Tracker {
         let mut events = Vec::new();
         match event.kind {
             // After a resync, intermediate changes are lost, but the current state is known.
-            Some(Kind::Snapshot(portion)) => {
-                for seen in portion.objects.into_iter().filter_map(Seen::read) {
+            Some(Kind::Snapshot(batch)) => {
+                for seen in batch.objects.into_iter().filter_map(Observed::read) {
                     self.seen.insert(seen.key(), seen);
                 }
-                if portion.last {
-                    self.revision = portion.revision;
+                if batch.last {
+                    self.revision = batch.revision;
                 }
             }
             Some(Kind::Change(change)) => {
@@ -61,9 +61,9 @@ impl Tracker {
                 return Some(Event::new(r#type, id, Action::Remove, attributes, at_ms));
             }
         };
-        let seen = Seen::read(object)?;
+        let seen = Observed::read(object)?;
         let before =
-            self.seen.insert(seen.key(), seen.clone()).or_else(|| Seen::read(step.before?));
+            self.seen.insert(seen.key(), seen.clone()).or_else(|| Observed::read(step.before?));
         let action = match before {
             Some(_) => Action::Update,
             None => Action::Create,

@@ -131,9 +131,9 @@ mod tests {
     fn a_note_goes_to_stderr_if_the_client_can_parse_it() {
         let mut note = line("");
         note.note = "n2 does not answer".to_owned();
-        let told = all().frame(&note).unwrap();
-        assert_eq!(told[0], 2);
-        assert!(told.ends_with(b"weft: n2 does not answer\n"));
+        let text = all().frame(&note).unwrap();
+        assert_eq!(text[0], 2);
+        assert!(text.ends_with(b"weft: n2 does not answer\n"));
         note.task_id = String::new();
         let detailed = Format { details: Some("s1".to_owned()), ..all() };
         assert_eq!(detailed.frame(&note), None);

@@ -2,12 +2,12 @@
 
 mod frame;
 
+use crate::api_version::ApiVersion;
 use crate::cluster::Cluster;
 use crate::error::{ApiError, Result};
 use crate::logs::frame::Format;
 use crate::query::Flag;
 use crate::time::from_query;
-use crate::version::ApiVersion;
 use axum::body::Body;
 use axum::extract::{Path, Query, State};
 use axum::http::header;
@@ -140,9 +140,10 @@ async fn logs(
         framed,
     };
     let multiplexed = version.is_none_or(|Extension(version)| version >= ApiVersion::v1(42));
-    let content_type = match framed && multiplexed {
-        true => "application/vnd.docker.multiplexed-stream",
-        false => "application/vnd.docker.raw-stream",
+    let content_type = if framed && multiplexed {
+        "application/vnd.docker.multiplexed-stream"
+    } else {
+        "application/vnd.docker.raw-stream"
     };
     let frames = lines.filter_map(move |line| {
         let frame = match line {

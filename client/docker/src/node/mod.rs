@@ -1,17 +1,17 @@
 //! Lists, updates and removes nodes.
 
-mod edit;
-mod shown;
+mod convert;
 mod spec;
+mod update_request;
 
-pub(crate) use shown::state as state_word;
+pub(crate) use convert::state as state_name;
 pub(crate) use spec::Availability;
 
 use crate::body::{Body, Json};
 use crate::cluster::Cluster;
 use crate::error::{ApiError, Result};
 use crate::filters::Filters;
-use crate::node::shown::ShownNode;
+use crate::node::convert::DockerNode;
 use crate::node::spec::NodeSpec;
 use crate::query::Flag;
 use axum::Router;
@@ -51,22 +51,22 @@ struct RemoveQuery {
 async fn list(
     State(cluster): State<Cluster>,
     Query(query): Query<ListQuery>,
-) -> Result<Json<Vec<ShownNode>>> {
+) -> Result<Json<Vec<DockerNode>>> {
     let filters = Filters::parse(query.filters.as_deref(), &FILTERS)?;
     let nodes = nodes(&cluster).await?;
-    Ok(Json(nodes.into_iter().filter(|node| fits(node, &filters)).collect()))
+    Ok(Json(nodes.into_iter().filter(|node| matches(node, &filters)).collect()))
 }
 
-async fn nodes(cluster: &Cluster) -> Result<Vec<ShownNode>> {
+async fn nodes(cluster: &Cluster) -> Result<Vec<DockerNode>> {
     let mut control = cluster.control();
-    let answer = control.list_nodes(wire::ListNodesRequest { read: None }).await?.into_inner();
+    let response = control.list_nodes(wire::ListNodesRequest { read: None }).await?.into_inner();
     let ca = control.get_ca(wire::GetCaRequest {}).await?.into_inner();
-    Ok(shown::nodes(answer, &ca))
+    Ok(convert::nodes(response, &ca))
 }
 
 /// Reports whether a node matches the filters. Nodes that await approval are not listed, so all
 /// nodes are accepted members.
-fn fits(node: &ShownNode, filters: &Filters) -> bool {
+fn matches(node: &DockerNode, filters: &Filters) -> bool {
     let no_labels = BTreeMap::new();
     filters.any("id", |id| node.id.starts_with(id.as_str()))
         && filters.any("name", |name| node.hostname().starts_with(name.as_str()))
@@ -78,11 +78,11 @@ fn fits(node: &ShownNode, filters: &Filters) -> bool {
 }
 
 /// Finds a node as Docker does: by ID, then by host name, then by ID prefix.
-async fn find(cluster: &Cluster, target: &str) -> Result<ShownNode> {
+async fn find(cluster: &Cluster, target: &str) -> Result<DockerNode> {
     let mut nodes = nodes(cluster).await?;
-    let mut found = |fits: &dyn Fn(&ShownNode) -> bool| {
+    let mut found = |matches: &dyn Fn(&DockerNode) -> bool| {
         let matching: Vec<usize> =
-            (0..nodes.len()).filter(|index| nodes.get(*index).is_some_and(fits)).collect();
+            (0..nodes.len()).filter(|index| nodes.get(*index).is_some_and(matches)).collect();
         match matching.as_slice() {
             [] => None,
             [only] => Some(Ok(nodes.swap_remove(*only))),
@@ -101,7 +101,7 @@ async fn find(cluster: &Cluster, target: &str) -> Result<ShownNode> {
 async fn inspect(
     State(cluster): State<Cluster>,
     Path(target): Path<String>,
-) -> Result<Json<ShownNode>> {
+) -> Result<Json<DockerNode>> {
     find(&cluster, &target).await.map(Json)
 }
 
@@ -112,7 +112,7 @@ async fn update(
     Body(spec): Body<NodeSpec>,
 ) -> Result<()> {
     let node = find(&cluster, &target).await?;
-    let request = edit::request(&node, &spec, query.version)?;
+    let request = update_request::request(&node, &spec, query.version)?;
     cluster.control().update_node(request).await?;
     Ok(())
 }

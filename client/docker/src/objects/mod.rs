@@ -1,24 +1,24 @@
 //! Serves services, tasks, networks, secrets and configs in Docker's format.
 
 mod addresses;
-mod amount;
+mod concurrent_create;
+mod content_version;
 mod import;
-mod login;
+mod merge;
 mod network;
-mod network_calls;
-mod overlay;
+mod network_handlers;
+mod registry_auth;
 mod removal;
-mod revision;
 mod secret_or_config;
-mod secret_or_config_calls;
+mod secret_or_config_handlers;
 mod service;
-mod service_calls;
+mod service_handlers;
 mod spec;
 mod stopped;
 mod task;
-mod task_calls;
-mod twin;
-mod unknown;
+mod task_handlers;
+mod units;
+mod unknown_fields;
 
 pub use import::{ImportError, ImportOptions, Imported, Outcome, import_swarm};
 
@@ -27,8 +27,8 @@ use axum::Router;
 
 pub(crate) fn routes() -> Router<Cluster> {
     Router::new()
-        .merge(service_calls::routes())
-        .merge(task_calls::routes())
-        .merge(network_calls::routes())
-        .merge(secret_or_config_calls::routes())
+        .merge(service_handlers::routes())
+        .merge(task_handlers::routes())
+        .merge(network_handlers::routes())
+        .merge(secret_or_config_handlers::routes())
 }

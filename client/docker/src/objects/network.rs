@@ -1,8 +1,8 @@
 //! Converts networks, whose format in Docker differs from that of all other cluster objects.
 
 use crate::error::{ApiError, Result};
-use crate::objects::amount::{labels, wire_labels};
-use crate::objects::unknown::{Unknown, unsupported};
+use crate::objects::units::{labels, wire_labels};
+use crate::objects::unknown_fields::{Unknown, unsupported};
 use crate::time::rfc3339;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -109,7 +109,7 @@ impl From<wire::Network> for Network {
 impl Network {
     /// The host network of each node. The Docker CLI inspects it before it creates a service with
     /// `--network host`.
-    pub(super) fn of_nodes() -> Self {
+    pub(super) fn host() -> Self {
         let network = wire::Network {
             id: HOST_NETWORK.to_owned(),
             spec: Some(wire::NetworkSpec {
@@ -149,7 +149,7 @@ pub(super) struct NewNetwork {
 impl NewNetwork {
     /// Converts the request. Ignored settings are added to `warnings`.
     pub(super) fn read(&self, warnings: &mut Vec<String>) -> Result<wire::NetworkSpec> {
-        self.unknown.refuse("the network's")?;
+        self.unknown.reject("the network's")?;
         if !matches!(self.driver.as_str(), "" | OVERLAY) {
             return Err(unsupported(&format!(
                 "networks of driver {}, only {OVERLAY}",
@@ -199,7 +199,7 @@ impl NewNetwork {
 
 impl Ipam {
     fn read(&self, spec: &mut wire::NetworkSpec) -> Result<()> {
-        self.unknown.refuse("IPAM")?;
+        self.unknown.reject("IPAM")?;
         if !matches!(self.driver.as_str(), "" | "default") {
             return Err(unsupported(&format!("IPAM.Driver {}", self.driver)));
         }
@@ -207,12 +207,9 @@ impl Ipam {
             return Err(unsupported(&format!("IPAM.Options {option}")));
         }
         for pool in &self.config {
-            pool.unknown.refuse("IPAM.Config")?;
+            pool.unknown.reject("IPAM.Config")?;
             let is_v6 = pool.subnet.contains(':');
-            let subnet = match is_v6 {
-                true => &mut spec.subnet6,
-                false => &mut spec.subnet,
-            };
+            let subnet = if is_v6 { &mut spec.subnet6 } else { &mut spec.subnet };
             if !subnet.is_empty() {
                 return Err(unsupported("several subnets of one address family"));
             }

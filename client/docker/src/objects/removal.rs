@@ -12,8 +12,8 @@ use weft_proto::spec::SecretOrConfigKind;
 use weft_proto::wire;
 
 /// Python clients time out after 60 seconds.
-const PATIENCE: Duration = Duration::from_secs(45);
-const PAUSE: Duration = Duration::from_millis(250);
+const TIMEOUT: Duration = Duration::from_secs(45);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Kind of the object to remove.
 #[derive(Clone, Copy, Debug)]
@@ -24,16 +24,16 @@ pub(super) enum Kind {
 
 /// Removes an object as soon as no stopping task uses it. Fails immediately if a service uses it.
 pub(super) async fn remove(cluster: &Cluster, kind: Kind, target: &str) -> Result<()> {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     loop {
-        let Err(refusal) = attempt(cluster, kind, target).await else {
+        let Err(error) = attempt(cluster, kind, target).await else {
             return Ok(());
         };
-        let in_use = refusal.code() == Code::FailedPrecondition;
+        let in_use = error.code() == Code::FailedPrecondition;
         if !in_use || Instant::now() >= end || has_services(cluster, kind, target).await? {
-            return Err(refusal.into());
+            return Err(error.into());
         }
-        sleep(PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -72,11 +72,11 @@ async fn has_services(cluster: &Cluster, kind: Kind, target: &str) -> Result<boo
         }
         Kind::SecretOrConfig(kind) => {
             let request = wire::ListMaterialsRequest { target, read: None };
-            let answer = match kind {
+            let response = match kind {
                 SecretOrConfigKind::Secret => control.list_secrets(request).await?,
                 SecretOrConfigKind::Config => control.list_configs(request).await?,
             };
-            let found = answer.into_inner().materials;
+            let found = response.into_inner().materials;
             Ok(found.iter().any(|listing| !listing.used_by.is_empty()))
         }
     }

@@ -2,9 +2,9 @@
 
 use crate::error::{ApiError, Result};
 use crate::object_meta::ObjectMeta;
-use crate::objects::amount::{labels, wire_labels};
-use crate::objects::revision;
-use crate::objects::unknown::{Unknown, unsupported};
+use crate::objects::content_version;
+use crate::objects::units::{labels, wire_labels};
+use crate::objects::unknown_fields::{Unknown, unsupported};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
@@ -72,10 +72,13 @@ impl SecretOrConfig {
             templating,
             ..Spec::default()
         };
-        let number = revision::of(&(&spec, current.map(|version| version.number)))?;
+        let number = content_version::of(&(&spec, current.map(|version| version.number)))?;
         spec.data = current.map_or(String::new(), |version| STANDARD.encode(&version.data));
-        let shown =
-            SecretOrConfig { id: object.id, meta: revision::shown(object.meta, number), spec };
+        let shown = SecretOrConfig {
+            id: object.id,
+            meta: content_version::shown(object.meta, number),
+            spec,
+        };
         Ok((shown, number))
     }
 }
@@ -83,7 +86,7 @@ impl SecretOrConfig {
 impl Spec {
     /// Converts the spec of a new secret or config.
     pub(super) fn read(&self) -> Result<wire::MaterialSpec> {
-        self.unknown.refuse("Spec")?;
+        self.unknown.reject("Spec")?;
         if let Some(driver) = self.driver.as_ref().filter(|driver| !driver.name.is_empty()) {
             return Err(unsupported(&format!("secrets of driver {}", driver.name)));
         }
@@ -118,7 +121,7 @@ impl Spec {
             return Err(ApiError::invalid(problem));
         }
         if new.template != old.is_template()? {
-            let problem = "cannot turn templating on or off: create another";
+            let problem = "cannot change whether it is a template: create another";
             return Err(ApiError::invalid(format!("{}: {problem}", old.name)));
         }
         Ok(())
@@ -174,9 +177,9 @@ mod tests {
         let vault = spec(json!({"Name": "pw", "Driver": {"Name": "vault"}}));
         assert!(vault.read().unwrap_err().message.contains("driver vault"));
         let (old, _) = SecretOrConfig::show(stored(1, b"")).unwrap();
-        let refused = |value| spec(value).check_change(&old.spec).unwrap_err().message;
-        assert!(refused(json!({"Name": "other"})).contains("renamed"));
-        assert!(refused(json!({"Name": "pw"})).contains("template"));
+        let error = |value| spec(value).check_change(&old.spec).unwrap_err().message;
+        assert!(error(json!({"Name": "other"})).contains("renamed"));
+        assert!(error(json!({"Name": "pw"})).contains("template"));
         old.spec.check_change(&old.spec).unwrap();
     }
 }

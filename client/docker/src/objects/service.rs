@@ -4,7 +4,7 @@ use crate::error::Result;
 use crate::object_meta::ObjectMeta;
 use crate::objects::addresses::Networks;
 use crate::objects::spec::{EndpointSpec, Mode, Port, ServiceSpec};
-use crate::objects::{revision, stopped};
+use crate::objects::{content_version, stopped};
 use crate::time::rfc3339;
 use serde::Serialize;
 use weft_proto::wire;
@@ -95,15 +95,16 @@ impl Service {
         let is_job = Mode::from(&stored).is_job();
         Ok(Service {
             id: service.id,
-            meta: revision::shown(service.meta, revision::of(&spec)?),
+            meta: content_version::shown(service.meta, content_version::of(&spec)?),
             previous_spec: service.previous.as_ref().map_or_else(|| spec.clone(), Into::into),
             endpoint: endpoint(&stored, &service.ports, &service.vips, networks),
-            update_status: match service.stopped {
-                true => Some(nothing_to_wait_for()),
-                false => service
+            update_status: if service.stopped {
+                Some(nothing_to_wait_for())
+            } else {
+                service
                     .update
                     .as_ref()
-                    .and_then(|update| shown_update(update, listing.running == listing.wanted)),
+                    .and_then(|update| shown_update(update, listing.running == listing.wanted))
             },
             service_status: with_status.then_some(ServiceStatus {
                 running_tasks: listing.running,
@@ -134,7 +135,7 @@ fn endpoint(
     networks: &Networks,
 ) -> Endpoint {
     let of_host = spec.task.iter().flat_map(|task| &task.host_ports);
-    let ports = ports.iter().map(Port::of_ingress);
+    let ports = ports.iter().map(Port::from_ingress);
     let virtual_ips = vips.iter().map(|vip| VirtualIp {
         network_id: vip.network_id.clone(),
         addr: networks.with_prefix(&vip.network_id, &vip.addr),

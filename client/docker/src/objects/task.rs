@@ -2,9 +2,9 @@
 
 use crate::object_meta::ObjectMeta;
 use crate::objects::addresses::Networks;
-use crate::objects::amount::labels;
 use crate::objects::service::Iteration;
 use crate::objects::spec::{Mode, Port, TaskSpec};
+use crate::objects::units::labels;
 use crate::time::rfc3339;
 use serde::Serialize;
 use weft_proto::spec::Labels;
@@ -115,11 +115,10 @@ impl Task {
             meta: task.meta.into(),
             labels: Labels::new(),
             service_id: task.service_id,
-            slot: mode.has_slots().then(|| match mode.is_job() {
-                // Clients that wait for a job use it as an index.
-                true => task.slot.saturating_sub(1),
-                false => task.slot,
-            }),
+            // Clients that wait for a job use its slots as indexes, from zero.
+            slot: mode
+                .has_slots()
+                .then(|| if mode.is_job() { task.slot.saturating_sub(1) } else { task.slot }),
             node_id: task.node_id,
             status: TaskStatus {
                 timestamp: rfc3339(status.at_ms),

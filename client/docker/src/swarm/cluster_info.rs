@@ -27,25 +27,25 @@ pub(crate) struct ClusterInfo {
 
 impl ClusterInfo {
     /// Queries this node's manager.
-    pub(crate) async fn ask(cluster: &Cluster, read: Option<wire::ReadOptions>) -> Result<Self> {
+    pub(crate) async fn fetch(cluster: &Cluster, read: Option<wire::ReadOptions>) -> Result<Self> {
         let request = wire::GetClusterRequest { read };
-        let answer = cluster.control().get_cluster(request).await?.into_inner();
+        let response = cluster.control().get_cluster(request).await?.into_inner();
         // This call needs a quorum. Without one, the root CA is omitted.
         let ca = cluster.control().get_ca(wire::GetCaRequest {}).await;
         let ca = match (ca, read) {
             (Ok(ca), _) => ca.into_inner(),
             (Err(_), Some(_)) => wire::GetCaResponse::default(),
-            (Err(refused), None) => return Err(refused.into()),
+            (Err(error), None) => return Err(error.into()),
         };
-        Ok(Self::of(answer, &ca))
+        Ok(Self::of(response, &ca))
     }
 
-    fn of(answer: wire::GetClusterResponse, ca: &wire::GetCaResponse) -> Self {
-        let settings = answer.settings.unwrap_or_default();
+    fn of(response: wire::GetClusterResponse, ca: &wire::GetCaResponse) -> Self {
+        let settings = response.settings.unwrap_or_default();
         ClusterInfo {
-            id: answer.id,
-            meta: answer.meta.into(),
-            spec: SwarmSpec::of(settings.certificate_ttl_ms, answer.autolock),
+            id: response.id,
+            meta: response.meta.into(),
+            spec: SwarmSpec::of(settings.certificate_ttl_ms, response.autolock),
             tls_info: TlsInfo::of(ca),
             root_rotation_in_progress: ca.rotation.is_some(),
             default_addr_pool: settings.address_pools,

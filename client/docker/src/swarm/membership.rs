@@ -130,7 +130,7 @@ pub(super) async fn init(
     if !request.force_new_cluster {
         check_is_new(&cluster).await?;
     }
-    let made = cluster.node()?.init(request).await?.into_inner();
+    let created = cluster.node()?.init(request).await?.into_inner();
     if certificate_ttl_ms.is_some() {
         let update = wire::UpdateClusterRequest {
             certificate_ttl_ms,
@@ -138,8 +138,8 @@ pub(super) async fn init(
         };
         cluster.control().update_cluster(update).await?;
     }
-    wait_until_ready(&cluster, &made.node_id).await;
-    Ok(Json(made.node_id))
+    wait_until_ready(&cluster, &created.node_id).await;
+    Ok(Json(created.node_id))
 }
 
 /// Waits until the cluster lists this node, as Docker does. That takes a moment, and clients list
@@ -179,7 +179,7 @@ pub(super) async fn join(
         };
         match join_through(&cluster, join).await {
             Ok(()) => return Ok(()),
-            Err(refused) => last = refused,
+            Err(error) => last = error,
         }
     }
     Err(last)
@@ -188,11 +188,11 @@ pub(super) async fn join(
 async fn join_through(cluster: &Cluster, request: wire::JoinRequest) -> Result<()> {
     let mut node = String::new();
     for _ in 0..APPROVAL_POLLS {
-        let answer = cluster.node()?.join(request.clone()).await?.into_inner();
-        if !answer.waits {
+        let response = cluster.node()?.join(request.clone()).await?.into_inner();
+        if !response.waits {
             return Ok(());
         }
-        node = answer.node_id;
+        node = response.node_id;
         sleep(APPROVAL_POLL).await;
     }
     Err(ApiError::unavailable(format!(
@@ -250,8 +250,8 @@ mod tests {
             (r#"{"ListenAddr":"192.0.2.1:2377"}"#, "ListenAddr"),
             (r#"{"Availability":"busy"}"#, "expected active, pause or drain"),
         ] {
-            let refused = read(text).unwrap_err();
-            assert!(refused.message.contains(words), "{refused}");
+            let error = read(text).unwrap_err();
+            assert!(error.message.contains(words), "{error}");
         }
     }
 }

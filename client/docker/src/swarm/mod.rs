@@ -46,7 +46,7 @@ struct JoinTokens {
 }
 
 async fn inspect(State(cluster): State<Cluster>) -> Result<Json<Swarm>> {
-    let info = ClusterInfo::ask(&cluster, None).await?;
+    let info = ClusterInfo::fetch(&cluster, None).await?;
     let join_tokens = JoinTokens {
         worker: join_token(&cluster, wire::NodeRole::Worker, false).await?,
         manager: join_token(&cluster, wire::NodeRole::Manager, false).await?,
@@ -58,6 +58,6 @@ async fn inspect(State(cluster): State<Cluster>) -> Result<Json<Swarm>> {
 async fn join_token(cluster: &Cluster, role: wire::NodeRole, rotate: bool) -> Result<String> {
     let request =
         wire::GetJoinTokenRequest { role: role.into(), rotate, request_id: String::new() };
-    let answer = cluster.control().get_join_token(request).await?;
-    Ok(answer.into_inner().token)
+    let response = cluster.control().get_join_token(request).await?;
+    Ok(response.into_inner().token)
 }

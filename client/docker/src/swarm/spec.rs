@@ -103,7 +103,7 @@ impl SwarmSpec {
         let history = self.orchestration.task_history_retention_limit;
         let heartbeat = u64::try_from(Duration::from_secs(5).as_nanos()).unwrap_or_default();
         let raft = &self.raft;
-        let refused = [
+        let error = [
             ("Name", !matches!(self.name.as_str(), "" | "default")),
             ("Labels", !self.labels.is_empty()),
             (
@@ -125,7 +125,7 @@ impl SwarmSpec {
             ("CAConfig.ExternalCAs", !self.ca.external_cas.is_empty()),
             ("TaskDefaults.LogDriver", self.task_defaults.log_driver.is_some()),
         ];
-        match refused.into_iter().find(|(_, refused)| *refused) {
+        match error.into_iter().find(|(_, error)| *error) {
             Some((field, _)) => {
                 Err(ApiError::unsupported(format!("Weft has no setting {field}: leave it out")))
             }
@@ -167,9 +167,9 @@ mod tests {
             (r#"{"Dispatcher":{"HeartbeatPeriod":1}}"#, "HeartbeatPeriod"),
             (r#"{"CAConfig":{"ExternalCAs":[{"URL":"x"}]}}"#, "ExternalCAs"),
         ] {
-            let refused = read(text).check().unwrap_err();
-            assert_eq!(refused.status.as_u16(), 501);
-            assert!(refused.message.contains(field), "{refused}");
+            let error = read(text).check().unwrap_err();
+            assert_eq!(error.status.as_u16(), 501);
+            assert!(error.message.contains(field), "{error}");
         }
     }
 }

@@ -20,8 +20,8 @@ pub(super) async fn unlock_key(State(cluster): State<Cluster>) -> Result<Json<Un
     let mut unlock_key = String::new();
     if cluster.control().get_cluster(request).await?.get_ref().autolock {
         let request = wire::GetUnlockKeyRequest { rotate: false };
-        let answer = cluster.control().get_unlock_key(request).await?;
-        unlock_key = answer.into_inner().unlock_key;
+        let response = cluster.control().get_unlock_key(request).await?;
+        unlock_key = response.into_inner().unlock_key;
     }
     Ok(Json(UnlockKey { unlock_key }))
 }

@@ -30,7 +30,7 @@ pub(super) async fn update(
     let request = wire::GetClusterRequest { read: None };
     let present = control.get_cluster(request).await?.into_inner();
     let ttl = present.settings.unwrap_or_default().certificate_ttl_ms;
-    let changed_ttl = spec.certificate_ttl_ms().filter(|asked| *asked != ttl);
+    let changed_ttl = spec.certificate_ttl_ms().filter(|requested| *requested != ttl);
     // Called even without a change, to check the version before anything else is done.
     if query.version != 0 || changed_ttl.is_some() {
         let request = wire::UpdateClusterRequest {

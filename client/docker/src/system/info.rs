@@ -1,5 +1,6 @@
 //! Serves `docker info`: the container engine's response, overlaid with the node's cluster state.
 
+use crate::api_version::SERVER_VERSION;
 use crate::body::Json;
 use crate::cluster::Cluster;
 use crate::engine;
@@ -7,7 +8,6 @@ use crate::error::{ApiError, Result};
 use crate::system::machine::Machine;
 use crate::system::swarm_state::SwarmState;
 use crate::time::rfc3339;
-use crate::version::SERVER_VERSION;
 use axum::body::to_bytes;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -23,7 +23,7 @@ pub(super) async fn info(State(cluster): State<Cluster>) -> Result<Json<Value>> 
     // The rest is still valid if the engine is missing or unresponsive.
     info.extend(engine_info(&cluster).await.unwrap_or_default());
     add_own(&mut info, &local, cluster.now().as_millis());
-    let swarm = SwarmState::ask(&cluster, local).await;
+    let swarm = SwarmState::fetch(&cluster, local).await;
     let swarm = serde_json::to_value(swarm).map_err(|err| {
         ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, format!("cannot write JSON: {err}"))
     })?;
@@ -34,8 +34,8 @@ pub(super) async fn info(State(cluster): State<Cluster>) -> Result<Json<Value>> 
 /// Queries the container engine's own `/info`.
 async fn engine_info(cluster: &Cluster) -> Option<Map<String, Value>> {
     let socket = cluster.engine().socket()?;
-    let answer = engine::ask(&socket, "/info").await.ok()?;
-    let text = to_bytes(answer.into_body(), ENGINE_INFO_MAX).await.ok()?;
+    let response = engine::send_get(&socket, "/info").await.ok()?;
+    let text = to_bytes(response.into_body(), ENGINE_INFO_MAX).await.ok()?;
     serde_json::from_slice(&text).ok()
 }
 

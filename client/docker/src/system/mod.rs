@@ -4,11 +4,11 @@ mod info;
 mod machine;
 mod swarm_state;
 
+use crate::api_version::{ApiVersion, SERVER_VERSION};
 use crate::body::Json;
 use crate::cluster::Cluster;
 use crate::system::machine::Machine;
 use crate::system::swarm_state::LocalNodeState;
-use crate::version::{ApiVersion, SERVER_VERSION};
 use axum::Router;
 use axum::extract::State;
 use axum::http::header;

@@ -73,19 +73,19 @@ struct RemoteManager {
 impl SwarmState {
     /// Queries this node's manager, if it is one. Uses stale reads, since `docker info` must work
     /// without a leader.
-    pub(super) async fn ask(cluster: &Cluster, local: wire::InfoResponse) -> Self {
+    pub(super) async fn fetch(cluster: &Cluster, local: wire::InfoResponse) -> Self {
         let mut state = Self::of(local);
         if !state.control_available {
             return state;
         }
         let request = wire::ListNodesRequest { read: STALE };
         let nodes = cluster.control().list_nodes(request).await;
-        match (nodes, ClusterInfo::ask(cluster, STALE).await) {
+        match (nodes, ClusterInfo::fetch(cluster, STALE).await) {
             (Ok(nodes), Ok(info)) => state.add(&nodes.into_inner(), info),
             // Users who are restricted to a stack may use the manager, but not list nodes.
-            (Err(refused), _) if refused.code() == Code::PermissionDenied => {}
-            (Err(refused), _) => refused.message().clone_into(&mut state.error),
-            (_, Err(refused)) => state.error = refused.message,
+            (Err(error), _) if error.code() == Code::PermissionDenied => {}
+            (Err(error), _) => error.message().clone_into(&mut state.error),
+            (_, Err(error)) => state.error = error.message,
         }
         state
     }

@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 async fn serve_engine(listener: UnixListener) {
     let echo = axum::Router::new().fallback(|mut request: Request<Body>| async move {
         let path = request.uri().to_string();
-        let answer = axum::http::Response::builder().header("Api-Version", "1.41");
+        let response = axum::http::Response::builder().header("Api-Version", "1.41");
         let upgrades = request.headers().contains_key("Upgrade");
         let connection = hyper::upgrade::on(&mut request);
         let body = to_bytes(request.into_body(), usize::MAX).await.unwrap();
@@ -22,14 +22,15 @@ async fn serve_engine(listener: UnixListener) {
                 tokio::io::copy(&mut read, &mut write).await.unwrap();
                 write.shutdown().await.unwrap();
             });
-            let answer = answer.status(101).header("Connection", "Upgrade");
-            return answer.header("Upgrade", "tcp").body(Body::empty()).unwrap();
+            let response = response.status(101).header("Connection", "Upgrade");
+            return response.header("Upgrade", "tcp").body(Body::empty()).unwrap();
         }
-        let text = match path.ends_with("/networks") {
-            true => r#"[{"Name":"bridge","Scope":"local"}]"#.to_owned(),
-            false => format!("{{\"path\":\"{path}\",\"bytes\":{}}}", body.len()),
+        let text = if path.ends_with("/networks") {
+            r#"[{"Name":"bridge","Scope":"local"}]"#.to_owned()
+        } else {
+            format!("{{\"path\":\"{path}\",\"bytes\":{}}}", body.len())
         };
-        answer.body(Body::from(text)).unwrap()
+        response.body(Body::from(text)).unwrap()
     });
     axum::serve(listener, echo).await.unwrap();
 }
@@ -52,11 +53,11 @@ async fn container_requests_reach_the_engine_in_a_version_that_it_supports() {
         ("GET", "/volumes", "", "/volumes"),
         ("POST", "/v1.44/build?t=a", &context, "/v1.41/build?t=a"),
     ] {
-        let answer = ask(&cluster, method, path, body).await.json();
-        assert_eq!(answer["path"], reached);
-        assert_eq!(answer["bytes"], body.len());
+        let response = call(&cluster, method, path, body).await.json();
+        assert_eq!(response["path"], reached);
+        assert_eq!(response["bytes"], body.len());
     }
-    let nodes = ask(&cluster, "GET", "/nodes", "").await.json();
+    let nodes = call(&cluster, "GET", "/nodes", "").await.json();
     assert_eq!(nodes.as_array().unwrap().len(), 2);
 }
 
@@ -65,10 +66,10 @@ async fn an_unreachable_engine_is_named_in_the_error() {
     let dir = tempfile::tempdir().unwrap();
     let socket = dir.path().join("nobody.sock");
     let cluster = two_nodes().connect_with(Engine::new(move || Some(socket.clone())));
-    let refused = ask(&cluster, "GET", "/containers/json", "").await;
-    assert_eq!(refused.status, StatusCode::SERVICE_UNAVAILABLE);
-    assert!(refused.text.contains("nobody.sock"), "{}", refused.text);
-    let info = ask(&cluster, "GET", "/info", "").await;
+    let error = call(&cluster, "GET", "/containers/json", "").await;
+    assert_eq!(error.status, StatusCode::SERVICE_UNAVAILABLE);
+    assert!(error.text.contains("nobody.sock"), "{}", error.text);
+    let info = call(&cluster, "GET", "/info", "").await;
     assert_eq!(info.status, StatusCode::OK, "{}", info.text);
 }
 
@@ -113,18 +114,18 @@ async fn engine_networks_are_listed_alongside_cluster_networks() {
     let dir = tempfile::tempdir().unwrap();
     let fake = two_nodes().returns("ListNetworks", &found);
     let cluster = fake.connect_with(engine_in(dir.path()));
-    let networks = ask(&cluster, "GET", "/v1.44/networks", "").await.json();
+    let networks = call(&cluster, "GET", "/v1.44/networks", "").await.json();
     let names: Vec<_> = networks.as_array().unwrap().iter().map(|n| &n["Name"]).collect();
     assert_eq!(names, ["shop", "bridge"]);
     // As docker compose creates one.
     let new = r#"{"Name":"app_default","Driver":""}"#;
-    let made = ask(&cluster, "POST", "/networks/create", new).await.json();
-    assert_eq!(made["bytes"], new.len());
+    let created = call(&cluster, "POST", "/networks/create", new).await.json();
+    assert_eq!(created["bytes"], new.len());
 
     let missing = tonic::Status::not_found("there is no network");
     let fake = FakeCluster::default().fails("ListNetworks", missing);
     let second = tempfile::tempdir().unwrap();
     let cluster = fake.connect_with(engine_in(second.path()));
-    let local = ask(&cluster, "GET", "/networks/app_default", "").await;
+    let local = call(&cluster, "GET", "/networks/app_default", "").await;
     assert_eq!(local.json()["path"], "/networks/app_default");
 }

@@ -1,13 +1,13 @@
 //! Tests the API through HTTP requests, as clients send them.
 
-mod client;
-mod clients;
+mod docker_cli;
 mod engine;
 mod removal;
 mod requests;
 mod secrets;
 mod services;
 mod stacks;
+mod third_party_tools;
 
 use crate::cluster::Cluster;
 use crate::engine::Engine;
@@ -39,25 +39,25 @@ impl Connect for FakeCluster {
 
 /// A response as a client sees it.
 #[derive(Debug)]
-struct Answer {
+struct TestResponse {
     status: StatusCode,
     headers: HeaderMap,
     text: String,
 }
 
-impl Answer {
+impl TestResponse {
     fn json(&self) -> Value {
         serde_json::from_str(&self.text).unwrap_or_else(|err| panic!("{err}: {}", self.text))
     }
 }
 
-async fn ask(cluster: &Cluster, method: &str, path: &str, body: &str) -> Answer {
+async fn call(cluster: &Cluster, method: &str, path: &str, body: &str) -> TestResponse {
     let request =
         Request::builder().method(method).uri(path).body(Body::from(body.to_owned())).unwrap();
-    let answer = routes(cluster.clone()).oneshot(request).await.unwrap();
-    let (parts, body) = answer.into_parts();
+    let response = routes(cluster.clone()).oneshot(request).await.unwrap();
+    let (parts, body) = response.into_parts();
     let body = to_bytes(body, usize::MAX).await.unwrap();
-    Answer {
+    TestResponse {
         status: parts.status,
         headers: parts.headers,
         text: String::from_utf8(body.to_vec()).unwrap(),

@@ -19,7 +19,7 @@ async fn a_removal_waits_for_tasks_that_are_stopping() {
         .returns("ListSecrets", &wire::ListMaterialsResponse::default());
     let cluster = fake.connect();
     for (path, method) in [("/networks/net", "RemoveNetwork"), ("/secrets/pw", "RemoveSecret")] {
-        let gone = ask(&cluster, "DELETE", path, "").await;
+        let gone = call(&cluster, "DELETE", path, "").await;
         assert_eq!(gone.status, StatusCode::NO_CONTENT, "{}", gone.text);
         assert_eq!(fake.requests::<wire::RemoveNetworkRequest>(method).len(), 2);
     }
@@ -40,10 +40,10 @@ async fn removing_an_object_that_a_service_uses_fails_immediately() {
         .returns("ListConfigs", &found)
         .fails("RemoveNetwork", Status::not_found("there is no network"));
     let cluster = fake.connect();
-    let refused = ask(&cluster, "DELETE", "/configs/site", "").await;
-    assert_eq!(refused.status, StatusCode::BAD_REQUEST);
-    assert!(refused.text.contains("service web"));
+    let error = call(&cluster, "DELETE", "/configs/site", "").await;
+    assert_eq!(error.status, StatusCode::BAD_REQUEST);
+    assert!(error.text.contains("service web"));
     assert_eq!(fake.requests::<wire::RemoveMaterialRequest>("RemoveConfig").len(), 1);
-    let missing = ask(&cluster, "DELETE", "/networks/net", "").await;
+    let missing = call(&cluster, "DELETE", "/networks/net", "").await;
     assert_eq!(missing.status, StatusCode::NOT_FOUND);
 }

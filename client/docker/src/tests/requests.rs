@@ -9,12 +9,12 @@ use tonic::metadata::MetadataValue;
 async fn a_ping_reports_version_and_role_with_and_without_a_version_prefix() {
     let cluster = two_nodes().connect();
     for path in ["/_ping", "/v1.24/_ping"] {
-        let pong = ask(&cluster, "GET", path, "").await;
+        let pong = call(&cluster, "GET", path, "").await;
         assert_eq!((pong.status, pong.text.as_str()), (StatusCode::OK, "OK"));
         assert_eq!(pong.headers["Api-Version"], "1.44");
         assert_eq!(pong.headers["Ostype"], "linux");
         assert_eq!(pong.headers["Swarm"], "active/manager");
-        let head = ask(&cluster, "HEAD", path, "").await;
+        let head = call(&cluster, "HEAD", path, "").await;
         assert_eq!((head.status, head.text.as_str()), (StatusCode::OK, ""));
     }
 }
@@ -30,13 +30,13 @@ async fn errors_are_json_and_have_the_headers_too() {
         ("GET", "/nodes?filters=%7B%22colour%22%3A%5B%22red%22%5D%7D", 400, "colour"),
         ("POST", "/nodes/n1/update", 400, "invalid Availability"),
     ] {
-        let refused = ask(&cluster, method, path, "").await;
-        assert_eq!(refused.status.as_u16(), status, "{path}: {}", refused.text);
+        let error = call(&cluster, method, path, "").await;
+        assert_eq!(error.status.as_u16(), status, "{path}: {}", error.text);
         // If a charset follows, Docker's client prints the raw JSON.
-        assert_eq!(refused.headers["Content-Type"], "application/json");
-        assert_eq!(refused.headers["Api-Version"], "1.44");
-        let said = refused.json()["message"].as_str().unwrap().to_owned();
-        assert!(said.contains(message), "{path}: {said}");
+        assert_eq!(error.headers["Content-Type"], "application/json");
+        assert_eq!(error.headers["Api-Version"], "1.44");
+        let stderr = error.json()["message"].as_str().unwrap().to_owned();
+        assert!(stderr.contains(message), "{path}: {stderr}");
     }
 }
 
@@ -44,16 +44,16 @@ async fn errors_are_json_and_have_the_headers_too() {
 async fn an_oversized_or_malformed_body_is_rejected() {
     let cluster = two_nodes().connect();
     let large = format!("{{\"Name\":\"{}\"}}", "x".repeat(5 << 20));
-    let refused = ask(&cluster, "POST", "/nodes/n1/update", &large).await;
-    assert_eq!(refused.status, StatusCode::PAYLOAD_TOO_LARGE);
-    let refused = ask(&cluster, "POST", "/swarm/init", "{").await;
-    assert!(refused.text.contains("invalid JSON"), "{}", refused.text);
+    let error = call(&cluster, "POST", "/nodes/n1/update", &large).await;
+    assert_eq!(error.status, StatusCode::PAYLOAD_TOO_LARGE);
+    let error = call(&cluster, "POST", "/swarm/init", "{").await;
+    assert!(error.text.contains("invalid JSON"), "{}", error.text);
 }
 
 #[tokio::test]
 async fn nodes_are_listed_with_what_traefik_prometheus_and_portainer_read() {
     let cluster = two_nodes().connect();
-    let nodes = ask(&cluster, "GET", "/v1.24/nodes", "").await.json();
+    let nodes = call(&cluster, "GET", "/v1.24/nodes", "").await.json();
     let first = &nodes[0];
     assert_eq!(first["Version"]["Index"], 7);
     assert_eq!(first["CreatedAt"], "2023-11-14T22:13:20.000000000Z");
@@ -64,7 +64,7 @@ async fn nodes_are_listed_with_what_traefik_prometheus_and_portainer_read() {
     assert_eq!(first["ManagerStatus"]["Leader"], true);
     assert_eq!(nodes[1]["ManagerStatus"], Value::Null);
     let filters = "/nodes?filters=%7B%22name%22%3A%7B%22n2%22%3Atrue%7D%7D";
-    let filtered = ask(&cluster, "GET", filters, "").await.json();
+    let filtered = call(&cluster, "GET", filters, "").await.json();
     assert_eq!(filtered.as_array().unwrap().len(), 1);
     assert_eq!(filtered[0]["Description"]["Hostname"], "n2");
 }
@@ -74,11 +74,11 @@ async fn a_node_update_carries_the_version_that_the_client_saw() {
     let fake = two_nodes();
     let cluster = fake.connect();
     let spec = r#"{"Labels":{},"Role":"manager","Availability":"drain"}"#;
-    let done = ask(&cluster, "POST", "/v1.41/nodes/b2b/update?version=7", spec).await;
+    let done = call(&cluster, "POST", "/v1.41/nodes/b2b/update?version=7", spec).await;
     assert_eq!(done.status, StatusCode::OK, "{}", done.text);
-    let asked: Vec<wire::UpdateNodeRequest> = fake.requests("UpdateNode");
-    assert_eq!((asked[0].version, asked[0].role), (7, None));
-    assert_eq!(asked[0].remove_labels, ["disk"]);
+    let requests: Vec<wire::UpdateNodeRequest> = fake.requests("UpdateNode");
+    assert_eq!((requests[0].version, requests[0].role), (7, None));
+    assert_eq!(requests[0].remove_labels, ["disk"]);
 
     let outdated = Status::aborted("node n1 was changed meanwhile");
     let nodes: wire::ListNodesResponse = wire::ListNodesResponse {
@@ -89,7 +89,7 @@ async fn a_node_update_carries_the_version_that_the_client_saw() {
         .returns("ListNodes", &nodes)
         .returns("GetCa", &wire::GetCaResponse::default())
         .fails("UpdateNode", outdated);
-    let late = ask(&fake.connect(), "POST", "/nodes/c3/update?version=6", spec).await;
+    let late = call(&fake.connect(), "POST", "/nodes/c3/update?version=6", spec).await;
     assert_eq!(late.status, StatusCode::INTERNAL_SERVER_ERROR);
     assert!(late.text.contains("update out of sequence"), "{}", late.text);
 }
@@ -98,14 +98,14 @@ async fn a_node_update_carries_the_version_that_the_client_saw() {
 async fn ansible_finds_all_settings_of_the_swarm_and_sends_them_back_unchanged() {
     let fake = two_nodes();
     let cluster = fake.connect();
-    let swarm = ask(&cluster, "GET", "/v1.44/swarm", "").await.json();
+    let swarm = call(&cluster, "GET", "/v1.44/swarm", "").await.json();
     assert_eq!(swarm["Version"]["Index"], 3);
     assert_eq!(swarm["JoinTokens"]["Worker"], "WEFT-1-secret");
     assert!(swarm["Spec"]["TaskDefaults"].is_object());
     assert_eq!(swarm["Spec"]["CAConfig"]["NodeCertExpiry"], 86_400_000_000_000_u64);
     let spec = swarm["Spec"].to_string();
     let path = "/swarm/update?version=3&rotateWorkerToken=true&rotateManagerToken=false";
-    let done = ask(&cluster, "POST", path, &spec).await;
+    let done = call(&cluster, "POST", path, &spec).await;
     assert_eq!(done.status, StatusCode::OK, "{}", done.text);
     let updates: Vec<wire::UpdateClusterRequest> = fake.requests("UpdateCluster");
     assert_eq!((updates[0].version, updates[0].certificate_ttl_ms), (3, None));
@@ -118,7 +118,7 @@ async fn ansible_finds_all_settings_of_the_swarm_and_sends_them_back_unchanged()
 #[tokio::test]
 async fn portainer_finds_a_manager_and_the_keys_of_its_snapshot() {
     let cluster = two_nodes().connect();
-    let info = ask(&cluster, "GET", "/info", "").await.json();
+    let info = call(&cluster, "GET", "/info", "").await.json();
     assert_eq!(info["Swarm"]["ControlAvailable"], true);
     assert_eq!(info["Swarm"]["LocalNodeState"], "active");
     assert!(!info["Swarm"]["NodeID"].as_str().unwrap().is_empty());
@@ -130,7 +130,7 @@ async fn portainer_finds_a_manager_and_the_keys_of_its_snapshot() {
         ("/plugins", "[]"),
         ("/volumes", r#"{"Volumes":[],"Warnings":[]}"#),
     ] {
-        assert_eq!(ask(&cluster, "GET", path, "").await.text, expected);
+        assert_eq!(call(&cluster, "GET", path, "").await.text, expected);
     }
 }
 
@@ -146,13 +146,13 @@ async fn a_node_without_a_cluster_responds_with_dockers_code_and_message() {
         .returns("Info", &info);
     let cluster = fake.connect();
     for path in ["/swarm", "/nodes"] {
-        let refused = ask(&cluster, "GET", path, "").await;
-        assert_eq!(refused.status, StatusCode::SERVICE_UNAVAILABLE);
-        assert!(refused.text.contains("This node is not a swarm manager"));
+        let error = call(&cluster, "GET", path, "").await;
+        assert_eq!(error.status, StatusCode::SERVICE_UNAVAILABLE);
+        assert!(error.text.contains("This node is not a swarm manager"));
     }
-    let info = ask(&cluster, "GET", "/info", "").await.json();
+    let info = call(&cluster, "GET", "/info", "").await.json();
     assert_eq!(info["Swarm"]["LocalNodeState"], "inactive");
-    let left = ask(&cluster, "POST", "/swarm/leave?force=1", "").await;
+    let left = call(&cluster, "POST", "/swarm/leave?force=1", "").await;
     assert_eq!(left.status, StatusCode::SERVICE_UNAVAILABLE);
 }
 
@@ -195,15 +195,15 @@ async fn logs_and_events_are_streamed_until_they_end() {
         .streams("ServiceLogs", &[line])
         .streams("Watch", &events);
     let cluster = fake.connect();
-    let logs = ask(&cluster, "GET", "/v1.44/services/web/logs?stdout=1", "").await;
+    let logs = call(&cluster, "GET", "/v1.44/services/web/logs?stdout=1", "").await;
     assert_eq!(logs.headers["Content-Type"], "application/vnd.docker.multiplexed-stream");
     assert_eq!(logs.text, "\u{1}\0\0\0\0\0\0\u{6}hello\n");
     let path = "/events?since=1500000000&until=1650000000";
-    let events = ask(&cluster, "GET", path, "").await;
+    let events = call(&cluster, "GET", path, "").await;
     assert_eq!(events.text.lines().count(), 1, "{}", events.text);
     assert_eq!(events.json()["Actor"]["Attributes"]["type"], "overlay");
-    let asked: Vec<wire::WatchRequest> = fake.requests("Watch");
-    assert_eq!((asked[0].since_ms, asked[0].until_revision), (1_500_000_000_000, 9));
+    let requests: Vec<wire::WatchRequest> = fake.requests("Watch");
+    assert_eq!((requests[0].since_ms, requests[0].until_revision), (1_500_000_000_000, 9));
 }
 
 #[tokio::test]
@@ -218,18 +218,18 @@ async fn a_remote_cluster_is_served_without_node_local_calls() {
         .returns("GetCluster", &wire::GetClusterResponse::default())
         .returns("GetCa", &wire::GetCaResponse::default());
     let cluster = Cluster::remote(fake.channel(), Arc::new(FixedClock));
-    let info = ask(&cluster, "GET", "/info", "").await.json();
+    let info = call(&cluster, "GET", "/info", "").await.json();
     assert_eq!(info["Name"], "n1");
     assert_eq!(info["Swarm"]["ControlAvailable"], true);
-    let refused = ask(&cluster, "POST", "/swarm/leave", "").await;
-    assert_eq!(refused.status, StatusCode::NOT_IMPLEMENTED);
+    let error = call(&cluster, "POST", "/swarm/leave", "").await;
+    assert_eq!(error.status, StatusCode::NOT_IMPLEMENTED);
 
     // Users who are restricted to a stack may not list nodes.
     let denied = Status::permission_denied("only your stack");
     let fake = FakeCluster::default().fails("ListNodes", denied);
     let cluster = Cluster::remote(fake.channel(), Arc::new(FixedClock));
-    let pong = ask(&cluster, "GET", "/_ping", "").await;
+    let pong = call(&cluster, "GET", "/_ping", "").await;
     assert_eq!(pong.headers["Swarm"], "active/manager");
-    let info = ask(&cluster, "GET", "/info", "").await.json();
+    let info = call(&cluster, "GET", "/info", "").await.json();
     assert_eq!(info["Swarm"]["Error"], "");
 }

@@ -25,22 +25,22 @@ async fn labels_and_data_change_and_the_same_labels_do_not() {
         .returns("ListSecrets", &found("pw"))
         .returns("UpdateSecret", &wire::UpdateMaterialResponse::default());
     let cluster = fake.connect();
-    let secret = ask(&cluster, "GET", "/secrets/pw", "").await.json();
+    let secret = call(&cluster, "GET", "/secrets/pw", "").await.json();
     let path = format!("/secrets/pwid/update?version={}", secret["Version"]["Index"]);
     for spec in [
         r#"{"Name":"pw","Labels":{"a":"1"}}"#,
         r#"{"Name":"pw","Labels":{"a":"2"}}"#,
         r#"{"Name":"pw","Labels":{"a":"1"},"Data":"bmV3"}"#,
     ] {
-        let done = ask(&cluster, "POST", &path, spec).await;
+        let done = call(&cluster, "POST", &path, spec).await;
         assert_eq!(done.status, StatusCode::OK, "{}", done.text);
     }
-    let asked: Vec<wire::UpdateMaterialRequest> = fake.requests("UpdateSecret");
-    assert_eq!(asked.len(), 2, "the first one changes nothing");
-    let labels = asked[0].labels.clone().unwrap().labels;
-    assert_eq!((labels, asked[0].data.len()), (vec![label("a", "2")], 0));
-    assert_eq!((&asked[1].labels, asked[1].data.as_slice()), (&None, &b"new"[..]));
-    let old = ask(&cluster, "POST", "/secrets/pwid/update?version=1", "{}").await;
+    let requests: Vec<wire::UpdateMaterialRequest> = fake.requests("UpdateSecret");
+    assert_eq!(requests.len(), 2, "the first one changes nothing");
+    let labels = requests[0].labels.clone().unwrap().labels;
+    assert_eq!((labels, requests[0].data.len()), (vec![label("a", "2")], 0));
+    assert_eq!((&requests[1].labels, requests[1].data.as_slice()), (&None, &b"new"[..]));
+    let old = call(&cluster, "POST", "/secrets/pwid/update?version=1", "{}").await;
     assert!(old.text.contains("update out of sequence"));
 }
 
@@ -54,17 +54,17 @@ async fn secrets_are_found_by_all_names_of_a_stack_at_once() {
     ] {
         let filter: String = form_urlencoded::byte_serialize(filter.as_bytes()).collect();
         let path = format!("/configs?filters={filter}");
-        let list = ask(&cluster, "GET", &path, "").await.json();
+        let list = call(&cluster, "GET", &path, "").await.json();
         assert_eq!(list.as_array().unwrap().len(), count, "{filter}");
     }
-    assert_eq!(ask(&cluster, "GET", "/configs", "").await.json()[0]["ID"], "pwid");
+    assert_eq!(call(&cluster, "GET", "/configs", "").await.json()[0]["ID"], "pwid");
 }
 
 #[tokio::test]
 async fn data_that_is_not_base64_is_rejected() {
     let cluster = FakeCluster::default().connect();
     let body = r#"{"Name":"pw","Data":"not base64"}"#;
-    let refused = ask(&cluster, "POST", "/secrets/create", body).await;
-    assert_eq!(refused.status, StatusCode::BAD_REQUEST);
-    assert!(refused.text.contains("base64"));
+    let error = call(&cluster, "POST", "/secrets/create", body).await;
+    assert_eq!(error.status, StatusCode::BAD_REQUEST);
+    assert!(error.text.contains("base64"));
 }

@@ -70,13 +70,13 @@ async fn services_are_filtered_as_in_swarm_mode() {
         (r#"{"id":["4zv3"],"mode":["replicated"]}"#, 1),
     ] {
         let path = format!("/v1.41/services?status=true&filters={}", query(filters));
-        let services = ask(&cluster, "GET", &path, "").await.json();
+        let services = call(&cluster, "GET", &path, "").await.json();
         assert_eq!(services.as_array().unwrap().len(), found, "{filters}");
     }
-    let all = ask(&cluster, "GET", "/services?status=1", "").await.json();
+    let all = call(&cluster, "GET", "/services?status=1", "").await.json();
     assert_eq!(all[0]["ServiceStatus"]["DesiredTasks"], 2);
     assert_eq!(all[0]["Endpoint"]["VirtualIPs"][0]["Addr"], "10.0.1.2/24");
-    let one = ask(&cluster, "GET", "/services/web", "").await.json();
+    let one = call(&cluster, "GET", "/services/web", "").await.json();
     assert_eq!(one["Spec"]["Name"], "web");
     assert_eq!(one.get("ServiceStatus"), None);
 }
@@ -89,17 +89,17 @@ async fn an_update_succeeds_while_a_rolling_update_changes_the_service() {
         .fails("UpdateService", Status::aborted("changed meanwhile"))
         .returns("UpdateService", &wire::UpdateServiceResponse::default());
     let cluster = fake.connect();
-    let mut service = ask(&cluster, "GET", "/services/web", "").await.json();
+    let mut service = call(&cluster, "GET", "/services/web", "").await.json();
     service["Spec"]["Mode"]["Replicated"]["Replicas"] = 5.into();
     let version = &service["Version"]["Index"];
     let path = format!("/services/web/update?version={version}&registryAuthFrom=spec");
-    let done = ask(&cluster, "POST", &path, &service["Spec"].to_string()).await;
+    let done = call(&cluster, "POST", &path, &service["Spec"].to_string()).await;
     assert_eq!(done.status, StatusCode::OK, "{}", done.text);
     assert_eq!(done.json()["Warnings"], serde_json::json!([]));
-    let asked: Vec<wire::UpdateServiceRequest> = fake.requests("UpdateService");
-    let versions: Vec<u64> = asked.iter().map(|asked| asked.version).collect();
+    let requests: Vec<wire::UpdateServiceRequest> = fake.requests("UpdateService");
+    let versions: Vec<u64> = requests.iter().map(|request| request.version).collect();
     assert_eq!(versions, [7, 8]);
-    let spec = asked[1].spec.as_ref().unwrap();
+    let spec = requests[1].spec.as_ref().unwrap();
     assert_eq!(spec.replicated.unwrap().replicas, 5);
     assert_eq!(spec.schedule, "kept", "Docker's form cannot say it");
 }
@@ -113,16 +113,16 @@ async fn a_stopped_service_has_no_replicas_and_keeps_their_number() {
         .returns("ListNetworks", &networks())
         .returns("UpdateService", &wire::UpdateServiceResponse::default());
     let cluster = fake.connect();
-    let mut service = ask(&cluster, "GET", "/services/web", "").await.json();
+    let mut service = call(&cluster, "GET", "/services/web", "").await.json();
     assert_eq!(service["Spec"]["Mode"]["Replicated"]["Replicas"], 0);
     assert_eq!(service["UpdateStatus"]["State"], "completed");
     let path = format!("/services/web/update?version={}", service["Version"]["Index"]);
     for (sent, replicas) in [(0, 3), (5, 5)] {
         service["Spec"]["Mode"]["Replicated"]["Replicas"] = sent.into();
-        let done = ask(&cluster, "POST", &path, &service["Spec"].to_string()).await;
+        let done = call(&cluster, "POST", &path, &service["Spec"].to_string()).await;
         assert_eq!(done.status, StatusCode::OK, "{}", done.text);
-        let asked: Vec<wire::UpdateServiceRequest> = fake.requests("UpdateService");
-        let spec = asked.last().unwrap().spec.as_ref().unwrap();
+        let requests: Vec<wire::UpdateServiceRequest> = fake.requests("UpdateService");
+        let spec = requests.last().unwrap().spec.as_ref().unwrap();
         assert_eq!(spec.replicated.unwrap().replicas, replicas);
     }
 }
@@ -142,14 +142,14 @@ async fn a_network_that_is_sent_by_name_keeps_its_fixed_address() {
         .returns("ListNetworks", &networks())
         .returns("UpdateService", &wire::UpdateServiceResponse::default());
     let cluster = fake.connect();
-    let mut service = ask(&cluster, "GET", "/services/web", "").await.json();
+    let mut service = call(&cluster, "GET", "/services/web", "").await.json();
     service["Spec"]["TaskTemplate"]["Networks"][0]["Target"] = "shop_default".into();
     let version = &service["Version"]["Index"];
     let path = format!("/services/web/update?version={version}");
-    let done = ask(&cluster, "POST", &path, &service["Spec"].to_string()).await;
+    let done = call(&cluster, "POST", &path, &service["Spec"].to_string()).await;
     assert_eq!(done.status, StatusCode::OK, "{}", done.text);
-    let asked: Vec<wire::UpdateServiceRequest> = fake.requests("UpdateService");
-    let task = asked[0].spec.as_ref().unwrap().task.as_ref().unwrap();
+    let requests: Vec<wire::UpdateServiceRequest> = fake.requests("UpdateService");
+    let task = requests[0].spec.as_ref().unwrap().task.as_ref().unwrap();
     assert_eq!(task.networks[0].address, "10.0.1.9");
 }
 
@@ -157,18 +157,18 @@ async fn a_network_that_is_sent_by_name_keeps_its_fixed_address() {
 async fn an_update_of_a_concurrently_changed_spec_is_rejected_unless_both_changes_agree() {
     let fake = cluster_with_web().returns("ListServices", &web(3, 9));
     let cluster = fake.connect();
-    let service = ask(&cluster, "GET", "/services/web", "").await.json();
+    let service = call(&cluster, "GET", "/services/web", "").await.json();
     let path = format!("/services/web/update?version={}", service["Version"]["Index"]);
-    let refused = ask(&cluster, "POST", &path, &service["Spec"].to_string()).await;
-    assert_eq!(refused.status, StatusCode::INTERNAL_SERVER_ERROR);
-    assert!(refused.text.contains("update out of sequence"));
-    let without = ask(&cluster, "POST", "/services/web/update", "{}").await;
+    let error = call(&cluster, "POST", &path, &service["Spec"].to_string()).await;
+    assert_eq!(error.status, StatusCode::INTERNAL_SERVER_ERROR);
+    assert!(error.text.contains("update out of sequence"));
+    let without = call(&cluster, "POST", "/services/web/update", "{}").await;
     assert_eq!(without.status, StatusCode::BAD_REQUEST);
 
     // Two clients make the same change concurrently, as two deployments of a stack do.
     let mut spec = service["Spec"].clone();
     spec["Mode"]["Replicated"]["Replicas"] = 3.into();
-    let done = ask(&cluster, "POST", &path, &spec.to_string()).await;
+    let done = call(&cluster, "POST", &path, &spec.to_string()).await;
     assert_eq!(done.status, StatusCode::OK, "{}", done.text);
     assert!(fake.requests::<wire::UpdateServiceRequest>("UpdateService").is_empty());
 }
@@ -178,13 +178,13 @@ async fn a_rollback_ignores_the_spec_that_comes_with_it() {
     let fake =
         cluster_with_web().returns("RollbackService", &wire::RollbackServiceResponse::default());
     let cluster = fake.connect();
-    let service = ask(&cluster, "GET", "/services/web", "").await.json();
+    let service = call(&cluster, "GET", "/services/web", "").await.json();
     let version = &service["Version"]["Index"];
     let path = format!("/services/web/update?version={version}&rollback=previous");
-    let done = ask(&cluster, "POST", &path, &service["Spec"].to_string()).await;
+    let done = call(&cluster, "POST", &path, &service["Spec"].to_string()).await;
     assert_eq!(done.status, StatusCode::OK, "{}", done.text);
-    let asked: Vec<wire::RollbackServiceRequest> = fake.requests("RollbackService");
-    assert_eq!((asked[0].target.as_str(), asked[0].version), (WEB, 7));
+    let requests: Vec<wire::RollbackServiceRequest> = fake.requests("RollbackService");
+    assert_eq!((requests[0].target.as_str(), requests[0].version), (WEB, 7));
 }
 
 #[tokio::test]
@@ -194,12 +194,12 @@ async fn an_unnamed_service_gets_a_name_and_ignored_settings_get_warnings() {
     let spec = r#"{"TaskTemplate":{"ContainerSpec":{"Image":"reg.example/team/my_app:1","Env":["A=1","B"],
         "Init":false,"DNSConfig":{},"Privileges":{"CredentialSpec":null,"SELinuxContext":null},
         "HealthCheck":{"Test":["CMD","true"]},"Mounts":null}},"Mode":{"Replicated":{}}}"#;
-    let made = ask(&fake.connect(), "POST", "/services/create", spec).await;
-    assert_eq!(made.status, StatusCode::CREATED, "{}", made.text);
-    let warning = made.json()["Warnings"][0].to_string();
+    let created = call(&fake.connect(), "POST", "/services/create", spec).await;
+    assert_eq!(created.status, StatusCode::CREATED, "{}", created.text);
+    let warning = created.json()["Warnings"][0].to_string();
     assert!(warning.contains("variable B"), "{warning}");
-    let asked: Vec<wire::CreateServiceRequest> = fake.requests("CreateService");
-    let spec = asked[0].spec.clone().unwrap();
+    let requests: Vec<wire::CreateServiceRequest> = fake.requests("CreateService");
+    let spec = requests[0].spec.clone().unwrap();
     assert!(spec.name.starts_with("my-app-"), "{}", spec.name);
     let task = spec.task.unwrap();
     assert_eq!(task.env, ["A=1"]);
@@ -212,18 +212,18 @@ async fn the_docker_cli_attaches_a_service_to_the_host_network() {
         .fails("ListNetworks", Status::not_found("there is no network host"))
         .returns("CreateService", &wire::CreateServiceResponse::default());
     let cluster = fake.connect();
-    let network = ask(&cluster, "GET", "/networks/host?scope=swarm", "").await;
+    let network = call(&cluster, "GET", "/networks/host?scope=swarm", "").await;
     assert_eq!(network.status, StatusCode::OK, "{}", network.text);
-    let missing = ask(&cluster, "GET", "/networks/none?scope=swarm", "").await;
+    let missing = call(&cluster, "GET", "/networks/none?scope=swarm", "").await;
     assert_eq!(missing.status, StatusCode::NOT_FOUND);
     let id = network.json()["Id"].to_string();
     let spec = format!(
         r#"{{"Name":"a","TaskTemplate":{{"ContainerSpec":{{"Image":"a"}},"Networks":[{{"Target":{id}}}]}}}}"#
     );
-    let made = ask(&cluster, "POST", "/services/create", &spec).await;
-    assert_eq!(made.status, StatusCode::CREATED, "{}", made.text);
-    let asked: Vec<wire::CreateServiceRequest> = fake.requests("CreateService");
-    let task = asked[0].spec.clone().unwrap().task.unwrap();
+    let created = call(&cluster, "POST", "/services/create", &spec).await;
+    assert_eq!(created.status, StatusCode::CREATED, "{}", created.text);
+    let requests: Vec<wire::CreateServiceRequest> = fake.requests("CreateService");
+    let task = requests[0].spec.clone().unwrap().task.unwrap();
     assert!(task.networks.is_empty() && task.options.unwrap().host_network);
 }
 
@@ -237,9 +237,9 @@ async fn unsupported_fields_are_rejected_by_name() {
     ] {
         let spec =
             format!(r#"{{"Name":"a","TaskTemplate":{{"ContainerSpec":{{"Image":"a",{field}}}}}}}"#);
-        let refused = ask(&cluster, "POST", "/services/create", &spec).await;
-        assert_eq!(refused.status, StatusCode::NOT_IMPLEMENTED, "{field}");
-        assert!(refused.text.contains(name), "{}", refused.text);
+        let error = call(&cluster, "POST", "/services/create", &spec).await;
+        assert_eq!(error.status, StatusCode::NOT_IMPLEMENTED, "{field}");
+        assert!(error.text.contains(name), "{}", error.text);
     }
 }
 
@@ -280,12 +280,12 @@ async fn tasks_are_filtered_as_waiting_clients_request() {
         (r#"{"label":["com.docker.stack.namespace=shop"]}"#, ""),
     ] {
         let path = format!("/tasks?filters={}", query(filters));
-        let tasks = ask(&cluster, "GET", &path, "").await.json();
+        let tasks = call(&cluster, "GET", &path, "").await.json();
         let ids = tasks.as_array().unwrap().iter().map(|task| task["ID"].as_str().unwrap());
         assert_eq!(ids.collect::<Vec<_>>().join(" "), found, "{filters}");
     }
-    let one = ask(&cluster, "GET", "/tasks/t2", "").await.json();
+    let one = call(&cluster, "GET", "/tasks/t2", "").await.json();
     assert_eq!(one["Slot"], 2);
-    assert_eq!(ask(&cluster, "GET", "/tasks/t", "").await.status, StatusCode::BAD_REQUEST);
-    assert_eq!(ask(&cluster, "GET", "/tasks/x", "").await.status, StatusCode::NOT_FOUND);
+    assert_eq!(call(&cluster, "GET", "/tasks/t", "").await.status, StatusCode::BAD_REQUEST);
+    assert_eq!(call(&cluster, "GET", "/tasks/x", "").await.status, StatusCode::NOT_FOUND);
 }

@@ -1,6 +1,6 @@
 //! Tests stacks that the Docker CLI deploys.
 
-use super::client::Served;
+use super::docker_cli::TestServer;
 use super::*;
 use std::fs;
 use tonic::Status;
@@ -84,14 +84,14 @@ fn id(n: u128) -> String {
 }
 
 async fn deploy(fake: &FakeCluster) {
-    let served = Served::start(fake.connect());
-    let dir = served.dir.path();
+    let server = TestServer::start(fake.connect());
+    let dir = server.dir.path();
     for (file, text) in [("stack.yaml", STACK), ("pw", "hunter2"), ("site", "port 80")] {
         fs::write(dir.join(file), text).unwrap();
     }
     let file = dir.join("stack.yaml").display().to_string();
     let words = ["stack", "deploy", "--resolve-image", "never", "-c", &file, "shop"];
-    served.docker(&words).await;
+    server.docker(&words).await;
 }
 
 /// Returns the spec as the cluster stores it: with the network's ID, and the paths and versions of
@@ -114,17 +114,17 @@ fn stored(mut spec: wire::ServiceSpec) -> ServiceSpec {
 async fn a_stack_that_is_deployed_again_changes_nothing() {
     let first = prepared(&wire::ListServicesResponse::default());
     deploy(&first).await;
-    let asked: Vec<wire::CreateServiceRequest> = first.requests("CreateService");
-    let made = stored(asked[0].spec.clone().unwrap());
-    assert_eq!(made.name.as_str(), "shop_web");
-    assert_eq!(made.labels["com.docker.stack.namespace"], "shop");
-    assert_eq!(made.task.options.labels["tier"], "front");
-    assert_eq!(made.task.networks[0].aliases[0].as_str(), "web");
-    assert_eq!((made.task.files.len(), made.task.mounts.len()), (2, 2));
-    assert_eq!(made.task.limits.nano_cpus, 500_000_000);
+    let requests: Vec<wire::CreateServiceRequest> = first.requests("CreateService");
+    let created = stored(requests[0].spec.clone().unwrap());
+    assert_eq!(created.name.as_str(), "shop_web");
+    assert_eq!(created.labels["com.docker.stack.namespace"], "shop");
+    assert_eq!(created.task.options.labels["tier"], "front");
+    assert_eq!(created.task.networks[0].aliases[0].as_str(), "web");
+    assert_eq!((created.task.files.len(), created.task.mounts.len()), (2, 2));
+    assert_eq!(created.task.limits.nano_cpus, 500_000_000);
 
     let service =
-        wire::Service { id: id(4), spec: Some((&made).into()), ..wire::Service::default() };
+        wire::Service { id: id(4), spec: Some((&created).into()), ..wire::Service::default() };
     let services = wire::ListServicesResponse {
         services: vec![wire::ServiceListing {
             service: Some(service),
@@ -134,9 +134,9 @@ async fn a_stack_that_is_deployed_again_changes_nothing() {
     };
     let second = prepared(&services);
     deploy(&second).await;
-    let asked: Vec<wire::UpdateServiceRequest> = second.requests("UpdateService");
-    let again = stored(asked[0].spec.clone().unwrap());
-    assert_eq!(again.written_like(&made), made);
+    let requests: Vec<wire::UpdateServiceRequest> = second.requests("UpdateService");
+    let again = stored(requests[0].spec.clone().unwrap());
+    assert_eq!(again.written_like(&created), created);
 }
 
 #[tokio::test]
@@ -151,7 +151,7 @@ async fn objects_of_a_concurrent_deployment_of_the_stack_count_as_created() {
         .fails("CreateNetwork", taken())
         .fails("CreateSecret", taken());
     let cluster = fake.connect();
-    let service = ask(&cluster, "GET", "/services/web", "").await.json();
+    let service = call(&cluster, "GET", "/services/web", "").await.json();
     let mut other = service["Spec"].clone();
     other["Mode"]["Replicated"]["Replicas"] = 9.into();
     let named = |name: &str, stack: &str| {
@@ -173,8 +173,8 @@ async fn objects_of_a_concurrent_deployment_of_the_stack_count_as_created() {
         ("/secrets/create", named("shop_pw", "shop"), StatusCode::CREATED),
         ("/secrets/create", named("shop_pw", "blog"), StatusCode::CONFLICT),
     ] {
-        let answer = ask(&cluster, "POST", path, &body.to_string()).await;
-        assert_eq!(answer.status, status, "{body}: {}", answer.text);
+        let response = call(&cluster, "POST", path, &body.to_string()).await;
+        assert_eq!(response.status, status, "{body}: {}", response.text);
     }
     let changed: Vec<wire::UpdateMaterialRequest> = fake.requests("UpdateSecret");
     assert_eq!((changed.len(), changed[0].data.as_slice()), (1, &b"a"[..]));
@@ -188,8 +188,8 @@ async fn a_stack_is_removed_without_errors() {
         .returns("RemoveNetwork", &network)
         .returns("RemoveSecret", &wire::RemoveMaterialResponse::default())
         .returns("RemoveConfig", &wire::RemoveMaterialResponse::default());
-    let served = Served::start(fake.connect());
-    served.docker(&["stack", "rm", "shop"]).await;
+    let server = TestServer::start(fake.connect());
+    server.docker(&["stack", "rm", "shop"]).await;
     let removed: Vec<wire::RemoveNetworkRequest> = fake.requests("RemoveNetwork");
     assert_eq!((removed.len(), removed[0].target.as_str()), (2, id(1).as_str()));
     assert_eq!(fake.requests::<wire::RemoveMaterialRequest>("RemoveSecret").len(), 1);

@@ -1,6 +1,6 @@
 //! Tests that reading a service and sending it back over HTTP changes nothing, for every spec that
 //! Weft can store.
-#![expect(clippy::unwrap_used, reason = "a test that cannot read an answer fails")]
+#![expect(clippy::unwrap_used, reason = "an unreadable response should fail the test")]
 
 use axum::body::{Body, to_bytes};
 use axum::http::{Request, StatusCode};
@@ -24,10 +24,10 @@ mod role {
 
 const ID: &str = "4zv3k7c1m0b9x8w2q5t6r7y8u";
 
-async fn ask(cluster: &Cluster, method: &str, path: &str, body: String) -> Value {
+async fn call(cluster: &Cluster, method: &str, path: &str, body: String) -> Value {
     let request = Request::builder().method(method).uri(path).body(Body::from(body)).unwrap();
-    let answer = weft_docker::routes(cluster.clone()).oneshot(request).await;
-    let (parts, body) = answer.unwrap().into_parts();
+    let response = weft_docker::routes(cluster.clone()).oneshot(request).await;
+    let (parts, body) = response.unwrap().into_parts();
     let body = to_bytes(body, usize::MAX).await.unwrap();
     let text = String::from_utf8_lossy(&body);
     assert_eq!(parts.status, StatusCode::OK, "{text}");
@@ -49,11 +49,11 @@ async fn read_and_send_back(stored: &wire::ServiceSpec) -> wire::ServiceSpec {
         .returns("ListNetworks", &wire::ListNetworksResponse::default())
         .returns("UpdateService", &wire::UpdateServiceResponse::default());
     let cluster = Cluster::local(fake.channel(), Engine::none(), Arc::new(FixedClock));
-    let shown = ask(&cluster, "GET", &format!("/services/{ID}"), String::new()).await;
+    let shown = call(&cluster, "GET", &format!("/services/{ID}"), String::new()).await;
     let update = format!("/services/{ID}/update?version={}", shown["Version"]["Index"]);
-    ask(&cluster, "POST", &update, shown["Spec"].to_string()).await;
-    let mut asked: Vec<wire::UpdateServiceRequest> = fake.requests("UpdateService");
-    asked.remove(0).spec.unwrap()
+    call(&cluster, "POST", &update, shown["Spec"].to_string()).await;
+    let mut requests: Vec<wire::UpdateServiceRequest> = fake.requests("UpdateService");
+    requests.remove(0).spec.unwrap()
 }
 
 proptest! {

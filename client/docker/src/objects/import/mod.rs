@@ -124,7 +124,7 @@ impl Import<'_> {
     ///
     /// # Errors
     /// The error would affect all other objects too.
-    fn refuse(&mut self, kind: &'static str, name: &str, error: ApiError) -> Result<()> {
+    fn reject(&mut self, kind: &'static str, name: &str, error: ApiError) -> Result<()> {
         match error.status {
             StatusCode::SERVICE_UNAVAILABLE | StatusCode::UNAUTHORIZED => Err(error),
             _ => {

@@ -4,8 +4,8 @@ use crate::error::Result;
 use crate::objects::import::swarm::Service;
 use crate::objects::import::{Import, Outcome};
 use crate::objects::network::{NewNetwork, SWARM};
-use crate::objects::network_calls::make;
-use crate::objects::unknown;
+use crate::objects::network_handlers::create_network;
+use crate::objects::unknown_fields;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use weft_proto::spec::HOST_NETWORK;
@@ -25,7 +25,7 @@ const FIELDS: [&str; 9] = [
     "Labels",
 ];
 /// Option with the VXLAN IDs that Swarm assigned to a network.
-const NUMBERS: &str = "com.docker.network.driver.overlay.vxlanid_list";
+const VXLAN_IDS_OPTION: &str = "com.docker.network.driver.overlay.vxlanid_list";
 
 impl Import<'_> {
     pub(super) async fn networks(&mut self) -> Result<()> {
@@ -43,7 +43,7 @@ impl Import<'_> {
             let wanted = match read(shown, &mut warnings) {
                 Ok(wanted) => wanted,
                 Err(error) => {
-                    self.refuse(KIND, &name, error)?;
+                    self.reject(KIND, &name, error)?;
                     continue;
                 }
             };
@@ -57,25 +57,26 @@ impl Import<'_> {
                 self.record(KIND, &name, outcome, details);
                 continue;
             }
-            let made = match self.options.dry_run {
-                true => Ok(NetworkId::from_entropy(self.done.len() as u128 + 1).to_string()),
-                false => make(self.cluster, wanted).await,
+            let created = if self.options.dry_run {
+                Ok(NetworkId::from_entropy(self.done.len() as u128 + 1).to_string())
+            } else {
+                create_network(self.cluster, wanted).await
             };
-            match made {
+            match created {
                 Ok(here) => {
                     self.ids.add(&id, &here);
                     self.record(KIND, &name, Outcome::Created, warnings.join("; "));
                 }
-                Err(error) => self.refuse(KIND, &name, error)?,
+                Err(error) => self.reject(KIND, &name, error)?,
             }
         }
-        self.network_of_nodes().await;
+        self.map_host_network().await;
         Ok(())
     }
 
     /// Maps the ID of the host network for services that use it. Swarm has an ID for it, but does
     /// not list it.
-    async fn network_of_nodes(&mut self) {
+    async fn map_host_network(&mut self) {
         let listed = |id: &&str| self.swarm.networks.iter().any(|known| known["Id"] == **id);
         let mut unlisted: BTreeSet<&str> =
             self.swarm.services.iter().flat_map(Service::network_ids).collect();
@@ -95,9 +96,9 @@ fn read(shown: &Value, warnings: &mut Vec<String>) -> Result<wire::NetworkSpec> 
         fields.retain(|field, _| FIELDS.contains(&field.as_str()));
     }
     if let Some(options) = request["Options"].as_object_mut() {
-        options.remove(NUMBERS);
+        options.remove(VXLAN_IDS_OPTION);
     }
-    unknown::read::<NewNetwork>(request)?.read(warnings)
+    unknown_fields::read::<NewNetwork>(request)?.read(warnings)
 }
 
 /// Reports the differences. Existing networks are never changed.
@@ -112,8 +113,9 @@ fn compare(wanted: &wire::NetworkSpec, here: &wire::Network) -> (Outcome, String
         let only_here = if spec.internal { "here" } else { "in Swarm" };
         differences.push(format!("it is internal only {only_here}"));
     }
-    match differences.is_empty() {
-        true => (Outcome::Same, String::new()),
-        false => (Outcome::Kept, differences.join("; ")),
+    if differences.is_empty() {
+        (Outcome::Same, String::new())
+    } else {
+        (Outcome::Kept, differences.join("; "))
     }
 }

@@ -1,8 +1,8 @@
 //! Copies node labels from the Swarm nodes with the same names, since constraints depend on them.
 
 use crate::error::Result;
-use crate::objects::amount::{labels, wire_labels};
 use crate::objects::import::{Import, Outcome, swarm};
+use crate::objects::units::{labels, wire_labels};
 use weft_proto::spec::Labels;
 use weft_proto::wire;
 
@@ -49,7 +49,7 @@ impl Import<'_> {
             if !self.options.dry_run
                 && let Err(status) = self.cluster.control().update_node(request).await
             {
-                return self.refuse(KIND, name, status.into());
+                return self.reject(KIND, name, status.into());
             }
             let details = format!("labels {}", written(&missing));
             self.record(KIND, name, Outcome::Updated, details);

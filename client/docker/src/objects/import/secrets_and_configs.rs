@@ -5,8 +5,8 @@ use crate::error::Result;
 use crate::objects::import::swarm::SecretOrConfig;
 use crate::objects::import::{Import, Imported, Outcome};
 use crate::objects::secret_or_config::Spec;
-use crate::objects::secret_or_config_calls::{fetch, make};
-use crate::objects::unknown;
+use crate::objects::secret_or_config_handlers::{create_secret_or_config, fetch};
+use crate::objects::unknown_fields;
 use weft_proto::spec::SecretOrConfigKind;
 use weft_proto::{SecretOrConfigId, wire};
 
@@ -34,7 +34,7 @@ impl Import<'_> {
                     None => self.create(kind, name, object).await,
                 };
                 if let Err(error) = done {
-                    self.refuse(word(kind), name, error)?;
+                    self.reject(word(kind), name, error)?;
                 }
             }
         }
@@ -49,15 +49,16 @@ impl Import<'_> {
     ) -> Result<()> {
         let mut differs = false;
         if kind == SecretOrConfigKind::Config {
-            let wanted = unknown::read::<Spec>(object.spec.clone())?.data()?;
+            let wanted = unknown_fields::read::<Spec>(object.spec.clone())?.data()?;
             // The data is returned only when a config is requested by name.
             let here = fetch(self.cluster, kind, name, None).await?;
             let newest = here.first().and_then(|config| config.versions.last());
             differs = newest.is_some_and(|newest| newest.data != wanted.bytes());
         }
-        let (outcome, details) = match differs {
-            true => (Outcome::Kept, "its data differs from that in Swarm"),
-            false => (Outcome::Same, ""),
+        let (outcome, details) = if differs {
+            (Outcome::Kept, "its data differs from that in Swarm")
+        } else {
+            (Outcome::Same, "")
         };
         self.record(word(kind), name, outcome, details.to_owned());
         Ok(())
@@ -69,8 +70,8 @@ impl Import<'_> {
         name: &str,
         object: &SecretOrConfig,
     ) -> Result<()> {
-        let spec: Spec = unknown::read(object.spec.clone())?;
-        let made = match kind {
+        let spec: Spec = unknown_fields::read(object.spec.clone())?;
+        let created = match kind {
             SecretOrConfigKind::Secret if !self.used.contains(&object.id) => {
                 let why = "no service uses it".to_owned();
                 self.record(word(kind), name, Outcome::Unused, why);
@@ -90,9 +91,11 @@ impl Import<'_> {
                 spec.read()?;
                 SecretOrConfigId::from_entropy(self.done.len() as u128 + 1).to_string()
             }
-            SecretOrConfigKind::Config => make(self.cluster, kind, &spec).await?,
+            SecretOrConfigKind::Config => {
+                create_secret_or_config(self.cluster, kind, &spec).await?
+            }
         };
-        self.ids.add(&object.id, &made);
+        self.ids.add(&object.id, &created);
         self.record(word(kind), name, Outcome::Created, String::new());
         Ok(())
     }
@@ -116,10 +119,7 @@ fn command(spec: &wire::MaterialSpec) -> String {
 fn quoted(label: &wire::Label) -> String {
     let text = format!("{}={}", label.key, label.value);
     let plain = |c: char| c.is_ascii_alphanumeric() || "=._-/:,".contains(c);
-    match text.chars().all(plain) {
-        true => text,
-        false => format!("'{}'", text.replace('\'', r"'\''")),
-    }
+    if text.chars().all(plain) { text } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }
 
 #[cfg(test)]

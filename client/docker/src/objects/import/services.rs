@@ -5,7 +5,7 @@ use crate::objects::import::ids::Ids;
 use crate::objects::import::swarm::Service;
 use crate::objects::import::{Import, Outcome};
 use crate::objects::spec::{Mode, ServiceSpec};
-use crate::objects::unknown;
+use crate::objects::unknown_fields;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use tonic::{Code, Status};
@@ -36,7 +36,7 @@ impl Import<'_> {
             };
             let here = here.iter().find(same);
             if let Err(error) = self.service(service, here).await {
-                self.refuse(KIND, name, error)?;
+                self.reject(KIND, name, error)?;
             }
         }
         Ok(())
@@ -46,7 +46,7 @@ impl Import<'_> {
         let name = service.name();
         let stored = here.and_then(|here| here.spec.as_ref());
         let mut warnings = Vec::new();
-        let spec = translated(service, &self.ids, stored, &mut warnings)?;
+        let spec = translate(service, &self.ids, stored, &mut warnings)?;
         let task = spec.task.clone().unwrap_or_default();
         if let Some(missing) = self.missing(&task).await {
             self.record(KIND, name, missing.0, missing.1);
@@ -54,7 +54,7 @@ impl Import<'_> {
         }
         let wanted = read(&spec)?;
         if let Some(here) = here {
-            return self.bring_up_to_date(here, spec, wanted).await;
+            return self.update_if_stopped(here, spec, wanted).await;
         }
         self.volumes(&task).await?;
         // A job has already run in Swarm, and would run again.
@@ -63,11 +63,12 @@ impl Import<'_> {
             let request =
                 wire::CreateServiceRequest { spec: Some(spec), request_id: String::new() };
             let mut control = self.cluster.control();
-            let made = match stopped {
-                true => control.create_stopped_service(request).await.map_err(older)?,
-                false => control.create_service(request).await?,
+            let created = if stopped {
+                control.create_stopped_service(request).await.map_err(explain_unimplemented)?
+            } else {
+                control.create_service(request).await?
             };
-            warnings.extend(made.into_inner().warnings);
+            warnings.extend(created.into_inner().warnings);
         }
         if stopped {
             warnings.insert(0, format!("stopped: weft service start {name}"));
@@ -77,7 +78,7 @@ impl Import<'_> {
     }
 
     /// Updates a stopped service. A running one has been migrated, and no longer follows Swarm.
-    async fn bring_up_to_date(
+    async fn update_if_stopped(
         &mut self,
         here: &wire::Service,
         spec: wire::ServiceSpec,
@@ -95,7 +96,7 @@ impl Import<'_> {
         };
         let mut fields = BTreeSet::new();
         if let (Ok(old), Ok(new)) = (shown(&old), shown(&wanted)) {
-            differing(&old, &new, &mut fields);
+            differing_fields(&old, &new, &mut fields);
         }
         let fields = fields.into_iter().collect::<Vec<_>>().join(", ");
         if !here.stopped {
@@ -143,17 +144,18 @@ impl Import<'_> {
 }
 
 /// Explains the error of a manager that is too old to implement the call.
-fn older(status: Status) -> ApiError {
-    match status.code() == Code::Unimplemented {
-        true => ApiError::unsupported(
+fn explain_unimplemented(status: Status) -> ApiError {
+    if status.code() == Code::Unimplemented {
+        ApiError::unsupported(
             "this manager runs an older release, which cannot keep services stopped: upgrade it first",
-        ),
-        false => status.into(),
+        )
+    } else {
+        status.into()
     }
 }
 
 /// Translates the spec of a Swarm service. `stored` is its current spec in this cluster.
-fn translated(
+fn translate(
     service: &Service,
     ids: &Ids,
     stored: Option<&wire::ServiceSpec>,
@@ -161,7 +163,7 @@ fn translated(
 ) -> Result<wire::ServiceSpec> {
     let mut shown = service.spec.clone();
     ids.replace(&mut shown);
-    let mut sent: ServiceSpec = unknown::read(shown)?;
+    let mut sent: ServiceSpec = unknown_fields::read(shown)?;
     // Keep the port numbers that Swarm assigned: load balancers are configured with them.
     if service.endpoint.ports.len() == sent.endpoint_spec.ports.len() {
         sent.endpoint_spec.ports.clone_from(&service.endpoint.ports);
@@ -174,7 +176,7 @@ fn translated(
     if known.split('@').next() == Some(image.as_str()) {
         *image = known;
     }
-    let mut spec = sent.lay(old, warnings)?;
+    let mut spec = sent.apply_to(old, warnings)?;
     let restarts = old.task.as_ref().map_or(0, |task| task.force_update);
     spec.task.get_or_insert_default().force_update = restarts;
     // It was scaled to zero in Swarm as part of the migration.
@@ -204,7 +206,7 @@ fn read(spec: &wire::ServiceSpec) -> Result<spec::ServiceSpec> {
 }
 
 /// Collects the names of the fields that differ. `Labels` counts as one field.
-fn differing(old: &Value, new: &Value, fields: &mut BTreeSet<String>) {
+fn differing_fields(old: &Value, new: &Value, fields: &mut BTreeSet<String>) {
     let (Some(old), Some(new)) = (old.as_object(), new.as_object()) else {
         return;
     };
@@ -212,7 +214,7 @@ fn differing(old: &Value, new: &Value, fields: &mut BTreeSet<String>) {
         match (old.get(key), new.get(key)) {
             (one, other) if one == other => {}
             (Some(one @ Value::Object(_)), Some(other @ Value::Object(_))) if key != "Labels" => {
-                differing(one, other, fields);
+                differing_fields(one, other, fields);
             }
             _ => {
                 fields.insert(key.clone());

@@ -1,9 +1,9 @@
 //! Reads a Swarm cluster through Docker's Engine API.
 
-use crate::engine::ask;
+use crate::engine::send_get;
 use crate::error::{ApiError, Result};
 use crate::objects::spec::{Port, ServiceSpec};
-use crate::objects::unknown;
+use crate::objects::unknown_fields;
 use axum::body::to_bytes;
 use axum::http::header::SERVER;
 use serde::Deserialize;
@@ -115,15 +115,15 @@ impl Service {
     }
 
     fn is_meant(&self, name: &str) -> bool {
-        let named: Named = unknown::read(self.spec.clone()).unwrap_or_default();
+        let named: Named = unknown_fields::read(self.spec.clone()).unwrap_or_default();
         named.name == name || stack_of(&named.labels) == Some(name)
     }
 
     /// Returns the IDs of its networks, secrets and configs; empty if its spec cannot be parsed.
     fn used_ids(&self) -> Vec<String> {
-        let spec = unknown::read::<ServiceSpec>(self.spec.clone());
+        let spec = unknown_fields::read::<ServiceSpec>(self.spec.clone());
         let task = spec
-            .and_then(|spec| spec.lay(&wire::ServiceSpec::default(), &mut Vec::new()))
+            .and_then(|spec| spec.apply_to(&wire::ServiceSpec::default(), &mut Vec::new()))
             .unwrap_or_default()
             .task
             .unwrap_or_default();
@@ -184,16 +184,16 @@ impl Swarm {
 
 /// Sends a GET request to Docker. Without a version in the path, it uses its newest.
 async fn get<T: DeserializeOwned>(socket: &Path, path: &str) -> Result<T> {
-    let answer = ask(socket, path).await?;
-    let server = answer.headers().get(SERVER);
+    let response = send_get(socket, path).await?;
+    let server = response.headers().get(SERVER);
     if server.is_some_and(|server| server.as_bytes().starts_with(b"Weft/")) {
         return Err(ApiError::invalid(format!(
             "{} is served by Weft: name the socket of the Docker that is in Swarm mode",
             socket.display()
         )));
     }
-    let status = answer.status();
-    let text = to_bytes(answer.into_body(), LIST_MAX).await.map_err(|err| {
+    let status = response.status();
+    let text = to_bytes(response.into_body(), LIST_MAX).await.map_err(|err| {
         ApiError::unavailable(format!("Docker's response to {path} was interrupted: {err}"))
     })?;
     let value: Value = serde_json::from_slice(&text).map_err(|err| {
@@ -205,8 +205,9 @@ async fn get<T: DeserializeOwned>(socket: &Path, path: &str) -> Result<T> {
         return Err(ApiError::new(status, format!("Docker rejected the request: {why}")));
     }
     // Go servers encode an empty list as null.
-    match value.is_null() {
-        true => unknown::read(Value::Array(Vec::new())),
-        false => unknown::read(value),
+    if value.is_null() {
+        unknown_fields::read(Value::Array(Vec::new()))
+    } else {
+        unknown_fields::read(value)
     }
 }

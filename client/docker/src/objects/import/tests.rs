@@ -20,16 +20,16 @@ fn docker(dir: &Path, server: &'static str) -> PathBuf {
     let socket = dir.join("docker.sock");
     let listener = UnixListener::bind(&socket).unwrap();
     let recorded: Value = serde_json::from_str(RECORDED).unwrap();
-    let answer = move |uri: Uri| {
+    let response = move |uri: Uri| {
         let found = recorded.get(uri.path()).map(Value::to_string);
         async move {
-            let refused = || (StatusCode::NOT_FOUND, r#"{"message":"page not found"}"#);
-            let answer =
-                found.map_or_else(|| refused().into_response(), IntoResponse::into_response);
-            ([("Server", server)], answer)
+            let error = || (StatusCode::NOT_FOUND, r#"{"message":"page not found"}"#);
+            let response =
+                found.map_or_else(|| error().into_response(), IntoResponse::into_response);
+            ([("Server", server)], response)
         }
     };
-    let served = axum::serve(listener, Router::new().fallback(answer));
+    let served = axum::serve(listener, Router::new().fallback(response));
     tokio::spawn(async move { served.await });
     socket
 }
@@ -76,13 +76,13 @@ fn empty() -> FakeCluster {
         ..wire::Node::default()
     };
     let nodes = wire::ListNodesResponse { nodes: vec![node], ..wire::ListNodesResponse::default() };
-    let made = |network| wire::CreateNetworkResponse { network: Some(network) };
+    let created = |network| wire::CreateNetworkResponse { network: Some(network) };
     let config = wire::CreateMaterialResponse { material: Some(material(3, "shop_page", b"")) };
     FakeCluster::default()
         .returns("ListNodes", &nodes)
         .returns("UpdateNode", &wire::UpdateNodeResponse::default())
-        .returns("CreateNetwork", &made(network(1, "shop_inner", "")))
-        .returns("CreateNetwork", &made(network(2, "backend", "")))
+        .returns("CreateNetwork", &created(network(1, "shop_inner", "")))
+        .returns("CreateNetwork", &created(network(2, "backend", "")))
         .returns("CreateConfig", &config)
         .fails("ListVolumes", Status::not_found("there is no volume"))
         .returns("CreateVolume", &wire::CreateVolumeResponse::default())
@@ -130,8 +130,8 @@ fn outcomes(done: &[Imported]) -> Vec<(&str, &str, Outcome)> {
 }
 
 fn created(fake: &FakeCluster) -> Vec<wire::ServiceSpec> {
-    let asked: Vec<wire::CreateServiceRequest> = fake.requests("CreateService");
-    asked.into_iter().filter_map(|asked| asked.spec).collect()
+    let requests: Vec<wire::CreateServiceRequest> = fake.requests("CreateService");
+    requests.into_iter().filter_map(|request| request.spec).collect()
 }
 
 #[tokio::test]
@@ -259,15 +259,15 @@ async fn a_stack_is_selected_by_name_and_an_unknown_name_lists_the_known_ones() 
 
     let dir = tempfile::tempdir().unwrap();
     let socket = docker(dir.path(), "Docker/20.10.24 (linux)");
-    let refused =
+    let error =
         import_swarm(&socket, &fake.connect(), &only("shpo")).await.unwrap_err().to_string();
-    assert!(refused.contains("no service or stack shpo") && refused.contains("shop_web"));
+    assert!(error.contains("no service or stack shpo") && error.contains("shop_web"));
 }
 
 #[tokio::test]
 async fn importing_from_wefts_own_socket_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let socket = docker(dir.path(), "Weft/0.1.0 (linux)");
-    let refused = import_swarm(&socket, &new().connect(), &ImportOptions::default()).await;
-    assert!(refused.unwrap_err().to_string().contains("served by Weft"));
+    let error = import_swarm(&socket, &new().connect(), &ImportOptions::default()).await;
+    assert!(error.unwrap_err().to_string().contains("served by Weft"));
 }

@@ -1,8 +1,8 @@
 //! Creates the volumes that services mount, so that their existing data is found.
 
 use crate::error::Result;
-use crate::objects::amount::wire_labels;
 use crate::objects::import::{Import, Outcome};
+use crate::objects::units::wire_labels;
 use tonic::Code;
 use weft_proto::spec::is_volume_name;
 use weft_proto::wire;
@@ -31,7 +31,7 @@ impl Import<'_> {
             if !self.options.dry_run
                 && let Err(status) = self.cluster.control().create_volume(request).await
             {
-                self.refuse(KIND, name, status.into())?;
+                self.reject(KIND, name, status.into())?;
                 continue;
             }
             self.record(KIND, name, Outcome::Created, String::new());
@@ -56,12 +56,13 @@ impl Import<'_> {
             options: mount.driver_options.clone(),
             labels: mount.labels.clone(),
         };
-        let made = self.swarm.volumes.iter().find(|known| known.name == spec.name);
-        if let Some(made) = made.filter(|_| spec.driver.is_empty() && spec.options.is_empty()) {
-            spec.driver.clone_from(&made.driver);
-            spec.options = wire_labels(&made.options);
+        let created = self.swarm.volumes.iter().find(|known| known.name == spec.name);
+        if let Some(created) = created.filter(|_| spec.driver.is_empty() && spec.options.is_empty())
+        {
+            spec.driver.clone_from(&created.driver);
+            spec.options = wire_labels(&created.options);
             if spec.labels.is_empty() {
-                spec.labels = wire_labels(&made.labels);
+                spec.labels = wire_labels(&created.labels);
             }
         }
         spec

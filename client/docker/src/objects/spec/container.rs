@@ -1,14 +1,14 @@
 //! Converts a task's `ContainerSpec`: what it runs, and how that is isolated.
 
 use crate::error::{ApiError, Result};
-use crate::objects::amount::{labels, millis, nanos, wire_labels};
-use crate::objects::overlay::{keep, keep_items};
+use crate::objects::merge::{merge_items, merge_value};
 use crate::objects::spec::files::{ConfigReference, SecretReference};
 use crate::objects::spec::health::Healthcheck;
 use crate::objects::spec::mount::Mount;
 use crate::objects::spec::privileges::Privileges;
 use crate::objects::spec::{files, image};
-use crate::objects::unknown::{Unknown, unsupported};
+use crate::objects::units::{labels, millis, nanos, wire_labels};
+use crate::objects::unknown_fields::{Unknown, unsupported};
 use serde::{Deserialize, Serialize};
 use weft_proto::spec::Labels;
 use weft_proto::wire;
@@ -136,8 +136,12 @@ impl From<&wire::TaskSpec> for ContainerSpec {
 
 impl ContainerSpec {
     /// Applies it to a stored spec.
-    pub(super) fn lay(&self, spec: &mut wire::TaskSpec, warnings: &mut Vec<String>) -> Result<()> {
-        self.unknown.refuse("ContainerSpec")?;
+    pub(super) fn apply_to(
+        &self,
+        spec: &mut wire::TaskSpec,
+        warnings: &mut Vec<String>,
+    ) -> Result<()> {
+        self.unknown.reject("ContainerSpec")?;
         if !matches!(self.isolation.as_str(), "" | "default") {
             return Err(unsupported("ContainerSpec.Isolation"));
         }
@@ -145,30 +149,32 @@ impl ContainerSpec {
             return Err(ApiError::invalid("ContainerSpec.Image is missing"));
         }
         let shown = ContainerSpec::from(&*spec);
-        image::lay(self, spec);
+        image::apply_to(self, spec);
         spec.env = self.variables(warnings);
         spec.hostname.clone_from(&self.hostname);
         spec.working_dir.clone_from(&self.dir);
         spec.user.clone_from(&self.user);
         spec.stop_signal.clone_from(&self.stop_signal);
-        spec.stop_grace_ms =
-            keep(&self.stop_grace_period, &shown.stop_grace_period, &spec.stop_grace_ms, |sent| {
-                sent.map(|sent| millis("StopGracePeriod", sent)).transpose()
-            })?;
+        spec.stop_grace_ms = merge_value(
+            &self.stop_grace_period,
+            &shown.stop_grace_period,
+            &spec.stop_grace_ms,
+            |sent| sent.map(|sent| millis("StopGracePeriod", sent)).transpose(),
+        )?;
         spec.health = match &self.healthcheck {
-            Some(check) => check.lay(spec.health.as_ref())?,
+            Some(check) => check.apply_to(spec.health.as_ref())?,
             None => None,
         };
-        spec.mounts = keep_items(
+        spec.mounts = merge_items(
             &self.mounts,
             &spec.mounts,
             |mount| mount.into(),
             |_, _| false,
             |sent, _| sent.read(),
         )?;
-        spec.files = files::lay(&self.secrets, &self.configs, &spec.files)?;
+        spec.files = files::apply_to(&self.secrets, &self.configs, &spec.files)?;
         let mut options = spec.options.take().unwrap_or_default();
-        self.lay_options(&mut options, &shown)?;
+        self.apply_options(&mut options, &shown)?;
         spec.options = (options != wire::ContainerOptions::default()).then_some(options);
         Ok(())
     }
@@ -184,18 +190,19 @@ impl ContainerSpec {
         set.into_iter().cloned().collect()
     }
 
-    fn lay_options(&self, options: &mut wire::ContainerOptions, shown: &Self) -> Result<()> {
+    fn apply_options(&self, options: &mut wire::ContainerOptions, shown: &Self) -> Result<()> {
         options.labels = wire_labels(&self.labels);
         options.groups.clone_from(&self.groups);
-        options.security_opt = self.privileges.lay(&options.security_opt)?;
+        options.security_opt = self.privileges.apply_to(&options.security_opt)?;
         options.init = self.init;
         options.tty = self.tty;
         options.open_stdin = self.open_stdin;
         options.read_only = self.read_only;
-        options.extra_hosts = keep(&self.hosts, &shown.hosts, &options.extra_hosts, |hosts| {
-            Ok(hosts.iter().map(|line| read_host(line)).collect::<Result<Vec<_>>>()?.concat())
-        })?;
-        self.dns_config.unknown.refuse("DNSConfig")?;
+        options.extra_hosts =
+            merge_value(&self.hosts, &shown.hosts, &options.extra_hosts, |hosts| {
+                Ok(hosts.iter().map(|line| read_host(line)).collect::<Result<Vec<_>>>()?.concat())
+            })?;
+        self.dns_config.unknown.reject("DNSConfig")?;
         let dns = wire::DnsOptions {
             servers: self.dns_config.nameservers.clone(),
             search: self.dns_config.search.clone(),
@@ -225,11 +232,12 @@ fn read_host(line: &str) -> Result<Vec<wire::ExtraHost>> {
     let hosts: Vec<_> = words
         .map(|name| wire::ExtraHost { name: name.to_owned(), addr: addr.to_owned() })
         .collect();
-    match hosts.is_empty() {
-        false => Ok(hosts),
-        true => Err(ApiError::invalid(format!(
+    if hosts.is_empty() {
+        Err(ApiError::invalid(format!(
             "invalid entry {line:?} of Hosts: expected an address and a name"
-        ))),
+        )))
+    } else {
+        Ok(hosts)
     }
 }
 

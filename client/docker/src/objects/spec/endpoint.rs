@@ -2,8 +2,8 @@
 //! ports.
 
 use crate::error::{ApiError, Result};
-use crate::objects::overlay::keep_items;
-use crate::objects::unknown::Unknown;
+use crate::objects::merge::merge_items;
+use crate::objects::unknown_fields::Unknown;
 use serde::{Deserialize, Serialize};
 use weft_proto::wire;
 
@@ -40,7 +40,7 @@ fn is_zero(port: &u32) -> bool {
 
 impl Port {
     /// Converts a routing mesh port.
-    pub(crate) fn of_ingress(port: &wire::Port) -> Port {
+    pub(crate) fn from_ingress(port: &wire::Port) -> Port {
         Port::of(port, INGRESS)
     }
 
@@ -79,7 +79,7 @@ impl Port {
 
     /// Converts a port that replaces `old`, preserving its address restriction.
     fn read(&self, old: Option<&wire::Port>) -> Result<wire::Port> {
-        self.unknown.refuse("Ports")?;
+        self.unknown.reject("Ports")?;
         Ok(wire::Port {
             protocol: self.protocol()?.into(),
             target: self.target_port,
@@ -92,7 +92,7 @@ impl Port {
 impl From<&wire::ServiceSpec> for EndpointSpec {
     fn from(spec: &wire::ServiceSpec) -> Self {
         let of_host = spec.task.iter().flat_map(|task| &task.host_ports);
-        let ports = spec.ports.iter().map(Port::of_ingress);
+        let ports = spec.ports.iter().map(Port::from_ingress);
         EndpointSpec {
             mode: match spec.endpoint_mode() {
                 wire::EndpointMode::Unspecified | wire::EndpointMode::Vip => "vip",
@@ -107,8 +107,8 @@ impl From<&wire::ServiceSpec> for EndpointSpec {
 
 impl EndpointSpec {
     /// Applies it to a stored spec.
-    pub(super) fn lay(&self, spec: &mut wire::ServiceSpec) -> Result<()> {
-        self.unknown.refuse("EndpointSpec")?;
+    pub(super) fn apply_to(&self, spec: &mut wire::ServiceSpec) -> Result<()> {
+        self.unknown.reject("EndpointSpec")?;
         let mode = match self.mode.as_str() {
             "" | "vip" => wire::EndpointMode::Vip,
             "dnsrr" => wire::EndpointMode::Dnsrr,
@@ -146,10 +146,11 @@ impl EndpointSpec {
         let is_similar = |sent: &Port, old: &wire::Port| {
             sent.target_port == old.target && sent.protocol().is_ok_and(|p| p == old.protocol())
         };
-        spec.ports = keep_items(&ingress, &spec.ports, Port::of_ingress, is_similar, Port::read)?;
+        spec.ports =
+            merge_items(&ingress, &spec.ports, Port::from_ingress, is_similar, Port::read)?;
         let task = spec.task.get_or_insert_default();
         task.host_ports =
-            keep_items(&host, &task.host_ports, Port::of_host, is_similar, Port::read)?;
+            merge_items(&host, &task.host_ports, Port::of_host, is_similar, Port::read)?;
         Ok(())
     }
 }
@@ -170,19 +171,19 @@ mod tests {
             ports: vec![port(8080, "127.0.0.1/32")],
             ..wire::ServiceSpec::default()
         };
-        let lay = |json: &str, spec: &mut wire::ServiceSpec| {
-            serde_json::from_str::<EndpointSpec>(json).unwrap().lay(spec)
+        let apply_to = |json: &str, spec: &mut wire::ServiceSpec| {
+            serde_json::from_str::<EndpointSpec>(json).unwrap().apply_to(spec)
         };
         let both = r#"{"Ports":[{"TargetPort":80,"PublishedPort":9090},
             {"TargetPort":80,"PublishedPort":8080,"PublishMode":"ingress","Name":"web"}]}"#;
-        lay(both, &mut spec).unwrap();
+        apply_to(both, &mut spec).unwrap();
         assert_eq!(spec.ports, [port(9090, ""), port(8080, "127.0.0.1/32")]);
         spec.ports.remove(0);
         let moved = r#"{"Ports":[{"TargetPort":80,"PublishedPort":9090,"PublishMode":"ingress"}]}"#;
-        lay(moved, &mut spec).unwrap();
+        apply_to(moved, &mut spec).unwrap();
         assert_eq!(spec.ports, [port(9090, "127.0.0.1/32")]);
         let host = r#"{"Ports":[{"TargetPort":80,"PublishedPort":1,"PublishMode":"host"}]}"#;
-        lay(host, &mut spec).unwrap();
+        apply_to(host, &mut spec).unwrap();
         assert!(spec.ports.is_empty());
         assert_eq!(spec.task.unwrap().host_ports, [port(1, "")]);
     }

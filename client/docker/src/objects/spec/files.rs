@@ -1,8 +1,8 @@
 //! Converts references to secrets and configs.
 
 use crate::error::{ApiError, Result};
-use crate::objects::overlay::keep_items;
-use crate::objects::unknown::{Unknown, unsupported};
+use crate::objects::merge::merge_items;
+use crate::objects::unknown_fields::{Unknown, unsupported};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use weft_proto::wire::MaterialKind;
@@ -121,7 +121,7 @@ pub(super) fn show<T: for<'a> From<&'a wire::FileReference>>(
 }
 
 /// Applies the files of a task. An unchanged file keeps the version of its data.
-pub(super) fn lay(
+pub(super) fn apply_to(
     secrets: &[SecretReference],
     configs: &[ConfigReference],
     stored: &[wire::FileReference],
@@ -133,23 +133,23 @@ pub(super) fn lay(
     }
     let of =
         |kind| stored.iter().filter(move |file| file.kind() == kind).cloned().collect::<Vec<_>>();
-    let mut files = keep_items(
+    let mut files = merge_items(
         secrets,
         &of(MaterialKind::Secret),
         |file| file.into(),
         |_, _| false,
         |sent, _| {
-            sent.unknown.refuse("Secrets")?;
+            sent.unknown.reject("Secrets")?;
             sent.file.read(MaterialKind::Secret, &sent.id, &sent.name)
         },
     )?;
-    files.extend(keep_items(
+    files.extend(merge_items(
         configs,
         &of(MaterialKind::Config),
         |file| file.into(),
         |_, _| false,
         |sent, _| {
-            sent.unknown.refuse("Configs")?;
+            sent.unknown.reject("Configs")?;
             if sent.runtime.is_some() {
                 return Err(unsupported("Configs.Runtime"));
             }
@@ -192,15 +192,15 @@ mod tests {
     fn an_unchanged_file_keeps_the_version_of_its_data() {
         let old = [stored(MaterialKind::Secret, "/run/secrets/pw")];
         let mut sent = show::<SecretReference>(&old, MaterialKind::Secret);
-        assert_eq!(lay(&sent, &[], &old).unwrap(), old);
+        assert_eq!(apply_to(&sent, &[], &old).unwrap(), old);
         let config = r#"{"File":{"Name":"a","UID":"33","GID":"","Mode":292},"ConfigName":"site"}"#;
         let config: ConfigReference = serde_json::from_str(config).unwrap();
-        let both = lay(&sent, &[config], &old).unwrap();
+        let both = apply_to(&sent, &[config], &old).unwrap();
         assert_eq!(both[0].version, 3);
         let (new, owner) = (&both[1], (both[1].uid, both[1].mode));
         assert_eq!((&*new.material_id, new.version, owner), ("site", 0, (33, Some(0o444))));
         sent[0].file.uid = "www-data".to_owned();
-        let error = lay(&sent, &[], &old).unwrap_err();
+        let error = apply_to(&sent, &[], &old).unwrap_err();
         assert_eq!(error.message, "invalid UID \"www-data\" of pw: expected a number");
     }
 
@@ -208,6 +208,6 @@ mod tests {
     fn a_config_without_a_file_is_rejected() {
         let sent = r#"{"ConfigID":"x","ConfigName":"x","Runtime":{}}"#;
         let sent: ConfigReference = serde_json::from_str(sent).unwrap();
-        assert!(lay(&[], &[sent], &[]).unwrap_err().message.contains("Runtime"));
+        assert!(apply_to(&[], &[sent], &[]).unwrap_err().message.contains("Runtime"));
     }
 }

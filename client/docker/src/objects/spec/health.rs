@@ -1,9 +1,9 @@
 //! Converts health checks.
 
 use crate::error::{ApiError, Result};
-use crate::objects::amount::{count, millis, nanos, positive};
-use crate::objects::overlay::keep;
-use crate::objects::unknown::Unknown;
+use crate::objects::merge::merge_value;
+use crate::objects::units::{count, millis, nanos, positive};
+use crate::objects::unknown_fields::Unknown;
 use serde::{Deserialize, Serialize};
 use weft_proto::wire;
 
@@ -61,11 +61,11 @@ impl From<&wire::HealthCheck> for Healthcheck {
 
 impl Healthcheck {
     /// Converts it; `None` if it inherits everything from the image.
-    pub(super) fn lay(
+    pub(super) fn apply_to(
         &self,
         stored: Option<&wire::HealthCheck>,
     ) -> Result<Option<wire::HealthCheck>> {
-        self.unknown.refuse("Healthcheck")?;
+        self.unknown.reject("Healthcheck")?;
         let shown = stored.map(Healthcheck::from);
         if let (true, Some(stored)) = (shown.as_ref() == Some(self), stored) {
             return Ok(Some(stored.clone()));
@@ -94,10 +94,10 @@ impl Healthcheck {
         };
         let time = |field: &str, sent: i64, shown: i64, stored: u64| {
             let field = format!("Healthcheck.{field}");
-            keep(&sent, &shown, &stored, |sent| millis(&field, *sent))
+            merge_value(&sent, &shown, &stored, |sent| millis(&field, *sent))
         };
         Ok(Some(wire::HealthCheck {
-            command: keep(&self.test, &shown.test, &stored.command, |_| Ok(command))?,
+            command: merge_value(&self.test, &shown.test, &stored.command, |_| Ok(command))?,
             interval_ms: time("Interval", self.interval, shown.interval, stored.interval_ms)?,
             timeout_ms: time("Timeout", self.timeout, shown.timeout, stored.timeout_ms)?,
             retries: count("Retries", positive("Retries", self.retries)?)?,
@@ -116,7 +116,7 @@ mod tests {
     use super::*;
 
     fn read(json: &str) -> Result<Option<wire::HealthCheck>> {
-        serde_json::from_str::<Healthcheck>(json).unwrap().lay(None)
+        serde_json::from_str::<Healthcheck>(json).unwrap().apply_to(None)
     }
 
     #[test]

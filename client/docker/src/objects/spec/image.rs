@@ -31,7 +31,7 @@ pub(super) fn show_command(spec: &wire::TaskSpec) -> Vec<String> {
 }
 
 /// Applies the image, entry point and arguments to a stored spec.
-pub(super) fn lay(sent: &ContainerSpec, spec: &mut wire::TaskSpec) {
+pub(super) fn apply_to(sent: &ContainerSpec, spec: &mut wire::TaskSpec) {
     if is_process(&sent.image) {
         spec.set_runtime(wire::Runtime::Process);
         spec.image = None;
@@ -85,37 +85,42 @@ fn split(image: &str) -> (String, String) {
 mod tests {
     use super::*;
 
-    fn laid(image: &str, command: &[&str], args: &[&str], spec: &wire::TaskSpec) -> wire::TaskSpec {
+    fn applied(
+        image: &str,
+        command: &[&str],
+        args: &[&str],
+        spec: &wire::TaskSpec,
+    ) -> wire::TaskSpec {
         let words = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
         let mut sent = ContainerSpec::default();
         sent.image = image.to_owned();
         sent.command = words(command);
         sent.args = words(args);
         let mut spec = spec.clone();
-        lay(&sent, &mut spec);
+        apply_to(&sent, &mut spec);
         spec
     }
 
     #[test]
     fn entry_point_and_arguments_stay_apart() {
         let none = wire::TaskSpec::default();
-        let spec = laid("nginx:1.27@sha256:aa", &["/run.sh", "-x"], &["-g"], &none);
+        let spec = applied("nginx:1.27@sha256:aa", &["/run.sh", "-x"], &["-g"], &none);
         let image = spec.image.clone().unwrap();
         assert_eq!((&*image.reference, &*image.digest), ("nginx:1.27", "sha256:aa"));
         assert_eq!(image.entrypoint.unwrap().words, ["/run.sh", "-x"]);
         assert_eq!(spec.command, ["-g"]);
         assert_eq!(show(&spec), "nginx:1.27@sha256:aa");
         assert_eq!(show_command(&spec), ["/run.sh", "-x"]);
-        let own = laid("nginx:1.27", &[], &[], &spec).image.unwrap();
+        let own = applied("nginx:1.27", &[], &[], &spec).image.unwrap();
         assert_eq!((own.digest, own.entrypoint), (String::new(), None));
-        let exact = laid("reg:5000/app@sha256:aa", &[], &[], &none);
+        let exact = applied("reg:5000/app@sha256:aa", &[], &[], &none);
         assert_eq!(show(&exact), "reg:5000/app@sha256:aa");
     }
 
     #[test]
     fn a_reserved_image_stands_for_an_executable_on_the_node() {
         let none = wire::TaskSpec::default();
-        let spec = laid("weft.local/process:latest", &["sleep"], &["9"], &none);
+        let spec = applied("weft.local/process:latest", &["sleep"], &["9"], &none);
         assert_eq!((spec.image.as_ref(), spec.runtime()), (None, wire::Runtime::Process));
         assert_eq!(spec.command, ["sleep", "9"]);
         assert_eq!(show(&spec), PROCESS);
@@ -125,13 +130,13 @@ mod tests {
     #[test]
     fn an_image_is_unchanged_when_clients_normalize_its_name() {
         let none = wire::TaskSpec::default();
-        let long = laid("docker.io/library/redis", &[], &[], &none);
-        assert_eq!(laid("redis:latest", &[], &[], &long), long);
-        let team = laid("docker.io/team/web:2", &[], &[], &none);
-        assert_eq!(laid("team/web:2", &[], &[], &team), team);
-        let stored = laid("reg.test:5000/web", &[], &[], &none);
-        assert_eq!(laid("reg.test:5000/web:latest", &[], &[], &stored), stored);
-        let other = laid("reg.test:5000/web:2", &[], &[], &stored);
+        let long = applied("docker.io/library/redis", &[], &[], &none);
+        assert_eq!(applied("redis:latest", &[], &[], &long), long);
+        let team = applied("docker.io/team/web:2", &[], &[], &none);
+        assert_eq!(applied("team/web:2", &[], &[], &team), team);
+        let stored = applied("reg.test:5000/web", &[], &[], &none);
+        assert_eq!(applied("reg.test:5000/web:latest", &[], &[], &stored), stored);
+        let other = applied("reg.test:5000/web:2", &[], &[], &stored);
         assert_eq!(other.image.unwrap().reference, "reg.test:5000/web:2");
     }
 }

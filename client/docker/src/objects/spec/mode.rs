@@ -1,8 +1,8 @@
 //! Converts the mode of a service.
 
 use crate::error::{ApiError, Result};
-use crate::objects::amount::count;
-use crate::objects::overlay::keep;
+use crate::objects::merge::merge_value;
+use crate::objects::units::count;
 use serde::{Deserialize, Serialize};
 use weft_proto::wire;
 
@@ -48,7 +48,7 @@ impl From<&wire::ServiceSpec> for Mode {
             replicated_job: spec.replicated_job.map(|mode| ReplicatedJob {
                 max_concurrent: Some(match mode.max_concurrent {
                     0 => mode.completions.into(),
-                    most => most.into(),
+                    max => max.into(),
                 }),
                 total_completions: Some(mode.completions.into()),
             }),
@@ -79,7 +79,7 @@ impl Mode {
     }
 
     /// Applies it to a stored spec.
-    pub(super) fn lay(&self, spec: &mut wire::ServiceSpec) -> Result<()> {
+    pub(super) fn apply_to(&self, spec: &mut wire::ServiceSpec) -> Result<()> {
         let given = [
             self.replicated.is_some(),
             self.global.is_some(),
@@ -89,7 +89,7 @@ impl Mode {
         if given.into_iter().filter(|given| *given).count() > 1 {
             return Err(ApiError::invalid("invalid Mode: several are given"));
         }
-        let job = self.replicated_job.map(|job| job.lay(spec.replicated_job));
+        let job = self.replicated_job.map(|job| job.apply_to(spec.replicated_job));
         spec.replicated = match (self.replicated, given.contains(&true)) {
             (None, true) => None,
             (mode, _) => Some(wire::ReplicatedMode {
@@ -104,7 +104,7 @@ impl Mode {
 }
 
 impl ReplicatedJob {
-    fn lay(self, stored: Option<wire::ReplicatedJobMode>) -> Result<wire::ReplicatedJobMode> {
+    fn apply_to(self, stored: Option<wire::ReplicatedJobMode>) -> Result<wire::ReplicatedJobMode> {
         let shown = stored
             .map(|mode| wire::ServiceSpec {
                 replicated_job: Some(mode),
@@ -116,7 +116,7 @@ impl ReplicatedJob {
         Ok(wire::ReplicatedJobMode {
             completions: count("TotalCompletions", completions)?,
             // Unlimited concurrency stays unlimited.
-            max_concurrent: keep(
+            max_concurrent: merge_value(
                 &Some(at_once),
                 &shown.and_then(|shown| shown.max_concurrent),
                 &stored.unwrap_or_default().max_concurrent,
@@ -130,28 +130,28 @@ impl ReplicatedJob {
 mod tests {
     use super::*;
 
-    fn laid(json: &str, stored: wire::ServiceSpec) -> Result<wire::ServiceSpec> {
+    fn applied(json: &str, stored: wire::ServiceSpec) -> Result<wire::ServiceSpec> {
         let mut spec = stored;
-        serde_json::from_str::<Mode>(json).unwrap().lay(&mut spec)?;
+        serde_json::from_str::<Mode>(json).unwrap().apply_to(&mut spec)?;
         Ok(spec)
     }
 
     #[test]
     fn without_a_mode_there_is_one_replica() {
         for json in ["{}", r#"{"Replicated":{}}"#] {
-            let spec = laid(json, wire::ServiceSpec::default()).unwrap();
+            let spec = applied(json, wire::ServiceSpec::default()).unwrap();
             assert_eq!(spec.replicated.unwrap().replicas, 1, "{json}");
         }
-        let spec = laid(r#"{"Global":{}}"#, wire::ServiceSpec::default()).unwrap();
+        let spec = applied(r#"{"Global":{}}"#, wire::ServiceSpec::default()).unwrap();
         assert!(spec.global.is_some() && spec.replicated.is_none());
-        assert!(laid(r#"{"Global":{},"Replicated":{}}"#, spec).is_err());
+        assert!(applied(r#"{"Global":{},"Replicated":{}}"#, spec).is_err());
     }
 
     #[test]
     fn lower_case_modes_are_accepted() {
-        let spec = laid(r#"{"replicated":{"Replicas":2}}"#, wire::ServiceSpec::default());
+        let spec = applied(r#"{"replicated":{"Replicas":2}}"#, wire::ServiceSpec::default());
         assert_eq!(spec.unwrap().replicated.unwrap().replicas, 2);
-        let spec = laid(r#"{"global":{}}"#, wire::ServiceSpec::default());
+        let spec = applied(r#"{"global":{}}"#, wire::ServiceSpec::default());
         assert!(spec.unwrap().global.is_some());
         assert!(serde_json::from_str::<Mode>(r#"{"Sometimes":{}}"#).is_err());
     }
@@ -164,8 +164,8 @@ mod tests {
         };
         let json = serde_json::to_string(&Mode::from(&stored)).unwrap();
         assert_eq!(json, r#"{"ReplicatedJob":{"MaxConcurrent":7,"TotalCompletions":7}}"#);
-        assert_eq!(laid(&json, stored.clone()).unwrap(), stored);
-        let other = laid(r#"{"ReplicatedJob":{"MaxConcurrent":2}}"#, stored).unwrap();
+        assert_eq!(applied(&json, stored.clone()).unwrap(), stored);
+        let other = applied(r#"{"ReplicatedJob":{"MaxConcurrent":2}}"#, stored).unwrap();
         let job = other.replicated_job.unwrap();
         assert_eq!((job.completions, job.max_concurrent), (2, 2));
     }

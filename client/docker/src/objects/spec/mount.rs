@@ -1,8 +1,8 @@
 //! Converts mounts.
 
 use crate::error::{ApiError, Result};
-use crate::objects::amount::{labels, positive, signed, wire_labels};
-use crate::objects::unknown::{Unknown, unsupported};
+use crate::objects::units::{labels, positive, signed, wire_labels};
+use crate::objects::unknown_fields::{Unknown, unsupported};
 use serde::{Deserialize, Serialize};
 use weft_proto::spec::{Labels, Propagation};
 use weft_proto::wire;
@@ -116,10 +116,10 @@ impl From<&wire::Mount> for Mount {
 
 impl Mount {
     pub(super) fn read(&self) -> Result<wire::Mount> {
-        self.unknown.refuse("Mounts")?;
-        self.bind_options.unknown.refuse("Mounts.BindOptions")?;
-        self.volume_options.unknown.refuse("Mounts.VolumeOptions")?;
-        self.tmpfs_options.unknown.refuse("Mounts.TmpfsOptions")?;
+        self.unknown.reject("Mounts")?;
+        self.bind_options.unknown.reject("Mounts.BindOptions")?;
+        self.volume_options.unknown.reject("Mounts.VolumeOptions")?;
+        self.tmpfs_options.unknown.reject("Mounts.TmpfsOptions")?;
         let kind = match self.kind.as_str() {
             "bind" => Kind::Bind,
             "volume" | "" => Kind::Volume,

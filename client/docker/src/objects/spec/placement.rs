@@ -1,8 +1,8 @@
 //! Converts placement constraints and preferences.
 
 use crate::error::Result;
-use crate::objects::amount::count;
-use crate::objects::unknown::Unknown;
+use crate::objects::units::count;
+use crate::objects::unknown_fields::Unknown;
 use serde::{Deserialize, Serialize};
 use weft_proto::spec::image_processor;
 use weft_proto::wire;
@@ -73,11 +73,11 @@ impl From<&wire::TaskSpec> for Placement {
 
 impl Placement {
     /// Applies it to a stored spec.
-    pub(super) fn lay(&self, spec: &mut wire::TaskSpec) -> Result<()> {
-        self.unknown.refuse("Placement")?;
+    pub(super) fn apply_to(&self, spec: &mut wire::TaskSpec) -> Result<()> {
+        self.unknown.reject("Placement")?;
         spec.constraints.clone_from(&self.constraints);
         let preferences = self.preferences.iter().map(|preference| {
-            preference.unknown.refuse("Placement.Preferences")?;
+            preference.unknown.reject("Placement.Preferences")?;
             let key = preference.spread.spread_descriptor.clone();
             Ok(wire::SpreadPreference { key })
         });
@@ -107,11 +107,11 @@ mod tests {
         let sent: Placement = serde_json::from_str(sent).unwrap();
         let mut spec =
             wire::TaskSpec { image: Some(wire::Image::default()), ..wire::TaskSpec::default() };
-        sent.lay(&mut spec).unwrap();
+        sent.apply_to(&mut spec).unwrap();
         assert_eq!(spec.image.as_ref().unwrap().processors, ["amd64"]);
         let shown = serde_json::to_value(Placement::from(&spec)).unwrap();
         assert_eq!(shown["Platforms"][0]["Architecture"], "amd64");
-        Placement::default().lay(&mut spec).unwrap();
+        Placement::default().apply_to(&mut spec).unwrap();
         assert_eq!(spec.image.unwrap().processors, ["amd64"], "not said");
     }
 }

@@ -1,7 +1,7 @@
 //! Converts security options, whose format in Docker differs between services and containers.
 
 use crate::error::{ApiError, Result};
-use crate::objects::unknown::Unknown;
+use crate::objects::unknown_fields::Unknown;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
@@ -82,11 +82,11 @@ impl Privileges {
 
     /// Returns the new options of a task. Those in `stored` that this format cannot express are
     /// preserved.
-    pub(super) fn lay(&self, stored: &[String]) -> Result<Vec<String>> {
+    pub(super) fn apply_to(&self, stored: &[String]) -> Result<Vec<String>> {
         if *self == Privileges::of(stored) {
             return Ok(stored.to_vec());
         }
-        self.unknown.refuse("Privileges")?;
+        self.unknown.reject("Privileges")?;
         let selinux = &self.selinux_context;
         let labels = [
             ("user", &selinux.user),
@@ -159,14 +159,14 @@ mod tests {
         ]);
         let shown = Privileges::of(&options);
         assert!(shown.no_new_privileges && shown.seccomp.mode == "custom");
-        assert_eq!(shown.lay(&[]).unwrap(), options);
+        assert_eq!(shown.apply_to(&[]).unwrap(), options);
     }
 
     #[test]
     fn options_that_docker_cannot_express_are_preserved() {
         let stored = texts(&["apparmor=strict", "no-new-privileges:true"]);
-        assert_eq!(Privileges::of(&stored).lay(&stored).unwrap(), stored);
-        let without = Privileges::default().lay(&stored).unwrap();
+        assert_eq!(Privileges::of(&stored).apply_to(&stored).unwrap(), stored);
+        let without = Privileges::default().apply_to(&stored).unwrap();
         assert_eq!(without, ["apparmor=strict"]);
     }
 
@@ -174,10 +174,10 @@ mod tests {
     fn unsupported_options_are_rejected() {
         let json = r#"{"CredentialSpec":{"Config":"x"}}"#;
         let sent: Privileges = serde_json::from_str(json).unwrap();
-        let error = sent.lay(&[]).unwrap_err();
+        let error = sent.apply_to(&[]).unwrap_err();
         assert!(error.message.contains("Privileges.CredentialSpec"));
         let json = r#"{"CredentialSpec":{"Config":""},"Seccomp":{"Mode":"strict"}}"#;
         let sent: Privileges = serde_json::from_str(json).unwrap();
-        assert!(sent.lay(&[]).unwrap_err().message.contains("Seccomp.Mode"));
+        assert!(sent.apply_to(&[]).unwrap_err().message.contains("Seccomp.Mode"));
     }
 }

@@ -1,9 +1,9 @@
 //! Converts limits and reservations.
 
 use crate::error::{ApiError, Result};
-use crate::objects::amount::{count, positive, signed};
-use crate::objects::overlay::keep;
-use crate::objects::unknown::Unknown;
+use crate::objects::merge::merge_value;
+use crate::objects::units::{count, positive, signed};
+use crate::objects::unknown_fields::Unknown;
 use serde::{Deserialize, Serialize};
 use weft_proto::wire;
 
@@ -89,7 +89,7 @@ impl From<&wire::GenericResource> for GenericResource {
 
 impl GenericResource {
     fn read(&self) -> Result<wire::GenericResource> {
-        self.unknown.refuse("GenericResources")?;
+        self.unknown.reject("GenericResources")?;
         Ok(wire::GenericResource {
             name: self.discrete_resource_spec.kind.clone(),
             count: positive("GenericResources", self.discrete_resource_spec.value)?,
@@ -99,18 +99,18 @@ impl GenericResource {
 
 impl ResourceRequirements {
     /// Applies them to a stored spec.
-    pub(super) fn lay(&self, spec: &mut wire::TaskSpec) -> Result<()> {
-        self.unknown.refuse("Resources")?;
-        self.limits.unknown.refuse("Resources.Limits")?;
-        self.reservations.unknown.refuse("Resources.Reservations")?;
+    pub(super) fn apply_to(&self, spec: &mut wire::TaskSpec) -> Result<()> {
+        self.unknown.reject("Resources")?;
+        self.limits.unknown.reject("Resources.Limits")?;
+        self.reservations.unknown.reject("Resources.Reservations")?;
         let shown = ResourceRequirements::from(&*spec);
         let (limits, reserved) = (&self.limits, &self.reservations);
         let both = |field: &str, sent: (i64, i64), shown: (i64, i64), stored: wire::Resources| {
             Ok::<_, ApiError>(wire::Resources {
-                nano_cpus: keep(&sent.0, &shown.0, &stored.nano_cpus, |cpus| {
+                nano_cpus: merge_value(&sent.0, &shown.0, &stored.nano_cpus, |cpus| {
                     positive(&format!("{field}.NanoCPUs"), *cpus)
                 })?,
-                memory_bytes: keep(&sent.1, &shown.1, &stored.memory_bytes, |bytes| {
+                memory_bytes: merge_value(&sent.1, &shown.1, &stored.memory_bytes, |bytes| {
                     positive(&format!("{field}.MemoryBytes"), *bytes)
                 })?,
             })
@@ -127,7 +127,7 @@ impl ResourceRequirements {
             (shown.reservations.nano_cpus, shown.reservations.memory_bytes),
             spec.reservations.unwrap_or_default(),
         )?);
-        spec.reserved_generic = keep(
+        spec.reserved_generic = merge_value(
             &reserved.generic_resources,
             &shown.reservations.generic_resources,
             &spec.reserved_generic,

@@ -1,9 +1,9 @@
 //! Converts restart policies.
 
 use crate::error::{ApiError, Result};
-use crate::objects::amount::{count, millis, nanos};
-use crate::objects::overlay::keep;
-use crate::objects::unknown::Unknown;
+use crate::objects::merge::merge_value;
+use crate::objects::units::{count, millis, nanos};
+use crate::objects::unknown_fields::Unknown;
 use serde::{Deserialize, Serialize};
 use weft_proto::{defaults, wire};
 
@@ -37,8 +37,11 @@ impl From<&wire::RestartPolicy> for RestartPolicy {
 }
 
 impl RestartPolicy {
-    pub(super) fn lay(&self, stored: Option<&wire::RestartPolicy>) -> Result<wire::RestartPolicy> {
-        self.unknown.refuse("RestartPolicy")?;
+    pub(super) fn apply_to(
+        &self,
+        stored: Option<&wire::RestartPolicy>,
+    ) -> Result<wire::RestartPolicy> {
+        self.unknown.reject("RestartPolicy")?;
         let shown = stored.map(RestartPolicy::from).unwrap_or_default();
         let stored = stored.copied().unwrap_or_default();
         let default = u64::try_from(defaults::RESTART_DELAY.as_millis()).unwrap_or(u64::MAX);
@@ -58,16 +61,18 @@ impl RestartPolicy {
             condition: condition.into(),
             delay_ms: match self.delay {
                 None => default,
-                Some(delay) => keep(&Some(delay), &shown.delay, &stored.delay_ms, |_| {
+                Some(delay) => merge_value(&Some(delay), &shown.delay, &stored.delay_ms, |_| {
                     millis("RestartPolicy.Delay", delay)
                 })?,
             },
             max_attempts: count("MaxAttempts", self.max_attempts.unwrap_or_default())?,
             window_ms: match self.window {
                 None => 0,
-                Some(window) => keep(&Some(window), &shown.window, &stored.window_ms, |_| {
-                    millis("RestartPolicy.Window", window)
-                })?,
+                Some(window) => {
+                    merge_value(&Some(window), &shown.window, &stored.window_ms, |_| {
+                        millis("RestartPolicy.Window", window)
+                    })?
+                }
             },
         })
     }

@@ -1,12 +1,12 @@
 //! Converts service specs.
 
 use crate::error::Result;
-use crate::objects::amount::{labels, wire_labels};
 use crate::objects::spec::endpoint::EndpointSpec;
 use crate::objects::spec::mode::Mode;
 use crate::objects::spec::task::{NetworkAttachment, TaskSpec};
 use crate::objects::spec::update::UpdateConfig;
-use crate::objects::unknown::Unknown;
+use crate::objects::units::{labels, wire_labels};
+use crate::objects::unknown_fields::Unknown;
 use serde::{Deserialize, Serialize};
 use weft_proto::spec::Labels;
 use weft_proto::wire;
@@ -51,29 +51,30 @@ impl From<&wire::ServiceSpec> for ServiceSpec {
 impl ServiceSpec {
     /// Applies this spec to `stored`, which is what the client was shown, or empty for a new
     /// service. Ignored settings are added to `warnings`.
-    pub(crate) fn lay(
+    pub(crate) fn apply_to(
         &self,
         stored: &wire::ServiceSpec,
         warnings: &mut Vec<String>,
     ) -> Result<wire::ServiceSpec> {
-        self.unknown.refuse("Spec")?;
+        self.unknown.reject("Spec")?;
         let mut spec = stored.clone();
         spec.name.clone_from(&self.name);
         spec.labels = wire_labels(&self.labels);
-        self.mode.lay(&mut spec)?;
+        self.mode.apply_to(&mut spec)?;
         let update = self.update_config.as_ref();
-        spec.update =
-            update.map(|update| update.lay("UpdateConfig", stored.update.as_ref())).transpose()?;
+        spec.update = update
+            .map(|update| update.apply_to("UpdateConfig", stored.update.as_ref()))
+            .transpose()?;
         let rollback = self.rollback_config.as_ref();
         spec.rollback = rollback
-            .map(|rollback| rollback.lay("RollbackConfig", stored.rollback.as_ref()))
+            .map(|rollback| rollback.apply_to("RollbackConfig", stored.rollback.as_ref()))
             .transpose()?;
         let mut template = self.task_template.clone();
         if template.networks.is_empty() {
             template.networks.clone_from(&self.networks);
         }
         let task = spec.task.get_or_insert_default();
-        template.lay(task, warnings)?;
+        template.apply_to(task, warnings)?;
         let stored = stored.task.as_ref();
         let is_new = stored.is_none_or(|stored| stored.preferences != task.preferences);
         if !self.mode.has_slots() && is_new && !task.preferences.is_empty() {
@@ -83,7 +84,7 @@ impl ServiceSpec {
                     .to_owned(),
             );
         }
-        self.endpoint_spec.lay(&mut spec)?;
+        self.endpoint_spec.apply_to(&mut spec)?;
         Ok(spec)
     }
 }

@@ -1,13 +1,13 @@
 //! Converts task specs.
 
 use crate::error::Result;
-use crate::objects::amount::{labels, wire_labels};
-use crate::objects::overlay::keep_items;
+use crate::objects::merge::merge_items;
 use crate::objects::spec::container::ContainerSpec;
 use crate::objects::spec::placement::Placement;
 use crate::objects::spec::resources::ResourceRequirements;
 use crate::objects::spec::restart::RestartPolicy;
-use crate::objects::unknown::{Unknown, unsupported};
+use crate::objects::units::{labels, wire_labels};
+use crate::objects::unknown_fields::{Unknown, unsupported};
 use serde::{Deserialize, Serialize};
 use weft_proto::spec::{HOST_NETWORK, Labels};
 use weft_proto::wire;
@@ -103,30 +103,34 @@ impl TaskSpec {
     }
 
     /// Applies it to a stored spec.
-    pub(super) fn lay(&self, spec: &mut wire::TaskSpec, warnings: &mut Vec<String>) -> Result<()> {
-        self.unknown.refuse("TaskTemplate")?;
+    pub(super) fn apply_to(
+        &self,
+        spec: &mut wire::TaskSpec,
+        warnings: &mut Vec<String>,
+    ) -> Result<()> {
+        self.unknown.reject("TaskTemplate")?;
         if !matches!(self.runtime.as_str(), "" | CONTAINER) {
             return Err(unsupported(&format!("tasks of runtime {}", self.runtime)));
         }
-        self.container_spec.lay(spec, warnings)?;
-        self.resources.lay(spec)?;
+        self.container_spec.apply_to(spec, warnings)?;
+        self.resources.apply_to(spec)?;
         spec.restart = match &self.restart_policy {
-            Some(restart) => Some(restart.lay(spec.restart.as_ref())?),
+            Some(restart) => Some(restart.apply_to(spec.restart.as_ref())?),
             None => None,
         };
-        self.placement.lay(spec)?;
+        self.placement.apply_to(spec)?;
         let (of_node, networks): (Vec<_>, Vec<_>) =
             self.networks.iter().cloned().partition(|network| network.target == HOST_NETWORK);
         if !of_node.is_empty() || spec.options.is_some() {
             spec.options.get_or_insert_default().host_network = !of_node.is_empty();
         }
-        spec.networks = keep_items(
+        spec.networks = merge_items(
             &networks,
             &spec.networks,
             |network| network.into(),
             |sent, old| sent.target == old.network_id,
             |sent, old| {
-                sent.unknown.refuse("Networks")?;
+                sent.unknown.reject("Networks")?;
                 Ok(wire::NetworkAttachment {
                     network_id: sent.target.clone(),
                     aliases: sent.aliases.clone(),

@@ -1,9 +1,9 @@
 //! Converts the settings of rolling updates and rollbacks.
 
 use crate::error::{ApiError, Result};
-use crate::objects::amount::{count, millis, nanos};
-use crate::objects::overlay::keep;
-use crate::objects::unknown::Unknown;
+use crate::objects::merge::merge_value;
+use crate::objects::units::{count, millis, nanos};
+use crate::objects::unknown_fields::Unknown;
 use serde::{Deserialize, Serialize};
 use weft_proto::spec::Ratio;
 use weft_proto::wire;
@@ -47,12 +47,12 @@ impl From<&wire::UpdateConfig> for UpdateConfig {
 
 impl UpdateConfig {
     /// Applies it to the stored settings. `field` is its name in error messages.
-    pub(super) fn lay(
+    pub(super) fn apply_to(
         &self,
         field: &str,
         stored: Option<&wire::UpdateConfig>,
     ) -> Result<wire::UpdateConfig> {
-        self.unknown.refuse(field)?;
+        self.unknown.reject(field)?;
         let stored = stored.copied().unwrap_or_default();
         let shown = UpdateConfig::from(&stored);
         let invalid = |name: &str, value: &str, expected: &str| {
@@ -80,15 +80,20 @@ impl UpdateConfig {
             .map_err(|error| ApiError::invalid(format!("{field}: {error}")))?;
         Ok(wire::UpdateConfig {
             parallelism: count("Parallelism", self.parallelism)?,
-            delay_ms: keep(&self.delay, &shown.delay, &stored.delay_ms, |delay| {
+            delay_ms: merge_value(&self.delay, &shown.delay, &stored.delay_ms, |delay| {
                 millis("Delay", *delay)
             })?,
             order: order.into(),
-            monitor_ms: keep(&self.monitor, &shown.monitor, &stored.monitor_ms, |monitor| {
-                // Zero means the default.
-                let monitor = millis("Monitor", *monitor)?;
-                Ok((monitor > 0).then_some(monitor))
-            })?,
+            monitor_ms: merge_value(
+                &self.monitor,
+                &shown.monitor,
+                &stored.monitor_ms,
+                |monitor| {
+                    // Zero means the default.
+                    let monitor = millis("Monitor", *monitor)?;
+                    Ok((monitor > 0).then_some(monitor))
+                },
+            )?,
             failure_action: failure_action.into(),
             max_failure_thousandths: ratio.thousandths().into(),
         })
@@ -103,7 +108,7 @@ mod tests {
     fn a_ratio_of_one_third_round_trips() {
         let sent = r#"{"Parallelism":2,"Delay":10000000000,"MaxFailureRatio":0.33333334}"#;
         let sent: UpdateConfig = serde_json::from_str(sent).unwrap();
-        let read = sent.lay("UpdateConfig", None).unwrap();
+        let read = sent.apply_to("UpdateConfig", None).unwrap();
         assert_eq!((read.max_failure_thousandths, read.delay_ms), (333, 10_000));
         assert_eq!(read.monitor_ms, None);
         let shown = serde_json::to_string(&UpdateConfig::from(&read)).unwrap();
@@ -114,7 +119,7 @@ mod tests {
     fn errors_name_the_invalid_field() {
         let error = |json: &str| {
             let sent: UpdateConfig = serde_json::from_str(json).unwrap();
-            sent.lay("UpdateConfig", None).unwrap_err().message
+            sent.apply_to("UpdateConfig", None).unwrap_err().message
         };
         assert_eq!(
             error(r#"{"Order":"random"}"#),

@@ -2,7 +2,7 @@
 
 use crate::error::Result;
 use crate::json::Json;
-use crate::server::{Console, Person};
+use crate::server::{Console, User};
 use axum::Router;
 use axum::extract::Query;
 use axum::routing::get;
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use weft_proto::wire;
 
 /// Maximum number of records: about one page.
-const RECORDS: u32 = 500;
+const MAX_RECORDS: u32 = 500;
 
 pub(crate) fn routes() -> Router<Console> {
     Router::new().route("/api/audit", get(audit))
@@ -34,15 +34,15 @@ struct Record {
     summary: String,
 }
 
-async fn audit(person: Person, Query(query): Query<AuditQuery>) -> Result<Json<Vec<Record>>> {
+async fn audit(user: User, Query(query): Query<AuditQuery>) -> Result<Json<Vec<Record>>> {
     let request = wire::ListAuditRequest {
         actor: query.actor,
-        limit: RECORDS,
+        limit: MAX_RECORDS,
         stale: true,
         ..wire::ListAuditRequest::default()
     };
-    let answer = person.cluster.control().await?.list_audit(request).await?;
-    let records = answer.into_inner().records.into_iter().rev().map(|record| {
+    let response = user.cluster.control().await?.list_audit(request).await?;
+    let records = response.into_inner().records.into_iter().rev().map(|record| {
         let actor = record.actor.unwrap_or_default();
         Record {
             revision: record.revision,

@@ -2,14 +2,14 @@
 //! create it, so the second one adopts the object that the first has created.
 
 use crate::error::ApiError;
-use crate::objects::amount::labels;
+use crate::objects::units::labels;
 use axum::http::StatusCode;
 use weft_proto::spec::{DOCKER_STACK_LABEL, Labels};
 use weft_proto::wire;
 
 /// Reports whether creating an object with these labels may have failed for that reason.
-pub(super) fn is_possible(refused: &ApiError, own: &Labels) -> bool {
-    refused.status == StatusCode::CONFLICT && own.contains_key(DOCKER_STACK_LABEL)
+pub(super) fn may_have_raced(error: &ApiError, own: &Labels) -> bool {
+    error.status == StatusCode::CONFLICT && own.contains_key(DOCKER_STACK_LABEL)
 }
 
 /// Reports whether two sets of labels name the same stack.

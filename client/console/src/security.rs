@@ -78,7 +78,7 @@ impl Site {
 }
 
 /// Adds the security headers to a response.
-pub(crate) fn protect(headers: &mut HeaderMap) {
+pub(crate) fn add_headers(headers: &mut HeaderMap) {
     for (name, value) in HEADERS {
         headers.insert(name, HeaderValue::from_static(value));
     }

@@ -5,10 +5,10 @@ use crate::cluster::Cluster;
 use crate::error::{ApiError, Result};
 use crate::filters::Filters;
 use crate::objects::addresses::Networks;
-use crate::objects::amount::labels;
-use crate::objects::service_calls;
+use crate::objects::service_handlers;
 use crate::objects::spec::Mode;
 use crate::objects::task::{Task, desired};
+use crate::objects::units::labels;
 use axum::Router;
 use axum::extract::{Path, Query, State};
 use axum::routing::get;
@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use weft_client::STALE;
 use weft_proto::wire;
 
-const KNOWN: [&str; 8] = [
+const FILTERS: [&str; 8] = [
     "desired-state",
     "id",
     "label",
@@ -51,18 +51,18 @@ async fn list(
     State(cluster): State<Cluster>,
     Query(query): Query<ListQuery>,
 ) -> Result<Json<Vec<Task>>> {
-    let filters = Filters::parse(query.filters.as_deref(), &KNOWN)?;
+    let filters = Filters::parse(query.filters.as_deref(), &FILTERS)?;
     let found = fetch(&cluster, filters.values("service")).await?;
-    let fits = |task: &wire::Task| {
+    let matches = |task: &wire::Task| {
         let service = found.services.get(&task.service_id);
-        service.is_some_and(|service| fits(&filters, task, service, &found.nodes))
+        service.is_some_and(|service| matches(&filters, task, service, &found.nodes))
     };
-    let (fitting, _): (Vec<_>, Vec<_>) = found.tasks.into_iter().partition(fits);
+    let (matching, _): (Vec<_>, Vec<_>) = found.tasks.into_iter().partition(matches);
     let show = |task: wire::Task| {
         let mode = mode(found.services.get(&task.service_id));
         Task::show(task, &mode, &found.networks)
     };
-    Ok(Json(fitting.into_iter().map(show).collect()))
+    Ok(Json(matching.into_iter().map(show).collect()))
 }
 
 /// Fetches the tasks of some services, or all of them.
@@ -84,7 +84,7 @@ async fn fetch(cluster: &Cluster, services: &[String]) -> Result<Found> {
         let mut control = cluster.control();
         let tasks = async { Ok::<_, ApiError>(control.list_tasks(request).await?) };
         let (tasks, (services, networks)) =
-            futures::try_join!(tasks, service_calls::fetch(cluster, target))?;
+            futures::try_join!(tasks, service_handlers::fetch(cluster, target))?;
         let tasks = tasks.into_inner();
         found.tasks.extend(tasks.tasks);
         found.nodes = tasks.nodes;
@@ -102,7 +102,7 @@ fn mode(service: Option<&wire::Service>) -> Mode {
     service.and_then(|service| service.spec.as_ref()).map(Mode::from).unwrap_or_default()
 }
 
-fn fits(
+fn matches(
     filters: &Filters,
     task: &wire::Task,
     service: &wire::Service,
@@ -131,10 +131,10 @@ fn fits(
 
 async fn inspect(State(cluster): State<Cluster>, Path(id): Path<String>) -> Result<Json<Task>> {
     let found = fetch(&cluster, &[]).await?;
-    let mut fitting = found.tasks.into_iter().filter(|task| task.id.starts_with(&id));
+    let mut matching = found.tasks.into_iter().filter(|task| task.id.starts_with(&id));
     let first =
-        fitting.next().ok_or_else(|| ApiError::not_found(format!("task {id} not found")))?;
-    if first.id != id && fitting.next().is_some() {
+        matching.next().ok_or_else(|| ApiError::not_found(format!("task {id} not found")))?;
+    if first.id != id && matching.next().is_some() {
         let problem = format!("task {id} is ambiguous: give more of its ID");
         return Err(ApiError::invalid(problem));
     }

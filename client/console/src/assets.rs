@@ -7,7 +7,7 @@ use axum::routing::get;
 const HTML: &str = "text/html; charset=utf-8";
 const STYLE: &str = "text/css; charset=utf-8";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
-const PICTURE: &str = "image/svg+xml";
+const SVG: &str = "image/svg+xml";
 
 /// Path, content type and content.
 pub(crate) type File = (&'static str, &'static str, &'static str);
@@ -22,7 +22,7 @@ macro_rules! file {
 pub(crate) const FILES: &[File] = &[
     ("/", HTML, include_str!("../page/index.html")),
     file!("console.css", STYLE),
-    file!("icon.svg", PICTURE),
+    file!("icon.svg", SVG),
     file!("main.js", SCRIPT),
     file!("dom.js", SCRIPT),
     file!("store.js", SCRIPT),

@@ -12,7 +12,7 @@ pub(crate) struct Unknown(BTreeMap<String, Value>);
 
 impl Unknown {
     /// Rejects the first field that is set. `object` is its path in the message, as in `Placement`.
-    pub(crate) fn refuse(&self, object: &str) -> Result<()> {
+    pub(crate) fn reject(&self, object: &str) -> Result<()> {
         match self.set().next() {
             None => Ok(()),
             Some((field, _)) => Err(unsupported(&format!("{object}.{field}"))),
@@ -75,11 +75,11 @@ mod tests {
     fn only_non_empty_fields_are_rejected() {
         let unknown = |value| serde_json::from_value::<Unknown>(value).unwrap();
         let empty = json!({"A": null, "B": "", "C": [], "D": {"E": {"F": 0}}, "G": false});
-        unknown(empty.clone()).refuse("Spec").unwrap();
+        unknown(empty.clone()).reject("Spec").unwrap();
         assert_eq!(unknown(empty), Unknown::default());
         let set = unknown(json!({"A": "", "Driver": {"Name": "vault"}}));
         assert_eq!(
-            set.refuse("Spec").unwrap_err().message,
+            set.reject("Spec").unwrap_err().message,
             "Weft does not support Spec.Driver: leave it out"
         );
     }

@@ -6,18 +6,18 @@ use tokio::process::Command;
 use tokio_util::sync::CancellationToken;
 
 /// The API, served on a socket.
-pub(super) struct Served {
+pub(super) struct TestServer {
     pub(super) dir: tempfile::TempDir,
     stop: CancellationToken,
 }
 
-impl Served {
-    pub(super) fn start(cluster: Cluster) -> Served {
+impl TestServer {
+    pub(super) fn start(cluster: Cluster) -> TestServer {
         let dir = tempfile::tempdir().unwrap();
         let listener = UnixListener::bind(dir.path().join("docker.sock")).unwrap();
         let stop = CancellationToken::new();
         tokio::spawn(crate::serve(listener, cluster, stop.clone()));
-        Served { dir, stop }
+        TestServer { dir, stop }
     }
 
     /// Runs `docker`, and returns what it printed.
@@ -35,13 +35,13 @@ impl Served {
             .output()
             .await
             .unwrap();
-        let said = String::from_utf8(output.stderr).unwrap();
-        assert!(output.status.success(), "{program} {words:?}: {said}");
+        let stderr = String::from_utf8(output.stderr).unwrap();
+        assert!(output.status.success(), "{program} {words:?}: {stderr}");
         String::from_utf8(output.stdout).unwrap()
     }
 }
 
-impl Drop for Served {
+impl Drop for TestServer {
     fn drop(&mut self) {
         self.stop.cancel();
     }
@@ -50,24 +50,24 @@ impl Drop for Served {
 #[tokio::test]
 async fn the_docker_cli_shows_nodes_and_tokens_and_updates_nodes() {
     let fake = two_nodes();
-    let served = Served::start(fake.connect());
-    let info = served.docker(&["info"]).await;
+    let server = TestServer::start(fake.connect());
+    let info = server.docker(&["info"]).await;
     for words in ["Swarm: active", "Is Manager: true", "Nodes: 2", "Node Address: 192.0.2.1"] {
         assert!(info.contains(words), "{info}");
     }
-    let nodes = served.docker(&["node", "ls"]).await;
+    let nodes = server.docker(&["node", "ls"]).await;
     assert!(nodes.contains(" *   n1") && nodes.contains("Leader"), "{nodes}");
-    let node = served.docker(&["node", "inspect", "--pretty", "self"]).await;
+    let node = server.docker(&["node", "inspect", "--pretty", "self"]).await;
     assert!(node.contains("n1") && node.contains("disk=ssd"), "{node}");
-    let join = served.docker(&["swarm", "join-token", "worker"]).await;
+    let join = server.docker(&["swarm", "join-token", "worker"]).await;
     let command = "docker swarm join --token WEFT-1-secret 192.0.2.1:2377";
     assert!(join.contains(command), "{join}");
-    served.docker(&["node", "update", "--availability", "drain", "n2"]).await;
-    let asked: Vec<wire::UpdateNodeRequest> = fake.requests("UpdateNode");
-    assert_eq!(asked[0].availability(), wire::Availability::Drain);
-    assert_eq!(asked[0].version, 7);
-    assert!(served.docker(&["version"]).await.contains("25.0.0+weft"));
-    assert!(served.docker(&["ps"]).await.contains("CONTAINER ID"));
+    server.docker(&["node", "update", "--availability", "drain", "n2"]).await;
+    let requests: Vec<wire::UpdateNodeRequest> = fake.requests("UpdateNode");
+    assert_eq!(requests[0].availability(), wire::Availability::Drain);
+    assert_eq!(requests[0].version, 7);
+    assert!(server.docker(&["version"]).await.contains("25.0.0+weft"));
+    assert!(server.docker(&["ps"]).await.contains("CONTAINER ID"));
 }
 
 /// What Ansible and scripts do with docker-py.
@@ -92,11 +92,11 @@ except docker.errors.NotFound as refused:
 #[tokio::test]
 async fn docker_py_reads_and_changes_nodes_and_the_swarm() {
     let fake = two_nodes();
-    let served = Served::start(fake.connect());
-    served.run("/usr/bin/python3", &["-c", SCRIPT]).await;
-    let asked: Vec<wire::UpdateNodeRequest> = fake.requests("UpdateNode");
-    assert_eq!(asked[0].add_labels, [label("zone", "b")]);
-    assert_eq!(asked[0].remove_labels, ["disk"]);
+    let server = TestServer::start(fake.connect());
+    server.run("/usr/bin/python3", &["-c", SCRIPT]).await;
+    let requests: Vec<wire::UpdateNodeRequest> = fake.requests("UpdateNode");
+    assert_eq!(requests[0].add_labels, [label("zone", "b")]);
+    assert_eq!(requests[0].remove_labels, ["disk"]);
     let tokens: Vec<wire::GetJoinTokenRequest> = fake.requests("GetJoinToken");
     assert_eq!(tokens.iter().filter(|token| token.rotate).count(), 1);
 }

@@ -1,7 +1,7 @@
 //! Turns the node spec that a client sends into an update request.
 
 use crate::error::{ApiError, Result};
-use crate::node::shown::ShownNode;
+use crate::node::convert::DockerNode;
 use crate::node::spec;
 use crate::node::spec::{Availability, NodeSpec};
 use weft_proto::wire;
@@ -9,7 +9,7 @@ use weft_proto::wire;
 /// Builds a request from the differences. Clients send the whole spec, so omitted values are
 /// removed, except for the role and the availability, which a node always has.
 pub(super) fn request(
-    node: &ShownNode,
+    node: &DockerNode,
     spec: &NodeSpec,
     version: u64,
 ) -> Result<wire::UpdateNodeRequest> {
@@ -43,9 +43,9 @@ pub(super) fn request(
 mod tests {
     use super::*;
     use crate::loose_json::from_slice;
-    use crate::node::shown;
+    use crate::node::convert;
 
-    fn node() -> ShownNode {
+    fn node() -> DockerNode {
         let label = |key: &str| wire::Label { key: key.to_owned(), value: "1".to_owned() };
         let node = wire::Node {
             id: "a1".to_owned(),
@@ -60,13 +60,13 @@ mod tests {
             }),
             ..wire::Node::default()
         };
-        let answer =
+        let response =
             wire::ListNodesResponse { nodes: vec![node], ..wire::ListNodesResponse::default() };
-        let mut nodes = shown::nodes(answer, &wire::GetCaResponse::default());
+        let mut nodes = convert::nodes(response, &wire::GetCaResponse::default());
         nodes.remove(0)
     }
 
-    fn asked(text: &str) -> Result<wire::UpdateNodeRequest> {
+    fn changes(text: &str) -> Result<wire::UpdateNodeRequest> {
         let spec: NodeSpec = from_slice(text.as_bytes()).unwrap();
         request(&node(), &spec, 7)
     }
@@ -74,7 +74,7 @@ mod tests {
     #[test]
     fn a_spec_replaces_the_stored_one_entirely() {
         let change =
-            asked(r#"{"Labels":{"disk":"2","zone":"b"},"Role":"worker","Availability":"drain"}"#)
+            changes(r#"{"Labels":{"disk":"2","zone":"b"},"Role":"worker","Availability":"drain"}"#)
                 .unwrap();
         assert_eq!(change.availability(), wire::Availability::Drain);
         assert_eq!(change.role, None);
@@ -87,22 +87,22 @@ mod tests {
     #[test]
     fn an_unchanged_spec_changes_nothing() {
         let spec = serde_json::to_string(&node().spec).unwrap();
-        let change = asked(&spec).unwrap();
+        let change = changes(&spec).unwrap();
         assert!(change.add_labels.is_empty() && change.remove_labels.is_empty());
         assert_eq!(change.role, None);
     }
 
     #[test]
     fn a_role_is_sent_when_it_changes_and_invalid_values_are_rejected() {
-        let promoted = asked(r#"{"Role":"manager","Availability":"active"}"#).unwrap();
+        let promoted = changes(r#"{"Role":"manager","Availability":"active"}"#).unwrap();
         assert_eq!(promoted.role(), wire::NodeRole::Manager);
         for (text, words) in [
             (r#"{"Role":"boss","Availability":"active"}"#, "expected worker or manager"),
             (r#"{"Role":"worker"}"#, "expected active, pause or drain"),
             (r#"{"Name":"x","Role":"worker","Availability":"active"}"#, "host name, n1"),
         ] {
-            let refused = asked(text).unwrap_err();
-            assert!(refused.message.contains(words), "{refused}");
+            let error = changes(text).unwrap_err();
+            assert!(error.message.contains(words), "{error}");
         }
     }
 }

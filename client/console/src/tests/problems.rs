@@ -54,7 +54,7 @@ fn unreachable_managers_are_reported_with_their_effect_on_the_quorum() {
     let overview = Overview::new(&lists, NOW);
     assert_eq!(overview.problems.len(), 1);
     let problem = &overview.problems[0];
-    assert_eq!(problem.title, "Manager n3 does not answer the others");
+    assert_eq!(problem.title, "Manager n3 is unreachable from the other managers");
     assert!(problem.why.contains("If one more fails"), "{problem:?}");
 
     let listed = lists.nodes.as_mut().unwrap();

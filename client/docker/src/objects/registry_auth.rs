@@ -32,7 +32,7 @@ struct Login {
 }
 
 /// Stores the credentials in a service request's headers. Returns warnings.
-pub(super) async fn keep(
+pub(super) async fn store_from_headers(
     cluster: &Cluster,
     headers: &HeaderMap,
     spec: &wire::ServiceSpec,
@@ -104,7 +104,7 @@ async fn store(cluster: &Cluster, name: &str, registry: &str, data: &Data) -> Re
     };
     match control.update_secret(request).await {
         Err(status) if status.code() == Code::NotFound => {}
-        answer => return answer.map(drop),
+        response => return response.map(drop),
     }
     let label = wire::Label { key: LOGIN_LABEL.to_owned(), value: registry.to_owned() };
     let request = wire::CreateMaterialRequest {
@@ -120,5 +120,5 @@ async fn store(cluster: &Cluster, name: &str, registry: &str, data: &Data) -> Re
 }
 
 #[cfg(test)]
-#[path = "login_tests.rs"]
+#[path = "registry_auth_tests.rs"]
 mod tests;

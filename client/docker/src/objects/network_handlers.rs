@@ -4,10 +4,10 @@ use crate::body::{Body, Json};
 use crate::cluster::Cluster;
 use crate::error::{ApiError, Result};
 use crate::filters::Filters;
-use crate::objects::amount::labels;
 use crate::objects::network::{Network, NewNetwork, OVERLAY, SWARM};
 use crate::objects::removal::Kind;
-use crate::objects::{removal, twin, unknown};
+use crate::objects::units::labels;
+use crate::objects::{concurrent_create, removal, unknown_fields};
 use axum::Router;
 use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
@@ -33,8 +33,8 @@ struct ListQuery {
 
 async fn fetch(cluster: &Cluster, target: &str) -> Result<Vec<wire::Network>> {
     let request = wire::ListNetworksRequest { target: target.to_owned(), read: STALE };
-    let answer = cluster.control().list_networks(request).await?;
-    Ok(answer.into_inner().networks)
+    let response = cluster.control().list_networks(request).await?;
+    Ok(response.into_inner().networks)
 }
 
 async fn list(
@@ -85,10 +85,10 @@ async fn inspect(
         found => found?.into_iter().next(),
     };
     // Without a scope, the local engine serves its own host network.
-    let of_nodes = id == HOST_NETWORK && query.scope.as_deref() == Some(SWARM);
+    let is_host = id == HOST_NETWORK && query.scope.as_deref() == Some(SWARM);
     match found {
         Some(network) => Ok(Json(network.into())),
-        None if of_nodes => Ok(Json(Network::of_nodes())),
+        None if is_host => Ok(Json(Network::host())),
         None => Err(not_found()),
     }
 }
@@ -105,10 +105,10 @@ async fn create(
     Body(body): Body<Value>,
 ) -> Result<(StatusCode, Json<Created>)> {
     let mut warnings = Vec::new();
-    let spec = unknown::read::<NewNetwork>(body)?.read(&mut warnings)?;
+    let spec = unknown_fields::read::<NewNetwork>(body)?.read(&mut warnings)?;
     let (name, own) = (spec.name.clone(), labels(&spec.labels));
-    let id = match make(&cluster, spec).await {
-        Err(refused) if twin::is_possible(&refused, &own) => {
+    let id = match create_network(&cluster, spec).await {
+        Err(error) if concurrent_create::may_have_raced(&error, &own) => {
             let request = wire::ListNetworksRequest { target: name, read: None };
             cluster
                 .control()
@@ -119,22 +119,22 @@ async fn create(
                 .into_iter()
                 .find(|network| {
                     let spec = network.spec.as_ref();
-                    spec.is_some_and(|spec| twin::is_of_same_stack(&own, &spec.labels))
+                    spec.is_some_and(|spec| concurrent_create::is_of_same_stack(&own, &spec.labels))
                 })
-                .ok_or(refused)?
+                .ok_or(error)?
                 .id
         }
-        made => made?,
+        created => created?,
     };
     let warning = warnings.join("; ");
     Ok((StatusCode::CREATED, Json(Created { id, warning })))
 }
 
 /// Creates a network, and returns its ID.
-pub(super) async fn make(cluster: &Cluster, spec: wire::NetworkSpec) -> Result<String> {
+pub(super) async fn create_network(cluster: &Cluster, spec: wire::NetworkSpec) -> Result<String> {
     let request = wire::CreateNetworkRequest { spec: Some(spec), request_id: String::new() };
-    let answer = cluster.control().create_network(request).await?;
-    Ok(answer.into_inner().network.unwrap_or_default().id)
+    let response = cluster.control().create_network(request).await?;
+    Ok(response.into_inner().network.unwrap_or_default().id)
 }
 
 async fn remove(State(cluster): State<Cluster>, Path(id): Path<String>) -> Result<StatusCode> {

@@ -33,7 +33,7 @@ pub(crate) fn shown(meta: Option<wire::Meta>, number: u64) -> ObjectMeta {
 }
 
 /// Reports whether the version that a client sent is the current one.
-pub(crate) fn is_seen(given: Option<&str>, number: u64) -> Result<bool> {
+pub(crate) fn is_current_version(given: Option<&str>, number: u64) -> Result<bool> {
     let given = given.unwrap_or_default();
     let given: u64 = given.parse().map_err(|_| {
         ApiError::invalid(format!(
@@ -53,9 +53,9 @@ mod tests {
         assert_eq!(number, of(&["a"]).unwrap());
         assert_ne!(number, of(&["b"]).unwrap());
         assert!((1..=MAX).contains(&number));
-        assert!(is_seen(Some(&number.to_string()), number).unwrap());
-        assert!(!is_seen(Some("7"), number).unwrap());
-        let error = is_seen(None, number).unwrap_err();
+        assert!(is_current_version(Some(&number.to_string()), number).unwrap());
+        assert!(!is_current_version(Some("7"), number).unwrap());
+        let error = is_current_version(None, number).unwrap_err();
         assert!(error.message.contains("version"));
     }
 }

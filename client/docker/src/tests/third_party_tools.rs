@@ -1,6 +1,6 @@
 //! Replays the requests of third-party tools, and checks the response fields that they read.
 
-use super::client::Served;
+use super::docker_cli::TestServer;
 use super::services::{WEB, cluster_with_web, query, task};
 use super::*;
 use serde_json::json;
@@ -30,9 +30,9 @@ fn cluster() -> FakeCluster {
 }
 
 async fn read(cluster: &Cluster, path: &str) -> Value {
-    let answer = ask(cluster, "GET", path, "").await;
-    assert_eq!(answer.status, StatusCode::OK, "{path}: {}", answer.text);
-    answer.json()
+    let response = call(cluster, "GET", path, "").await;
+    assert_eq!(response.status, StatusCode::OK, "{path}: {}", response.text);
+    response.json()
 }
 
 #[tokio::test]
@@ -75,25 +75,25 @@ async fn swarm_cronjob_starts_a_job_by_a_forced_update() {
     service["Spec"]["Mode"]["Replicated"]["Replicas"] = 1.into();
     service["Spec"]["TaskTemplate"]["ForceUpdate"] = index.into();
     let path = format!("/v1.41/services/{WEB}/update?registryAuthFrom=spec&version={index}");
-    let done = ask(&cluster, "POST", &path, &service["Spec"].to_string()).await;
+    let done = call(&cluster, "POST", &path, &service["Spec"].to_string()).await;
     assert_eq!(done.status, StatusCode::OK, "{}", done.text);
-    let asked: Vec<wire::UpdateServiceRequest> = fake.requests("UpdateService");
-    let spec = asked[0].spec.clone().unwrap();
+    let requests: Vec<wire::UpdateServiceRequest> = fake.requests("UpdateService");
+    let spec = requests[0].spec.clone().unwrap();
     assert_eq!(spec.task.unwrap().force_update, index);
     assert_eq!(spec.replicated.unwrap().replicas, 1);
 }
 
 #[tokio::test]
 async fn shepherd_compares_images_before_and_after_an_update() {
-    let served = Served::start(cluster().connect());
-    let version = served.docker(&["version", "-f", "{{.Server.Version}}"]).await;
+    let server = TestServer::start(cluster().connect());
+    let version = server.docker(&["version", "-f", "{{.Server.Version}}"]).await;
     assert!(version.as_str() > "17.05", "{version}");
     let names = ["service", "ls", "--quiet", "--filter", "label=traefik.enable"];
-    let names = served.docker(&[&names[..], &["--format", "{{.Name}}"]].concat()).await;
+    let names = server.docker(&[&names[..], &["--format", "{{.Name}}"]].concat()).await;
     assert_eq!(names.trim(), "web");
     for spec in ["Spec", "PreviousSpec"] {
         let image = format!("{{{{.{spec}.TaskTemplate.ContainerSpec.Image}}}}");
-        let image = served.docker(&["service", "inspect", "web", "-f", &image]).await;
+        let image = server.docker(&["service", "inspect", "web", "-f", &image]).await;
         assert_eq!(image.trim(), "weft.local/process", "{spec}");
     }
 }
@@ -106,7 +106,7 @@ async fn terraform_finds_the_mode_of_an_endpoint_and_no_containers_to_wait_for()
     let filter = query(&json!({"service": {"web": true}}).to_string());
     let task = read(&cluster, &format!("/v1.41/tasks?filters={filter}")).await[0].clone();
     assert_eq!(task["Status"]["ContainerStatus"]["ContainerID"], "");
-    let removed = ask(&cluster, "GET", "/v1.41/containers/x/json", "").await;
+    let removed = call(&cluster, "GET", "/v1.41/containers/x/json", "").await;
     assert_eq!(removed.status, StatusCode::NOT_FOUND);
     assert!(removed.text.contains("No such container"), "{}", removed.text);
 }

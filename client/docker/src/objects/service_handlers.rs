@@ -7,7 +7,7 @@ use crate::filters::Filters;
 use crate::objects::addresses::Networks;
 use crate::objects::service::Service;
 use crate::objects::spec::ServiceSpec;
-use crate::objects::{login, revision, stopped, twin, unknown};
+use crate::objects::{concurrent_create, content_version, registry_auth, stopped, unknown_fields};
 use crate::query::Flag;
 use axum::Router;
 use axum::extract::{Path, Query, State};
@@ -64,13 +64,13 @@ async fn list(
     let (services, networks) = fetch(&cluster, "").await?;
     services
         .iter()
-        .filter(|listing| fits(&filters, listing))
+        .filter(|listing| matches(&filters, listing))
         .map(|listing| Service::show(listing, &networks, query.status.is_on()))
         .collect::<Result<_>>()
         .map(Json)
 }
 
-fn fits(filters: &Filters, listing: &wire::ServiceListing) -> bool {
+fn matches(filters: &Filters, listing: &wire::ServiceListing) -> bool {
     let service = listing.service.clone().unwrap_or_default();
     let spec = ServiceSpec::from(&service.spec.unwrap_or_default());
     filters.any("id", |start| service.id.starts_with(start))
@@ -103,49 +103,49 @@ async fn create(
     headers: HeaderMap,
     Body(body): Body<Value>,
 ) -> Result<(StatusCode, Json<Created>)> {
-    let sent: ServiceSpec = unknown::read(body)?;
+    let sent: ServiceSpec = unknown_fields::read(body)?;
     let mut warnings = Vec::new();
-    let mut spec = sent.lay(&wire::ServiceSpec::default(), &mut warnings)?;
+    let mut spec = sent.apply_to(&wire::ServiceSpec::default(), &mut warnings)?;
     if spec.name.is_empty() {
         let image = &sent.task_template.container_spec.image;
-        spec.name = invented_name(image, cluster.now().as_millis().unsigned_abs());
+        spec.name = generated_name(image, cluster.now().as_millis().unsigned_abs());
     }
-    warnings.extend(login::keep(&cluster, &headers, &spec).await?);
+    warnings.extend(registry_auth::store_from_headers(&cluster, &headers, &spec).await?);
     let request = wire::CreateServiceRequest { spec: Some(spec), request_id: String::new() };
     let id = match cluster.control().create_service(request).await {
-        Ok(answer) => {
-            let answer = answer.into_inner();
-            warnings.extend(answer.warnings);
-            answer.service.unwrap_or_default().id
+        Ok(response) => {
+            let response = response.into_inner();
+            warnings.extend(response.warnings);
+            response.service.unwrap_or_default().id
         }
-        Err(refused) => {
-            let refused = refused.into();
-            let twin = made_at_once(&cluster, &sent, &refused).await?;
-            twin.ok_or(refused)?
+        Err(error) => {
+            let error = error.into();
+            let existing = created_concurrently(&cluster, &sent, &error).await?;
+            existing.ok_or(error)?
         }
     };
     Ok((StatusCode::CREATED, Json(Created { id, warnings })))
 }
 
 /// Finds the identical service that a concurrent deployment of the same stack has just created.
-async fn made_at_once(
+async fn created_concurrently(
     cluster: &Cluster,
     sent: &ServiceSpec,
-    refused: &ApiError,
+    error: &ApiError,
 ) -> Result<Option<String>> {
-    if !twin::is_possible(refused, &sent.labels) {
+    if !concurrent_create::may_have_raced(error, &sent.labels) {
         return Ok(None);
     }
-    let Some(service) = fresh(cluster, &sent.name).await? else {
+    let Some(service) = fetch_latest(cluster, &sent.name).await? else {
         return Ok(None);
     };
     let stored = stopped::shown_spec(&service);
-    let number = revision::of(&ServiceSpec::from(&stored))?;
-    let done = is_done(cluster, sent, &stored, number).await?;
+    let number = content_version::of(&ServiceSpec::from(&stored))?;
+    let done = is_already_applied(cluster, sent, &stored, number).await?;
     Ok(done.then_some(service.id))
 }
 
-async fn fresh(cluster: &Cluster, target: &str) -> Result<Option<wire::Service>> {
+async fn fetch_latest(cluster: &Cluster, target: &str) -> Result<Option<wire::Service>> {
     let request = wire::ListServicesRequest { target: target.to_owned(), read: None };
     Ok(cluster
         .control()
@@ -159,7 +159,7 @@ async fn fresh(cluster: &Cluster, target: &str) -> Result<Option<wire::Service>>
 }
 
 /// Generates a service name from its image and the time.
-fn invented_name(image: &str, now: u64) -> String {
+fn generated_name(image: &str, now: u64) -> String {
     let last = image.rsplit('/').next().unwrap_or_default();
     let plain: String = last
         .split([':', '@'])
@@ -193,7 +193,7 @@ async fn update(
     headers: HeaderMap,
     Body(body): Body<Value>,
 ) -> Result<Json<Updated>> {
-    let sent: ServiceSpec = unknown::read(body)?;
+    let sent: ServiceSpec = unknown_fields::read(body)?;
     let rolls_back = match query.rollback.as_deref() {
         None | Some("") => false,
         Some("previous") => true,
@@ -204,29 +204,30 @@ async fn update(
     };
     let mut attempt = 1;
     loop {
-        let service = fresh(&cluster, &id).await?.ok_or_else(|| not_found(&id))?;
+        let service = fetch_latest(&cluster, &id).await?.ok_or_else(|| not_found(&id))?;
         let stored = stopped::shown_spec(&service);
-        let number = revision::of(&ServiceSpec::from(&stored))?;
-        if !revision::is_seen(query.version.as_deref(), number)? {
+        let number = content_version::of(&ServiceSpec::from(&stored))?;
+        if !content_version::is_current_version(query.version.as_deref(), number)? {
             // If two clients deploy one stack concurrently, the second finds its change already
             // applied.
-            return match !rolls_back && is_done(&cluster, &sent, &stored, number).await? {
-                true => Ok(Json(Updated::default())),
-                false => Err(ApiError::out_of_sequence()),
+            return if !rolls_back && is_already_applied(&cluster, &sent, &stored, number).await? {
+                Ok(Json(Updated::default()))
+            } else {
+                Err(ApiError::out_of_sequence())
             };
         }
-        let written = match rolls_back {
-            true => roll_back(&cluster, &service).await,
-            false => {
-                let mut warnings = Vec::new();
-                let mut spec = match has_fixed_address(&stored) {
-                    true => with_network_ids(&cluster, &sent).await?.lay(&stored, &mut warnings)?,
-                    false => sent.lay(&stored, &mut warnings)?,
-                };
-                stopped::keep_replicas(&service, &mut spec);
-                warnings.extend(login::keep(&cluster, &headers, &spec).await?);
-                write(&cluster, &service, spec, warnings).await
-            }
+        let written = if rolls_back {
+            roll_back(&cluster, &service).await
+        } else {
+            let mut warnings = Vec::new();
+            let mut spec = if has_fixed_address(&stored) {
+                with_network_ids(&cluster, &sent).await?.apply_to(&stored, &mut warnings)?
+            } else {
+                sent.apply_to(&stored, &mut warnings)?
+            };
+            stopped::keep_replicas(&service, &mut spec);
+            warnings.extend(registry_auth::store_from_headers(&cluster, &headers, &spec).await?);
+            write(&cluster, &service, spec, warnings).await
         };
         match written {
             Ok(warnings) => return Ok(Json(Updated { warnings })),
@@ -239,22 +240,22 @@ async fn update(
 
 /// Reports whether the stored spec, whose version is `number`, already matches what the client
 /// sent.
-async fn is_done(
+async fn is_already_applied(
     cluster: &Cluster,
     sent: &ServiceSpec,
     stored: &wire::ServiceSpec,
     number: u64,
 ) -> Result<bool> {
     let sent = with_network_ids(cluster, sent).await?;
-    let mut laid = sent.lay(stored, &mut Vec::new())?;
-    keep_digest(&mut laid, stored);
-    if revision::of(&ServiceSpec::from(&laid))? == number {
+    let mut applied = sent.apply_to(stored, &mut Vec::new())?;
+    keep_digest(&mut applied, stored);
+    if content_version::of(&ServiceSpec::from(&applied))? == number {
         return Ok(true);
     }
     // Managers normalize some values, so equal specs may be spelled differently.
     let read = |spec: &wire::ServiceSpec| spec::ServiceSpec::try_from(spec.clone()).ok();
-    Ok(match (read(&laid), read(stored)) {
-        (Some(laid), Some(stored)) => laid.written_like(&stored) == stored,
+    Ok(match (read(&applied), read(stored)) {
+        (Some(applied), Some(stored)) => applied.written_like(&stored) == stored,
         (_, _) => false,
     })
 }
@@ -305,8 +306,8 @@ async fn write(
         request_id: String::new(),
         resolve_image: false,
     };
-    let answer = cluster.control().update_service(request).await?;
-    warnings.extend(answer.into_inner().warnings);
+    let response = cluster.control().update_service(request).await?;
+    warnings.extend(response.into_inner().warnings);
     Ok(warnings)
 }
 

@@ -10,7 +10,7 @@ use weft_proto::wire;
 /// A node in Docker's format.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
-pub(super) struct ShownNode {
+pub(super) struct DockerNode {
     #[serde(rename = "ID")]
     pub(super) id: String,
     #[serde(flatten)]
@@ -97,7 +97,7 @@ struct ManagerStatus {
     addr: String,
 }
 
-impl ShownNode {
+impl DockerNode {
     /// Returns its host name, which is also its name.
     pub(super) fn hostname(&self) -> &str {
         &self.description.hostname
@@ -105,10 +105,13 @@ impl ShownNode {
 }
 
 /// Converts all nodes of a response.
-pub(super) fn nodes(answer: wire::ListNodesResponse, ca: &wire::GetCaResponse) -> Vec<ShownNode> {
+pub(super) fn nodes(
+    response: wire::ListNodesResponse,
+    ca: &wire::GetCaResponse,
+) -> Vec<DockerNode> {
     let tls_info = TlsInfo::of(ca);
-    let managers = answer.members;
-    answer
+    let managers = response.members;
+    response
         .nodes
         .into_iter()
         .map(|node| {
@@ -119,14 +122,14 @@ pub(super) fn nodes(answer: wire::ListNodesResponse, ca: &wire::GetCaResponse) -
         .collect()
 }
 
-fn shown(node: wire::Node, member: Option<&wire::ManagerMember>, tls_info: TlsInfo) -> ShownNode {
+fn shown(node: wire::Node, member: Option<&wire::ManagerMember>, tls_info: TlsInfo) -> DockerNode {
     let description = node.description.unwrap_or_default();
     let resources = description.resources.unwrap_or_default();
     let generic = description.generic.into_iter().map(|generic| GenericResource {
         discrete_resource_spec: Discrete { kind: generic.name, value: generic.count },
     });
     let status = node.status.unwrap_or_default();
-    ShownNode {
+    DockerNode {
         id: node.id,
         meta: node.meta.into(),
         spec: NodeSpec::of(node.spec.unwrap_or_default()),

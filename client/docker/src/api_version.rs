@@ -103,10 +103,10 @@ mod tests {
 
     #[test]
     fn versions_out_of_range_are_rejected_with_the_range() {
-        let refused = |path| taken(path).unwrap_err().message;
-        assert!(refused("/v1.45/info").ends_with("Maximum supported API version is 1.44"));
-        assert!(refused("/v1.23/info").contains("Minimum supported API version is 1.24"));
-        assert!(refused("/v2.0/info").contains("too new"));
-        assert!(refused("/v1/info").contains("invalid API version"));
+        let error = |path| taken(path).unwrap_err().message;
+        assert!(error("/v1.45/info").ends_with("Maximum supported API version is 1.44"));
+        assert!(error("/v1.23/info").contains("Minimum supported API version is 1.24"));
+        assert!(error("/v2.0/info").contains("too new"));
+        assert!(error("/v1/info").contains("invalid API version"));
     }
 }

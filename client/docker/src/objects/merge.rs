@@ -5,21 +5,18 @@ use crate::error::Result;
 
 /// Returns the stored value if the client sent back what it was shown, and otherwise converts the
 /// new one.
-pub(crate) fn keep<J: PartialEq, W: Clone>(
+pub(crate) fn merge_value<J: PartialEq, W: Clone>(
     sent: &J,
     shown: &J,
     stored: &W,
     read: impl FnOnce(&J) -> Result<W>,
 ) -> Result<W> {
-    match sent == shown {
-        true => Ok(stored.clone()),
-        false => read(sent),
-    }
+    if sent == shown { Ok(stored.clone()) } else { read(sent) }
 }
 
 /// Merges a list. Unchanged items keep their stored form. Any other item is converted along with
 /// the stored item that it replaces, if `is_similar` finds one.
-pub(crate) fn keep_items<J: PartialEq, W: Clone>(
+pub(crate) fn merge_items<J: PartialEq, W: Clone>(
     sent: &[J],
     stored: &[W],
     show: impl Fn(&W) -> J,
@@ -51,8 +48,8 @@ mod tests {
     #[test]
     fn unchanged_items_keep_their_hidden_fields() {
         let stored = [("a", 1), ("a", 2), ("b", 3), ("bc", 4)];
-        let laid = |sent: &[&'static str]| {
-            keep_items(
+        let applied = |sent: &[&'static str]| {
+            merge_items(
                 sent,
                 &stored,
                 |item| item.0,
@@ -61,9 +58,9 @@ mod tests {
             )
             .unwrap()
         };
-        assert_eq!(laid(&["a", "a", "b", "bc"]), stored);
-        assert_eq!(laid(&["bc", "a"]), [("bc", 4), ("a", 1)]);
-        assert_eq!(laid(&["b2", "new"]), [("b2", 3), ("new", 0)]);
-        assert_eq!(laid(&["b2", "b"]), [("b2", 0), ("b", 3)]);
+        assert_eq!(applied(&["a", "a", "b", "bc"]), stored);
+        assert_eq!(applied(&["bc", "a"]), [("bc", 4), ("a", 1)]);
+        assert_eq!(applied(&["b2", "new"]), [("b2", 3), ("new", 0)]);
+        assert_eq!(applied(&["b2", "b"]), [("b2", 0), ("b", 3)]);
     }
 }

@@ -4,10 +4,10 @@ use crate::body::{Body, Json};
 use crate::cluster::Cluster;
 use crate::error::{ApiError, Result};
 use crate::filters::Filters;
-use crate::objects::amount::wire_labels;
 use crate::objects::removal::Kind;
 use crate::objects::secret_or_config::{SecretOrConfig, Spec};
-use crate::objects::{removal, revision, twin, unknown};
+use crate::objects::units::wire_labels;
+use crate::objects::{concurrent_create, content_version, removal, unknown_fields};
 use axum::Router;
 use axum::extract::{Extension, Path, Query, State};
 use axum::http::StatusCode;
@@ -47,11 +47,11 @@ pub(super) async fn fetch(
     let target = target.to_owned();
     let request = wire::ListMaterialsRequest { target, read };
     let mut control = cluster.control();
-    let answer = match kind {
+    let response = match kind {
         SecretOrConfigKind::Secret => control.list_secrets(request).await?,
         SecretOrConfigKind::Config => control.list_configs(request).await?,
     };
-    Ok(answer.into_inner().materials.into_iter().filter_map(|listing| listing.material).collect())
+    Ok(response.into_inner().materials.into_iter().filter_map(|listing| listing.material).collect())
 }
 
 async fn list(
@@ -64,11 +64,11 @@ async fn list(
     for object in fetch(&cluster, kind, "", STALE).await? {
         let (shown, _) = SecretOrConfig::show(object)?;
         let spec = &shown.spec;
-        let fits = filters.any("id", |start| shown.id.starts_with(start))
+        let matches = filters.any("id", |start| shown.id.starts_with(start))
             && filters.any("name", |start| spec.name.starts_with(start))
             && filters.any("names", |name| spec.name == *name)
             && filters.labels("label", &spec.labels);
-        if fits {
+        if matches {
             found.push(shown);
         }
     }
@@ -103,29 +103,31 @@ async fn create(
     Extension(kind): Extension<SecretOrConfigKind>,
     Body(body): Body<Value>,
 ) -> Result<(StatusCode, Json<Created>)> {
-    let sent: Spec = unknown::read(body)?;
-    let id = match make(&cluster, kind, &sent).await {
-        Err(refused) if twin::is_possible(&refused, &sent.labels) => {
+    let sent: Spec = unknown_fields::read(body)?;
+    let id = match create_secret_or_config(&cluster, kind, &sent).await {
+        Err(error) if concurrent_create::may_have_raced(&error, &sent.labels) => {
             let id = fetch(&cluster, kind, &sent.name, None)
                 .await?
                 .into_iter()
-                .find(|twin| {
-                    let spec = twin.spec.as_ref();
-                    spec.is_some_and(|spec| twin::is_of_same_stack(&sent.labels, &spec.labels))
+                .find(|existing| {
+                    let spec = existing.spec.as_ref();
+                    spec.is_some_and(|spec| {
+                        concurrent_create::is_of_same_stack(&sent.labels, &spec.labels)
+                    })
                 })
-                .ok_or(refused)?
+                .ok_or(error)?
                 .id;
             // Changes nothing if the data is the same.
             change(&cluster, kind, &id, sent.data()?.bytes(), None).await?;
             id
         }
-        made => made?,
+        created => created?,
     };
     Ok((StatusCode::CREATED, Json(Created { id })))
 }
 
 /// Creates one, and returns its ID.
-pub(super) async fn make(
+pub(super) async fn create_secret_or_config(
     cluster: &Cluster,
     kind: SecretOrConfigKind,
     sent: &Spec,
@@ -136,11 +138,11 @@ pub(super) async fn make(
         request_id: String::new(),
     };
     let mut control = cluster.control();
-    let answer = match kind {
+    let response = match kind {
         SecretOrConfigKind::Secret => control.create_secret(request).await?,
         SecretOrConfigKind::Config => control.create_config(request).await?,
     };
-    Ok(answer.into_inner().material.unwrap_or_default().id)
+    Ok(response.into_inner().material.unwrap_or_default().id)
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -158,10 +160,10 @@ async fn update(
     Query(query): Query<UpdateQuery>,
     Body(body): Body<Value>,
 ) -> Result<()> {
-    let sent: Spec = unknown::read(body)?;
+    let sent: Spec = unknown_fields::read(body)?;
     let found = fetch(&cluster, kind, &id, None).await?.into_iter().next();
     let (old, number) = SecretOrConfig::show(found.ok_or_else(|| not_found(kind, &id))?)?;
-    if !revision::is_seen(query.version.as_deref(), number)? {
+    if !content_version::is_current_version(query.version.as_deref(), number)? {
         return Err(ApiError::out_of_sequence());
     }
     sent.check_change(&old.spec)?;

@@ -11,7 +11,7 @@ const NO_ENGINE: &str = "there is no container engine here: install Docker or Po
                          run single containers, or create a service instead";
 
 /// Responds to a request. Clients that manage services also read these lists, and abort on errors.
-pub(super) fn answer(method: &Method, path: &str) -> Result<Response> {
+pub(super) fn respond(method: &Method, path: &str) -> Result<Response> {
     let path: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
     let body = match (method.as_str(), path.as_slice()) {
         ("GET", ["containers" | "images", "json"] | ["plugins"]) => json!([]),
@@ -52,9 +52,9 @@ mod tests {
 
     #[test]
     fn lists_are_empty_and_changes_are_rejected_with_a_reason() {
-        let asked = |method: Method, path| answer(&method, path);
+        let call = |method: Method, path| respond(&method, path);
         for path in ["/containers/json", "/images/json", "/volumes", "/plugins", "/system/df"] {
-            assert_eq!(asked(Method::GET, path).unwrap().status(), StatusCode::OK);
+            assert_eq!(call(Method::GET, path).unwrap().status(), StatusCode::OK);
         }
         for (method, path, status, words) in [
             (Method::GET, "/containers/a1/json", 404, "No such container: a1"),
@@ -64,9 +64,9 @@ mod tests {
             (Method::POST, "/build", 501, "install Docker or Podman"),
             (Method::POST, "/session", 404, "page not found"),
         ] {
-            let refused = asked(method, path).unwrap_err();
-            assert_eq!(refused.status.as_u16(), status, "{path}");
-            assert!(refused.message.contains(words), "{path}: {refused}");
+            let error = call(method, path).unwrap_err();
+            assert_eq!(error.status.as_u16(), status, "{path}");
+            assert!(error.message.contains(words), "{path}: {error}");
         }
     }
 }

@@ -30,8 +30,8 @@ pub(crate) fn signed(number: u64) -> i64 {
 /// Converts a count that Weft stores in 32 bits.
 pub(crate) fn count(field: &str, number: u64) -> Result<u32> {
     u32::try_from(number).map_err(|_| {
-        let most = u32::MAX;
-        ApiError::invalid(format!("invalid {field} {number}: expected at most {most}"))
+        let max = u32::MAX;
+        ApiError::invalid(format!("invalid {field} {number}: expected at most {max}"))
     })
 }
 
