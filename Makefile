@@ -23,10 +23,10 @@ export PATH := $(PATH):$(HOME)/.cargo/bin:/usr/sbin:/sbin
 # The end-to-end tests of networking, except one that keeps four machines busy with certificates, keys and packet
 # captures: guests on one machine are too slow for it.
 GUESTS := binary(end_to_end) & test(/^(services|encryption|balancers|explain|doctor|drift)::/) \
-	- test(requests_go_on_unreadable)
+	- test(requests_stay_encrypted)
 
 .DEFAULT_GOAL := help
-.PHONY: help deps demo demo-down demo-status package test verify fix bench sim chaos failover calm keys-soak http-soak fuzz cycles upgrade guests stacks console up check-deploy
+.PHONY: help deps demo demo-down demo-status package test reference verify fix bench sim chaos failover calm keys-soak http-soak fuzz cycles upgrade guests stacks console up check-deploy
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | expand -t 14
@@ -79,6 +79,9 @@ endif
 console: ## test the console's page in Chromium
 	@deploy/install-deps.sh browser
 	$(CARGO) test --locked -p weft-console -- --ignored
+
+reference: ## regenerate the command reference in docs/ from the help texts
+	WEFT_BLESS=1 $(CARGO) test --locked --workspace --test reference
 
 verify: ## read-only checks: format, lints, architecture rules, licenses
 	$(FMT) --check

@@ -15,7 +15,7 @@ host=$(rustc -vV | sed -n 's/^host: //p')
 merge=$(rustc --print sysroot)/lib/rustlib/$host/bin/llvm-profdata
 [ -x "$merge" ] || rustup component add llvm-tools ||
     fail "this Rust toolchain lacks llvm-profdata: install the component llvm-tools of the same version"
-target=$PWD/target/pgo
+target=$(realpath -m "${CARGO_TARGET_DIR:-target}")/pgo
 counts=$target/counts
 profile=$target/weft.profdata
 

@@ -7,7 +7,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
-use weft_proto::access::{AccessOrder, CHUNK, FRAMES, SendCredit, Taken, WINDOW};
+use weft_proto::access::{AccessOperation, CHUNK, FRAMES, SendCredit, Taken, WINDOW};
 use weft_proto::wire;
 use weft_proto::wire::access_frame::Kind;
 use weft_proto::wire::{AccessEnded, AccessFrame};
@@ -40,7 +40,7 @@ impl TaskStream {
     pub async fn open(
         client: &Client,
         target: &str,
-        order: &AccessOrder,
+        order: &AccessOperation,
     ) -> Result<TaskStream, StreamError> {
         let (to_task, queue) = mpsc::channel(FRAMES);
         let start =

@@ -252,7 +252,7 @@ fn a_stack_deploy_stores_the_registry_credentials_of_its_images() {
     let run = deploy("--with-registry-auth");
     let login = br#"{"password":"pw","username":"me"}"#.to_vec();
     assert_eq!(logins(), [("registry.r.example_5000".to_owned(), login)]);
-    assert!(run.err.contains("no login at docker.io"), "{run:?}");
+    assert!(run.err.contains("not logged in to docker.io"), "{run:?}");
     // Users who are restricted to a stack cannot store credentials, so the deploy continues with
     // the existing ones.
     fake.state.lock().unwrap().limited = true;
@@ -442,7 +442,7 @@ fn the_ca_is_shown_and_rotated_and_the_certificate_ttl_is_changed() {
     assert_eq!((&*sent.cert_pem, &*sent.key_pem), ("a.crt", "a.key"));
     let half = weft(&fake.socket(), &given[..given.len() - 2]);
     assert_eq!(half.code, 2, "{half:?}");
-    assert!(fails(&fake, "cluster ca --abort").contains("nothing to call off"));
+    assert!(fails(&fake, "cluster ca --abort").contains("nothing to abort"));
 
     ok(&fake, &["cluster", "update", "--cert-ttl", "12h"]);
     let sent: wire::UpdateClusterRequest = fake.cluster.requests("UpdateCluster").pop().unwrap();

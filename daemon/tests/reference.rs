@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-const REGENERATE: &str = "WEFT_BLESS=1 cargo test -p weft --test reference";
+const REGENERATE: &str = "make reference";
 
 /// Separates the handwritten part of a page from the generated part that follows it.
 const MARKER: &str =

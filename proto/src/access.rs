@@ -80,7 +80,7 @@ impl fmt::Debug for ExecSpec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // Values may be passwords.
         let variables: Vec<_> = self.variables().collect();
-        f.debug_struct("ExecOrder")
+        f.debug_struct("ExecSpec")
             .field("command", &self.command)
             .field("variables", &variables)
             .field("user", &self.user)

@@ -137,17 +137,9 @@ impl Backup {
         let head = size.ok_or(BackupError::Checksum)?;
         let snapshot = content.get(body..).unwrap_or_default();
         let snapshot = StoreSnapshot::decode(snapshot).map_err(BackupError::Content)?;
-        let cluster = snapshot.objects.iter().find_map(|object| match object {
-            Object::Cluster(cluster) => Some(cluster.id),
-            Object::Node(_)
-            | Object::Network(_)
-            | Object::Service(_)
-            | Object::Task(_)
-            | Object::SecretOrConfig(_)
-            | Object::KeyRing(_)
-            | Object::User(_)
-            | Object::JoinToken(_)
-            | Object::Volume(_) => None,
+        let cluster = snapshot.objects.iter().find_map(|object| {
+            let Object::Cluster(cluster) = object else { return None };
+            Some(cluster.id)
         });
         Ok(Backup {
             cluster: cluster.ok_or(BackupError::Empty)?,

@@ -3,7 +3,7 @@
 //!
 //! The file is a journal: eight bytes of magic, a snapshot, and one delta per change. When the
 //! deltas outgrow the snapshot, it is compacted into a new file. A crash or power failure leaves
-//! the state before or after a change. See `docs/internals/agents.md` for measurements.
+//! the state before or after a change.
 
 mod journal;
 mod legacy_format;

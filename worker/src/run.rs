@@ -392,7 +392,7 @@ fn load(db: &Db) -> Desired {
     match db.load() {
         Ok(known) => known.unwrap_or_default(),
         Err(error) => {
-            error!(%error, "this node waits for a manager before it touches any task");
+            error!(%error, "this node is waiting for a manager before it touches any task");
             Desired::default()
         }
     }

@@ -23,7 +23,7 @@ impl ImageRegistries for ImageResolver {
     async fn find(&self, image: &ImageRef, login: Option<Data>) -> Option<FoundImage> {
         // A node with containers disabled never contacts a registry.
         let engine = self.0.borrow().clone()?;
-        let found = match engine.ask_registry(image, login.as_ref()).await {
+        let found = match engine.query_registry(image, login.as_ref()).await {
             Some(Ok((digest, processors))) => Ok(FoundImage { digest, processors }),
             Some(Err(reason)) => Err(reason),
             None => image_registry::find(image, login.as_ref())

@@ -43,7 +43,7 @@ mod tests {
             tracing::warn!(target: "openraft::replication", "no entries");
             tracing::error!(target: "openraft::replication::snapshot_transmitter", "no snapshot");
             tracing::error!(target: "openraft::core::raft_core", "the disk failed");
-            tracing::warn!(target: "weft_raft::peers", "another manager does not answer");
+            tracing::warn!(target: "weft_raft::peers", "another manager is not responding");
         });
         lines.text()
     }
@@ -53,7 +53,7 @@ mod tests {
         let usual = logged("info");
         assert_eq!(usual.lines().count(), 2, "{usual}");
         assert!(usual.contains("the disk failed"));
-        assert!(usual.contains("another manager does not answer"));
+        assert!(usual.contains("another manager is not responding"));
         assert_eq!(logged("info,openraft=debug").lines().count(), 6);
     }
 

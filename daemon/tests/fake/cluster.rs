@@ -215,7 +215,7 @@ fn rotate_ca(
     request: wire::RotateCaRequest,
 ) -> Result<wire::RotateCaResponse, Status> {
     if request.abort {
-        return Err(Status::failed_precondition("there is nothing to call off"));
+        return Err(Status::failed_precondition("there is nothing to abort"));
     }
     state.rotation = vec![Stage::Issuing, Stage::Spreading];
     Ok(wire::RotateCaResponse {})

@@ -177,7 +177,7 @@ impl Allocator {
                 task.addresses = addresses;
                 task.status.state = TaskState::Pending;
                 task.status.at = now;
-                task.status.message = "waits for a node".to_owned();
+                task.status.message = "waiting for a node".to_owned();
                 Some(task)
             }
             Err(reason) if reason == task.status.message => None,

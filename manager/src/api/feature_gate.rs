@@ -115,7 +115,7 @@ fn older_manager(node: &Node, feature: Feature) -> ApiError {
     ApiError::OlderManager {
         node: node.description.hostname.clone(),
         version: node.description.version.clone(),
-        what: feature.plain_words(),
+        what: feature.description(),
     }
 }
 

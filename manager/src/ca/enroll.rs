@@ -102,7 +102,7 @@ pub(super) fn check_release(
     match state.missing_feature(&description.features, role) {
         Some(feature) => Err(CaError::TooOld {
             version: description.version.clone(),
-            what: feature.plain_words(),
+            what: feature.description(),
         }),
         None => Ok(()),
     }

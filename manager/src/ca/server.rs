@@ -307,7 +307,7 @@ fn log_outcome(outcome: &Outcome, token: &JoinToken, from: Option<IpAddr>) {
             data_addr = %node.data_addr, token = token.short(), ?from, "node joined"
         ),
         Outcome::Pending { id, role } => tracing::info!(
-            node = %id, %role, token = token.short(), ?from, "node waits for approval"
+            node = %id, %role, token = token.short(), ?from, "node is waiting for approval"
         ),
     }
 }

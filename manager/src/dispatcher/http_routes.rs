@@ -16,7 +16,7 @@ use weft_proto::assignment::{
 };
 use weft_proto::object::{Service, Task};
 use weft_proto::{NodeId, ServiceId};
-use weft_routes::{ordered_hosts, ordered_name};
+use weft_routes::{acme_hosts, acme_secret_name};
 
 /// Returns the settings of a node's router; `None` if the node does not route.
 pub(super) fn router(view: &State, node: NodeId) -> Option<Assignment> {
@@ -64,11 +64,11 @@ fn secrets_of(
         let secret = find_secret(view, &service.spec.labels, name)?;
         Some(HttpSecret { name: name.to_owned(), id: secret.id, version: secret.current() })
     });
-    let ordered: BTreeSet<_> = here.map(ordered_hosts).collect();
+    let ordered: BTreeSet<_> = here.map(acme_hosts).collect();
     let issued = ordered.iter().filter_map(|hosts| {
         let (secret, _) = find_certificate(view, hosts)?;
         (!secret.versions.is_empty()).then(|| HttpSecret {
-            name: ordered_name(hosts),
+            name: acme_secret_name(hosts),
             id: secret.id,
             version: secret.current(),
         })

@@ -9,7 +9,7 @@ use weft_proto::object::{
 };
 use weft_proto::spec::SecretOrConfigKind;
 use weft_proto::{Hex, ServiceId};
-use weft_routes::{ordered_hosts, ordered_name};
+use weft_routes::{acme_hosts, acme_secret_name};
 
 /// Name prefix of the secrets that the cluster creates for itself. They are hidden from users.
 pub const INTERNAL_SECRET_PREFIX: &str = "weft.acme.";
@@ -22,7 +22,7 @@ pub fn account_secret() -> String {
 /// Returns the name of the secret with the certificate for these hosts. It is a hash, since the
 /// hosts may be longer than a name.
 pub fn certificate_secret(hosts: &BTreeSet<String>) -> String {
-    let digest = digest(&SHA256, ordered_name(hosts).as_bytes());
+    let digest = digest(&SHA256, acme_secret_name(hosts).as_bytes());
     format!("{INTERNAL_SECRET_PREFIX}{}", Hex(&digest.as_ref()[..16]))
 }
 
@@ -62,7 +62,7 @@ pub fn challenges(state: &State) -> &[AcmeChallenge] {
 
 /// Returns the sets of hosts that the routes of a service want certificates for.
 pub fn ordered_by(routes: &ServiceRoutes) -> impl Iterator<Item = BTreeSet<String>> {
-    let ordered = routes.read().routes.iter().map(ordered_hosts);
+    let ordered = routes.read().routes.iter().map(acme_hosts);
     ordered.filter(|hosts| !hosts.is_empty())
 }
 

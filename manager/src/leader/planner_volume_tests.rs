@@ -117,7 +117,7 @@ fn a_drained_node_keeps_the_task_waiting_and_gets_it_back() {
     assert_eq!((waits.status.state, waits.node), (TaskState::Pending, None));
     assert_eq!(
         waits.status.message,
-        format!("waits for node {name}, which has volume db and is drained")
+        format!("waiting for node {name}, which has volume db and is drained")
     );
     rig.change_node(home, |node| node.spec.availability = Availability::Active);
     let back = rig.wanted(1);

@@ -89,5 +89,5 @@ fn replaced(
     }
     let rollback = service.update.as_ref().is_some_and(|s| s.state.is_rollback());
     let what = if rollback { "rollback" } else { "update" };
-    PendingReason { why: format!("waits for its turn in the {what}"), until: turn }
+    PendingReason { why: format!("waiting for its turn in the {what}"), until: turn }
 }

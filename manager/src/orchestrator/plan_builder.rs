@@ -141,7 +141,7 @@ impl<'a> PlanBuilder<'a> {
             status: TaskStatus {
                 state: TaskState::New,
                 at: self.now,
-                message: "waits for its addresses".to_owned(),
+                message: "waiting for its addresses".to_owned(),
                 error: String::new(),
                 exit_code: None,
             },

@@ -162,7 +162,7 @@ fn longest_wait(builder: &mut PlanBuilder<'_>, tasks: &[SlotTasks]) -> Option<St
         .filter(|task| task.status.state <= TaskState::Pending)
         .min_by_key(|task| (task.meta.created_at, task.slot))?;
     let due = oldest.meta.created_at.after(REPORT_WAIT_AFTER);
-    builder.is_due(due).then(|| format!("waits for {}: {}", oldest.name(), oldest.status.message))
+    builder.is_due(due).then(|| format!("waiting for {}: {}", oldest.name(), oldest.status.message))
 }
 
 struct UpdateMonitor<'a> {

@@ -26,7 +26,7 @@ pub(super) async fn follow(store: Arc<Store>, dir: PathBuf, stop: CancellationTo
                 match marked.await {
                     Ok(Ok(())) => return,
                     Ok(Err(error)) => {
-                        let what = feature.plain_words();
+                        let what = feature.description();
                         tracing::warn!(%error, what, "cannot protect this log from older releases");
                     }
                     // The daemon is shutting down.

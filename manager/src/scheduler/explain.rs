@@ -96,7 +96,7 @@ pub(super) fn of_its_volume(
 }
 
 /// Prefix of the reason of a task that waits for the node with its volume.
-pub(super) const FOR_VOLUME: &str = "waits for node ";
+pub(super) const FOR_VOLUME: &str = "waiting for node ";
 
 /// Formats why a node cannot run a task as a predicate: `is down`.
 fn predicate(rejection: &FilterFailure, spec: &TaskSpec) -> String {
@@ -300,6 +300,6 @@ mod tests {
         assert_eq!(shape(before), shape(after));
         let other = "no suitable node: 3 lack 512 MiB memory (most free: 0 B on other)";
         assert_ne!(shape(before), shape(other));
-        assert_ne!(shape("waits for a node"), shape(other));
+        assert_ne!(shape("waiting for a node"), shape(other));
     }
 }

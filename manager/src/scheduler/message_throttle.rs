@@ -56,7 +56,7 @@ mod tests {
     fn a_new_reason_is_written_soon_and_new_numbers_late() {
         let mut waits = task(1, &service(1, 1));
         waits.meta.updated_at = Timestamp::from_millis(5_000);
-        waits.status.message = "waits for a node".to_owned();
+        waits.status.message = "waiting for a node".to_owned();
         let one = "no suitable node: 1 drained";
         assert_eq!(due(&waits, one, 1), Due::Now);
         waits.status.message = one.to_owned();

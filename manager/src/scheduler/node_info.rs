@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use weft_proto::addr::IngressSlice;
 use weft_proto::object::{Node, Task};
-use weft_proto::spec::{GenericResources, Protocol, Resources, TaskSpec, WRONG_PROCESSOR};
+use weft_proto::spec::{GenericResources, Protocol, Resources, TaskSpec, WRONG_ARCHITECTURE};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 use weft_proto::{ServiceId, Shared, TaskId};
@@ -71,7 +71,7 @@ impl NodeInfo {
                 task: task.id,
                 spec: task.spec.clone(),
                 at: task.status.at,
-                wrong_processor: task.status.error.contains(WRONG_PROCESSOR),
+                wrong_processor: task.status.error.contains(WRONG_ARCHITECTURE),
             });
         }
         if !NodeInfo::holds(task) {

@@ -357,7 +357,7 @@ fn assigned(task: &Task, info: &NodeInfo, now: Timestamp) -> Task {
     task.ingress_addr = info.ingress_addr();
     task.status.state = TaskState::Assigned;
     task.status.at = now;
-    task.status.message = "waits for its node's agent".to_owned();
+    task.status.message = "waiting for its node's agent".to_owned();
     task
 }
 

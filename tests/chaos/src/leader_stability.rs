@@ -120,13 +120,13 @@ impl ElectionLog {
         let terms: std::collections::BTreeSet<&str> = logs
             .iter()
             .flat_map(|log| log.lines())
-            .filter(|line| line.contains("this manager leads term="))
+            .filter(|line| line.contains("this manager is now the leader term="))
             .filter_map(|line| line.rsplit("term=").next())
             .collect();
         ElectionLog {
             elected: terms.len(),
             asked: count("new pre-candidate") + count("new candidate"),
-            led: count("this manager leads term="),
+            led: count("this manager is now the leader term="),
         }
     }
 }

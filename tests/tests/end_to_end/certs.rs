@@ -516,7 +516,7 @@ fn only_a_node_that_does_not_renew_is_disconnected_when_its_certificate_expires(
     let valid = ["openssl", "x509", "-checkend", "0", "-noout", "-in", certificate];
     assert!(!lazy.sh(&valid)?.success(), "not before its certificate ran out");
     let log = first_manager.log();
-    let cut = log.lines().filter(|line| line.contains("it was begun with ran out"));
+    let cut = log.lines().filter(|line| line.contains("its certificate expired"));
     assert!(cut.count() > 0, "it was not cut for that");
     drop(holder);
     cluster.down()

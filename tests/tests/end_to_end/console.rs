@@ -44,7 +44,7 @@ impl<'a> Page<'a> {
             .with_context(|| format!("no cookie in {entered}"))?;
         page.cookie = cookie.split(';').next().unwrap_or_default().to_owned();
         let again = page.curl(&["-d", code], "/api/sign-in")?;
-        ensure!(again.contains("was opened before"), "{again}");
+        ensure!(again.contains("was already used"), "{again}");
         Ok(page)
     }
 

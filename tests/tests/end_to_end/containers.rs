@@ -272,8 +272,8 @@ fn images_come_from_a_private_registry(cluster: &Cluster, docker: &Docker) -> an
 
     // Without credentials, with wrong ones, and with the right ones.
     let created = create("app", &tag("1"))?;
-    assert!(created.combined().contains("did not tell which image"), "{}", created.combined());
-    wait_error(cluster, "app", "wants a login")?;
+    assert!(created.combined().contains("did not return a digest"), "{}", created.combined());
+    wait_error(cluster, "app", "requires a login")?;
     log_in(node, "wrong")?;
     wait_error(cluster, "app", "refuses the cluster's login")?;
     log_in(node, first)?;

@@ -76,7 +76,7 @@ fn no_request_fails_during_updates_scaling_and_draining() -> anyhow::Result<()> 
     let impatient: usize = cluster
         .nodes()
         .map(|node| node.log())
-        .map(|log| log.matches("stopped although").count())
+        .map(|log| log.matches("stopping the task although").count())
         .sum();
     println!(
         "outside: {} answered, inside: {inside}; {impatient} tasks were stopped before everybody agreed",

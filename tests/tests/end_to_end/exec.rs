@@ -223,7 +223,7 @@ fn a_command_stops_when_its_user_is_gone(
     let output = child.wait_with_output()?;
     assert_eq!(ended?.code(), Some(125));
     let report = String::from_utf8(output.stderr)?;
-    assert!(report.contains("rights"), "{report}");
+    assert!(report.contains("permissions"), "{report}");
     wait_gone(cluster, workstation, target, numbers[1])
 }
 

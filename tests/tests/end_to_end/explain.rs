@@ -210,7 +210,7 @@ fn each_fault_on_the_path_to_a_published_port_is_reported_at_the_hop_that_it_bre
         ensure!(about.eq(hops.split(' ')), "{output:#}");
     }
     let broken = |port: &str, hop, part| wait_broken_on(&cluster, &[port], hop, part, nothing);
-    broken("n1:8001", "published", "nobody publishes 8001/tcp")?;
+    broken("n1:8001", "published", "no service publishes 8001/tcp")?;
     broken("n1:8000/udp", "published", "web publishes 8000/tcp")?;
     broken("n1:8200", "backends", "no task of own is on n1")?;
     broken("n1:8100", "port", "does not listen on port 81")?;

@@ -163,7 +163,7 @@ fn tasks_of_a_machine_that_dies_run_elsewhere() -> anyhow::Result<()> {
     let first_manager = cluster.first_manager();
     let removed = first_manager.weft(&["service", "rm", "--wait-timeout", "30s", "whoami"])?;
     assert!(removed.success(), "{}", removed.combined());
-    let later = "tasks on nodes that are down end when the nodes are back: whoami.";
+    let later = "tasks on nodes that are down will stop when the nodes are back: whoami.";
     assert!(
         removed.stderr.contains(later) && removed.stderr.contains(dead.name()),
         "{}",

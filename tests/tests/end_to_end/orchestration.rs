@@ -93,7 +93,7 @@ fn a_node_that_joins_runs_global_services_and_gets_other_tasks_on_a_rebalance() 
     let after = nodes(cluster.running("web")?);
     assert_eq!((after.len(), after.iter().filter(|node| *node == "n3").count()), (4, 1));
     let output = manager.weft(&["service", "update", "web", "--rebalance"])?;
-    assert!(output.stderr.contains("web is balanced already"), "{}", output.combined());
+    assert!(output.stderr.contains("web is already balanced"), "{}", output.combined());
 
     manager.weft_ok(&["node", "update", "--availability", "drain", "n3"])?;
     assert_eq!(nodes(cluster.wait_running("agent", 2)?), ["n1", "n2"]);
@@ -139,7 +139,7 @@ fn a_job_completes_after_a_retry_and_a_scheduled_one_waits_for_its_time() -> any
     manager.weft_ok(&["service", "update", "--force", "tidy"])?;
     assert_eq!(inspected(&cluster, "tidy")?["run"]["iteration"], 2);
     let refused = manager.weft(&["service", "update", "--restart-condition", "any", "tidy"])?;
-    assert!(refused.stderr.contains("ended well is done"), "{}", refused.stderr);
+    assert!(refused.stderr.contains("exited successfully is done"), "{}", refused.stderr);
     cluster.down()
 }
 

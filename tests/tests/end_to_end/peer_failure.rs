@@ -15,8 +15,8 @@ const PORT: u16 = 8000;
 /// SYN after 1, 3, 7 and 15 seconds, and then reaches a live task.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Log message about an unresponsive node.
-const UNRESPONSIVE: &str = "does not answer";
+/// Log messages about an unresponsive node, of the data plane and of Raft.
+const UNRESPONSIVE: [&str; 2] = ["peer node is unreachable", "is not responding"];
 
 /// Minimum number of requests for a meaningful result.
 const MIN_REQUESTS: usize = 300;
@@ -138,8 +138,10 @@ fn a_machine_with_saturated_cpus_considers_no_peer_dead() -> anyhow::Result<()> 
     let cluster = start_cluster("spins")?;
     let nodes: Vec<&Host> = cluster.nodes().collect();
     wait_until_peers_seen(&cluster, &nodes)?;
-    let output =
-        || nodes.iter().map(|node| node.log().matches(UNRESPONSIVE).count()).sum::<usize>();
+    let output = || {
+        let logs: String = nodes.iter().map(|node| node.log()).collect();
+        UNRESPONSIVE.iter().map(|message| logs.matches(message).count()).sum::<usize>()
+    };
     let before = output();
     let busy = AtomicBool::new(true);
     let cores = std::thread::available_parallelism().map_or(2, usize::from);

@@ -51,7 +51,7 @@ fn networks(host: &Host) -> Option<Vec<String>> {
 /// Checks that a manager without a quorum reports the problem and how to recover.
 fn reports_lost_quorum(survivor: &Host) -> anyhow::Result<()> {
     let list = survivor.weft(&["node", "ls"])?;
-    let ways = ["1/3 managers answer", "--stale", "--force-new-cluster"];
+    let ways = ["1/3 managers are reachable", "--stale", "--force-new-cluster"];
     assert!(!list.success() && ways.iter().all(|way| list.stderr.contains(way)), "{}", list.stderr);
     let known = survivor.weft_ok(&["node", "ls", "--stale"])?;
     assert!(known.contains("no quorum") && !known.contains("Leader"), "{known}");

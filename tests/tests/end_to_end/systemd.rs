@@ -152,7 +152,7 @@ fn debian_with_the_package_survives_crashes_an_upgrade_a_reboot_and_a_power_fail
     let output = machine.sh("dpkg --purge weft 2>&1")?;
     assert!(output.contains("still part of a cluster"), "{output}");
     let journal = machine.sh("journalctl -b -u weft")?;
-    assert!(journal.contains("ending the tasks"), "{journal}");
+    assert!(journal.contains("stopping all tasks"), "{journal}");
     let left = machine.sh("ps -eo args | grep 'while [:];' || true
          ls /var/lib/weft/node.json")?;
     assert_eq!(left, "/var/lib/weft/node.json");

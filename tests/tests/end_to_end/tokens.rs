@@ -130,7 +130,7 @@ fn wait_for_rejection(
             refused.then_some(lines)
         })?;
         for (after, line) in lines {
-            let output = ["a removed node is", "cut a connection"];
+            let output = ["a removed node is", "closed a connection"];
             let begin = output.iter().find_map(|args| line.find(args)).unwrap_or(0);
             println!("{} {after:?} after the command: {}", host.name(), &line[begin..]);
         }

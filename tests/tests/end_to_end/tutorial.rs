@@ -10,7 +10,7 @@ use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 use std::process::Command;
 use weft_rig::{Host, Rig};
-use weft_tests::{CEILING, CertificateAuthority, Docker, NameServer, weft_binary};
+use weft_tests::{CertificateAuthority, Docker, NameServer, TIMEOUT, weft_binary};
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/start/tutorial.md");
 
@@ -80,7 +80,7 @@ impl Machine {
     fn start_weft(&mut self, _: &Rig) -> anyhow::Result<()> {
         let socket = self.docker()?.socket().display().to_string();
         self.host.start_daemon_with(&["--container-engine", &socket])?;
-        Ok(self.host.wait_ready(CEILING)?)
+        Ok(self.host.wait_ready(TIMEOUT)?)
     }
 
     fn power_off(&mut self, _: &Rig) -> anyhow::Result<()> {
@@ -119,7 +119,7 @@ impl Machine {
             .env("HOME", self.home())
             .env("PATH", self.home().join("bin"))
             .env("WEFT_SOCKET", self.host.socket());
-        let output = self.host.run_within(CEILING, bash)?;
+        let output = self.host.run_within(TIMEOUT, bash)?;
         ensure!(output.success(), "{}:\n{}", output.status, output.stdout);
         Ok(output.stdout)
     }
@@ -184,7 +184,7 @@ impl Session<'_> {
         };
         let mut result = attempt();
         if result.is_err() && page::is_read_only(command) {
-            let waited = self.rig.wait_for("the output that the page shows", CEILING, || {
+            let waited = self.rig.wait_for("the output that the page shows", TIMEOUT, || {
                 result = attempt();
                 result.is_ok().then_some(())
             });

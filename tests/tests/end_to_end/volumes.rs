@@ -28,7 +28,7 @@ impl Data<'_> {
     /// Waits until `service ps` reports that the task waits for its node, and why.
     fn is_waited_for(&self, why: &str) -> anyhow::Result<()> {
         let node = self.home.name();
-        let args = format!("waits for node {node}, which has volume db and is {why}");
+        let args = format!("waiting for node {node}, which has volume db and is {why}");
         self.cluster.wait(&args, || {
             self.cluster
                 .query_json(&["service", "ps", "db", "--format", "json"])

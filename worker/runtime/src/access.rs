@@ -7,7 +7,7 @@ use bytes::Bytes;
 use std::fmt;
 use tokio::io::AsyncWrite;
 use weft_proto::TaskId;
-use weft_proto::access::{CopySource, ExecOrder, TerminalSize};
+use weft_proto::access::{CopySource, ExecSpec, TerminalSize};
 
 /// Exit code if a command cannot be executed, as in `docker exec`.
 pub const NOT_EXECUTABLE: i32 = 126;
@@ -19,7 +19,7 @@ pub const NOT_FOUND: i32 = 127;
 pub trait TaskAccess: Send + Sync {
     /// Runs a command in a task, with the same isolation as the task itself. The command is stopped
     /// when the returned program is dropped.
-    async fn exec(&self, task: TaskId, order: &ExecOrder) -> Result<OpenProgram, AccessError>;
+    async fn exec(&self, task: TaskId, order: &ExecSpec) -> Result<OpenProgram, AccessError>;
 
     /// Reads or writes files in a task as a tar archive. Needs no binary inside the task.
     async fn files(&self, task: TaskId, order: &FilesRequest) -> Result<OpenProgram, AccessError>;

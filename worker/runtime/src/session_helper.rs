@@ -25,7 +25,7 @@ use tokio::net::unix::pipe;
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 use weft_proto::TaskId;
-use weft_proto::access::{CopySource, ExecOrder, TerminalSize};
+use weft_proto::access::{CopySource, ExecSpec, TerminalSize};
 
 /// Timeout for a process to enter its task, which may have to wait for a disk.
 const ENTER_TIMEOUT: Duration = Duration::from_secs(30);
@@ -37,7 +37,7 @@ const FINAL_OUTPUT_TIMEOUT: Duration = Duration::from_millis(500);
 #[derive(Debug, serde::Serialize, serde::Deserialize)]
 pub(crate) enum HelperRequest {
     /// A command in the task of this directory.
-    Exec { dir: PathBuf, order: ExecOrder },
+    Exec { dir: PathBuf, order: ExecSpec },
     /// Files in the mount namespace of this process.
     Files {
         process: ProcessRecord,

@@ -21,13 +21,13 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 use tracing::debug;
-use weft_proto::access::{AccessOrder, FRAMES};
+use weft_proto::access::{AccessOperation, FRAMES};
 use weft_proto::wire::AccessFrame;
 use weft_proto::wire::access_frame::Kind;
 use weft_proto::wire::dispatcher_client::DispatcherClient;
 use weft_proto::{TaskId, wire};
 use weft_runtime::access::{Ending, access_of};
-use weft_runtime::{AccessError, FilesOrder, OpenProgram, Runtime, connect_to_port};
+use weft_runtime::{AccessError, FilesRequest, OpenProgram, Runtime, connect_to_port};
 
 /// Maximum number of open streams on a node: commands, transfers, and forwarded connections.
 const MAX_OPEN: usize = 256;
@@ -151,16 +151,16 @@ async fn start(down: &mut Streaming<AccessFrame>) -> Result<wire::AccessStart, S
 /// Opens the requested command, transfer or connection in a task.
 async fn open(runtime: &dyn Runtime, start: wire::AccessStart) -> Result<OpenProgram, AccessError> {
     let task: TaskId = start.target.parse().map_err(AccessError::new)?;
-    let order = AccessOrder::try_from(start).map_err(AccessError::new)?;
+    let order = AccessOperation::try_from(start).map_err(AccessError::new)?;
     let files = match order {
-        AccessOrder::Exec(order) => return access_of(runtime, task)?.exec(task, &order).await,
-        AccessOrder::Connect { port, .. } => return connect_to_port(runtime, task, port).await,
-        AccessOrder::Forward(_) => {
+        AccessOperation::Exec(order) => return access_of(runtime, task)?.exec(task, &order).await,
+        AccessOperation::Connect { port, .. } => return connect_to_port(runtime, task, port).await,
+        AccessOperation::Forward(_) => {
             return Err(AccessError::new("agents do not handle this forwarding request"));
         }
-        AccessOrder::ReadFiles { path, prefix } => FilesOrder::Read { path, prefix },
-        AccessOrder::WriteFiles { path, source, owners } => {
-            FilesOrder::Write { path, source, owners }
+        AccessOperation::ReadFiles { path, prefix } => FilesRequest::Read { path, prefix },
+        AccessOperation::WriteFiles { path, source, owners } => {
+            FilesRequest::Write { path, source, owners }
         }
     };
     access_of(runtime, task)?.files(task, &files).await

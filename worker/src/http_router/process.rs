@@ -113,7 +113,7 @@ impl RouterProcess {
             }
             None => None,
         };
-        let stderr = self.config.last_words();
+        let stderr = self.config.stderr_tail();
         RouterError::Ended(match (status, stderr.as_str()) {
             (Some(status), "") => status.to_string(),
             (Some(status), stderr) => format!("{status}: {stderr}"),

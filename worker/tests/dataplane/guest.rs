@@ -29,7 +29,7 @@ fn all_other_tests_pass_in_a_guest() {
         let mut tests = tests(backend);
         tests.args(only);
         let output = guest.run_within(TIMEOUT, tests).unwrap();
-        assert!(output.success(), "with {backend}:\n{}", output.said());
+        assert!(output.success(), "with {backend}:\n{}", output.combined());
         println!("with {backend}:\n{}", output.stdout);
     }
     rig.down().unwrap();
@@ -43,7 +43,7 @@ fn smoke_tests_pass_on_a_distribution_kernel_that_loads_modules() {
     let mut tests = tests("ipvs");
     tests.args(SMOKE).env(PACE_VARIABLE, "20");
     let output = guest.run_within(TIMEOUT, tests).unwrap();
-    assert!(output.success(), "{}", output.said());
+    assert!(output.success(), "{}", output.combined());
     println!("{}", output.stdout);
     let mut modules = Command::new("cat");
     modules.arg("/proc/modules");

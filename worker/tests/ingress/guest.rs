@@ -26,7 +26,7 @@ fn ports_are_reached_by_the_same_paths_in_a_guest() {
     tests.env("RUST_BACKTRACE", "0");
     tests.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")));
     let output = guest.run_within(TIMEOUT, tests).unwrap();
-    assert!(output.success(), "{}", output.said());
+    assert!(output.success(), "{}", output.combined());
     println!("{}", output.stdout);
     rig.down().unwrap();
 }

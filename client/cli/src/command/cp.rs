@@ -13,7 +13,7 @@ use tokio::net::unix::pipe;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use weft_client::task_stream::{StreamError, TaskStream};
-use weft_proto::access::{AccessOrder, CopySource, SourceKind};
+use weft_proto::access::{AccessOperation, CopySource, SourceKind};
 use weft_proto::wire::AccessEnded;
 
 use weft_archive::Unpack;
@@ -80,7 +80,8 @@ pub(super) async fn run(context: &CliContext, args: CpArgs) -> anyhow::Result<()
                 );
             }
             let prefix = last_component(&path).to_owned();
-            let stream = open(context, &target, &AccessOrder::ReadFiles { path, prefix }).await?;
+            let stream =
+                open(context, &target, &AccessOperation::ReadFiles { path, prefix }).await?;
             let (_events, queue) = mpsc::channel(1);
             let passed =
                 stream.pass_on(tokio::io::empty(), tokio::io::stdout(), tokio::io::sink(), queue);
@@ -120,7 +121,7 @@ fn last_component(path: &str) -> &str {
 async fn open(
     context: &CliContext,
     target: &str,
-    order: &AccessOrder,
+    order: &AccessOperation,
 ) -> anyhow::Result<TaskStream> {
     let client = context.connect().await?;
     TaskStream::open(&client, target, order).await.map_err(unwrap_io_error)
@@ -133,8 +134,8 @@ fn success(ended: AccessEnded) -> anyhow::Result<()> {
     }
 }
 
-fn write_order(path: String, source: CopySource, owners: bool) -> AccessOrder {
-    AccessOrder::WriteFiles { path, source, owners }
+fn write_order(path: String, source: CopySource, owners: bool) -> AccessOperation {
+    AccessOperation::WriteFiles { path, source, owners }
 }
 
 /// Copies from a task to this machine.
@@ -145,7 +146,7 @@ async fn read_files(
     to: &str,
     owners: bool,
 ) -> anyhow::Result<()> {
-    let order = AccessOrder::ReadFiles { path, prefix: String::new() };
+    let order = AccessOperation::ReadFiles { path, prefix: String::new() };
     let mut stream = open(context, target, &order).await?;
     let source =
         stream.begun.source.take().context("the task's node did not report what it is sending")?;

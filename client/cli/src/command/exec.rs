@@ -13,7 +13,7 @@ use tokio::io::AsyncRead;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
 use weft_client::task_stream::{StreamError, TaskStream};
-use weft_proto::access::{AccessOrder, ExecOrder};
+use weft_proto::access::{AccessOperation, ExecSpec};
 use weft_proto::wire::AccessEnded;
 use weft_proto::wire::access_frame::Kind;
 
@@ -96,7 +96,7 @@ async fn exec(context: &CliContext, args: ExecArgs) -> anyhow::Result<AccessEnde
     }
     let lookup = |name: &str| environment::variable(name);
     let environment = env::merge(&args.env, &lookup).map_err(anyhow::Error::msg)?;
-    let order = AccessOrder::Exec(ExecOrder {
+    let order = AccessOperation::Exec(ExecSpec {
         command: args.command,
         environment,
         user: args.user,

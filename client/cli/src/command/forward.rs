@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use weft_client::Client;
 use weft_client::task_stream::{StreamError, TaskStream};
-use weft_proto::access::AccessOrder;
+use weft_proto::access::AccessOperation;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -74,7 +74,7 @@ pub(super) async fn run(context: &CliContext, args: ForwardArgs) -> anyhow::Resu
     let mut inside: Vec<u16> = args.ports.iter().map(|port| port.inside).collect();
     inside.sort_unstable();
     inside.dedup();
-    let order = AccessOrder::Forward(inside);
+    let order = AccessOperation::Forward(inside);
     let mut stream =
         TaskStream::open(&client, &args.target, &order).await.map_err(unwrap_io_error)?;
     let mut serving = JoinSet::new();
@@ -109,7 +109,7 @@ async fn serve(listener: TcpListener, port: u16, client: Client, ticket: String)
         while open.try_join_next().is_some() {}
         match listener.accept().await {
             Ok((connection, _)) => {
-                let order = AccessOrder::Connect { port, ticket: ticket.clone() };
+                let order = AccessOperation::Connect { port, ticket: ticket.clone() };
                 open.spawn(forward(connection, client.clone(), order));
             }
             Err(error) => {
@@ -120,7 +120,7 @@ async fn serve(listener: TcpListener, port: u16, client: Client, ticket: String)
     }
 }
 
-async fn forward(connection: TcpStream, client: Client, order: AccessOrder) {
+async fn forward(connection: TcpStream, client: Client, order: AccessOperation) {
     let passed = async {
         // The forwarded protocol may be interactive.
         connection.set_nodelay(true)?;

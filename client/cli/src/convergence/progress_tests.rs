@@ -202,9 +202,9 @@ fn a_rolling_update_is_complete_when_the_managers_report_it() {
         let runs = task(&service, 1, 1, TaskState::Running);
         super::evaluate(&service, &[runs], &asked)
     };
-    let watched = evaluate(UpdateState::Updating, "waits for web.2: no suitable node");
+    let watched = evaluate(UpdateState::Updating, "waiting for web.2: no suitable node");
     assert!(!watched.is_complete());
-    assert_eq!(watched.line(), "1/1 tasks running; updating: waits for web.2: no suitable node");
+    assert_eq!(watched.line(), "1/1 tasks running; updating: waiting for web.2: no suitable node");
     assert!(evaluate(UpdateState::Completed, "").is_complete());
     let failure = |state| evaluate(state, "1 of 1 tasks failed").failure.unwrap();
     assert_eq!(failure(UpdateState::Paused), "the update is paused: 1 of 1 tasks failed");

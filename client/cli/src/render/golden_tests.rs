@@ -291,7 +291,7 @@ fn waiting_tasks_show_their_delay_and_host_ports() {
     failed.status.error = "exit code 1".to_owned();
     failed.status.message = "starts again 5 s after its end".to_owned();
     let mut stays = test_objects::task(&service, 2, 2, TaskState::Running);
-    stays.status.message = "waits for its turn in the update".to_owned();
+    stays.status.message = "waiting for its turn in the update".to_owned();
     let wait = |task: &Task, until_ms| wire::TaskWait { task_id: task.id.to_string(), until_ms };
     let now = UPDATED.after(Duration::from_secs(6));
     let until = now.after(Duration::from_secs(4)).as_millis();
@@ -303,7 +303,7 @@ fn waiting_tasks_show_their_delay_and_host_ports() {
         "HOST PORTS",
         "8080->80/tcp",
         "exit code 1; starts again 5 s after its end (in 4s)",
-        "waits for its turn in the update",
+        "waiting for its turn in the update",
     ] {
         assert!(table.contains(words), "{table}");
     }

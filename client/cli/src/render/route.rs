@@ -155,7 +155,7 @@ fn row(service: &Service, route: &Route, ready: usize, problem: Option<String>) 
         ready,
         status,
         hosts: place.split('/').next().unwrap_or_default().to_owned(),
-        ordered: weft_routes::ordered_hosts(route),
+        ordered: weft_routes::acme_hosts(route),
         labels: service.spec.labels.clone(),
     }
 }

@@ -195,7 +195,7 @@ pub(super) fn show_trouble_to_viewer(fake: &FakeCluster) {
     let mut dead = node("n2");
     dead.status = Some(wire::NodeStatus {
         state: wire::NodeState::Down.into(),
-        message: "its agent is silent".to_owned(),
+        message: "its agent is not responding".to_owned(),
         ..wire::NodeStatus::default()
     });
     all.nodes.push(dead);

@@ -196,7 +196,7 @@ async fn join_through(cluster: &Cluster, request: wire::JoinRequest) -> Result<(
         sleep(APPROVAL_POLL).await;
     }
     Err(ApiError::unavailable(format!(
-        "this node waits for approval: run \"weft node accept {node}\" on a manager, and repeat the \
+        "this node is waiting for approval: run \"weft node accept {node}\" on a manager, and repeat the \
          command here"
     )))
 }

@@ -10,7 +10,7 @@ use std::fmt::Write;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
-use weft_proto::access::{AccessOrder, ExecOrder};
+use weft_proto::access::{AccessOperation, ExecSpec};
 use weft_proto::command::{Change, Precondition};
 use weft_proto::object::{ObjectKey, Task};
 use weft_proto::wire::AccessEnded;
@@ -37,7 +37,7 @@ impl AccessRecord {
     pub(super) async fn begin(
         control: &ControlService,
         task: &Task,
-        order: &AccessOrder,
+        order: &AccessOperation,
     ) -> Result<Self, ApiError> {
         let words = AccessSummary::of(order, &task.name());
         request_context::set_summary(words.begun());
@@ -87,22 +87,26 @@ struct AccessSummary {
 }
 
 impl AccessSummary {
-    fn of(order: &AccessOrder, task: &str) -> Self {
+    fn of(order: &AccessOperation, task: &str) -> Self {
         let words =
             |what: String, details: String| AccessSummary { what, details, has_code: false };
         match order {
-            AccessOrder::Exec(order) => {
+            AccessOperation::Exec(order) => {
                 AccessSummary { has_code: true, ..words(format!("exec in {task}"), command(order)) }
             }
-            AccessOrder::Forward(ports) => {
+            AccessOperation::Forward(ports) => {
                 let ports: Vec<String> = ports.iter().map(ToString::to_string).collect();
                 words(format!("forward to {task}"), format!("port {}", ports.join(", ")))
             }
-            AccessOrder::Connect { port, .. } => {
+            AccessOperation::Connect { port, .. } => {
                 words(format!("forward to {task}"), format!("port {port}"))
             }
-            AccessOrder::ReadFiles { path, .. } => words(format!("cp from {task}"), quoted(path)),
-            AccessOrder::WriteFiles { path, .. } => words(format!("cp to {task}"), quoted(path)),
+            AccessOperation::ReadFiles { path, .. } => {
+                words(format!("cp from {task}"), quoted(path))
+            }
+            AccessOperation::WriteFiles { path, .. } => {
+                words(format!("cp to {task}"), quoted(path))
+            }
         }
     }
 
@@ -124,7 +128,7 @@ impl AccessSummary {
 }
 
 /// Formats a command as a shell command line, without the values of its environment variables.
-fn command(order: &ExecOrder) -> String {
+fn command(order: &ExecSpec) -> String {
     let mut text = String::new();
     if let Some(user) = &order.user {
         let _ = write!(text, "-u {} ", quoted(user));
@@ -162,11 +166,11 @@ mod tests {
 
     #[test]
     fn a_command_is_recorded_without_the_values_of_its_variables() {
-        let order = AccessOrder::Exec(ExecOrder {
+        let order = AccessOperation::Exec(ExecSpec {
             command: ["sh", "-c", "echo hi\u{1b}[2J"].map(str::to_owned).into(),
             environment: vec!["PGPASSWORD=hunter2".to_owned()],
             user: Some("postgres".to_owned()),
-            ..ExecOrder::default()
+            ..ExecSpec::default()
         });
         let words = AccessSummary::of(&order, "db.1");
         let typed = r#"-u postgres -e PGPASSWORD sh -c "echo hi\u{1b}[2J""#;
@@ -183,10 +187,10 @@ mod tests {
 
     #[test]
     fn ports_and_files_are_recorded() {
-        let forward = AccessSummary::of(&AccessOrder::Forward(vec![80, 443]), "web.1");
+        let forward = AccessSummary::of(&AccessOperation::Forward(vec![80, 443]), "web.1");
         assert_eq!(forward.begun(), "forward to web.1 began: port 80, 443");
         let read =
-            AccessOrder::ReadFiles { path: "/etc/my file".to_owned(), prefix: String::new() };
+            AccessOperation::ReadFiles { path: "/etc/my file".to_owned(), prefix: String::new() };
         let read = AccessSummary::of(&read, "web.1");
         let minute = Duration::from_secs(61);
         let text = |code| read.ended(minute, Some(&ended(code)));

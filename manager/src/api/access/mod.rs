@@ -22,7 +22,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 use weft_pki::{UserProof, peer_of};
-use weft_proto::access::{AccessOrder, FRAMES};
+use weft_proto::access::{AccessOperation, FRAMES};
 use weft_proto::object::Task;
 use weft_proto::wire::access_frame::Kind;
 use weft_proto::{NodeId, wire};
@@ -62,15 +62,15 @@ impl ControlService {
             return Err(Status::invalid_argument("the first frame must specify the operation"));
         };
         let target = start.target.clone();
-        let order = AccessOrder::try_from(start).map_err(ApiError::Field)?;
+        let order = AccessOperation::try_from(start).map_err(ApiError::Field)?;
         match &order {
-            AccessOrder::Forward(ports) => self.forward(client, &target, ports).await,
-            AccessOrder::Connect { port, ticket } => {
+            AccessOperation::Forward(ports) => self.forward(client, &target, ports).await,
+            AccessOperation::Connect { port, ticket } => {
                 self.connect(client, &order, *port, ticket).await
             }
-            AccessOrder::Exec(_)
-            | AccessOrder::ReadFiles { .. }
-            | AccessOrder::WriteFiles { .. } => {
+            AccessOperation::Exec(_)
+            | AccessOperation::ReadFiles { .. }
+            | AccessOperation::WriteFiles { .. } => {
                 let view = self.view().await?;
                 let (task, node) = find(&view, &target)?;
                 let link = self.link(&view, &task, node).await?;
@@ -90,7 +90,7 @@ impl ControlService {
     ) -> Result<Frames, Status> {
         let view = self.view().await?;
         let (task, _) = find(&view, target)?;
-        let order = AccessOrder::Forward(ports.to_vec());
+        let order = AccessOperation::Forward(ports.to_vec());
         let record = AccessRecord::begin(self, &task, &order).await?;
         let (number, ports) = (self.bits(), ports.to_vec());
         let ticket = self.tickets.issue(number, target, ports, task.id);
@@ -126,7 +126,7 @@ impl ControlService {
     async fn connect(
         &self,
         client: AccessClient,
-        order: &AccessOrder,
+        order: &AccessOperation,
         port: u16,
         ticket: &str,
     ) -> Result<Frames, Status> {
@@ -136,7 +136,7 @@ impl ControlService {
         let view = self.replica.store.view();
         let (task, node) = find(&view, &target)?;
         if !self.tickets.is_recorded(ticket, task.id) {
-            AccessRecord::begin(self, &task, &AccessOrder::Forward(vec![port])).await?;
+            AccessRecord::begin(self, &task, &AccessOperation::Forward(vec![port])).await?;
             self.tickets.recorded(ticket, task.id);
         }
         let link = self.link(&view, &task, node).await?;
@@ -173,7 +173,7 @@ impl ControlService {
         client: AccessClient,
         link: AgentLink,
         task: &Task,
-        order: &AccessOrder,
+        order: &AccessOperation,
         ended: CancellationToken,
         record: Option<AccessRecord>,
     ) -> Result<Frames, Status> {

@@ -122,13 +122,13 @@ fn check_secrets(
     routes: &[Route],
 ) -> Result<(), RouteError> {
     for route in routes {
-        if route.dialect.refuses() && waits_for_certificate(state, route) {
+        if route.dialect.is_strict() && waits_for_certificate(state, route) {
             return Err(RouteError::NoOrders(route.address()));
         }
         for name in named_secrets(route) {
             let found = find_secret(state, &spec.labels, name);
             let missing = match found {
-                None => route.dialect.refuses(),
+                None => route.dialect.is_strict(),
                 Some(secret) => !scope.has(&secret.spec.labels),
             };
             if missing {

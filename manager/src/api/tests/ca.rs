@@ -85,7 +85,7 @@ async fn rotation_starts_once_shows_pending_nodes_and_can_be_aborted() {
     assert_eq!(progress.stage(), wire::root_rotation::Stage::Spreading);
     assert_ne!(progress.digest, shown.digest);
     assert_eq!((progress.nodes, progress.waiting.len()), (1, 1));
-    assert!(progress.waiting[0].reason.contains("never said"));
+    assert!(progress.waiting[0].reason.contains("has not reported"));
 
     let again = rotate(&harness, own_root("two")).await;
     refused(again, Code::FailedPrecondition, &["already", "--abort"]);
@@ -93,7 +93,7 @@ async fn rotation_starts_once_shows_pending_nodes_and_can_be_aborted() {
     rotate(&harness, abort("three")).await.unwrap();
     assert_eq!(show(&harness).await, before);
     let nothing = rotate(&harness, abort("four")).await;
-    refused(nothing, Code::FailedPrecondition, &["nothing to call off"]);
+    refused(nothing, Code::FailedPrecondition, &["nothing to abort"]);
 }
 
 #[tokio::test]

@@ -192,7 +192,7 @@ async fn settings_with_conflicting_ports_are_rejected() {
         (port(2377), "the nodes themselves use it"),
         (port(22), "the nodes themselves use it"),
         (port(8080), "service svc1 publishes it"),
-        (port(443), "the port of HTTP"),
+        (port(443), "the HTTP port"),
     ] {
         refused(set(&harness, settings).await, Code::InvalidArgument, &[part]);
     }

@@ -106,7 +106,7 @@ async fn waiting_tasks_report_their_deadline() {
     let (reason, until) = received(2).unwrap();
     assert!(reason.contains("its node is drained; serves until"), "{reason}");
     assert!(until > 0);
-    let turn = ("waits for its turn in the update".to_owned(), 90_000);
+    let turn = ("waiting for its turn in the update".to_owned(), 90_000);
     assert_eq!(received(3), Some(turn));
     assert_eq!(received(4), None);
 }

@@ -77,7 +77,11 @@ async fn a_machine_of_an_older_release_joins_only_where_it_can_read_what_is_in_u
     let mut named = network(1);
     named.spec.name = crate::fixture::name("shop_net");
     harness.fake.write(vec![Change::create(named)]);
-    refused(old(4, Role::Worker).await, Code::FailedPrecondition, &["names with capitals"]);
+    refused(
+        old(4, Role::Worker).await,
+        Code::FailedPrecondition,
+        &["names with uppercase letters"],
+    );
     harness.join(4, Role::Manager).await;
 }
 
@@ -112,7 +116,7 @@ async fn malformed_token_is_reported_as_such() {
         harness.issue(request)
     };
     let half = &good[..good.len() / 2];
-    refused(issue(half).await, Code::InvalidArgument, &["cut off"]);
+    refused(issue(half).await, Code::InvalidArgument, &["truncated"]);
     refused(issue("").await, Code::InvalidArgument, &["not a join token"]);
     let swapped = good.replace("_w_", "_m_");
     refused(issue(&swapped).await, Code::InvalidArgument, &["checksum"]);

@@ -41,7 +41,7 @@ impl VipClient {
                 id: TaskId::from_entropy(number.into()),
                 links: Vec::new(),
                 services: ServiceView::default(),
-                asks_outside: false,
+                resolves_external: false,
                 dns_servers: Vec::new(),
             },
             applied: None,

@@ -26,7 +26,7 @@ mod guest {
         tests.args(["--ignored", "--test-threads=1"]);
         tests.env("RUST_BACKTRACE", "0");
         let output = guest.run_within(TIMEOUT, tests).unwrap();
-        assert!(output.success(), "{}", output.said());
+        assert!(output.success(), "{}", output.combined());
         assert!(output.stdout.contains("test result: ok. 3 passed"), "{}", output.stdout);
         rig.down().unwrap();
     }

@@ -6,7 +6,7 @@ use crate::tls::sni_map::{Scope, format_scope};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::SystemTime;
-use weft_routes::{Certificate as Source, HostPattern, Route, ordered_hosts, ordered_name};
+use weft_routes::{Certificate as Source, HostPattern, Route, acme_hosts, acme_secret_name};
 
 /// The active certificates of a service, by host pattern.
 #[derive(Debug, Default)]
@@ -29,7 +29,7 @@ impl ActiveCertificates {
         let mut read = Self::default();
         for route in routes {
             let source = route.tls.as_ref().map(|tls| &tls.certificate);
-            let acme = ordered_name(&ordered_hosts(route));
+            let acme = acme_secret_name(&acme_hosts(route));
             let (certificate, key) = match source {
                 Some(Source::Secret { certificate, key }) => (certificate.as_str(), key.as_deref()),
                 // The secret does not exist until the certificate has been issued.

@@ -26,7 +26,7 @@ use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 use weft_proto::TaskId;
-use weft_proto::access::{ExecOrder, TerminalSize};
+use weft_proto::access::{ExecSpec, TerminalSize};
 
 /// The engine responds before a command has started, and closes its stream before the exit code is
 /// known. These are the interval and number of the retries.
@@ -37,7 +37,7 @@ const HANGUP_GRACE: Duration = Duration::from_secs(2);
 
 #[async_trait]
 impl TaskAccess for EngineRuntime {
-    async fn exec(&self, task: TaskId, request: &ExecOrder) -> Result<OpenProgram, AccessError> {
+    async fn exec(&self, task: TaskId, request: &ExecSpec) -> Result<OpenProgram, AccessError> {
         let container = self.shared.tasks.get(task).map_err(AccessError::new)?.container;
         let engine = client::ready(&self.shared.state).await.map_err(AccessError::new)?;
         let refused = |error| AccessError::new(EngineError::of(error, &engine.socket));
@@ -95,7 +95,7 @@ impl TaskAccess for EngineRuntime {
     }
 }
 
-fn create(request: &ExecOrder) -> CreateExecOptions<String> {
+fn create(request: &ExecSpec) -> CreateExecOptions<String> {
     CreateExecOptions {
         cmd: Some(request.command.clone()),
         env: Some(request.environment.clone()),

@@ -71,7 +71,7 @@ impl Shared {
             container_config::create_body(launch, container, engine.kind, node, facts, &files);
         container_config::add_ulimits(&mut body, &engine.limits);
         if let Some(drivers) = volume_drivers(container) {
-            self.report_progress(task, cancel, format!("waits for volume driver {drivers}"));
+            self.report_progress(task, cancel, format!("waiting for volume driver {drivers}"));
         }
         let create = || create_container(engine, &container.name, &body);
         self.retry_while_disk_full(task, engine, cancel, create)
@@ -86,7 +86,7 @@ impl Shared {
             return Ok(engine);
         }
         let cancel = CancellationToken::new();
-        self.report_progress(task, &cancel, "waits for the container engine".to_owned());
+        self.report_progress(task, &cancel, "waiting for the container engine".to_owned());
         self.unless_stopped(task, &cancel, client::ready(&self.state)).await
     }
 

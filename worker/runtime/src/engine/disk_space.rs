@@ -109,7 +109,7 @@ fn waits(engine: EngineKind, why: &str) -> String {
         EngineKind::Podman => "podman",
     };
     format!(
-        "waits for disk space on its node, and continues once there is enough: free some, e.g. \
+        "waiting for disk space on its node, and continues once there is enough: free some, e.g. \
          with \"{program} system prune\" ({why})"
     )
 }
@@ -134,8 +134,9 @@ mod tests {
     /// Waits until the task reports that it is waiting for disk space.
     async fn waits(runtime: &EngineRuntime, task: TaskId) {
         let mut changes = runtime.changes();
-        let says =
-            |message: String| message.contains("waits for disk space") && message.contains("prune");
+        let says = |message: String| {
+            message.contains("waiting for disk space") && message.contains("prune")
+        };
         while !runtime.progress(task).is_some_and(says) {
             changes.changed().await.unwrap();
         }

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::env::consts::ARCH;
 use weft_proto::object::Data;
 use weft_proto::spec::{
-    Digest, HealthCheck, Image, ImageRef, PullPolicy, WRONG_PROCESSOR, image_processor,
+    Digest, HealthCheck, Image, ImageRef, PullPolicy, WRONG_ARCHITECTURE, image_architecture,
     runs_images_for,
 };
 
@@ -176,7 +176,10 @@ fn explain(image: &Image, has_login: bool, why: &str) -> EngineError {
         "no match for platform",
         "no image found in",
     ]) {
-        format!("image {name} {WRONG_PROCESSOR}, {}: {ARCHITECTURE_ADVICE}", image_processor(ARCH))
+        format!(
+            "image {name} {WRONG_ARCHITECTURE}, {}: {ARCHITECTURE_ADVICE}",
+            image_architecture(ARCH)
+        )
     } else if mentions(&["toomanyrequests", "rate limit"]) {
         format!("registry {registry} is rate limiting pulls of {name}: run \"{login}\"")
     } else if mentions(&["unauthorized", "no basic auth", "authentication required"]) {
@@ -225,9 +228,9 @@ fn emulates() -> bool {
 fn facts(name: String, found: ImageInspect, pulled: bool) -> Result<ImageDetails, EngineError> {
     let made_for = found.architecture.unwrap_or_default();
     if !made_for.is_empty() && !runs_images_for(ARCH, &made_for) && !emulates() {
-        let own = image_processor(ARCH);
+        let own = image_architecture(ARCH);
         return Err(EngineError::Refused(format!(
-            "image {name} {WRONG_PROCESSOR}, {own}, but for {made_for}: {ARCHITECTURE_ADVICE}"
+            "image {name} {WRONG_ARCHITECTURE}, {own}, but for {made_for}: {ARCHITECTURE_ADVICE}"
         )));
     }
     let config = found.config.unwrap_or_default();
@@ -292,10 +295,10 @@ mod tests {
             };
             facts("a:1".to_owned(), found, false)
         };
-        assert!(made_for(image_processor(ARCH)).is_ok() && made_for("").is_ok());
+        assert!(made_for(image_architecture(ARCH)).is_ok() && made_for("").is_ok());
         if !emulates() {
             let error = made_for("s390x").unwrap_err().to_string();
-            assert!(error.contains(WRONG_PROCESSOR) && error.contains("for s390x"), "{error}");
+            assert!(error.contains(WRONG_ARCHITECTURE) && error.contains("for s390x"), "{error}");
         }
     }
 }

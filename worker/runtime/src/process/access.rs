@@ -8,11 +8,11 @@ use crate::{AccessError, FilesRequest, OpenProgram, TaskAccess, session_helper};
 use async_trait::async_trait;
 use std::io;
 use weft_proto::TaskId;
-use weft_proto::access::ExecOrder;
+use weft_proto::access::ExecSpec;
 
 #[async_trait]
 impl TaskAccess for ProcessRuntime {
-    async fn exec(&self, task: TaskId, request: &ExecOrder) -> Result<OpenProgram, AccessError> {
+    async fn exec(&self, task: TaskId, request: &ExecSpec) -> Result<OpenProgram, AccessError> {
         let dir = self.shared.tasks.dir(task).map_err(AccessError::new)?;
         let request = HelperRequest::Exec { dir: dir.path().to_owned(), order: request.clone() };
         session_helper::start(&self.shared.config.shim_program, request).await

@@ -25,7 +25,7 @@ use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, ExitCode, ExitStatus, Stdio};
-use weft_proto::access::{ExecOrder, TerminalSize};
+use weft_proto::access::{ExecSpec, TerminalSize};
 
 /// Grace period for a command after its terminal or connection was hung up.
 const HANGUP_GRACE: Timespec = Timespec { tv_sec: 2, tv_nsec: 0 };
@@ -64,7 +64,7 @@ fn code_of(error: &SetupError) -> i32 {
 fn exec(
     socket: &UnixStream,
     dir: &Path,
-    request: &ExecOrder,
+    request: &ExecSpec,
     streams: Vec<OwnedFd>,
 ) -> Result<Ending, SetupError> {
     let overrides = Overrides {

@@ -5,7 +5,7 @@ use std::io::Read;
 use std::os::unix::fs::symlink;
 use tokio::io::AsyncWriteExt;
 use tokio::time::timeout;
-use weft_proto::access::{CHUNK, CopySource, ExecOrder, SourceKind, TerminalSize};
+use weft_proto::access::{CHUNK, CopySource, ExecSpec, SourceKind, TerminalSize};
 
 use weft_runtime::access::Ending;
 use weft_runtime::{
@@ -13,11 +13,11 @@ use weft_runtime::{
     connect_to_port,
 };
 
-fn sh(script: &str) -> ExecOrder {
-    ExecOrder {
+fn sh(script: &str) -> ExecSpec {
+    ExecSpec {
         command: ["sh", "-c", script].map(str::to_owned).into(),
         input: true,
-        ..ExecOrder::default()
+        ..ExecSpec::default()
     }
 }
 
@@ -52,7 +52,7 @@ async fn hear(mut open: OpenProgram) -> Captured {
     }
 }
 
-async fn ended(runtime: &ProcessRuntime, task: &TaskLaunch, request: &ExecOrder) -> Captured {
+async fn ended(runtime: &ProcessRuntime, task: &TaskLaunch, request: &ExecSpec) -> Captured {
     match runtime.exec(task.id, request).await {
         Ok(open) => hear(open).await,
         Err(AccessError(ending)) => Captured { ending, ..Captured::default() },
@@ -76,7 +76,7 @@ async fn a_command_inherits_the_tasks_settings_unless_overridden() {
     let captured = ended(&runtime, &task, &sh("echo $COLOUR $SIZE; echo sad >&2; exit 7")).await;
     assert_eq!((captured.output().as_str(), captured.ending.code), ("red large\n", 7));
     assert_eq!(captured.errors, b"sad\n");
-    let request = ExecOrder {
+    let request = ExecSpec {
         environment: vec!["COLOUR=blue".to_owned()],
         user: Some("nobody".to_owned()),
         working_dir: Some("/etc".to_owned()),
@@ -94,12 +94,12 @@ async fn a_command_that_cannot_run_has_dockers_exit_code_and_a_reason() {
     let bench = Bench::new();
     let runtime = bench.open().await;
     let task = sleeping(&bench, &runtime).await;
-    let program = |name: &str| ExecOrder { command: vec![name.to_owned()], ..ExecOrder::default() };
+    let program = |name: &str| ExecSpec { command: vec![name.to_owned()], ..ExecSpec::default() };
     for (request, code, reason) in [
         (program("ngnix"), 127, "not found in PATH"),
         (program("/etc/passwd"), 126, "not an executable file"),
-        (ExecOrder { user: Some("nemo".to_owned()), ..sh("true") }, 126, "\"nemo\""),
-        (ExecOrder { working_dir: Some("/no/such".to_owned()), ..sh("true") }, 126, "/no/such"),
+        (ExecSpec { user: Some("nemo".to_owned()), ..sh("true") }, 126, "\"nemo\""),
+        (ExecSpec { working_dir: Some("/no/such".to_owned()), ..sh("true") }, 126, "/no/such"),
     ] {
         let captured = ended(&runtime, &task, &request).await;
         assert_eq!(captured.ending.code, code, "{captured:?}");
@@ -160,7 +160,7 @@ async fn a_terminal_supports_resizing_and_control_keys() {
     let runtime = bench.open().await;
     let task = sleeping(&bench, &runtime).await;
     let size = |rows, columns| TerminalSize { rows, columns };
-    let request = ExecOrder {
+    let request = ExecSpec {
         terminal: Some(size(40, 100)),
         ..sh(
             "tty; stty size; trap 'stty size; exit 3' WINCH; echo ready; while :; do sleep 0.05; done",
@@ -180,7 +180,7 @@ async fn a_terminal_supports_resizing_and_control_keys() {
     let captured = hear(open).await;
     assert_eq!((captured.output().as_str(), captured.ending.code), ("50 120\r\n", 3));
 
-    let request = ExecOrder { terminal: Some(size(40, 100)), ..sh("echo ready; exec sleep 1000") };
+    let request = ExecSpec { terminal: Some(size(40, 100)), ..sh("echo ready; exec sleep 1000") };
     let mut open = runtime.exec(task.id, &request).await.unwrap();
     let ready = timeout(TIMEOUT, open.program.next()).await.unwrap();
     assert_eq!(ready, ProgramEvent::Output("ready\r\n".into()));

@@ -111,7 +111,8 @@ pub(crate) struct CreateArgs {
     with_registry_auth: bool,
     #[command(flatten)]
     container: ContainerLists,
-    #[command(flatten)]
+    // Ends the heading of the container options.
+    #[command(flatten, next_help_heading = None::<&str>)]
     wait: WaitArgs,
     /// Command and arguments to run in each task; with --image, only the arguments [default: the
     /// image's CMD]

@@ -172,7 +172,7 @@ fn service_and_job_modes_reach_the_spec() {
     assert_eq!(
         restart.condition,
         i32::from(wire::RestartCondition::OnFailure),
-        "a job that ended well is done"
+        "a job that exited successfully is done"
     );
     let nightly = parsed(&["--mode", "global-job", "--schedule", "30 4 * * *", "x"]).unwrap();
     assert_eq!(nightly.schedule, "30 4 * * *");

@@ -110,7 +110,8 @@ pub(super) struct ServiceFlags {
     runtime: Option<i32>,
     #[command(flatten)]
     container: ContainerFlags,
-    #[command(flatten)]
+    // Ends the heading of the container options.
+    #[command(flatten, next_help_heading = None::<&str>)]
     health: HealthFlags,
     #[command(flatten)]
     update: UpdateFlags,

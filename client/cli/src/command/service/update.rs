@@ -61,7 +61,8 @@ pub(crate) struct UpdateArgs {
     with_registry_auth: bool,
     #[command(flatten)]
     container: ContainerChanges,
-    #[command(flatten)]
+    // Ends the heading of the container options.
+    #[command(flatten, next_help_heading = None::<&str>)]
     wait: WaitArgs,
     /// Replace the command and its arguments
     #[arg(last = true, value_name = "COMMAND")]

@@ -4,7 +4,7 @@ use crate::error::Result;
 use crate::objects::units::count;
 use crate::objects::unknown_fields::Unknown;
 use serde::{Deserialize, Serialize};
-use weft_proto::spec::image_processor;
+use weft_proto::spec::image_architecture;
 use weft_proto::wire;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -87,7 +87,7 @@ impl Placement {
             .platforms
             .iter()
             .filter(|p| p.os == LINUX)
-            .map(|platform| image_processor(&platform.architecture).to_owned())
+            .map(|platform| image_architecture(&platform.architecture).to_owned())
             .collect();
         if let (Some(image), false) = (&mut spec.image, processors.is_empty()) {
             image.processors = processors;
