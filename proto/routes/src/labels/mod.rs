@@ -1,13 +1,13 @@
 //! Parses routes from labels, in the dialects of several proxies.
 
 mod address;
-mod common;
 mod docker_flow;
 mod extended_units;
 mod interlock;
 mod keys;
 mod limits;
 mod overlaps;
+mod route_builder;
 mod routing_mesh;
 mod traefik;
 mod values;
