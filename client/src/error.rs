@@ -149,7 +149,7 @@ impl From<Status> for RequestError {
         let broken = BROKEN.contains(&status.message());
         let message = match (code, status.message()) {
             (Code::Cancelled, "Timeout expired") => format!(
-                "the daemon did not answer within {} s: check its log with \"journalctl -u weft\"",
+                "the daemon did not respond within {} s: check its log with \"journalctl -u weft\"",
                 REQUEST_TIMEOUT.as_secs()
             ),
             (_, "") => format!("the daemon gave no reason ({})", code.description()),

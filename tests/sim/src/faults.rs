@@ -144,8 +144,8 @@ impl FaultInjector {
                 let fail = |host: &ManagerHost| host.disk.set_failing(true);
                 self.cluster.with_host(some, fail).await;
                 sleep(self.rng.millis(10, 500)).await;
-                let mend = |host: &ManagerHost| host.disk.set_failing(false);
-                self.cluster.with_host(some, mend).await;
+                let repair = |host: &ManagerHost| host.disk.set_failing(false);
+                self.cluster.with_host(some, repair).await;
             }
             Fault::Clock => {
                 let year = 365 * 24 * 3600 * 1000;

@@ -475,8 +475,8 @@ fn a_node_whose_certificate_has_expired_comes_back_with_its_identity_and_its_tas
     worker.heal()?;
     // It is rejected, or joins as a new node if it learned of its removal first.
     let response = reaching("worker")?;
-    let anew = response.success() && identity(worker)?["node_id"] != node_id;
-    assert!(anew || response.stderr.contains("was removed"), "{}", response.combined());
+    let rejoined = response.success() && identity(worker)?["node_id"] != node_id;
+    assert!(rejoined || response.stderr.contains("was removed"), "{}", response.combined());
     cluster.down()
 }
 

@@ -98,7 +98,7 @@ fn a_removed_node_stops_its_tasks_and_may_join_again() -> anyhow::Result<()> {
     manager.weft_ok(&["node", "rm", "--force", name])?;
     let nodes = manager.weft_json(&contract::node_ls())?;
     assert_eq!(contract::rows(&nodes).len(), 1, "{nodes}");
-    assert!(has_processes(worker)?, "its tasks go on");
+    assert!(has_processes(worker)?, "its tasks keep running");
     manager.weft_ok(&["node", "update", manager.name(), "--availability", "active"])?;
     cluster.wait_running("web", 3)?;
     for addr in self::addresses(&cluster)? {

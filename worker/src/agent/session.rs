@@ -209,14 +209,14 @@ impl<'a> Session<'a> {
         let mut resend =
             tokio::time::interval_at(Instant::now() + RESEND_INTERVAL, RESEND_INTERVAL);
         resend.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let patience = SILENCE_TIMEOUT.max(period * 3);
+        let silence_timeout = SILENCE_TIMEOUT.max(period * 3);
         let mut heard = Instant::now();
         let late_at = self.successor.as_ref().map_or(heard, |one| one.late_at);
         loop {
             let answers = self.answers;
             let silence = async move {
                 if answers {
-                    sleep_until(heard + patience).await;
+                    sleep_until(heard + silence_timeout).await;
                 } else {
                     std::future::pending().await
                 }
@@ -253,7 +253,7 @@ impl<'a> Session<'a> {
                     self.sent.clear();
                     self.report(&outbox, &up).await?;
                 }
-                () = silence => return Err(SessionEnd::Silent(patience)),
+                () = silence => return Err(SessionEnd::Silent(silence_timeout)),
                 () = sleep_until(late_at), if self.successor.is_some() => return Err(SessionEnd::Late),
                 () = self.control.leave.cancelled() => break,
             }

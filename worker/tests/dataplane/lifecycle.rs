@@ -91,7 +91,7 @@ async fn dns_queries_are_dropped_instead_of_refused_while_no_daemon_runs() {
     let resolver = SocketAddr::from(([127, 0, 0, 11], 53));
     let end = Instant::now() + Duration::from_secs(10);
     while from.run_in(|| TcpStream::connect(resolver)).unwrap().is_ok() {
-        assert!(Instant::now() < end, "the resolver goes on");
+        assert!(Instant::now() < end, "the resolver continues");
         tokio::task::yield_now().await;
     }
     let question = from.run_in(|| {

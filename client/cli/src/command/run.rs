@@ -34,7 +34,7 @@ Examples:
   weft run --like shop --name debug --detach -- sleep 1h; weft exec -it debug -- sh; weft service rm debug
 
 The command is a task of its own: it takes no traffic of the service, and has no health check. With an image
-it gets the command as arguments, if the image has an entrypoint. If its node fails, it begins anew on another.
+it gets the command as arguments, if the image has an entrypoint. If its node fails, it starts again on another.
 
 Exit codes: those of the command; 125: weft itself failed, or the command could not be started.";
 

@@ -40,7 +40,7 @@ async fn digest_changes_only_with_a_new_image_or_replaced_tasks() {
     *registries.0.lock() = Some(digest.parse().unwrap());
     requested.replicated.as_mut().unwrap().replicas = 5;
     let scaled = harness.update("svc1", 0, requested.clone()).await.unwrap();
-    assert_eq!(digest_of(&scaled), "", "its tasks go on");
+    assert_eq!(digest_of(&scaled), "", "its tasks keep running");
 
     let mut forced = requested.clone();
     forced.task.as_mut().unwrap().force_update = 1;

@@ -145,7 +145,7 @@ fn nodes_take_turns() {
         in_turn(&mut waiting, &mut last).take(count).map(|(key, _)| key.1).collect()
     };
     assert_eq!(take(2), [11, 21].map(task_id));
-    assert_eq!(take(9), [31, 12, 32, 13].map(task_id), "it goes on there");
+    assert_eq!(take(9), [31, 12, 32, 13].map(task_id), "it continues there");
 }
 
 #[tokio::test]

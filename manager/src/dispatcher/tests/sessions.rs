@@ -412,7 +412,7 @@ async fn duplicate_identity_is_rejected_while_the_first_agent_responds() {
     let refused = response.unwrap_err();
     assert_eq!(refused.code(), Code::AlreadyExists, "{refused}");
     assert!(refused.message().contains("weft node revoke"), "{refused}");
-    assert!(first.assignments().await.snapshot, "the first one goes on");
+    assert!(first.assignments().await.snapshot, "the first one continues");
     let received = bed.sessions.heard();
     assert!(received.iter().any(|heard| heard.doubled && heard.instance == 7));
 }

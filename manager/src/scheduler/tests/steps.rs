@@ -241,9 +241,9 @@ proptest! {
                 });
                 tasks.collect()
             };
-            let anew = plan(&view, rig.now());
+            let from_scratch = plan(&view, rig.now());
             let planned = rig.plan();
-            prop_assert_eq!(nodes_of(&planned), nodes_of(&anew), "after {:?}", step);
+            prop_assert_eq!(nodes_of(&planned), nodes_of(&from_scratch), "after {:?}", step);
             if !planned.is_empty() {
                 rig.write(planned);
             }

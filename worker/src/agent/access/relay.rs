@@ -190,7 +190,7 @@ mod tests {
         assert!(matches!(bed.hear.recv().await.unwrap().kind, Some(Kind::Begun(_))));
         assert_eq!(bed.hear.recv().await.unwrap().kind, Some(Kind::Credit(8)));
         drop(bed.send_down);
-        assert_eq!(bed.driven.await.unwrap(), None, "the person left");
+        assert_eq!(bed.driven.await.unwrap(), None, "the user left");
     }
 
     #[tokio::test]

@@ -47,10 +47,10 @@ impl Client {
     pub fn connect(path: &Path) -> Result<Client, ControlError> {
         let failed = |source| ControlError::Io { path: path.to_owned(), source };
         let mut stream = UnixStream::connect(path).map_err(failed)?;
-        let patience = Some(TIMEOUT);
+        let timeout = Some(TIMEOUT);
         stream
-            .set_read_timeout(patience)
-            .and_then(|()| stream.set_write_timeout(patience))
+            .set_read_timeout(timeout)
+            .and_then(|()| stream.set_write_timeout(timeout))
             .map_err(failed)?;
         match answer(&mut stream).map_err(failed)? {
             Answer::Greeting(greeting) => Ok(Client { path: path.to_owned(), stream, greeting }),

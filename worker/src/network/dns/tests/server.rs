@@ -61,7 +61,7 @@ async fn a_large_set_without_edns_is_truncated_and_whole_over_tcp() {
     // Header 12 bytes, question 17, each record 16: 30 records take 509 bytes, and one is dropped
     // for EDNS.
     assert!(flags.contains("ANSWER: 29"), "{cut}");
-    assert_eq!(served.short("+noedns tasks.crowd").await.len(), 100, "dig goes on over TCP");
+    assert_eq!(served.short("+noedns tasks.crowd").await.len(), 100, "dig continues over TCP");
     assert_eq!(served.short("+bufsize=4096 +ignore tasks.crowd").await.len(), 100);
     let edns = served.dig("+bufsize=600 +ignore tasks.crowd").await;
     assert!(edns.contains("EDNS: version: 0"), "truncation keeps the EDNS record: {edns}");
