@@ -3,6 +3,7 @@
 //! `plan` decides what to order and when, and `record` stores the outcome; both are pure. The
 //! leader executes the orders one at a time.
 
+mod backoff;
 mod error;
 mod http_client;
 mod plan;

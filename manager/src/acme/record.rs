@@ -1,12 +1,12 @@
 //! Records the progress of orders, so that a new leader keeps the backoff and stays within rate
 //! limits. Pure.
 
+use crate::acme::backoff::{RATE_LIMIT_BACKOFF, retry_delay};
 use crate::acme::error::OrderError;
 use crate::acme::protocol::Issued;
 use crate::http_routing::{account_secret, find_account};
 use crate::store::State;
 use std::collections::BTreeMap;
-use std::time::Duration;
 use weft_proto::SecretOrConfigId;
 use weft_proto::command::Change;
 use weft_proto::object::{
@@ -18,13 +18,6 @@ use weft_proto::time::Timestamp;
 
 /// Directory of Let's Encrypt.
 const LETS_ENCRYPT: &str = "https://acme-v02.api.letsencrypt.org/directory";
-/// Backoff after each attempt, in minutes; the last value repeats. Let's Encrypt allows five failed
-/// validations per host name and hour.
-const BACKOFF_MINUTES: [u64; 5] = [1, 10, 30, 120, 360];
-/// Backoff after the CA reported a rate limit.
-const RATE_LIMIT_BACKOFF: Duration = Duration::from_secs(3600);
-/// The backoff is capped at the lifetime divided by this, for certificates that last only minutes.
-const PART_OF_LIFETIME: u32 = 10;
 
 /// Returns the ACME directory URL that the cluster uses.
 pub fn directory(settings: &HttpSettings) -> &str {
@@ -40,16 +33,7 @@ pub fn begin(certificate: &mut AcmeCertificate, directory: &str, now: Timestamp)
     }
     certificate.attempts = certificate.attempts.saturating_add(1);
     certificate.tried_at = now;
-    certificate.retry_at = now.after(pause(certificate));
-}
-
-fn pause(certificate: &AcmeCertificate) -> Duration {
-    let attempt = usize::try_from(certificate.attempts).unwrap_or(usize::MAX);
-    let last = BACKOFF_MINUTES.len() - 1;
-    let minutes = BACKOFF_MINUTES.get(attempt.saturating_sub(1).min(last));
-    let pause = Duration::from_secs(60 * minutes.copied().unwrap_or_default());
-    let lifetime = certificate.valid.map(|(begin, end)| end.since(begin));
-    lifetime.map_or(pause, |lifetime| pause.min(lifetime / PART_OF_LIFETIME))
+    certificate.retry_at = now.after(retry_delay(certificate));
 }
 
 /// Records the result of an attempt.

@@ -3,7 +3,7 @@
 use crate::access::{ClusterAccess, Tickets};
 use crate::api::error::ApiError;
 use crate::api::registry_timeout::RegistryTimeouts;
-use crate::api::{ImageRegistries, ManagerLocks, Members, Replica, image, lookup};
+use crate::api::{ImageRegistries, ManagerLocks, Members, Replica, image_digest, lookup};
 use crate::entropy::Entropy;
 use crate::logs::LogSource;
 use crate::propose::Proposer;
@@ -115,7 +115,7 @@ impl ControlService {
     ) -> wire::ServiceSpec {
         let force_update = spec.task.as_ref().map_or(0, |task| task.force_update);
         if let Some(images) = &self.images
-            && let Some((image, reference)) = image::unresolved(&mut spec)
+            && let Some((image, reference)) = image_digest::unresolved(&mut spec)
         {
             let view = self.view().await.ok();
             let keeps_image = kept.zip(view.as_deref()).is_some_and(|(target, view)| {
@@ -130,7 +130,7 @@ impl ControlService {
             if keeps_image {
                 return spec;
             }
-            let login = view.and_then(|view| image::login(&view, &reference));
+            let login = view.and_then(|view| image_digest::login(&view, &reference));
             let response = images.find(&reference, login);
             let response = self.registry_timeouts.wait(reference.registry(), response);
             if let Some(Some(found)) = response.await {

@@ -1,10 +1,10 @@
 //! Defines the errors of the API and maps them to gRPC status codes.
 
 use crate::allocator::AllocateError;
-use crate::api::feasibility::InfeasibleError;
 use crate::api::http_routes::{RouteError, SettingsError};
 use crate::api::lookup::TargetError;
 use crate::api::secret_or_config::SecretOrConfigError;
+use crate::api::unrunnable_specs::InfeasibleError;
 use crate::ca::CaError;
 use crate::propose::ProposeError;
 use crate::quorum::QuorumLoss;

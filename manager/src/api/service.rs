@@ -4,8 +4,8 @@ use crate::allocator::{GivenPorts, Vips, check_host_ports, choose_ports, choose_
 use crate::api::error::ApiError;
 use crate::api::lookup::check_stack;
 use crate::api::{
-    container_options, feasibility, feature_gate, file_refs, http_routes, image, lookup, mode,
-    port, size_limit,
+    feature_gate, file_refs, http_routes, image_digest, lookup, mode_validation, port_validation,
+    size_limit, stack_user_limits, unrunnable_specs,
 };
 use crate::orchestrator::Count;
 use crate::propose::chunk::chunks;
@@ -54,7 +54,7 @@ fn create_as(
         return Ok(Decision { changes: Vec::new(), outcome: Service::clone(created) });
     }
     let mut spec = read(state, scope, spec)?;
-    container_options::check(state, scope, &spec.task, None)?;
+    stack_user_limits::check(state, scope, &spec.task, None)?;
     own_networks_first(state, &mut spec);
     let taken = state.holder(&Claim::ServiceName(spec.name.folded()));
     if let Some(ObjectKey::Service(other)) = taken {
@@ -62,7 +62,7 @@ fn create_as(
         let other = state.service(other).map(|other| other.spec.name.clone());
         return Err(ApiError::NameTaken { kind: "service", name: other.unwrap_or(spec.name) });
     }
-    feasibility::check(state, None, &spec)?;
+    unrunnable_specs::check(state, None, &spec)?;
     check_host_ports(state, id, &spec.task.host_ports)?;
     let mut changes = guards(state, &spec);
     let service = Service {
@@ -93,13 +93,13 @@ pub(super) fn update(
 ) -> Result<Decision<Service>, ApiError> {
     let old = find_at_version(state, scope, target, version)?;
     let mut spec = read(state, scope, spec)?;
-    image::keep_digest(&mut spec, &old.spec);
-    container_options::check(state, scope, &spec.task, Some(&old.spec.task))?;
+    image_digest::keep_digest(&mut spec, &old.spec);
+    stack_user_limits::check(state, scope, &spec.task, Some(&old.spec.task))?;
     if spec.name != old.spec.name {
         return Err(ApiError::Rename(old.spec.name.clone()));
     }
-    mode::same_mode(&old, &spec)?;
-    feasibility::check(state, Some(&old.spec), &spec)?;
+    mode_validation::same_mode(&old, &spec)?;
+    unrunnable_specs::check(state, Some(&old.spec), &spec)?;
     write(state, scope, &old, orchestrator::updated(state, &old, spec))
 }
 
@@ -135,7 +135,7 @@ pub(super) fn rollback(
     let service = orchestrator::rolled_back(state, &old)
         .map_err(|none| ApiError::NoPrevious { name: old.spec.name.clone(), why: none.0 })?;
     check_stack(scope, "service", &service.spec.labels)?;
-    container_options::check(state, scope, &service.spec.task, Some(&old.spec.task))?;
+    stack_user_limits::check(state, scope, &service.spec.task, Some(&old.spec.task))?;
     let networks = &service.spec.task.networks;
     if let Some(gone) = networks.iter().find(|n| !orchestrator::is_there(state, n.id)) {
         return Err(ApiError::RollbackImpossible { name: old.spec.name.clone(), network: gone.id });
@@ -258,7 +258,7 @@ pub(super) fn listings(
 /// Validates a spec for this cluster and caller, with names resolved to IDs.
 fn read(state: &State, scope: &Scope, spec: &wire::ServiceSpec) -> Result<ServiceSpec, ApiError> {
     let mut spec = spec.clone();
-    mode::set_defaults(&mut spec);
+    mode_validation::set_defaults(&mut spec);
     file_refs::resolve(state, scope, &mut spec)?;
     let lookup = |target: &str| lookup::network(state, scope, target);
     host_network(&mut spec, |name| lookup(name).is_ok());
@@ -268,8 +268,8 @@ fn read(state: &State, scope: &Scope, spec: &wire::ServiceSpec) -> Result<Servic
     })?;
     check_stack(scope, "service", &spec.labels)?;
     feature_gate::check_service(state, &spec)?;
-    port::check(state, &spec.ports, &spec.task.host_ports)?;
-    mode::check(&spec)?;
+    port_validation::check(state, &spec.ports, &spec.task.host_ports)?;
+    mode_validation::check(&spec)?;
     file_refs::resolve_placeholders(state, &mut spec, None)?;
     size_limit::service(&spec)?;
     Ok(spec)

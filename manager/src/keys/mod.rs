@@ -7,11 +7,11 @@
 //! is first distributed to all nodes and becomes active when they hold it. The previous one stays
 //! valid for nodes that have not seen the activation yet.
 
-mod plan;
+mod rotation;
 mod tunnels;
 
 #[cfg(test)]
 mod tests;
 
-pub use plan::{DISTRIBUTION_TIMEOUT, KeyHolders, MAX_RETIRED, Plan, RETIRED_FOR, plan};
+pub use rotation::{DISTRIBUTION_TIMEOUT, KeyHolders, MAX_RETIRED, Plan, RETIRED_FOR, plan};
 pub use tunnels::{AssignmentChange, Tunnels, encrypts_mesh, nodes_on};

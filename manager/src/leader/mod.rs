@@ -5,9 +5,8 @@
 //! carry the versions of what they read (optimistic concurrency), so a newer leader's changes make
 //! them fail.
 
-mod balance;
+mod acme_orders;
 mod batch;
-mod certificates;
 mod control_loops;
 mod drain;
 mod duplicate_identity;
@@ -20,9 +19,9 @@ mod membership;
 mod planner;
 mod rejected;
 mod root_rotation;
+mod session_balance;
 mod submit;
 
-pub use balance::{AgentBalancer, RebalancePlan};
 pub use control_loops::ControlLoops;
 pub use liveness::{Liveness, Progress};
 pub use loop_counts::LoopCounts;
@@ -31,3 +30,4 @@ pub use membership::{
     MembershipStep, REACHABLE_WITHIN, answering, current_leader, plan as plan_membership,
 };
 pub use planner::{Planner, Round};
+pub use session_balance::{AgentBalancer, RebalancePlan};

@@ -2,8 +2,8 @@
 //! processes never see and their node still fits.
 
 use crate::orchestrator::eligible::spec_mismatch;
+use crate::orchestrator::rolling_update::is_paused;
 use crate::orchestrator::slot_history::SlotHistory;
-use crate::orchestrator::update::is_paused;
 use crate::store::State;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -20,7 +20,7 @@
 //! `Dirty::everything()` if they are unknown), adds `timers.due(now)`, and keeps a `Dirty` until its
 //! plan was committed as a whole. [`Orchestrator`] combines these four. `plan` plans for all services.
 
-mod count;
+mod cron;
 mod eligible;
 mod global;
 mod in_place_update;
@@ -31,24 +31,24 @@ mod pending_reason;
 mod plan_builder;
 mod reap;
 mod reconcile;
+mod replica_count;
 mod replicated;
 mod restart;
 mod rollback;
-mod schedule;
+mod rolling_update;
 mod slot_history;
 mod slot_tasks;
 mod spec_change;
 mod stopped;
-mod update;
 mod work_queue;
 
 #[cfg(test)]
 mod tests;
 
-pub use count::{Count, count};
 pub use eligible::lost_with;
 pub use incremental::Orchestrator;
 pub use pending_reason::{PendingReason, pending_reasons};
+pub use replica_count::{Count, count};
 pub use rollback::{is_there, restored};
 pub use spec_change::{NoPrevious, first_run, refreshed, rolled_back, updated};
 pub use stopped::{started, stopped};

@@ -6,7 +6,7 @@ use crate::orchestrator::plan_builder::SlotKey;
 use crate::orchestrator::reconcile::MOVE_DEADLINE;
 use crate::orchestrator::slot_history::task_histories;
 use crate::orchestrator::slot_tasks::{OutdatedTask, ReplaceCause, Slot, SlotTasks};
-use crate::orchestrator::{restart, update};
+use crate::orchestrator::{restart, rolling_update};
 use crate::store::State;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -42,7 +42,7 @@ pub fn pending_reasons(state: &State, service: ServiceId) -> BTreeMap<TaskId, Pe
     let Some(service) = state.service(service).filter(|s| !s.spec.mode.is_job()) else {
         return reasons;
     };
-    let paused = update::is_paused(service);
+    let paused = rolling_update::is_paused(service);
     let tasks: Vec<SlotTasks> = histories
         .into_iter()
         .map(|(number, history)| {

@@ -5,10 +5,10 @@ use crate::orchestrator::eligible::is_up;
 use crate::orchestrator::in_place_update::update_in_place;
 use crate::orchestrator::plan_builder::PlanBuilder;
 use crate::orchestrator::restart::{Restart, decide};
+use crate::orchestrator::rolling_update;
+use crate::orchestrator::rolling_update::UpdateProgress;
 use crate::orchestrator::slot_history::is_current;
 use crate::orchestrator::slot_tasks::{OutdatedTask, ReplaceCause, Slot, SlotTasks};
-use crate::orchestrator::update;
-use crate::orchestrator::update::UpdateProgress;
 use crate::volumes;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,7 +28,7 @@ const MOVE_ATTEMPTS: usize = 2;
 
 /// Plans the changes for one service.
 pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service, mut slots: Vec<Slot>) {
-    let paused = update::is_paused(service);
+    let paused = rolling_update::is_paused(service);
     let histories = slots.iter_mut().map(|slot| &mut slot.history);
     let taken_over = update_in_place(builder.state, service, histories);
     plan_slots(builder, service, &slots, paused);
@@ -38,7 +38,7 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service, mut slots: 
 fn plan_slots(builder: &mut PlanBuilder<'_>, service: &Service, slots: &[Slot], paused: bool) {
     let tasks: Vec<SlotTasks> =
         slots.iter().map(|slot| slot.classify(builder.state, service, paused)).collect();
-    let Some(progress) = update::advance(builder, service, slots, &tasks) else {
+    let Some(progress) = rolling_update::advance(builder, service, slots, &tasks) else {
         // The spec was rolled back or the update paused: the next round continues from there.
         return;
     };

@@ -1,22 +1,17 @@
 //! Tracks a node's free resources, tasks, ports and recent failures, as the scheduler plans with
 //! them.
 
+mod recent_failures;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
-use std::time::Duration;
 use weft_proto::addr::IngressSlice;
 use weft_proto::object::{Node, Task};
 use weft_proto::spec::{GenericResources, Protocol, Resources, TaskSpec, WRONG_ARCHITECTURE};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 use weft_proto::{ServiceId, Shared, TaskId};
-
-/// How long a failed task counts against its node. As in swarmkit.
-const FAILURE_WINDOW: Duration = Duration::from_secs(5 * 60);
-/// Number of failed tasks of one service and spec that rank a node behind all others. Lower than
-/// the history limit of a slot, so that a single replica can reach it.
-const MAX_FAILURES: usize = 3;
 
 /// Task that failed on the node.
 #[derive(Clone, Debug)]
@@ -25,7 +20,7 @@ struct Failure {
     spec: Shared<TaskSpec>,
     at: Timestamp,
     /// Its image does not support the node's architecture.
-    wrong_processor: bool,
+    wrong_architecture: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -71,7 +66,7 @@ impl NodeInfo {
                 task: task.id,
                 spec: task.spec.clone(),
                 at: task.status.at,
-                wrong_processor: task.status.error.contains(WRONG_ARCHITECTURE),
+                wrong_architecture: task.status.error.contains(WRONG_ARCHITECTURE),
             });
         }
         if !NodeInfo::holds(task) {
@@ -137,15 +132,6 @@ impl NodeInfo {
         task.status.state >= TaskState::Assigned && !task.status.state.is_terminal()
     }
 
-    fn forget_failure(&mut self, service: ServiceId, task: TaskId) {
-        if let Some(failures) = self.failures.get_mut(&service) {
-            failures.retain(|failure| failure.task != task);
-            if failures.is_empty() {
-                self.failures.remove(&service);
-            }
-        }
-    }
-
     /// Returns the resources that are not reserved.
     pub(super) fn free(&self) -> Resources {
         let all = self.node.description.resources;
@@ -175,32 +161,6 @@ impl NodeInfo {
         };
         let cpu = share(self.reserved.nano_cpus, all.nano_cpus);
         cpu.max(share(self.reserved.memory_bytes, all.memory_bytes))
-    }
-
-    /// Returns true if tasks of this service and spec failed here repeatedly (backoff), so that
-    /// other nodes are better.
-    pub(super) fn is_backed_off(
-        &self,
-        service: ServiceId,
-        spec: &Shared<TaskSpec>,
-        now: Timestamp,
-    ) -> bool {
-        let Some(failures) = self.failures.get(&service) else {
-            return false;
-        };
-        let speaks =
-            |failure: &&Failure| now.since(failure.at) < FAILURE_WINDOW && failure.spec == *spec;
-        failures.iter().filter(speaks).count() >= MAX_FAILURES
-    }
-
-    /// Returns true if the image of this service and spec turned out not to support this node's
-    /// architecture.
-    pub(super) fn has_unsupported_arch(&self, service: ServiceId, spec: &Shared<TaskSpec>) -> bool {
-        self.failures
-            .get(&service)
-            .into_iter()
-            .flatten()
-            .any(|failure| failure.wrong_processor && failure.spec == *spec)
     }
 
     /// Returns a free ingress address. Reuses released ones as late as possible.

@@ -2,7 +2,7 @@
 
 use crate::store::State;
 use crate::volumes::image_declared::adopt;
-use crate::volumes::users;
+use crate::volumes::usage;
 use std::collections::BTreeMap;
 use weft_proto::command::Change;
 use weft_proto::object::Volume;
@@ -54,7 +54,7 @@ pub fn tidy(state: &State, drafts: &mut BTreeMap<VolumeId, Volume>) {
     for volume in state.volumes() {
         let gone = |(id, slot): &(ServiceId, u32)| {
             let service = state.service(*id);
-            !service.is_some_and(|service| users::has(service, *slot, &volume.spec.name))
+            !service.is_some_and(|service| usage::has(service, *slot, &volume.spec.name))
         };
         if volume.copies.values().any(|copy| copy.slots.iter().any(gone)) {
             let draft = drafts.entry(volume.id).or_insert_with(|| Volume::clone(volume));

@@ -9,12 +9,12 @@
 
 mod cleanup;
 mod image_declared;
-mod table;
-mod users;
+mod location;
+mod usage;
 
 pub use cleanup::{Loss, tidy, without_node};
-pub use table::{Home, VolumeTable};
-pub use users::users;
+pub use location::{Home, VolumeTable};
+pub use usage::users;
 
 use crate::store::State;
 use std::collections::BTreeMap;

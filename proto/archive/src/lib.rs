@@ -2,12 +2,12 @@
 //! and on the client.
 #![forbid(unsafe_code)]
 
-mod destination;
 mod pack;
+mod target_path;
 mod unpack;
 
-pub use destination::{BadDestination, Existing, Placement, existing, place};
 pub use pack::{describe, pack};
+pub use target_path::{BadDestination, Existing, Placement, existing, place};
 pub use unpack::{Unpack, unpack};
 
 use std::io;

@@ -1,6 +1,6 @@
 //! Indexes the routes of one host pattern.
 
-use crate::paths::Paths;
+use crate::path_match::Paths;
 use crate::route::{Action, Scheme};
 use crate::rule::{HostRule, Rule};
 use crate::table::{Entry, Request};

@@ -11,12 +11,12 @@ mod describe;
 mod explain;
 #[cfg(test)]
 mod fixture;
+mod host_match;
 mod host_ownership;
 mod host_routes;
-mod hosts;
 mod labels;
 pub mod normalize;
-mod paths;
+mod path_match;
 mod route;
 mod rule;
 mod table;

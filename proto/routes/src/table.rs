@@ -1,7 +1,7 @@
 //! The routing table, which finds the routes that match a request.
 
+use crate::host_match::Hosts;
 use crate::host_routes::HostRoutes;
-use crate::hosts::Hosts;
 use crate::normalize;
 use crate::route::{Route, Scheme};
 use crate::rule::HostRule;

@@ -4,34 +4,15 @@
 mod forward;
 mod networks;
 mod no_engine;
+mod proxied_paths;
 
 pub(crate) use forward::send_get;
 pub(crate) use networks::with_local_networks;
+pub(crate) use proxied_paths::routes;
 
-use crate::cluster::Cluster;
-use crate::error::Result;
-use crate::server::discard;
-use axum::Router;
-use axum::extract::{Request, State};
-use axum::response::Response;
-use axum::routing::any;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
-
-/// Path prefixes that belong to the engine.
-const PATHS: [&str; 10] = [
-    "/auth",
-    "/build",
-    "/commit",
-    "/containers",
-    "/distribution",
-    "/exec",
-    "/images",
-    "/plugins",
-    "/session",
-    "/volumes",
-];
 
 /// The node's container engine, which may appear or disappear at any time.
 #[derive(Clone)]
@@ -57,25 +38,5 @@ impl Engine {
 impl fmt::Debug for Engine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Engine").field(&self.socket()).finish()
-    }
-}
-
-pub(crate) fn routes() -> Router<Cluster> {
-    let paths = PATHS.into_iter().fold(Router::new(), |routes, path| {
-        routes.route(path, any(proxy)).route(&format!("{path}/{{*rest}}"), any(proxy))
-    });
-    // Builds use gRPC over an upgraded connection; `/system/df` reports the engine's disk usage.
-    paths.route("/grpc", any(proxy)).route("/system/df", any(proxy))
-}
-
-/// Proxies a request unchanged.
-async fn proxy(State(cluster): State<Cluster>, request: Request) -> Result<Response> {
-    match cluster.engine().socket() {
-        Some(socket) => forward::forward(&socket, request).await,
-        None => {
-            let (parts, body) = request.into_parts();
-            discard(body).await;
-            no_engine::respond(&parts.method, parts.uri.path())
-        }
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::idempotency::RequestId;
-use crate::api::{ca, cluster};
+use crate::api::{ca_rotation, cluster};
 use crate::propose::retry::Consistency;
 use crate::request_context;
 use crate::store::State;
@@ -14,7 +14,7 @@ pub(in crate::api) async fn get(
     _: Request<wire::GetCaRequest>,
 ) -> RpcResult<wire::GetCaResponse> {
     let view = api.view().await?;
-    Ok(Response::new(ca::show(&view)?))
+    Ok(Response::new(ca_rotation::show(&view)?))
 }
 
 /// Starts or aborts a rotation of the root CA.
@@ -26,14 +26,14 @@ pub(in crate::api) async fn rotate(
     let id = RequestId::read(&request.request_id)?.command("rotate ca");
     if request.abort {
         request_context::set_summary("aborted the root CA rotation");
-        api.transact_idempotent(id, Consistency::Linearizable, ca::abort).await?;
+        api.transact_idempotent(id, Consistency::Linearizable, ca_rotation::abort).await?;
         tracing::info!("root CA rotation aborted");
     } else {
         let view = api.view().await?;
         let cluster = cluster::get(&view)?.id;
-        let (root, now) = ca::new_root(cluster, &request)?;
+        let (root, now) = ca_rotation::new_root(cluster, &request)?;
         request_context::set_summary("started a root CA rotation");
-        let begin = |state: &State| ca::rotate(state, &root, now);
+        let begin = |state: &State| ca_rotation::rotate(state, &root, now);
         api.transact_idempotent(id, Consistency::Linearizable, begin).await?;
         tracing::info!(root = %root.cert().digest(), "root CA rotation started");
     }

@@ -3,7 +3,7 @@
 use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::error::ApiError;
 use crate::api::idempotency::RequestId;
-use crate::api::{cluster, keys};
+use crate::api::{cluster, key_rotation};
 use crate::propose::retry::Consistency;
 use crate::request_context;
 use crate::store::State;
@@ -15,7 +15,7 @@ pub(in crate::api) async fn get(
     request: Request<wire::GetKeysRequest>,
 ) -> RpcResult<wire::GetKeysResponse> {
     let view = api.read(request.into_inner().read).await?;
-    let mut response = keys::get(&view, &api.members.keys_awaited())?;
+    let mut response = key_rotation::get(&view, &api.members.keys_awaited())?;
     response.shown = api.shown(&view);
     Ok(Response::new(response))
 }
@@ -26,7 +26,7 @@ pub(in crate::api) async fn update(
     request: Request<wire::UpdateKeysRequest>,
 ) -> RpcResult<wire::UpdateKeysResponse> {
     let request = request.into_inner();
-    let update = keys::KeyUpdate::read(&request)?;
+    let update = key_rotation::KeyUpdate::read(&request)?;
     let id = RequestId::read(&request.request_id)?.command("update keys");
     let decide = |state: &State| {
         request_context::set_summary(update.summary());

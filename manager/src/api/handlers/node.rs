@@ -3,7 +3,7 @@
 use crate::api::control_service::{ControlService, RpcResult, removed_id};
 use crate::api::error::ApiError;
 use crate::api::idempotency::RequestId;
-use crate::api::{node, token};
+use crate::api::{join_token, node};
 use crate::propose::retry::Consistency;
 use crate::store::State;
 use crate::users::may_change_members;
@@ -24,7 +24,7 @@ pub(in crate::api) async fn list(
         self_node_id: api.members.this_node().to_string(),
         members: api.members.members(),
         shown: api.shown(&view),
-        waiting: token::waiting(&view),
+        waiting: join_token::waiting(&view),
     }))
 }
 

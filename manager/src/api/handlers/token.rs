@@ -4,7 +4,7 @@ use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::error::ApiError;
 use crate::api::idempotency::RequestId;
 use crate::api::redact::token_to_api;
-use crate::api::{cluster, token};
+use crate::api::{cluster, join_token};
 use crate::managers::manager_addrs;
 use crate::propose::retry::Consistency;
 use crate::request_context;
@@ -53,10 +53,10 @@ pub(in crate::api) async fn create(
     request: Request<wire::CreateJoinTokenRequest>,
 ) -> RpcResult<wire::CreateJoinTokenResponse> {
     let request = request.into_inner();
-    let order = token::TokenRequest::read(role(request.role)?, request)?;
+    let order = join_token::TokenRequest::read(role(request.role)?, request)?;
     let secret = TokenSecret::random().map_err(ApiError::Token)?;
     let now = api.now();
-    let create = |state: &State| token::create(state, &order, &secret, now);
+    let create = |state: &State| join_token::create(state, &order, &secret, now);
     let done = api.transact(create).await?;
     let created = done.outcome;
     tracing::info!(token = %created.token.id, role = %created.token.role, name = created.token.name, "join token created");
@@ -77,7 +77,7 @@ pub(in crate::api) async fn list(
     api: &ControlService,
     _: Request<wire::ListJoinTokensRequest>,
 ) -> RpcResult<wire::ListJoinTokensResponse> {
-    let tokens = token::list(&*api.view().await?);
+    let tokens = join_token::list(&*api.view().await?);
     Ok(Response::new(wire::ListJoinTokensResponse {
         tokens: tokens.iter().map(|token| token_to_api(token)).collect(),
         now_ms: api.now().as_millis(),
@@ -90,7 +90,7 @@ pub(in crate::api) async fn remove(
     request: Request<wire::RemoveJoinTokenRequest>,
 ) -> RpcResult<wire::RemoveJoinTokenResponse> {
     let target = request.into_inner().target;
-    let remove = |state: &State| token::remove(state, &target);
+    let remove = |state: &State| join_token::remove(state, &target);
     let id = api.transact(remove).await?.outcome;
     tracing::info!(token = %id, "join token removed");
     Ok(Response::new(wire::RemoveJoinTokenResponse { id: id.to_string() }))
@@ -104,12 +104,12 @@ pub(in crate::api) async fn decide_node(
     let wire::DecideNodeRequest { target, accept } = request.into_inner();
     let now = api.now();
     let decide = |state: &State| {
-        let decision = token::decide(state, &target, accept, now)?;
+        let decision = join_token::decide(state, &target, accept, now)?;
         let word = if accept { "accepted" } else { "rejected" };
         request_context::set_summary(format!("{word} node {}", decision.outcome.hostname));
         Ok(decision)
     };
-    let token::DecidedNode { id, hostname, role, token } = api.transact(decide).await?.outcome;
+    let join_token::DecidedNode { id, hostname, role, token } = api.transact(decide).await?.outcome;
     tracing::info!(node = %id, hostname, %role, %token, accept, "approval of a waiting node decided");
     Ok(Response::new(wire::DecideNodeResponse { node_id: id.to_string(), hostname }))
 }

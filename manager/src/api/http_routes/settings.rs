@@ -2,7 +2,7 @@
 
 use crate::api::error::ApiError;
 use crate::api::http_routes::warnings::publisher;
-use crate::api::{feature_gate, port};
+use crate::api::{feature_gate, port_validation};
 use crate::store::State;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
@@ -42,7 +42,7 @@ pub(in crate::api) fn read(
         if [old.port, old.tls_port].contains(&port) {
             continue;
         }
-        if port::is_reserved(state, port) {
+        if port_validation::is_reserved(state, port) {
             return Err(SettingsError::ReservedPort(port).into());
         }
         if let Some(service) = publisher(state, port) {

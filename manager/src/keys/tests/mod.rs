@@ -1,4 +1,4 @@
-mod plan;
+mod rotation;
 mod simulation;
 mod tunnels;
 

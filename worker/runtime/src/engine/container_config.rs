@@ -3,7 +3,7 @@
 use crate::TaskLaunch;
 use crate::engine::client::EngineKind;
 use crate::engine::container_files::FileMount;
-use crate::engine::image::ImageDetails;
+use crate::engine::image_pull::ImageDetails;
 use crate::engine::{ImageLaunch, RUNTIME};
 use bollard::models::{
     ContainerCreateBody, DeviceMapping, DeviceRequest, HealthConfig, HostConfig,

@@ -2,9 +2,9 @@
 
 use crate::engine::client::{Engine, EngineError, EngineState};
 use crate::engine::container::{is_conflict, remove_container};
-use crate::engine::image::ImageDetails;
+use crate::engine::image_pull::ImageDetails;
 use crate::engine::task_entry::Entry;
-use crate::engine::{ImageLaunch, Preparation, Shared, client, container_config, image};
+use crate::engine::{ImageLaunch, Preparation, Shared, client, container_config, image_pull};
 use crate::{RuntimeError, TaskLaunch, TaskObservation};
 use bollard::models::ContainerCreateBody;
 use bollard::query_parameters::CreateContainerOptionsBuilder;
@@ -30,7 +30,7 @@ impl Shared {
         let refused = |why| RuntimeError::Engine { task, why };
         let cancel = CancellationToken::new();
         let report_progress = |message| self.report_progress(task, &cancel, message);
-        let image = || image::ensure(engine, container, &report_progress);
+        let image = || image_pull::ensure(engine, container, &report_progress);
         let facts =
             self.retry_while_disk_full(task, engine, &cancel, image).await.map_err(refused)?;
         self.pulled.note(&facts, (self.config.now)());

@@ -23,9 +23,9 @@ mod docker_setup;
 mod fake_engine;
 mod firewall;
 mod health_check;
-mod image;
 mod image_gc;
 mod image_link;
+mod image_pull;
 mod launch;
 mod logs;
 pub mod oci;
@@ -189,7 +189,7 @@ impl EngineRuntime {
         let state = self.shared.state.borrow().clone();
         match state {
             EngineState::Ready(engine, _) if engine.kind == EngineKind::Docker => {
-                Some(image::query_registry(&engine, image, login).await)
+                Some(image_pull::query_registry(&engine, image, login).await)
             }
             EngineState::Ready(..) | EngineState::Unknown | EngineState::Unusable(_) => None,
         }

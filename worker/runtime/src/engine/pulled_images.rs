@@ -1,7 +1,7 @@
 //! Records which images were pulled for tasks, and when each was last used. Only these are ever
 //! removed: images that others pulled, built or loaded are not in the record.
 
-use crate::engine::image::ImageDetails;
+use crate::engine::image_pull::ImageDetails;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,9 +1,9 @@
 //! Copies files from and to a running task as tar archives. Needs nothing inside the task: this
 //! process enters its mount namespace.
 
-use super::account::Account;
 use super::setup_error::{SetupError, step};
 use super::{capabilities, privileges};
+use crate::shim::user_and_groups::Account;
 
 use crate::access::Ending;
 use crate::cgroup::{Cgroups, Group};

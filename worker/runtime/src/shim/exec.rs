@@ -5,10 +5,10 @@ use super::init::environment;
 use super::reaper::Reaper;
 use super::setup_error::{SetupError, step};
 use super::stderr::log_error;
-use super::{account, capabilities, command, priority, privileges};
+use super::{capabilities, command, priority, privileges};
 use crate::cgroup::Group;
 use crate::pidfd::Process;
-use crate::shim::rlimits;
+use crate::shim::{rlimits, user_and_groups};
 use crate::task_dir::TaskDir;
 use nix::sched::CloneFlags;
 use nix::sys::signal::Signal;
@@ -102,7 +102,7 @@ pub(super) fn enter(
     nix::sched::setns(process.fd(), all).map_err(step("cannot enter the task"))?;
     rlimits::set(&launch.options)?;
     let user = overrides.user.or(launch.user.as_deref());
-    let account = account::find(user, &launch.options.groups)?;
+    let account = user_and_groups::find(user, &launch.options.groups)?;
     for pipe in overrides.streams {
         // Lets a user other than root open /dev/stdout.
         let (uid, gid) = (Uid::from_raw(account.uid), Gid::from_raw(account.gid));

@@ -5,9 +5,9 @@ use super::reaper::Reaper;
 use super::rootfs::Root;
 use super::setup_error::{SetupError, step};
 use super::stderr::log_error;
-use super::{account, capabilities, command, priority, privileges, reaper, rootfs};
+use super::{capabilities, command, priority, privileges, reaper, rootfs};
 use crate::cgroup::Group;
-use crate::shim::{rlimits, secret_mounts};
+use crate::shim::{rlimits, secret_mounts, user_and_groups};
 use crate::task_dir::TaskDir;
 use crate::{TaskFile, TaskLaunch, task_file};
 use nix::sched::CloneFlags;
@@ -62,7 +62,7 @@ fn execute(dir: &TaskDir, files: Vec<TaskFile>) -> Result<Infallible, SetupError
     secret_mounts::mount_files(&files)?;
     drop(files);
     // Only possible now, because `/etc/passwd` may be a mount or a config.
-    let account = account::find(launch.user.as_deref(), &launch.options.groups)?;
+    let account = user_and_groups::find(launch.user.as_deref(), &launch.options.groups)?;
     let (uid, gid) = (Uid::from_raw(account.uid), Gid::from_raw(account.gid));
     // Lets the task's user create files there.
     nix::unistd::fchown(&run, Some(uid), Some(gid))

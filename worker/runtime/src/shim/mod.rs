@@ -8,7 +8,6 @@
     reason = "it panics if stderr cannot be written: use `log_error` instead"
 )]
 
-mod account;
 mod capabilities;
 mod command;
 mod copy_files;
@@ -31,6 +30,7 @@ mod setup_error;
 mod stderr;
 mod supervisor;
 mod sysctls;
+mod user_and_groups;
 mod volume;
 
 pub(crate) use proxy_protocol::local_header as proxy_protocol_header;

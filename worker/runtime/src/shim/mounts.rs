@@ -1,9 +1,9 @@
 //! Sets up the configured mounts in a task's root: bind mounts, volumes and tmpfs.
 
-use super::account::Account;
 use super::rootfs::{OLD_ROOT, below, bind, make_dir, mask, mount, remount};
 use super::setup_error::{SetupError, step};
 use super::volume;
+use crate::shim::user_and_groups::Account;
 use crate::{Bind, Origin, TaskLaunch, Tmpfs};
 use nix::mount::MsFlags;
 use procfs::process::{MountInfo, Process};

@@ -1,8 +1,8 @@
 //! Drops the capabilities and privileges of a task, whichever user it runs as.
 
-use super::account::Account;
 use super::capabilities::Capabilities;
 use super::setup_error::{SetupError, step};
+use crate::shim::user_and_groups::Account;
 use nix::unistd::{Gid, Uid};
 use rustix::io::Errno;
 use rustix::thread::{CapabilitySet, CapabilitySets};

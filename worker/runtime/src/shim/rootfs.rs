@@ -7,11 +7,12 @@
 //! Updating the host's packages while a task runs is undefined behavior in overlayfs, so restart
 //! tasks afterwards.
 
-use super::account::Accounts;
 use super::reaper::Reaper;
 use super::setup_error::{SetupError, step};
-use super::{account, devices, mounts, reaper, run_dirs, scratch, sysctls};
+use super::{devices, mounts, reaper, run_dirs, scratch, sysctls};
 use crate::TaskLaunch;
+use crate::shim::user_and_groups;
+use crate::shim::user_and_groups::Accounts;
 use crate::task_dir::TaskDir;
 use nix::mount::{MntFlags, MsFlags};
 use procfs::process::Process;
@@ -61,8 +62,8 @@ pub(super) fn enter_root(dir: &TaskDir, launch: &TaskLaunch) -> Result<Root, Set
     populate_run()?;
     // The task's user may be defined only in a file that is mounted later. Anything created here is
     // then owned by root.
-    let account = account::find(launch.user.as_deref(), &launch.options.groups)
-        .or_else(|_| account::find(None, &[]))?;
+    let account = user_and_groups::find(launch.user.as_deref(), &launch.options.groups)
+        .or_else(|_| user_and_groups::find(None, &[]))?;
     for path in &hidden {
         mask(path)?;
     }

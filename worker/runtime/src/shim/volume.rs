@@ -1,7 +1,7 @@
 //! Creates volumes: directories of the node that outlive the tasks that use them.
 
-use super::account::Account;
 use super::setup_error::{SetupError, step};
+use crate::shim::user_and_groups::Account;
 use std::fs::File;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, chown};
 use std::path::Path;

@@ -1,7 +1,7 @@
 //! `weft service create`.
 
 use crate::cli_context::CliContext;
-use crate::command::service::container::{ContainerChanges, ContainerLists};
+use crate::command::service::container_flags::{ContainerChanges, ContainerLists};
 use crate::command::service::flags::ServiceFlags;
 use crate::command::service::list_changes::{Warnings, preference};
 use crate::command::service::{image, vip_scheduler};

@@ -1,7 +1,7 @@
 //! Options shared by `weft service create` and `weft service update`.
 
-use crate::command::service::container::ContainerFlags;
-use crate::command::service::health::HealthFlags;
+use crate::command::service::container_flags::ContainerFlags;
+use crate::command::service::health_flags::HealthFlags;
 use crate::command::service::update_flags::{RollbackFlags, UpdateFlags};
 use crate::value::amount;
 use anyhow::bail;

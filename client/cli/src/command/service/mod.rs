@@ -1,9 +1,9 @@
 //! `weft service`.
 
-mod container;
+mod container_flags;
 mod create;
 mod flags;
-mod health;
+mod health_flags;
 mod image;
 mod inspect;
 mod list_changes;

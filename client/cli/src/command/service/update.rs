@@ -1,7 +1,7 @@
 //! `weft service update`.
 
 use crate::cli_context::CliContext;
-use crate::command::service::container::ContainerChanges;
+use crate::command::service::container_flags::ContainerChanges;
 use crate::command::service::flags::ServiceFlags;
 use crate::command::service::list_changes::{ListChanges, Networks, Warnings};
 use crate::command::service::{image, vip_scheduler};

@@ -3,12 +3,12 @@
 mod check;
 mod config;
 mod deploy;
+mod diff;
+#[cfg(test)]
+mod diff_tests;
 pub(super) mod files;
 mod ls;
 mod members;
-mod plan;
-#[cfg(test)]
-mod plan_tests;
 mod preflight;
 mod requests;
 mod rm;

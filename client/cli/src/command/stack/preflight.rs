@@ -1,7 +1,7 @@
 //! Finds what prevents a stack from being deployed: name conflicts and missing external objects.
 //! Pure.
 
-use crate::command::stack::plan::Cluster;
+use crate::command::stack::diff::Cluster;
 use weft_proto::object::Service;
 use weft_proto::spec::{DOCKER_STACK_LABEL, stack_of};
 use weft_stack::{Place, Problem, Stack, Volume};

@@ -1,5 +1,5 @@
 use super::*;
-use crate::command::stack::plan_tests::cluster;
+use crate::command::stack::diff_tests::cluster;
 use weft_proto::spec::STACK_LABEL;
 
 /// Parses a file as stack `shop`.

@@ -1,8 +1,8 @@
 //! Holds the state of a deployment, and creates and updates its networks, secrets and configs.
 
 use crate::command::stack::deploy::args::DeployArgs;
+use crate::command::stack::diff::Cluster;
 use crate::command::stack::members;
-use crate::command::stack::plan::Cluster;
 use crate::command::stack::requests::Requests;
 use crate::{fetch, output};
 use anyhow::{Context as _, bail};

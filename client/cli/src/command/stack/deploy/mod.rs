@@ -2,6 +2,7 @@
 
 mod args;
 mod deployment;
+mod prune;
 mod services;
 
 pub(super) use args::DeployArgs;
@@ -10,8 +11,8 @@ use crate::cli_context::CliContext;
 use crate::command::registry;
 use crate::command::stack::deploy::deployment::Deployment;
 use crate::command::stack::deploy::services::Rollout;
+use crate::command::stack::diff::Cluster;
 use crate::command::stack::files;
-use crate::command::stack::plan::Cluster;
 use crate::command::stack::requests::Requests;
 use std::collections::BTreeSet;
 use weft_client::{Client, RequestError};

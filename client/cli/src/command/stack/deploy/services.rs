@@ -1,16 +1,14 @@
-//! Creates, updates and removes the services of a stack, and waits until they run.
+//! Creates and updates the services of a stack, and waits until they run.
 
 use crate::command::stack::deploy::args::ResolveImage;
 use crate::command::stack::deploy::deployment::Deployment;
-use crate::command::stack::members;
-use crate::command::stack::plan::ServiceChange;
+use crate::command::stack::diff::ServiceChange;
 use crate::convergence::wait;
 use crate::error::Interrupted;
 use anyhow::{Context as _, bail};
 use futures::{StreamExt, stream};
 use std::collections::{BTreeMap, BTreeSet};
 use weft_proto::object::Service;
-use weft_proto::spec::RUN_LABEL;
 use weft_proto::{ServiceId, wire};
 use weft_stack::Condition;
 
@@ -30,23 +28,6 @@ pub(super) struct Rollout {
 }
 
 impl Deployment<'_> {
-    /// Removes the stack's services that are not in any file.
-    pub(super) async fn prune(&mut self) -> anyhow::Result<()> {
-        let services = std::mem::take(&mut self.cluster.services);
-        for (service, _) in &services {
-            let name = service.spec.name.as_str();
-            let labels = &service.spec.labels;
-            // Jobs started by `weft run` are never in a file.
-            let member =
-                members::is_member(labels, &self.args.stack) && !labels.contains_key(RUN_LABEL);
-            if member && !self.stack.has(name) && self.announce("remove", "service", name)? {
-                self.requests.remove_service(service).await?;
-            }
-        }
-        self.cluster.services = services;
-        Ok(())
-    }
-
     /// Creates and updates services, in the order of their dependencies.
     pub(super) async fn services(&mut self) -> anyhow::Result<Rollout> {
         let mut rollout = Rollout::default();

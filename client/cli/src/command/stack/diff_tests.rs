@@ -1,6 +1,6 @@
 //! Tests of what a deployment changes.
 
-use crate::command::stack::plan::{Cluster, ServiceChange};
+use crate::command::stack::diff::{Cluster, ServiceChange};
 use crate::render::service::Counts;
 use crate::test_objects;
 use std::collections::BTreeMap;
