@@ -98,7 +98,7 @@ pub(crate) fn run(cli: Cli) -> anyhow::Result<ExitCode> {
             return block_on(Builder::new_current_thread(), doctor::run(&context, args));
         }
         Command::Demo(command) => return demo::run(command),
-        Command::Completion(args) => completion::run(Cli::command(), &args)?,
+        Command::Completion(args) => completion::run(&Cli::command(), &args)?,
         Command::Man(args) => man::run(Cli::command(), &args)?,
     }
     Ok(ExitCode::SUCCESS)
@@ -115,6 +115,33 @@ fn block_on<T>(
 mod tests {
     use super::*;
     use std::path::PathBuf;
+
+    #[test]
+    fn every_filter_lists_its_keys() {
+        fn check(command: &clap::Command) {
+            for arg in command.get_arguments().filter(|arg| arg.get_long() == Some("filter")) {
+                let help = arg.get_help().unwrap().to_string();
+                // `weft events` describes its keys in prose.
+                assert!(
+                    help.contains("[keys: ") || command.get_name() == "events",
+                    "{command}: {help}"
+                );
+            }
+            command.get_subcommands().for_each(check);
+        }
+        check(&Cli::command());
+    }
+
+    #[test]
+    fn service_update_does_not_promise_the_defaults_of_service_create() {
+        let root = Cli::command();
+        let has_defaults = |name| {
+            let command = root.find_subcommand("service").unwrap().find_subcommand(name).unwrap();
+            texts(command).iter().any(|text| text.contains("[default:"))
+        };
+        assert!(has_defaults("create"));
+        assert!(!has_defaults("update"));
+    }
 
     #[test]
     fn the_command_line_is_consistent() {

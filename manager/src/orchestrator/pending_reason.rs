@@ -83,7 +83,7 @@ fn replaced(
         let must = outdated.cause == ReplaceCause::MustMove;
         let node = outdated.task.node.filter(|_| must).and_then(|id| state.node(id));
         return PendingReason {
-            why: format!("{}; serves until another one runs", outdated.why),
+            why: format!("{}; serving until its replacement is running", outdated.why),
             until: node.map(|node| node.meta.updated_at.after(MOVE_DEADLINE)),
         };
     }

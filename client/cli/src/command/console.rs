@@ -20,7 +20,7 @@ const EXAMPLES: &str = "\
 Examples:
   weft --context prod console
 
-  # from another machine: run the first command there, the second one here, and open the link
+  # Over SSH: run the first command on the remote machine and the second locally, then open the link
   weft console --port 8090
   ssh -L 8090:127.0.0.1:8090 MACHINE";
 

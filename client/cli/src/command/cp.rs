@@ -20,12 +20,12 @@ use weft_archive::Unpack;
 
 const EXAMPLES: &str = "\
 Examples:
-  weft cp web.1:/etc/nginx .                   # the directory, with everything in it
-  weft cp nginx.conf web.1:/etc/nginx/         # a file into a directory
-  weft cp web.1:/var/log/. logs                # what is in a directory, without itself
-  weft cp web.1:/etc - > etc.tar               # as an archive; likewise: weft cp - web.1:/etc < etc.tar
+  weft cp web.1:/etc/nginx .                   # Copy a directory recursively
+  weft cp nginx.conf web.1:/etc/nginx/         # Copy a file into a directory
+  weft cp web.1:/var/log/. logs                # Copy only the directory's contents
+  weft cp web.1:/etc - > etc.tar               # Copy as a tar archive, and back: weft cp - web.1:/etc < etc.tar
 
-Files of a task without an image are gone when it ends: use configs, secrets or volumes for what has to stay.";
+Files copied into a task are lost when it is replaced: use configs, secrets or volumes for persistent data.";
 
 /// Options of `weft cp`.
 #[derive(Debug, Args)]

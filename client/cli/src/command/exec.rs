@@ -19,15 +19,15 @@ use weft_proto::wire::access_frame::Kind;
 
 const EXAMPLES: &str = "\
 Examples:
-  # a shell in any task of a service, on whichever node it runs
+  # Open a shell in any task of a service
   weft exec -it web -- sh
 
-  # a dump of a database to this machine, and back
+  # Dump a database to this machine, and restore it
   weft exec db -- pg_dump -U postgres shop > shop.sql
   weft exec -i db -- psql -U postgres shop < shop.sql
 
-Exit codes: those of the command; 125: weft itself failed; 126: the command cannot be run; 127: it was not
-found.";
+The exit code is the command's, or 125 if weft itself failed, 126 if the command cannot be run, and 127 if it
+was not found.";
 
 /// Exit code if the command could not be run, as in `docker run` and `podman exec`.
 const EXIT_NOT_RUN: u8 = 125;

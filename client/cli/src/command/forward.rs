@@ -17,11 +17,11 @@ use weft_proto::access::AccessOperation;
 
 const EXAMPLES: &str = "\
 Examples:
-  # a database on this machine's port 5432, for as long as the command runs
+  # Reach a database on local port 5432 while the command is running
   weft forward db 5432
   psql -h 127.0.0.1 -U postgres
 
-  # on another port of this machine; 0 takes any that is free
+  # Use different local ports; 0 picks a free port
   weft forward web 8080:80 0:443";
 
 /// Delay after a failed accept, which usually means that file descriptors ran out.

@@ -4,7 +4,7 @@ use crate::cli_context::CliContext;
 use crate::multi_target::each;
 use crate::output::filter::{Attribute, FilterKey};
 use crate::output::row_format::DisplayFields;
-use crate::output::{DetailArgs, ListArgs, ReadArgs, Row};
+use crate::output::{DetailArgs, ListArgs, ReadArgs, Row, with_filter_keys};
 use crate::render::network as render;
 use crate::render::network::NetworkRow;
 use crate::value::aux_address::ReservedAddress;
@@ -23,6 +23,7 @@ pub(crate) enum NetworkCommand {
     Create(CreateArgs),
     /// List networks
     #[command(visible_alias = "list")]
+    #[command(mut_arg("filter", with_filter_keys::<NetworkRow>))]
     Ls(ListArgs),
     /// Display detailed information on one or more networks
     Inspect(InspectArgs),

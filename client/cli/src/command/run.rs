@@ -24,19 +24,19 @@ use weft_proto::{Name, TaskId, wire};
 
 const EXAMPLES: &str = "\
 Examples:
-  # migrate the database with the image, the variables and the secrets of the service shop
+  # Migrate the database with the image, environment and secrets of the service shop
   weft run --like shop -- rails db:migrate
 
-  # a dump with a password from a secret that only the service has
+  # Dump the database with a password from one of the service's secrets
   weft run --like shop -e PGHOST=db -- sh -c 'PGPASSWORD=$(cat /run/secrets/pw) pg_dump shop' > shop.sql
 
-  # for a shell, run something that lasts, and enter it
+  # Start a long-running task and open a shell in it
   weft run --like shop --name debug --detach -- sleep 1h; weft exec -it debug -- sh; weft service rm debug
 
-The command is a task of its own: it takes no traffic of the service, and has no health check. With an image
-it gets the command as arguments, if the image has an entrypoint. If its node fails, it starts again on another.
+The command runs in a separate task, which receives none of the service's traffic and has no health check. If the
+image has an entrypoint, the command becomes its arguments. If the task's node fails, it restarts on another node.
 
-Exit codes: those of the command; 125: weft itself failed, or the command could not be started.";
+The exit code is the command's, or 125 if weft itself failed or the command could not be started.";
 
 /// Polling interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

@@ -4,7 +4,7 @@ use crate::cli_context::CliContext;
 use crate::multi_target::each;
 use crate::output::filter::{Attribute, FilterKey};
 use crate::output::row_format::DisplayFields;
-use crate::output::{DetailArgs, ListArgs, ReadArgs, Row};
+use crate::output::{DetailArgs, ListArgs, ReadArgs, Row, with_filter_keys};
 use crate::render::secret_or_config as render;
 use crate::render::secret_or_config::SecretOrConfigRow;
 use crate::value::label::Label;
@@ -26,6 +26,7 @@ pub(crate) enum SecretOrConfigCommand {
     Create(CreateArgs),
     /// List secrets or configs and the services that use them
     #[command(visible_alias = "list")]
+    #[command(mut_arg("filter", with_filter_keys::<SecretOrConfigRow>))]
     Ls(ListArgs),
     /// Display detailed information on one or more secrets or configs
     Inspect(InspectArgs),

@@ -5,7 +5,7 @@ use crate::multi_target::each;
 use crate::output;
 use crate::output::filter::{Attribute, FilterKey};
 use crate::output::row_format::DisplayFields;
-use crate::output::{DetailArgs, ListArgs, ReadArgs, Row};
+use crate::output::{DetailArgs, ListArgs, ReadArgs, Row, with_filter_keys};
 use crate::render::volume as render;
 use crate::render::volume::VolumeRow;
 use crate::value::label::Label;
@@ -20,6 +20,7 @@ pub(crate) enum VolumeCommand {
     Create(CreateArgs),
     /// List volumes
     #[command(visible_alias = "list")]
+    #[command(mut_arg("filter", with_filter_keys::<VolumeRow>))]
     Ls(ListArgs),
     /// Display detailed information on one or more volumes
     Inspect(InspectArgs),

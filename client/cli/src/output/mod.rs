@@ -12,7 +12,7 @@ use crate::output::row_format::{DisplayFields, ListFormat};
 use crate::output::template::{MissingField, Problem};
 use crate::render::json as render;
 use anyhow::bail;
-use clap::{Args, ValueEnum};
+use clap::{Arg, Args, ValueEnum};
 use serde::Serialize;
 use std::fmt::Display;
 use std::io;
@@ -42,9 +42,8 @@ pub(crate) struct FormatArgs {
 /// Options of lists of objects.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ListArgs {
-    /// Filter output with Docker's filter keys, e.g. name=web or label=KEY=VALUE; multiple values
-    /// for the same key match any of them, and an unknown key prints the supported keys
-    /// (repeatable)
+    /// Filter output, as in Docker; several filters with the same key match any of their values,
+    /// except that all labels must match (repeatable)
     #[arg(short, long, value_name = "KEY=VALUE")]
     filter: Vec<Filter>,
     #[command(flatten)]
@@ -207,4 +206,11 @@ pub(crate) fn warnings(warnings: &[String]) {
 /// Prints indented JSON.
 pub fn json(value: &(impl Serialize + ?Sized)) -> anyhow::Result<()> {
     text(&render::pretty(value)?)
+}
+
+/// Adds the keys that a list supports to the help of its `--filter`.
+pub(crate) fn with_filter_keys<R: Row>(arg: Arg) -> Arg {
+    let keys: Vec<&str> = R::FILTERS.iter().map(|(key, _)| *key).collect();
+    let help = arg.get_help().map(ToString::to_string).unwrap_or_default();
+    arg.help(format!("{help} [keys: {}]", keys.join(", ")))
 }

@@ -247,10 +247,9 @@ pub(crate) fn timeout_value(text: &str) -> Parsed<Duration> {
 
 /// A size in bytes, as in `10M`; units are powers of 1024, as for memory.
 pub(crate) fn size(text: &str) -> Parsed<u64> {
-    weft_units::bytes(text)
-        .ok()
-        .filter(|size| *size > 0)
-        .ok_or_else(|| "expected a size above 0, as in 10M".to_owned())
+    weft_units::bytes(text).ok().filter(|size| *size > 0).ok_or_else(|| {
+        "expected a size above 0 with a unit such as k, M or GiB, as in 10M".to_owned()
+    })
 }
 
 /// Parses a request rate, as in `100/s`.

@@ -10,13 +10,13 @@ use weft_docker::{Cluster, ImportOptions, Imported, Outcome};
 
 const EXAMPLES: &str = "\
 Examples:
-  # on a manager of the Swarm cluster: what would be made here
+  # Preview the import, on a manager of the Swarm cluster
   weft cluster import --dry-run
 
-  # all services, to be started here one by one
+  # Import all services as stopped, to start them one by one
   weft cluster import --stopped
 
-  # one stack, from a manager elsewhere
+  # Import one stack from a remote manager
   ssh -nNT -L /tmp/swarm.sock:/var/run/docker.sock manager &
   weft cluster import --docker-host unix:///tmp/swarm.sock --only shop";
 

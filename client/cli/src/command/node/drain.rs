@@ -41,10 +41,10 @@ pub(super) struct DrainArgs {
 const EXAMPLES: &str = "\
 Example:
   weft node drain n4 --wait && ssh n4 reboot
-  weft node update n4 --availability active     # when it is back
+  weft node update n4 --availability active     # Once the node is back
 
-Tasks move to other nodes, and each stops when its replacement runs. Tasks whose data is in a volume of the
-node cannot move: they stop, and start again when it is active.";
+Tasks move to other nodes, and each stops once its replacement is running. Tasks with a local volume cannot
+move: they stop, and restart when the node is active again.";
 
 /// Options of `weft node drain`.
 #[derive(Debug, Args)]
@@ -115,7 +115,7 @@ pub(super) async fn wait(client: &Client, limit: Duration, nodes: &[Node]) -> an
                 if let Some(note) = note {
                     eprintln!("weft: {note}");
                 }
-                eprintln!("{}: no task is left; safe to reboot", names(nodes));
+                eprintln!("{}: no tasks remain; safe to reboot", names(nodes));
                 return Ok(());
             }
             Ok(Blocker::Tasks(left) | Blocker::Quorum(left)) => left,
@@ -246,9 +246,9 @@ mod tests {
         let service = test_objects::service(4);
         let task = |slot| test_objects::task(&service, slot, slot, TaskState::Running);
         let mut first = task(1);
-        first.status.message = "serves until another one runs".to_owned();
+        first.status.message = "serving until its replacement is running".to_owned();
         let one = left("n4", &[first.clone()]);
-        assert_eq!(one, "n4: 1 task left: web.1 (serves until another one runs)");
+        assert_eq!(one, "n4: 1 task left: web.1 (serving until its replacement is running)");
         let all = left("n4", &[first, task(2), task(3), task(4)]);
         assert!(all.ends_with("web.2, web.3 and 1 more"), "{all}");
     }

@@ -9,9 +9,10 @@ use crate::command::node::role::RoleArgs;
 use crate::multi_target::each;
 use crate::output::filter::{Attribute, FilterKey};
 use crate::output::row_format::DisplayFields;
-use crate::output::{DetailArgs, ListArgs, ReadArgs, Row};
+use crate::output::{DetailArgs, ListArgs, ReadArgs, Row, with_filter_keys};
 use crate::render::node::NodeRow;
 use crate::render::table::capitalize;
+use crate::render::task::TaskRow;
 use crate::render::{node as render, task};
 use crate::value::availability::Availability;
 use crate::value::label::Label;
@@ -27,10 +28,12 @@ use weft_proto::{Role, spec, wire};
 pub(crate) enum NodeCommand {
     /// List nodes (* marks the node you are connected to)
     #[command(visible_alias = "list")]
+    #[command(mut_arg("filter", with_filter_keys::<NodeRow>))]
     Ls(ListArgs),
     /// Display detailed information on one or more nodes
     Inspect(InspectArgs),
     /// List the tasks on one or more nodes
+    #[command(mut_arg("filter", with_filter_keys::<TaskRow>))]
     Ps(PsArgs),
     /// Update a node's availability and labels
     Update(UpdateArgs),

@@ -8,7 +8,8 @@ mod ls;
 pub(in crate::command) use explain::explain_url;
 
 use crate::cli_context::CliContext;
-use crate::output::ListArgs;
+use crate::output::{ListArgs, with_filter_keys};
+use crate::render::route::RouteRow;
 use clap::Subcommand;
 use std::process::ExitCode;
 
@@ -17,6 +18,7 @@ use std::process::ExitCode;
 pub(crate) enum RouteCommand {
     /// List HTTP routes and unsupported routing labels
     #[command(visible_alias = "list")]
+    #[command(mut_arg("filter", with_filter_keys::<RouteRow>))]
     Ls(ListArgs),
     /// Explain which route matches a request, and why the others do not
     Explain(explain::ExplainArgs),

@@ -19,7 +19,9 @@ mod update_flags;
 mod vip_scheduler;
 
 use crate::cli_context::CliContext;
-use crate::output::ListArgs;
+use crate::output::{ListArgs, with_filter_keys};
+use crate::render::service::ServiceRow;
+use crate::render::task::TaskRow;
 use clap::Subcommand;
 use start_stop::{Operation, StartStopArgs};
 
@@ -43,8 +45,10 @@ pub(crate) enum ServiceCommand {
     Start(StartStopArgs),
     /// List services
     #[command(visible_alias = "list")]
+    #[command(mut_arg("filter", with_filter_keys::<ServiceRow>))]
     Ls(ListArgs),
     /// List the tasks of one or more services
+    #[command(mut_arg("filter", with_filter_keys::<TaskRow>))]
     Ps(ps::PsArgs),
     /// Display detailed information on one or more services
     Inspect(inspect::InspectArgs),

@@ -10,33 +10,43 @@ use crate::convergence::wait::WaitArgs;
 use crate::value::env::Lookup;
 use crate::value::shell_words::Words;
 use crate::{environment, fetch, output};
-use clap::Args;
+use clap::{Arg, Args};
 use weft_client::{Client, Control};
 use weft_proto::object::Service;
 use weft_proto::wire;
 
 const EXAMPLES: &str = "\
 Examples:
-  # change the command; other settings stay as they are
+  # Change the command; other settings are preserved
   weft service update web -- nginx -c /etc/nginx/other.conf -g 'daemon off;'
 
-  # another version of the image
+  # Update the image
   weft service update shop --image shop:1.8
 
-  # raise the memory limit, set an environment variable, and no longer publish target port 80
+  # Raise the memory limit, set an environment variable, and stop publishing target port 80
   weft service update api --limit-memory 512M --env-add LEVEL=debug --publish-rm 80
 
-  # restart all tasks, one after the other
+  # Restart all tasks, one at a time
   weft service update web --force
 
-  # after adding nodes: rebalance the running tasks, within the service's update limits
+  # Rebalance the running tasks after adding nodes, within the service's update limits
   weft service update web --rebalance
 
-An update replaces tasks. What they wrote outside of mounts is lost with them.";
+An update replaces tasks. Data written outside a mount is lost.";
+
+/// Removes the default from the help of an option that is shared with `service create`: here, an
+/// omitted option keeps its current value.
+fn without_default(arg: Arg) -> Arg {
+    let help = arg.get_help().map(ToString::to_string).unwrap_or_default();
+    match help.split_once(" [default: ") {
+        Some((description, _)) => arg.help(description.to_owned()),
+        None => arg,
+    }
+}
 
 /// Options of `weft service update`.
 #[derive(Debug, Args)]
-#[command(after_long_help = EXAMPLES)]
+#[command(after_long_help = EXAMPLES, mut_args(without_default))]
 pub(crate) struct UpdateArgs {
     /// Service name, ID or unique ID prefix
     #[arg(value_name = "SERVICE")]

@@ -15,7 +15,8 @@ mod rm;
 
 use crate::cli_context::CliContext;
 use crate::fetch;
-use crate::output::ListArgs;
+use crate::output::{ListArgs, with_filter_keys};
+use crate::render::service::ServiceRow;
 use crate::render::{service, task};
 use clap::{Args, Subcommand};
 use weft_proto::Name;
@@ -32,8 +33,10 @@ pub(crate) enum StackCommand {
     #[command(visible_alias = "list")]
     Ls(ls::LsArgs),
     /// List the tasks of a stack
+    #[command(mut_arg("filter", with_filter_keys::<task::TaskRow>))]
     Ps(StackArgs),
     /// List the services of a stack
+    #[command(mut_arg("filter", with_filter_keys::<ServiceRow>))]
     Services(StackArgs),
     /// Remove one or more stacks; volumes are kept unless --volumes is given
     #[command(visible_aliases = ["remove", "down"])]

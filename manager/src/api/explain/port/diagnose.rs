@@ -256,7 +256,7 @@ fn check_paths(facts: &Facts<'_>) -> Vec<Finding> {
         let protocol = facts.query.protocol;
         found.extend([
             Finding::ok("way", format!("packets go from {host} to {good} and back")),
-            Finding::ok("mesh", format!("it forwards to these tasks on {nodes}")),
+            Finding::ok("mesh", format!("the routing mesh forwards to the tasks on {nodes}")),
             Finding::ok("port", format!("{good}: listening on {}/{protocol}", port.target)),
         ]);
     }
