@@ -23,7 +23,7 @@ pub mod renewal;
 mod request;
 mod revocation_list;
 mod root;
-pub mod rotation;
+pub mod root_rotation;
 mod timestamp;
 mod tls;
 mod token;

@@ -5,7 +5,7 @@ use crate::api::error::ApiError;
 use crate::propose::retry::Decision;
 use crate::store::State;
 use std::time::{Duration, SystemTime};
-use weft_pki::{Root, RootDigest, rotation};
+use weft_pki::{Root, RootDigest, root_rotation};
 use weft_proto::object::Cluster;
 use weft_proto::time::Timestamp;
 use weft_proto::wire::root_rotation::Stage;
@@ -29,14 +29,14 @@ pub(super) fn new_root(
 /// Starts a rotation to another root CA.
 pub(super) fn rotate(state: &State, new: &Root, now: SystemTime) -> Result<Decision<()>, ApiError> {
     let old = cluster::get(state)?;
-    let started = rotation::begin(&old, new, now)?;
+    let started = root_rotation::begin(&old, new, now)?;
     Ok(cluster::replace(&old, started))
 }
 
 /// Aborts the rotation in progress.
 pub(super) fn abort(state: &State) -> Result<Decision<()>, ApiError> {
     let old = cluster::get(state)?;
-    let aborted = rotation::abort(&old)?;
+    let aborted = root_rotation::abort(&old)?;
     Ok(cluster::replace(&old, aborted))
 }
 
@@ -62,7 +62,7 @@ pub(super) fn show(state: &State) -> Result<wire::GetCaResponse, ApiError> {
 
 fn progress(state: &State, cluster: &Cluster) -> Option<wire::RotationProgress> {
     let rotation = cluster.rotation.as_ref()?;
-    let waiting = rotation::pending_nodes(cluster, state.nodes().map(|node| &**node));
+    let waiting = root_rotation::pending_nodes(cluster, state.nodes().map(|node| &**node));
     let waiting = waiting.iter().map(|waiting| wire::RotationWait {
         node_id: waiting.node.id.to_string(),
         hostname: waiting.node.description.hostname.clone(),

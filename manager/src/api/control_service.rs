@@ -3,14 +3,13 @@
 use crate::access::{ClusterAccess, Tickets};
 use crate::api::error::ApiError;
 use crate::api::registry_timeout::RegistryTimeouts;
-use crate::api::{ImageRegistries, ManagerLocks, Members, Replica, image_digest, lookup};
+use crate::api::{ImageRegistries, ManagerLocks, Members, Replica, lookup};
 use crate::entropy::Entropy;
 use crate::logs::LogSource;
 use crate::propose::Proposer;
 use crate::propose::retry::{
     Committed, Consistency, Decision, Idempotent, transact, transact_idempotent,
 };
-use crate::request_context::Scope;
 use crate::store::{State, View};
 use crate::trace::ClusterTraces;
 use crate::users::UserService;
@@ -33,8 +32,8 @@ pub struct ControlService {
     pub(super) replica: Replica,
     users: Option<Arc<UserService>>,
     pub(super) tracing: Option<ClusterTraces>,
-    images: Option<Arc<dyn ImageRegistries>>,
-    registry_timeouts: RegistryTimeouts,
+    pub(super) images: Option<Arc<dyn ImageRegistries>>,
+    pub(super) registry_timeouts: RegistryTimeouts,
     pub(super) locks: Option<Arc<dyn ManagerLocks>>,
     pub(super) access: Option<ClusterAccess>,
     pub(super) tickets: Tickets,
@@ -102,43 +101,6 @@ impl ControlService {
     pub fn with_locks(mut self, locks: Arc<dyn ManagerLocks>) -> Self {
         self.locks = Some(locks);
         self
-    }
-
-    /// Pins the image in a service's spec to its digest, if that can be resolved. If the service
-    /// `kept` already runs this image without a digest, it stays unpinned: otherwise any update
-    /// would restart all tasks. `kept` is `None` for a new service, or if the caller requested that
-    /// the image be resolved again.
-    pub(super) async fn with_digest(
-        &self,
-        mut spec: wire::ServiceSpec,
-        kept: Option<&str>,
-    ) -> wire::ServiceSpec {
-        let force_update = spec.task.as_ref().map_or(0, |task| task.force_update);
-        if let Some(images) = &self.images
-            && let Some((image, reference)) = image_digest::unresolved(&mut spec)
-        {
-            let view = self.view().await.ok();
-            let keeps_image = kept.zip(view.as_deref()).is_some_and(|(target, view)| {
-                let Ok(old) = lookup::service(view, &Scope::current(), target) else {
-                    return false;
-                };
-                let (task, image) = (&old.spec.task, old.spec.task.image.as_ref());
-                // Tasks that are replaced anyway can use the current digest.
-                task.force_update == force_update
-                    && image.is_some_and(|old| old.digest.is_none() && old.reference == reference)
-            });
-            if keeps_image {
-                return spec;
-            }
-            let login = view.and_then(|view| image_digest::login(&view, &reference));
-            let response = images.find(&reference, login);
-            let response = self.registry_timeouts.wait(reference.registry(), response);
-            if let Some(Some(found)) = response.await {
-                image.digest = found.digest.to_string();
-                image.processors = found.processors;
-            }
-        }
-        spec
     }
 
     pub(super) fn users(&self) -> Result<&UserService, Status> {

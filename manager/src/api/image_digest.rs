@@ -1,6 +1,9 @@
 //! Resolves the digest of an image when a service is written, so that all nodes run the same image,
 //! and a rollback returns to the old one.
 
+use crate::api::control_service::ControlService;
+use crate::api::lookup;
+use crate::request_context::Scope;
 use crate::store::{Claim, State};
 use std::fmt;
 use weft_proto::object::{Data, ObjectKey};
@@ -74,6 +77,45 @@ pub(super) fn login(state: &State, image: &ImageRef) -> Option<Data> {
         return None;
     };
     state.secret_or_config(id)?.data().cloned()
+}
+
+impl ControlService {
+    /// Pins the image in a service's spec to its digest, if that can be resolved. If the service
+    /// `kept` already runs this image without a digest, it stays unpinned: otherwise any update
+    /// would restart all tasks. `kept` is `None` for a new service, or if the caller requested that
+    /// the image be resolved again.
+    pub(super) async fn with_digest(
+        &self,
+        mut spec: wire::ServiceSpec,
+        kept: Option<&str>,
+    ) -> wire::ServiceSpec {
+        let force_update = spec.task.as_ref().map_or(0, |task| task.force_update);
+        if let Some(images) = &self.images
+            && let Some((image, reference)) = unresolved(&mut spec)
+        {
+            let view = self.view().await.ok();
+            let keeps_image = kept.zip(view.as_deref()).is_some_and(|(target, view)| {
+                let Ok(old) = lookup::service(view, &Scope::current(), target) else {
+                    return false;
+                };
+                let (task, image) = (&old.spec.task, old.spec.task.image.as_ref());
+                // Tasks that are replaced anyway can use the current digest.
+                task.force_update == force_update
+                    && image.is_some_and(|old| old.digest.is_none() && old.reference == reference)
+            });
+            if keeps_image {
+                return spec;
+            }
+            let login = view.and_then(|view| login(&view, &reference));
+            let response = images.find(&reference, login);
+            let response = self.registry_timeouts.wait(reference.registry(), response);
+            if let Some(Some(found)) = response.await {
+                image.digest = found.digest.to_string();
+                image.processors = found.processors;
+            }
+        }
+        spec
+    }
 }
 
 #[cfg(test)]

@@ -8,9 +8,9 @@
 mod acme_orders;
 mod batch;
 mod control_loops;
-mod drain;
+mod drain_loop;
 mod duplicate_identity;
-mod keys;
+mod key_rotation_loop;
 mod leadership;
 mod liveness;
 mod loop_counts;
@@ -18,7 +18,7 @@ mod machine_probe;
 mod membership;
 mod planner;
 mod rejected;
-mod root_rotation;
+mod root_rotation_loop;
 mod session_balance;
 mod submit;
 

@@ -2,8 +2,8 @@
 
 use crate::labels::Address;
 use crate::normalize;
+use crate::precedence::{Rule, has_cookie};
 use crate::route::{Action, Route, Scheme};
-use crate::rule::{Rule, has_cookie};
 use crate::table::{Entry, Request, Table};
 use http::HeaderMap;
 use std::cmp::Reverse;

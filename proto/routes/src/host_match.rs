@@ -1,6 +1,6 @@
 //! Maps host patterns to values. Lookups try the exact name first, then the longest wildcard.
 
-use crate::rule::HostRule;
+use crate::precedence::HostRule;
 use std::collections::HashMap;
 use std::sync::Arc;
 

@@ -1,8 +1,8 @@
 //! Indexes the routes of one host pattern.
 
 use crate::path_match::Paths;
+use crate::precedence::{HostRule, Rule};
 use crate::route::{Action, Scheme};
-use crate::rule::{HostRule, Rule};
 use crate::table::{Entry, Request};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 

@@ -17,8 +17,8 @@ mod host_routes;
 mod labels;
 pub mod normalize;
 mod path_match;
+mod precedence;
 mod route;
-mod rule;
 mod table;
 
 pub use acme::{acme_hosts, acme_secret_name};

@@ -3,8 +3,8 @@
 use crate::host_match::Hosts;
 use crate::host_routes::HostRoutes;
 use crate::normalize;
+use crate::precedence::HostRule;
 use crate::route::{Route, Scheme};
-use crate::rule::HostRule;
 use http::HeaderMap;
 use std::collections::{BTreeMap, HashSet};
 use std::net::IpAddr;

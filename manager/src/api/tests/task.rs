@@ -104,7 +104,7 @@ async fn waiting_tasks_report_their_deadline() {
     assert!(reason.contains("starts again 5 s after"), "{reason}");
     assert_eq!(until, 25_000);
     let (reason, until) = received(2).unwrap();
-    assert!(reason.contains("its node is drained; serves until"), "{reason}");
+    assert!(reason.contains("its node is drained; serving until"), "{reason}");
     assert!(until > 0);
     let turn = ("waiting for its turn in the update".to_owned(), 90_000);
     assert_eq!(received(3), Some(turn));

@@ -1,4 +1,5 @@
-//! Expands a route into rules, each with one host, one path and the remaining conditions.
+//! Expands a route into rules, each with one host, one path and the remaining conditions,
+//! and orders them by precedence.
 //!
 //! Rules sort by precedence: the first one that matches a request wins.
 
