@@ -1,4 +1,6 @@
 //! Formats a route as one human-readable line.
+//!
+//! `weft route ls --format json` prints these texts as `details`, so they are part of the interface.
 
 use crate::route::{
     Action, Balance, Forward, HostPattern, Matches, PathPattern, Protocol, Redirect, Route, Scheme,
@@ -36,15 +38,18 @@ impl Route {
         match &self.action {
             Action::Forward(forward) => {
                 let first = format!("{service}:{}", forward.port);
-                let only =
-                    self.tls.as_ref().and_then(|tls| tls.redirect).map(|_| "HTTPS only".to_owned());
+                let only = self
+                    .tls
+                    .as_ref()
+                    .and_then(|tls| tls.redirect)
+                    .map(|_| "only by HTTPS".to_owned());
                 [first].into_iter().chain(only).chain(notes(forward)).collect::<Vec<_>>().join(", ")
             }
             Action::Passthrough(passthrough) => {
                 format!("{service}:{}, TLS passed through", passthrough.port)
             }
             Action::Redirect(redirect) => format!("redirect to {}", address(redirect)),
-            Action::Deny(status) => format!("denied with status {status}"),
+            Action::Deny(status) => format!("refused with status {status}"),
         }
     }
 }
@@ -107,11 +112,11 @@ fn notes(forward: &Forward) -> impl Iterator<Item = String> {
         Protocol::Http => None,
         Protocol::Http2 => Some("HTTP/2"),
         Protocol::Https { verify: true } => Some("HTTPS"),
-        Protocol::Https { verify: false } => Some("HTTPS without verification"),
+        Protocol::Https { verify: false } => Some("HTTPS without check"),
     };
     let balance = match &forward.balance {
         Balance::LeastRequests => None,
-        Balance::RoundRobin => Some("round robin".to_owned()),
+        Balance::RoundRobin => Some("in turn".to_owned()),
         Balance::ClientAddress => Some("sticky by client address".to_owned()),
         Balance::RouterCookie(_) => Some("sticky by cookie".to_owned()),
         Balance::ApplicationCookie(name) => Some(format!("sticky by cookie {name}")),

@@ -233,7 +233,9 @@ fn a_published_sctp_port_responds_on_every_guest_and_the_task_sees_the_client() 
     let cluster = Cluster::start_on(&Machines::guests()?, "guestsctp", 1, 1, &[])?;
     let program = weft_binary()?.with_file_name("examples").join("sctp").display().to_string();
     let create = ["service", "create", "--name", "calls", "--publish", "9000:9000/sctp"];
-    let serve = ["--", &program, "serve", "9000"];
+    // Tasks have their own temporary directories, and the checkout may be in one.
+    let mount = format!("type=bind,source={program},target=/opt/sctp,readonly");
+    let serve = ["--mount", &mount, "--", "/opt/sctp", "serve", "9000"];
     let manager = cluster.first_manager();
     manager.weft_ok(&[&create[..], &serve].concat())?;
     let tasks = cluster.wait_running("calls", 1)?;

@@ -30,7 +30,7 @@
 //!         [Element::pair([vip.into(), Value::Number(0)], [task.into()])],
 //!     );
 //! commit(None, &batch)?;
-//! # Ok::<(), crate::nft::NftError>(())
+//! # Ok::<(), weft_kernel::nft::NftError>(())
 //! ```
 
 mod batch;
