@@ -231,7 +231,7 @@ fn only_allowed_networks_reach_the_tasks() {
             (&key, "10.0.0.0/8"),
         ]);
         let expected = [
-            "http://a.example -> denied with status 403",
+            "http://a.example -> refused with status 403",
             "http://a.example, from 10.0.0.0/8 -> web:80",
         ];
         assert_eq!(found, expected);
