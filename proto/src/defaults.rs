@@ -119,6 +119,7 @@ pub fn settings() -> ClusterSettings {
         certificate_ttl: CERTIFICATE_TTL,
         key_rotation: KEY_ROTATION,
         ingress_encrypted: NETWORK_ENCRYPTED,
+        strict_data: true,
         data_ports: DataPorts::default(),
         http: HttpSettings::default(),
     }

@@ -125,6 +125,7 @@ pub fn node(n: u16) -> Node {
             features: Feature::ALL.into(),
             volumes: std::collections::BTreeSet::new(),
             container_engine: String::new(),
+            data: Default::default(),
         },
         status: NodeStatus {
             state: NodeState::Ready,
@@ -137,6 +138,7 @@ pub fn node(n: u16) -> Node {
         certificate: None,
         tunnel_key: None,
         volume_removals: BTreeMap::new(),
+        data_choices: BTreeMap::new(),
     }
 }
 
@@ -221,6 +223,8 @@ pub fn task(n: u128, service: &Service) -> Task {
         ingress_addr: None,
         released: false,
         moving: false,
+        replaces: None,
+        data_epoch: None,
     }
 }
 

@@ -43,6 +43,7 @@ pub fn describe(hostname: String, version: &str) -> NodeDescription {
         // Listed by the worker, and again when they change.
         volumes: BTreeSet::new(),
         container_engine: String::new(),
+        data: Default::default(),
     }
 }
 

@@ -172,6 +172,7 @@ pub(crate) fn new_node(
         // Reported by its agent.
         tunnel_key: None,
         volume_removals: std::collections::BTreeMap::new(),
+        data_choices: std::collections::BTreeMap::new(),
     }
 }
 

@@ -150,6 +150,8 @@ impl<'a> PlanBuilder<'a> {
             ingress_addr: None,
             released: false,
             moving: false,
+            replaces: None,
+            data_epoch: None,
         });
     }
 

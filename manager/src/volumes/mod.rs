@@ -21,7 +21,9 @@ use std::collections::BTreeMap;
 use weft_proto::NodeId;
 use weft_proto::command::Change;
 use weft_proto::object::{Task, Volume, VolumeCopy};
-use weft_proto::spec::{MountSource, TaskSpec, VolumeSource, VolumeSpec, is_kept_by_node};
+use weft_proto::spec::{
+    DataSource, MountSource, TaskSpec, VolumeSource, VolumeSpec, is_kept_by_node,
+};
 
 /// Returns the nodes that had a volume of this name before the cluster recorded it.
 pub fn existing(state: &State, name: &str) -> BTreeMap<NodeId, VolumeCopy> {
@@ -60,6 +62,15 @@ pub fn pinning_volumes(state: &State, task: &Task) -> Vec<String> {
         .filter(|(name, source)| is_kept(state, name, source))
         .map(|(name, _)| name)
         .collect()
+}
+
+/// Describes data that only one task of a replica may use at a time, as in `volume db`; `None` if
+/// the task has none. Its replacement must not start before it has stopped.
+pub fn exclusive_data(state: &State, task: &Task) -> Option<String> {
+    let mounted = task.data_mounts(None).into_iter().find(|mount| mount.writable);
+    let declared = || declared(state, task).into_iter().find(|name| task.keeps_image_volume(name));
+    let source = mounted.map(|mount| mount.source).or_else(|| declared().map(DataSource::Volume));
+    source.as_ref().map(DataSource::describe)
 }
 
 /// Checks whether the data of a mounted volume is local to single nodes. A mount without driver and

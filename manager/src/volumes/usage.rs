@@ -143,5 +143,7 @@ fn in_slot(service: &Service, spec: &ServiceSpec, slot: u32) -> Task {
         ingress_addr: None,
         released: false,
         moving: false,
+        replaces: None,
+        data_epoch: None,
     }
 }

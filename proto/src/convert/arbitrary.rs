@@ -155,6 +155,7 @@ pub(super) fn settings() -> impl Strategy<Value = ClusterSettings> {
                 certificate_ttl,
                 key_rotation,
                 ingress_encrypted,
+                strict_data: !ingress_encrypted,
                 data_ports,
                 http: http_settings(),
             }
@@ -272,6 +273,7 @@ pub(super) fn description() -> impl Strategy<Value = NodeDescription> {
                 features,
                 volumes,
                 container_engine,
+                data: Default::default(),
             }
         },
     )
@@ -334,6 +336,7 @@ pub(super) fn node() -> impl Strategy<Value = Node> {
             certificate,
             tunnel_key: rest.1,
             volume_removals: rest.2,
+            data_choices: Default::default(),
         },
     )
 }

@@ -47,6 +47,7 @@ pub(super) fn task() -> impl Strategy<Value = Task> {
         option::of(any::<Ipv4Addr>()),
         any::<u64>(),
         any::<(bool, bool)>(),
+        (option::of(task_id()), option::of((1..=u64::MAX).prop_map(crate::object::DataEpoch))),
     );
     (who, place, task_spec(), task_status(), desired)
         .prop_map(|(who, place, spec, status, desired)| Task {
@@ -64,6 +65,8 @@ pub(super) fn task() -> impl Strategy<Value = Task> {
             ingress_addr: place.2,
             released: place.4.0,
             moving: place.4.1,
+            replaces: place.5.0,
+            data_epoch: place.5.1,
         })
         .boxed()
 }

@@ -77,6 +77,7 @@ impl From<&ClusterSettings> for wire::ClusterSettings {
             certificate_ttl_ms: field::millis(settings.certificate_ttl),
             key_rotation_ms: field::millis(settings.key_rotation),
             ingress_encrypted: settings.ingress_encrypted,
+            strict_data: settings.strict_data,
             data_ports: Some(settings.data_ports.into()),
             http: Some((&settings.http).into()),
         }
@@ -114,6 +115,7 @@ fn read_settings(wire: wire::ClusterSettings) -> Result<ClusterSettings, Convert
         certificate_ttl: Duration::from_millis(wire.certificate_ttl_ms),
         key_rotation: read_key_rotation(wire.key_rotation_ms)?,
         ingress_encrypted: wire.ingress_encrypted,
+        strict_data: wire.strict_data,
         data_ports: DataPorts::try_from(wire.data_ports.unwrap_or_default())?,
         http: HttpSettings::try_from(wire.http.unwrap_or_default())?,
     })

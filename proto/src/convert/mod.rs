@@ -15,6 +15,7 @@ mod certificate;
 mod cluster;
 mod command;
 mod container;
+pub mod data;
 mod enums;
 mod error;
 mod field;

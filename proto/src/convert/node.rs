@@ -2,7 +2,7 @@
 
 use crate::addr::NodeNumber;
 use crate::convert::limits::MAX_ADDRS;
-use crate::convert::{ConvertError, certificate, field, key_ring, try_from_wire};
+use crate::convert::{ConvertError, certificate, data, field, key_ring, try_from_wire};
 use crate::object::{
     Feature, ManagerStatus, Node, NodeDescription, NodeState, NodeStatus, VipBackend, WireguardKind,
 };
@@ -32,6 +32,7 @@ impl From<&Node> for wire::Node {
                     name: name.clone(),
                 })
                 .collect(),
+            data_choices: data::wire_choices(&node.data_choices),
         }
     }
 }
@@ -63,6 +64,7 @@ pub(super) fn read(wire: wire::Node) -> Result<Node, ConvertError> {
             .into_iter()
             .map(|removal| Ok((field::parse("volume_removals", &removal.volume_id)?, removal.name)))
             .collect::<Result<_, ConvertError>>()?,
+        data_choices: data::read_choices(wire.data_choices),
     })
 }
 
@@ -130,6 +132,7 @@ impl From<&NodeDescription> for wire::NodeDescription {
                 .map(|feature| feature.name().to_owned())
                 .collect(),
             volumes: description.volumes.iter().cloned().collect(),
+            data: (!description.data.is_empty()).then(|| (&description.data).into()),
             container_engine: description.container_engine.clone(),
         }
     }
@@ -182,6 +185,7 @@ impl From<wire::NodeDescription> for NodeDescription {
                 .filter_map(|name| Feature::ALL.into_iter().find(|known| known.name() == name))
                 .collect(),
             volumes: wire.volumes.into_iter().collect(),
+            data: wire.data.map(Into::into).unwrap_or_default(),
             container_engine: wire.container_engine,
         }
     }

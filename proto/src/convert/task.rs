@@ -1,7 +1,7 @@
 //! Converts tasks.
 
 use crate::convert::{ConvertError, field, task_spec, try_from_wire};
-use crate::object::{Task, TaskStatus};
+use crate::object::{DataEpoch, Task, TaskStatus};
 use crate::task_state::{DesiredState, TaskState};
 use crate::time::Timestamp;
 use crate::wire;
@@ -30,6 +30,8 @@ impl From<&Task> for wire::Task {
             ingress_addr: task.ingress_addr.map(|addr| addr.to_string()).unwrap_or_default(),
             released: task.released,
             moving: task.moving,
+            replaces_task_id: task.replaces.map(|id| id.to_string()).unwrap_or_default(),
+            data_epoch: task.data_epoch.map_or(0, |epoch| epoch.0),
         }
     }
 }
@@ -61,6 +63,8 @@ pub(super) fn read(wire: wire::Task) -> Result<Task, ConvertError> {
         ingress_addr: field::optional("ingress_addr", &wire.ingress_addr, field::ipv4)?,
         released: wire.released,
         moving: wire.moving,
+        replaces: field::optional("replaces_task_id", &wire.replaces_task_id, field::parse)?,
+        data_epoch: (wire.data_epoch > 0).then_some(DataEpoch(wire.data_epoch)),
     })
 }
 

@@ -78,6 +78,10 @@ pub struct ClusterSettings {
     /// HTTP routing.
     #[serde(default)]
     pub http: HttpSettings,
+    /// Data in bind mounts, and in volumes that images declare, keeps a task on its node as a named
+    /// volume does. Off in clusters that were created before this setting existed.
+    #[serde(default)]
+    pub strict_data: bool,
 }
 
 /// Settings of HTTP routing.

@@ -4,6 +4,7 @@
 mod acme;
 mod certificate;
 mod cluster;
+mod data;
 mod hostname_template;
 mod join_token;
 mod key_ring;
@@ -21,6 +22,7 @@ pub use certificate::{
     Fingerprint, NodeCertificate, ParseFingerprintError, PreviousRoot, RootRotation, RotationStage,
 };
 pub use cluster::{Cluster, ClusterSettings, DataPorts, HttpSettings};
+pub use data::{Content, DataChoice, DataCopy, DataEpoch, DataMount, DataReport, Replica};
 pub use hostname_template::HOSTNAME_MAX;
 pub use join_token::{IssuedToken, PendingNode};
 pub use key_ring::{KeyEpoch, KeyPhase, KeyRing};

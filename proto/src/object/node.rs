@@ -4,8 +4,10 @@
 use crate::addr::NodeNumber;
 use crate::id::{NodeId, VolumeId};
 use crate::key::TunnelKey;
-use crate::object::{Meta, NodeCertificate};
-use crate::spec::{Constraint, GenericResources, NODE_IP, NodeSpec, Resources, Runtime};
+use crate::object::{DataChoice, DataReport, Meta, NodeCertificate};
+use crate::spec::{
+    Constraint, DataSource, GenericResources, NODE_IP, NodeSpec, Resources, Runtime,
+};
 use crate::time::Timestamp;
 use ipnet::Ipv4Net;
 use serde::{Deserialize, Serialize};
@@ -40,6 +42,9 @@ pub struct Node {
     /// Removed volumes whose data it still has to delete, by ID, with their names.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub volume_removals: BTreeMap<VolumeId, String>,
+    /// Users' choices of its copies that it still has to apply.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub data_choices: BTreeMap<DataSource, DataChoice>,
 }
 
 /// Description of a node, as reported by its agent.
@@ -88,6 +93,9 @@ pub struct NodeDescription {
     /// Names of the volumes on the node: those of Weft and of its container engine.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub volumes: BTreeSet<String>,
+    /// What its volumes and the sources of bind mounts hold, and which replicas have used them.
+    #[serde(default, skip_serializing_if = "DataReport::is_empty")]
+    pub data: DataReport,
     /// Human-readable description of the node's container engine, or of why there is none.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub container_engine: String,
@@ -113,11 +121,17 @@ pub enum Feature {
     StoppedServices,
     /// Fractions and more units in the sizes and durations of route labels.
     LabelUnits,
+    /// Reports on the content and the users of data, and choices between copies.
+    DataIdentity,
+    /// Tasks that are prepared before the tasks that they replace are stopped.
+    PreparedTasks,
+    /// Registry logins of single repositories and services, and credential helpers.
+    ScopedLogins,
 }
 
 impl Feature {
     /// All features, which this release supports.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 11] = [
         Self::TaskOptions,
         Self::Names,
         Self::AddressConstraints,
@@ -126,6 +140,9 @@ impl Feature {
         Self::HttpRouting,
         Self::StoppedServices,
         Self::LabelUnits,
+        Self::DataIdentity,
+        Self::PreparedTasks,
+        Self::ScopedLogins,
     ];
 
     /// Its name.
@@ -139,6 +156,9 @@ impl Feature {
             Self::HttpRouting => "http-routing",
             Self::StoppedServices => "stopped-services",
             Self::LabelUnits => "label-units",
+            Self::DataIdentity => "data-identity",
+            Self::PreparedTasks => "prepared-tasks",
+            Self::ScopedLogins => "scoped-logins",
         }
     }
 
@@ -153,6 +173,9 @@ impl Feature {
             Self::HttpRouting => "HTTP routing",
             Self::StoppedServices => "stopped services",
             Self::LabelUnits => "fractions and the units ns, us, d, w and T in route labels",
+            Self::DataIdentity => "choices between copies of data",
+            Self::PreparedTasks => "tasks that are prepared before an update stops the old ones",
+            Self::ScopedLogins => "registry logins of single repositories and services",
         }
     }
 }

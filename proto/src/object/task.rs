@@ -2,7 +2,7 @@
 
 use crate::id::{NetworkId, NodeId, ServiceId, TaskId};
 use crate::name::Name;
-use crate::object::Meta;
+use crate::object::{DataEpoch, Meta};
 use crate::shared::Shared;
 use crate::spec::TaskSpec;
 use crate::task_state::{DesiredState, TaskState};
@@ -46,6 +46,14 @@ pub struct Task {
     /// Being moved by a rebalance: it keeps serving until its replacement runs on a better node.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub moving: bool,
+    /// The task whose place it takes, while that has yet to stop. Until this is cleared, its node
+    /// prepares it and then reports it as starting, but does not start it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replaces: Option<TaskId>,
+    /// Epoch with which its node records the replica as the user of its data. `None` for tasks that
+    /// cannot change to another node's data: those of jobs and global services.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data_epoch: Option<DataEpoch>,
 }
 
 impl Task {

@@ -63,19 +63,24 @@ impl Task {
     }
 
     /// Returns the name of a volume on the node; `None` if it depends on a node that is not given.
-    fn volume_name(
+    pub(super) fn volume_name(
         &self,
         source: &VolumeSource,
         target: &str,
         node: Option<(NodeId, &str)>,
     ) -> Option<String> {
-        let Some(name) = &source.name else {
-            return Some(self.slot_volume(target));
-        };
+        match &source.name {
+            Some(name) => self.expand_on(name, node),
+            None => Some(self.slot_volume(target)),
+        }
+    }
+
+    /// Expands the placeholders of a text; `None` if they depend on a node that is not given.
+    pub(super) fn expand_on(&self, text: &str, node: Option<(NodeId, &str)>) -> Option<String> {
         match node {
-            Some((id, hostname)) => Some(self.expand(name, id, hostname)),
-            None if names_node(name) => None,
-            None => Some(self.expand(name, NodeId::FIRST, "")),
+            Some((id, hostname)) => Some(self.expand(text, id, hostname)),
+            None if names_node(text) => None,
+            None => Some(self.expand(text, NodeId::FIRST, "")),
         }
     }
 
@@ -168,6 +173,8 @@ mod tests {
             ingress_addr: None,
             released: false,
             moving: false,
+            replaces: None,
+            data_epoch: None,
         }
     }
 

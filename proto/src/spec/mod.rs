@@ -4,6 +4,7 @@
 mod architecture;
 mod container;
 mod cron;
+mod data;
 mod equivalence;
 mod health;
 mod hostname;
@@ -25,6 +26,10 @@ pub use container::{
     ContainerOptions, Device, DnsOptions, ExtraHost, HOST_NETWORK, LogDriver, RUN_LABEL, Ulimit,
 };
 pub use cron::{ParseScheduleError, Schedule};
+pub use data::{
+    DataSource, IGNORE_DATA_LABEL, InvalidDataSource, TEMPORARY_DIRS, is_ignored_target,
+    is_kept_image_volume,
+};
 pub use health::HealthCheck;
 pub use hostname::{Hostname, ParseHostnameError};
 pub use image::{

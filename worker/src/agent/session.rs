@@ -482,6 +482,7 @@ async fn welcome(down: &mut Streaming<wire::ManagerMessage>) -> Result<wire::Wel
             | Down::Certificates(_)
             | Down::Move(_)
             | Down::VolumeRemovals(_)
+            | Down::DataRequests(_)
             | Down::ImageAnswer(_)
             | Down::Trace(_)
             | Down::Access(_),

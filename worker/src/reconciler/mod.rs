@@ -398,9 +398,10 @@ impl<N: Network> Reconciler<N> {
                     reports.extend(progress_report(&mut self.progress, task.id, progress));
                     return reports;
                 }
-                TaskStep::Start(netns) => {
+                TaskStep::Prepare(netns) | TaskStep::Start(netns) => {
+                    let starts = task.replaces.is_none();
                     let running = || self.config.runtime.observe();
-                    if let Some(other) = predecessor::find(task, desired, running) {
+                    if starts && let Some(other) = predecessor::find(task, desired, running) {
                         let status = waits_for_task(record.reported, &other, &*self.config.clock);
                         reports.extend(report_once(&mut record.waits_for_volumes, task, status));
                         return reports;
@@ -426,7 +427,8 @@ impl<N: Network> Reconciler<N> {
                     };
                     let node = self.config.resolv_conf.borrow();
                     complete(&mut launch, task, desired, &node);
-                    let job = Job::Start(Box::new(launch));
+                    let launch = Box::new(launch);
+                    let job = if starts { Job::Start(launch) } else { Job::Prepare(launch) };
                     self.controller.begin(task.id, job);
                     return reports;
                 }

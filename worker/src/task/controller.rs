@@ -18,6 +18,8 @@ const RETRY_MAX: Duration = Duration::from_secs(5);
 /// A job for one task, with all it needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Job {
+    /// Prepare the task, so that it can start without delay.
+    Prepare(Box<TaskLaunch>),
     /// Prepare and start the task.
     Start(Box<TaskLaunch>),
     /// Stop the task, and keep its logs.
@@ -74,7 +76,7 @@ impl Controller {
     /// Starts a job, unless the task already has one, or waits for a retry.
     pub fn begin(&mut self, task: TaskId, job: Job) {
         let kind = match job {
-            Job::Start(_) => JobKind::Start,
+            Job::Prepare(_) | Job::Start(_) => JobKind::Start,
             Job::Stop(_) => JobKind::Stop,
             Job::Remove(_) => JobKind::Remove,
         };
@@ -191,7 +193,11 @@ impl From<&RuntimeError> for JobError {
 
 async fn run_job(runtime: Arc<dyn Runtime>, task: TaskId, job: Job) -> Result<(), RuntimeError> {
     match job {
-        Job::Start(launch) => start(&*runtime, *launch).await,
+        Job::Prepare(launch) => prepare(&*runtime, *launch).await,
+        Job::Start(launch) => {
+            prepare(&*runtime, *launch).await?;
+            runtime.start(task).await.map(drop)
+        }
         Job::Stop(policy) => runtime.stop(task, policy).await.map(drop),
         Job::Remove(policy) => match runtime.stop(task, policy).await {
             // Removal has stronger means to deal with a task that does not exit.
@@ -203,17 +209,16 @@ async fn run_job(runtime: Arc<dyn Runtime>, task: TaskId, job: Job) -> Result<()
     }
 }
 
-async fn start(runtime: &dyn Runtime, launch: TaskLaunch) -> Result<(), RuntimeError> {
+async fn prepare(runtime: &dyn Runtime, launch: TaskLaunch) -> Result<(), RuntimeError> {
     let task = launch.id;
     match runtime.prepare(launch.clone()).await {
         // Prepared by an earlier daemon with other node facts. It never ran, so it can be replaced.
         Err(RuntimeError::Conflict(_)) => {
             runtime.remove(task).await?;
-            runtime.prepare(launch).await?;
+            runtime.prepare(launch).await
         }
-        prepared => prepared?,
+        prepared => prepared,
     }
-    runtime.start(task).await.map(drop)
 }
 
 #[cfg(test)]

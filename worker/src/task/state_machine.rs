@@ -42,6 +42,8 @@ pub struct TaskView<'a> {
 pub enum TaskStep {
     /// Do nothing until something changes.
     Wait,
+    /// Prepare it in this network namespace, but do not start it.
+    Prepare(PathBuf),
     /// Start it in this network namespace.
     Start(PathBuf),
     /// Stop it.
@@ -160,6 +162,7 @@ fn unprepared(view: &TaskView<'_>) -> TaskStep {
         return report(view, TaskState::Preparing, "preparing networks and files");
     }
     match ready(view) {
+        Ok(netns) if view.task.replaces.is_some() => TaskStep::Prepare(netns),
         Ok(netns) => TaskStep::Start(netns),
         Err(step) => step,
     }
@@ -170,6 +173,7 @@ fn prepared(view: &TaskView<'_>) -> TaskStep {
         Ok(_) if view.reported < TaskState::Starting => {
             report(view, TaskState::Starting, &starting(view))
         }
+        Ok(_) if view.task.replaces.is_some() => TaskStep::Wait,
         Ok(netns) => TaskStep::Start(netns),
         Err(step) => step,
     }
@@ -192,6 +196,9 @@ fn ready(view: &TaskView<'_>) -> Result<PathBuf, TaskStep> {
 /// Describes what a starting task is waiting for.
 fn starting(view: &TaskView<'_>) -> String {
     match view.health {
+        _ if view.task.replaces.is_some() => {
+            "ready, and starts once the task that it replaces has stopped".to_owned()
+        }
         _ if view.task.spec.health.is_some() => {
             "starts, and runs once its health check succeeds".to_owned()
         }

@@ -19,10 +19,15 @@ impl State {
                 Feature::TaskOptions
                 | Feature::Volumes
                 | Feature::HttpRouting
-                | Feature::StoppedServices => role == Role::Manager,
+                | Feature::StoppedServices
+                | Feature::DataIdentity => role == Role::Manager,
                 // Nothing of it is stored.
                 Feature::Access => false,
-                Feature::Names | Feature::AddressConstraints | Feature::LabelUnits => true,
+                Feature::Names
+                | Feature::AddressConstraints
+                | Feature::LabelUnits
+                | Feature::PreparedTasks
+                | Feature::ScopedLogins => true,
             })
             .filter(|feature| !known.contains(feature))
             .find(|feature| self.uses(*feature))
@@ -50,7 +55,13 @@ impl State {
                 self.volumes().next().is_some()
                     || nodes.any(|node| !node.volume_removals.is_empty())
             }
-            Feature::Access => false,
+            Feature::Access | Feature::ScopedLogins => false,
+            // Nodes repeat their reports, but nobody repeats a choice.
+            Feature::DataIdentity => self.nodes().any(|node| !node.data_choices.is_empty()),
+            // An older agent would start such a task at once.
+            Feature::PreparedTasks => {
+                self.tasks().any(|task| task.replaces.is_some() && task.is_wanted())
+            }
             // Routes are labels, which every release preserves. The settings and the record that
             // prevents route conflicts are not.
             Feature::HttpRouting => {

@@ -1,0 +1,222 @@
+//! Defines what a node reports about the data on its disks, and a user's choice between copies.
+//!
+//! The disks are the source of truth. A node remembers which replicas used each of its copies, and
+//! notices when a copy is no longer what they left. Managers only compare the reports, so the right
+//! copy is also found after a service was removed, or the cluster was restored from a backup.
+
+use crate::id::NodeId;
+use crate::name::Name;
+use crate::object::Task;
+use crate::spec::{DataSource, MountSource, TEMPORARY_DIRS, VolumeSource, is_ignored_target};
+use crate::time::Timestamp;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fmt;
+
+/// A replica by its name, as in `db.1`. Unlike the ID of its service, the name survives when a
+/// stack is removed and deployed again.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
+pub struct Replica {
+    /// Name of the service.
+    pub service: Name,
+    /// Number of the replica.
+    pub slot: u32,
+}
+
+impl fmt::Display for Replica {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}", self.service, self.slot)
+    }
+}
+
+impl From<Replica> for String {
+    fn from(replica: Replica) -> String {
+        replica.to_string()
+    }
+}
+
+impl TryFrom<String> for Replica {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        let parse = || {
+            let (service, slot) = text.rsplit_once('.')?;
+            Some(Replica { service: service.parse().ok()?, slot: slot.parse().ok()? })
+        };
+        parse().ok_or_else(|| format!("{text:?} is not the name of a replica, as in db.1"))
+    }
+}
+
+/// Orders the copies that one replica has used: it rises whenever the replica changes to another
+/// node, and with each choice by a user. The copy with the highest epoch is the current one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct DataEpoch(pub u64);
+
+impl DataEpoch {
+    /// Returns the next higher epoch.
+    #[must_use]
+    pub fn next(self) -> Self {
+        DataEpoch(self.0.saturating_add(1))
+    }
+}
+
+/// The data on a node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DataReport {
+    /// Rises when a replica first uses a volume. Its task starts only after the managers have
+    /// stored a report with that number.
+    pub number: u64,
+    /// The node's volumes, the bind mounts that the managers asked about, and whatever replicas
+    /// have used here.
+    pub copies: BTreeMap<DataSource, DataCopy>,
+}
+
+impl DataReport {
+    /// Checks whether nothing was reported.
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+/// A volume or the source of a bind mount on one node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DataCopy {
+    /// What it holds.
+    pub content: Content,
+    /// The replicas that have used it, each with its epoch at that time.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub replicas: BTreeMap<Replica, DataEpoch>,
+    /// A task may write the first data at any moment. Only set while the content is `Empty`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub in_use: bool,
+    /// When its files were last changed, which helps users to choose. Only for copies that no
+    /// replica has used and that a service mounts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub modified: Option<Timestamp>,
+    /// ID of the last [`DataChoice`] that the node has applied to it; 0: none.
+    #[serde(default, skip_serializing)]
+    pub choice: u64,
+}
+
+/// What a copy holds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Content {
+    /// It does not exist, and never held data.
+    Absent,
+    /// Nothing, or only unchanged files that the engine copied from an image.
+    #[default]
+    Empty,
+    /// Data, or content that the node cannot inspect.
+    Data,
+    /// It is on a network file system.
+    Shared,
+    /// A socket, a device or a pipe.
+    Special,
+    /// It held data, and no longer exists.
+    Missing,
+    /// It held data, and was emptied while no task used it.
+    Emptied,
+    /// It held data, and a different volume has taken its name.
+    Replaced,
+}
+
+impl Content {
+    /// All of them.
+    pub const ALL: [Self; 8] = [
+        Self::Absent,
+        Self::Empty,
+        Self::Data,
+        Self::Shared,
+        Self::Special,
+        Self::Missing,
+        Self::Emptied,
+        Self::Replaced,
+    ];
+
+    /// Its name.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Absent => "absent",
+            Self::Empty => "empty",
+            Self::Data => "data",
+            Self::Shared => "shared",
+            Self::Special => "special",
+            Self::Missing => "missing",
+            Self::Emptied => "emptied",
+            Self::Replaced => "replaced",
+        }
+    }
+
+    /// Checks whether the data that it held is gone. No task starts on it until a user chooses.
+    pub fn is_lost(self) -> bool {
+        matches!(self, Self::Missing | Self::Emptied | Self::Replaced)
+    }
+}
+
+/// A user's decision that tasks are to use a node's copy as it is now, even if that is empty.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DataChoice {
+    /// Distinguishes it from earlier choices; never 0.
+    pub id: u64,
+    /// The replicas whose current copy it becomes, each with an epoch above all that it had.
+    pub replicas: BTreeMap<Replica, DataEpoch>,
+}
+
+/// A mount of a task that may hold data.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DataMount<'a> {
+    /// Where the data is.
+    pub source: DataSource,
+    /// The task can write to it.
+    pub writable: bool,
+    /// Driver and options; `None` for a bind mount.
+    pub volume: Option<&'a VolumeSource>,
+}
+
+impl Task {
+    /// Returns the replica that it runs.
+    pub fn replica(&self) -> Replica {
+        Replica { service: self.service_name.clone(), slot: self.slot }
+    }
+
+    /// Returns the volumes and writable bind mounts of the spec, except those that it tells Weft to
+    /// ignore. `node` is the task's node and its host name; without it, sources whose names depend
+    /// on the node are omitted.
+    pub fn data_mounts(&self, node: Option<(NodeId, &str)>) -> Vec<DataMount<'_>> {
+        self.spec
+            .mounts
+            .iter()
+            .filter(|mount| !is_ignored_target(&self.spec.options.labels, &mount.target))
+            .filter_map(|mount| {
+                let (source, volume) = match &mount.source {
+                    MountSource::Volume(volume) => {
+                        let name = self.volume_name(volume, &mount.target, node)?;
+                        (DataSource::Volume(name), Some(volume))
+                    }
+                    MountSource::Bind(bind) if !mount.read_only => {
+                        (DataSource::of_bind(&self.expand_on(&bind.path, node)?)?, None)
+                    }
+                    MountSource::Bind(_) | MountSource::Tmpfs(_) => return None,
+                };
+                Some(DataMount { source, writable: !mount.read_only, volume })
+            })
+            .collect()
+    }
+
+    /// Checks whether a volume is one that an image declared for the task's slot, and that holds
+    /// the replica's data.
+    pub fn keeps_image_volume(&self, name: &str) -> bool {
+        if self.spec.image.is_none() || !name.starts_with(&format!("{}-", self.volume_prefix())) {
+            return false;
+        }
+        let is_at = |target: &str| name == self.slot_volume(target.trim_end_matches('/'));
+        let is_below = |dir: &str| name.starts_with(&format!("{}-", self.slot_volume(dir)));
+        let temporary = TEMPORARY_DIRS.iter().any(|dir| is_at(dir) || is_below(dir));
+        // A mount of the spec takes the place of the image's volume.
+        let mounted = self.spec.mounts.iter().any(|mount| is_at(&mount.target));
+        !temporary && !mounted && !self.spec.ignored_targets().any(is_at)
+    }
+}
