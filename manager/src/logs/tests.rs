@@ -68,6 +68,7 @@ async fn request(agent: &mut Agent) -> wire::LogRequest {
             | ToAgent::Trace(_)
             | ToAgent::Access(_)
             | ToAgent::VolumeRemovals(_)
+            | ToAgent::DataRequests(_)
             | ToAgent::LogCredit(_)
             | ToAgent::ImageAnswer(_)
             | ToAgent::Move(_) => {}

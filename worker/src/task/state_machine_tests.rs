@@ -85,7 +85,10 @@ impl World {
                     told.push(status.state);
                     self.task.status = status;
                 }
-                step @ (TaskStep::Wait | TaskStep::Start(_) | TaskStep::Stop) => {
+                step @ (TaskStep::Wait
+                | TaskStep::Prepare(_)
+                | TaskStep::Start(_)
+                | TaskStep::Stop) => {
                     return (told, step);
                 }
             }
