@@ -9,7 +9,7 @@
 //! - [`task`]: the lifecycle of one task: launch configuration, state machine and health checks.
 //! - [`network`]: the data plane: overlay networks, virtual IPs, DNS, routing mesh and encryption.
 //! - [`http_router`]: supervises the HTTP router process.
-//! - [`volumes`]: reports the node's volumes, and deletes removed ones.
+//! - [`volumes`]: reports the node's data, guards it when tasks start, and deletes removed volumes.
 //!
 //! State of the node:
 //!

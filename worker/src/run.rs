@@ -18,7 +18,7 @@ use crate::reconciler::{
 };
 use crate::task::NodeFacts;
 use crate::trace::KernelTracer;
-use crate::volumes::{VolumeLink, VolumeSync};
+use crate::volumes::{NodeData, NodeDataConfig, VolumeLink};
 use crate::{health, http_router, reconciler};
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -42,6 +42,8 @@ const REPORTS: usize = 256;
 
 /// Directory of the node's volumes, below the state directory.
 const VOLUMES_DIR: &str = "volumes";
+/// File below the state directory that records which data the node has.
+const DATA_LEDGER: &str = "data.json";
 
 /// The configuration of a worker.
 #[derive(Clone, Debug)]
@@ -155,14 +157,17 @@ pub async fn run(
     );
     serve_health(&mut components, &config, &applied_rx, &end);
     let volumes = VolumeLink::default();
-    let keeper = VolumeSync {
-        node: (config.me, config.description.hostname.clone()),
+    let data = Arc::new(NodeData::open(NodeDataConfig {
+        node: config.me,
+        hostname: config.description.hostname.clone(),
         dir: config.state_dir.join(VOLUMES_DIR),
+        ledger: config.state_dir.join(DATA_LEDGER),
         runtime: Arc::clone(&runtime),
         desired: desired_rx.clone(),
         link: volumes.clone(),
-    };
-    spawn(&mut components, "volume sync", keeper.run(end.clone()));
+        new_id: rand::random,
+    }));
+    spawn(&mut components, "volume sync", Arc::clone(&data).run(end.clone()));
     let channels = AgentChannels { desired, outbox: outbox_rx, applied: applied_rx };
     // Without an agent the desired state never changes; its channels must stay open.
     let idle_channels = match &config.credentials {
@@ -190,6 +195,7 @@ pub async fn run(
         },
         resolv_conf: config.resolvers.subscribe(),
         runtime,
+        data_guard: Some(data),
         network,
         reports,
         applied: by_kernel,

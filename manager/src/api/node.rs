@@ -9,8 +9,8 @@ use crate::volumes;
 use std::sync::Arc;
 use weft_proto::command::Change;
 use weft_proto::convert::{ConvertError, labels};
-use weft_proto::object::{Node, NodeState};
-use weft_proto::spec::{Availability, Labels};
+use weft_proto::object::{Content, Node, NodeState};
+use weft_proto::spec::{Availability, DataSource, Labels};
 use weft_proto::{NodeId, Role, wire};
 
 /// Refers to the manager that serves the request, unless a node has this host name.
@@ -200,7 +200,12 @@ pub(super) fn drain_notes(state: &State, node: &Node) -> Vec<String> {
     let host = &node.description.hostname;
     let notes = state.tasks_of_node(node.id).filter(|task| task.is_wanted()).filter_map(|task| {
         let name = task.name();
-        let (tied, declared) = (volumes::pinning_volumes(state, task), volumes::declared(state, task));
+        let tied = volumes::pinning_volumes(state, task);
+        let has_data = |name: &String| {
+            let copy = node.description.data.copies.get(&DataSource::Volume(name.clone()));
+            copy.is_none_or(|copy| copy.content != Content::Empty)
+        };
+        let declared: Vec<String> = volumes::declared(state, task).into_iter().filter(has_data).collect();
         // Tasks of global services do not move.
         let service = state.service(task.service)?;
         match (tied.as_slice(), declared.as_slice()) {

@@ -6,6 +6,7 @@
 
 mod assignment;
 mod certificates;
+mod data_requests;
 mod delta;
 mod delta_log;
 mod duplicate_identity;

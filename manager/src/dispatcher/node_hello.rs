@@ -28,6 +28,9 @@ const MAX_ADDRS: usize = 64;
 /// Maximum volumes per node; its agent has the same limit.
 const MAX_VOLUMES: usize = 1_000;
 
+/// Maximum size of a node's report on its data: several times what its volumes need.
+const MAX_DATA_REPORT: usize = 512 << 10;
+
 /// Validated hello of an agent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct NodeHello {
@@ -45,7 +48,7 @@ pub(super) struct NodeHello {
 impl NodeHello {
     /// Validates the first message of a session.
     pub(super) fn read(hello: wire::Hello) -> Result<Self, Status> {
-        let description = hello
+        let mut description = hello
             .description
             .ok_or_else(|| Status::invalid_argument("hello.description is missing"))?;
         let data_addr: IpAddr = hello.data_addr.parse().map_err(|_| {
@@ -56,6 +59,14 @@ impl NodeHello {
                 "hello.data_addr is {data_addr}, where no packets can be sent to: use an address \
                  of the node"
             )));
+        }
+        let oversized =
+            |data: &wire::DataReport| prost::Message::encoded_len(data) > MAX_DATA_REPORT;
+        if description.data.take_if(|data| oversized(data)).is_some() {
+            tracing::warn!(
+                node = description.hostname,
+                "ignoring an oversized report on a node's data"
+            );
         }
         let mut description = NodeDescription::from(description);
         for text in [
@@ -122,7 +133,16 @@ impl NodeHello {
         if !self.volumes_listed {
             description.volumes.clone_from(&node.description.volumes);
         }
+        // The agent has not inspected its data yet.
+        if description.data.is_empty() && description.features.contains(&Feature::DataIdentity) {
+            description.data.clone_from(&node.description.data);
+        }
+        let mut choices = node.data_choices.clone();
+        choices.retain(|source, choice| {
+            description.data.copies.get(source).is_none_or(|copy| copy.choice != choice.id)
+        });
         if !force
+            && node.data_choices == choices
             && node.description == description
             && node.data_addr == data_addr
             && node.tunnel_key == tunnel_key
@@ -132,6 +152,7 @@ impl NodeHello {
         }
         let mut node = Node::clone(node);
         node.description = description;
+        node.data_choices = choices;
         node.data_addr = data_addr;
         node.tunnel_key = tunnel_key;
         for id in &self.removed_volumes {

@@ -1,5 +1,6 @@
 //! Runs one agent's session: sends assignments, receives heartbeats and reports.
 
+use crate::dispatcher::data_requests::SentDataRequests;
 use crate::dispatcher::duplicate_identity::{already_connected, wait_for_takeover};
 use crate::dispatcher::node_hello::NodeHello;
 use crate::dispatcher::node_role::SentRole;
@@ -77,6 +78,7 @@ async fn run_session(
         sync_state,
         standing: SentRole::default(),
         removals: SentRemovals::default(),
+        data_requests: SentDataRequests::default(),
         certificate: certificates::ReportedCertificate::default(),
         policy: certificates::Policy::default(),
         handle,
@@ -116,6 +118,7 @@ struct Session<'a> {
     sync_state: AgentSyncState,
     standing: SentRole,
     removals: SentRemovals,
+    data_requests: SentDataRequests,
     certificate: certificates::ReportedCertificate,
     policy: certificates::Policy,
     handle: SessionHandle,
@@ -201,8 +204,12 @@ impl Session<'_> {
                     let Some(node) = view.node(self.node) else {
                         return removed(&view, self.node);
                     };
-                    let news = self.standing.changed(node);
-                    if let Some(news) = news.or_else(|| self.removals.changed(node)) {
+                    let news = self
+                        .standing
+                        .changed(node)
+                        .or_else(|| self.removals.changed(node))
+                        .or_else(|| self.data_requests.changed(&view, node));
+                    if let Some(news) = news {
                         permit.send(Ok(news));
                         look_at = Some(Instant::now());
                         continue;

@@ -48,8 +48,10 @@ impl AtomicUnit {
     /// placed without the record of where its data is.
     fn of_volume(state: &State, volume: &Volume) -> AtomicUnit {
         let known = state.volume(volume.id);
-        let new = volume.copies.values().flat_map(|copy| &copy.slots).find(|(service, slot)| {
-            known.is_none_or(|known| known.home(*service, *slot).is_none())
+        let new = volume.copies.iter().find_map(|(node, copy)| {
+            copy.slots.iter().find(|(service, slot)| {
+                known.is_none_or(|known| known.home(*service, *slot) != Some(*node))
+            })
         });
         match new {
             Some((service, slot)) => AtomicUnit::Slot(*service, *slot),

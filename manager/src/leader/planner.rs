@@ -127,3 +127,7 @@ mod tests;
 #[cfg(test)]
 #[path = "planner_volume_tests.rs"]
 mod volume_tests;
+
+#[cfg(test)]
+#[path = "planner_data_tests.rs"]
+mod data_tests;

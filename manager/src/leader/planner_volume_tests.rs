@@ -10,7 +10,7 @@ use weft_proto::spec::*;
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::{NodeId, ServiceId};
 
-fn with_volume(n: u8, replicas: u32, name: Option<&str>) -> Service {
+pub(super) fn with_volume(n: u8, replicas: u32, name: Option<&str>) -> Service {
     let mut service = service(n, replicas);
     service.spec.task.mounts = vec![Mount {
         target: "/data".to_owned(),
@@ -23,7 +23,7 @@ fn with_volume(n: u8, replicas: u32, name: Option<&str>) -> Service {
     service
 }
 
-fn cluster_of(nodes: u16, services: &[Service]) -> Rig {
+pub(super) fn cluster_of(nodes: u16, services: &[Service]) -> Rig {
     let nodes = (1..=nodes).map(|n| Object::from(node(n)));
     let services = services.iter().cloned().map(Object::from);
     let first = Object::from(cluster());
@@ -34,7 +34,7 @@ fn cluster_of(nodes: u16, services: &[Service]) -> Rig {
 
 impl Rig {
     /// Plans, and applies the assignments on nodes that are up, until nothing changes.
-    fn settle(&mut self) {
+    pub(super) fn settle(&mut self) {
         for _ in 0..30 {
             let planned = self.round();
             let idle = planned.is_empty();
@@ -46,6 +46,7 @@ impl Rig {
                 .into_iter()
                 .filter_map(|task| self.report(task))
                 .map(Change::update)
+                .chain(self.data_reports())
                 .collect();
             if idle && reports.is_empty() {
                 return;
@@ -70,7 +71,7 @@ impl Rig {
         (up && task.status.state > TaskState::Pending).then_some(task)
     }
 
-    fn change_node(&mut self, id: NodeId, change: impl FnOnce(&mut Node)) {
+    pub(super) fn change_node(&mut self, id: NodeId, change: impl FnOnce(&mut Node)) {
         let mut node = Node::clone(self.store.view().node(id).unwrap());
         change(&mut node);
         self.write(vec![Change::update(node)]);
@@ -84,11 +85,11 @@ impl Rig {
         self.settle();
     }
 
-    fn wanted(&self, slot: u32) -> Task {
+    pub(super) fn wanted(&self, slot: u32) -> Task {
         self.tasks().into_iter().find(|task| task.slot == slot && task.is_wanted()).unwrap()
     }
 
-    fn volume(&self, name: &str) -> Volume {
+    pub(super) fn volume(&self, name: &str) -> Volume {
         Volume::clone(self.store.view().volume_named(name).unwrap())
     }
 }
@@ -117,7 +118,10 @@ fn a_drained_node_keeps_the_task_waiting_and_gets_it_back() {
     assert_eq!((waits.status.state, waits.node), (TaskState::Pending, None));
     assert_eq!(
         waits.status.message,
-        format!("waiting for node {name}, which has volume db and is drained")
+        format!(
+            "waiting for node {name}, which has volume db and is drained; there is no other copy; \
+                 `weft volume use db NODE --empty` starts without the data"
+        )
     );
     rig.change_node(home, |node| node.spec.availability = Availability::Active);
     let back = rig.wanted(1);
@@ -132,7 +136,7 @@ fn unresponsive_node_is_waited_for_because_its_task_may_still_write() {
     let waits = rig.wanted(1);
     assert_eq!(waits.status.state, TaskState::Pending);
     let message = &waits.status.message;
-    assert!(message.ends_with(" and is down"), "{message}");
+    assert!(message.contains(" and is down; "), "{message}");
     rig.change_node(home, |node| node.status.state = NodeState::Ready);
     assert_eq!(rig.wanted(1).node, Some(home));
 }
@@ -222,7 +226,9 @@ fn data_from_before_the_cluster_knew_volumes_is_found() {
 }
 
 #[test]
-fn image_declared_volume_attracts_the_next_task_but_never_blocks_it() {
+fn image_declared_volume_attracts_the_next_task_but_never_blocks_it_in_an_upgraded_cluster() {
+    let mut upgraded = cluster();
+    upgraded.settings.strict_data = false;
     let mut db = service(1, 1);
     db.spec.task = TaskSpec::of_image(Image::of("db".parse().unwrap())).into();
     let mut nodes = [1, 2, 3].map(node);
@@ -232,7 +238,7 @@ fn image_declared_volume_attracts_the_next_task_but_never_blocks_it() {
     let name = format!("svc1.1.{}-data", service_id(1).short());
     nodes[2].description.volumes = [name.clone()].into();
     let nodes = nodes.into_iter().map(Object::from);
-    let first = [Object::from(cluster()), db.into()];
+    let first = [Object::from(upgraded), db.into()];
     let mut rig = Rig::new(first.into_iter().chain(nodes).collect());
     rig.settle();
     assert_eq!(rig.wanted(1).node, Some(node_id(3)));

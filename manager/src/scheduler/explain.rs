@@ -69,28 +69,23 @@ pub(super) fn of_its_node(hostname: &str, rejection: &FilterFailure, spec: &Task
     format!("its node {hostname} {}", predicate(rejection, spec))
 }
 
-/// Formats the reason why a task waits for the nodes that have its volume, by their host names.
+/// Formats the reason why a task waits for the nodes that have its `data`, by their host names.
 pub(super) fn of_its_volume(
-    volume: &str,
+    data: &str,
     refusals: &[(String, FilterFailure)],
     spec: &TaskSpec,
 ) -> String {
     match refusals {
-        [(hostname, rejection)] => format!(
-            "{FOR_VOLUME}{hostname}, which has volume {volume} and {}",
-            predicate(rejection, spec)
-        ),
+        [(hostname, rejection)] => {
+            format!("{FOR_VOLUME}{hostname}, which has {data} and {}", predicate(rejection, spec))
+        }
         several => {
             let reasons: Vec<String> = several
                 .iter()
                 .map(|(hostname, rejection)| format!("{hostname} {}", predicate(rejection, spec)))
                 .collect();
             let names: Vec<&str> = several.iter().map(|(name, _)| name.as_str()).collect();
-            format!(
-                "{FOR_VOLUME}{}, which have volume {volume}: {}",
-                names.join(" or "),
-                reasons.join(", ")
-            )
+            format!("{FOR_VOLUME}{}, which have {data}: {}", names.join(" or "), reasons.join(", "))
         }
     }
 }

@@ -2,6 +2,7 @@
 //! reason that flaps must not fill the log.
 
 use crate::scheduler::explain;
+use crate::volumes::WAITING_FOR_DATA;
 use std::time::Duration;
 use weft_proto::object::Task;
 use weft_proto::time::Timestamp;
@@ -43,7 +44,7 @@ pub(super) fn due(task: &Task, reason: &str, waiting: usize) -> Due {
 
 /// Returns true if the scheduler wrote the message, not an earlier stage.
 fn is_reason(message: &str) -> bool {
-    let beginnings = ["no suitable node: ", "its node ", explain::FOR_VOLUME];
+    let beginnings = ["no suitable node: ", "its node ", explain::FOR_VOLUME, WAITING_FOR_DATA];
     beginnings.iter().any(|text| message.starts_with(text))
 }
 

@@ -156,6 +156,7 @@ impl Scheduler {
             placement: Placement::default(),
         };
         round.place_all(&tasks);
+        round.assign_data_epochs();
         let mut placement = round.placement;
         placement.volumes = round.volumes.map(VolumeTable::into_drafts).unwrap_or_default();
         let placed = placement.tasks.iter().filter(|task| NodeInfo::holds(task));
@@ -187,11 +188,12 @@ impl Round<'_> {
             for task in service {
                 let free = task.node.is_none();
                 let volumes = self.volumes.as_ref().filter(|_| free);
-                match (task.node, volumes.map(|volumes| volumes.home(task))) {
+                match (task.node, volumes.map(|volumes| volumes.home(task, self.now))) {
                     (Some(node), _) => self.place_on(task, node),
-                    (None, Some(home))
-                        if home != Home::Anywhere
-                            || mounts_volume(task)
+                    (None, Some(Err(wait))) => self.wait_for_data(task, &wait),
+                    (None, Some(Ok(home)))
+                        if home != Home::default()
+                            || mounts_data(task)
                             || self.declared_is_being_removed(task) =>
                     {
                         self.place_at_home(task, &home);
@@ -306,8 +308,12 @@ fn mounts_on_node(task: &Task) -> bool {
     !task.spec.mounts.is_empty() && task.is_wanted() && task.status.state >= TaskState::Assigned
 }
 
-fn mounts_volume(task: &Task) -> bool {
-    task.spec.mounts.iter().any(|mount| matches!(mount.source, MountSource::Volume(_)))
+fn mounts_data(task: &Task) -> bool {
+    task.spec.mounts.iter().any(|mount| match mount.source {
+        MountSource::Volume(_) => true,
+        MountSource::Bind(_) => !mount.read_only,
+        MountSource::Tmpfs(_) => false,
+    })
 }
 
 fn waits(task: &Task) -> bool {

@@ -22,7 +22,8 @@ pub use audit::AUDIT_RECORDS;
 pub use history::{ChangeSet, Delta, Lagged};
 pub use item::Item;
 pub use state::{
-    ServiceRoutes, State, address_constraint, new_name_of_network, new_name_of_service,
+    DataSources, ServiceRoutes, State, address_constraint, new_name_of_network,
+    new_name_of_service, task_in_slot,
 };
 pub use unique_claims::Claim;
 pub use watch::Store;

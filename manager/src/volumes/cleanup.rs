@@ -1,11 +1,13 @@
 //! Removes volume records that refer to deleted nodes and services.
 
-use crate::store::State;
+use crate::store::{Claim, State};
+use crate::volumes::copies::SUPERSEDED;
 use crate::volumes::image_declared::adopt;
-use crate::volumes::usage;
+use crate::volumes::{VolumeTable, pinning_volumes, usage};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use weft_proto::command::Change;
-use weft_proto::object::Volume;
+use weft_proto::object::{Content, DataChoice, Node, Replica, Task, Volume};
 use weft_proto::{NodeId, ServiceId, VolumeId};
 
 /// What is lost with a node.
@@ -13,13 +15,13 @@ use weft_proto::{NodeId, ServiceId, VolumeId};
 pub struct Loss {
     /// Changes that remove the records of its volumes.
     pub changes: Vec<Change>,
-    /// Names of the volumes for which it has the last copy, or the copy of a service's replica.
+    /// Volumes of which it has the last copy, and volumes and bind mounts with a replica's data.
     pub lost: Vec<String>,
     /// Those of them that a service waits for.
     pub missed: Vec<String>,
 }
 
-/// Returns what is lost when a node leaves the cluster. Volumes that only an image declared do not count.
+/// Returns what is lost when a node leaves the cluster.
 pub fn without_node(state: &State, node: NodeId) -> Loss {
     let mut loss = Loss::default();
     for volume in state.volumes() {
@@ -43,8 +45,53 @@ pub fn without_node(state: &State, node: NodeId) -> Loss {
             loss.lost.push(name.clone());
         }
     }
-    loss.lost.sort();
+    if let Some(node) = state.node(node) {
+        without_current_copies(state, node, &mut loss);
+    }
+    for names in [&mut loss.lost, &mut loss.missed] {
+        names.sort();
+        names.dedup();
+    }
     loss
+}
+
+/// Adds the data that replicas have used last on a node, and marks their older copies on other
+/// nodes, which would otherwise pass for current.
+fn without_current_copies(state: &State, node: &Node, loss: &mut Loss) {
+    let table = VolumeTable::new(state);
+    let mut marked: BTreeMap<NodeId, Node> = BTreeMap::new();
+    let used = node.description.data.copies.iter().filter(|(_, copy)| !copy.replicas.is_empty());
+    for (source, _) in used {
+        let copies = table.copies(source);
+        let Some(own) = copies.all.iter().find(|copy| copy.node.id == node.id) else { continue };
+        let current = own.replicas.keys().filter(|replica| !copies.is_outdated_for(own, replica));
+        for replica in current {
+            let waits = |task: &Arc<Task>| {
+                task.replica() == *replica
+                    && pinning_volumes(state, task).iter().any(|name| name == source.as_str())
+            };
+            if own.has_data() && state.tasks_of_node(node.id).any(waits) && exists(state, replica) {
+                loss.missed.push(source.to_string());
+                loss.lost.push(source.to_string());
+            }
+            let older = copies.all.iter().filter(|copy| {
+                copy.content == Content::Data && copies.is_outdated_for(copy, replica)
+            });
+            for copy in older {
+                let other = marked.entry(copy.node.id).or_insert_with(|| copy.node.clone());
+                let choice = other.data_choices.entry(source.clone()).or_insert(DataChoice {
+                    id: state.revision().saturating_add(1),
+                    replicas: BTreeMap::new(),
+                });
+                choice.replicas.insert(replica.clone(), SUPERSEDED);
+            }
+        }
+    }
+    loss.changes.extend(marked.into_values().map(Change::update));
+}
+
+fn exists(state: &State, replica: &Replica) -> bool {
+    state.holder(&Claim::ServiceName(replica.service.folded())).is_some()
 }
 
 /// Drops the slots of services that are gone or do not mount a volume any more, and adds volumes that only

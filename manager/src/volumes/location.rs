@@ -1,133 +1,168 @@
-//! Finds the nodes where a task has its data, and records where new data is created.
+//! Holds what one round of scheduling knows about data, and records where tasks are placed.
 
 use crate::store::State;
+use crate::volumes::copies::Copies;
 use crate::volumes::image_declared::reported_by;
-use crate::volumes::is_kept;
+use crate::volumes::is_replicated;
 use aws_lc_rs::digest::{SHA256, digest};
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
-use weft_proto::object::{Feature, Meta, Node, Task, Volume, VolumeCopy};
-use weft_proto::spec::{
-    Labels, Mode, STACK_LABEL, VolumeSource, VolumeSpec, is_volume_name, stack_of,
+use weft_proto::object::{
+    DataEpoch, Feature, Meta, Node, NodeState, Replica, Task, Volume, VolumeCopy,
 };
-use weft_proto::{NodeId, VolumeId};
+use weft_proto::spec::{
+    DataSource, Labels, STACK_LABEL, VolumeSource, VolumeSpec, is_volume_name, stack_of,
+};
+use weft_proto::{NodeId, ServiceId, VolumeId};
 
-/// The nodes on which a task's volumes allow it to run.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Home {
-    /// On any node: its data is nowhere yet, or can be reached from everywhere.
-    Anywhere,
-    /// On one of these nodes, which have this volume.
-    On(BTreeSet<NodeId>, String),
-    /// Preferably on one of these nodes. Its image declares volumes that the user did not request,
-    /// and a stateless service must not wait for a dead node.
-    Prefer(BTreeSet<NodeId>),
-    /// On no node: two of its volumes are on different ones.
-    Nowhere([(String, BTreeSet<NodeId>); 2]),
-}
-
-/// The volumes of a state, and what one round of scheduling changes about them.
+/// The data of a state, and what one round of scheduling changes about it.
 #[derive(Debug)]
 pub struct VolumeTable<'a> {
-    state: &'a State,
-    /// Nodes that have a volume, by its name, whether or not the cluster knows it.
-    reported: OnceCell<BTreeMap<&'a str, BTreeSet<NodeId>>>,
-    /// New and changed volumes by name.
-    drafts: BTreeMap<String, Volume>,
+    pub(super) state: &'a State,
+    /// Bind mounts and the volumes of images pin tasks.
+    pub(super) strict: bool,
+    /// Every manager stores the nodes' reports on their data.
+    trusted: bool,
     /// A manager of an older release would lose what is recorded.
     disabled: bool,
+    /// Nodes that have a volume, by its name, whether or not the cluster knows it.
+    reported: OnceCell<BTreeMap<&'a str, BTreeSet<NodeId>>>,
+    /// Names of the volumes that exist, or that replicas have used.
+    names: OnceCell<BTreeSet<&'a str>>,
+    /// The highest epoch of each replica, and the nodes on which it has that.
+    epochs: OnceCell<BTreeMap<&'a Replica, (DataEpoch, BTreeSet<NodeId>)>>,
+    stopping: OnceCell<Vec<&'a Task>>,
+    /// New and changed volumes by name.
+    drafts: BTreeMap<String, Volume>,
+    /// The sources of bind mounts of the tasks that this round has placed.
+    binds: BTreeSet<(DataSource, ServiceId, NodeId)>,
 }
 
 impl<'a> VolumeTable<'a> {
     /// Reads the volumes of a state.
     pub fn new(state: &'a State) -> Self {
+        let trusted = state.manager_without(Feature::DataIdentity).is_none();
         VolumeTable {
             state,
-            reported: OnceCell::new(),
-            drafts: BTreeMap::new(),
+            strict: trusted && state.cluster().is_some_and(|cluster| cluster.settings.strict_data),
+            trusted,
             disabled: state.manager_without(Feature::Volumes).is_some(),
+            reported: OnceCell::new(),
+            names: OnceCell::new(),
+            epochs: OnceCell::new(),
+            stopping: OnceCell::new(),
+            drafts: BTreeMap::new(),
+            binds: BTreeSet::new(),
         }
     }
 
-    /// Returns where a task of a service may run. Tasks of global services have a node already.
-    pub fn home(&self, task: &Task) -> Home {
-        let mut found: Option<(BTreeSet<NodeId>, String)> = None;
-        for (name, source) in task.volumes(None) {
-            if !is_kept(self.state, &name, source) {
-                continue;
-            }
-            let Some(nodes) = self.nodes_for(&name, task) else {
-                continue;
+    pub(super) fn copies<'b>(&'b self, source: &'b DataSource) -> Copies<'b> {
+        Copies::of(self.state, source, self.volume(source.as_str()), self.trusted)
+    }
+
+    /// Lists the volumes that images have declared for the task's slot, on any node.
+    pub(super) fn image_volumes(&self, task: &Task) -> Vec<DataSource> {
+        if task.spec.image.is_none() {
+            return Vec::new();
+        }
+        let names = self.names.get_or_init(|| {
+            let of_node = |node: &'a Node| {
+                let used = node.description.data.copies.keys().chain(node.data_choices.keys());
+                node.description
+                    .volumes
+                    .iter()
+                    .map(String::as_str)
+                    .chain(used.map(DataSource::as_str))
             };
-            found = match found {
-                None => Some((nodes, name)),
-                Some((before, first)) => {
-                    let both: BTreeSet<NodeId> = before.intersection(&nodes).copied().collect();
-                    if both.is_empty() {
-                        return Home::Nowhere([(first, before), (name, nodes)]);
-                    }
-                    // Name the most restrictive volume as the reason.
-                    let first = if both.len() < before.len() { name } else { first };
-                    Some((both, first))
-                }
+            self.state.nodes().flat_map(|node| of_node(node)).collect()
+        });
+        let prefix = task.volume_prefix();
+        names
+            .range::<str, _>((Bound::Included(prefix.as_str()), Bound::Unbounded))
+            .take_while(|name| name.starts_with(&prefix))
+            .filter(|name| task.keeps_image_volume(name))
+            .map(|name| DataSource::Volume((*name).to_owned()))
+            .collect()
+    }
+
+    /// Lists the tasks of removed and stopped services that may still run on a node that responds.
+    pub(super) fn stopping(&self) -> &[&'a Task] {
+        self.stopping.get_or_init(|| {
+            let state = self.state;
+            let responds = |node: NodeId| {
+                state.node(node).is_some_and(|node| node.status.state != NodeState::Down)
             };
-        }
-        match found {
-            Some((nodes, name)) => Home::On(nodes, name),
-            None => self.declared(task).map_or(Home::Anywhere, Home::Prefer),
-        }
+            state
+                .tasks()
+                .filter(|task| !task.spec.mounts.is_empty() && !task.status.state.is_terminal())
+                .filter(|task| task.node.is_some_and(responds))
+                .filter(|task| state.service(task.service).is_none_or(|service| service.stopped))
+                .map(|task| &**task)
+                .collect()
+        })
     }
 
-    /// Returns the nodes with data of a volume for this slot; `None` if it may start anywhere.
-    fn nodes_for(&self, name: &str, task: &Task) -> Option<BTreeSet<NodeId>> {
-        let copies: BTreeMap<NodeId, &VolumeCopy> = self
-            .volume(name)
-            .into_iter()
-            .flat_map(|volume| &volume.copies)
-            .filter(|(node, _)| self.state.node(**node).is_some())
-            .map(|(node, copy)| (*node, copy))
-            .collect();
-        if copies.is_empty() {
-            return self.reported().get(name).cloned();
+    /// Lists the nodes on which other services mount the same directory, since they are meant to
+    /// share it. For volumes the records tell this.
+    pub(super) fn placed_with(&self, source: &DataSource, task: &Task) -> BTreeSet<NodeId> {
+        if !matches!(source, DataSource::Bind(_)) {
+            return BTreeSet::new();
         }
-        let mut own =
-            copies.iter().filter(|(_, copy)| copy.slots.contains(&(task.service, task.slot)));
-        if let Some((node, _)) = own.next() {
-            return Some([*node].into());
-        }
-        let used = |copy: &VolumeCopy| copy.slots.iter().any(|(id, _)| *id == task.service);
-        let free: BTreeSet<NodeId> =
-            copies.iter().filter(|(_, copy)| !used(copy)).map(|(node, _)| *node).collect();
-        (!free.is_empty()).then_some(free)
-    }
-
-    /// Returns the node with the volumes that an image declared for the slot's last task.
-    fn declared(&self, task: &Task) -> Option<BTreeSet<NodeId>> {
-        task.spec.image.as_ref()?;
-        let prefix = format!("{}-", task.volume_prefix());
-        let from = (Bound::Included(prefix.as_str()), Bound::Unbounded);
-        let nodes: BTreeSet<NodeId> = self
-            .reported()
-            .range::<str, _>(from)
-            .take_while(|(name, _)| name.starts_with(&prefix))
-            .flat_map(|(_, nodes)| nodes)
-            .copied()
-            .collect();
-        if nodes.len() < 2 {
-            return (!nodes.is_empty()).then_some(nodes);
-        }
-        // It has moved before: the newest data counts.
-        let last = self
+        let is_other = |id: &ServiceId| {
+            let service = self.state.service(*id);
+            *id != task.service && service.is_some_and(|service| !service.spec.mode.is_global())
+        };
+        let running = self
             .state
-            .tasks_of_service(task.service)
-            .filter(|other| other.slot == task.slot && other.id != task.id)
-            .max_by_key(|other| other.meta.created_at);
-        Some(
-            last.and_then(|last| last.node)
-                .filter(|n| nodes.contains(n))
-                .map_or(nodes, |node| [node].into()),
-        )
+            .data_sources()
+            .services_with(source)
+            .filter(is_other)
+            .flat_map(|service| self.state.tasks_of_service(service))
+            .filter(|other| other.is_wanted())
+            .filter_map(|other| other.node);
+        let placed = self.binds.iter().filter(|(other, id, _)| other == source && is_other(id));
+        let mut nodes: BTreeSet<NodeId> = running.chain(placed.map(|(_, _, node)| *node)).collect();
+        // Replicas still spread.
+        let own = self.state.tasks_of_service(task.service).filter(|own| own.slot != task.slot);
+        let placed = self.binds.iter().filter(|(_, id, _)| *id == task.service);
+        let own = own.filter(|own| own.is_wanted()).filter_map(|own| own.node);
+        for node in own.chain(placed.map(|(_, _, node)| *node)) {
+            nodes.remove(&node);
+        }
+        nodes
+    }
+
+    /// Returns the epoch for a task that has just got its node: that of its replica, or the next one
+    /// if the replica's newest data is not on that node.
+    pub fn epoch(&self, task: &Task) -> Option<DataEpoch> {
+        let may_have_data = task.spec.image.is_some() || !task.spec.mounts.is_empty();
+        if !self.trusted || !may_have_data || !is_replicated(self.state, task) {
+            return None;
+        }
+        let epochs = self.epochs.get_or_init(|| {
+            let mut epochs: BTreeMap<_, (DataEpoch, BTreeSet<NodeId>)> = BTreeMap::new();
+            for node in self.state.nodes() {
+                let reported = node.description.data.copies.values().map(|copy| &copy.replicas);
+                let chosen = node.data_choices.values().map(|choice| &choice.replicas);
+                for (replica, epoch) in reported.chain(chosen).flatten() {
+                    let (newest, nodes) = epochs.entry(replica).or_default();
+                    if epoch > newest {
+                        (*newest, *nodes) = (*epoch, BTreeSet::new());
+                    }
+                    if epoch == newest {
+                        nodes.insert(node.id);
+                    }
+                }
+            }
+            epochs
+        });
+        let first = DataEpoch::default().next();
+        Some(match epochs.get(&task.replica()) {
+            Some((newest, nodes)) if nodes.iter().eq(&task.node) => first.max(*newest),
+            Some((newest, _)) => newest.next(),
+            None => first,
+        })
     }
 
     fn reported(&self) -> &BTreeMap<&'a str, BTreeSet<NodeId>> {
@@ -145,34 +180,56 @@ impl<'a> VolumeTable<'a> {
             return;
         };
         let hostname = node.description.hostname.as_str();
+        let binds = task.data_mounts(None).into_iter().filter(|mount| mount.volume.is_none());
+        self.binds.extend(binds.map(|mount| (mount.source, task.service, node.id)));
         // Tasks of jobs have no successors, and those of global services have no choice of node. A
         // volume that is named after the node does not pin a task either.
-        let service = self.state.service(task.service);
-        let chooses =
-            service.is_some_and(|service| matches!(service.spec.mode, Mode::Replicated { .. }));
+        let chooses = is_replicated(self.state, task);
+        let slot = (task.service, task.slot);
         let anywhere = task.volumes(None);
         let volumes = task.volumes(Some((node.id, hostname)));
         for (name, source) in volumes.into_iter().filter(|(name, _)| is_volume_name(name)) {
             let chooses = chooses && anywhere.iter().any(|(other, _)| *other == name);
             let known = self.volume(&name);
-            let done = |known: &Volume| !chooses || self.is_bound(known, task);
-            if known.is_some_and(|known| known.copies.contains_key(&node.id) && done(known)) {
+            let home = known.and_then(|known| known.home(task.service, task.slot));
+            let binds =
+                chooses && home.is_none_or(|home| home != node.id && !self.stays(task, home));
+            if !binds && known.is_some_and(|known| known.copies.contains_key(&node.id)) {
                 continue;
             }
             let mut volume =
                 known.cloned().unwrap_or_else(|| self.new_volume(&name, source, task, node));
-            let bound = self.is_bound(&volume, task);
-            let copy = volume.copies.entry(node.id).or_default();
-            if chooses && !bound {
-                copy.slots.insert((task.service, task.slot));
+            volume.copies.entry(node.id).or_default();
+            if binds {
+                volume.copies.retain(|other, copy| {
+                    let left = copy.slots.remove(&slot) && copy.slots.is_empty();
+                    if *other == node.id {
+                        copy.slots.insert(slot);
+                    }
+                    !left || self.may_have(*other, &name)
+                });
             }
             self.drafts.insert(name, volume);
         }
     }
 
-    /// Checks whether the slot of a task keeps data on a node of the cluster.
-    fn is_bound(&self, volume: &Volume, task: &Task) -> bool {
-        volume.home(task.service, task.slot).is_some_and(|node| self.state.node(node).is_some())
+    /// Checks whether another task of the slot is still to run on a node. Until it has stopped, its
+    /// data counts as being there.
+    fn stays(&self, task: &Task, node: NodeId) -> bool {
+        self.state.tasks_of_node(node).any(|other| {
+            (other.service, other.slot) == (task.service, task.slot) && other.is_wanted()
+        })
+    }
+
+    /// Returns false if a node is known not to have a volume.
+    fn may_have(&self, node: NodeId, name: &str) -> bool {
+        self.state.node(node).is_some_and(|node| {
+            let description = &node.description;
+            !self.trusted
+                || !description.features.contains(&Feature::DataIdentity)
+                || description.volumes.contains(name)
+                || description.data.copies.contains_key(&DataSource::Volume(name.to_owned()))
+        })
     }
 
     fn new_volume(&self, name: &str, source: &VolumeSource, task: &Task, node: &Node) -> Volume {

@@ -1,28 +1,35 @@
-//! Keeps tasks with their data: decides which nodes have the volumes of a task, and records new
-//! volumes. Pure.
+//! Keeps tasks with their data: decides which nodes have the volumes and bind mounts of a task, and
+//! records new volumes. Pure.
 //!
-//! As in Docker, a volume has separate data on each node that uses it. A slot of a service stays
-//! with the data that it started with. A new slot starts where there is data that no other slot of
-//! its service uses, and otherwise on any node. So a single replica finds the volume of a former
-//! service, and several replicas that share a name spread over the nodes. Global services have a
-//! task, and data, on each node.
+//! As in Docker, a volume has separate data on each node that uses it. The nodes report what each
+//! of these copies holds and which replicas have used it. A replica returns to the copy that it
+//! used last, and waits if that is out of reach or lost. A replica without a history takes the copy
+//! that has data, waits for a user's choice if several have, and otherwise starts on any node.
+//! Global services have a task, and data, on each node.
 
+mod affinity;
 mod cleanup;
+mod copies;
+mod home;
 mod image_declared;
 mod location;
+mod start_check;
 mod usage;
 
 pub use cleanup::{Loss, tidy, without_node};
-pub use location::{Home, VolumeTable};
+pub use home::{Home, WAITING_FOR_DATA, Wait};
+pub use location::VolumeTable;
+pub use start_check::{may_start, misplaced};
 pub use usage::users;
 
 use crate::store::State;
+use affinity::Kind;
 use std::collections::BTreeMap;
 use weft_proto::NodeId;
 use weft_proto::command::Change;
-use weft_proto::object::{Task, Volume, VolumeCopy};
+use weft_proto::object::{Content, Task, Volume, VolumeCopy};
 use weft_proto::spec::{
-    DataSource, MountSource, TaskSpec, VolumeSource, VolumeSpec, is_kept_by_node,
+    DataSource, Mode, MountSource, TaskSpec, VolumeSource, VolumeSpec, is_kept_by_node,
 };
 
 /// Returns the nodes that had a volume of this name before the cluster recorded it.
@@ -39,38 +46,68 @@ pub fn put(volume: Volume) -> Change {
     }
 }
 
-/// Returns the volumes that the image of a task declared, and that are on its node. They do not keep it there.
+/// Returns the volumes that the image of a task declared, and that are on its node.
 pub fn declared(state: &State, task: &Task) -> Vec<String> {
-    let node = task.node.and_then(|id| state.node(id));
-    let (Some(node), Some(_)) = (node, &task.spec.image) else {
-        return Vec::new();
-    };
-    let prefix = format!("{}-", task.volume_prefix());
-    let requested: Vec<String> = task.volumes(None).into_iter().map(|(name, _)| name).collect();
-    node.description
-        .volumes
-        .iter()
-        .filter(|name| name.starts_with(&prefix) && !requested.contains(name))
+    let node = task.node.and_then(|id| state.node(id)).filter(|_| task.spec.image.is_some());
+    let prefix = task.volume_prefix();
+    node.into_iter()
+        .flat_map(|node| node.description.volumes.range(prefix.clone()..))
+        .take_while(|name| name.starts_with(&prefix))
+        .filter(|name| task.keeps_image_volume(name))
         .cloned()
         .collect()
 }
 
-/// Returns the names of the volumes that pin a task to their node.
+/// Returns the names of the volumes, and the paths of the bind mounts, whose data keeps a task on
+/// its node.
 pub fn pinning_volumes(state: &State, task: &Task) -> Vec<String> {
-    task.volumes(None)
-        .into_iter()
-        .filter(|(name, source)| is_kept(state, name, source))
-        .map(|(name, _)| name)
-        .collect()
+    let mounted = task.data_mounts(None).into_iter().filter_map(|mount| match mount.volume {
+        Some(volume) => {
+            is_kept(state, mount.source.as_str(), volume).then_some((mount.source, Kind::Volume))
+        }
+        None => Some((mount.source, Kind::Bind)),
+    });
+    let declared = declared(state, task).into_iter();
+    let sources: Vec<_> =
+        mounted.chain(declared.map(|name| (DataSource::Volume(name), Kind::ImageVolume))).collect();
+    if sources.is_empty() {
+        return Vec::new();
+    }
+    let table = VolumeTable::new(state);
+    let pins = |(source, kind): &(DataSource, Kind)| match table.affinity(
+        task,
+        *kind,
+        &table.copies(source),
+        true,
+    ) {
+        Ok(affinity) => affinity.required.is_some_and(|nodes| nodes.iter().eq(&task.node)),
+        Err(_) => true,
+    };
+    sources.into_iter().filter(pins).map(|(source, _)| source.into()).collect()
 }
 
 /// Describes data that only one task of a replica may use at a time, as in `volume db`; `None` if
 /// the task has none. Its replacement must not start before it has stopped.
 pub fn exclusive_data(state: &State, task: &Task) -> Option<String> {
-    let mounted = task.data_mounts(None).into_iter().find(|mount| mount.writable);
-    let declared = || declared(state, task).into_iter().find(|name| task.keeps_image_volume(name));
-    let source = mounted.map(|mount| mount.source).or_else(|| declared().map(DataSource::Volume));
-    source.as_ref().map(DataSource::describe)
+    let node = task.node.and_then(|id| state.node(id));
+    let is_socket = |source: &DataSource| {
+        let copy = node.and_then(|node| node.description.data.copies.get(source));
+        copy.is_some_and(|copy| copy.content == Content::Special)
+    };
+    let place = node.map_or((NodeId::FIRST, ""), |node| (node.id, &node.description.hostname));
+    let mounted = task
+        .data_mounts(Some(place))
+        .into_iter()
+        .find(|mount| mount.writable && !is_socket(&mount.source))
+        .map(|mount| mount.source);
+    let declared = || declared(state, task).into_iter().next().map(DataSource::Volume);
+    mounted.or_else(declared).as_ref().map(DataSource::describe)
+}
+
+/// Checks whether the task runs a replica, which has successors and a choice of nodes.
+fn is_replicated(state: &State, task: &Task) -> bool {
+    let service = state.service(task.service);
+    service.is_some_and(|service| matches!(service.spec.mode, Mode::Replicated { .. }))
 }
 
 /// Checks whether the data of a mounted volume is local to single nodes. A mount without driver and

@@ -1,14 +1,12 @@
 //! Lists who uses a volume.
 
-use crate::store::State;
+use crate::store::{State, task_in_slot};
 use crate::volumes::image_declared::owner;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use weft_proto::object::{Meta, Node, NodeState, Service, Task, TaskStatus};
-use weft_proto::spec::{Labels, MountSource, ServiceSpec, VolumeSource};
-use weft_proto::task_state::{DesiredState, TaskState};
-use weft_proto::time::Timestamp;
-use weft_proto::{NodeId, TaskId};
+use weft_proto::NodeId;
+use weft_proto::object::{Node, NodeState, Service};
+use weft_proto::spec::{Labels, MountSource, VolumeSource};
 
 /// Placeholders for users of a volume that the caller may not see.
 const SERVICE_ELSEWHERE: &str = "a service outside of your stack";
@@ -70,7 +68,7 @@ pub fn users(state: &State, sees: impl Fn(&Labels) -> bool) -> BTreeMap<String, 
 
 /// Returns the names of a slot's volumes: on all nodes, where they depend on the node.
 fn names(state: &State, service: &Service, slot: u32) -> Vec<String> {
-    let task = in_slot(service, &service.spec, slot);
+    let task = task_in_slot(service, &service.spec, slot);
     let name = |(name, _): (String, &VolumeSource)| name;
     let anywhere = task.volumes(None);
     if anywhere.len() == task.volumes(Some((NodeId::FIRST, ""))).len() {
@@ -90,7 +88,7 @@ fn names(state: &State, service: &Service, slot: u32) -> Vec<String> {
 pub(super) fn has(service: &Service, slot: u32, name: &str) -> bool {
     let specs = [Some(&service.spec), service.previous.as_deref()];
     specs.into_iter().flatten().any(|spec| {
-        let task = in_slot(service, spec, slot);
+        let task = task_in_slot(service, spec, slot);
         task.volumes(None).into_iter().any(|(other, _)| other == name)
     })
 }
@@ -117,33 +115,5 @@ fn slots(state: &State, service: &Service) -> Vec<u32> {
         (true, Some(slots)) => (1..=slots.max(1)).collect(),
         // Those of global services are the numbers of nodes.
         (true, None) => state.nodes().map(|node| node.number.get().into()).collect(),
-    }
-}
-
-/// Builds the task that the service would have in a slot, to expand volume names.
-fn in_slot(service: &Service, spec: &ServiceSpec, slot: u32) -> Task {
-    Task {
-        meta: Meta::default(),
-        id: TaskId::FIRST,
-        service: service.id,
-        service_name: service.spec.name.clone(),
-        slot,
-        iteration: 0,
-        node: None,
-        spec: spec.task.clone(),
-        status: TaskStatus {
-            state: TaskState::New,
-            at: Timestamp::default(),
-            message: String::new(),
-            error: String::new(),
-            exit_code: None,
-        },
-        desired: DesiredState::Running,
-        addresses: BTreeMap::new(),
-        ingress_addr: None,
-        released: false,
-        moving: false,
-        replaces: None,
-        data_epoch: None,
     }
 }

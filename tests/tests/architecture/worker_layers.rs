@@ -55,7 +55,7 @@ pub(crate) const WORKER: &[Layer] = &[
     layer("task", &[], NO_CLUSTER),
     layer("desired", &[], NO_LINUX),
     layer("observed", &[], NO_LINUX),
-    layer("volumes", &["desired"], NO_CLUSTER),
+    layer("volumes", &["desired", "task"], NO_CLUSTER),
     layer("db", &["desired"], NO_LINUX),
     layer("keys", &[], NO_LINUX),
     // Inspects what the others have set up, for `weft explain`.

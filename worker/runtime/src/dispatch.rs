@@ -3,7 +3,7 @@
 use crate::cgroup::Usage;
 use crate::{
     LogLines, LogQuery, Port, Runtime, RuntimeError, StopPolicy, TaskAccess, TaskLaunch,
-    TaskObservation,
+    TaskObservation, VolumeStorage,
 };
 use async_trait::async_trait;
 use std::collections::{BTreeMap, BTreeSet};
@@ -117,7 +117,7 @@ impl Runtime for Runtimes {
         self.changes.clone()
     }
 
-    async fn volumes(&self) -> Option<BTreeSet<String>> {
+    async fn volumes(&self) -> Option<BTreeMap<String, VolumeStorage>> {
         let mut names = self.processes.volumes().await?;
         names.append(&mut self.containers.volumes().await?);
         Some(names)

@@ -2,7 +2,7 @@
 
 use crate::{
     Exit, ExitReason, LogLine, LogLines, LogQuery, Port, Runtime, RuntimeError, StopPolicy, Tail,
-    TaskLaunch, TaskObservation,
+    TaskLaunch, TaskObservation, VolumeStorage,
 };
 use async_trait::async_trait;
 use futures::StreamExt;
@@ -34,6 +34,7 @@ struct State {
     failures: VecDeque<RuntimeError>,
     checks: BTreeMap<TaskId, String>,
     open: BTreeMap<TaskId, BTreeSet<Port>>,
+    volumes: BTreeMap<String, VolumeStorage>,
     volumes_unknown: bool,
     pids: u32,
 }
@@ -70,6 +71,11 @@ impl FakeRuntime {
             Some(why) => _ = checks.insert(task, why.to_owned()),
             None => _ = checks.remove(&task),
         }
+    }
+
+    /// Sets the volumes that it lists.
+    pub fn set_volumes(&self, volumes: BTreeMap<String, VolumeStorage>) {
+        self.state.lock().volumes = volumes;
     }
 
     /// Makes listing the volumes fail from now on.
@@ -173,8 +179,9 @@ impl Runtime for FakeRuntime {
         self.observation(task)
     }
 
-    async fn volumes(&self) -> Option<BTreeSet<String>> {
-        (!self.state.lock().volumes_unknown).then(BTreeSet::new)
+    async fn volumes(&self) -> Option<BTreeMap<String, VolumeStorage>> {
+        let state = self.state.lock();
+        (!state.volumes_unknown).then(|| state.volumes.clone())
     }
 
     async fn remove(&self, task: TaskId) -> Result<(), RuntimeError> {

@@ -7,6 +7,7 @@ use crate::{
 use async_trait::async_trait;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::path::PathBuf;
 use std::time::Duration;
 use tokio::sync::watch;
 use weft_proto::TaskId;
@@ -14,6 +15,19 @@ use weft_proto::spec::{HealthCheck, Protocol};
 
 /// A port that a program listens on.
 pub type Port = (Protocol, u16);
+
+/// Where the files of a volume are.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum VolumeStorage {
+    /// In a directory that belongs to the volume.
+    Directory(PathBuf),
+    /// In a directory that the volume's options bind it to.
+    Device(PathBuf),
+    /// On a network file system, with a plugin, or in memory.
+    Shared,
+    /// On a disk that is mounted only while the volume is in use.
+    Opaque,
+}
 
 /// Runs tasks on this machine.
 ///
@@ -86,9 +100,9 @@ pub trait Runtime: fmt::Debug + Send + Sync {
     /// Subscribes to a counter that changes whenever the result of [`Runtime::observe`] does.
     fn changes(&self) -> watch::Receiver<u64>;
 
-    /// Lists the names of the volumes that the runtime keeps; `None` while that is not known.
-    async fn volumes(&self) -> Option<BTreeSet<String>> {
-        Some(BTreeSet::new())
+    /// Lists the volumes that the runtime keeps, by name; `None` while they are not known.
+    async fn volumes(&self) -> Option<BTreeMap<String, VolumeStorage>> {
+        Some(BTreeMap::new())
     }
 
     /// Deletes a volume with its data. Deleting an unknown one succeeds.

@@ -280,6 +280,7 @@ impl<'a> Session<'a> {
         let volumes = self.agent.volumes.report.borrow().clone();
         let volumes_listed = volumes.names.is_some();
         description.volumes = volumes.names.unwrap_or_default();
+        description.data = volumes.data;
         Up::Hello(wire::Hello {
             description: Some((&description).into()),
             data_addr: self.agent.hello.data_addr.to_string(),
@@ -357,6 +358,10 @@ impl<'a> Session<'a> {
                 });
                 Ok(())
             }
+            Some(Down::DataRequests(requests)) => {
+                self.agent.volumes.requests.send_replace(Some(requests.into()));
+                Ok(())
+            }
             Some(Down::ImageAnswer(answer)) => {
                 let needed = answer.needed.into_iter().collect();
                 let number = answer.number;
@@ -366,7 +371,7 @@ impl<'a> Session<'a> {
             }
             // Handled where the manager's address is known, or a newer manager's message that this
             // version does not know.
-            Some(Down::Access(_) | Down::DataRequests(_)) | None => Ok(()),
+            Some(Down::Access(_)) | None => Ok(()),
         }
     }
 

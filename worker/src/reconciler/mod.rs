@@ -6,7 +6,6 @@
 
 mod active_tasks;
 mod machine_stop;
-mod predecessor;
 mod problems;
 mod round_counts;
 
@@ -19,8 +18,8 @@ use crate::network::dns::ResolvConf;
 use crate::network::task_files;
 use crate::observed::TaskReport;
 use crate::task::{
-    Controller, HealthChecker, Job, NodeFacts, PortReadiness, TaskHealth, TaskStep, TaskView,
-    add_hosts, launch, missing_file, next_step, rejected, set_dns_options, stop_policy,
+    Controller, DataGuard, HealthChecker, Job, NodeFacts, PortReadiness, TaskHealth, TaskStep,
+    TaskView, add_hosts, launch, missing_file, next_step, rejected, set_dns_options, stop_policy,
 };
 use machine_stop::without_tasks;
 use problems::Problems;
@@ -73,6 +72,8 @@ pub struct ReconcilerConfig<N> {
     pub resolv_conf: watch::Receiver<ResolvConf>,
     /// Runs the tasks.
     pub runtime: Arc<dyn Runtime>,
+    /// Checks the data of tasks before they start.
+    pub data_guard: Option<Arc<dyn DataGuard>>,
     /// Manages the networks.
     pub network: N,
     /// Receives status reports of tasks.
@@ -127,8 +128,6 @@ struct TaskRecord {
     stopping_since: Option<Instant>,
     /// True once it was reported that the task waits for a secret or config.
     waits_for_file: bool,
-    /// True once it was reported that the task waits for its predecessor in its slot.
-    waits_for_volumes: bool,
     /// True once it was reported that the task is slow to listen on its ports.
     slow_reported: bool,
 }
@@ -137,7 +136,7 @@ impl<N: Network> Reconciler<N> {
     /// Creates a reconciler that has no state yet.
     pub fn new(config: ReconcilerConfig<N>) -> Self {
         Reconciler {
-            controller: Controller::new(Arc::clone(&config.runtime)),
+            controller: Controller::new(Arc::clone(&config.runtime), config.data_guard.clone()),
             health_checker: HealthChecker::new(Arc::clone(&config.runtime)),
             port_readiness: PortReadiness::new(Arc::clone(&config.runtime), config.listen_timeout),
             config,
@@ -332,7 +331,6 @@ impl<N: Network> Reconciler<N> {
                 network_failing_since: None,
                 stopping_since: None,
                 waits_for_file: false,
-                waits_for_volumes: false,
                 slow_reported: false,
             };
             let record = tasks.entry(task.id).or_insert(fresh);
@@ -391,21 +389,10 @@ impl<N: Network> Reconciler<N> {
                 now: self.config.clock.timestamp(),
             });
             match step {
-                TaskStep::Wait => {
-                    let progress = self.config.runtime.progress(task.id);
-                    let clock = &*self.config.clock;
-                    let progress = progress.map(|message| waits(record.reported, message, clock));
-                    reports.extend(progress_report(&mut self.progress, task.id, progress));
-                    return reports;
-                }
-                TaskStep::Prepare(netns) | TaskStep::Start(netns) => {
+                TaskStep::Prepare(netns) | TaskStep::Start(netns)
+                    if !self.controller.is_busy(task.id) =>
+                {
                     let starts = task.replaces.is_none();
-                    let running = || self.config.runtime.observe();
-                    if starts && let Some(other) = predecessor::find(task, desired, running) {
-                        let status = waits_for_task(record.reported, &other, &*self.config.clock);
-                        reports.extend(report_once(&mut record.waits_for_volumes, task, status));
-                        return reports;
-                    }
                     let lookup = |file: &FileRef| desired.secret_or_config(file);
                     if let Some(what) = missing_file(task, &lookup) {
                         let status = waits_for_file(record.reported, &what, &*self.config.clock);
@@ -430,6 +417,14 @@ impl<N: Network> Reconciler<N> {
                     let launch = Box::new(launch);
                     let job = if starts { Job::Start(launch) } else { Job::Prepare(launch) };
                     self.controller.begin(task.id, job);
+                    return reports;
+                }
+                TaskStep::Wait | TaskStep::Prepare(_) | TaskStep::Start(_) => {
+                    let progress = self.config.runtime.progress(task.id);
+                    let progress = progress.or_else(|| self.controller.data_wait(task.id));
+                    let clock = &*self.config.clock;
+                    let progress = progress.map(|message| waits(record.reported, message, clock));
+                    reports.extend(progress_report(&mut self.progress, task.id, progress));
                     return reports;
                 }
                 TaskStep::Stop => {
@@ -535,12 +530,6 @@ fn report_once(reported: &mut bool, task: &Task, status: TaskStatus) -> Option<T
     Some(TaskReport { task: task.id, status })
 }
 
-/// Builds the status of a task that waits for its predecessor.
-fn waits_for_task(reported: TaskState, other: &str, clock: &dyn Clock) -> TaskStatus {
-    let message = format!("waiting for {other} to stop: both use its volumes");
-    waits(reported, message, clock)
-}
-
 /// Builds the status of a task that waits for a secret or config, which only managers have.
 fn waits_for_file(reported: TaskState, what: &str, clock: &dyn Clock) -> TaskStatus {
     let message =
@@ -565,7 +554,7 @@ const DEFAULT_STOP: StopPolicy = StopPolicy { signal: SIGTERM, grace: defaults::
 /// Stops and removes all tasks and networks, for a node that leaves its cluster. Continues after
 /// errors, and returns their messages.
 pub async fn clear(runtime: Arc<dyn Runtime>, network: &mut impl Network) -> Vec<String> {
-    let mut controller = Controller::new(Arc::clone(&runtime));
+    let mut controller = Controller::new(Arc::clone(&runtime), None);
     for task in runtime.observe().into_keys() {
         controller.begin(task, Job::Remove(DEFAULT_STOP));
     }

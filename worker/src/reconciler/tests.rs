@@ -122,6 +122,7 @@ impl<R: Runtime + 'static> World<R> {
             node: node_facts(),
             resolv_conf: watch::channel(ResolvConf::default()).1,
             runtime: runtime.clone(),
+            data_guard: None,
             network: network.clone(),
             reports: reports_tx,
             applied: applied_tx,

@@ -1,9 +1,11 @@
 //! Starts, stops and removes tasks in the background, with retries and backoff, so that none waits
 //! for another.
 
+use crate::task::{DataGuard, Waiting};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::task::{Id, JoinSet};
 use tokio::time::Instant;
 use tracing::{info, warn};
@@ -46,7 +48,9 @@ pub struct JobFailure {
 /// controller cancels all jobs, which every operation of a runtime tolerates.
 #[derive(Debug)]
 pub struct Controller {
-    runtime: Arc<dyn Runtime>,
+    runner: Runner,
+    /// Why tasks wait for their data.
+    waits: watch::Receiver<BTreeMap<TaskId, String>>,
     jobs: JoinSet<Result<(), RuntimeError>>,
     /// The current job of each task.
     busy: BTreeMap<TaskId, JobKind>,
@@ -62,10 +66,12 @@ enum JobKind {
 }
 
 impl Controller {
-    /// Creates a controller without jobs.
-    pub fn new(runtime: Arc<dyn Runtime>) -> Self {
+    /// Creates a controller without jobs. Without a `guard`, no task waits for its data.
+    pub fn new(runtime: Arc<dyn Runtime>, guard: Option<Arc<dyn DataGuard>>) -> Self {
+        let (reasons, waits) = watch::channel(BTreeMap::new());
         Controller {
-            runtime,
+            runner: Runner { runtime, guard, reasons },
+            waits,
             jobs: JoinSet::new(),
             busy: BTreeMap::new(),
             owners: BTreeMap::new(),
@@ -94,28 +100,36 @@ impl Controller {
         }
         info!(%task, verb = ?kind, "task job started");
         self.busy.insert(task, kind);
-        let runtime = Arc::clone(&self.runtime);
-        let handle = self.jobs.spawn(run_job(runtime, task, job));
+        let handle = self.jobs.spawn(self.runner.clone().run(task, job));
         self.owners.insert(handle.id(), (task, kind));
     }
 
-    /// Returns when the next job has finished; never if there is none. Cancel-safe.
+    /// Returns when the next job has finished, or has a new reason to wait; never if there is none.
+    /// Cancel-safe.
     pub async fn finished(&mut self) {
-        match self.jobs.join_next_with_id().await {
-            Some(Ok((id, outcome))) => {
+        let finished = tokio::select! {
+            Some(finished) = self.jobs.join_next_with_id() => finished,
+            _ = self.waits.changed() => return,
+        };
+        match finished {
+            Ok((id, outcome)) => {
                 self.record_result(id, outcome.map_err(|error| JobError::from(&error)))
             }
-            Some(Err(error)) => {
+            Err(error) => {
                 let text = format!("internal error: {error}");
                 self.record_result(error.id(), Err(JobError { text, permanent: false }));
             }
-            None => std::future::pending().await,
         }
     }
 
     /// Returns true if the task has a running job.
     pub fn is_busy(&self, task: TaskId) -> bool {
         self.busy.contains_key(&task)
+    }
+
+    /// Returns why the job of a task waits for the task's data.
+    pub fn data_wait(&self, task: TaskId) -> Option<String> {
+        self.waits.borrow().get(&task).cloned()
     }
 
     /// Lists the tasks with a running job.
@@ -191,21 +205,60 @@ impl From<&RuntimeError> for JobError {
     }
 }
 
-async fn run_job(runtime: Arc<dyn Runtime>, task: TaskId, job: Job) -> Result<(), RuntimeError> {
-    match job {
-        Job::Prepare(launch) => prepare(&*runtime, *launch).await,
-        Job::Start(launch) => {
-            prepare(&*runtime, *launch).await?;
-            runtime.start(task).await.map(drop)
-        }
-        Job::Stop(policy) => runtime.stop(task, policy).await.map(drop),
-        Job::Remove(policy) => match runtime.stop(task, policy).await {
-            // Removal has stronger means to deal with a task that does not exit.
-            Ok(_) | Err(RuntimeError::UnknownTask(_) | RuntimeError::Unkillable { .. }) => {
-                runtime.remove(task).await
+/// What jobs need.
+#[derive(Clone, Debug)]
+struct Runner {
+    runtime: Arc<dyn Runtime>,
+    guard: Option<Arc<dyn DataGuard>>,
+    reasons: watch::Sender<BTreeMap<TaskId, String>>,
+}
+
+impl Runner {
+    async fn run(self, task: TaskId, job: Job) -> Result<(), RuntimeError> {
+        let runtime = &self.runtime;
+        match job {
+            Job::Prepare(launch) => self.prepare(*launch).await.map(drop),
+            Job::Start(launch) => {
+                if self.prepare(*launch).await? && self.may_start(task).await {
+                    runtime.start(task).await?;
+                }
+                Ok(())
             }
-            Err(error) => Err(error),
-        },
+            Job::Stop(policy) => runtime.stop(task, policy).await.map(drop),
+            Job::Remove(policy) => match runtime.stop(task, policy).await {
+                // Removal has stronger means to deal with a task that does not exit.
+                Ok(_) | Err(RuntimeError::UnknownTask(_) | RuntimeError::Unkillable { .. }) => {
+                    runtime.remove(task).await
+                }
+                Err(error) => Err(error),
+            },
+        }
+    }
+
+    /// Returns false if the task was given up while it waited for its data.
+    async fn prepare(&self, launch: TaskLaunch) -> Result<bool, RuntimeError> {
+        let task = launch.id;
+        let is_new = || !self.runtime.observe().contains_key(&task);
+        let Some(guard) = self.guard.as_ref().filter(|_| is_new()) else {
+            return prepare(&*self.runtime, launch).await.map(|()| true);
+        };
+        let Some(had_data) = guard.before_prepare(task, &self.waiting(task)).await else {
+            return Ok(false);
+        };
+        prepare(&*self.runtime, launch).await?;
+        guard.after_prepare(task, &had_data).await;
+        Ok(true)
+    }
+
+    async fn may_start(&self, task: TaskId) -> bool {
+        match &self.guard {
+            Some(guard) => guard.before_start(task, &self.waiting(task)).await.is_some(),
+            None => true,
+        }
+    }
+
+    fn waiting(&self, task: TaskId) -> Waiting {
+        Waiting::new(task, self.reasons.clone())
     }
 }
 
@@ -239,7 +292,7 @@ mod tests {
     #[tokio::test]
     async fn a_task_that_cannot_be_killed_is_removed_by_the_last_resort() {
         let runtime = Arc::new(FakeRuntime::new());
-        let mut controller = Controller::new(runtime.clone());
+        let mut controller = Controller::new(runtime.clone(), None);
         let task = start(&mut controller);
         controller.finished().await;
         runtime.push_failure(RuntimeError::Unkillable { task, waited_s: 10 });
@@ -253,7 +306,7 @@ mod tests {
     async fn a_task_whose_start_hangs_can_be_stopped() {
         let runtime = Arc::new(FakeRuntime::new());
         runtime.push_start(Ok(TaskObservation::Starting));
-        let mut controller = Controller::new(runtime.clone());
+        let mut controller = Controller::new(runtime.clone(), None);
         let task = start(&mut controller);
         let mut changes = runtime.changes();
         changes

@@ -3,6 +3,7 @@
 
 mod container;
 mod controller;
+mod data_guard;
 mod final_status;
 mod health;
 mod health_checker;
@@ -13,6 +14,7 @@ mod state_machine;
 mod templates;
 
 pub use controller::{Controller, Job, JobFailure};
+pub use data_guard::{DataGuard, Waiting};
 pub use final_status::rejected;
 pub use health::TaskHealth;
 pub use health_checker::HealthChecker;

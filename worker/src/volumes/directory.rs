@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs::File;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::{fs, io};
 use weft_proto::VolumeId;
 use weft_proto::spec::is_volume_name;
@@ -22,6 +22,11 @@ pub(super) fn list(dir: &Path) -> io::Result<BTreeSet<String>> {
         }
     }
     Ok(names)
+}
+
+/// Returns the directory with the files of a volume.
+pub(super) fn data(dir: &Path, name: &str) -> PathBuf {
+    dir.join(name).join("data")
 }
 
 /// Deletes a volume. It disappears atomically, even if the node stops while its files are being

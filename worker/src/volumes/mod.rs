@@ -1,34 +1,115 @@
-//! Tracks the node's volumes: reports them to the managers, and deletes those that were removed
-//! from the cluster.
+//! Watches over the data on the node: reports what its volumes and bind mounts hold, keeps tasks
+//! from starting on lost data or beside another writer, and deletes removed volumes.
 
 mod directory;
+mod guard;
+mod inspect;
+mod inventory;
+mod ledger;
+mod record;
+mod survey;
 mod sync;
 #[cfg(test)]
 mod tests;
+mod writers;
 
-pub use sync::VolumeSync;
-
+use crate::desired::Desired;
+use inventory::Inventory;
 use std::collections::{BTreeMap, BTreeSet};
-use tokio::sync::watch;
-use weft_proto::VolumeId;
+use std::path::PathBuf;
+use std::sync::Arc;
+use tokio::sync::{Mutex, watch};
+use weft_proto::convert::data::read_choices;
+use weft_proto::object::{DataChoice, DataReport};
+use weft_proto::spec::DataSource;
+use weft_proto::{NodeId, VolumeId, wire};
+use weft_runtime::Runtime;
 
 /// Volumes whose data the node has to delete, by ID, with their names.
 pub type VolumeRemovals = BTreeMap<VolumeId, String>;
 
-/// The volumes that the node reports to the managers.
+/// What the managers want from the node about its data.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DataRequests {
+    /// Number of the node's latest report in the cluster's state.
+    pub stored: u64,
+    /// The sources that services mount.
+    pub sources: BTreeSet<DataSource>,
+    /// Users' choices that the node has yet to report as applied.
+    pub choices: BTreeMap<DataSource, DataChoice>,
+}
+
+impl From<wire::DataRequests> for DataRequests {
+    fn from(wire: wire::DataRequests) -> Self {
+        DataRequests {
+            stored: wire.stored,
+            sources: wire.sources.iter().filter_map(|source| source.parse().ok()).collect(),
+            choices: read_choices(wire.choices),
+        }
+    }
+}
+
+/// What the node reports to the managers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct VolumeReport {
     /// Names of the volumes on the node; `None` until they could be listed.
     pub names: Option<BTreeSet<String>>,
+    /// What they and the sources of bind mounts hold.
+    pub data: DataReport,
     /// Deleted volumes, until the managers stop requesting their removal.
     pub removed: BTreeSet<VolumeId>,
 }
 
-/// Connects the agent with the [`VolumeSync`].
+/// Connects the agent with the [`NodeData`].
 #[derive(Clone, Debug, Default)]
 pub struct VolumeLink {
     /// Removals requested by the managers; `None` until one has sent them.
     pub removals: watch::Sender<Option<VolumeRemovals>>,
+    /// Other requests of the managers; `None` until one has sent them.
+    pub requests: watch::Sender<Option<DataRequests>>,
     /// The node's report.
     pub report: watch::Sender<VolumeReport>,
+}
+
+/// The configuration of a [`NodeData`].
+#[derive(Debug)]
+pub struct NodeDataConfig {
+    /// The node's ID.
+    pub node: NodeId,
+    /// The node's host name.
+    pub hostname: String,
+    /// Directory with the volumes of process tasks.
+    pub dir: PathBuf,
+    /// File that records which data the node has.
+    pub ledger: PathBuf,
+    /// Manages the volumes of containers.
+    pub runtime: Arc<dyn Runtime>,
+    /// The tasks of this node.
+    pub desired: watch::Receiver<Arc<Desired>>,
+    /// The connection to the managers.
+    pub link: VolumeLink,
+    /// Generates the random IDs of volumes.
+    pub new_id: fn() -> u64,
+}
+
+/// The data on the node.
+#[derive(Debug)]
+pub struct NodeData {
+    node: NodeId,
+    hostname: String,
+    dir: PathBuf,
+    runtime: Arc<dyn Runtime>,
+    desired: watch::Receiver<Arc<Desired>>,
+    link: VolumeLink,
+    /// Held from a task's last check until it counts as a writer.
+    inventory: Mutex<Inventory>,
+}
+
+impl NodeData {
+    /// Reads which data the node had.
+    pub fn open(config: NodeDataConfig) -> Self {
+        let NodeDataConfig { node, hostname, dir, ledger, runtime, desired, link, new_id } = config;
+        let inventory = Inventory::open((node, hostname.clone()), dir.clone(), ledger, new_id);
+        NodeData { node, hostname, dir, runtime, desired, link, inventory: Mutex::new(inventory) }
+    }
 }

@@ -1,156 +1,144 @@
-//! Lists the node's volumes whenever its tasks change, and deletes those that the managers request.
+//! Keeps the node's report on its data up to date, applies users' choices, and deletes the volumes
+//! that the managers request.
 
-use crate::desired::Desired;
-use crate::volumes::{VolumeLink, VolumeRemovals, VolumeReport, directory};
-use std::collections::BTreeSet;
-use std::path::PathBuf;
+use crate::volumes::inventory::Inventory;
+use crate::volumes::{NodeData, VolumeRemovals, directory};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
 use tokio::task::spawn_blocking;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
-use weft_proto::NodeId;
-use weft_runtime::Runtime;
+use weft_proto::VolumeId;
 
-/// Maximum number of reported volumes. The managers keep every node's list in memory.
-const MAX_VOLUMES: usize = 1_000;
-/// Length of the hexadecimal names that container engines give to anonymous volumes. These are not
-/// reported.
-const ANONYMOUS: usize = 64;
-/// Minimum interval between listings, since many tasks may start at the same time.
-const LIST_INTERVAL_MIN: Duration = Duration::from_secs(1);
-/// Delay before a failed deletion is retried.
-const RETRY: Duration = Duration::from_secs(10);
+/// Interval at which everything is inspected. Nothing announces files that are copied into a volume
+/// or deleted from it.
+const FULL_INTERVAL: Duration = Duration::from_secs(5);
+/// Interval at which a task's first write is looked for.
+const WRITE_INTERVAL: Duration = Duration::from_millis(500);
+/// Delay after which everything is inspected when a task or a volume has changed. Many may change
+/// at the same time.
+const CHANGE_DELAY: Duration = Duration::from_millis(300);
+/// A periodic round follows after at least this many times the duration of the last one, which
+/// limits them to 2% of a core where there are many files.
+const YIELD_FACTOR: u32 = 50;
+/// Maximum interval between rounds, however long they take.
+const INTERVAL_MAX: Duration = Duration::from_secs(30);
 
-/// Reports the node's volumes to the managers, and deletes removed ones.
-#[derive(Debug)]
-pub struct VolumeSync {
-    /// The node's ID and host name, which names of volumes may contain.
-    pub node: (NodeId, String),
-    /// Directory with the volumes of process tasks.
-    pub dir: PathBuf,
-    /// Manages the volumes of containers.
-    pub runtime: Arc<dyn Runtime>,
-    /// The tasks of this node.
-    pub desired: watch::Receiver<Arc<Desired>>,
-    /// The connection to the managers.
-    pub link: VolumeLink,
-}
-
-impl VolumeSync {
+impl NodeData {
     /// Runs until `shutdown`.
-    pub async fn run(self, shutdown: CancellationToken) {
+    pub async fn run(self: Arc<Self>, shutdown: CancellationToken) {
         let mut tasks = self.runtime.changes();
         let mut removals = self.link.removals.subscribe();
-        while !shutdown.is_cancelled() {
+        let mut requests = self.link.requests.subscribe();
+        let (mut full, mut full_at, mut full_took) = (true, Instant::now(), Duration::ZERO);
+        loop {
             tasks.mark_unchanged();
-            let wanted = removals.borrow_and_update().clone();
-            let done = self.round(wanted.as_ref()).await;
-            let retry =
-                async { if done { std::future::pending().await } else { sleep(RETRY).await } };
-            tokio::select! {
+            removals.mark_unchanged();
+            requests.mark_unchanged();
+            let begun = Instant::now();
+            let awaits_write = tokio::select! {
                 () = shutdown.cancelled() => return,
-                Ok(()) = removals.changed() => {}
-                () = retry => {}
-                Ok(()) = tasks.changed() => tokio::select! {
-                    () = shutdown.cancelled() => return,
-                    () = sleep(LIST_INTERVAL_MIN) => {}
-                },
+                awaits_write = self.round(full) => awaits_write,
+            };
+            let took = begun.elapsed();
+            let after =
+                |interval: Duration| begun + (took * YIELD_FACTOR).clamp(interval, INTERVAL_MAX);
+            if full {
+                (full_at, full_took) = (after(FULL_INTERVAL), took);
             }
+            let next = if awaits_write { full_at.min(after(WRITE_INTERVAL)) } else { full_at };
+            full = tokio::select! {
+                () = shutdown.cancelled() => return,
+                Ok(()) = removals.changed() => true,
+                Ok(()) = requests.changed() => true,
+                Ok(()) = tasks.changed() => {
+                    full_at = full_at.min(Instant::now() + CHANGE_DELAY.max(full_took * 4));
+                    full_at <= Instant::now()
+                }
+                () = sleep_until(next) => next == full_at,
+            };
         }
     }
 
-    /// Runs one round of deleting and listing. Returns false if it must be retried.
-    pub(super) async fn round(&self, wanted: Option<&VolumeRemovals>) -> bool {
-        let mut report = self.link.report.borrow().clone();
-        let mut done = true;
-        if let Some(wanted) = wanted {
-            report.removed.retain(|id| wanted.contains_key(id));
-            let left: Vec<_> =
-                wanted.iter().filter(|(id, _)| !report.removed.contains(id)).collect();
-            for (id, name) in left {
-                if self.is_used(name) {
-                    done = false;
-                    continue;
-                }
-                let (dir, of_program, id) = (self.dir.clone(), name.clone(), *id);
-                let program = spawn_blocking(move || directory::remove(&dir, id, &of_program));
-                let program = match program.await {
-                    Ok(removed) => removed.map_err(|error| error.to_string()),
-                    Err(broke) => Err(broke.to_string()),
-                };
-                let removed = match program {
-                    Ok(()) => self.runtime.remove_volume(name).await,
-                    Err(error) => Err(error),
-                };
-                match removed {
-                    Ok(()) => {
-                        info!(volume = %id, name, "volume deleted");
-                        report.removed.insert(id);
-                        // Remove it from the report now: the next listing may fail, and new tasks
-                        // would be scheduled for a volume that is gone.
-                        if let Some(names) = &mut report.names {
-                            names.remove(name);
-                        }
-                    }
-                    Err(error) => {
-                        warn!(volume = %id, name, error, "volume not deleted yet");
-                        done = false;
-                    }
-                }
-            }
+    /// Runs one round; unless it is `full`, only for the data of tasks that have stopped or have not
+    /// written yet. Returns true if a first write is awaited.
+    pub(super) async fn round(&self, full: bool) -> bool {
+        let removals = self.link.removals.borrow().clone();
+        if let Some(removals) = removals.filter(|_| full) {
+            self.delete(&removals).await;
         }
-        match self.list().await {
-            Some(names) => report.names = Some(names),
-            None => done = false,
+        let mut inventory = self.inventory.lock().await;
+        if full {
+            inventory.survey.list(&*self.runtime).await;
         }
-        self.tell(report);
-        done
+        let requests = self.link.requests.borrow().clone();
+        if let Some(requests) = requests {
+            inventory.request(&requests);
+        }
+        let desired = Arc::clone(&self.desired.borrow());
+        inventory.update(&desired, &self.runtime.observe(), full).await;
+        if let Err(error) = inventory.save().await {
+            warn!(%error, "cannot record which data this node has");
+        }
+        self.publish(&inventory);
+        inventory.awaited().next().is_some()
     }
 
-    fn tell(&self, report: VolumeReport) {
-        self.link.report.send_if_modified(|known| {
-            let changed = *known != report;
-            *known = report;
-            changed
+    pub(super) fn publish(&self, inventory: &Inventory) {
+        self.link.report.send_if_modified(|report| {
+            let before = report.clone();
+            inventory.report(report);
+            *report != before
         });
     }
 
-    /// Returns the names of the volumes; `None` if they cannot be listed now.
-    async fn list(&self) -> Option<BTreeSet<String>> {
-        let mut names = self.runtime.volumes().await?;
-        match directory::list(&self.dir) {
-            Ok(of_programs) => names.extend(of_programs),
-            Err(error) => {
-                warn!(dir = %self.dir.display(), %error, "cannot list the volumes");
-                return None;
+    /// Deletes the volumes that no task uses any more. A later round tries the others again.
+    async fn delete(&self, wanted: &VolumeRemovals) {
+        self.link.report.send_if_modified(|report| {
+            let before = report.removed.len();
+            report.removed.retain(|id| wanted.contains_key(id));
+            report.removed.len() != before
+        });
+        for (id, name) in wanted {
+            if self.link.report.borrow().removed.contains(id) || self.is_used(name) {
+                continue;
+            }
+            match self.delete_one(*id, name).await {
+                Ok(()) => info!(volume = %id, name, "volume deleted"),
+                Err(error) => warn!(volume = %id, name, error, "volume not deleted yet"),
             }
         }
-        names.retain(|name| !is_anonymous(name));
-        if names.len() > MAX_VOLUMES {
-            warn!(
-                volumes = names.len(),
-                "too many volumes to report: the cluster does not know all of them"
-            );
-        }
-        Some(names.into_iter().take(MAX_VOLUMES).collect())
+    }
+
+    async fn delete_one(&self, id: VolumeId, name: &str) -> Result<(), String> {
+        let (dir, own) = (self.dir.clone(), name.to_owned());
+        let deleted = spawn_blocking(move || directory::remove(&dir, id, &own)).await;
+        deleted.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
+        self.runtime.remove_volume(name).await?;
+        let mut inventory = self.inventory.lock().await;
+        inventory.forget(name);
+        inventory.save().await.map_err(|error| error.to_string())?;
+        // In one step: the next listing may fail, and tasks would be scheduled for a volume that is
+        // gone.
+        self.link.report.send_modify(|report| {
+            report.removed.insert(id);
+            report.data.copies.retain(|source, _| source.as_str() != name);
+            if let Some(names) = &mut report.names {
+                names.remove(name);
+            }
+        });
+        Ok(())
     }
 
     /// Returns true if a task that has not terminated here mounts a volume. A task that is no
     /// longer known is assumed to mount every volume.
     fn is_used(&self, name: &str) -> bool {
         let desired = Arc::clone(&self.desired.borrow());
-        let place = (self.node.0, self.node.1.as_str());
         let seen = self.runtime.observe();
         seen.iter().filter(|(_, seen)| seen.exit().is_none()).any(|(id, _)| {
             let task = desired.tasks.get(id);
-            task.is_none_or(|task| task.uses_volume(name, place))
+            task.is_none_or(|task| task.uses_volume(name, (self.node, &self.hostname)))
         })
     }
-}
-
-fn is_anonymous(name: &str) -> bool {
-    name.len() == ANONYMOUS && name.bytes().all(|c| c.is_ascii_hexdigit())
 }

@@ -1,96 +1,243 @@
 use super::*;
-use crate::desired::Desired;
-use crate::fixture::{node_id, task};
-use std::collections::BTreeSet;
+use crate::fixture::{desired, node_id, task};
+use crate::task::{DataGuard, Waiting};
 use std::fs;
-use std::path::Path;
-use std::sync::Arc;
-use weft_proto::spec::{Mount, MountSource, TaskSpec, VolumeSource};
+use tempfile::TempDir;
+use weft_proto::TaskId;
+use weft_proto::object::{Content, DataCopy, DataEpoch, Task};
+use weft_proto::spec::{Image, Mount, MountSource, TaskSpec, VolumeSource};
+use weft_proto::task_state::DesiredState;
 use weft_runtime::fake::FakeRuntime;
-use weft_runtime::{Runtime, TaskLaunch};
+use weft_runtime::{TaskLaunch, VolumeStorage};
 
-fn keeper(dir: &Path, runtime: &Arc<FakeRuntime>, desired: Desired) -> VolumeSync {
-    VolumeSync {
-        node: (node_id(), "host".to_owned()),
-        dir: dir.to_owned(),
+struct Node {
+    dir: TempDir,
+    runtime: Arc<FakeRuntime>,
+    desired: watch::Sender<Arc<Desired>>,
+    data: NodeData,
+}
+
+fn open(
+    dir: &TempDir,
+    runtime: &Arc<FakeRuntime>,
+    desired: &watch::Sender<Arc<Desired>>,
+) -> NodeData {
+    let link = VolumeLink::default();
+    link.requests.send_replace(Some(DataRequests::default()));
+    NodeData::open(NodeDataConfig {
+        node: node_id(),
+        hostname: "host".to_owned(),
+        dir: dir.path().join("volumes"),
+        ledger: dir.path().join("ledger"),
         runtime: Arc::<FakeRuntime>::clone(runtime),
-        desired: watch::channel(Arc::new(desired)).1,
-        link: VolumeLink::default(),
+        desired: desired.subscribe(),
+        link,
+        new_id: rand::random,
+    })
+}
+
+impl Node {
+    fn new(tasks: impl IntoIterator<Item = Task>) -> Node {
+        let (dir, runtime) = (tempfile::tempdir().unwrap(), Arc::default());
+        let desired = watch::Sender::new(Arc::new(desired(1, tasks)));
+        Node { data: open(&dir, &runtime, &desired), dir, runtime, desired }
+    }
+
+    fn restart(&mut self) {
+        self.data = open(&self.dir, &self.runtime, &self.desired);
+    }
+
+    fn volume(&self, name: &str) -> PathBuf {
+        self.dir.path().join("volumes").join(name)
+    }
+
+    fn write(&self, name: &str) {
+        fs::create_dir_all(self.volume(name).join("data")).unwrap();
+        fs::write(self.volume(name).join("data/file"), name).unwrap();
+    }
+
+    fn report(&self) -> VolumeReport {
+        self.data.link.report.borrow().clone()
+    }
+
+    fn copy(&self, name: &str) -> DataCopy {
+        self.report().data.copies[&name.parse::<DataSource>().unwrap()].clone()
+    }
+
+    fn request(&self, change: impl FnOnce(&mut DataRequests)) {
+        self.data.link.requests.send_modify(|requests| change(requests.get_or_insert_default()));
+    }
+
+    async fn remove(&self, removals: &[(u128, &str)]) {
+        let wanted =
+            removals.iter().map(|(id, name)| (VolumeId::from_entropy(*id), (*name).into()));
+        self.data.link.removals.send_replace(Some(wanted.collect()));
+        self.data.round(true).await;
+    }
+
+    /// Starts a task as the controller does, or returns why it waits.
+    async fn start(&self, id: TaskId) -> Result<(), String> {
+        let (reasons, mut shown) = watch::channel(BTreeMap::new());
+        let waiting = Waiting::new(id, reasons);
+        let start = async {
+            let had_data = self.data.before_prepare(id, &waiting).await.unwrap();
+            self.runtime.prepare(TaskLaunch::new(id, vec!["true".to_owned()])).await.unwrap();
+            self.data.after_prepare(id, &had_data).await;
+            self.data.before_start(id, &waiting).await.unwrap();
+            self.runtime.start(id).await.unwrap();
+        };
+        tokio::select! {
+            () = start => Ok(()),
+            reasons = shown.wait_for(|reasons| !reasons.is_empty()) => Err(reasons.unwrap()[&id].clone()),
+        }
+    }
+
+    async fn stop(&self, id: TaskId) {
+        self.runtime.remove(id).await.unwrap();
+        self.data.round(true).await;
     }
 }
 
-fn id(bits: u128) -> VolumeId {
-    VolumeId::from_entropy(bits)
+/// Returns a task of `web.1` that mounts the volume `db`.
+fn with_db(n: u32) -> Task {
+    let mut spec = TaskSpec::of(["true"]);
+    let volume = VolumeSource { name: Some("db".to_owned()), ..VolumeSource::default() };
+    let source = MountSource::Volume(volume);
+    spec.mounts = vec![Mount { target: "/data".to_owned(), read_only: false, source }];
+    Task { slot: 1, spec: spec.into(), data_epoch: Some(DataEpoch(1)), ..task(n) }
 }
 
 #[tokio::test]
 async fn a_removed_volume_is_deleted_with_its_files_and_others_stay() {
-    let dir = tempfile::tempdir().unwrap();
-    for name in ["db", "web"] {
-        fs::create_dir_all(dir.path().join(name).join("data")).unwrap();
-        fs::write(dir.path().join(name).join("data/file"), name).unwrap();
-    }
-    let keeper = keeper(dir.path(), &Arc::default(), Desired::default());
-    assert!(keeper.round(None).await);
-    let report = || keeper.link.report.borrow().clone();
-    assert_eq!(report().names, Some(["db", "web"].map(str::to_owned).into()));
+    let node = Node::new([]);
+    node.write("db");
+    node.write("web");
+    node.remove(&[]).await;
+    assert_eq!(node.report().names, Some(["db", "web"].map(str::to_owned).into()));
 
-    let wanted = VolumeRemovals::from([(id(1), "db".to_owned())]);
-    assert!(keeper.round(Some(&wanted)).await);
-    assert_eq!(report().names, Some(["web".to_owned()].into()));
-    assert_eq!(report().removed, [id(1)].into());
-    let left: Vec<_> = fs::read_dir(dir.path()).unwrap().collect();
-    assert_eq!(left.len(), 1, "{left:?}");
+    node.remove(&[(1, "db")]).await;
+    assert_eq!(node.report().names, Some(["web".to_owned()].into()));
+    assert_eq!(node.report().removed, [VolumeId::from_entropy(1)].into());
+    assert_eq!(fs::read_dir(node.volume("")).unwrap().count(), 1);
 
     // A new volume with the same name is a different volume.
-    fs::create_dir_all(dir.path().join("db/data")).unwrap();
-    assert!(keeper.round(Some(&wanted)).await);
-    assert!(dir.path().join("db").exists());
-    assert!(keeper.round(Some(&VolumeRemovals::new())).await);
-    assert_eq!(report().removed, [].into());
+    node.write("db");
+    node.remove(&[(1, "db")]).await;
+    assert!(node.volume("db").exists());
+    node.remove(&[]).await;
+    assert_eq!(node.report().removed, [].into());
 }
 
 #[tokio::test]
 async fn a_deleted_volume_is_not_reported_although_the_next_list_fails() {
-    let dir = tempfile::tempdir().unwrap();
-    fs::create_dir_all(dir.path().join("db/data")).unwrap();
-    let runtime = Arc::new(FakeRuntime::new());
-    let keeper = keeper(dir.path(), &runtime, Desired::default());
-    assert!(keeper.round(None).await);
-    runtime.forget_volumes();
-    let wanted = VolumeRemovals::from([(id(1), "db".to_owned())]);
-    assert!(!keeper.round(Some(&wanted)).await);
-    let report = keeper.link.report.borrow().clone();
-    assert_eq!(report.removed, [id(1)].into());
-    assert_eq!(report.names, Some(BTreeSet::new()));
+    let node = Node::new([]);
+    node.write("db");
+    node.remove(&[]).await;
+    node.runtime.forget_volumes();
+    node.remove(&[(1, "db")]).await;
+    assert_eq!(node.report().removed, [VolumeId::from_entropy(1)].into());
+    assert_eq!(node.report().names, Some(BTreeSet::new()));
 }
 
 #[tokio::test]
-async fn a_mounted_volume_is_deleted_after_its_task_exits() {
-    let dir = tempfile::tempdir().unwrap();
-    fs::create_dir_all(dir.path().join("db/data")).unwrap();
-    let mut user = task(1);
-    let mut spec = TaskSpec::of(["true"]);
-    spec.mounts = vec![Mount {
-        target: "/data".to_owned(),
-        read_only: false,
-        source: MountSource::Volume(VolumeSource {
-            name: Some("db".to_owned()),
-            ..VolumeSource::default()
-        }),
-    }];
-    user.spec = spec.into();
-    let runtime = Arc::new(FakeRuntime::new());
-    let launch = TaskLaunch::new(user.id, vec!["true".to_owned()]);
-    runtime.prepare(launch).await.unwrap();
-    runtime.start(user.id).await.unwrap();
-    let mut desired = Desired::default();
-    desired.tasks.insert(user.id, user.clone());
-    let keeper = keeper(dir.path(), &runtime, desired);
-    let wanted = VolumeRemovals::from([(id(1), "db".to_owned())]);
-    assert!(!keeper.round(Some(&wanted)).await);
-    assert!(dir.path().join("db").exists());
-    runtime.remove(user.id).await.unwrap();
-    assert!(keeper.round(Some(&wanted)).await);
-    assert!(!dir.path().join("db").exists());
+async fn a_mounted_volume_is_deleted_after_its_task_exits_and_is_not_missed() {
+    let node = Node::new([with_db(1)]);
+    node.write("db");
+    node.start(task(1).id).await.unwrap();
+    node.remove(&[(1, "db")]).await;
+    assert!(node.volume("db").exists());
+    node.stop(task(1).id).await;
+    assert!(!node.volume("db").exists());
+    assert_eq!(node.report().data.copies, [].into());
+}
+
+#[tokio::test]
+async fn no_task_starts_on_lost_data_until_a_user_chooses_even_after_a_restart() {
+    for lost in [Content::Missing, Content::Emptied, Content::Replaced] {
+        let mut node = Node::new([with_db(1), with_db(2)]);
+        node.write("db");
+        node.start(task(1).id).await.unwrap();
+        node.stop(task(1).id).await;
+        node.restart();
+        if lost == Content::Emptied {
+            fs::remove_file(node.volume("db").join("data/file")).unwrap();
+        } else {
+            fs::remove_dir_all(node.volume("db")).unwrap();
+        }
+        if lost == Content::Replaced {
+            node.write("db");
+        }
+        let reason = node.start(task(2).id).await.unwrap_err();
+        assert!(reason.contains("`weft volume use db host"), "{reason}");
+        assert_eq!(node.copy("db").content, lost);
+        assert!(node.runtime.observe().is_empty(), "it was prepared");
+
+        let choice = DataChoice { id: 5, replicas: BTreeMap::new() };
+        node.request(|requests| requests.choices = [("db".parse().unwrap(), choice)].into());
+        node.data.round(true).await;
+        node.request(|requests| requests.stored = u64::MAX);
+        assert_eq!(node.start(task(2).id).await, Ok(()));
+        assert_eq!(node.copy("db").choice, 5);
+    }
+}
+
+#[tokio::test]
+async fn a_second_task_of_a_replica_waits_until_the_first_has_stopped() {
+    let removed = Task { desired: DesiredState::Remove, ..with_db(1) };
+    // An update that starts first, a service that was removed, and one that is forgotten.
+    for old in [Some(with_db(1)), Some(removed), None] {
+        let node = Node::new([with_db(1)]);
+        node.write("db");
+        node.start(task(1).id).await.unwrap();
+        node.desired.send_replace(Arc::new(desired(2, old.into_iter().chain([with_db(2)]))));
+        assert_eq!(
+            node.start(task(2).id).await.unwrap_err(),
+            "waiting for the previous web.1 to stop: both use volume db"
+        );
+        node.stop(task(1).id).await;
+        assert_eq!(node.start(task(2).id).await, Ok(()));
+    }
+}
+
+#[tokio::test]
+async fn a_task_starts_on_a_new_volume_only_once_the_managers_know() {
+    let node = Node::new([with_db(1)]);
+    let mut reports = node.data.link.report.subscribe();
+    let manager = async {
+        let in_use = |report: &VolumeReport| report.data.copies.values().any(|copy| copy.in_use);
+        let number = reports.wait_for(in_use).await.unwrap().data.number;
+        tokio::task::yield_now().await;
+        assert_eq!(node.runtime.observe()[&task(1).id], weft_runtime::TaskObservation::Prepared);
+        node.request(|requests| requests.stored = number);
+    };
+    tokio::join!(node.start(task(1).id), manager).0.unwrap();
+
+    // It wrote nothing, so nothing keeps its successor here.
+    node.stop(task(1).id).await;
+    assert!(
+        node.report().data.copies.values().all(|copy| copy.replicas.is_empty() && !copy.in_use)
+    );
+}
+
+#[tokio::test]
+async fn a_volume_of_an_image_has_data_once_the_images_files_have_changed() {
+    let mut site = with_db(1);
+    site.spec = TaskSpec::of_image(Image::of("site".parse().unwrap())).into();
+    let name = site.slot_volume("/www");
+    let node = Node::new([site]);
+    let www = node.dir.path().join("www");
+    fs::create_dir(&www).unwrap();
+    fs::write(www.join("index.html"), "1").unwrap();
+    node.runtime.set_volumes([(name.clone(), VolumeStorage::Directory(www.clone()))].into());
+    node.start(task(1).id).await.unwrap();
+    assert!(node.data.round(true).await);
+    assert_eq!(node.copy(&name).content, Content::Empty);
+    fs::write(www.join("upload"), "2").unwrap();
+    assert!(!node.data.round(false).await);
+    assert_eq!(node.copy(&name).content, Content::Data);
+
+    // An engine that is away has lost nothing.
+    node.runtime.forget_volumes();
+    node.data.round(true).await;
+    assert_eq!(node.copy(&name).content, Content::Data);
 }

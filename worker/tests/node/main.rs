@@ -145,6 +145,7 @@ impl Node {
             },
             resolv_conf: watch::channel(ResolvConf::default()).1,
             runtime: runtime.clone(),
+            data_guard: None,
             network,
             reports: reports_tx,
             applied,

@@ -1,10 +1,11 @@
-//! Places a task on a node that has its volumes, or makes it wait for one.
+//! Places a task on a node that has its data, or makes it wait for one.
 
 use super::{Round, assigned};
 use crate::scheduler::explain;
 use crate::scheduler::filter::filter_capacity;
+use crate::scheduler::node_info::NodeInfo;
 use crate::scheduler::ranking::RankedNodes;
-use crate::volumes::Home;
+use crate::volumes::{Home, Wait};
 use std::collections::BTreeSet;
 use weft_proto::NodeId;
 use weft_proto::object::Task;
@@ -21,54 +22,69 @@ impl Round<'_> {
 
     /// Places a task where its data is.
     pub(super) fn place_at_home(&mut self, task: &Task, home: &Home) {
-        let nodes = match home {
-            Home::Anywhere => None,
-            Home::On(nodes, _) | Home::Prefer(nodes) => Some(nodes.clone()),
-            Home::Nowhere(both) => {
-                let reason = self.apart(both);
-                return self.wait(task, &reason);
-            }
+        let nodes = |keep: &dyn Fn(&NodeInfo) -> bool| -> BTreeSet<NodeId> {
+            let allowed = self.index.iter().filter(|info| home.allows(info.node.id));
+            allowed.filter(|info| keep(info)).map(|info| info.node.id).collect()
         };
-        let wanted = self.group(task, nodes);
-        let mut ranked = RankedNodes::new(self.index, wanted.clone());
-        let now = self.now;
-        if let Some(placed) = ranked.place(self.index, &mut |info| assigned(task, info, now)) {
-            self.record(&placed);
-            self.placement.tasks.push(placed);
-            return;
+        // A preference must not keep a task on a node that fails to start it.
+        let works = |info: &NodeInfo| !info.is_backed_off(task.service, &task.spec, self.now);
+        let stays = home.required.is_some();
+        let preferred =
+            nodes(&|info| home.preferred.contains(&info.node.id) && (stays || works(info)));
+        let usual = nodes(&|info| !home.avoided.contains(&info.node.id) && works(info));
+        let allowed = nodes(&|_| true);
+        let mut refusals = String::new();
+        for nodes in [preferred, usual, allowed] {
+            let mut ranked = RankedNodes::new(self.index, self.group(task, Some(nodes)));
+            let now = self.now;
+            if let Some(placed) = ranked.place(self.index, &mut |info| assigned(task, info, now)) {
+                self.record(&placed);
+                self.placement.tasks.push(placed);
+                return;
+            }
+            refusals = ranked.refusals.summary(&task.spec);
         }
-        match home {
-            // Its image declares volumes, and running without their data is better than not
-            // running.
-            Home::Prefer(_) => self.place_at_home(task, &Home::Anywhere),
-            Home::On(nodes, volume) => {
-                let refusals: Vec<_> = nodes
-                    .iter()
-                    .filter_map(|node| self.index.get(*node))
-                    .filter_map(|info| {
-                        let rejection = wanted
-                            .refusal(info)
-                            .or_else(|| filter_capacity(info, task.service, &task.spec));
-                        Some((info.node.description.hostname.clone(), rejection?))
-                    })
-                    .collect();
-                let reason = explain::of_its_volume(volume, &refusals, &task.spec);
-                self.wait(task, &reason);
-            }
-            Home::Anywhere | Home::Nowhere(_) => {
-                self.wait(task, &ranked.refusals.summary(&task.spec));
-            }
+        let reason = self.why_not_at_home(task, home, refusals);
+        self.wait(task, &reason);
+    }
+
+    fn why_not_at_home(&self, task: &Task, home: &Home, refusals: String) -> String {
+        let Some(cause) = &home.cause else { return refusals };
+        let (data, advice) = (cause.source.describe(), &cause.advice);
+        let wanted = self.group(task, None);
+        let with_data: Vec<_> = home
+            .required
+            .iter()
+            .flatten()
+            .filter_map(|node| self.index.get(*node))
+            .filter_map(|info| {
+                let rejection = wanted
+                    .refusal(info)
+                    .or_else(|| filter_capacity(info, task.service, &task.spec));
+                Some((info.node.description.hostname.clone(), rejection?))
+            })
+            .collect();
+        if with_data.is_empty() {
+            format!(
+                "no suitable node: those that could run it have an outdated or lost copy of \
+                 {data}; {advice}"
+            )
+        } else {
+            format!("{}; {advice}", explain::of_its_volume(&data, &with_data, &task.spec))
         }
     }
 
-    /// Formats the reason that two volumes of a task are on different nodes.
-    fn apart(&self, volumes: &[(String, BTreeSet<NodeId>); 2]) -> String {
-        let [first, second] = volumes.each_ref().map(|(name, nodes)| {
-            let nodes = nodes.iter().filter_map(|node| self.index.get(*node));
-            let names: Vec<&str> =
-                nodes.map(|info| info.node.description.hostname.as_str()).collect();
-            format!("volume {name} is on {}", names.join(" and "))
-        });
-        format!("no suitable node: {first}, {second}")
+    /// Makes a task wait for a report or a user's choice.
+    pub(super) fn wait_for_data(&mut self, task: &Task, wait: &Wait) {
+        self.placement.wake_at = [self.placement.wake_at, wait.until].into_iter().flatten().min();
+        self.wait(task, &wait.reason);
+    }
+
+    /// Gives the tasks that this round has placed the epochs of their data.
+    pub(super) fn assign_data_epochs(&mut self) {
+        let Some(volumes) = &self.volumes else { return };
+        for task in self.placement.tasks.iter_mut().filter(|task| NodeInfo::holds(task)) {
+            task.data_epoch = volumes.epoch(task);
+        }
     }
 }

@@ -80,6 +80,7 @@ impl State {
             Item::Network(network) => _ = self.networks.remove_mut(&network.id),
             Item::Service(service) => {
                 self.service_routes.remove_mut(&service.id);
+                self.data_sources.remove(service.id);
                 self.services.remove_mut(&service.id);
             }
             Item::Task(task) => {

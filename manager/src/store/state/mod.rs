@@ -2,11 +2,13 @@
 //! versions.
 
 mod change;
+mod data_sources;
 mod required_features;
 mod service_routes;
 mod snapshot;
 mod tombstones;
 
+pub use data_sources::{DataSources, task_in_slot};
 pub use required_features::{address_constraint, new_name_of_network, new_name_of_service};
 pub use service_routes::ServiceRoutes;
 
@@ -39,6 +41,7 @@ pub struct State {
     networks: Table<NetworkId, Network>,
     services: Table<ServiceId, Service>,
     service_routes: Table<ServiceId, ServiceRoutes>,
+    data_sources: DataSources,
     tasks: Table<TaskId, Task>,
     users: Table<UserId, User>,
     join_tokens: Table<JoinTokenId, IssuedToken>,

@@ -74,6 +74,7 @@ impl State {
             Some(new) => self.service_routes.insert_mut(service.id, Arc::new(new)),
             None => _ = self.service_routes.remove_mut(&service.id),
         }
+        self.data_sources.put(&service);
         self.services.insert_mut(service.id, service);
     }
 }

@@ -57,7 +57,7 @@ use crate::shim::Clock;
 use crate::task_table::TaskTable;
 use crate::{
     Exit, ExitReason, LogLines, LogQuery, Port, Runtime, RuntimeError, StopPolicy, TaskAccess,
-    TaskLaunch, TaskObservation,
+    TaskLaunch, TaskObservation, VolumeStorage,
 };
 use async_trait::async_trait;
 use bollard::errors::Error;
@@ -445,9 +445,10 @@ impl Runtime for EngineRuntime {
         self.shared.tasks.changes()
     }
 
-    async fn volumes(&self) -> Option<BTreeSet<String>> {
+    async fn volumes(&self) -> Option<BTreeMap<String, VolumeStorage>> {
         let state = self.shared.state.borrow().clone();
-        volume::list(&state).await
+        let had_engine = self.shared.record.exists() && client::is_installed();
+        volume::list(&state, had_engine).await
     }
 
     async fn remove_volume(&self, name: &str) -> Result<(), String> {

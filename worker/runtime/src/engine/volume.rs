@@ -1,17 +1,23 @@
 //! Lists and removes the volumes of the container engine.
 
+use crate::VolumeStorage;
 use crate::engine::client::{EngineError, EngineState, status};
+use bollard::models::Volume;
 use bollard::query_parameters::{ListVolumesOptions, RemoveVolumeOptions};
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
+use weft_proto::spec::{Labels, is_kept_by_node};
 
 /// Status code for a volume that does not exist.
 const MISSING: u16 = 404;
 
-/// Returns the names of all volumes; `None` while the engine is unresponsive.
-pub(super) async fn list(state: &EngineState) -> Option<BTreeSet<String>> {
+/// Returns all volumes; `None` while the engine is unresponsive. `had_engine`: see [`remove`].
+pub(super) async fn list(
+    state: &EngineState,
+    had_engine: bool,
+) -> Option<BTreeMap<String, VolumeStorage>> {
     let engine = match state {
         EngineState::Unknown => return None,
-        EngineState::Unusable(_) => return Some(BTreeSet::new()),
+        EngineState::Unusable(_) => return (!had_engine).then(BTreeMap::new),
         EngineState::Ready(engine, _) => engine,
     };
     let volumes = engine
@@ -21,7 +27,19 @@ pub(super) async fn list(state: &EngineState) -> Option<BTreeSet<String>> {
         .ok()?
         .volumes
         .unwrap_or_default();
-    Some(volumes.into_iter().map(|volume| volume.name).collect())
+    Some(volumes.into_iter().map(|volume| (volume.name.clone(), storage(volume))).collect())
+}
+
+fn storage(volume: Volume) -> VolumeStorage {
+    let options: Labels = volume.options.into_iter().collect();
+    let flags = options.get("o").map_or("", String::as_str);
+    let binds = flags.split(',').any(|flag| matches!(flag, "bind" | "rbind"));
+    match options.get("device") {
+        _ if !is_kept_by_node(Some(&volume.driver), &options) => VolumeStorage::Shared,
+        Some(device) if binds => VolumeStorage::Device(device.into()),
+        Some(_) => VolumeStorage::Opaque,
+        None => VolumeStorage::Directory(volume.mountpoint.into()),
+    }
 }
 
 /// Removes a volume. Succeeds if it does not exist. `had_engine` is true if the node has an engine
@@ -52,6 +70,7 @@ mod tests {
     async fn a_stopped_engine_still_has_its_volumes() {
         let off = EngineState::Unusable("no answer".to_owned());
         assert_eq!(remove(&off, true, "db").await, Err("no answer".to_owned()));
+        assert_eq!(list(&off, true).await, None);
         assert_eq!(remove(&off, false, "db").await, Ok(()));
     }
 }

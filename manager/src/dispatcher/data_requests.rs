@@ -1,0 +1,53 @@
+//! Sends a node what the managers want to know about its data, and users' choices of its copies.
+
+use crate::store::{DataSources, State};
+use std::collections::BTreeSet;
+use weft_proto::convert::data::wire_choices;
+use weft_proto::object::{Feature, Node};
+use weft_proto::spec::DataSource;
+use weft_proto::wire;
+use weft_proto::wire::manager_message::Kind;
+
+/// The last requests sent.
+#[derive(Debug, Default)]
+pub(super) struct SentDataRequests {
+    /// Starts empty, which needs no message.
+    sent: wire::DataRequests,
+    /// What they were derived from: the services' sources, the node's version, and whether bind
+    /// mounts count.
+    basis: Option<(DataSources, u64, bool)>,
+}
+
+impl SentDataRequests {
+    /// Returns the message if the requests have to be sent.
+    pub(super) fn changed(&mut self, state: &State, node: &Node) -> Option<wire::ManagerMessage> {
+        if !node.description.features.contains(&Feature::DataIdentity) {
+            return None;
+        }
+        let strict = state.cluster().is_some_and(|cluster| cluster.settings.strict_data);
+        let unchanged = self.basis.as_ref().is_some_and(|(sources, version, was_strict)| {
+            sources.is_same(state.data_sources())
+                && (*version, *was_strict) == (node.meta.version, strict)
+        });
+        if unchanged {
+            return None;
+        }
+        self.basis = Some((state.data_sources().clone(), node.meta.version, strict));
+        // A node does not learn the names of volumes that it does not have.
+        let concerns = |source: &&DataSource| match source {
+            DataSource::Volume(name) => node.description.volumes.contains(name),
+            DataSource::Bind(_) => strict,
+        };
+        let sources: BTreeSet<_> = state.data_sources().iter().filter(concerns).collect();
+        let requests = wire::DataRequests {
+            stored: node.description.data.number,
+            sources: sources.into_iter().map(ToString::to_string).collect(),
+            choices: wire_choices(&node.data_choices),
+        };
+        if requests == self.sent {
+            return None;
+        }
+        self.sent = requests.clone();
+        Some(wire::ManagerMessage { kind: Some(Kind::DataRequests(requests)) })
+    }
+}

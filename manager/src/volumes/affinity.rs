@@ -1,0 +1,207 @@
+//! Decides which nodes a task may run on, given the copies of one of its volumes or bind mounts.
+
+use crate::store::State;
+use crate::volumes::copies::{Copies, Copy, SUPERSEDED};
+use std::collections::BTreeSet;
+use weft_proto::NodeId;
+use weft_proto::object::{Content, DataEpoch, Node, NodeState, Replica, Task};
+
+/// How a task comes by a source.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    /// A volume in its spec.
+    Volume,
+    /// A `VOLUME` of its image.
+    ImageVolume,
+    /// A writable bind mount.
+    Bind,
+}
+
+/// What one source says about the node of a task.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Affinity {
+    /// The nodes that have its data; `None`: it has none yet.
+    pub(super) required: Option<BTreeSet<NodeId>>,
+    /// Nodes to try first.
+    pub(super) preferred: BTreeSet<NodeId>,
+    /// Nodes to try last.
+    pub(super) avoided: BTreeSet<NodeId>,
+    /// Nodes where it would start on outdated data, or in place of lost data.
+    pub(super) excluded: BTreeSet<NodeId>,
+}
+
+/// Why a user has to choose a copy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Undecided {
+    /// The copy on the node with this host name has lost its data.
+    Lost(String, Content),
+    /// Several copies could be the right one.
+    Several,
+    /// The current copy was on a node that was removed, and an older one is left.
+    OnlyOutdated,
+}
+
+/// A task and the copies of one of its sources.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Question<'a> {
+    pub(super) state: &'a State,
+    pub(super) task: &'a Task,
+    pub(super) kind: Kind,
+    pub(super) copies: &'a Copies<'a>,
+    /// The replica that it runs; `None` for a job, whose tasks have no successors.
+    pub(super) replica: Option<&'a Replica>,
+    /// Number of its service's replicas that mount this source.
+    pub(super) replicas: usize,
+    /// Disregards what running tasks may still write to an empty copy. A replacement can be
+    /// prepared on that basis, but not started.
+    pub(super) tentative: bool,
+}
+
+impl<'a> Question<'a> {
+    pub(super) fn affinity(&self) -> Result<Affinity, Undecided> {
+        match self.own_copy()? {
+            Some(own) if own.content.is_lost() => {
+                Err(Undecided::Lost(own.hostname().to_owned(), own.content))
+            }
+            Some(own) if own.has_data() || self.may_be_written(own) => Ok(self.with_data(own)),
+            // The user chose to start without data, so no other copy is wanted.
+            Some(own) if own.chosen => Ok(Affinity {
+                preferred: [own.node.id].into(),
+                excluded: self.nodes(Copy::had_data),
+                ..Affinity::default()
+            }),
+            Some(_) | None => self.without_own_data(),
+        }
+    }
+
+    /// Returns the copy that the replica used last.
+    fn own_copy(&self) -> Result<Option<&'a Copy<'a>>, Undecided> {
+        let ranked = || self.copies.all.iter().filter_map(|copy| Some((self.rank(copy)?, copy)));
+        let top = ranked().map(|(rank, _)| rank).max();
+        let newest: Vec<&Copy> =
+            ranked().filter(|(rank, _)| Some(*rank) == top).map(|(_, copy)| copy).collect();
+        if newest.len() < 2 {
+            return Ok(newest.first().copied());
+        }
+        // Release 0.2.0 has no epochs, and a node may fail before it reports one.
+        let last = self
+            .state
+            .tasks_of_service(self.task.service)
+            .filter(|other| other.slot == self.task.slot && other.id != self.task.id)
+            .filter(|other| other.node.is_some())
+            .max_by_key(|other| other.meta.created_at)
+            .and_then(|last| last.node);
+        let own = newest.into_iter().find(|copy| Some(copy.node.id) == last);
+        own.map(Some).ok_or(Undecided::Several)
+    }
+
+    /// Returns the replica's epoch on a copy; `None` if the copy is not one of its own.
+    fn rank(&self, copy: &Copy<'_>) -> Option<DataEpoch> {
+        let counts = copy.had_data() || self.may_be_written(copy);
+        match copy.replicas.get(self.replica?) {
+            Some(&SUPERSEDED) => None,
+            Some(epoch) => (counts || copy.chosen || !copy.in_use).then_some(*epoch),
+            None => {
+                // A reader follows the replicas that write.
+                let placed = copy.slots.contains(&(self.task.service, self.task.slot))
+                    && !self.copies.is_outdated(copy);
+                (counts && (placed || self.kind == Kind::ImageVolume)).then(DataEpoch::default)
+            }
+        }
+    }
+
+    /// Checks whether an empty copy has to be treated as if it had data. Stateless services often
+    /// have bind mounts and images with a `VOLUME`, so those do not wait for a node that is down.
+    fn may_be_written(&self, copy: &Copy<'_>) -> bool {
+        let up = copy.node.status.state != NodeState::Down;
+        copy.in_use && if up { !self.tentative } else { self.kind == Kind::Volume }
+    }
+
+    fn with_data(&self, own: &Copy<'_>) -> Affinity {
+        let mut required = BTreeSet::from([own.node.id]);
+        // People keep the same files on several nodes, unless one of them chose this copy.
+        if self.kind == Kind::Bind && own.has_data() && !own.chosen {
+            required.extend(self.nodes(|copy| copy.has_data() && !self.is_outdated(copy)));
+        }
+        Affinity {
+            required: Some(required),
+            preferred: [own.node.id].into(),
+            ..Affinity::default()
+        }
+    }
+
+    /// Decides for a replica that has written nothing yet. It loses nothing by starting empty, but
+    /// data that was made for it, or that a removed service left, is what the user expects it to
+    /// find.
+    fn without_own_data(&self) -> Result<Affinity, Undecided> {
+        let within_reach = |copy: &&Copy<'_>| self.allows(copy.node) && !self.is_siblings(copy);
+        let current =
+            || self.copies.all.iter().filter(within_reach).filter(|copy| !self.is_outdated(copy));
+        let has_data = |copy: &&Copy<'_>| {
+            copy.has_data() || self.kind == Kind::Volume && self.may_be_written(copy)
+        };
+        let ids = |copy: &Copy<'_>| copy.node.id;
+        let usable: BTreeSet<NodeId> = current().filter(has_data).map(ids).collect();
+        let shared: BTreeSet<NodeId> =
+            current().filter(has_data).filter(|copy| !copy.slots.is_empty()).map(ids).collect();
+        let required = if !shared.is_empty() {
+            Some(shared)
+        } else if !usable.is_empty() {
+            let served = self.copies.all.iter().filter(|copy| self.is_siblings(copy)).count();
+            if self.kind != Kind::Bind && usable.len() > self.replicas.saturating_sub(served).max(1)
+            {
+                return Err(Undecided::Several);
+            }
+            Some(usable)
+        } else if let Some(lost) = current().find(|copy| copy.content.is_lost()) {
+            return Err(Undecided::Lost(lost.hostname().to_owned(), lost.content));
+        } else if self.copies.all.iter().any(|copy| copy.has_data() && self.was_superseded(copy)) {
+            return Err(Undecided::OnlyOutdated);
+        } else {
+            None
+        };
+        // Services that mount one source are meant to share it, even before it has data.
+        let of_others = |copy: &Copy<'_>| copy.slots.iter().any(|(id, _)| *id != self.task.service);
+        let mut preferred = self.nodes(|copy| of_others(copy) && !self.is_siblings(copy));
+        if preferred.is_empty() && self.kind != Kind::Bind {
+            preferred = self.nodes(|copy| !self.is_siblings(copy));
+        }
+        Ok(Affinity {
+            required,
+            preferred,
+            avoided: self.nodes(|copy| self.kind == Kind::Bind && copy.content == Content::Absent),
+            excluded: self
+                .nodes(|copy| copy.content.is_lost() || copy.has_data() && self.is_outdated(copy)),
+        })
+    }
+
+    fn allows(&self, node: &Node) -> bool {
+        self.task.spec.constraints.iter().all(|constraint| node.meets(constraint))
+    }
+
+    fn is_outdated(&self, copy: &Copy<'_>) -> bool {
+        self.copies.is_outdated(copy)
+            || self.replica.is_some_and(|replica| self.copies.is_outdated_for(copy, replica))
+    }
+
+    fn was_superseded(&self, copy: &Copy<'_>) -> bool {
+        self.replica.is_some_and(|replica| copy.replicas.get(replica) == Some(&SUPERSEDED))
+    }
+
+    /// Checks whether another replica of the same service keeps its data in a copy.
+    fn is_siblings(&self, copy: &Copy<'_>) -> bool {
+        let task = self.task;
+        let placed = |(service, slot): &(_, u32)| *service == task.service && *slot != task.slot;
+        let claimed = |other: &Replica| {
+            other.service == task.service_name
+                && other.slot != task.slot
+                && !self.copies.is_outdated_for(copy, other)
+        };
+        self.replica.is_some()
+            && (copy.slots.iter().any(placed) || copy.replicas.keys().any(claimed))
+    }
+
+    fn nodes(&self, keep: impl Fn(&Copy<'a>) -> bool) -> BTreeSet<NodeId> {
+        self.copies.all.iter().filter(|copy| keep(copy)).map(|copy| copy.node.id).collect()
+    }
+}

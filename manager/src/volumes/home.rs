@@ -1,0 +1,259 @@
+//! Combines what all volumes and bind mounts of a task say about its node, and explains why it
+//! waits.
+
+use crate::store::State;
+use crate::volumes::affinity::{Affinity, Kind, Question, Undecided};
+use crate::volumes::copies::Copies;
+use crate::volumes::location::VolumeTable;
+use crate::volumes::{is_kept, is_replicated};
+use std::collections::BTreeSet;
+use std::time::Duration;
+use weft_proto::NodeId;
+use weft_proto::object::{Content, Feature, NodeState, Task};
+use weft_proto::spec::DataSource;
+use weft_proto::task_state::TaskState;
+use weft_proto::time::Timestamp;
+
+/// Beginning of the message of a task that waits because of its data, not for a node.
+pub const WAITING_FOR_DATA: &str = "waiting for its data: ";
+
+/// How long a new task waits for the nodes to report on a bind mount. They usually need less than a
+/// second; one that does not respond is down after five.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The nodes on which its data allows a task to run.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Home {
+    /// The nodes that have its data; `None`: any node that is not excluded.
+    pub required: Option<BTreeSet<NodeId>>,
+    /// Nodes to try first.
+    pub preferred: BTreeSet<NodeId>,
+    /// Nodes to try last.
+    pub avoided: BTreeSet<NodeId>,
+    /// Nodes where it would start on outdated data, or in place of lost data.
+    pub excluded: BTreeSet<NodeId>,
+    /// The source that restricts it most.
+    pub cause: Option<Cause>,
+}
+
+/// A source that restricts where a task runs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Cause {
+    /// The source.
+    pub source: DataSource,
+    /// Its copies, and the command that chooses one.
+    pub advice: String,
+}
+
+impl Home {
+    /// Checks whether the task may run on a node.
+    pub fn allows(&self, node: NodeId) -> bool {
+        !self.excluded.contains(&node)
+            && self.required.as_ref().is_none_or(|required| required.contains(&node))
+    }
+}
+
+/// A task can run on no node for now.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Wait {
+    /// For users.
+    pub reason: String,
+    /// When to decide again even if nothing changes.
+    pub until: Option<Timestamp>,
+}
+
+impl Wait {
+    fn for_data(reason: &str) -> Self {
+        Wait { reason: format!("{WAITING_FOR_DATA}{reason}"), until: None }
+    }
+}
+
+impl VolumeTable<'_> {
+    /// Returns where a task may run. Tasks of global services have a node already.
+    ///
+    /// # Errors
+    /// If it has to wait.
+    pub fn home(&self, task: &Task, now: Timestamp) -> Result<Home, Wait> {
+        self.check_former_writers(task)?;
+        self.check_reports(task, now)?;
+        self.home_by_copies(task, task.replaces.is_some(), now)
+    }
+
+    /// `tentative`: see [`Question::tentative`].
+    pub(super) fn home_by_copies(
+        &self,
+        task: &Task,
+        tentative: bool,
+        now: Timestamp,
+    ) -> Result<Home, Wait> {
+        let mut home = Home::default();
+        for (source, kind) in self.sources(task) {
+            let copies = self.copies(&source);
+            let advice = || self.advice(task, &copies, now);
+            let affinity = self.affinity(task, kind, &copies, tentative).map_err(|why| {
+                Wait::for_data(&format!("{}; {}", explain(&source, &why), advice()))
+            })?;
+            let cause = || Some(Cause { source: source.clone(), advice: advice() });
+            if let Some(nodes) = affinity.required {
+                let before = home.required.take();
+                let both: BTreeSet<NodeId> =
+                    before.as_ref().map_or_else(|| nodes.clone(), |before| before & &nodes);
+                match (&before, &home.cause) {
+                    (Some(before), Some(first)) if both.is_empty() => {
+                        return Err(apart(
+                            self.state,
+                            [(&first.source, before), (&source, &nodes)],
+                        ));
+                    }
+                    (Some(before), _) if both.len() == before.len() => {}
+                    _ => home.cause = cause(),
+                }
+                home.required = Some(both);
+            } else if home.cause.is_none() && !affinity.excluded.is_empty() {
+                home.cause = cause();
+            }
+            home.preferred.extend(affinity.preferred);
+            home.avoided.extend(affinity.avoided);
+            home.excluded.extend(affinity.excluded);
+            home.preferred.extend(self.placed_with(&source, task));
+        }
+        Ok(home)
+    }
+
+    /// Lists the sources whose data is local to a node.
+    fn sources(&self, task: &Task) -> Vec<(DataSource, Kind)> {
+        let mounted = task.data_mounts(None).into_iter().filter_map(|mount| match mount.volume {
+            Some(volume) => is_kept(self.state, mount.source.as_str(), volume)
+                .then_some((mount.source, Kind::Volume)),
+            None => self.strict.then_some((mount.source, Kind::Bind)),
+        });
+        let declared = self.image_volumes(task).into_iter();
+        mounted.chain(declared.map(|source| (source, Kind::ImageVolume))).collect()
+    }
+
+    pub(super) fn affinity(
+        &self,
+        task: &Task,
+        kind: Kind,
+        copies: &Copies<'_>,
+        tentative: bool,
+    ) -> Result<Affinity, Undecided> {
+        let replica = is_replicated(self.state, task).then(|| task.replica());
+        let question = Question {
+            state: self.state,
+            task,
+            kind,
+            copies,
+            replica: replica.as_ref(),
+            replicas: replicas_with(self.state, task, copies.source),
+            tentative,
+        };
+        let affinity = question.affinity();
+        if self.strict || kind == Kind::Volume {
+            return affinity;
+        }
+        // Upgraded clusters keep running a task without such data rather than not at all.
+        let preferred = affinity.ok().and_then(|affinity| affinity.required).unwrap_or_default();
+        let others = copies.all.iter().map(|copy| copy.node.id);
+        let avoided = others.filter(|node| !preferred.contains(node)).collect();
+        Ok(Affinity { preferred, avoided, ..Affinity::default() })
+    }
+
+    /// Waits for tasks of removed or stopped services that still write to the task's data. A node
+    /// sees to that itself, but not across nodes, as on a network file system.
+    fn check_former_writers(&self, task: &Task) -> Result<(), Wait> {
+        let writes = |task: &Task| -> BTreeSet<DataSource> {
+            let mounts = task.data_mounts(None).into_iter();
+            mounts.filter(|mount| mount.writable).map(|mount| mount.source).collect()
+        };
+        let own = writes(task);
+        if own.is_empty() {
+            return Ok(());
+        }
+        let stopping = self.stopping().iter().filter(|other| other.service != task.service);
+        for other in stopping {
+            if let Some(source) = writes(other).intersection(&own).next() {
+                let (name, source) = (other.name(), source.describe());
+                return Err(Wait::for_data(&format!("the previous {name} still uses {source}")));
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits until the nodes have reported what they have at the sources of bind mounts.
+    fn check_reports(&self, task: &Task, now: Timestamp) -> Result<(), Wait> {
+        // A task that this round creates has no time of creation yet.
+        let until = task.status.at.after(REPORT_TIMEOUT);
+        if !self.strict || until <= now || task.status.state > TaskState::Pending {
+            return Ok(());
+        }
+        for mount in task.data_mounts(None).iter().filter(|mount| mount.volume.is_none()) {
+            let silent = self.state.nodes().find(|node| {
+                let description = &node.description;
+                node.status.state == NodeState::Ready
+                    && !node.is_away()
+                    && description.features.contains(&Feature::DataIdentity)
+                    && !description.data.copies.contains_key(&mount.source)
+                    && task.spec.constraints.iter().all(|constraint| node.meets(constraint))
+            });
+            if silent.is_some() {
+                let reason = format!("the nodes are checking {}", mount.source.describe());
+                return Err(Wait { until: Some(until), ..Wait::for_data(&reason) });
+            }
+        }
+        Ok(())
+    }
+
+    /// Lists the copies, and the command that chooses between them.
+    fn advice(&self, task: &Task, copies: &Copies<'_>, now: Timestamp) -> String {
+        let several = replicas_with(self.state, task, copies.source) > 1;
+        let replica =
+            if several { format!(" --replica {}", task.replica()) } else { String::new() };
+        let command = format!("weft volume use {} NODE{replica}", copies.source);
+        let with_data = copies.all.iter().filter(|copy| copy.has_data()).count();
+        let listed = copies.all.iter().filter(|copy| copy.had_data()).count();
+        let outdated = copies.all.iter().any(|copy| copies.is_outdated(copy));
+        if with_data > 0 && (listed > 1 || outdated) {
+            format!(
+                "copies: {}; `{command}` chooses one, and with `--empty` starts without the data",
+                copies.describe(now)
+            )
+        } else {
+            format!("there is no other copy; `{command} --empty` starts without the data")
+        }
+    }
+}
+
+/// Returns how many replicas of the task's service mount a source.
+fn replicas_with(state: &State, task: &Task, source: &DataSource) -> usize {
+    let service = state.service(task.service).filter(|_| is_replicated(state, task));
+    let replicas = service.and_then(|service| service.spec.mode.slots()).unwrap_or(1);
+    let next = Task { slot: task.slot.saturating_add(1), ..task.clone() };
+    let same_name = next.data_mounts(None).iter().any(|mount| mount.source == *source);
+    if same_name { usize::try_from(replicas).unwrap_or(usize::MAX) } else { 1 }
+}
+
+fn explain(source: &DataSource, why: &Undecided) -> String {
+    let source = source.describe();
+    match why {
+        Undecided::Lost(node, Content::Missing) => format!("node {node} no longer has {source}"),
+        Undecided::Lost(node, Content::Replaced) => {
+            format!("{source} on node {node} was removed and created again, with other files")
+        }
+        Undecided::Lost(node, _) => format!("{source} on node {node} is empty, but had data"),
+        Undecided::Several => format!("several nodes have data in {source}"),
+        Undecided::OnlyOutdated => {
+            format!("the current copy of {source} was on a node that was removed")
+        }
+    }
+}
+
+/// Explains that two sources of a task are on different nodes.
+fn apart(state: &State, sources: [(&DataSource, &BTreeSet<NodeId>); 2]) -> Wait {
+    let [first, second] = sources.map(|(source, nodes)| {
+        let nodes = nodes.iter().filter_map(|node| state.node(*node));
+        let names: Vec<&str> = nodes.map(|node| node.description.hostname.as_str()).collect();
+        format!("{} is on {}", source.describe(), names.join(" and "))
+    });
+    Wait { reason: format!("no suitable node: {first}, {second}"), until: None }
+}

@@ -1,0 +1,37 @@
+//! Checks that the node of a task that has not started yet is still the right one for its data.
+
+use crate::store::State;
+use crate::volumes::is_replicated;
+use crate::volumes::location::VolumeTable;
+use weft_proto::object::Task;
+use weft_proto::task_state::TaskState;
+use weft_proto::time::Timestamp;
+
+/// Returns why a task that has a node, and does not run yet, has to be scheduled again: the data
+/// there is lost, or the task that it replaces has written some elsewhere.
+pub fn misplaced(state: &State, task: &Task) -> Option<String> {
+    let node = state.node(task.node?)?;
+    // Comparing all nodes' copies is too slow for every task that starts.
+    let lost = || node.description.data.copies.values().any(|copy| copy.content.is_lost());
+    let suspect = task.status.state < TaskState::Running && (task.replaces.is_some() || lost());
+    (suspect && !is_allowed(state, task, true))
+        .then(|| "its node does not have its current data".to_owned())
+}
+
+/// Checks whether a prepared replacement may start, now that its predecessor has stopped. If that
+/// ran on another node with an empty volume, it may have written to it as it stopped, so its node
+/// has to report first.
+pub fn may_start(state: &State, task: &Task) -> bool {
+    is_allowed(state, task, false)
+}
+
+fn is_allowed(state: &State, task: &Task, tentative: bool) -> bool {
+    let may_have_data = task.spec.image.is_some() || !task.spec.mounts.is_empty();
+    // Others would get the same node again, which then makes them wait.
+    let Some(node) = task.node.filter(|_| may_have_data && is_replicated(state, task)) else {
+        return true;
+    };
+    // The time only appears in messages.
+    let home = VolumeTable::new(state).home_by_copies(task, tentative, Timestamp::default());
+    home.is_ok_and(|home| home.allows(node))
+}

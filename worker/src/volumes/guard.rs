@@ -1,0 +1,179 @@
+//! Keeps a task from starting on lost data, or beside another writer. Managers decide from reports
+//! that may be seconds old; this looks at the disk just before the start.
+
+use crate::task::{DataGuard, Waiting};
+use crate::volumes::NodeData;
+use crate::volumes::inventory::Inventory;
+use async_trait::async_trait;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::sleep;
+use weft_proto::TaskId;
+use weft_proto::object::{Content, Task};
+use weft_proto::spec::DataSource;
+
+/// Interval at which a waiting task's data is inspected again, if nothing else happens.
+const RECHECK: Duration = Duration::from_secs(2);
+
+#[async_trait]
+impl DataGuard for NodeData {
+    async fn before_prepare(&self, id: TaskId, waiting: &Waiting) -> Option<BTreeSet<DataSource>> {
+        loop {
+            let changed = self.next_change();
+            match self.sources_with_data(&self.wanted(id)?).await {
+                Ok(sources) => return Some(sources),
+                Err(reason) => waiting.show(reason),
+            }
+            changed.await;
+        }
+    }
+
+    async fn after_prepare(&self, id: TaskId, had_data: &BTreeSet<DataSource>) {
+        let Some(task) = self.wanted(id).filter(|task| task.spec.image.is_some()) else { return };
+        let mut inventory = self.inventory.lock().await;
+        inventory.survey.list(&*self.runtime).await;
+        let sources = inventory.sources(&task).into_keys();
+        for source in sources.filter(|source| !had_data.contains(source)) {
+            if matches!(source, DataSource::Volume(_)) {
+                inventory.populated(&task, &source).await;
+                inventory.refresh(&source, false).await;
+            }
+        }
+        self.publish(&inventory);
+    }
+
+    async fn before_start(&self, id: TaskId, waiting: &Waiting) -> Option<()> {
+        loop {
+            let changed = self.next_change();
+            match self.admit(&self.wanted(id)?).await {
+                Ok(number) => return self.until_stored(id, number).await,
+                Err(reason) => waiting.show(reason),
+            }
+            changed.await;
+        }
+    }
+}
+
+impl NodeData {
+    fn wanted(&self, id: TaskId) -> Option<Task> {
+        self.desired.borrow().tasks.get(&id).filter(|task| task.is_wanted()).cloned()
+    }
+
+    /// Returns a future that ends when something has changed since this call that a task may be
+    /// waiting for.
+    fn next_change(&self) -> impl Future<Output = ()> + use<> {
+        let (mut desired, mut tasks) = (self.desired.clone(), self.runtime.changes());
+        let mut report = self.link.report.subscribe();
+        desired.mark_unchanged();
+        tasks.mark_unchanged();
+        async move {
+            tokio::select! {
+                Ok(()) = desired.changed() => {}
+                Ok(()) = tasks.changed() => {}
+                Ok(()) = report.changed() => {}
+                () = sleep(RECHECK) => {}
+            }
+        }
+    }
+
+    /// Returns the sources of a task that have data, or why it has to wait.
+    async fn sources_with_data(&self, task: &Task) -> Result<BTreeSet<DataSource>, String> {
+        if !may_have_data(task) {
+            return Ok(BTreeSet::new());
+        }
+        let mut inventory = self.inventory.lock().await;
+        if !inventory.sources(task).is_empty() {
+            self.check(&mut inventory, task).await?;
+        }
+        let sources = inventory.sources(task).into_keys();
+        Ok(sources.filter(|source| !is_empty(&inventory, source)).collect())
+    }
+
+    /// Makes a task the writer of its data, or returns why it has to wait. Returns the number of the
+    /// report that the managers must have before it starts; 0: none.
+    async fn admit(&self, task: &Task) -> Result<u64, String> {
+        if !may_have_data(task) {
+            return Ok(0);
+        }
+        let inventory = &mut *self.inventory.lock().await;
+        if inventory.sources(task).is_empty() {
+            return Ok(0);
+        }
+        let desired = Arc::clone(&self.desired.borrow());
+        let seen = self.runtime.observe();
+        if let Some((other, source)) = inventory.other_writer(task, &desired, &seen) {
+            let source = source.describe();
+            return Err(format!("waiting for the previous {other} to stop: both use {source}"));
+        }
+        // The previous task may have emptied a volume itself.
+        inventory.update(&desired, &seen, false).await;
+        self.check(inventory, task).await?;
+        inventory.admit(task).await;
+        let has_new_volume = task.data_epoch.is_some()
+            && task.data_mounts(None).iter().any(|mount| {
+                mount.writable && mount.volume.is_some() && is_empty(inventory, &mount.source)
+            });
+        let number = if has_new_volume { inventory.next_number() } else { 0 };
+        let saved = inventory.save().await;
+        saved.map_err(|error| format!("cannot record which data it uses: {error}"))?;
+        self.publish(inventory);
+        Ok(number)
+    }
+
+    /// Inspects the data of a task, and returns why it must not be used.
+    async fn check(&self, inventory: &mut Inventory, task: &Task) -> Result<(), String> {
+        inventory.survey.list(&*self.runtime).await;
+        let mut checked = Ok(());
+        for source in inventory.sources(task).into_keys() {
+            inventory.refresh_for(task, &source).await;
+            if !inventory.is_tracked(&source) {
+                continue;
+            }
+            let (data, node) = (source.describe(), &self.hostname);
+            let (problem, empty) = match inventory.content(&source) {
+                Some(Content::Missing) => (format!("node {node} no longer has {data}"), " --empty"),
+                Some(Content::Emptied) => (format!("{data} is empty, but had data"), " --empty"),
+                Some(Content::Replaced) => {
+                    (format!("{data} was removed and created again, with other files"), "")
+                }
+                Some(_) => continue,
+                None => return Err(format!("waiting for {data}, which cannot be inspected now")),
+            };
+            checked = Err(format!(
+                "waiting for its data: {problem}; `weft volume use {source} {node}{empty}` starts \
+                 with what is there now"
+            ));
+        }
+        if checked.is_err() {
+            self.publish(inventory);
+        }
+        checked
+    }
+
+    /// Waits until the managers know that a task uses a volume that is still empty. If this node
+    /// failed before that, they would start its successor elsewhere without the data.
+    async fn until_stored(&self, id: TaskId, number: u64) -> Option<()> {
+        let (mut desired, mut requests) = (self.desired.clone(), self.link.requests.subscribe());
+        loop {
+            desired.mark_unchanged();
+            self.wanted(id)?;
+            if requests.borrow_and_update().as_ref().map_or(0, |known| known.stored) >= number {
+                return Some(());
+            }
+            tokio::select! {
+                changed = desired.changed() => changed.ok()?,
+                changed = requests.changed() => changed.ok()?,
+            }
+        }
+    }
+}
+
+/// Images may declare volumes.
+fn may_have_data(task: &Task) -> bool {
+    task.spec.image.is_some() || !task.spec.mounts.is_empty()
+}
+
+fn is_empty(inventory: &Inventory, source: &DataSource) -> bool {
+    matches!(inventory.content(source), Some(Content::Absent | Content::Empty))
+}

@@ -1,0 +1,347 @@
+//! Tracks what the node's volumes and bind mounts hold, and which tasks write to them.
+
+use crate::desired::Desired;
+use crate::volumes::inspect::{DataId, Found, Query};
+use crate::volumes::ledger::{Ledger, LedgerFile};
+use crate::volumes::record::Record;
+use crate::volumes::survey::Survey;
+use crate::volumes::writers::{Writer, conflict};
+use crate::volumes::{DataRequests, VolumeReport};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::PathBuf;
+use weft_proto::object::{Content, DataReport, Replica, Task};
+use weft_proto::spec::DataSource;
+use weft_proto::time::Timestamp;
+use weft_proto::{NodeId, TaskId};
+use weft_runtime::TaskObservation;
+
+/// Maximum number of reported volumes, and of reported bind mounts. The managers keep every node's
+/// report in memory.
+const MAX_REPORTED: usize = 1_000;
+
+/// Precision of reported times, in milliseconds. Each change of a report is a write to the
+/// cluster's state.
+const MINUTE_MS: i64 = 60_000;
+
+/// A task that runs or is about to, or that has stopped since its sources were last inspected.
+#[derive(Debug)]
+struct User {
+    replica: Replica,
+    writes: BTreeSet<DataSource>,
+    /// Number of its sources that were tracked when it was admitted.
+    tracked: usize,
+    stopped: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct Inventory {
+    /// The node's ID and host name, which names of volumes may contain.
+    node: (NodeId, String),
+    pub(super) survey: Survey,
+    ledger: Ledger,
+    file: LedgerFile,
+    found: BTreeMap<DataSource, Found>,
+    users: BTreeMap<TaskId, User>,
+    new_id: fn() -> u64,
+}
+
+impl Inventory {
+    pub(super) fn open(
+        node: (NodeId, String),
+        dir: PathBuf,
+        file: PathBuf,
+        new_id: fn() -> u64,
+    ) -> Self {
+        let (file, ledger) = LedgerFile::open(file);
+        let (found, users) = (BTreeMap::new(), BTreeMap::new());
+        Inventory { node, survey: Survey::new(dir), ledger, file, found, users, new_id }
+    }
+
+    /// Returns the sources that a task mounts or its image declares, and whether it can write to
+    /// each.
+    pub(super) fn sources(&self, task: &Task) -> BTreeMap<DataSource, bool> {
+        let mut sources = BTreeMap::new();
+        for mount in task.data_mounts(Some((self.node.0, &self.node.1))) {
+            *sources.entry(mount.source).or_default() |= mount.writable;
+        }
+        if task.spec.image.is_some() {
+            let prefix = task.volume_prefix();
+            let remembered = self.ledger.records.keys().map(DataSource::as_str);
+            let names = self.survey.names().map(String::as_str).chain(remembered);
+            let declared =
+                names.filter(|name| name.starts_with(&prefix) && task.keeps_image_volume(name));
+            sources.extend(declared.map(|name| (DataSource::Volume(name.to_owned()), true)));
+        }
+        sources
+    }
+
+    /// Checks whether the node watches over a source. Bind mounts count only if the managers ask
+    /// about them, which they do not in upgraded clusters.
+    pub(super) fn is_tracked(&self, source: &DataSource) -> bool {
+        matches!(source, DataSource::Volume(_)) || self.ledger.requested.contains(source)
+    }
+
+    /// Returns what a source held when it was last inspected; `None` if that failed.
+    pub(super) fn content(&self, source: &DataSource) -> Option<Content> {
+        let found = Some(*self.found.get(source)?);
+        Some(self.ledger.records.get(source).unwrap_or(&Record::default()).content(found))
+    }
+
+    /// Inspects a source, and updates what is remembered of it.
+    pub(super) async fn refresh(&mut self, source: &DataSource, walk: bool) {
+        let record = self.ledger.records.get(source);
+        let query = Query {
+            volume: false,
+            walk: walk || record.is_some_and(Record::needs_fingerprint),
+            mark: record.filter(|record| record.wants_id()).map(|_| DataId((self.new_id)())),
+        };
+        let Some(found) = self.survey.inspect(source, record, query).await else {
+            self.found.remove(source);
+            return;
+        };
+        self.found.insert(source.clone(), found);
+        let written = self.is_written(source);
+        if let Some(record) = self.ledger.records.get_mut(source) {
+            // An engine creates such a volume again whenever it is mounted.
+            let remote = found == Found::Shared && matches!(source, DataSource::Volume(_));
+            if remote {
+                self.ledger.records.remove(source);
+            } else {
+                record.update(found, written);
+            }
+        }
+    }
+
+    /// Inspects the sources of a task, as the kind of volume that it uses.
+    pub(super) async fn refresh_for(&mut self, task: &Task, source: &DataSource) {
+        if !self.is_tracked(source) {
+            return;
+        }
+        self.remember(task, source);
+        self.refresh(source, false).await;
+        // With a record, files that the engine copies from the image would at once count as data.
+        if self.ledger.records.get(source).is_some_and(Record::is_blank) && !self.is_written(source)
+        {
+            self.ledger.records.remove(source);
+        }
+    }
+
+    fn remember(&mut self, task: &Task, source: &DataSource) -> &mut Record {
+        let of_process = task.spec.image.is_none() && matches!(source, DataSource::Volume(_));
+        let record = self.ledger.records.entry(source.clone()).or_default();
+        record.set_kind(of_process);
+        if let Some(device) = self.survey.device(source).filter(|_| !of_process) {
+            record.device = Some(device.clone());
+        }
+        record
+    }
+
+    /// Notes that a volume without data has just been filled from the image of a task.
+    pub(super) async fn populated(&mut self, task: &Task, source: &DataSource) {
+        let record = self.remember(task, source).clone();
+        let query = Query { walk: true, ..Query::default() };
+        let found = self.survey.inspect(source, Some(&record), query).await;
+        if let Some(found) = found.filter(|_| !self.is_written(source)) {
+            self.remember(task, source).populated(found);
+        }
+    }
+
+    /// Registers a task that runs or is about to.
+    pub(super) async fn admit(&mut self, task: &Task) {
+        let sources = self.sources(task);
+        for (source, writable) in &sources {
+            if !self.is_tracked(source) {
+                continue;
+            }
+            let is_bind = matches!(source, DataSource::Bind(_));
+            self.remember(task, source);
+            if let Some(epoch) = task.data_epoch.filter(|_| *writable) {
+                self.refresh(source, is_bind).await;
+                let fingerprint = match self.found.get(source) {
+                    Some(Found::Local(files)) if is_bind => files.fingerprint,
+                    Some(Found::Special | Found::Shared) => continue,
+                    Some(Found::Local(_) | Found::Absent | Found::Opaque) | None => None,
+                };
+                self.remember(task, source).claim(task.replica(), epoch, fingerprint);
+            }
+            self.refresh(source, false).await;
+        }
+        let user = User {
+            replica: task.replica(),
+            writes: self.writes(task),
+            tracked: self.tracked(task),
+            stopped: false,
+        };
+        self.users.insert(task.id, user);
+    }
+
+    fn tracked(&self, task: &Task) -> usize {
+        self.sources(task).keys().filter(|source| self.is_tracked(source)).count()
+    }
+
+    fn writes(&self, task: &Task) -> BTreeSet<DataSource> {
+        let stores = |source: &DataSource| self.found.get(source) != Some(&Found::Special);
+        let sources = self.sources(task).into_iter();
+        sources.filter(|(source, writable)| *writable && stores(source)).map(|(s, _)| s).collect()
+    }
+
+    fn is_written(&self, source: &DataSource) -> bool {
+        self.users.values().any(|user| user.writes.contains(source))
+    }
+
+    /// Returns a task that `task` has to wait for, and the source that both write to.
+    pub(super) fn other_writer(
+        &self,
+        task: &Task,
+        desired: &Desired,
+        seen: &BTreeMap<TaskId, TaskObservation>,
+    ) -> Option<(String, DataSource)> {
+        let own = self.writes(task);
+        if own.is_empty() {
+            return None;
+        }
+        seen.iter().filter(|(id, _)| **id != task.id).find_map(|(id, seen)| {
+            let user = self.users.get(id);
+            if !runs(seen) && (user.is_none() || seen.exit().is_some()) {
+                return None;
+            }
+            let other = desired.tasks.get(id);
+            let sources = other.map(|other| self.writes(other));
+            let sources = sources.as_ref().or(user.map(|user| &user.writes));
+            let source = conflict(task, &own, Writer { task: other, sources })?;
+            let name = other.map(Task::name).or(user.map(|user| user.replica.to_string()));
+            Some((name.unwrap_or_else(|| format!("task {}", id.short())), source.clone()))
+        })
+    }
+
+    /// Takes in the managers' requests.
+    pub(super) fn request(&mut self, requests: &DataRequests) {
+        self.ledger.number = self.ledger.number.max(requests.stored);
+        self.ledger.requested.clone_from(&requests.sources);
+        for (source, choice) in &requests.choices {
+            let of_process = self.survey.is_only_of_processes(source);
+            let record = self.ledger.records.entry(source.clone()).or_default();
+            if record.is_blank() {
+                record.set_kind(of_process);
+            }
+            record.choose(choice);
+        }
+    }
+
+    /// Forgets a volume that was deleted on request.
+    pub(super) fn forget(&mut self, name: &str) {
+        let source = DataSource::Volume(name.to_owned());
+        self.ledger.records.remove(&source);
+        self.found.remove(&source);
+    }
+
+    /// Inspects sources: `all` of them, or those whose first write is awaited and those of tasks
+    /// that have stopped.
+    pub(super) async fn update(
+        &mut self,
+        desired: &Desired,
+        seen: &BTreeMap<TaskId, TaskObservation>,
+        all: bool,
+    ) {
+        // Tasks that an earlier daemon started, or whose sources were not all known.
+        for task in desired.tasks.values().filter(|task| seen.get(&task.id).is_some_and(runs)) {
+            let user = self.users.get(&task.id);
+            if user.is_none_or(|user| all && user.tracked < self.tracked(task)) {
+                self.admit(task).await;
+            }
+        }
+        for (id, user) in &mut self.users {
+            user.stopped = seen.get(id).is_none_or(|seen| seen.exit().is_some());
+        }
+        let stopped = self.users.values().filter(|user| user.stopped);
+        let mut due: BTreeSet<DataSource> =
+            stopped.flat_map(|user| &user.writes).chain(self.awaited()).cloned().collect();
+        if all {
+            due.extend(self.reported());
+            self.found.retain(|source, _| due.contains(source));
+        }
+        due.retain(|source| self.is_tracked(source) || self.ledger.records.contains_key(source));
+        for source in &due {
+            self.refresh(source, self.is_candidate(source)).await;
+        }
+        // A task counts until its last writes have been seen.
+        let found = &self.found;
+        let seen_last = |source: &DataSource| found.contains_key(source) || !due.contains(source);
+        self.users.retain(|_, user| !user.stopped || !user.writes.iter().all(seen_last));
+        // Before the first assignments, a running task may not be known.
+        let unknown = seen.iter().any(|(id, seen)| runs(seen) && !self.users.contains_key(id));
+        let users = &self.users;
+        self.ledger.records.retain(|source, record| {
+            let writers = || users.values().filter(|user| user.writes.contains(source));
+            if due.contains(source) && found.contains_key(source) && !unknown {
+                record.release(|replica| writers().any(|user| user.replica == *replica));
+            }
+            !record.is_blank() || writers().next().is_some()
+        });
+    }
+
+    /// Lists the sources whose report changes with the next write of a running task.
+    pub(super) fn awaited(&self) -> impl Iterator<Item = &DataSource> {
+        let awaits = |source: &&DataSource| {
+            self.ledger.records.get(*source).is_some_and(Record::awaits_write)
+        };
+        self.users.values().flat_map(|user| &user.writes).filter(awaits)
+    }
+
+    /// Checks whether a user may have to compare this copy with others: a service mounts it, and no
+    /// task has used it here.
+    fn is_candidate(&self, source: &DataSource) -> bool {
+        matches!(source, DataSource::Volume(_))
+            && self.ledger.requested.contains(source)
+            && !self.ledger.records.contains_key(source)
+    }
+
+    /// Lists the sources to report, those that tasks have used first.
+    fn reported(&self) -> BTreeSet<DataSource> {
+        let is_bind = |source: &&DataSource| matches!(source, DataSource::Bind(_));
+        let binds = self.ledger.requested.iter().filter(is_bind).take(MAX_REPORTED).cloned();
+        let volumes = self.survey.names().map(|name| DataSource::Volume(name.clone()));
+        let records = self.ledger.records.keys().take(2 * MAX_REPORTED).cloned();
+        records.chain(binds).chain(volumes.take(MAX_REPORTED)).collect()
+    }
+
+    /// Raises the number of the next report, and returns it.
+    pub(super) fn next_number(&mut self) -> u64 {
+        self.ledger.number = self.ledger.number.max(1).saturating_add(1);
+        self.ledger.number
+    }
+
+    /// Writes and syncs what is remembered.
+    pub(super) async fn save(&mut self) -> io::Result<()> {
+        self.file.save(&self.ledger).await
+    }
+
+    /// Fills in the node's report.
+    pub(super) fn report(&self, report: &mut VolumeReport) {
+        if self.survey.is_complete() {
+            report.names = Some(self.survey.names().take(MAX_REPORTED).cloned().collect());
+        }
+        let copies = self.reported().into_iter().filter_map(|source| {
+            let found = self.found.get(&source).copied();
+            let mut copy = match self.ledger.records.get(&source) {
+                Some(record) => record.report(found, self.is_written(&source)),
+                None => Record::default().report(Some(found?), false),
+            };
+            if let (true, Some(Found::Local(files))) = (self.is_candidate(&source), found) {
+                let minute = |at: Timestamp| at.as_millis() - at.as_millis() % MINUTE_MS;
+                copy.modified = files.modified.map(|at| Timestamp::from_millis(minute(at)));
+            }
+            Some((source, copy))
+        });
+        let copies: BTreeMap<_, _> = copies.collect();
+        // An empty report means that the node has not looked yet, so it only follows another one.
+        if !copies.is_empty() || !report.data.is_empty() || self.ledger.number > 0 {
+            report.data = DataReport { number: self.ledger.number.max(1), copies };
+        }
+    }
+}
+
+fn runs(seen: &TaskObservation) -> bool {
+    matches!(seen, TaskObservation::Starting | TaskObservation::Running { .. })
+}
