@@ -36,12 +36,14 @@ impl SentDataRequests {
         // A node does not learn the names of volumes that it does not have.
         let concerns = |source: &&DataSource| match source {
             DataSource::Volume(name) => node.description.volumes.contains(name),
-            DataSource::Bind(_) => strict,
+            DataSource::Bind(_) => true,
         };
         let sources: BTreeSet<_> = state.data_sources().iter().filter(concerns).collect();
         let requests = wire::DataRequests {
             stored: node.description.data.number,
-            sources: sources.into_iter().map(ToString::to_string).collect(),
+            sources: sources.iter().map(ToString::to_string).collect(),
+            guard_binds: strict
+                && sources.iter().any(|source| matches!(source, DataSource::Bind(_))),
             choices: wire_choices(&node.data_choices),
         };
         if requests == self.sent {

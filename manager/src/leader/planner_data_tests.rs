@@ -35,7 +35,9 @@ impl Rig {
                 copy.choice = choice.id;
             }
             let writes = |task: &Task| {
-                task.status.state == TaskState::Running && !task.spec.env.iter().any(|v| v == IDLE)
+                task.is_wanted()
+                    && task.status.state == TaskState::Running
+                    && !task.spec.env.iter().any(|v| v == IDLE)
             };
             for task in view.tasks_of_node(node.id).filter(|task| writes(task)) {
                 let mounts = task.data_mounts(Some((known.id, &known.description.hostname)));

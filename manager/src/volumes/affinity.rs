@@ -84,15 +84,19 @@ impl<'a> Question<'a> {
             return Ok(newest.first().copied());
         }
         // Release 0.2.0 has no epochs, and a node may fail before it reports one.
-        let last = self
-            .state
+        let last = self.last_node();
+        let own = newest.into_iter().find(|copy| Some(copy.node.id) == last);
+        own.map(Some).ok_or(Undecided::Several)
+    }
+
+    /// Returns the node of the slot's previous task.
+    fn last_node(&self) -> Option<NodeId> {
+        self.state
             .tasks_of_service(self.task.service)
             .filter(|other| other.slot == self.task.slot && other.id != self.task.id)
             .filter(|other| other.node.is_some())
-            .max_by_key(|other| other.meta.created_at)
-            .and_then(|last| last.node);
-        let own = newest.into_iter().find(|copy| Some(copy.node.id) == last);
-        own.map(Some).ok_or(Undecided::Several)
+            .max_by_key(|other| other.meta.created_at)?
+            .node
     }
 
     /// Returns the replica's epoch on a copy; `None` if the copy is not one of its own.
@@ -163,7 +167,10 @@ impl<'a> Question<'a> {
         // Services that mount one source are meant to share it, even before it has data.
         let of_others = |copy: &Copy<'_>| copy.slots.iter().any(|(id, _)| *id != self.task.service);
         let mut preferred = self.nodes(|copy| of_others(copy) && !self.is_siblings(copy));
-        if preferred.is_empty() && self.kind != Kind::Bind {
+        if self.kind == Kind::Bind {
+            // Tasks of release 0.2.0 leave no record of what they wrote.
+            preferred.extend(required.as_ref().and_then(|_| self.last_node()));
+        } else if preferred.is_empty() {
             preferred = self.nodes(|copy| !self.is_siblings(copy));
         }
         Ok(Affinity {

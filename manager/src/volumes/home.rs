@@ -3,7 +3,7 @@
 
 use crate::store::State;
 use crate::volumes::affinity::{Affinity, Kind, Question, Undecided};
-use crate::volumes::copies::Copies;
+use crate::volumes::copies::{Copies, Copy};
 use crate::volumes::location::VolumeTable;
 use crate::volumes::{is_kept, is_replicated};
 use std::collections::BTreeSet;
@@ -115,7 +115,9 @@ impl VolumeTable<'_> {
             home.preferred.extend(affinity.preferred);
             home.avoided.extend(affinity.avoided);
             home.excluded.extend(affinity.excluded);
-            home.preferred.extend(self.placed_with(&source, task));
+            if self.strict {
+                home.preferred.extend(self.placed_with(&source, task));
+            }
         }
         Ok(home)
     }
@@ -125,7 +127,7 @@ impl VolumeTable<'_> {
         let mounted = task.data_mounts(None).into_iter().filter_map(|mount| match mount.volume {
             Some(volume) => is_kept(self.state, mount.source.as_str(), volume)
                 .then_some((mount.source, Kind::Volume)),
-            None => self.strict.then_some((mount.source, Kind::Bind)),
+            None => Some((mount.source, Kind::Bind)),
         });
         let declared = self.image_volumes(task).into_iter();
         mounted.chain(declared.map(|source| (source, Kind::ImageVolume))).collect()
@@ -153,9 +155,11 @@ impl VolumeTable<'_> {
             return affinity;
         }
         // Upgraded clusters keep running a task without such data rather than not at all.
-        let preferred = affinity.ok().and_then(|affinity| affinity.required).unwrap_or_default();
-        let others = copies.all.iter().map(|copy| copy.node.id);
-        let avoided = others.filter(|node| !preferred.contains(node)).collect();
+        let Affinity { required, preferred: own, .. } = affinity.unwrap_or_default();
+        let with_data = required.unwrap_or_default();
+        let preferred = if own.is_disjoint(&with_data) { with_data } else { &own & &with_data };
+        let stale = |copy: &&Copy<'_>| copy.content.is_lost() || copies.is_outdated(copy);
+        let avoided = copies.all.iter().filter(stale).map(|copy| copy.node.id).collect();
         Ok(Affinity { preferred, avoided, ..Affinity::default() })
     }
 

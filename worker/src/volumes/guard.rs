@@ -127,7 +127,7 @@ impl NodeData {
         let mut checked = Ok(());
         for source in inventory.sources(task).into_keys() {
             inventory.refresh_for(task, &source).await;
-            if !inventory.is_tracked(&source) {
+            if !inventory.is_guarded(&source) {
                 continue;
             }
             let (data, node) = (source.describe(), &self.hostname);
