@@ -113,6 +113,25 @@ impl Docker {
         self.wait(rig)
     }
 
+    /// Starts the daemon after [`Rig::cut_power`], without its runtime state.
+    pub fn boot(&mut self, rig: &Rig) -> anyhow::Result<()> {
+        self.daemon.wait()?;
+        fs::remove_dir_all(self.dir.join(RUN_DIR))?;
+        fs::remove_file(self.dir.join("pid"))?;
+        self.host.sh(&["sysctl", "-qw", "net.ipv4.ip_forward=0"])?;
+        self.start_again(rig)
+    }
+
+    /// Directory with a subdirectory for each volume.
+    pub fn volumes_dir(&self) -> PathBuf {
+        self.dir.join("data/volumes")
+    }
+
+    /// The daemon's log file.
+    pub fn log_file(&self) -> PathBuf {
+        self.dir.join("log")
+    }
+
     /// Restarts the daemon gracefully, as a package upgrade does.
     pub fn restart(&mut self, rig: &Rig) -> anyhow::Result<()> {
         kill(Pid::from_raw(i32::try_from(self.daemon.id())?), Signal::SIGTERM)?;

@@ -1,12 +1,12 @@
 //! Controls one host: runs programs on it, and injects network and power failures.
 
 use std::collections::BTreeSet;
-use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
+use std::{fs, io};
 
 use nix::sched::CloneFlags;
 use serde_json::Value;
@@ -17,6 +17,7 @@ use crate::error::RigError;
 use crate::guest::client::Job;
 use crate::guest::{GuestConfig, client};
 use crate::layout::{Layout, MARKER};
+use crate::mount_namespace::MountNamespace;
 use crate::netns::Netns;
 use crate::process::Owner;
 use crate::rig::{HOST_LINK, WIRE};
@@ -42,6 +43,7 @@ struct Inner {
     layout: Layout,
     weft: Mutex<PathBuf>,
     netns: Netns,
+    mounts: Mutex<Option<MountNamespace>>,
     slot: ChildSlot,
     containers: OnceLock<ContainerTasks>,
 }
@@ -70,6 +72,7 @@ impl Host {
             layout: rig.layout.clone(),
             weft: Mutex::new(rig.weft.clone()),
             netns: Netns::at(&rig.layout.netns(&host.name)),
+            mounts: Mutex::new(None),
             slot: ChildSlot::default(),
             containers: OnceLock::new(),
         }))
@@ -83,6 +86,35 @@ impl Host {
 
     pub(crate) fn containers(&self) -> Option<&ContainerTasks> {
         self.0.containers.get()
+    }
+
+    /// Makes the programs that start on this host from now on see the directory `source` at
+    /// `target`, so that one path can mean another directory on each host. They get a mount
+    /// namespace of their own, and start in its root directory.
+    ///
+    /// # Errors
+    /// [`RigError::File`] if a directory cannot be created or mounted.
+    pub fn mount_private(&self, source: &Path, target: &Path) -> Result<(), RigError> {
+        let namespace = fs::create_dir_all(source)
+            .and_then(|()| fs::create_dir_all(target))
+            .and_then(|()| MountNamespace::create(source, target))
+            .map_err(|source| RigError::File { op: "mount", path: target.to_owned(), source })?;
+        *self.mounts() = Some(namespace);
+        Ok(())
+    }
+
+    /// Unmounts what its programs have mounted, and empties the daemon's run directory.
+    pub(crate) fn clear_run_dir(&self) -> io::Result<()> {
+        if let Some(namespace) = self.mounts().as_mut() {
+            *namespace = namespace.renewed()?;
+        }
+        let dir = self.run_dir();
+        mounts::unmount_below(&dir)?;
+        if dir.exists() { fs::remove_dir_all(dir) } else { Ok(()) }
+    }
+
+    fn mounts(&self) -> MutexGuard<'_, Option<MountNamespace>> {
+        self.0.mounts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Name, which is also its host name.
@@ -186,6 +218,7 @@ impl Host {
         self.netns().run(|| {
             nix::sched::unshare(CloneFlags::CLONE_NEWUTS)?;
             nix::unistd::sethostname(self.name())?;
+            self.mounts().as_ref().map_or(Ok(()), MountNamespace::enter)?;
             command.spawn()
         })
     }

@@ -21,6 +21,7 @@ mod host;
 pub mod layout;
 pub mod leftovers;
 mod link;
+mod mount_namespace;
 pub mod mounts;
 mod netns;
 pub mod nsenter;

@@ -92,6 +92,13 @@ impl Links {
         set.execute().await.map_err(|source| fail("set the MTU of", link, source))
     }
 
+    /// Sets the MAC address of a link.
+    pub(crate) async fn set_mac(&self, link: &str, mac: [u8; 6]) -> Result<(), RigError> {
+        let message = LinkUnspec::new_with_name(link).address(mac.to_vec());
+        let set = self.handle.link().change(message.build());
+        set.execute().await.map_err(|source| fail("set the MAC address of", link, source))
+    }
+
     /// Renames a link, which must be down.
     pub(crate) async fn rename(&self, link: &str, name: &str) -> Result<(), RigError> {
         let index = self.index(link).await?;

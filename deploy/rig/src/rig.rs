@@ -17,7 +17,7 @@ use crate::layout::Layout;
 use crate::netns::Netns;
 use crate::process::ProcessId;
 use crate::state::{HostState, RigState};
-use crate::{guest, link, poll, subnet, teardown};
+use crate::{guest, link, mounts, poll, subnet, teardown};
 use weft_proto::error_chain::error_chain;
 
 /// Namespace with the bridge that connects all hosts.
@@ -170,6 +170,28 @@ impl Rig {
         self.host_at(CLIENT, Some(subnet::CLIENT), None)
     }
 
+    /// Cuts the power of a host that is not a guest. Its processes, its mounts, the daemon's run
+    /// directory and everything in its network namespace are gone; unlike on a guest, data that was
+    /// not synced survives. It stays disconnected until [`Host::heal`].
+    ///
+    /// # Errors
+    /// As [`Host::kill_all`] and [`Rig::host`].
+    pub fn cut_power(&self, host: &Host) -> Result<(), RigError> {
+        host.cut()?;
+        // The daemon goes first, or it would see its tasks fail.
+        host.kill_daemon()?;
+        host.kill_all()?;
+        let wire = Netns::at(&self.layout().netns(WIRE));
+        wire.run(|| link::with_links(async |links| links.remove(&port(host.name())).await))??;
+        let netns = host.netns().path();
+        mounts::unmount_below(netns)
+            .and_then(|()| fs::remove_file(netns))
+            .and_then(|()| host.clear_run_dir())
+            .map_err(|source| RigError::File { op: "reset", path: host.dir(), source })?;
+        connect(host)?;
+        host.cut()
+    }
+
     /// Connects the machine itself to the rig's network, at .1, so that the user's `curl` reaches
     /// the hosts.
     ///
@@ -274,18 +296,7 @@ impl Rig {
             path: dir,
             source,
         })?;
-        let netns = Netns::create(&layout.netns(name))?;
-        plug_in(&Netns::at(&layout.netns(WIRE)), &netns, &port(name), HOST_LINK)?;
-        if guest.is_some() {
-            guest::wire(&netns)?;
-        } else {
-            netns.run(|| {
-                link::with_links(async |links| {
-                    links.address(HOST_LINK, addr, subnet.prefix_len()).await?;
-                    links.set_up(HOST_LINK, true).await
-                })
-            })??;
-        }
+        connect(&host)?;
         inner.hosts.push(host.clone());
         Ok(host)
     }
@@ -303,6 +314,24 @@ impl Drop for Rig {
             eprintln!("{}", error_chain(&error));
         }
     }
+}
+
+/// Creates the network namespace of a host, and connects it to the bridge.
+fn connect(host: &Host) -> Result<(), RigError> {
+    let netns = Netns::create(host.netns().path())?;
+    plug_in(&Netns::at(&host.layout().netns(WIRE)), &netns, &port(host.name()), HOST_LINK)?;
+    if host.guest_config().is_some() {
+        return guest::wire(&netns);
+    }
+    // Locally administered, and the same after a power cut: other hosts have cached it.
+    let [a, b, c, d] = host.addr().octets();
+    netns.run(|| {
+        link::with_links(async |links| {
+            links.set_mac(HOST_LINK, [2, 0, a, b, c, d]).await?;
+            links.address(HOST_LINK, host.addr(), host.bits()).await?;
+            links.set_up(HOST_LINK, true).await
+        })
+    })?
 }
 
 /// Creates the veth pair between the bridge and `host`.

@@ -261,3 +261,30 @@ fn a_program_enters_all_namespaces_of_a_task() {
     rig.down().unwrap();
     child.wait().unwrap();
 }
+
+#[test]
+fn a_power_cut_leaves_only_the_files_of_a_host_and_its_private_directory() {
+    let rig = rig("power-cut");
+    let (n1, n2) = (rig.host("n1").unwrap(), rig.host("n2").unwrap());
+    let common = rig.layout().run.join("srv");
+    let sh = |host: &Host, script: &str| {
+        host.sh(&["sh", "-ec", &format!("cd {}; {script}", common.display())]).unwrap()
+    };
+    for host in [&n1, &n2] {
+        host.mount_private(&host.dir().join("srv"), &common).unwrap();
+        assert!(sh(host, "hostname >name").success());
+    }
+    let leave = "mkdir m; mount -t tmpfs none m; touch m/file; ip link add left type bridge";
+    assert!(sh(&n1, leave).success());
+    let look = "cat name; ls m; ip -o link | grep -o left || true";
+    assert_eq!(sh(&n1, look).stdout, "n1\nfile\nleft\n");
+
+    rig.cut_power(&n1).unwrap();
+    assert_eq!(sh(&n1, look).stdout, "n1\n");
+    assert_eq!(sh(&n2, "cat name").stdout, "n2\n");
+    let (_listener, addr) = listen(&n2);
+    assert!(connect(&n1, addr).is_err(), "a host without power sent a packet");
+    n1.heal().unwrap();
+    rig.wait_for("n2 responds to n1", TIMEOUT, || connect(&n1, addr).ok()).unwrap();
+    rig.down().unwrap();
+}
