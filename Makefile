@@ -145,3 +145,19 @@ keys-soak: ## rotate keys every second for [MINUTES=10] while leaders die and no
 	$(BUILD_WEFT)
 	$(RUN) --example chaos -- keys --minutes $(or $(MINUTES),10) \
 		$(if $(SEED),--seed $(SEED))
+
+.PHONY: data-model postgres-trial data-upgrade
+
+data-model: deps ## check containers' data after each of [STEPS=2000] random steps [SEED=..] [ARGS=--keep-going]
+	$(BUILD_WEFT)
+	$(RUN) --example data -- model $(if $(STEPS),--steps $(STEPS)) $(if $(SEED),--seed $(SEED)) \
+		$(if $(SERVICES),--services $(SERVICES)) $(ARGS)
+
+postgres-trial: deps ## put PostgreSQL under load through updates and power cuts, and check every row
+	$(BUILD_WEFT)
+	$(RUN) --example data -- postgres $(ARGS)
+
+data-upgrade: deps ## check that containers keep their data in an upgrade from FROM=COMMIT [ARGS=--workers-first]
+	$(BUILD_WEFT)
+	old=$$(CARGO="$(CARGO)" deploy/build-commit.sh "$(FROM)") && \
+		$(RUN) --example data -- upgrade --from "$$old" $(ARGS)

@@ -9,6 +9,7 @@
 
 pub mod checker;
 pub mod cycles;
+pub mod data;
 pub mod failover;
 pub mod history;
 pub mod keys;

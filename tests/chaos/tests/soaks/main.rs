@@ -1,6 +1,7 @@
 //! Runs short soak tests with fixed seeds, and tests the loss of managers, disks and quorum.
 
 mod cycles;
+mod data;
 mod faults;
 mod keys;
 mod leader;

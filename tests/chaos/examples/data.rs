@@ -1,0 +1,92 @@
+//! Runs the long tests of data in containers: `make data-model`, `make postgres-trial` and
+//! `make data-upgrade`.
+#![forbid(unsafe_code)]
+
+use clap::{Parser, Subcommand};
+use std::hash::{BuildHasher, RandomState};
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+use weft_chaos::data::{model_test, postgres, upgrade};
+use weft_chaos::upgrade::Binaries;
+
+/// Checks that the data of containers is never lost or written twice.
+#[derive(Debug, Parser)]
+struct Arguments {
+    #[command(subcommand)]
+    test: Test,
+    /// Binary under test [default: the one that was built with this program]
+    #[arg(long, global = true)]
+    weft: Option<PathBuf>,
+    /// Directory for the logs of a failure [default: a new temporary directory]
+    #[arg(long, global = true)]
+    logs: Option<PathBuf>,
+}
+
+#[derive(Debug, Subcommand)]
+enum Test {
+    /// Take random steps, and check the promises about data after each
+    Model {
+        /// Random seed [default: another one each time]
+        #[arg(long)]
+        seed: Option<u64>,
+        /// Number of steps
+        #[arg(long, default_value_t = 2000)]
+        steps: usize,
+        /// Number of services that take steps at the same time
+        #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u32).range(1..))]
+        services: u32,
+        /// Time that the cluster has to settle after a step, in seconds
+        #[arg(long, default_value_t = weft_tests::TIMEOUT.as_secs())]
+        timeout: u64,
+        /// Report every violation instead of stopping at the first
+        #[arg(long)]
+        keep_going: bool,
+    },
+    /// Put PostgreSQL under load through updates and power cuts
+    Postgres,
+    /// Check that services keep their tasks and their data through an upgrade
+    Upgrade {
+        /// Binary to upgrade from
+        #[arg(long)]
+        from: PathBuf,
+        /// Upgrade the workers before the manager
+        #[arg(long)]
+        workers_first: bool,
+    },
+}
+
+fn main() -> ExitCode {
+    let started = Instant::now();
+    match run(Arguments::parse()) {
+        Ok(()) => {
+            println!("passed in {} s", started.elapsed().as_secs());
+            ExitCode::SUCCESS
+        }
+        Err(error) => {
+            eprintln!("data: {error:#}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn run(arguments: Arguments) -> anyhow::Result<()> {
+    let weft = arguments.weft.map_or_else(weft_tests::weft_binary, Ok)?;
+    let temporary = || std::env::temp_dir().join(format!("weft-data-{}", std::process::id()));
+    let logs = arguments.logs.unwrap_or_else(temporary);
+    match arguments.test {
+        Test::Model { seed, steps, services, timeout, keep_going } => {
+            let seed = seed.unwrap_or_else(|| RandomState::new().hash_one("seed") >> 32);
+            let timeout = Duration::from_secs(timeout);
+            let options =
+                model_test::Options { weft, seed, steps, services, timeout, keep_going, logs };
+            println!("{}", options.command());
+            println!("{} steps violated no promise", model_test::run(&options)?);
+            Ok(())
+        }
+        Test::Postgres => postgres::run(&weft, &logs),
+        Test::Upgrade { from, workers_first } => {
+            upgrade::run(&Binaries { old: from, new: weft.canonicalize()? }, workers_first, &logs)
+        }
+    }
+}
