@@ -5,6 +5,10 @@ use crate::data::observation::{Node, Observation, Task};
 use crate::data::violation::{Promise, Violation};
 use std::collections::BTreeSet;
 
+/// A task survives `docker restart` if that is over before its node notices. It has survived when it
+/// has written this many records again, which takes 5 s.
+const RECORDS_AFTER_RESTART: u32 = 25;
+
 /// What becomes of a replica that is meant to run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Outcome {
@@ -111,11 +115,12 @@ fn runs(service: &Service, slot: u32, replica: &Replica, seen: &Observation) -> 
         return Err(format!("has {} running containers", running.len()));
     };
     let id = &container.task;
-    let Some(writer) = replica.records.last_writer().filter(|writer| writer.task == *id) else {
+    let Some(run) = replica.records.runs().last().filter(|run| run.writer.task == *id) else {
         return Err(format!("has no records of its task {id}"));
     };
-    if replica.doomed.as_ref() == Some(id) {
-        Err(format!("still has task {id}, whose container was ended by hand"))
+    let writer = &run.writer;
+    if replica.doomed.as_ref() == Some(id) && run.last < RECORDS_AFTER_RESTART {
+        Err(format!("may yet lose task {id}, whose container was restarted by hand"))
     } else if writer.revision != service.revision && !service.paused {
         Err(format!("runs revision {}, not {}", writer.revision, service.revision))
     } else if seen.task(id).is_none_or(|task| task.state != "running") {
@@ -148,6 +153,15 @@ mod tests {
         let mut world = World::running(NamedVolume);
         world.step(Step::Update(Order::StopFirst));
         assert_eq!(world.outstanding(), Some(Promise::Liveness));
+    }
+
+    #[test]
+    fn a_task_that_was_restarted_by_hand_has_settled_only_after_a_while() {
+        for (written, outstanding) in [(3, Some(Promise::Liveness)), (30, None)] {
+            let mut world = World::with_records(NamedVolume, written);
+            world.step(Step::RestartContainer(world.seen.containers[0].clone()));
+            assert_eq!(world.outstanding(), outstanding);
+        }
     }
 
     #[test]

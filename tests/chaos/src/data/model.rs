@@ -66,7 +66,7 @@ pub(super) struct Replica {
     pub(super) may_move: bool,
     /// A task that must go on running.
     pub(super) protected: Option<String>,
-    /// A task that must be replaced in this round.
+    /// A task whose container a user has ended in this round.
     pub(super) doomed: Option<String>,
 }
 
