@@ -26,7 +26,7 @@ GUESTS := binary(end_to_end) & test(/^(services|encryption|balancers|explain|doc
 	- test(requests_stay_encrypted)
 
 .DEFAULT_GOAL := help
-.PHONY: help deps demo demo-down demo-status package test reference verify fix bench sim chaos failover calm keys-soak http-soak fuzz cycles upgrade guests stacks console up check-deploy
+.PHONY: help deps demo demo-down demo-status package test reference verify fix bench sim chaos failover calm keys-soak http-soak fuzz cycles upgrade guests engines stacks console up check-deploy
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | expand -t 14
@@ -65,6 +65,10 @@ test: deps ## install, build and run every test; counts per ring at the end
 guests: deps ## run the end-to-end tests of networking in virtual machines
 	@WEFT_UML_KERNEL=$$(deploy/build-uml-kernel.sh) WEFT_MACHINES=guests \
 		$(CARGO) nextest run --workspace --locked --profile $(PROFILE) -E '$(GUESTS)'
+
+engines: deps ## run the container tests on current versions of Docker and Podman [ENGINE=podman] [ONLY=regex]
+	$(BUILD_WEFT)
+	@CARGO="$(CARGO)" deploy/test-engines.sh $(ENGINE)
 
 stacks: ## check which stack files can be deployed [STACKS=directory] [DEPLOY=1: on a cluster]
 ifdef DEPLOY

@@ -1,7 +1,8 @@
 //! Runs a private Docker or Podman for a test, in the namespace of a host and with directories
-//! below the rig's.
+//! below the rig's. The programs are those in `PATH`, which is how `make engines` chooses them.
 
 use crate::debian_image::DebianImage;
+use crate::engine_version;
 use anyhow::{Context, ensure};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -75,6 +76,7 @@ impl Docker {
         let daemon = spawn(kind, host, &dir, &cgroup)?;
         let docker = Docker { kind, host: host.clone(), dir, cgroup, daemon };
         docker.wait(rig)?;
+        engine_version::report(&docker)?;
         Ok(docker)
     }
 
@@ -295,6 +297,7 @@ fn dockerd(dir: &Path, cgroup: &str, socket: &str) -> Command {
         .arg(dir.join("pid"))
         .arg("--config-file")
         .arg(dir.join("daemon.json"))
+        .args(engine_version::dockerd_flags())
         .args(["-H", socket]);
     command
 }

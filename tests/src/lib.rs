@@ -7,6 +7,7 @@ mod cluster;
 mod container_tasks;
 mod debian_image;
 mod docker;
+mod engine_version;
 mod fake_agent;
 mod fixed_port_client;
 mod h2load;
