@@ -5,7 +5,7 @@
 set -eu
 
 release=bookworm
-packages=systemd,systemd-sysv,udev,dbus,iproute2,nftables,procps,docker.io,redis-server
+packages=systemd,systemd-sysv,udev,dbus,iproute2,nftables,procps,docker.io,podman,crun,redis-server
 megabytes=1024
 cache=${XDG_CACHE_HOME:-/var/cache}/weft/debian-guest
 . "$(dirname "$0")/cache.sh"
@@ -60,6 +60,7 @@ mmdebstrap --quiet --variant=minbase --include="$packages" \
     --customize-hook="copy-in $work/own/etc $work/own/usr /" \
     --customize-hook='chroot "$1" systemctl -q enable weft-rig.service' \
     --customize-hook='chroot "$1" systemctl -q mask redis-server.service getty.target systemd-timesyncd.service apt-daily.timer apt-daily-upgrade.timer dpkg-db-backup.timer e2scrub_all.timer fstrim.timer' \
+    --customize-hook='chroot "$1" systemctl -q disable podman.socket podman.service podman-restart.service podman-auto-update.service podman-auto-update.timer' \
     --customize-hook='chroot "$1" passwd -q -d root' \
     --customize-hook='rm -rf "$1"/usr/share/doc "$1"/usr/share/man "$1"/usr/share/locale "$1"/var/lib/apt/lists/*' \
     "$release" "$work/root" >&2 </dev/null || fail "mmdebstrap failed"

@@ -1,6 +1,8 @@
 //! A standard Debian installation with systemd: the package and its units, daemon crashes, an
 //! upgrade, a reboot, a power failure, and removal.
 
+mod limits;
+
 use anyhow::{Context, ensure};
 use serde_json::Value;
 use std::collections::BTreeSet;
