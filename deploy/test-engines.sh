@@ -18,10 +18,10 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 trap 'exit 1' INT TERM HUP
 
-# filter BINARY CALL: selects the tests of a binary, and the modules of end-to-end tests whose source has this call.
+# filter TESTS CALL: selects these tests, and the modules of end-to-end tests whose source has this call.
 filter() {
     modules=$(cd tests/tests/end_to_end && grep -rlwE "$2" . | cut -d/ -f2 | sed 's/\.rs$//' | sort -u | paste -sd'|')
-    echo "(binary($1) | (binary(end_to_end) & test(/^($modules)::/))) & test(/${ONLY:-.}/)"
+    echo "($1 | (binary(end_to_end) & test(/^($modules)::/))) & test(/${ONLY:-.}/)"
 }
 
 # tests_with EVENT: the names of the tests with that result.
@@ -42,11 +42,12 @@ run() {
     flags='' override=''
     if [ "$1" = podman ]; then
         expected="Podman $("$bin/podman" --version | cut -d' ' -f3)"
-        tests=$(filter services_in_podman start_podman)
+        tests=$(filter 'binary(services_in_podman)' start_podman)
         override=${bin%/bin}/containers.conf
     else
         expected="Docker $("$bin/dockerd" --version | cut -d' ' -f3 | tr -d ,)"
-        tests=$(filter services_in_docker 'Docker::start|Containers::start_for')
+        tests=$(filter 'binary(services_in_docker) | (binary(soaks) & test(/^data::/))' \
+            'Docker::start|Containers::start_for')
     fi
     case $1 in
     *-containerd) flags=--feature=containerd-snapshotter=true expected="$expected, containerd image store" ;;
