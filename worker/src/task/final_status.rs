@@ -64,6 +64,14 @@ pub(super) fn lost(at: Timestamp) -> TaskStatus {
     }
 }
 
+/// Builds the status of a prepared replacement that can no longer be started. It never ran, so its
+/// update has not failed, and the cluster prepares another.
+pub(super) fn lost_while_waiting(at: Timestamp) -> TaskStatus {
+    let error =
+        "lost before its start: its node rebooted, or its container was removed or started by hand";
+    TaskStatus { state: TaskState::Orphaned, ..failed(error.to_owned(), at) }
+}
+
 /// Builds the status of a task whose network cannot be configured.
 pub(super) fn no_network(reason: &str, now: Timestamp) -> TaskStatus {
     failed(format!("network: {reason}"), now)

@@ -97,7 +97,13 @@ fn towards_running(view: &TaskView<'_>) -> TaskStep {
     if view.reported < TaskState::Accepted {
         return report(view, TaskState::Accepted, "accepted");
     }
+    let waits = view.task.replaces.is_some();
     match view.seen {
+        // Somebody started its container by hand, beside the task that it replaces.
+        Some(TaskObservation::Running { .. }) if waits => TaskStep::Stop,
+        Some(TaskObservation::Exited(_)) if waits => {
+            TaskStep::Report(final_status::lost_while_waiting(view.now))
+        }
         Some(TaskObservation::Exited(exit)) => TaskStep::Report(match view.health {
             TaskHealth::Unhealthy(why) => final_status::unhealthy(why, exit),
             TaskHealth::Unchecked

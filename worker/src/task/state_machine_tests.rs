@@ -114,6 +114,28 @@ fn every_report_is_a_valid_transition_for_an_agent() {
     }
 }
 
+fn replacement(reported: TaskState, seen: Option<TaskObservation>) -> (Vec<TaskState>, TaskStep) {
+    let mut world = World::new(reported, DesiredState::Running, seen);
+    world.task.replaces = Some(fixture::task_id(2));
+    world.settle()
+}
+
+#[test]
+fn a_replacement_is_prepared_and_does_not_run_while_it_waits() {
+    assert_eq!(replacement(TaskState::Preparing, None), (vec![], TaskStep::Prepare("/ns".into())));
+    let prepared = replacement(TaskState::Preparing, Some(TaskObservation::Prepared));
+    assert_eq!(prepared, (vec![TaskState::Starting], TaskStep::Wait));
+    assert_eq!(replacement(TaskState::Starting, Some(running())), (vec![], TaskStep::Stop));
+}
+
+#[test]
+fn a_waiting_replacement_that_is_lost_has_not_failed() {
+    let removed = exited(ExitReason::Lost("its container was removed".into()));
+    for seen in [None, Some(removed), Some(exited(ExitReason::Rebooted))] {
+        assert_eq!(replacement(TaskState::Starting, seen).0, [TaskState::Orphaned]);
+    }
+}
+
 #[test]
 fn a_terminated_task_is_never_started_again() {
     for state in TASK_STATES.into_iter().filter(|s| s.is_terminal()) {
