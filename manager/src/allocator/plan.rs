@@ -161,14 +161,16 @@ impl Allocator {
         }
         let state = self.seen.clone();
         let fresh = std::mem::take(&mut self.fresh);
-        fresh
+        let mut tasks: Vec<Task> = fresh
             .iter()
             .filter(|id| !others.contains(id))
             .filter_map(|id| state.task(*id).map(|task| Task::clone(task)))
             .chain(drafts)
             .filter(is_new)
-            .filter_map(|task| self.step(&state, task, now))
-            .collect()
+            .collect();
+        // While its predecessor serves, a replacement can wait for a scarce address.
+        tasks.sort_by_key(|task| task.replaces.is_some());
+        tasks.into_iter().filter_map(|task| self.step(&state, task, now)).collect()
     }
 
     fn step(&mut self, state: &State, mut task: Task, now: Timestamp) -> Option<Task> {

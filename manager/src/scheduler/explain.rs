@@ -22,6 +22,7 @@ enum Kind {
     Runtime(&'static str),
     Architecture,
     Release,
+    PreparedTasks,
     Encryption,
     OldVolume(String),
     Constraint(usize),
@@ -139,6 +140,7 @@ fn split(rejection: &FilterFailure) -> (Kind, Option<u64>) {
         FilterFailure::Runtime(name) => (Kind::Runtime(name.0), None),
         FilterFailure::Architecture => (Kind::Architecture, None),
         FilterFailure::Release => (Kind::Release, None),
+        FilterFailure::PreparedTasks => (Kind::PreparedTasks, None),
         FilterFailure::Encryption => (Kind::Encryption, None),
         FilterFailure::OldVolume(name) => (Kind::OldVolume(name.clone()), None),
         FilterFailure::Constraint(at) => (Kind::Constraint(*at), None),
@@ -187,6 +189,7 @@ fn state(kind: &Kind, spec: &TaskSpec) -> String {
             }
         }
         Kind::Release => "of an older release, without mounts and container options".to_owned(),
+        Kind::PreparedTasks => "of an older release, unable to prepare tasks".to_owned(),
         Kind::Encryption => "unable to encrypt".to_owned(),
         Kind::OldVolume(name) => format!("about to delete an older volume {name}"),
         Kind::Constraint(at) => {
@@ -218,6 +221,7 @@ fn wanted(kind: &Kind, spec: &TaskSpec) -> String {
         | Kind::Runtime(_)
         | Kind::Architecture
         | Kind::Release
+        | Kind::PreparedTasks
         | Kind::Encryption
         | Kind::OldVolume(_)
         | Kind::Constraint(_)
@@ -239,6 +243,7 @@ fn amount(kind: &Kind, number: u64) -> String {
         | Kind::Runtime(_)
         | Kind::Architecture
         | Kind::Release
+        | Kind::PreparedTasks
         | Kind::Encryption
         | Kind::OldVolume(_)
         | Kind::Constraint(_)

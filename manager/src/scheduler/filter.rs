@@ -21,6 +21,8 @@ pub(super) enum FilterFailure {
     Architecture,
     /// Its release does not support the task's mounts or container options.
     Release,
+    /// Its release would start a replacement that is only to be prepared.
+    PreparedTasks,
     /// The task is on an encrypted network, which the node does not support.
     Encryption,
     /// It still has to delete an older volume of this name.

@@ -61,16 +61,20 @@ impl NodeIndex {
 
     /// Adds a task to its node.
     pub(super) fn add(&mut self, task: &Task) {
-        if let Some(info) = task.node.and_then(|node| self.nodes.get_mut(&node)) {
+        if let Some(info) = self.node_of(task) {
             info.add(task);
         }
     }
 
     /// Removes a task from its node. It must be as it was added.
     pub(super) fn remove(&mut self, task: &Task) {
-        if let Some(info) = task.node.and_then(|node| self.nodes.get_mut(&node)) {
+        if let Some(info) = self.node_of(task) {
             info.remove(task);
         }
+    }
+
+    pub(super) fn node_of(&mut self, task: &Task) -> Option<&mut NodeInfo> {
+        self.nodes.get_mut(&task.node?)
     }
 
     /// Returns the architectures of nodes on which the task's image turned out to be unsupported.

@@ -7,6 +7,7 @@
 mod attribute;
 mod explain;
 mod filter;
+mod image_locality;
 mod index;
 mod message_throttle;
 mod node_info;

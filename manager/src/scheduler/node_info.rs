@@ -1,8 +1,12 @@
 //! Tracks a node's free resources, tasks, ports and recent failures, as the scheduler plans with
 //! them.
 
+mod handovers;
 mod recent_failures;
 
+pub(super) use recent_failures::FAILURE_WINDOW;
+
+use handovers::Handovers;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -31,10 +35,12 @@ pub(super) struct NodeInfo {
     /// Number of tasks that are to run, by service.
     services: BTreeMap<ServiceId, usize>,
     total: usize,
+    /// What the fields above count twice.
+    handovers: Handovers,
     failures: BTreeMap<ServiceId, Vec<Failure>>,
     slice: Option<IngressSlice>,
     taken: BTreeSet<Ipv4Addr>,
-    /// Number of tasks per host port: one, except for placements by an older manager.
+    /// Number of tasks per host port: one, except while a task is being replaced.
     ports: BTreeMap<(Protocol, u16), usize>,
 }
 
@@ -47,6 +53,7 @@ impl NodeInfo {
             reserved_generic: GenericResources::new(),
             services: BTreeMap::new(),
             total: 0,
+            handovers: Handovers::default(),
             failures: BTreeMap::new(),
             slice,
             taken: BTreeSet::new(),
@@ -69,9 +76,18 @@ impl NodeInfo {
                 wrong_architecture: task.status.error.contains(WRONG_ARCHITECTURE),
             });
         }
-        if !NodeInfo::holds(task) {
+        if NodeInfo::holds(task) {
+            self.taken.extend(task.ingress_addr);
+        }
+        self.reserve(task);
+    }
+
+    /// Counts a task, with its reservations and host ports.
+    pub(super) fn reserve(&mut self, task: &Task) {
+        if !NodeInfo::reserves(task) {
             return;
         }
+        self.handovers.add(task);
         let wanted = task.spec.reservations;
         self.reserved.nano_cpus = self.reserved.nano_cpus.saturating_add(wanted.nano_cpus);
         self.reserved.memory_bytes = self.reserved.memory_bytes.saturating_add(wanted.memory_bytes);
@@ -79,7 +95,6 @@ impl NodeInfo {
             let reserved = self.reserved_generic.entry(name.clone()).or_default();
             *reserved = reserved.saturating_add(*wanted);
         }
-        self.taken.extend(task.ingress_addr);
         for port in &task.spec.host_ports {
             *self.ports.entry((port.protocol, port.published)).or_default() += 1;
         }
@@ -95,9 +110,18 @@ impl NodeInfo {
         if has_failed(task) {
             self.forget_failure(task.service, task.id);
         }
-        if !NodeInfo::holds(task) {
+        if let Some(addr) = task.ingress_addr.filter(|_| NodeInfo::holds(task)) {
+            self.taken.remove(&addr);
+        }
+        self.unreserve(task);
+    }
+
+    /// Reverts [`NodeInfo::reserve`].
+    pub(super) fn unreserve(&mut self, task: &Task) {
+        if !NodeInfo::reserves(task) {
             return;
         }
+        self.handovers.remove(task);
         let wanted = task.spec.reservations;
         self.reserved.nano_cpus = self.reserved.nano_cpus.saturating_sub(wanted.nano_cpus);
         self.reserved.memory_bytes = self.reserved.memory_bytes.saturating_sub(wanted.memory_bytes);
@@ -105,9 +129,6 @@ impl NodeInfo {
             if let Some(reserved) = self.reserved_generic.get_mut(name) {
                 *reserved = reserved.saturating_sub(*wanted);
             }
-        }
-        if let Some(addr) = task.ingress_addr {
-            self.taken.remove(&addr);
         }
         for port in &task.spec.host_ports {
             let key = (port.protocol, port.published);
@@ -132,19 +153,35 @@ impl NodeInfo {
         task.status.state >= TaskState::Assigned && !task.status.state.is_terminal()
     }
 
+    /// Returns true if the task may use what it reserves. A canceled replacement never starts.
+    fn reserves(task: &Task) -> bool {
+        NodeInfo::holds(task) && (task.is_wanted() || task.replaces.is_none())
+    }
+
+    fn reserved(&self) -> Resources {
+        let twice =
+            |amount: fn(Resources) -> u64| self.handovers.shared(|spec| amount(spec.reservations));
+        Resources {
+            nano_cpus: self.reserved.nano_cpus.saturating_sub(twice(|of| of.nano_cpus)),
+            memory_bytes: self.reserved.memory_bytes.saturating_sub(twice(|of| of.memory_bytes)),
+        }
+    }
+
     /// Returns the resources that are not reserved.
     pub(super) fn free(&self) -> Resources {
-        let all = self.node.description.resources;
+        let (all, reserved) = (self.node.description.resources, self.reserved());
         Resources {
-            nano_cpus: all.nano_cpus.saturating_sub(self.reserved.nano_cpus),
-            memory_bytes: all.memory_bytes.saturating_sub(self.reserved.memory_bytes),
+            nano_cpus: all.nano_cpus.saturating_sub(reserved.nano_cpus),
+            memory_bytes: all.memory_bytes.saturating_sub(reserved.memory_bytes),
         }
     }
 
     /// Returns the unreserved amount of a generic resource.
     pub(super) fn free_generic(&self, name: &str) -> u64 {
         let of = |amounts: &GenericResources| amounts.get(name).copied().unwrap_or_default();
-        of(&self.node.description.generic).saturating_sub(of(&self.reserved_generic))
+        let twice = self.handovers.shared(|spec| of(&spec.reserved_generic));
+        let reserved = of(&self.reserved_generic).saturating_sub(twice);
+        of(&self.node.description.generic).saturating_sub(reserved)
     }
 
     /// Returns true if a task uses this host port.
@@ -159,8 +196,9 @@ impl NodeInfo {
             let share = u128::from(reserved) * 1000 / u128::from(all.max(1));
             u64::try_from(share).unwrap_or(u64::MAX)
         };
-        let cpu = share(self.reserved.nano_cpus, all.nano_cpus);
-        cpu.max(share(self.reserved.memory_bytes, all.memory_bytes))
+        let reserved = self.reserved();
+        let cpu = share(reserved.nano_cpus, all.nano_cpus);
+        cpu.max(share(reserved.memory_bytes, all.memory_bytes))
     }
 
     /// Returns a free ingress address. Reuses released ones as late as possible.
@@ -176,12 +214,13 @@ impl NodeInfo {
 
     /// Returns the number of tasks that are to run.
     pub(super) fn total(&self) -> usize {
-        self.total
+        self.total.saturating_sub(self.handovers.both_wanted().count())
     }
 
     /// Returns the number of the service's tasks that are to run.
     pub(super) fn of_service(&self, service: ServiceId) -> usize {
-        self.services.get(&service).copied().unwrap_or_default()
+        let twice = self.handovers.both_wanted().filter(|of| *of == service).count();
+        self.services.get(&service).copied().unwrap_or_default().saturating_sub(twice)
     }
 }
 

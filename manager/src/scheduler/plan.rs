@@ -1,8 +1,10 @@
 //! Assigns pending tasks to the best node, or records why none is suitable.
 
+mod replacement;
 mod volume_affinity;
 
 use crate::scheduler::filter::filter_capacity;
+use crate::scheduler::image_locality::ImageLocality;
 use crate::scheduler::index::NodeIndex;
 use crate::scheduler::node_info::NodeInfo;
 use crate::scheduler::ranking::{RankedNodes, TaskGroup};
@@ -151,6 +153,9 @@ impl Scheduler {
             volumes,
             encrypted: encrypted.map(|net| net.id).collect(),
             index: &mut self.index,
+            state: &self.seen,
+            leaving: BTreeMap::new(),
+            images: ImageLocality::default(),
             waiting: self.waiting.len(),
             now,
             placement: Placement::default(),
@@ -169,6 +174,11 @@ impl Scheduler {
 
 struct Round<'a> {
     index: &'a mut NodeIndex,
+    state: &'a State,
+    /// Of the service that is being placed: see [`TaskGroup::leaving`],
+    leaving: BTreeMap<NodeId, usize>,
+    /// and the nodes that have its images.
+    images: ImageLocality,
     /// `None` if no task can have any.
     volumes: Option<VolumeTable<'a>>,
     /// Names of volumes that some node still has to delete.
@@ -183,30 +193,45 @@ struct Round<'a> {
 impl Round<'_> {
     fn place_all(&mut self, tasks: &[Arc<Task>]) {
         for service in tasks.chunk_by(|a, b| a.service == b.service) {
-            // Few: the current spec of the service, and the one before.
-            let mut alike: Vec<Vec<&Arc<Task>>> = Vec::new();
-            for task in service {
-                let free = task.node.is_none();
-                let volumes = self.volumes.as_ref().filter(|_| free);
-                match (task.node, volumes.map(|volumes| volumes.home(task, self.now))) {
-                    (Some(node), _) => self.place_on(task, node),
-                    (None, Some(Err(wait))) => self.wait_for_data(task, &wait),
-                    (None, Some(Ok(home)))
-                        if home != Home::default()
-                            || mounts_data(task)
-                            || self.declared_is_being_removed(task) =>
-                    {
-                        self.place_at_home(task, &home);
-                    }
-                    (None, _) => match alike.iter_mut().find(|some| some[0].spec == task.spec) {
-                        Some(some) => some.push(task),
-                        None => alike.push(vec![task]),
-                    },
+            self.leaving = self.count_leaving(service);
+            let pulls = service.iter().find(|task| task.spec.image.is_some());
+            self.images = pulls
+                .map(|task| ImageLocality::of(self.state, task.service, self.now))
+                .unwrap_or_default();
+            let (replacements, others): (Vec<_>, Vec<_>) =
+                service.iter().partition(|task| task.replaces.is_some());
+            self.place(&others);
+            for task in replacements {
+                self.place_replacement(task);
+            }
+        }
+    }
+
+    /// Places tasks of one service.
+    fn place(&mut self, tasks: &[&Arc<Task>]) {
+        // Few: the current spec of the service, and the one before.
+        let mut alike: Vec<Vec<&Arc<Task>>> = Vec::new();
+        for &task in tasks {
+            let free = task.node.is_none();
+            let volumes = self.volumes.as_ref().filter(|_| free);
+            match (task.node, volumes.map(|volumes| volumes.home(task, self.now))) {
+                (Some(node), _) => self.place_on(task, node),
+                (None, Some(Err(wait))) => self.wait_for_data(task, &wait),
+                (None, Some(Ok(home)))
+                    if home != Home::default()
+                        || mounts_data(task)
+                        || self.declared_is_being_removed(task) =>
+                {
+                    self.place_at_home(task, &home);
                 }
+                (None, _) => match alike.iter_mut().find(|some| some[0].spec == task.spec) {
+                    Some(some) => some.push(task),
+                    None => alike.push(vec![task]),
+                },
             }
-            for tasks in alike {
-                self.place_alike(&tasks);
-            }
+        }
+        for tasks in alike {
+            self.place_alike(&tasks);
         }
     }
 
@@ -245,6 +270,9 @@ impl Round<'_> {
             single: (!self.pending_removals.is_empty()).then(|| task.clone()),
             home,
             unsupported_archs: self.index.unsupported_archs(task),
+            prepared_first: task.replaces.is_some(),
+            leaving: self.leaving.clone(),
+            with_image: self.images.nodes(task),
             now: self.now,
         }
     }

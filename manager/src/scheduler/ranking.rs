@@ -9,7 +9,7 @@ use std::cmp::Reverse;
 use std::collections::binary_heap::PeekMut;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use weft_proto::addr::NodeNumber;
-use weft_proto::object::Task;
+use weft_proto::object::{Feature, Task};
 use weft_proto::spec::{SpreadPreference, TaskSpec};
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, ServiceId, Shared};
@@ -28,6 +28,12 @@ pub(super) struct TaskGroup {
     /// Architectures that their image does not support, learned from failed tasks because the
     /// registry did not report them.
     pub(super) unsupported_archs: BTreeSet<String>,
+    /// The group is one replacement, which its node must prepare without starting it.
+    pub(super) prepared_first: bool,
+    /// Number of the service's tasks on each node that have a replacement on another one.
+    pub(super) leaving: BTreeMap<NodeId, usize>,
+    /// Nodes that have run their image; `None` unless it could not be pulled recently.
+    pub(super) with_image: Option<BTreeSet<NodeId>>,
     pub(super) now: Timestamp,
 }
 
@@ -36,9 +42,27 @@ impl TaskGroup {
     pub(super) fn refusal(&self, info: &NodeInfo) -> Option<FilterFailure> {
         let arch = &info.node.description.arch;
         let wrong = self.unsupported_archs.contains(arch);
+        let features = &info.node.description.features;
+        let older = self.prepared_first && !features.contains(&Feature::PreparedTasks);
         filter_node(info, &self.spec, self.encrypted)
+            .or_else(|| older.then_some(FilterFailure::PreparedTasks))
             .or_else(|| wrong.then_some(FilterFailure::Architecture))
             .or_else(|| filter_volumes(info, self.single.as_ref()?))
+    }
+
+    /// Counts the service's tasks that stay on a node.
+    fn staying(&self, info: &NodeInfo) -> usize {
+        let leaving = self.leaving.get(&info.node.id).copied().unwrap_or_default();
+        info.of_service(self.service).saturating_sub(leaving)
+    }
+
+    /// Returns true if the node would have to pull an image that others failed to pull.
+    fn must_pull(&self, info: &NodeInfo) -> bool {
+        self.with_image.as_ref().is_some_and(|nodes| !nodes.contains(&info.node.id))
+    }
+
+    fn is_backed_off(&self, info: &NodeInfo) -> bool {
+        info.is_backed_off(self.service, &self.spec, self.now)
     }
 
     fn is_home(&self, node: NodeId) -> bool {
@@ -46,15 +70,16 @@ impl TaskGroup {
     }
 }
 
-/// Score of a node; the lowest wins. Nodes where such tasks failed recently come last; then fewest
-/// tasks of the service, smallest reserved share, fewest tasks; and the lowest number as
-/// tie-breaker, so that equal states give equal plans.
-type Rank = (bool, usize, u64, usize, NodeNumber);
+/// Score of a node; the lowest wins. Nodes where such tasks failed recently come last, and before
+/// them those that need an unavailable image; then fewest tasks of the service, smallest reserved
+/// share, fewest tasks; and the lowest number as tie-breaker, so that equal states give equal plans.
+type Rank = (bool, bool, usize, u64, usize, NodeNumber);
 
 pub(super) fn rank(info: &NodeInfo, wanted: &TaskGroup) -> Rank {
     (
-        info.is_backed_off(wanted.service, &wanted.spec, wanted.now),
-        info.of_service(wanted.service),
+        wanted.is_backed_off(info),
+        wanted.must_pull(info),
+        wanted.staying(info),
         info.load(),
         info.total(),
         info.node.number,
@@ -84,6 +109,8 @@ enum Tree {
 struct Group {
     /// Number of the service's tasks on them.
     tasks: usize,
+    /// Their image is unavailable, and none of these nodes can do without a pull.
+    must_pull: bool,
     /// No node in it accepts another task.
     full: bool,
     tree: Tree,
@@ -126,7 +153,9 @@ impl Tree {
             groups.entry(value).or_default().push(info);
         }
         let group = |nodes: Vec<&NodeInfo>| Group {
-            tasks: nodes.iter().map(|info| info.of_service(wanted.service)).sum(),
+            tasks: nodes.iter().map(|info| wanted.staying(info)).sum(),
+            must_pull: wanted.with_image.is_some()
+                && nodes.iter().all(|info| wanted.must_pull(info) || wanted.is_backed_off(info)),
             full: false,
             tree: Tree::of(nodes, rest, wanted),
         };
@@ -166,7 +195,7 @@ impl Tree {
                 let group = groups
                     .iter_mut()
                     .filter(|group| !group.full)
-                    .min_by_key(|group| group.tasks)?;
+                    .min_by_key(|group| (group.must_pull, group.tasks))?;
                 let placed = group.tree.place(index, wanted, refusals, give);
                 if placed.is_some() {
                     group.tasks += 1;

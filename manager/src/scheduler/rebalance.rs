@@ -34,6 +34,9 @@ pub fn misplaced(state: &State, service: &Service, now: Timestamp) -> Vec<Arc<Ta
         single: None,
         home: None,
         unsupported_archs: BTreeSet::new(),
+        prepared_first: false,
+        leaving: BTreeMap::new(),
+        with_image: None,
         now,
     };
     // Tasks with data on their node stay there.

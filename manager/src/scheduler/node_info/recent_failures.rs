@@ -7,7 +7,7 @@ use weft_proto::time::Timestamp;
 use weft_proto::{ServiceId, Shared, TaskId};
 
 /// How long a failed task counts against its node. As in swarmkit.
-const FAILURE_WINDOW: Duration = Duration::from_secs(5 * 60);
+pub(in crate::scheduler) const FAILURE_WINDOW: Duration = Duration::from_secs(5 * 60);
 
 /// Number of failed tasks of one service and spec that rank a node behind all others. Lower than
 /// the history limit of a slot, so that a single replica can reach it.

@@ -147,3 +147,33 @@ fn constraints_compare_labels_roles_and_names() {
         assert_eq!(tasks[0].node, Some(node_id(expected)), "{constraint}");
     }
 }
+
+#[test]
+fn a_replacement_is_not_placed_on_a_node_that_would_start_it_at_once() {
+    let web = service(1, 1);
+    let mut older = node(1);
+    older.description.features.remove(&Feature::PreparedTasks);
+    let new = Task { replaces: Some(task_id(1)), ..task(2, &web).state(TaskState::Pending) };
+    let tasks = placed(vec![older.into(), web.into(), new.into()]);
+    let expected = "no suitable node: 1 of an older release, unable to prepare tasks";
+    assert_eq!(tasks[0].status.message, expected);
+}
+
+#[test]
+fn after_a_failed_pull_nodes_that_have_run_the_image_are_preferred() {
+    for spread in [vec![], vec![SpreadPreference { key: "node.hostname".to_owned() }]] {
+        let mut web = service(1, 2);
+        web.spec.task = TaskSpec::of_image(Image::of("web:1".parse().unwrap())).into();
+        web.spec.task.preferences = spread;
+        let mut nodes = [1, 2, 3].map(node);
+        nodes.iter_mut().for_each(|node| node.description.runtimes.push(Runtime::Container));
+        let runs = task(1, &web).slot(2).on(&nodes[2]).state(TaskState::Running);
+        let failed = task(2, &web).on(&nodes[0]).state(TaskState::Failed);
+        let mut objects: Vec<Object> = nodes.into_iter().map(Object::from).collect();
+        objects.extend([runs.into(), web.clone().into()]);
+        objects.extend(pending(&web, 1));
+        assert_eq!(placed(objects.clone())[0].node, Some(node_id(1)));
+        objects.push(failed.into());
+        assert_eq!(placed(objects)[0].node, Some(node_id(3)));
+    }
+}
