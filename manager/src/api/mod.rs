@@ -48,6 +48,7 @@ mod size_limit;
 mod stack_user_limits;
 mod task;
 mod unrunnable_specs;
+mod update_order;
 mod volume;
 mod watch;
 mod watch_filter;

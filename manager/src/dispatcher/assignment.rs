@@ -182,9 +182,10 @@ pub(super) fn network(view: &State, id: NetworkId) -> Option<Assignment> {
     }))
 }
 
-/// Returns a task's endpoint on a network; `None` while it has no node, and after it has ended.
+/// Returns a task's endpoint on a network; `None` while it has no node or waits for the task that
+/// it replaces, whose name it would share in DNS, and after it has ended.
 pub(super) fn endpoint(view: &State, task: &Task, network: NetworkId) -> Option<Assignment> {
-    if task.status.state.is_terminal() {
+    if task.status.state.is_terminal() || task.replaces.is_some() {
         return None;
     }
     let node = view.node(assigned_node(task)?)?;

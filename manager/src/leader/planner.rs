@@ -131,3 +131,7 @@ mod volume_tests;
 #[cfg(test)]
 #[path = "planner_data_tests.rs"]
 mod data_tests;
+
+#[cfg(test)]
+#[path = "planner_update_tests.rs"]
+mod update_tests;

@@ -204,7 +204,7 @@ impl Following {
 
 /// Returns true if its node has created the task, so that there are logs to read.
 fn has_started(task: &Task) -> bool {
-    task.node.is_some() && task.status.state >= TaskState::Starting
+    task.node.is_some() && task.status.state >= TaskState::Starting && task.replaces.is_none()
 }
 
 fn may_still_write(view: &State, task: TaskId) -> bool {

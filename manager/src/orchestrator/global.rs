@@ -4,11 +4,14 @@
 use crate::orchestrator::eligible::{NodeEligibility, node_eligibility};
 use crate::orchestrator::plan_builder::{PlanBuilder, SlotKey};
 use crate::orchestrator::reconcile;
+use crate::orchestrator::replacement_order::supports_preparing;
 use crate::orchestrator::slot_history::SlotHistory;
 use crate::orchestrator::slot_tasks::Slot;
 use crate::store::State;
 use std::collections::BTreeMap;
-use weft_proto::object::{Node, Service};
+use std::sync::Arc;
+use weft_proto::object::{Node, NodeState, Service, UpdateState};
+use weft_proto::spec::TaskSpec;
 use weft_proto::task_state::DesiredState;
 use weft_proto::{NodeId, ServiceId};
 
@@ -16,17 +19,44 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service) {
     let state = builder.state;
     let mut histories = histories_by_node(state, service.id);
     let mut slots = Vec::new();
+    let spec = placement_spec(state, service);
     for node in state.nodes() {
         let history = histories.remove(&node.id).unwrap_or_default();
-        match node_eligibility(node, &service.spec.task) {
+        match node_eligibility(node, spec) {
             NodeEligibility::Run => slots.push(Slot { key: slot_key(node, 0), history }),
-            NodeEligibility::KeepRunning => {}
+            NodeEligibility::KeepRunning if is_handing_over(node, &history) => {
+                slots.push(Slot { key: slot_key(node, 0), history });
+            }
+            NodeEligibility::KeepRunning => {
+                for task in history.wanted().filter(|task| task.replaces.is_some()) {
+                    builder.end(task, DesiredState::Shutdown, "its node takes no new tasks");
+                }
+            }
             NodeEligibility::Exclude(reason) => stop_excluded(builder, &history, &reason),
         }
     }
     remove_tasks_of_removed_nodes(builder, &histories);
     slots.sort_by_key(|slot| slot.key.slot);
     reconcile::plan(builder, service, slots);
+}
+
+/// Returns the spec that decides which nodes have a task. An update that no node is eligible for
+/// would stop all tasks and replace none. They keep their nodes instead, where the update fails.
+pub(super) fn placement_spec<'a>(state: &State, service: &'a Service) -> &'a TaskSpec {
+    let update = service.update.as_ref().map(|status| status.state);
+    let complete =
+        matches!(update, None | Some(UpdateState::Completed | UpdateState::RollbackCompleted));
+    let excluded = |node: &Arc<Node>| {
+        matches!(node_eligibility(node, &service.spec.task), NodeEligibility::Exclude(_))
+    };
+    let nowhere = || state.nodes().all(excluded) && supports_preparing(state);
+    &service.previous.as_deref().filter(|_| !complete && nowhere()).unwrap_or(&service.spec).task
+}
+
+/// Returns true if the old task was told to stop, and its replacement has yet to start.
+fn is_handing_over(node: &Node, history: &SlotHistory) -> bool {
+    node.status.state == NodeState::Ready
+        && history.wanted().next().is_some_and(|task| task.replaces.is_some())
 }
 
 /// Groups the service's tasks by node, not by its number, since numbers are reused.

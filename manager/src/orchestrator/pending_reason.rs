@@ -51,8 +51,11 @@ pub fn pending_reasons(state: &State, service: ServiceId) -> BTreeMap<TaskId, Pe
         })
         .collect();
     let turn = next_turn(service, &tasks);
-    for outdated in tasks.iter().flat_map(|tasks| &tasks.outdated) {
-        reasons.insert(outdated.task.id, replaced(state, service, outdated, turn));
+    for tasks in &tasks {
+        let prepares = tasks.current.iter().any(|task| task.replaces.is_some());
+        for outdated in &tasks.outdated {
+            reasons.insert(outdated.task.id, replaced(state, service, outdated, prepares, turn));
+        }
     }
     reasons
 }
@@ -77,13 +80,15 @@ fn replaced(
     state: &State,
     service: &Service,
     outdated: &OutdatedTask,
+    prepares: bool,
     turn: Option<Timestamp>,
 ) -> PendingReason {
-    if outdated.cause != ReplaceCause::SpecChanged {
+    if prepares || outdated.cause != ReplaceCause::SpecChanged {
+        let goal = if prepares { "prepared" } else { "running" };
         let must = outdated.cause == ReplaceCause::MustMove;
         let node = outdated.task.node.filter(|_| must).and_then(|id| state.node(id));
         return PendingReason {
-            why: format!("{}; serving until its replacement is running", outdated.why),
+            why: format!("{}; serving until its replacement is {goal}", outdated.why),
             until: node.map(|node| node.meta.updated_at.after(MOVE_DEADLINE)),
         };
     }

@@ -11,6 +11,9 @@ use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, ServiceId, TaskId};
 
+/// Message of a task that the allocator has not seen yet.
+pub(super) const NEW_TASK_MESSAGE: &str = "waiting for its addresses";
+
 #[derive(Debug)]
 enum Edit {
     Put(Box<Task>),
@@ -129,30 +132,19 @@ impl<'a> PlanBuilder<'a> {
     /// Creates a task of `service` from `spec`: usually the service's own, or the previous one
     /// while an update is paused.
     pub(super) fn create(&mut self, service: &Service, spec: &ServiceSpec, key: SlotKey) {
-        self.created.push(Task {
-            meta: Meta::default(),
-            id: (self.new_id)(),
-            service: service.id,
-            service_name: service.spec.name.clone(),
-            slot: key.slot,
-            iteration: key.iteration,
-            node: key.node,
-            spec: spec.task.clone(),
-            status: TaskStatus {
-                state: TaskState::New,
-                at: self.now,
-                message: "waiting for its addresses".to_owned(),
-                error: String::new(),
-                exit_code: None,
-            },
-            desired: DesiredState::Running,
-            addresses: BTreeMap::new(),
-            ingress_addr: None,
-            released: false,
-            moving: false,
-            replaces: None,
-            data_epoch: None,
-        });
+        self.create_replacing(service, spec, key, None);
+    }
+
+    /// Creates a task that is prepared, but does not start, while the task that it `replaces` runs.
+    pub(super) fn create_replacing(
+        &mut self,
+        service: &Service,
+        spec: &ServiceSpec,
+        key: SlotKey,
+        replaces: Option<TaskId>,
+    ) {
+        let task = new_task((self.new_id)(), service, spec, key, self.now);
+        self.created.push(Task { replaces, ..task });
     }
 
     /// Adds all changes to the plan: the service first, so that it precedes its dependents; stops
@@ -168,5 +160,39 @@ impl<'a> PlanBuilder<'a> {
             plan.wakes.insert(id, at);
             plan.wake_at = Some(plan.wake_at.map_or(at, |earlier| earlier.min(at)));
         }
+    }
+}
+
+/// Builds a task of `service` from `spec`.
+pub(super) fn new_task(
+    id: TaskId,
+    service: &Service,
+    spec: &ServiceSpec,
+    key: SlotKey,
+    now: Timestamp,
+) -> Task {
+    Task {
+        meta: Meta::default(),
+        id,
+        service: service.id,
+        service_name: service.spec.name.clone(),
+        slot: key.slot,
+        iteration: key.iteration,
+        node: key.node,
+        spec: spec.task.clone(),
+        status: TaskStatus {
+            state: TaskState::New,
+            at: now,
+            message: NEW_TASK_MESSAGE.to_owned(),
+            error: String::new(),
+            exit_code: None,
+        },
+        desired: DesiredState::Running,
+        addresses: BTreeMap::new(),
+        ingress_addr: None,
+        released: false,
+        moving: false,
+        replaces: None,
+        data_epoch: None,
     }
 }

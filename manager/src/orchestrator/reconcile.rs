@@ -4,14 +4,15 @@
 use crate::orchestrator::eligible::is_up;
 use crate::orchestrator::in_place_update::update_in_place;
 use crate::orchestrator::plan_builder::PlanBuilder;
+use crate::orchestrator::replacement_order::{ReplacementOrder, exclusive_data, stops_first_note};
 use crate::orchestrator::restart::{Restart, decide};
-use crate::orchestrator::rolling_update;
 use crate::orchestrator::rolling_update::UpdateProgress;
-use crate::orchestrator::slot_history::is_current;
 use crate::orchestrator::slot_tasks::{OutdatedTask, ReplaceCause, Slot, SlotTasks};
-use crate::volumes;
+use crate::orchestrator::{handover, replacement_order, rolling_update};
+use std::cell::OnceCell;
 use std::sync::Arc;
 use std::time::Duration;
+use weft_proto::TaskId;
 use weft_proto::object::{Service, Task};
 use weft_proto::spec::UpdateOrder;
 use weft_proto::task_state::{DesiredState, TaskState};
@@ -42,32 +43,53 @@ fn plan_slots(builder: &mut PlanBuilder<'_>, service: &Service, slots: &[Slot], 
         // The spec was rolled back or the update paused: the next round continues from there.
         return;
     };
-    let mut reconciler =
-        SlotReconciler { builder, service, progress, replacing: 0, rebalancing: 0 };
-    let mut waiting = Vec::new();
+    let mut reconciler = SlotReconciler {
+        builder,
+        service,
+        progress,
+        can_prepare: OnceCell::new(),
+        replacing: 0,
+        rebalancing: 0,
+        interrupted: 0,
+    };
+    let (mut waiting, mut prepared, mut starved) = (Vec::new(), Vec::new(), Vec::new());
     for (slot, tasks) in slots.iter().zip(&tasks) {
-        if reconciler.reconcile(slot, tasks) == Reconciled::AwaitsReplacement {
-            waiting.push((slot, tasks));
+        match reconciler.reconcile(slot, tasks) {
+            Reconciled::Done => {}
+            Reconciled::AwaitsReplacement => waiting.push((slot, tasks)),
+            Reconciled::AwaitsStop => prepared.push(tasks),
+            Reconciled::AwaitsAddress => starved.push(tasks),
         }
     }
+    reconciler.stop_for_prepared(&prepared);
+    reconciler.stop_for_addresses(&starved);
     reconciler.start_replacements(&waiting);
 }
 
+/// What is left to do for a slot, once it is known what happens in the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Reconciled {
     Done,
     AwaitsReplacement,
+    /// Its replacement is prepared, and waits for the old task to stop.
+    AwaitsStop,
+    /// Its replacement needs an address that the old task has.
+    AwaitsAddress,
 }
 
 struct SlotReconciler<'a, 'b> {
     builder: &'a mut PlanBuilder<'b>,
     service: &'a Service,
     progress: UpdateProgress,
+    /// Whether the nodes support prepared tasks; looked up when a task is first replaced.
+    can_prepare: OnceCell<bool>,
     /// Slots with a replacement in progress,
     replacing: usize,
     /// and those of them whose task could stay. In a full cluster their replacements may never
     /// start.
     rebalancing: usize,
+    /// Slots whose old task was told to stop, and whose replacement is still starting.
+    interrupted: usize,
 }
 
 impl SlotReconciler<'_, '_> {
@@ -75,11 +97,14 @@ impl SlotReconciler<'_, '_> {
         for (task, reason) in &tasks.surplus {
             self.builder.end(task, DesiredState::Shutdown, reason);
         }
+        if !tasks.current.is_empty() {
+            self.dismiss_ended(slot);
+        }
         match (tasks.current.first(), tasks.outdated.is_empty()) {
             (Some(current), _) if current.status.state == TaskState::Running => {
                 self.stop_outdated(slot, tasks, current);
             }
-            (Some(current), _) => self.await_start(slot, tasks, current),
+            (Some(current), _) => return self.await_start(slot, tasks, current),
             (None, false) => return self.replace(slot, tasks),
             (None, true) => self.start_missing(slot, tasks),
         }
@@ -98,13 +123,88 @@ impl SlotReconciler<'_, '_> {
     }
 
     /// The current task does not run yet.
-    fn await_start(&mut self, slot: &Slot, tasks: &SlotTasks, current: &Task) {
-        let replacing =
-            !tasks.outdated.is_empty() || self.progress.active && slot.history.was_replaced();
+    fn await_start(&mut self, slot: &Slot, tasks: &SlotTasks, current: &Arc<Task>) -> Reconciled {
+        let replaced = current.replaces.is_some() || slot.history.was_replaced();
+        let replacing = !tasks.outdated.is_empty() || self.progress.active && replaced;
         if replacing && !self.has_failed_slot(slot) {
             self.mark_replacing(tasks);
         }
         self.enforce_move_deadline(slot, tasks, &current.status.message);
+        let state = self.builder.state;
+        match tasks.outdated.first().map(|outdated| &outdated.task) {
+            Some(old) if handover::waits_for_stop(state, old, current) => Reconciled::AwaitsStop,
+            Some(old) if handover::needs_address_of(state, old, current) => {
+                Reconciled::AwaitsAddress
+            }
+            Some(_) => Reconciled::Done,
+            None => {
+                let starts = current.status.state == TaskState::Starting;
+                self.interrupted += usize::from(replaced && starts);
+                if current.replaces.is_some() {
+                    self.start_prepared(slot, current);
+                }
+                Reconciled::Done
+            }
+        }
+    }
+
+    /// Lets a waiting replacement start, once it may.
+    fn start_prepared(&mut self, slot: &Slot, new: &Arc<Task>) {
+        if !handover::may_start(self.builder, &slot.history, new) {
+            return;
+        }
+        if handover::is_blocked(&slot.history, new) {
+            let reason = "the task that it replaces does not stop, so it is scheduled again";
+            self.builder.end(new, DesiredState::Shutdown, reason);
+        } else {
+            self.builder.put(handover::started(new, self.builder.now));
+        }
+    }
+
+    /// Stops the tasks whose replacements are prepared. Retries of failed slots do not wait for
+    /// their turn to be prepared, so the parallelism is enforced here too.
+    fn stop_for_prepared(&mut self, prepared: &[&SlotTasks]) {
+        let room = self.parallelism().saturating_sub(self.interrupted);
+        for tasks in prepared.iter().take(room) {
+            self.stop_first(tasks);
+        }
+    }
+
+    /// Gives up preparing first for replacements that can only get the address of their old task.
+    fn stop_for_addresses(&mut self, starved: &[&SlotTasks]) {
+        let state = self.builder.state;
+        // Another replacement has the spare address, and passes on that of its old task.
+        let goes_first = |task: &Arc<Task>| {
+            let is_starved = || starved.iter().any(|tasks| tasks.current.contains(task));
+            let pending = task.replaces.is_some() && task.status.state == TaskState::Pending;
+            handover::frees_capacity_soon(state, task) || pending && !is_starved()
+        };
+        if starved.is_empty() || state.tasks_of_service(self.service.id).any(goes_first) {
+            return;
+        }
+        let room = self.parallelism().saturating_sub(self.interrupted);
+        for tasks in starved.iter().take(room) {
+            for task in &tasks.current {
+                self.builder.remove(task);
+            }
+            self.stop_first(tasks);
+        }
+    }
+
+    /// Stops outdated tasks before their replacement starts.
+    fn stop_first(&mut self, tasks: &SlotTasks) {
+        let state = self.builder.state;
+        let requested = self.progress.config.order;
+        for OutdatedTask { task, cause, why } in &tasks.outdated {
+            let unexpected =
+                requested == UpdateOrder::StartFirst || *cause != ReplaceCause::SpecChanged;
+            let data = exclusive_data(state, task, tasks.current.first().unwrap_or(task));
+            let reason = match data.filter(|_| unexpected) {
+                Some(data) => format!("{why}; {}", stops_first_note(&data)),
+                None => why.clone(),
+            };
+            self.builder.end(task, DesiredState::Shutdown, &reason);
+        }
     }
 
     /// Replaces an outdated task that nothing replaces yet.
@@ -119,7 +219,7 @@ impl SlotReconciler<'_, '_> {
         self.enforce_move_deadline(slot, tasks, &reason);
         match self.decide(slot, ended) {
             Restart::Now => {
-                self.create(slot);
+                self.begin_replacement(slot, tasks);
                 self.mark_replacing(tasks);
             }
             Restart::At(due) => {
@@ -151,7 +251,7 @@ impl SlotReconciler<'_, '_> {
         };
         match restart {
             Restart::Now => {
-                self.create(slot);
+                self.create(slot, None);
                 let replaces = held_up && slot.history.was_replaced();
                 self.replacing += usize::from(replaces);
             }
@@ -175,6 +275,11 @@ impl SlotReconciler<'_, '_> {
         // Resuming an update retries immediately, without backoff.
         let before = self.progress.active && ended.meta.created_at < self.progress.since;
         if before && ended.status.state != TaskState::Complete {
+            return Restart::Now;
+        }
+        // The replacement for a paused update never ran, and the slot returns to the old spec.
+        let spec = slot.spec(self.service, self.progress.paused);
+        if ended.replaces.is_some() && ended.spec != spec.task {
             return Restart::Now;
         }
         decide(&slot.history, ended, self.builder.now)
@@ -226,55 +331,52 @@ impl SlotReconciler<'_, '_> {
     /// and block only each other: a drain or an update completes even if there is no better node
     /// for them.
     fn start_replacements(&mut self, waiting: &[(&Slot, &SlotTasks)]) {
-        let parallelism = match self.progress.config.parallelism {
-            0 => usize::MAX,
-            parallelism => usize::try_from(parallelism).unwrap_or(usize::MAX),
-        };
         let (rebalancing, must): (Vec<_>, Vec<_>) =
             waiting.iter().partition(|(_, tasks)| tasks.could_stay());
-        let room = parallelism.saturating_sub(self.replacing - self.rebalancing);
+        let room = self.parallelism().saturating_sub(self.replacing - self.rebalancing);
         let left = room.saturating_sub(self.rebalancing + must.len());
         let begin = must.into_iter().take(room);
         for (slot, tasks) in begin.chain(rebalancing.into_iter().take(left)) {
-            let order = self.progress.config.order;
-            // Another node can take it, so start it there first and avoid downtime.
-            let moves = tasks.outdated.iter().any(|s| s.cause != ReplaceCause::SpecChanged);
-            // Its data is on this node, so no other node can take it.
-            let state = self.builder.state;
-            let stays = tasks.outdated.iter().any(|outdated| {
-                let pinning_volumes = volumes::pinning_volumes(state, &outdated.task);
-                outdated.cause != ReplaceCause::SpecChanged && !pinning_volumes.is_empty()
-            });
-            let ahead = moves && slot.key.node.is_none() || order == UpdateOrder::StartFirst;
-            if ahead && !stays {
-                self.create(slot);
-            } else {
-                for outdated in &tasks.outdated {
-                    self.builder.end(&outdated.task, DesiredState::Shutdown, &outdated.why);
-                }
-            }
+            self.begin_replacement(slot, tasks);
         }
     }
 
-    fn create(&mut self, slot: &Slot) {
+    fn parallelism(&self) -> usize {
+        match self.progress.config.parallelism {
+            0 => usize::MAX,
+            parallelism => usize::try_from(parallelism).unwrap_or(usize::MAX),
+        }
+    }
+
+    /// Takes the first step to replace the outdated tasks of a slot.
+    fn begin_replacement(&mut self, slot: &Slot, tasks: &SlotTasks) {
+        let Some(outdated) = tasks.outdated.last() else {
+            return;
+        };
+        let (state, service) = (self.builder.state, self.service);
+        let can_prepare =
+            *self.can_prepare.get_or_init(|| replacement_order::supports_preparing(state));
+        let spec = slot.spec(service, self.progress.paused);
+        let requested = self.progress.config.order;
+        match replacement_order::choose(state, service, spec, outdated, requested, can_prepare) {
+            ReplacementOrder::StartFirst => self.create(slot, None),
+            ReplacementOrder::PrepareFirst => self.create(slot, Some(outdated.task.id)),
+            ReplacementOrder::StopFirst => self.stop_first(tasks),
+        }
+    }
+
+    fn create(&mut self, slot: &Slot, replaces: Option<TaskId>) {
+        self.dismiss_ended(slot);
+        let spec = slot.spec(self.service, self.progress.paused);
+        self.builder.create_replacing(self.service, spec, slot.key, replaces);
+    }
+
+    /// Records that the tasks which exited on their own need no restart: another one has the slot.
+    fn dismiss_ended(&mut self, slot: &Slot) {
         for task in &slot.history.tasks {
             if task.desired == DesiredState::Running && task.status.state.is_terminal() {
                 self.builder.end(task, DesiredState::Shutdown, "");
             }
         }
-        let service = self.service;
-        let spec = match service.previous.as_deref() {
-            // Starts no more tasks of a failing spec in slots that the update has not reached.
-            Some(previous) if self.progress.paused && !is_reached_by_update(slot, service) => {
-                previous
-            }
-            Some(_) | None => &service.spec,
-        };
-        self.builder.create(service, spec, slot.key);
     }
-}
-
-/// Returns true if the paused update has reached this slot.
-fn is_reached_by_update(slot: &Slot, service: &Service) -> bool {
-    slot.history.tasks.last().is_some_and(|task| is_current(task, service))
 }

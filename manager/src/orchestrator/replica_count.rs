@@ -1,7 +1,7 @@
 //! Counts the running and desired tasks of a service (the replicas column).
 
 use crate::orchestrator::eligible::{NodeEligibility, is_up, node_eligibility};
-use crate::orchestrator::job;
+use crate::orchestrator::{global, job};
 use crate::store::State;
 use std::collections::BTreeSet;
 use weft_proto::object::{Service, Task};
@@ -35,10 +35,13 @@ pub fn count(state: &State, service: &Service) -> Count {
         _ if service.stopped => 0,
         Mode::Replicated { replicas } => amount(replicas),
         Mode::ReplicatedJob { completions, .. } => amount(completions),
-        Mode::Global => state
-            .nodes()
-            .filter(|node| node_eligibility(node, &service.spec.task) == NodeEligibility::Run)
-            .count(),
+        Mode::Global => {
+            let spec = global::placement_spec(state, service);
+            state
+                .nodes()
+                .filter(|node| node_eligibility(node, spec) == NodeEligibility::Run)
+                .count()
+        }
         Mode::GlobalJob => job::participants(state, service),
     };
     let completed = if service.spec.mode.is_job() { done.len().min(wanted) } else { 0 };

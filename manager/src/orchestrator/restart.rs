@@ -9,6 +9,10 @@ use weft_proto::spec::{RestartCondition, RestartPolicy};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 
+/// Pause before a replacement that was lost while it waited is made again. It keeps a node that
+/// loses each of them from filling the log.
+const PREPARE_AGAIN_AFTER: Duration = Duration::from_secs(1);
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Restart {
     Now,
@@ -20,15 +24,19 @@ pub(super) enum Restart {
 
 /// Applies the restart policy to `ended`, the last task in `history`.
 pub(super) fn decide(history: &SlotHistory, ended: &Task, now: Timestamp) -> Restart {
-    let policy = &ended.spec.restart;
-    if !wanted(ended) || attempts_used_up(history, ended, policy) {
-        return Restart::Never;
+    match due(history, ended) {
+        None => Restart::Never,
+        Some(_) if lost_with_node(ended) && !lost_while_waiting(ended) => Restart::Now,
+        Some(due) if due <= now => Restart::Now,
+        Some(due) => Restart::At(due),
     }
-    if lost_with_node(ended) {
-        return Restart::Now;
-    }
-    let due = ended.status.at.after(policy.delay);
-    if due <= now { Restart::Now } else { Restart::At(due) }
+}
+
+/// Returns true for a prepared replacement that was taken away before it could start, by a reboot
+/// or by hand. It never ran, so the restart policy does not apply.
+fn lost_while_waiting(ended: &Task) -> bool {
+    ended.replaces.is_some()
+        && matches!(ended.status.state, TaskState::Orphaned | TaskState::Shutdown)
 }
 
 fn wanted(ended: &Task) -> bool {
@@ -69,6 +77,9 @@ fn attempts(history: &SlotHistory, ended: &Task, policy: &RestartPolicy) -> u32 
 
 /// Returns when the policy restarts the slot of `ended`; `None` if never.
 pub(super) fn due(history: &SlotHistory, ended: &Task) -> Option<Timestamp> {
+    if lost_while_waiting(ended) {
+        return Some(ended.status.at.after(PREPARE_AGAIN_AFTER));
+    }
     let policy = &ended.spec.restart;
     let again = wanted(ended) && !attempts_used_up(history, ended, policy);
     let delay = if lost_with_node(ended) { Duration::ZERO } else { policy.delay };
@@ -77,6 +88,9 @@ pub(super) fn due(history: &SlotHistory, ended: &Task) -> Option<Timestamp> {
 
 /// Describes the restart decision for `service ps`.
 pub(super) fn describe(history: &SlotHistory, ended: &Task) -> String {
+    if lost_while_waiting(ended) {
+        return "is prepared again".to_owned();
+    }
     let policy = &ended.spec.restart;
     if !wanted(ended) {
         return match policy.condition {

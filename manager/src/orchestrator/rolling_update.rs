@@ -2,20 +2,27 @@
 //! rolls back.
 
 use crate::orchestrator::plan_builder::PlanBuilder;
+use crate::orchestrator::replacement_order::stops_first_note;
 use crate::orchestrator::restart::{Restart, decide};
-use crate::orchestrator::rollback;
 use crate::orchestrator::slot_history::is_current;
 use crate::orchestrator::slot_tasks::{ReplaceCause, Slot, SlotTasks};
+use crate::orchestrator::{handover, rollback};
+use crate::store::State;
+use crate::volumes;
+use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use weft_proto::object::{Service, Task, UpdateState, UpdateStatus};
-use weft_proto::spec::{FailureAction, RestartCondition, UpdateConfig};
+use weft_proto::spec::{FailureAction, RestartCondition, UpdateConfig, UpdateOrder};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 
 /// How long a new task may take to start before it counts as failed: long enough for a large image
-/// on a slow link. It also bounds the wait for a node.
+/// on a slow link. The time that its predecessor takes to stop does not count.
 const START_DEADLINE: Duration = Duration::from_secs(10 * 60);
+/// How long a replacement may wait for a node while the old task serves: long enough for a daemon
+/// to restart, and short enough for the user to still be watching.
+const PLACEMENT_DEADLINE: Duration = Duration::from_secs(30);
 /// Allowance for the time between creating and starting a task when its monitor period is checked.
 /// The state knows when a task was created and when it ended, not when it started to run.
 const START_ALLOWANCE: Duration = Duration::from_secs(30);
@@ -71,7 +78,8 @@ pub(super) fn advance(
     }
     let config =
         if status.state.is_rollback() { service.spec.rollback } else { service.spec.update };
-    let monitor = UpdateMonitor { service, since: status.started, config };
+    let monitor =
+        UpdateMonitor { service, since: status.started, config, capacity_since: OnceCell::new() };
     let failures: Vec<Option<String>> = slots
         .iter()
         .zip(tasks)
@@ -91,6 +99,7 @@ pub(super) fn advance(
     for ((slot, tasks), failure) in slots.iter().zip(tasks).zip(&failures) {
         open += usize::from(!monitor.is_settled(builder, slot, tasks, failure.is_some()));
     }
+    let order_note = order_note(builder.state, config, tasks);
     if open == 0 {
         status.state = if status.state.is_rollback() {
             UpdateState::RollbackCompleted
@@ -101,11 +110,13 @@ pub(super) fn advance(
         if !status.state.is_rollback() {
             let note =
                 first.map(|first| format!("{failed} of {} tasks failed: {first}", slots.len()));
-            status.message = note.unwrap_or_default();
+            status.message = note.or(order_note).unwrap_or_default();
         }
     } else if !status.state.is_rollback() {
+        status.message = longest_wait(builder, tasks).or(order_note).unwrap_or_default();
+    } else if let Some(note) = order_note.filter(|note| !status.message.contains(note)) {
         // During a rollback the message keeps its reason.
-        status.message = longest_wait(builder, tasks).unwrap_or_default();
+        status.message = format!("{}; {note}", status.message);
     }
     let since = status.started;
     if status != *old {
@@ -154,6 +165,17 @@ fn handle_failure(
     service
 }
 
+/// Explains why an update that is to start first stops first.
+fn order_note(state: &State, config: UpdateConfig, tasks: &[SlotTasks]) -> Option<String> {
+    if config.order != UpdateOrder::StartFirst {
+        return None;
+    }
+    let old = tasks.iter().find_map(|tasks| tasks.outdated.first()).map(|old| &old.task);
+    let new = tasks.iter().find_map(|tasks| tasks.current.first());
+    let data = old.into_iter().chain(new).find_map(|task| volumes::exclusive_data(state, task))?;
+    Some(stops_first_note(&data))
+}
+
 /// Describes the task that has waited longest, if that is long enough to report.
 fn longest_wait(builder: &mut PlanBuilder<'_>, tasks: &[SlotTasks]) -> Option<String> {
     let oldest = tasks
@@ -169,6 +191,8 @@ struct UpdateMonitor<'a> {
     service: &'a Service,
     since: Timestamp,
     config: UpdateConfig,
+    /// Caches [`UpdateMonitor::capacity_since`].
+    capacity_since: OnceCell<Option<Timestamp>>,
 }
 
 impl UpdateMonitor<'_> {
@@ -188,20 +212,50 @@ impl UpdateMonitor<'_> {
         for task in news {
             let state = task.status.state;
             if task.is_wanted() && state < TaskState::Running {
-                if !tasks.could_stay() && builder.is_due(task.meta.created_at.after(START_DEADLINE))
-                {
-                    let minutes = START_DEADLINE.as_secs() / 60;
-                    let waits = &task.status.message;
-                    return Some(format!(
-                        "{} did not run within {minutes} min: {waits}",
-                        task.name()
-                    ));
+                if let Some(missed) = self.missed_deadline(builder, slot, tasks, task) {
+                    return Some(format!("{} {missed}: {}", task.name(), task.status.message));
                 }
             } else if self.has_failed(builder, slot, task) {
                 return Some(format!("{}: {}", task.name(), why(task)));
             }
         }
         None
+    }
+
+    /// Returns the deadline that a task which does not run yet has missed.
+    fn missed_deadline(
+        &self,
+        builder: &mut PlanBuilder<'_>,
+        slot: &Slot,
+        tasks: &SlotTasks,
+        task: &Task,
+    ) -> Option<String> {
+        let prepared = task.status.state == TaskState::Starting;
+        if tasks.could_stay() || prepared && slot.history.is_stopping(builder) {
+            return None;
+        }
+        let updates = tasks.outdated.iter().any(|old| old.cause == ReplaceCause::SpecChanged);
+        if updates
+            && task.status.state <= TaskState::Pending
+            && let Some(since) = self.capacity_since(builder.state)
+            && builder.is_due(since.max(task.meta.created_at).after(PLACEMENT_DEADLINE))
+        {
+            return Some(format!("was not scheduled within {} s", PLACEMENT_DEADLINE.as_secs()));
+        }
+        let due = builder.is_due(slot.history.free_since(task).after(START_DEADLINE));
+        due.then(|| format!("did not run within {} min", START_DEADLINE.as_secs() / 60))
+    }
+
+    /// Returns when the service last freed capacity by stopping a task; `None` if it is about to
+    /// free more, which a pending replacement may be waiting for.
+    fn capacity_since(&self, state: &State) -> Option<Timestamp> {
+        *self.capacity_since.get_or_init(|| {
+            state.tasks_of_service(self.service.id).try_fold(self.since, |since, task| {
+                let stopped = task.status.state == TaskState::Shutdown;
+                let since = if stopped { since.max(task.status.at) } else { since };
+                (!handover::frees_capacity_soon(state, task)).then_some(since)
+            })
+        })
     }
 
     fn has_failed(&self, builder: &PlanBuilder<'_>, slot: &Slot, task: &Task) -> bool {
@@ -220,7 +274,7 @@ impl UpdateMonitor<'_> {
             | TaskState::Orphaned => false,
         };
         let never_ran = task.status.exit_code.is_none();
-        let life = task.status.at.since(task.meta.created_at);
+        let life = task.status.at.since(slot.history.free_since(task));
         let early = life <= self.config.monitor.saturating_add(START_ALLOWANCE);
         let permanently = || {
             let last = slot.history.ended().is_some_and(|ended| ended.id == task.id);

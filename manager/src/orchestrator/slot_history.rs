@@ -3,12 +3,14 @@
 use crate::orchestrator::eligible::is_up;
 use crate::orchestrator::plan_builder::PlanBuilder;
 use crate::store::State;
+use crate::volumes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use weft_proto::ServiceId;
 use weft_proto::object::{Service, Task};
 use weft_proto::task_state::{DesiredState, TaskState};
+use weft_proto::time::Timestamp;
 
 /// How long after its stop grace period a task may fail to terminate before its slot continues
 /// without it. Its node is reachable, so this is an unkillable process or a stuck agent.
@@ -34,7 +36,8 @@ impl SlotHistory {
             .find(|task| task.desired == DesiredState::Running && task.status.state.is_terminal())
     }
 
-    /// Returns true if a task on a node that is up is still stopping. Gives up after a timeout.
+    /// Returns true if a task on a node that is up is still stopping. Gives up after a timeout,
+    /// unless the task may still write to its replica's data.
     pub(super) fn is_stopping(&self, builder: &mut PlanBuilder<'_>) -> bool {
         let state = builder.state;
         self.tasks.iter().any(|task| {
@@ -49,8 +52,34 @@ impl SlotHistory {
             let back = node.map_or(task.meta.updated_at, |node| node.status.since);
             let notified_at = task.meta.updated_at.max(back);
             let max_wait = task.spec.stop_grace.saturating_add(STUCK_AFTER);
-            stopping && !builder.is_due(notified_at.after(max_wait))
+            let writes = || may_have_run(task) && volumes::exclusive_data(state, task).is_some();
+            stopping && (!builder.is_due(notified_at.after(max_wait)) || writes())
         })
+    }
+
+    /// Returns the time from which a task could start: its creation, or the end of the tasks that it
+    /// had to wait for.
+    pub(super) fn free_since(&self, task: &Task) -> Timestamp {
+        let end = |older: &Arc<Task>| {
+            if older.status.state.is_terminal() {
+                Some(older.status.at)
+            } else {
+                (!older.is_wanted()).then(|| older.meta.updated_at.after(older.spec.stop_grace))
+            }
+        };
+        self.tasks
+            .iter()
+            .filter(|older| older.id != task.id && older.meta.created_at <= task.meta.created_at)
+            .filter_map(end)
+            .filter(|at| !task.status.state.is_terminal() || *at <= task.status.at)
+            .fold(task.meta.created_at, Timestamp::max)
+    }
+
+    /// Returns the task that has the slot, or had it last.
+    pub(super) fn holder(&self) -> Option<&Arc<Task>> {
+        let mut started = self.tasks.iter().rev().filter(|task| may_have_run(task));
+        let last = started.clone().next();
+        started.find(|task| task.desired == DesiredState::Running).or(last)
     }
 
     /// Returns true if the cluster stopped a task of this slot, so that the one running now is a
@@ -82,6 +111,11 @@ impl SlotHistory {
     pub(super) fn sort(&mut self) {
         self.tasks.sort_by_key(|task| (task.meta.created_at, task.meta.version, task.id));
     }
+}
+
+/// Returns false for a task that has not reached a node, or that its node was only to prepare.
+pub(super) fn may_have_run(task: &Task) -> bool {
+    task.status.state >= TaskState::Assigned && task.replaces.is_none()
 }
 
 /// Returns true if the task has the service's current spec.

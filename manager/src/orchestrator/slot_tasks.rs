@@ -2,10 +2,11 @@
 
 use crate::orchestrator::eligible::{Eviction, eviction};
 use crate::orchestrator::plan_builder::SlotKey;
-use crate::orchestrator::slot_history::{SlotHistory, is_current};
+use crate::orchestrator::slot_history::{SlotHistory, is_current, may_have_run};
 use crate::store::State;
 use std::sync::Arc;
 use weft_proto::object::{Service, Task};
+use weft_proto::spec::ServiceSpec;
 use weft_proto::task_state::TaskState;
 
 /// Reason given to a task that could stay.
@@ -61,8 +62,14 @@ impl Slot {
         let mut tasks = SlotTasks::default();
         for task in self.history.wanted() {
             let serves = task.status.state == TaskState::Running;
+            if paused && !may_have_run(task) && task.spec != self.spec(service, paused).task {
+                tasks.surplus.push((task.clone(), "the update was paused".to_owned()));
+                continue;
+            }
             let current = paused || is_current(task, service);
-            let (cause, reason) = match eviction(state, task) {
+            // The scheduler reports why a task of a global service does not fit its node.
+            let placed = task.status.state >= TaskState::Assigned;
+            let (cause, reason) = match eviction(state, task).filter(|_| placed) {
                 Some(Eviction::Lost(reason)) => {
                     tasks.surplus.push((task.clone(), reason.to_owned()));
                     continue;
@@ -94,6 +101,13 @@ impl Slot {
         let surplus = surplus.map(|task| (task, superseded.clone()));
         tasks.surplus.extend(surplus);
         tasks
+    }
+
+    /// Returns the spec of the slot's next task. A paused update starts no more tasks of its
+    /// failing spec in slots that it has not reached.
+    pub(super) fn spec<'a>(&self, service: &'a Service, paused: bool) -> &'a ServiceSpec {
+        let reached = || self.history.holder().is_some_and(|task| is_current(task, service));
+        service.previous.as_deref().filter(|_| paused && !reached()).unwrap_or(&service.spec)
     }
 
     /// Returns the last task that exited on its own, for the restart policy. Tasks with an old spec

@@ -83,20 +83,21 @@ pub fn affected(before: &State, after: &State, changed: &[ObjectKey]) -> Dirty {
 
 /// Returns true if anything changed about the node that planning depends on.
 fn affects_planning(before: &State, after: &State, id: NodeId) -> bool {
-    let seen = |node: &Node| {
+    fn seen(node: &Node) -> impl PartialEq {
         let described = &node.description;
         (
-            node.status.state,
-            node.status.since,
-            node.spec.clone(),
-            described.hostname.clone(),
-            (described.os.clone(), described.arch.clone()),
+            (node.status.state, node.status.since, node.is_away()),
+            &node.spec,
+            &described.hostname,
+            (&described.os, &described.arch),
             described.resources,
-            described.runtimes.clone(),
-            described.features.clone(),
+            &described.runtimes,
+            &described.features,
+            // They show which tasks have data.
+            (&described.volumes, &described.data),
             (node.data_addr, node.manager),
         )
-    };
+    }
     before.node(id).map(|node| seen(node)) != after.node(id).map(|node| seen(node))
 }
 

@@ -18,6 +18,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 use weft_proto::assignment::{Assignment, AssignmentKey, Assignments};
+use weft_proto::object::Feature;
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::wire::agent_message::Kind as Up;
 use weft_proto::wire::dispatcher_client::DispatcherClient;
@@ -61,6 +62,8 @@ struct LocalTask {
     state: TaskState,
     /// Time from which it may stop, if it has to.
     ends: Option<Instant>,
+    /// It is only prepared, until the task that it replaces has stopped.
+    waits: bool,
     /// Time of its next state change.
     next: Instant,
 }
@@ -235,12 +238,14 @@ impl AgentLoop {
             let mine = tasks.entry(task.id).or_insert(LocalTask {
                 state: task.status.state,
                 ends: None,
+                waits: false,
                 next,
             });
             let at_once = task.released || task.status.state < TaskState::Running;
             let drained = Instant::now() + if at_once { Duration::ZERO } else { DRAIN_TIMEOUT };
             let ends = mine.ends.map_or(drained, |known| known.min(drained));
             mine.ends = (task.desired > DesiredState::Running).then_some(ends);
+            mine.waits = task.replaces.is_some();
             mine.next = mine.next.min(next);
             if mine.state > task.status.state {
                 said.push(task.id);
@@ -267,6 +272,7 @@ impl AgentLoop {
                 TaskState::Assigned => TaskState::Accepted,
                 TaskState::Accepted => TaskState::Preparing,
                 TaskState::Preparing => TaskState::Starting,
+                TaskState::Starting if mine.waits => TaskState::Starting,
                 TaskState::Starting => TaskState::Running,
                 same @ (TaskState::New
                 | TaskState::Pending
@@ -323,6 +329,7 @@ pub fn description(place: SimAddr) -> wire::NodeDescription {
         version: "0.1.0".to_owned(),
         resources: Some(wire::Resources { nano_cpus: 4_000_000_000, memory_bytes: 8 << 30 }),
         runtimes: vec!["process".to_owned()],
+        features: vec![Feature::PreparedTasks.name().to_owned()],
         ..wire::NodeDescription::default()
     }
 }

@@ -53,8 +53,8 @@ pub fn broken(state: &State) -> Option<String> {
         if let Some(addr) = task.ingress_addr {
             hold(format!("ingress address {addr}"), who.clone());
         }
-        // All services here use stop-first updates.
-        if task.is_wanted() {
+        // All services here use stop-first updates, in which a replacement waits for its slot.
+        if task.is_wanted() && task.replaces.is_none() {
             hold(format!("slot {} of {}", task.slot, task.service), who);
         }
     }

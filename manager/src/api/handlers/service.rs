@@ -4,7 +4,7 @@ use crate::api::blocking::block_in_place_if_large;
 use crate::api::control_service::{ControlService, RpcResult, removed_id};
 use crate::api::error::ApiError;
 use crate::api::idempotency::RequestId;
-use crate::api::{applied_endpoints, dns_conflicts, http_routes, lookup, service};
+use crate::api::{applied_endpoints, dns_conflicts, http_routes, lookup, service, update_order};
 use crate::propose::retry::Consistency;
 use crate::request_context;
 use crate::request_context::Scope;
@@ -249,5 +249,6 @@ fn warnings(state: &State, scope: &Scope, service: &Service) -> Vec<String> {
     if http_routes::may_have_changed(service) {
         warnings.extend(http_routes::warnings(state, scope, service));
     }
+    warnings.extend(update_order::warning(state, service));
     warnings
 }

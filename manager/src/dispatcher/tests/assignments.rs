@@ -171,6 +171,18 @@ fn endpoint_has_the_destination_of_its_packets() {
 }
 
 #[test]
+fn a_waiting_replacement_has_no_endpoint_and_so_no_dns_records() {
+    let state = world_with(|object| {
+        if let Object::Task(task) = object {
+            task.status.state = TaskState::Starting;
+            task.replaces = Some(task_id(99));
+        }
+    });
+    assert_eq!(endpoint(&state, 1, 12), None);
+    assert_eq!(published(&state, 8081).backends, []);
+}
+
+#[test]
 fn only_a_running_wanted_task_on_a_reachable_node_is_ready() {
     type Break = fn(&mut Object);
     let breaks: [Break; 3] = [

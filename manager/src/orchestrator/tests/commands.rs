@@ -70,6 +70,13 @@ impl World {
                 let id = self.running(rest[0]).id;
                 self.stubborn.insert(id);
             }
+            // Its stubborn tasks stop at last.
+            "relent" => self.stubborn.clear(),
+            "prune" => {
+                let mut tasks = self.tasks().into_iter();
+                let waiting = tasks.find(|task| task.is_wanted() && task.replaces.is_some());
+                self.report(waiting.unwrap().id, TaskState::Orphaned, None);
+            }
             "failover" => self.failover(),
             // Time passes without a leader or agents.
             "sleep" => {
@@ -88,6 +95,9 @@ impl World {
         match words {
             [name, "down"] => self.set_state(name, NodeState::Down),
             [name, "up"] => self.set_state(name, NodeState::Ready),
+            [name, "older"] => self.edit_node(name, |node| {
+                node.description.features.remove(&Feature::PreparedTasks);
+            }),
             [name, "gone"] => {
                 let node = self.find_node(name);
                 self.commit(vec![Change::remove(node)]);
@@ -188,13 +198,15 @@ impl World {
         self.report(id, state, Some(code));
     }
 
-    /// `fate v2 fails after 1s`, `fate v2 completes after 1s`, `fate v2 hangs`, `fate v2 runs`.
+    /// `fate v2 fails after 1s`, `fate v2 completes after 1s`, `fate v2 hangs`, `fate v2 is missing`,
+    /// `fate v2 runs`.
     fn fate(&mut self, words: &[&str]) {
         let command = words[0].to_owned();
         let fate = match &words[1..] {
             ["fails", "after", time] => Behavior::Ends(1, millis(time)),
             ["completes", "after", time] => Behavior::Ends(0, millis(time)),
             ["hangs"] => Behavior::Hangs,
+            ["is", "missing"] => Behavior::IsMissing,
             ["runs"] => {
                 self.fates.remove(&command);
                 return;
@@ -306,6 +318,12 @@ fn configure(spec: &mut ServiceSpec, words: &[&str]) {
                 let text = format!("node.labels.{label}=={wanted}");
                 spec.task.constraints = vec![text.parse().unwrap()];
             }
+            "bind" => {
+                let bind = BindSource { path: value.to_owned(), ..BindSource::default() };
+                let (target, source) = ("/data".to_owned(), MountSource::Bind(bind));
+                spec.task.mounts = vec![Mount { target, read_only: false, source }];
+            }
+            "grace" => spec.task.stop_grace = span(value),
             "delay" => spec.task.restart.delay = span(value),
             "attempts" => spec.task.restart.max_attempts = number(),
             "window" => spec.task.restart.window = span(value),

@@ -28,6 +28,7 @@ fn action() -> impl Strategy<Value = String> {
         (1..4_u32, 1..40_u32).prop_map(|(v, s)| format!("fate v{v} fails after {s}s")),
         (1..4_u32, 1..40_u32).prop_map(|(v, s)| format!("fate v{v} completes after {s}s")),
         (1..4_u32).prop_map(|v| format!("fate v{v} hangs")),
+        (1..4_u32).prop_map(|v| format!("fate v{v} is missing")),
         (1..4_u32).prop_map(|v| format!("fate v{v} runs")),
         (1..90_u32).prop_map(|s| format!("tick {s}s")),
         (1..90_u32).prop_map(|s| format!("tick {s}s")),

@@ -79,15 +79,16 @@ impl World {
             let up = task.node.is_none_or(|id| {
                 self.state.node(id).is_some_and(|n| n.status.state == NodeState::Ready)
             });
+            let next = task.replaces.map_or(TaskState::Running, |_| TaskState::Starting);
             if task.desired > DesiredState::Running && !task.status.state.is_terminal() && up {
                 self.set(&task, |task| {
                     task.status.state = TaskState::Shutdown;
                     task.status.at = now;
                 });
-            } else if task.status.state == TaskState::New {
+            } else if task.is_wanted() && task.status.state < next {
                 self.set(&task, |task| {
                     task.node = Some(node_id(node));
-                    task.status.state = TaskState::Running;
+                    task.status.state = next;
                     task.status.at = now;
                 });
             }

@@ -23,6 +23,8 @@ pub(super) enum Behavior {
     Ends(i32, i64),
     /// Its agent accepts it but never starts it.
     Hangs,
+    /// Its node cannot prepare it, as with a wrong tag.
+    IsMissing,
 }
 
 pub(super) struct World {
@@ -127,6 +129,12 @@ impl World {
                 let tag = self.tag(&new);
                 if new.desired != old.desired && !old.status.state.is_terminal() {
                     self.log_line(&format!("{tag} told to stop: {}", new.status.message));
+                }
+                if old.replaces.is_some() && new.status.state == TaskState::Starting {
+                    let step = if new.replaces.is_some() { "prepared" } else { "may start" };
+                    if new.desired == DesiredState::Running {
+                        self.log_line(&format!("{tag} {step}"));
+                    }
                 }
                 let shown = new.status.state >= TaskState::Running;
                 if new.status.state != old.status.state && shown {
@@ -255,7 +263,8 @@ impl World {
                 && task.spec.constraints.iter().all(|c| node.meets(c))
                 && task.node.is_none_or(|wanted| wanted == node.id)
         };
-        let load = |id: NodeId| self.state.tasks_of_node(id).filter(|t| t.is_wanted()).count();
+        let counts = |t: &&std::sync::Arc<Task>| t.is_wanted() && Some(t.id) != task.replaces;
+        let load = |id: NodeId| self.state.tasks_of_node(id).filter(counts).count();
         self.state
             .nodes()
             .filter(suits)
@@ -294,6 +303,15 @@ impl World {
                     }
                 }
                 (TaskState::Running, _) | (_, Some(Behavior::Hangs)) => {}
+                (TaskState::Starting, _) if task.replaces.is_some() => {}
+                (TaskState::Assigned, Some(Behavior::IsMissing)) => {
+                    self.report(task.id, TaskState::Rejected, None);
+                    moved = true;
+                }
+                _ if task.replaces.is_some() => {
+                    self.report(task.id, TaskState::Starting, None);
+                    moved = true;
+                }
                 _ => {
                     self.report(task.id, TaskState::Running, None);
                     moved = true;
@@ -342,7 +360,7 @@ impl World {
             })
             .filter_map(|task| match self.fates.get(&told(&task.spec)) {
                 Some(Behavior::Ends(_, after)) => Some(task.status.at.as_millis() + after),
-                Some(Behavior::Hangs) | None => None,
+                Some(Behavior::Hangs | Behavior::IsMissing) | None => None,
             })
             .filter(|at| *at > self.now)
             .min()

@@ -1,0 +1,85 @@
+//! Hands a slot over to a replacement that is prepared first (`Task::replaces`): decides when the
+//! old task may stop, and when the new one may start.
+
+use crate::orchestrator::eligible::{NodeEligibility, lost_with, node_eligibility};
+use crate::orchestrator::plan_builder::{NEW_TASK_MESSAGE, PlanBuilder};
+use crate::orchestrator::replacement_order::exclusive_data;
+use crate::orchestrator::slot_history::{SlotHistory, may_have_run};
+use crate::store::State;
+use std::sync::Arc;
+use weft_proto::addr::IngressSlice;
+use weft_proto::object::{Node, Task};
+use weft_proto::task_state::TaskState;
+use weft_proto::time::Timestamp;
+
+/// Returns true if a replacement lacks nothing but that the old task stops.
+pub(super) fn waits_for_stop(state: &State, old: &Task, new: &Task) -> bool {
+    // A replacement that was to start first is held by its node if its image turns out to declare
+    // a volume.
+    is_prepared(state, new) && (new.replaces.is_some() || exclusive_data(state, old, new).is_some())
+}
+
+/// Decides whether a waiting replacement may start now. It also waits until it is prepared, so
+/// that a task which fails with `replaces` set is known to have never run.
+pub(super) fn may_start(builder: &mut PlanBuilder<'_>, history: &SlotHistory, new: &Task) -> bool {
+    is_prepared(builder.state, new)
+        && history.wanted().all(|task| task.id == new.id)
+        && !history.is_stopping(builder)
+}
+
+/// Returns true if a task that was given up still runs on the node of a replacement, and so still
+/// has the resources that the replacement was to take over.
+pub(super) fn is_blocked(history: &SlotHistory, new: &Task) -> bool {
+    let runs = |task: &Task| may_have_run(task) && !task.status.state.is_terminal();
+    history.tasks.iter().any(|task| task.node == new.node && runs(task))
+}
+
+fn is_prepared(state: &State, task: &Task) -> bool {
+    task.status.state == TaskState::Starting && lost_with(state, task).is_none()
+}
+
+/// Returns the replacement with permission to start.
+pub(super) fn started(new: &Task, now: Timestamp) -> Task {
+    let mut task = Task { replaces: None, ..new.clone() };
+    // Its node does not report this state again.
+    task.status.at = now;
+    task.status.message = match task.spec.health {
+        Some(_) => "starts, and runs once its health check succeeds".to_owned(),
+        None => "starting".to_owned(),
+    };
+    task
+}
+
+/// Returns true if a replacement cannot be prepared until the old task frees an address: the last
+/// one of a network, or the last ingress address of its node.
+pub(super) fn needs_address_of(state: &State, old: &Task, new: &Task) -> bool {
+    let fits = |node: &Arc<Node>| node_eligibility(node, &new.spec) == NodeEligibility::Run;
+    let is_full = |node: &Arc<Node>| {
+        let holds = |task: &&Arc<Task>| holds_addresses(task) && task.ingress_addr.is_some();
+        state.tasks_of_node(node.id).filter(holds).count() >= IngressSlice::TASK_OFFSETS.count()
+    };
+    let starved = || {
+        if new.status.state == TaskState::New {
+            // The allocator has written why it failed.
+            new.status.message != NEW_TASK_MESSAGE
+                && new.spec.networks.iter().all(|net| old.addresses.contains_key(&net.id))
+                && state.nodes().any(fits)
+        } else {
+            let node = old.node.and_then(|id| state.node(id));
+            new.status.state == TaskState::Pending && node.is_some_and(|n| fits(n) && is_full(n))
+        }
+    };
+    new.replaces.is_some() && starved()
+}
+
+/// Returns true if a task is about to free addresses and resources: it is stopping, or it is a
+/// replacement whose predecessor is next.
+pub(super) fn frees_capacity_soon(state: &State, task: &Task) -> bool {
+    holds_addresses(task)
+        && (task.replaces.is_some() || !task.is_wanted())
+        && lost_with(state, task).is_none()
+}
+
+fn holds_addresses(task: &Task) -> bool {
+    task.status.state >= TaskState::Assigned && !task.status.state.is_terminal()
+}

@@ -1,0 +1,86 @@
+//! Chooses the order in which a task is stopped and its replacement is started.
+
+use crate::orchestrator::eligible::{NodeEligibility, is_up, node_eligibility};
+use crate::orchestrator::plan_builder::{SlotKey, new_task};
+use crate::orchestrator::slot_tasks::{OutdatedTask, ReplaceCause};
+use crate::store::State;
+use crate::volumes;
+use weft_proto::TaskId;
+use weft_proto::object::{Feature, Service, Task};
+use weft_proto::spec::{ServiceSpec, UpdateOrder};
+use weft_proto::time::Timestamp;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ReplacementOrder {
+    /// The old task stops once the new one runs.
+    StartFirst,
+    /// The old task stops once the new one is prepared, which then starts.
+    PrepareFirst,
+    /// The new task is created once the old one has stopped.
+    StopFirst,
+}
+
+/// Chooses how to replace a task with one of `spec`. `can_prepare`: see [`supports_preparing`].
+pub(super) fn choose(
+    state: &State,
+    service: &Service,
+    spec: &ServiceSpec,
+    outdated: &OutdatedTask,
+    requested: UpdateOrder,
+    can_prepare: bool,
+) -> ReplacementOrder {
+    let old = &outdated.task;
+    let moves = outdated.cause != ReplaceCause::SpecChanged;
+    // No other node can take it, so there is nothing to wait for.
+    if moves && !volumes::pinning_volumes(state, old).is_empty() {
+        return ReplacementOrder::StopFirst;
+    }
+    // A task that only moves needs no downtime, whatever the service asks for.
+    let overlap = moves && !service.spec.mode.is_global() || requested == UpdateOrder::StartFirst;
+    let new = Task { spec: spec.task.clone(), ..Task::clone(old) };
+    if overlap && exclusive_data(state, old, &new).is_none() {
+        return ReplacementOrder::StartFirst;
+    }
+    // The node would take the old task for another program that listens on the port.
+    let port_conflict = old.spec.options.host_network && !new.spec.host_ports.is_empty();
+    if can_prepare && !port_conflict {
+        ReplacementOrder::PrepareFirst
+    } else {
+        ReplacementOrder::StopFirst
+    }
+}
+
+/// Describes the data that keeps a task and its replacement from running at the same time.
+pub(super) fn exclusive_data(state: &State, old: &Task, new: &Task) -> Option<String> {
+    volumes::exclusive_data(state, old).or_else(|| volumes::exclusive_data(state, new))
+}
+
+/// Returns true if all nodes honor `Task::replaces`. An older manager would drop it, and an older
+/// agent would start the task at once.
+pub(super) fn supports_preparing(state: &State) -> bool {
+    let mut nodes = state.nodes().filter(|node| is_up(node));
+    state.manager_without(Feature::PreparedTasks).is_none()
+        && nodes.all(|node| node.description.features.contains(&Feature::PreparedTasks))
+}
+
+/// Describes the data for which tasks of a service stop first in every order, as far as that is
+/// known: what an image declares is known only once a task has run.
+pub fn exclusive_data_of_service(state: &State, service: &Service) -> Option<String> {
+    let placed = state.tasks_of_service(service.id).find(|task| task.node.is_some());
+    let eligible = || {
+        let mut nodes = state.nodes();
+        nodes.find(|node| node_eligibility(node, &service.spec.task) == NodeEligibility::Run)
+    };
+    let key = SlotKey {
+        slot: placed.map_or(1, |task| task.slot),
+        node: placed.and_then(|task| task.node).or_else(|| eligible().map(|node| node.id)),
+        iteration: 0,
+    };
+    let task = new_task(TaskId::FIRST, service, &service.spec, key, Timestamp::default());
+    volumes::exclusive_data(state, &task)
+}
+
+/// Tells users why `start-first` does not apply.
+pub(super) fn stops_first_note(data: &str) -> String {
+    format!("stopping first, since only one task at a time may use {data}")
+}
