@@ -33,6 +33,7 @@ mod metrics;
 mod orchestration;
 mod package;
 mod peer_failure;
+mod prepared_updates;
 mod recovery;
 mod released;
 mod secrets;

@@ -181,6 +181,11 @@ fn evaluate_update(service: &Service, towards: UpdateState, progress: &mut Progr
         "" => String::new(),
         message => format!(": {message}"),
     };
+    let serving = match progress.outdated {
+        0 => String::new(),
+        1 => "; 1 old task keeps running".to_owned(),
+        count => format!("; {count} old tasks keep running"),
+    };
     match status.state {
         UpdateState::Updating | UpdateState::RollingBack => {
             progress.update_status = Some(format!("{}{because}", status.state));
@@ -193,10 +198,10 @@ fn evaluate_update(service: &Service, towards: UpdateState, progress: &mut Progr
             progress.failure = Some(format!("the update was rolled back{because}"));
         }
         UpdateState::Paused => {
-            progress.failure = Some(format!("the update is paused{because}"));
+            progress.failure = Some(format!("the update is paused{because}{serving}"));
         }
         UpdateState::RollbackPaused => {
-            progress.failure = Some(format!("the rollback is paused{because}"));
+            progress.failure = Some(format!("the rollback is paused{because}{serving}"));
         }
     }
 }

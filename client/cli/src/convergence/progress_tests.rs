@@ -217,6 +217,16 @@ fn a_rolling_update_is_complete_when_the_managers_report_it() {
 }
 
 #[test]
+fn a_paused_update_says_that_old_tasks_keep_running() {
+    let asked = Goal::of(&service_in_update(UpdateState::Updating, ""));
+    let mut service = service_in_update(UpdateState::Paused, "no such image");
+    let old = task(&service, 1, 1, TaskState::Running);
+    service.spec.task.force_update += 1;
+    let failure = super::evaluate(&service, &[old], &asked).failure.unwrap();
+    assert_eq!(failure, "the update is paused: no such image; 1 old task keeps running");
+}
+
+#[test]
 fn a_requested_rollback_is_waited_for() {
     let asked = Goal::of(&service_in_update(UpdateState::RollingBack, "asked for"));
     let service = service_in_update(UpdateState::RollbackCompleted, "asked for");
