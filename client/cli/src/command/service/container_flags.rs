@@ -60,7 +60,8 @@ pub(super) struct ContainerFlags {
     /// Logging driver for the containers (empty for the container engine's default)
     #[arg(long, value_name = "DRIVER")]
     log_driver: Option<String>,
-    /// Set a logging driver option, replacing all existing options (repeatable)
+    /// Set a logging driver option, replacing all existing options; without a driver, for json-file
+    /// (repeatable)
     #[arg(long, value_name = "KEY=VALUE")]
     log_opt: Vec<Label>,
 }
@@ -111,9 +112,11 @@ impl ContainerFlags {
                 (!name.is_empty()).then(|| wire::LogDriver { name, options: Vec::new() });
         }
         if !self.log_opt.is_empty() {
-            let Some(driver) = &mut options.log_driver else {
-                bail!("--log-opt is for a log driver: specify one with --log-driver");
-            };
+            // Docker's default, as in a stack file.
+            let driver = options.log_driver.get_or_insert_with(|| wire::LogDriver {
+                name: "json-file".to_owned(),
+                options: Vec::new(),
+            });
             driver.options = self.log_opt.into_iter().map(Into::into).collect();
         }
         task.options = given(options);

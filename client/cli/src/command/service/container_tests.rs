@@ -67,6 +67,13 @@ fn every_option_reaches_the_spec_and_is_valid() {
 }
 
 #[test]
+fn log_options_without_a_driver_are_for_json_file() {
+    let driver =
+        created("--image app:1 --log-opt max-size=1m").options.unwrap().log_driver.unwrap();
+    assert_eq!((driver.name.as_str(), driver.options.len()), ("json-file", 1));
+}
+
+#[test]
 fn added_items_can_be_removed() {
     let gone = "--mount-rm /data --mount-rm /srv --group-rm audio --cap-drop net_admin \
         --security-opt-rm no-new-privileges --device-rm /dev/fuse --ulimit-rm nofile \

@@ -139,7 +139,11 @@ impl TaskSpec {
             },
         )?;
         let log_driver = self.log_driver.as_ref().map(|driver| wire::LogDriver {
-            name: driver.name.clone(),
+            name: match driver.name.as_str() {
+                // Options without a driver are for Docker's default one.
+                "" if !driver.options.is_empty() => "json-file".to_owned(),
+                name => name.to_owned(),
+            },
             options: wire_labels(&driver.options),
         });
         // An empty name means the engine's default.
