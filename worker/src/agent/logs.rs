@@ -9,6 +9,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::{AbortHandle, JoinSet};
 use tracing::warn;
+use weft_proto::error_chain::error_chain;
 use weft_proto::log_order::in_order;
 use weft_proto::time::Timestamp;
 use weft_proto::wire::agent_message::Kind;
@@ -263,7 +264,7 @@ impl Source {
             task_id: self.task.to_string(),
             task_name: self.name.clone(),
             node_id: self.node.to_string(),
-            note: error.to_string(),
+            note: error_chain(error),
             ..wire::LogLine::default()
         }
     }

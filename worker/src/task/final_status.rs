@@ -23,7 +23,16 @@ pub(super) fn ended(exit: &Exit, limits: &Resources) -> TaskStatus {
             exit_code: Some(0),
         };
     }
-    let error = if exit.oom_killed { out_of_memory(limits) } else { reason(&exit.reason) };
+    let error = match &exit.reason {
+        ExitReason::Signal(number) if exit.oom_killed && *number == Signal::SIGKILL as i32 => {
+            out_of_memory(limits)
+        }
+        // The task outlived the process that was killed, and may have exited for another reason.
+        own if exit.oom_killed => {
+            format!("{}, after one of its processes ran {}", reason(own), out_of_memory(limits))
+        }
+        own => reason(own),
+    };
     TaskStatus { exit_code: exit.shell_code(), ..failed(error, exit.at.into()) }
 }
 
@@ -156,6 +165,12 @@ mod tests {
             (exit(ExitReason::Code(1), false), 0, "exit code 1", Some(1)),
             (exit(ExitReason::Signal(9), false), 0, "killed by SIGKILL", Some(137)),
             (exit(ExitReason::Signal(9), true), 64 << 20, "out of memory: limit 64 MiB", Some(137)),
+            (
+                exit(ExitReason::Code(3), true),
+                16 << 20,
+                "exit code 3, after one of its processes ran out of memory: limit 16 MiB",
+                Some(3),
+            ),
             (
                 exit(ExitReason::NotStarted("command \"x\" not found".into()), false),
                 0,
