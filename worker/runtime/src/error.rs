@@ -21,6 +21,14 @@ pub enum RuntimeError {
         #[source]
         source: InvalidLaunch,
     },
+    /// The task's start would fail on this node.
+    #[error("{why}")]
+    CannotStart {
+        /// The task.
+        task: TaskId,
+        /// The reason, for users.
+        why: String,
+    },
     /// The task is already prepared with another configuration.
     #[error("task {0} is already prepared with a different configuration; remove it first")]
     Conflict(TaskId),

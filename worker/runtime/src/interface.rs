@@ -97,7 +97,8 @@ pub trait Runtime: fmt::Debug + Send + Sync {
         BTreeMap::new()
     }
 
-    /// Subscribes to a counter that changes whenever the result of [`Runtime::observe`] does.
+    /// Subscribes to a counter that changes whenever the result of [`Runtime::observe`] does, and
+    /// when the container engine creates or removes a volume.
     fn changes(&self) -> watch::Receiver<u64>;
 
     /// Lists the volumes that the runtime keeps, by name; `None` while they are not known.

@@ -79,6 +79,10 @@ pub struct TaskLaunch {
     /// passed again whenever the task is prepared again.
     #[serde(skip)]
     pub files: Vec<TaskFile>,
+    /// True if another task is stopped once this one is prepared. Preparing then also looks for
+    /// mistakes that otherwise only its start would show, such as an unknown user or command.
+    #[serde(skip)]
+    pub preflight: bool,
 }
 
 impl TaskLaunch {
@@ -102,6 +106,7 @@ impl TaskLaunch {
             mounts: Vec::new(),
             options: LaunchOptions::default(),
             files: Vec::new(),
+            preflight: false,
         }
     }
 
@@ -110,6 +115,7 @@ impl TaskLaunch {
     pub(crate) fn without_files(&self) -> Self {
         let mut stored = self.clone();
         stored.files = Vec::new();
+        stored.preflight = false;
         if let Some(container) = &mut stored.image {
             container.login = None;
         }

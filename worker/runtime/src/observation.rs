@@ -18,7 +18,8 @@ pub enum TaskObservation {
         /// Time when the command was executed.
         started_at: SystemTime,
     },
-    /// The command exited, or could not be executed. Final.
+    /// The command exited, or could not be executed. Final, except that a container which is started
+    /// again by hand is `Running` until it has been killed, and then has the same exit again.
     Exited(Exit),
 }
 

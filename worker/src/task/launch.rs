@@ -81,6 +81,7 @@ pub fn launch(
         mounts,
         options,
         hostname,
+        preflight: task.replaces.is_some(),
         ..TaskLaunch::new(task.id, Vec::new())
     })
 }

@@ -1,18 +1,23 @@
 //! Connects to the container engine of this machine: Docker, or Podman with its Docker API.
 
-use crate::engine::disk_space;
 use crate::engine::docker_setup::Setup;
+use crate::engine::info::EngineInfo;
+use crate::engine::{disk_space, image_store, log_limits};
 use bollard::errors::Error;
+use bollard::models::SystemInfo;
 use bollard::{API_DEFAULT_VERSION, Docker};
 use http::HeaderValue;
 use nix::sys::socket::getsockopt;
 use nix::sys::socket::sockopt::PeerCredentials;
 use procfs::process::{LimitValue, Process};
+use std::collections::BTreeSet;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
+use tracing::warn;
 use weft_proto::defaults;
 
 /// Timeout for engine requests, in seconds. Creating and starting a container takes less than a
@@ -74,8 +79,11 @@ pub struct Engine {
     pub(super) socket: PathBuf,
     /// Ulimits for tasks without their own, by name.
     pub(super) limits: Vec<(&'static str, i64)>,
-    /// Its data directory for images and containers, if it reports one.
-    pub(super) root: Option<PathBuf>,
+    pub(super) info: Arc<EngineInfo>,
+    /// Names of the log options that its configuration sets.
+    pub(super) log_options: BTreeSet<String>,
+    /// Directory on the disk with its images, if known.
+    pub(super) image_dir: Option<PathBuf>,
 }
 
 /// The default ulimit that Podman sets for containers.
@@ -212,15 +220,23 @@ async fn agree(socket: &Path) -> Result<Engine, EngineError> {
         .await
         .map_err(failed)?;
     let version = docker.version().await.map_err(failed)?;
-    let components = version.components.unwrap_or_default();
-    let podman = components.iter().any(|component| component.name.starts_with("Podman"));
-    let info = docker.info().await;
+    let system = match docker.info().await {
+        Ok(system) => system,
+        Err(error @ (Error::JsonDataError { .. } | Error::DockerResponseServerError { .. })) => {
+            warn!(%error, "cannot read the configuration of the container engine");
+            SystemInfo::default()
+        }
+        Err(error) => return Err(failed(error)),
+    };
+    let info = EngineInfo::of(&version, &system);
     Ok(Engine {
         docker,
-        root: info.ok().and_then(|info| info.docker_root_dir.map(PathBuf::from)),
-        kind: if podman { EngineKind::Podman } else { EngineKind::Docker },
+        kind: info.kind,
         socket: socket.to_owned(),
-        limits: if podman { lower_limits(socket) } else { Vec::new() },
+        limits: if info.kind == EngineKind::Podman { lower_limits(socket) } else { Vec::new() },
+        log_options: log_limits::configured(info.kind, socket),
+        image_dir: image_store::containerd_root(&system).or_else(|| info.root.clone()),
+        info: Arc::new(info),
     })
 }
 

@@ -1,9 +1,10 @@
 //! Starts, stops and removes single containers.
 
-use crate::engine::client::{Engine, EngineError, status};
-use crate::engine::{Shared, state};
-use crate::{RuntimeError, StopPolicy, TaskObservation};
+use crate::engine::client::{Engine, EngineError, EngineKind, status};
+use crate::engine::{Shared, client, oom, state, watch};
+use crate::{ExitReason, StopPolicy, TaskObservation};
 use bollard::errors::Error;
+use bollard::models::ContainerInspectResponse;
 use bollard::query_parameters::{KillContainerOptionsBuilder, RemoveContainerOptionsBuilder};
 use std::time::Duration;
 use tokio::time::sleep;
@@ -11,12 +12,16 @@ use tracing::info;
 use weft_proto::TaskId;
 
 /// Status codes: no such container; the name is in use, or the container is not running.
-const NOT_FOUND: u16 = 404;
+pub(super) const NOT_FOUND: u16 = 404;
 const CONFLICT: u16 = 409;
 /// Number and interval of the checks whether a container has been removed: ten seconds in total,
 /// which a busy disk may need.
 const REMOVAL_CHECKS: u32 = 100;
 const REMOVAL_PAUSE: Duration = Duration::from_millis(100);
+/// Interval and number of the retries for a container in a transient state.
+const TRANSIENT_RETRY_INTERVAL: Duration = Duration::from_millis(100);
+const TRANSIENT_RETRIES: u32 = 50;
+const SIGKILL: i32 = 9;
 /// Messages that Podman returns with a generic status code instead of [`CONFLICT`].
 const CONFLICT_MESSAGES: [&str; 2] = ["already in use", "container state improper"];
 
@@ -29,6 +34,45 @@ pub(super) fn is_conflict(error: &Error) -> bool {
     *status_code == CONFLICT || CONFLICT_MESSAGES.iter().any(|words| message.contains(words))
 }
 
+/// Returns true if the engine responded, even if with an error or in a form that cannot be parsed.
+pub(super) fn is_response(error: &Error) -> bool {
+    status(error).is_some() || matches!(error, Error::JsonDataError { .. })
+}
+
+/// Inspects a container; `None` if it does not exist.
+pub(super) async fn inspect(
+    engine: &Engine,
+    container: &str,
+) -> Result<Option<ContainerInspectResponse>, Error> {
+    let mut retries = 0..TRANSIENT_RETRIES;
+    loop {
+        match engine.docker.inspect_container(container, None).await {
+            Err(error) if status(&error) == Some(NOT_FOUND) => return Ok(None),
+            // It is being removed, or between two states: Podman reports a container as "stopped"
+            // until its cleanup is complete.
+            Err(error) if is_response(&error) && retries.next().is_some() => {
+                sleep(TRANSIENT_RETRY_INTERVAL).await;
+            }
+            found => return found.map(Some),
+        }
+    }
+}
+
+/// Derives the state of a task from its container.
+pub(super) async fn observe(engine: &Engine, found: &ContainerInspectResponse) -> TaskObservation {
+    let mut seen = state::observation(&found.state.clone().unwrap_or_default());
+    if let TaskObservation::Exited(exit) = &mut seen
+        && engine.kind == EngineKind::Podman
+        && exit.reason == ExitReason::Signal(SIGKILL)
+        && !exit.oom_killed
+        && let Some(id) = found.id.clone()
+    {
+        let lookup = tokio::task::spawn_blocking(move || oom::was_killed(&id));
+        exit.oom_killed = lookup.await.unwrap_or(false);
+    }
+    seen
+}
+
 /// Starts a container. If it cannot be started, it is reported as exited, which is not an error.
 pub(super) async fn start_container(
     shared: &Shared,
@@ -36,19 +80,35 @@ pub(super) async fn start_container(
     task: TaskId,
     container: &str,
 ) -> Result<TaskObservation, EngineError> {
-    if let Err(error) = engine.docker.start_container(container, None).await {
-        let why = EngineError::of(error, &engine.socket);
-        if let EngineError::Refused(why) = why {
-            return Ok(shared.not_started(why));
+    let removed = || shared.not_started("its container was removed before it started".to_owned());
+    if let Err(error) = shared.files.permit_start(task) {
+        return Ok(shared.not_started(format!("its files cannot be written: {error}")));
+    }
+    let started = engine.docker.start_container(container, None).await;
+    shared.files.forbid_start(task);
+    let unanswered = match started {
+        Ok(()) => None,
+        Err(error) if status(&error) == Some(NOT_FOUND) => return Ok(removed()),
+        Err(error) => match EngineError::of(error, &engine.socket) {
+            EngineError::Refused(why) => return Ok(shared.not_started(why)),
+            why @ EngineError::Unresponsive { .. } => Some(why),
+            why @ (EngineError::Missing | EngineError::NotReady(_) | EngineError::DiskFull(_)) => {
+                return Err(why);
+            }
+        },
+    };
+    // The command may have run. Reporting a failure without knowing would make a job run twice.
+    let seen = loop {
+        let engine = client::ready(&shared.state).await?;
+        match inspect(&engine, container).await {
+            Ok(Some(found)) => break observe(&engine, &found).await,
+            Ok(None) => break TaskObservation::Exited(shared.lost(watch::REMOVED)),
+            Err(_) => sleep(watch::RETRY).await,
         }
+    };
+    if let Some(why) = unanswered.filter(|_| seen == TaskObservation::Prepared) {
         return Err(why);
     }
-    let found = engine
-        .docker
-        .inspect_container(container, None)
-        .await
-        .map_err(|error| EngineError::of(error, &engine.socket))?;
-    let seen = state::observation(&found.state.unwrap_or_default());
     shared.record_running(task, &seen);
     info!(%task, container, "container started");
     Ok(seen)
@@ -60,29 +120,19 @@ pub(super) async fn stop_signal(
     container: &str,
     policy: StopPolicy,
 ) -> Result<String, Error> {
-    let found = match engine.docker.inspect_container(container, None).await {
-        Err(error) if status(&error) == Some(NOT_FOUND) => None,
-        found => found?.config,
-    };
-    Ok(found
-        .and_then(|config| config.stop_signal)
+    Ok(inspect(engine, container)
+        .await?
+        .and_then(|found| found.config?.stop_signal)
         .filter(|signal| !signal.is_empty())
         .unwrap_or_else(|| policy.signal.to_string()))
 }
 
-pub(super) async fn kill(
-    shared: &Shared,
-    engine: &Engine,
-    task: TaskId,
-    container: &str,
-    signal: &str,
-) -> Result<(), RuntimeError> {
+pub(super) async fn kill(engine: &Engine, container: &str, signal: &str) -> Result<(), Error> {
     let options = KillContainerOptionsBuilder::default().signal(signal).build();
     match engine.docker.kill_container(container, Some(options)).await {
-        Ok(()) => Ok(()),
         // It has just exited, and an event will report that.
         Err(error) if status(&error) == Some(NOT_FOUND) || is_conflict(&error) => Ok(()),
-        Err(error) => Err(shared.failed(task, engine, error)),
+        killed => killed,
     }
 }
 

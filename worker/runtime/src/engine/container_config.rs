@@ -2,18 +2,20 @@
 
 use crate::TaskLaunch;
 use crate::engine::client::EngineKind;
-use crate::engine::container_files::FileMount;
+use crate::engine::container_files::{FileMount, StartGuard};
 use crate::engine::image_pull::ImageDetails;
+use crate::engine::info::EngineInfo;
 use crate::engine::{ImageLaunch, RUNTIME};
 use bollard::models::{
     ContainerCreateBody, DeviceMapping, DeviceRequest, HealthConfig, HostConfig,
-    HostConfigLogConfig, Mount as EngineMount, MountBindOptions, MountBindOptionsPropagationEnum,
-    MountTmpfsOptions, MountType, MountVolumeOptions, MountVolumeOptionsDriverConfig,
-    ResourcesUlimits,
+    Mount as EngineMount, MountBindOptions, MountBindOptionsPropagationEnum, MountTmpfsOptions,
+    MountType, MountVolumeOptions, MountVolumeOptionsDriverConfig, ResourcesUlimits,
 };
 use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
-use weft_proto::spec::{Device, Labels, Mount, MountSource, Propagation, RUN_LABEL, VolumeSource};
+use weft_proto::spec::{
+    Device, Labels, Mount, MountSource, Propagation, RUN_LABEL, VolumeSource, is_kept_image_volume,
+};
 
 /// Label with the task's ID, by which its container is found.
 pub(super) const TASK_LABEL: &str = "weft.task";
@@ -23,13 +25,31 @@ pub(super) const NODE_LABEL: &str = "weft.node";
 const SLOT_LABEL: &str = "weft.slot";
 
 /// Driver of volumes on the node's own disk.
-const LOCAL: &str = "local";
+pub(super) const LOCAL: &str = "local";
 
-/// Builds the request. `files` are the task's own: resolv.conf, hosts, secrets and configs.
+/// Kernel parameters that Docker sets, and Podman does not: any user may listen on low ports and
+/// send pings.
+const NETWORK_SYSCTLS: [(&str, &str); 2] =
+    [("net.ipv4.ip_unprivileged_port_start", "0"), ("net.ipv4.ping_group_range", "0 2147483647")];
+
+/// Decides what keeps a container from being started by hand. `program` is this daemon's.
+pub(super) fn start_guard(launch: &TaskLaunch, engine: &EngineInfo, program: &Path) -> StartGuard {
+    // Docker may still be configured with the binary of an earlier installation. A container on the
+    // host's network keeps Docker's default runtime if that is a special one.
+    let is_own = engine.runtime.as_deref() == Some(program);
+    if is_own && (launch.netns.is_some() || !engine.custom_runtime) {
+        StartGuard::Runtime
+    } else {
+        StartGuard::Mount
+    }
+}
+
+/// Builds the request. `files` are the task's own, such as resolv.conf and secrets.
 pub(super) fn create_body(
     launch: &TaskLaunch,
     container: &ImageLaunch,
     kind: EngineKind,
+    guard: StartGuard,
     node: &str,
     facts: &ImageDetails,
     files: &[FileMount],
@@ -68,7 +88,7 @@ pub(super) fn create_body(
         labels: Some(all.chain(labels).collect()),
         stop_signal: container.stop_signal.clone(),
         stop_timeout: i64::try_from(container.stop_grace.as_secs()).ok(),
-        host_config: Some(host_config(launch, container, kind, facts, files)),
+        host_config: Some(host_config(launch, container, kind, guard, facts, files)),
         ..ContainerCreateBody::default()
     }
 }
@@ -92,6 +112,7 @@ fn host_config(
     launch: &TaskLaunch,
     container: &ImageLaunch,
     kind: EngineKind,
+    guard: StartGuard,
     facts: &ImageDetails,
     files: &[FileMount],
 ) -> HostConfig {
@@ -101,8 +122,17 @@ fn host_config(
         // Our OCI runtime puts the container into the namespace, which Docker cannot do itself.
         (EngineKind::Docker, Some(_)) => ("none".to_owned(), Some(RUNTIME.to_owned())),
         (EngineKind::Podman, Some(path)) => (format!("ns:{path}"), None),
-        (_, None) => ("host".to_owned(), None),
+        (_, None) => {
+            ("host".to_owned(), (guard == StartGuard::Runtime).then(|| RUNTIME.to_owned()))
+        }
     };
+    let mut sysctls = options.sysctls.clone();
+    if kind == EngineKind::Podman && launch.netns.is_some() {
+        for (name, value) in NETWORK_SYSCTLS {
+            sysctls.entry(name.to_owned()).or_insert_with(|| value.to_owned());
+        }
+    }
+    let (binds, mounts) = split_binds(kind, mounts(container, facts, files));
     let memory = launch.limits.memory_bytes.map(signed);
     let (by_path, by_name): (Vec<&Device>, Vec<&Device>) =
         options.devices.iter().partition(|device| device.source.starts_with('/'));
@@ -124,7 +154,7 @@ fn host_config(
         cap_add: some(&options.cap_add),
         cap_drop: some(&options.cap_drop),
         security_opt: some(&options.security_opt),
-        sysctls: some_map(&options.sysctls),
+        sysctls: some_map(&sysctls),
         ulimits: Some(
             options
                 .ulimits
@@ -155,15 +185,32 @@ fn host_config(
                 ..DeviceRequest::default()
             }]
         }),
-        log_config: options.log_driver.as_ref().map(|driver| HostConfigLogConfig {
-            typ: Some(driver.name.clone()),
-            config: Some(map(&driver.options)),
-        }),
         storage_opt: (options.disk_bytes > 0)
             .then(|| HashMap::from([("size".to_owned(), options.disk_bytes.to_string())])),
-        mounts: Some(mounts(container, facts, files)),
+        binds: some(&binds),
+        mounts: Some(mounts),
         ..HostConfig::default()
     }
+}
+
+/// Separates the mounts that have to be given in the syntax of `--volume`, the only one in which
+/// Podman honors `nocopy`.
+fn split_binds(kind: EngineKind, mut mounts: Vec<EngineMount>) -> (Vec<String>, Vec<EngineMount>) {
+    let mut binds = Vec::new();
+    mounts.retain(|mount| {
+        if kind == EngineKind::Podman
+            && let Some(MountVolumeOptions { no_copy: Some(true), subpath: None, .. }) =
+                mount.volume_options
+            && let (Some(name), Some(target)) = (&mount.source, &mount.target)
+            && !target.contains(':')
+        {
+            let access = if mount.read_only == Some(true) { "ro" } else { "rw" };
+            binds.push(format!("{name}:{target}:{access},nocopy"));
+            return false;
+        }
+        true
+    });
+    (binds, mounts)
 }
 
 fn mounts(container: &ImageLaunch, facts: &ImageDetails, files: &[FileMount]) -> Vec<EngineMount> {
@@ -171,17 +218,17 @@ fn mounts(container: &ImageLaunch, facts: &ImageDetails, files: &[FileMount]) ->
         typ: Some(MountType::BIND),
         source: Some(file.source.display().to_string()),
         target: Some(file.target.display().to_string()),
-        read_only: Some(true),
+        read_only: Some(file.read_only),
         ..EngineMount::default()
     });
     let requested = container.mounts.iter().map(|mount| engine_mount(mount, container));
-    // Otherwise every task would get a fresh volume for each one that the image declares. That is
-    // right for a one-off task, where the engine removes it with the container.
-    let once = container.options.labels.contains_key(RUN_LABEL);
+    // For the others that the image declares, and all of a one-off task, the engine creates an
+    // anonymous volume, which is removed with the container.
+    let labels = &container.options.labels;
     let declared = facts
         .volumes
         .iter()
-        .filter(|_| !once)
+        .filter(|path| !labels.contains_key(RUN_LABEL) && is_kept_image_volume(labels, path))
         .filter(|path| {
             !container.mounts.iter().any(|mount| Path::new(&mount.target) == Path::new(path))
         })

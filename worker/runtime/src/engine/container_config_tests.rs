@@ -35,8 +35,9 @@ fn body(launch: &TaskLaunch, container: &ImageLaunch, kind: EngineKind) -> Conta
     let files = [FileMount {
         source: "/run/weft/containers/t/resolv.conf".into(),
         target: "/etc/resolv.conf".into(),
+        read_only: false,
     }];
-    create_body(launch, container, kind, "n1", &facts, &files)
+    create_body(launch, container, kind, StartGuard::Mount, "n1", &facts, &files)
 }
 
 fn host(body: &ContainerCreateBody) -> &HostConfig {
@@ -69,6 +70,36 @@ fn a_task_without_a_namespace_uses_the_host_network() {
     let docker = body(&launch, &container(Vec::new()), EngineKind::Docker);
     assert_eq!(host(&docker).network_mode.as_deref(), Some("host"));
     assert_eq!((docker.network_disabled, &host(&docker).runtime), (None, &None));
+}
+
+#[test]
+fn the_oci_runtime_guards_the_start_only_where_docker_can_use_it() {
+    let program = Path::new("/usr/bin/weft");
+    let podman = EngineInfo::fixture(EngineKind::Podman, "4.3");
+    let docker = EngineInfo::fixture(EngineKind::Docker, "20.10");
+    let docker = EngineInfo { runtime: Some(program.to_owned()), ..docker };
+    let nvidia = EngineInfo { custom_runtime: true, ..docker.clone() };
+    let stale = EngineInfo { runtime: Some("/opt/weft".into()), ..docker.clone() };
+    let on_host = TaskLaunch { netns: None, ..launch() };
+    for (launch, engine, guard) in [
+        (&on_host, &docker, StartGuard::Runtime),
+        (&launch(), &nvidia, StartGuard::Runtime),
+        (&on_host, &nvidia, StartGuard::Mount),
+        (&on_host, &stale, StartGuard::Mount),
+        (&launch(), &podman, StartGuard::Mount),
+    ] {
+        assert_eq!(start_guard(launch, engine, program), guard, "{engine:?}");
+    }
+}
+
+#[test]
+fn an_ignored_volume_of_the_image_is_new_for_each_task() {
+    let mut container = container(Vec::new());
+    let label = (weft_proto::spec::IGNORE_DATA_LABEL.to_owned(), "/var/cache".to_owned());
+    container.options.labels = [label].into();
+    let body = body(&launch(), &container, EngineKind::Docker);
+    let targets: Vec<String> = mounted(&body).into_iter().map(|(target, _)| target).collect();
+    assert_eq!(targets, ["/etc/resolv.conf", "/data"]);
 }
 
 #[test]

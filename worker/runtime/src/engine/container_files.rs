@@ -1,5 +1,9 @@
-//! Stores the files that the daemon provides to a container: resolv.conf, the hosts file, secrets
-//! and configs, and a link through which the OCI runtime finds its network namespace.
+//! Stores the files that the daemon provides to a container: resolv.conf, hosts and hostname,
+//! secrets and configs, a link through which the OCI runtime finds its network namespace, and the
+//! permit to start.
+//!
+//! A container can only start while its permit exists, which is while the daemon is starting it.
+//! So `docker start` and `docker restart` fail, whether or not the daemon is running.
 //!
 //! The directory is on a tmpfs. The engine persists a container's configuration on disk, so that
 //! must contain only the paths of these files, never the secrets themselves.
@@ -7,6 +11,7 @@
 use crate::{TaskFile, TaskLaunch};
 use nix::mount::MsFlags;
 use nix::sys::statfs::{TMPFS_MAGIC, statfs};
+use rustix::fs::{XattrFlags, setxattr};
 use serde::{Deserialize, Serialize};
 use std::fs::{File, OpenOptions, Permissions};
 use std::io::Write;
@@ -14,14 +19,23 @@ use std::os::unix::fs::{OpenOptionsExt, PermissionsExt, chown, symlink};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 use std::{fs, io};
+use tracing::warn;
 use weft_proto::TaskId;
 
 /// Name of the link to the network namespace.
 pub(super) const NETNS: &str = "netns";
 const RESOLV_CONF: &str = "resolv.conf";
 const HOSTS: &str = "hosts";
+const HOSTNAME: &str = "hostname";
 const LAUNCH: &str = "launch.json";
-const RUNNING: &str = "running.json";
+pub(super) const RUNNING: &str = "running.json";
+pub(super) const PERMIT: &str = "start-permit";
+/// An empty file, whose mount shows the OCI runtime where the task's directory is.
+const MARKER: &str = "marker";
+/// Target of the mount of the permit or the marker.
+pub(super) const GUARD_TARGET: &str = "/.weft-task";
+/// The SELinux context of files that containers may use.
+const CONTAINER_FILE: &str = "system_u:object_r:container_file_t:s0";
 /// File name prefix of secrets and configs.
 const FILE: &str = "file.";
 /// Size of the file system, so that secrets cannot exhaust the memory.
@@ -32,6 +46,16 @@ const SIZE: &str = "mode=0700,size=256m";
 pub(super) struct FileMount {
     pub(super) source: PathBuf,
     pub(super) target: PathBuf,
+    pub(super) read_only: bool,
+}
+
+/// What keeps a container from starting without its permit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum StartGuard {
+    /// `weft oci-runtime` takes the permit.
+    Runtime,
+    /// The permit is the source of a mount. With Docker, this also makes `docker cp` fail.
+    Mount,
 }
 
 /// What a restarted daemon knows about a running container before the engine responds.
@@ -74,35 +98,65 @@ impl TaskFiles {
             .collect()
     }
 
-    /// Writes the files of a task, and returns those that its container gets.
-    pub(super) fn write(&self, launch: &TaskLaunch) -> io::Result<Vec<FileMount>> {
+    /// Writes the files of a task, and returns those that its container gets. They include the
+    /// permit, since a container cannot be created without the sources of its mounts.
+    pub(super) fn write(
+        &self,
+        launch: &TaskLaunch,
+        guard: StartGuard,
+    ) -> io::Result<Vec<FileMount>> {
         let dir = self.dir(launch.id);
         self.remove(launch.id)?;
         fs::create_dir(&dir)?;
         if let Some(netns) = &launch.netns {
             symlink(netns, dir.join(NETNS))?;
         }
-        let mut mounts = Vec::new();
+        self.permit_start(launch.id)?;
+        fs::write(dir.join(MARKER), "")?;
+        let source = dir.join(if guard == StartGuard::Runtime { MARKER } else { PERMIT });
+        let mut mounts = vec![FileMount { source, target: GUARD_TARGET.into(), read_only: true }];
+        let container = launch.image.as_deref();
+        let read_only = container.is_some_and(|container| container.options.read_only);
+        let requested: Vec<&Path> = (container.iter().flat_map(|container| &container.mounts))
+            .map(|mount| Path::new(&mount.target))
+            .chain(launch.files.iter().map(|file| file.target.as_path()))
+            .collect();
         for (name, target, text) in [
             (RESOLV_CONF, "/etc/resolv.conf", &launch.resolv_conf),
             (HOSTS, "/etc/hosts", &launch.hosts),
+            // Docker 28 leaves it empty in containers whose network it does not manage.
+            (HOSTNAME, "/etc/hostname", &format!("{}\n", launch.hostname)),
         ] {
-            if text.is_empty() {
+            if text.is_empty() || requested.contains(&Path::new(target)) {
                 continue;
             }
             let source = dir.join(name);
             fs::write(&source, text)?;
             fs::set_permissions(&source, Permissions::from_mode(0o644))?;
-            mounts.push(FileMount { source, target: target.into() });
+            mounts.push(FileMount { source, target: target.into(), read_only });
         }
         for (number, file) in launch.files.iter().enumerate() {
             let source = dir.join(format!("{FILE}{number}"));
             write_file(&source, file)?;
-            mounts.push(FileMount { source, target: file.target.clone() });
+            mounts.push(FileMount { source, target: file.target.clone(), read_only: true });
         }
         // Written last: without it, the task counts as not prepared.
         fs::write(dir.join(LAUNCH), serde_json::to_vec(&launch.without_files())?)?;
         Ok(mounts)
+    }
+
+    /// Lets the container of a task start.
+    pub(super) fn permit_start(&self, task: TaskId) -> io::Result<()> {
+        fs::write(self.dir(task).join(PERMIT), "")
+    }
+
+    /// Keeps the container of a task from starting.
+    pub(super) fn forbid_start(&self, task: TaskId) {
+        if let Err(error) = fs::remove_file(self.dir(task).join(PERMIT))
+            && error.kind() != io::ErrorKind::NotFound
+        {
+            warn!(%task, %error, "cannot remove the start permit of a container");
+        }
     }
 
     /// Removes the secrets and configs of a task that has exited, since they are never read again.
@@ -149,6 +203,14 @@ impl TaskFiles {
     }
 }
 
+/// Labels files so that SELinux lets containers use them. Each sees only its own.
+pub(super) fn label_for_selinux(files: &[FileMount]) -> io::Result<()> {
+    files.iter().try_for_each(|file| {
+        let (name, context) = ("security.selinux", CONTAINER_FILE.as_bytes());
+        Ok(setxattr(&file.source, name, context, XattrFlags::empty())?)
+    })
+}
+
 /// Writes a secret or config. It has its final owner and permissions before it has its data.
 fn write_file(path: &Path, file: &TaskFile) -> io::Result<()> {
     let mut options = OpenOptions::new();
@@ -156,4 +218,37 @@ fn write_file(path: &Path, file: &TaskFile) -> io::Result<()> {
     chown(path, Some(file.uid), Some(file.gid))?;
     target.set_permissions(Permissions::from_mode(file.mode))?;
     target.write_all(file.data.bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::engine::fake_engine::{FakeEngine, launch};
+    use crate::fixture::task_id;
+    use weft_proto::object::Data;
+    use weft_proto::spec::{Mount, MountSource, TmpfsSource};
+
+    #[test]
+    fn the_files_in_etc_are_writable_and_give_way_to_the_mounts_of_the_service() {
+        let engine = FakeEngine::new();
+        let files = TaskFiles::open(engine.files()).unwrap();
+        let mut launch = TaskLaunch { resolv_conf: "search a".to_owned(), ..launch(task_id(1)) };
+        let in_etc = |launch: &TaskLaunch| {
+            let mounts = files.write(launch, StartGuard::Runtime).unwrap().into_iter();
+            let own = mounts.filter(|mount| mount.target.starts_with("/etc"));
+            own.map(|mount| (fs::read_to_string(mount.source).unwrap(), mount.read_only))
+                .collect::<Vec<_>>()
+        };
+        let hostname = format!("{}\n", launch.hostname);
+        let all = [&launch.resolv_conf, &launch.hosts, &hostname].map(|text| (text.clone(), false));
+        assert_eq!(in_etc(&launch), all);
+
+        let container = launch.image.as_mut().unwrap();
+        let source = MountSource::Tmpfs(TmpfsSource::default());
+        container.mounts = vec![Mount { target: "/etc/hosts".into(), read_only: false, source }];
+        container.options.read_only = true;
+        let (target, data) = ("/etc/resolv.conf".into(), Data::new(b"config".to_vec()));
+        launch.files = vec![TaskFile { target, uid: 0, gid: 0, mode: 0o444, data }];
+        assert_eq!(in_etc(&launch), [(hostname, true), ("config".to_owned(), true)]);
+    }
 }

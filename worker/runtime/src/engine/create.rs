@@ -1,21 +1,28 @@
 //! Creates the container of a task: its image, its files, then the container itself.
 
-use crate::engine::client::{Engine, EngineError, EngineState};
-use crate::engine::container::{is_conflict, remove_container};
+use crate::engine::client::{Engine, EngineError, EngineKind, EngineState, status};
+use crate::engine::container::{NOT_FOUND, inspect, is_conflict, remove_container};
+use crate::engine::container_files::label_for_selinux;
+use crate::engine::image_files::ImageFiles;
 use crate::engine::image_pull::ImageDetails;
 use crate::engine::task_entry::Entry;
-use crate::engine::{ImageLaunch, Preparation, Shared, client, container_config, image_pull};
+use crate::engine::{
+    ImageLaunch, Preparation, Shared, client, container_config, image_pull, log_limits,
+    new_volumes, preflight,
+};
 use crate::{RuntimeError, TaskLaunch, TaskObservation};
+use bollard::errors::Error;
 use bollard::models::ContainerCreateBody;
 use bollard::query_parameters::CreateContainerOptionsBuilder;
 use std::collections::BTreeSet;
-use std::fs;
-use std::path::Path;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 use weft_proto::TaskId;
 use weft_proto::spec::MountSource;
+
+/// Number of times that an image is pulled for a task. It can be pruned until a container uses it.
+const PULL_ATTEMPTS: u32 = 3;
 
 impl Shared {
     /// Creates the container of a task. A failure leaves nothing of the task behind, in particular
@@ -27,6 +34,29 @@ impl Shared {
         container: &ImageLaunch,
     ) -> Result<Entry, RuntimeError> {
         let task = launch.id;
+        let cannot_start = |why| RuntimeError::CannotStart { task, why };
+        engine.info.check(container).map_err(cannot_start)?;
+        preflight::check_node(container).map_err(cannot_start)?;
+        for _ in 0..PULL_ATTEMPTS {
+            if let Some(entry) = self.pull_and_create(engine, launch, container).await? {
+                return Ok(entry);
+            }
+        }
+        Err(cannot_start(format!(
+            "image {} is removed from this node as soon as it is pulled: check what prunes images \
+             there",
+            container.image.reference
+        )))
+    }
+
+    /// Returns `None` if the image was removed in between.
+    async fn pull_and_create(
+        &self,
+        engine: &Engine,
+        launch: &TaskLaunch,
+        container: &ImageLaunch,
+    ) -> Result<Option<Entry>, RuntimeError> {
+        let task = launch.id;
         let refused = |why| RuntimeError::Engine { task, why };
         let cancel = CancellationToken::new();
         let report_progress = |message| self.report_progress(task, &cancel, message);
@@ -34,24 +64,28 @@ impl Shared {
         let facts =
             self.retry_while_disk_full(task, engine, &cancel, image).await.map_err(refused)?;
         self.pulled.note(&facts, (self.config.now)());
-        create_directories(container).map_err(refused)?;
         let created = self.create_with(engine, launch, container, &facts, &cancel).await;
-        if created.is_err()
+        self.files.forbid_start(task);
+        if !matches!(created, Ok(Some(_)))
             && let Err(error) = self.files.remove(task)
         {
             warn!(%task, %error, "cannot remove the files of a task without a container");
         }
-        let created = created?;
+        let Some(created) = created? else {
+            return Ok(None);
+        };
         info!(%task, container = created, image = facts.name, "container created");
-        Ok(Entry {
+        Ok(Some(Entry {
             container: created,
             launch: Some(Arc::new(launch.without_files())),
             health: Some(facts.health),
             observation: TaskObservation::Prepared,
-        })
+            outcome: None,
+        }))
     }
 
-    /// Writes the files of a task, and creates its container. Returns the container's ID.
+    /// Writes the files of a task, and creates its container. Returns the container's ID, or
+    /// `None` if the image is gone.
     async fn create_with(
         &self,
         engine: &Engine,
@@ -59,24 +93,78 @@ impl Shared {
         container: &ImageLaunch,
         facts: &ImageDetails,
         cancel: &CancellationToken,
-    ) -> Result<String, RuntimeError> {
+    ) -> Result<Option<String>, RuntimeError> {
         let task = launch.id;
-        let files = self.files.write(launch).map_err(|source| RuntimeError::Prepare {
+        let refused = |why| RuntimeError::Engine { task, why };
+        let guard = container_config::start_guard(launch, &engine.info, &self.config.program);
+        let files = self.files.write(launch, guard).map_err(|source| RuntimeError::Prepare {
             task,
             path: self.config.files_dir.clone(),
             source,
         })?;
-        let node = &self.config.node;
+        if engine.info.selinux
+            && let Err(error) = label_for_selinux(&files)
+        {
+            warn!(%task, %error, "cannot label the files of a container for SELinux");
+        }
+        let (kind, node) = (engine.kind, &self.config.node);
         let mut body =
-            container_config::create_body(launch, container, engine.kind, node, facts, &files);
+            container_config::create_body(launch, container, kind, guard, node, facts, &files);
         container_config::add_ulimits(&mut body, &engine.limits);
+        let log_driver = container.options.log_driver.as_ref();
+        body.host_config.get_or_insert_default().log_config =
+            Some(log_limits::config(log_driver, &engine.info, &engine.log_options));
         if let Some(drivers) = volume_drivers(container) {
             self.report_progress(task, cancel, format!("waiting for volume driver {drivers}"));
         }
-        let create = || create_container(engine, &container.name, &body);
-        self.retry_while_disk_full(task, engine, cancel, create)
-            .await
-            .map_err(|why| RuntimeError::Engine { task, why })
+        let create = || async {
+            if kind == EngineKind::Podman {
+                new_volumes::create_configured(engine, container).await?;
+            }
+            match create_container(engine, &container.name, &body).await {
+                Err(error) if is_missing_image(&error) => Ok(None),
+                created => created.map(Some).map_err(|e| EngineError::of(e, &engine.socket)),
+            }
+        };
+        let created =
+            self.retry_while_disk_full(task, engine, cancel, create).await.map_err(refused)?;
+        if let Some(id) = &created
+            && let Err(why) = self.finish(engine, launch, container, facts, id).await
+        {
+            if let Err(error) = remove_container(engine, id).await {
+                warn!(%task, %error, "cannot remove a container that cannot start");
+            }
+            return Err(RuntimeError::CannotStart { task, why });
+        }
+        Ok(created)
+    }
+
+    /// Does what depends on the files of the image: checks that the container can start, and gives
+    /// new volumes to its user.
+    async fn finish(
+        &self,
+        engine: &Engine,
+        launch: &TaskLaunch,
+        container: &ImageLaunch,
+        facts: &ImageDetails,
+        id: &str,
+    ) -> Result<(), String> {
+        let Ok(Some(found)) = inspect(engine, id).await else {
+            // Its start will report that.
+            return Ok(());
+        };
+        let mut files = ImageFiles::new(self, engine, &container.name, facts);
+        let mut done = Ok(());
+        if launch.preflight
+            && let Some(config) = &found.config
+        {
+            done = preflight::check_image(launch, container, facts, config, &mut files).await;
+        }
+        if done.is_ok() && engine.kind == EngineKind::Docker {
+            done = new_volumes::give_to_user(engine, &found, &mut files).await;
+        }
+        files.close().await;
+        done
     }
 
     /// Waits for the engine, unless the task is stopped meanwhile.
@@ -119,26 +207,36 @@ impl Shared {
 }
 
 /// Creates a container, and returns its ID.
-async fn create_container(
+pub(super) async fn create_container(
     engine: &Engine,
     name: &str,
     body: &ContainerCreateBody,
-) -> Result<String, EngineError> {
+) -> Result<String, Error> {
     let options = CreateContainerOptionsBuilder::default().name(name).build();
     let create = || {
         let (options, body) = (options.clone(), body.clone());
         engine.docker.create_container(Some(options), body)
     };
-    let failed = |error| EngineError::of(error, &engine.socket);
     let created = match create().await {
         // Left over from an earlier attempt whose response was lost.
         Err(error) if is_conflict(&error) => {
-            remove_container(engine, name).await.map_err(failed)?;
+            remove_container(engine, name).await?;
             create().await
         }
         created => created,
     };
-    Ok(created.map_err(failed)?.id)
+    let created = created?;
+    for warning in created.warnings {
+        warn!(container = name, warning, "the container engine changed or ignored an option");
+    }
+    Ok(created.id)
+}
+
+/// Docker also responds with this status code if a volume driver is missing.
+fn is_missing_image(error: &Error) -> bool {
+    let text = error.to_string().to_lowercase();
+    status(error) == Some(NOT_FOUND)
+        && ["no such image", "image not known"].iter().any(|words| text.contains(words))
 }
 
 /// Lists the plugin drivers of a task's volumes. The engine searches a long time for a driver that
@@ -158,22 +256,6 @@ fn volume_drivers(container: &ImageLaunch) -> Option<String> {
         .collect::<Vec<_>>()
         .join(", ");
     (!names.is_empty()).then_some(names)
-}
-
-/// Creates missing host directories for bind mounts that request it, since not every engine does.
-fn create_directories(container: &ImageLaunch) -> Result<(), EngineError> {
-    for mount in &container.mounts {
-        let MountSource::Bind(bind) = &mount.source else {
-            continue;
-        };
-        if bind.create && !Path::new(&bind.path).exists() {
-            fs::create_dir_all(&bind.path).map_err(|error| {
-                let path = &bind.path;
-                EngineError::Refused(format!("directory {path} cannot be created: {error}"))
-            })?;
-        }
-    }
-    Ok(())
 }
 
 #[cfg(test)]
@@ -205,6 +287,33 @@ mod tests {
     }
 
     const CREATE: &str = "POST /containers/create";
+
+    #[tokio::test]
+    async fn an_image_that_is_pruned_before_its_container_exists_is_fetched_again() {
+        let mut engine = FakeEngine::new();
+        engine.respond_once(CREATE, 404, json!({ "message": "No such image: site:1" }));
+        engine.respond(CREATE, 201, json!({ "Id": "c1", "Warnings": [] }));
+        engine.start();
+        engine.runtime().prepare(launch(task_id(1))).await.unwrap();
+        let lookups = engine.calls().into_iter().filter(|call| call.contains("/images/site:1"));
+        assert_eq!(lookups.count(), 2);
+    }
+
+    #[tokio::test]
+    async fn a_replacement_whose_command_is_not_in_its_image_is_not_prepared() {
+        let mut engine = FakeEngine::new();
+        engine.respond(CREATE, 201, json!({ "Id": "c1", "Warnings": [] }));
+        engine.respond("GET /containers/c1/json", 200, json!({ "Config": {} }));
+        engine.start();
+        let runtime = engine.runtime();
+        let mut launch = launch(task_id(1));
+        (launch.command, launch.preflight) = (vec!["ngnix".to_owned()], true);
+        let error = runtime.prepare(launch).await.unwrap_err();
+        assert_eq!(error.to_string(), "command \"ngnix\" not found in image site:1");
+        let removals = engine.calls().into_iter().filter(|call| call.starts_with("DELETE"));
+        assert_eq!(removals.count(), 2, "the task's container and the temporary one");
+        assert!(runtime.observe().is_empty());
+    }
 
     #[tokio::test]
     async fn a_rejected_container_leaves_no_secret_behind() {

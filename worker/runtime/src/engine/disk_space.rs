@@ -68,7 +68,7 @@ impl Shared {
     {
         let work = async {
             loop {
-                let before = self.disk_space(engine);
+                let before = self.free_bytes(engine);
                 let why = match step().await {
                     Err(EngineError::DiskFull(why)) => why,
                     done => return done,
@@ -83,19 +83,26 @@ impl Shared {
         self.unless_stopped(task, cancel, work).await
     }
 
-    /// Returns the space on the engine's disk, if it can be determined.
+    /// Returns the space on the disk with the engine's images, if it can be determined.
     pub(super) fn disk_space(&self, engine: &Engine) -> Option<DiskSpace> {
-        (self.config.disk_space)(engine.root.as_deref()?)
+        (self.config.disk_space)(engine.image_dir.as_deref()?)
+    }
+
+    /// Returns the free space for images and for volumes, which may be on different disks.
+    fn free_bytes(&self, engine: &Engine) -> [Option<u64>; 2] {
+        [&engine.image_dir, &engine.info.root]
+            .map(|dir| Some((self.config.disk_space)(dir.as_deref()?)?.free))
     }
 
     /// Waits until there is more free space than before.
-    async fn wait_for_space(&self, engine: &Engine, before: Option<DiskSpace>) {
+    async fn wait_for_space(&self, engine: &Engine, before: [Option<u64>; 2]) {
         let started = Instant::now();
         while started.elapsed() < RETRY_INTERVAL {
             sleep(POLL_INTERVAL).await;
-            if let (Some(before), Some(now)) = (before, self.disk_space(engine))
-                && now.free >= before.free.saturating_add(RETRY_THRESHOLD)
-            {
+            let mut disks = before.into_iter().zip(self.free_bytes(engine));
+            if disks.any(|(before, now)| {
+                before.is_some_and(|before| now >= Some(before.saturating_add(RETRY_THRESHOLD)))
+            }) {
                 return;
             }
         }

@@ -11,6 +11,7 @@ use bollard::models::{LocalNodeState, SystemInfo};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
@@ -201,6 +202,24 @@ pub(super) async fn undo(record: &SetupRecord) -> Result<(), EngineError> {
     Ok(())
 }
 
+/// Reads the names of the log options that Docker is configured with.
+pub(super) fn log_options(socket: &Path) -> BTreeSet<String> {
+    let Ok(daemon) = Dockerd::find(socket) else {
+        return BTreeSet::new();
+    };
+    log_option_names(&daemon.flags, &read_or_empty(&daemon.config).unwrap_or_default())
+}
+
+fn log_option_names(flags: &[String], config: &str) -> BTreeSet<String> {
+    let config: serde_json::Value = serde_json::from_str(config).unwrap_or_default();
+    let in_file = config["log-opts"].as_object().into_iter().flat_map(|options| options.keys());
+    let on_command_line = flags.iter().zip(flags.iter().skip(1)).filter_map(|(before, flag)| {
+        let option = if before == "--log-opt" { flag } else { flag.strip_prefix("--log-opt=")? };
+        option.split('=').next()
+    });
+    in_file.map(String::as_str).chain(on_command_line).map(str::to_owned).collect()
+}
+
 /// The running Docker daemon.
 #[derive(Debug)]
 struct Dockerd {
@@ -308,6 +327,14 @@ mod tests {
             let setup = Setup::WithoutRuntime;
             assert_eq!(diagnose(&info(false, false, state)), Found { setup, in_swarm });
         }
+    }
+
+    #[test]
+    fn log_options_are_in_the_file_or_on_the_command_line() {
+        let flags = ["dockerd", "--log-opt", "a=1", "--log-opt=b=2", "-D"].map(str::to_owned);
+        let names = log_option_names(&flags, r#"{"log-opts": {"max-size": "1g"}}"#);
+        assert_eq!(Vec::from_iter(names), ["a", "b", "max-size"]);
+        assert!(log_option_names(&flags[..1], "").is_empty());
     }
 
     #[test]

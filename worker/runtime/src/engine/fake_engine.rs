@@ -19,7 +19,8 @@ use weft_proto::spec::{ContainerOptions, Image};
 
 /// A call, as `GET /containers/x/json`, without the version and the query.
 type Calls = Arc<Mutex<Vec<String>>>;
-type Responses = Arc<Mutex<BTreeMap<String, (u16, Value)>>>;
+/// The responses to each call, in order. The last one repeats.
+type Responses = Arc<Mutex<BTreeMap<String, Vec<(u16, Value)>>>>;
 
 /// An engine with one image and no containers, unless configured otherwise.
 #[derive(Debug)]
@@ -43,7 +44,7 @@ impl FakeEngine {
             ("GET /containers/json", json!([])),
             ("GET /info", json!({ "DockerRootDir": dir.path() })),
         ];
-        let responses = responses.map(|(call, response)| (call.to_owned(), (200, response)));
+        let responses = responses.map(|(call, response)| (call.to_owned(), vec![(200, response)]));
         Self {
             dir,
             responses: Arc::new(Mutex::new(responses.into())),
@@ -54,7 +55,17 @@ impl FakeEngine {
 
     /// Sets the response to a call. Unknown calls get 404.
     pub(super) fn respond(&self, call: &str, status: u16, response: Value) {
-        self.responses.lock().insert(call.to_owned(), (status, response));
+        let mut responses = self.responses.lock();
+        let queue = responses.entry(call.to_owned()).or_default();
+        queue.pop();
+        queue.push((status, response));
+    }
+
+    /// Sets the next response to a call, after which the usual one applies again.
+    pub(super) fn respond_once(&self, call: &str, status: u16, response: Value) {
+        let mut responses = self.responses.lock();
+        let queue = responses.entry(call.to_owned()).or_insert_with(|| vec![not_found()]);
+        queue.insert(0, (status, response));
     }
 
     /// Starts listening.
@@ -121,6 +132,10 @@ impl FakeEngine {
     }
 }
 
+fn not_found() -> (u16, Value) {
+    (404, json!({ "message": "no such thing" }))
+}
+
 /// Responds to one call and closes the connection. The event stream stays empty.
 async fn serve(mut stream: UnixStream, responses: Responses, calls: Calls) {
     let mut request = Vec::new();
@@ -140,14 +155,17 @@ async fn serve(mut stream: UnixStream, responses: Responses, calls: Calls) {
         None => path,
     };
     let call = format!("{method} {path}");
-    let response = responses.lock().get(&call).cloned();
+    let response = responses.lock().get_mut(&call).map(|queue| match queue.as_slice() {
+        [last] => last.clone(),
+        _ => queue.remove(0),
+    });
     calls.lock().push(call.clone());
     if call == "GET /events" {
         let head = "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked\r\n\r\n";
         let _ = stream.write_all(head.as_bytes()).await;
         return std::future::pending().await;
     }
-    let (status, body) = response.unwrap_or((404, json!({ "message": "no such thing" })));
+    let (status, body) = response.unwrap_or_else(not_found);
     let body = if status == 204 { String::new() } else { body.to_string() };
     let text = format!(
         "HTTP/1.1 {status} X\r\nContent-Type: application/json\r\nContent-Length: {}\r\nConnection: \

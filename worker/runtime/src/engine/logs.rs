@@ -1,15 +1,22 @@
 //! Reads the output of a task from the engine.
 
-use crate::engine::client::Engine;
-use crate::log::parse_time;
+use crate::engine::client::{Engine, EngineError, EngineKind};
+use crate::log::{RECORD_BYTES, join_records, parse_time};
 use crate::{LogLine, LogLines, LogQuery, LogStream, RuntimeError, Tail};
+use bollard::Docker;
 use bollard::container::LogOutput;
+use bollard::errors::Error;
 use bollard::query_parameters::LogsOptionsBuilder;
 use bytes::Bytes;
-use futures::StreamExt;
+use futures::{StreamExt, TryStreamExt, stream};
+use std::future::ready;
 use std::io;
+use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 use weft_proto::TaskId;
+
+/// What Docker and Podman say about a log driver that cannot be read.
+const UNREADABLE: [&str; 2] = ["does not support reading", "'none' log driver"];
 
 /// Streams the output of a container.
 pub(super) fn stream(engine: Engine, container: &str, task: TaskId, query: LogQuery) -> LogLines {
@@ -26,35 +33,75 @@ pub(super) fn stream(engine: Engine, container: &str, task: TaskId, query: LogQu
             Tail::Last(lines) => lines.to_string(),
         })
         .build();
-    let lines = engine.docker.logs(container, Some(options)).map(move |chunk| {
-        let chunk =
-            chunk.map_err(|error| RuntimeError::Logs { task, source: io::Error::other(error) })?;
-        Ok(line(chunk))
-    });
-    // The engine filters by whole seconds only.
-    let wanted = move |line: &Result<Option<LogLine>, RuntimeError>| match line {
-        Ok(Some(line)) => query.since.is_none_or(|since| line.time >= since),
-        Ok(None) => false,
-        Err(_) => true,
+    let docker = match engine.kind {
+        EngineKind::Docker => engine.docker,
+        EngineKind::Podman => with_libpod_api(engine.docker),
     };
-    lines
-        .filter(move |line| std::future::ready(wanted(line)))
-        .filter_map(|line| std::future::ready(line.transpose()))
+    let records = docker
+        .logs(container, Some(options))
+        .map_err(move |error| RuntimeError::Logs { task, source: explain(error, &engine.socket) })
+        .map_ok(|chunk| stream::iter(records(chunk).into_iter().map(Ok)))
+        .try_flatten();
+    // The engine filters by whole seconds only.
+    join_records(records.boxed())
+        .try_filter(move |line| ready(query.since.is_none_or(|since| line.time >= since)))
         .boxed()
 }
 
-/// Parses `<time> <text>`, as the engine sends each line. `None` without a time.
-fn line(chunk: LogOutput) -> Option<LogLine> {
-    let (stream, message) = match chunk {
-        LogOutput::StdErr { message } => (LogStream::Stderr, message),
-        LogOutput::StdOut { message }
-        | LogOutput::StdIn { message }
-        | LogOutput::Console { message } => (LogStream::Stdout, message),
+/// Sends requests to Podman's own API. It takes the same query, but also frames the records of a
+/// terminal, whose times could not be told from their text otherwise.
+fn with_libpod_api(docker: Docker) -> Docker {
+    docker.with_request_modifier(|mut request| {
+        let uri = request.uri().to_string();
+        if let Ok(uri) = uri.replacen("/containers/", "/v4.0.0/libpod/containers/", 1).parse() {
+            *request.uri_mut() = uri;
+        }
+        request
+    })
+}
+
+fn explain(error: Error, socket: &Path) -> io::Error {
+    let error = EngineError::of(error, socket);
+    if UNREADABLE.iter().any(|words| error.to_string().contains(words)) {
+        return io::Error::other(
+            "its log driver keeps none on the node: choose another with \"weft service update \
+             --log-driver\"",
+        );
+    }
+    io::Error::other(error)
+}
+
+/// Parses `<time> <text>`, as the engine sends each record. Empty without a time.
+fn records(chunk: LogOutput) -> Vec<LogLine> {
+    let (stream, unframed, message) = match chunk {
+        LogOutput::StdErr { message } => (LogStream::Stderr, false, message),
+        LogOutput::StdOut { message } | LogOutput::StdIn { message } => {
+            (LogStream::Stdout, false, message)
+        }
+        LogOutput::Console { message } => (LogStream::Stdout, true, message),
     };
+    let Some((time, prefix)) = time_prefix(&message) else {
+        return Vec::new();
+    };
+    let (mut records, mut rest) = (Vec::new(), message.slice(prefix.len()..));
+    // With a terminal, Docker sends all records of a long line at once. They have the same time, to
+    // the nanosecond.
+    while unframed
+        && rest.len() > RECORD_BYTES
+        && let Some(end) = rest.windows(prefix.len()).position(|window| window == prefix)
+    {
+        records.push(LogLine { time, stream, bytes: rest.slice(..end), partial: true });
+        rest = rest.slice(end + prefix.len()..);
+    }
+    let (bytes, partial) = without_newline(rest);
+    records.push(LogLine { time, stream, bytes, partial });
+    records
+}
+
+/// Returns the time at the start of a record, and its text with the space that follows.
+fn time_prefix(message: &[u8]) -> Option<(SystemTime, &[u8])> {
     let space = message.iter().position(|byte| *byte == b' ')?;
-    let time = parse_time(std::str::from_utf8(&message[..space]).ok()?)?;
-    let (bytes, partial) = without_newline(message.slice(space + 1..));
-    Some(LogLine { time, stream, bytes, partial })
+    Some((parse_time(std::str::from_utf8(&message[..space]).ok()?)?, &message[..=space]))
 }
 
 /// Strips the newline, and returns whether the line is partial. A terminal ends lines with CRLF.
@@ -69,6 +116,26 @@ fn without_newline(bytes: Bytes) -> (Bytes, bool) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn line(chunk: LogOutput) -> Option<LogLine> {
+        records(chunk).pop()
+    }
+
+    #[tokio::test]
+    async fn a_long_line_is_joined_with_and_without_a_terminal() {
+        let record = |text: &str| format!("2026-12-21T22:00:00.123456789Z {text}");
+        let (part, end) = ("x".repeat(RECORD_BYTES), "2026-12-21T22:00:00Z end");
+        let parts = [record(&part), record(&part), record(&format!("{end}\r\n"))];
+        let framed = parts.clone().map(|text| LogOutput::StdOut { message: text.into() });
+        let terminal = vec![LogOutput::Console { message: parts.concat().into() }];
+        for mut chunks in [framed.to_vec(), terminal] {
+            chunks.push(LogOutput::StdOut { message: record("unfinished").into() });
+            let all = stream::iter(chunks.into_iter().flat_map(records).map(Ok));
+            let lines: Vec<_> =
+                join_records(all.boxed()).map(|line| line.unwrap().bytes).collect().await;
+            assert_eq!(lines, [format!("{part}{part}{end}"), "unfinished".to_owned()]);
+        }
+    }
 
     #[test]
     fn lines_have_the_time_and_stream_reported_by_the_engine() {

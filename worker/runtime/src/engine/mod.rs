@@ -23,13 +23,21 @@ mod docker_setup;
 mod fake_engine;
 mod firewall;
 mod health_check;
+mod image_files;
 mod image_gc;
 mod image_link;
 mod image_pull;
+mod image_store;
+mod info;
 mod launch;
+mod log_limits;
 mod logs;
+mod new_volumes;
 pub mod oci;
+mod oom;
+mod preflight;
 mod pulled_images;
+mod socket_mounts;
 mod state;
 mod support;
 mod task_entry;
@@ -218,6 +226,7 @@ impl Shared {
     /// Registers the tasks that an earlier daemon prepared, with their last recorded states.
     fn adopt(&self) {
         for task in self.files.tasks() {
+            self.files.forbid_start(task);
             let Some((launch, container)) = self.files.launch(task).and_then(|launch| {
                 let name = launch.image.as_ref()?.name.clone();
                 Some((launch, name))
@@ -230,8 +239,13 @@ impl Shared {
                 }
                 None => TaskObservation::Prepared,
             };
-            let entry =
-                Entry { container, launch: Some(Arc::new(launch)), health: None, observation };
+            let entry = Entry {
+                container,
+                launch: Some(Arc::new(launch)),
+                health: None,
+                observation,
+                outcome: None,
+            };
             self.tasks.insert(task, entry);
         }
     }
@@ -343,14 +357,13 @@ impl Runtime for EngineRuntime {
         }
         let engine = self.engine(task).await?;
         let ended = |seen: &TaskObservation| seen.exit().is_some();
-        let signal = stop_signal(&engine, &entry.container, policy)
-            .await
-            .map_err(|error| shared.failed(task, &engine, error))?;
-        kill(shared, &engine, task, &entry.container, &signal).await?;
+        let failed = |error| shared.failed(task, &engine, error);
+        let signal = stop_signal(&engine, &entry.container, policy).await.map_err(failed)?;
+        kill(&engine, &entry.container, &signal).await.map_err(failed)?;
         if let Ok(seen) = timeout(policy.grace, shared.tasks.wait(task, ended)).await {
             return seen;
         }
-        kill(shared, &engine, task, &entry.container, "SIGKILL").await?;
+        kill(&engine, &entry.container, "SIGKILL").await.map_err(failed)?;
         match timeout(KILL_TIMEOUT, shared.tasks.wait(task, ended)).await {
             Ok(seen) => seen,
             Err(_) => Err(RuntimeError::Unkillable { task, waited_s: KILL_TIMEOUT.as_secs() }),

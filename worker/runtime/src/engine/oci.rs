@@ -1,10 +1,11 @@
-//! Implements `weft oci-runtime`, the OCI runtime that Docker starts for tasks. It puts the
-//! container into the network namespace that the daemon created, and then executes `runc`.
+//! Implements `weft oci-runtime`, the OCI runtime that Docker starts for tasks. It refuses a start
+//! that does not come from the daemon, puts the container into the network namespace that the
+//! daemon created, and then executes `runc`.
 //!
 //! Docker does not accept the path of a namespace, but it passes the container's full OCI spec to
 //! the runtime before anything in the container runs.
 
-use crate::engine::container_files::NETNS;
+use crate::engine::container_files::{GUARD_TARGET, NETNS, PERMIT, RUNNING};
 use serde_json::{Value, json};
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
@@ -18,9 +19,12 @@ pub const OCI_RUNTIME: &str = "oci-runtime";
 /// The runtime that creates containers, as Docker finds it.
 const RUNC: &str = "runc";
 
-/// Files that the daemon mounts into each container. The link to the namespace is next to their
-/// sources.
+/// Files that release 0.2.0 mounts into each container, from the task's directory.
 const OWN_FILES: [&str; 2] = ["/etc/resolv.conf", "/etc/hosts"];
+
+/// Message for a start by hand.
+pub(super) const REFUSAL: &str =
+    "the container of a task is started only once, by the cluster: use \"weft service restart\"";
 
 /// Runs the subcommand with the arguments of an OCI runtime. Returns only on failure.
 pub fn main(args: impl Iterator<Item = OsString>) -> ExitCode {
@@ -51,30 +55,48 @@ fn fail(args: &[OsString], why: &str) -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// Writes the path of the task's network namespace into the container's OCI spec.
+/// Admits a container, and writes the path of its task's network namespace into its OCI spec.
 fn enter(path: &Path) -> io::Result<()> {
     let mut spec: Value = serde_json::from_slice(&fs::read(path)?)?;
-    let netns = netns(&spec, |dir| fs::read_link(dir.join(NETNS)).ok())
-        .ok_or_else(|| io::Error::other("this runtime is only for tasks of a cluster"))?;
-    if !netns.exists() {
-        return Err(io::Error::other(
-            "the task's network is gone: the cluster starts another task instead",
-        ));
+    let dir = admit(&mut spec)?;
+    // A task on the host's network has no link.
+    if let Ok(netns) = fs::read_link(dir.join(NETNS)) {
+        if !netns.exists() {
+            return Err(io::Error::other(
+                "the task's network is gone: the cluster starts another task instead",
+            ));
+        }
+        join(&mut spec, &netns)
+            .ok_or_else(|| io::Error::other("the container has the host's network"))?;
     }
-    join(&mut spec, &netns)
-        .ok_or_else(|| io::Error::other("the container has the host's network"))?;
     fs::write(path, serde_json::to_vec(&spec)?)
 }
 
-/// Finds the namespace of a container by the files that the daemon mounts into it.
-fn netns(spec: &Value, link: impl Fn(&Path) -> Option<PathBuf>) -> Option<PathBuf> {
-    spec["mounts"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter(|mount| OWN_FILES.iter().any(|file| mount["destination"] == *file))
-        .filter_map(|mount| Path::new(mount["source"].as_str()?).parent())
-        .find_map(link)
+/// Takes the container's permit to start, and returns the directory of its task.
+fn admit(spec: &mut Value) -> io::Result<PathBuf> {
+    let (dir, admitted) = if let Some(dir) = source_dir(spec, GUARD_TARGET) {
+        if let Some(mounts) = spec["mounts"].as_array_mut() {
+            mounts.retain(|mount| mount["destination"] != GUARD_TARGET);
+        }
+        let taken = fs::remove_file(dir.join(PERMIT)).is_ok();
+        (dir, taken)
+    } else {
+        // Created by release 0.2.0, which has no permits and may still be running.
+        let dir = OWN_FILES
+            .iter()
+            .filter_map(|file| source_dir(spec, file))
+            .find(|dir| dir.join(NETNS).is_symlink())
+            .ok_or_else(|| io::Error::other("this runtime is only for tasks of a cluster"))?;
+        let first_start = !dir.join(RUNNING).exists();
+        (dir, first_start)
+    };
+    admitted.then_some(dir).ok_or_else(|| io::Error::other(REFUSAL))
+}
+
+/// Returns the directory of the file that is mounted at `target`.
+fn source_dir(spec: &Value, target: &str) -> Option<PathBuf> {
+    let mount = spec["mounts"].as_array()?.iter().find(|mount| mount["destination"] == target)?;
+    Some(Path::new(mount["source"].as_str()?).parent()?.to_owned())
 }
 
 fn join(spec: &mut Value, netns: &Path) -> Option<()> {
@@ -98,18 +120,44 @@ mod tests {
         })
     }
 
+    /// Creates a container that mounts a file of `dir` at `target`, and returns its final spec.
+    fn create(dir: &Path, target: &str) -> Result<Value, String> {
+        let (mut spec, config) = (spec(), dir.join("config.json"));
+        spec["mounts"][1] = json!({ "destination": target, "source": dir.join("file") });
+        fs::write(&config, spec.to_string()).unwrap();
+        enter(&config).map_err(|error| error.to_string())?;
+        Ok(serde_json::from_slice(&fs::read(config).unwrap()).unwrap())
+    }
+
     #[test]
     fn a_container_joins_the_namespace_linked_next_to_its_files() {
-        let mut spec = spec();
-        let link = |dir: &Path| {
-            (dir == Path::new("/run/weft/containers/t1")).then(|| PathBuf::from("/run/netns/t1"))
-        };
-        let found = netns(&spec, link).unwrap();
-        join(&mut spec, &found).unwrap();
-        assert_eq!(
-            spec["linux"]["namespaces"],
-            json!([{ "type": "mount" }, { "type": "network", "path": "/run/netns/t1" }])
-        );
+        let dir = tempfile::tempdir().unwrap();
+        std::os::unix::fs::symlink("/dev/null", dir.path().join(NETNS)).unwrap();
+        fs::write(dir.path().join(PERMIT), "").unwrap();
+        for target in [GUARD_TARGET, "/etc/hosts"] {
+            assert_eq!(
+                create(dir.path(), target).unwrap()["linux"]["namespaces"],
+                json!([{ "type": "mount" }, { "type": "network", "path": "/dev/null" }])
+            );
+        }
+    }
+
+    #[test]
+    fn a_container_starts_once_for_each_permit() {
+        let dir = tempfile::tempdir().unwrap();
+        assert_eq!(create(dir.path(), GUARD_TARGET).unwrap_err(), REFUSAL);
+        fs::write(dir.path().join(PERMIT), "").unwrap();
+        let admitted = create(dir.path(), GUARD_TARGET).unwrap();
+        assert_eq!(admitted["mounts"], json!([spec()["mounts"][0]]));
+        assert_eq!(create(dir.path(), GUARD_TARGET).unwrap_err(), REFUSAL);
+    }
+
+    #[test]
+    fn a_container_of_an_earlier_release_does_not_start_after_it_has_run() {
+        let dir = tempfile::tempdir().unwrap();
+        std::os::unix::fs::symlink("/dev/null", dir.path().join(NETNS)).unwrap();
+        fs::write(dir.path().join(RUNNING), "").unwrap();
+        assert_eq!(create(dir.path(), "/etc/resolv.conf").unwrap_err(), REFUSAL);
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Translates the engine's description of a container into the observed state of its task. Pure.
 
+use crate::engine::oci::REFUSAL;
 use crate::log::parse_time;
 use crate::{Exit, ExitReason, TaskObservation};
 use bollard::models::{ContainerState, ContainerStateStatusEnum as Status, HealthConfig};
@@ -10,6 +11,23 @@ use weft_proto::spec::HealthCheck;
 
 /// The highest number of a terminating signal. The engine reports 128 plus the number.
 const LAST_SIGNAL: i64 = 31;
+
+/// Why a task ended whose own exit the engine has overwritten.
+pub(super) const RESTARTED: &str = "its container was restarted by hand";
+
+/// Checks whether a running container is not in the run that is `known`: it was started again.
+pub(super) fn is_second_run(known: &TaskObservation, seen: &TaskObservation) -> bool {
+    let TaskObservation::Running { pid, started_at } = seen else {
+        return false;
+    };
+    match known {
+        TaskObservation::Prepared | TaskObservation::Starting => false,
+        TaskObservation::Running { pid: first_pid, started_at: first_start } => {
+            pid != first_pid && started_at != first_start
+        }
+        TaskObservation::Exited(_) => true,
+    }
+}
 
 /// Derives the observed state of a task from its container.
 pub(super) fn observation(state: &ContainerState) -> TaskObservation {
@@ -34,6 +52,8 @@ fn exit(state: &ContainerState) -> Exit {
     Exit {
         reason: match (started, code - 128) {
             (None, _) if !error.is_empty() => ExitReason::NotStarted(error.to_owned()),
+            // Docker records the failed start in place of the exit.
+            (Some(_), _) if error.contains(REFUSAL) => ExitReason::Lost(RESTARTED.to_owned()),
             (_, signal @ 1..=LAST_SIGNAL) => {
                 ExitReason::Signal(i32::try_from(signal).unwrap_or_default())
             }

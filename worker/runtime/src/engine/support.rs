@@ -70,6 +70,12 @@ pub(super) fn diagnose(state: &EngineState) -> Finding {
             "Docker stops all containers when it restarts, as long as it is in Swarm mode",
             "when nothing is left there: docker swarm leave, and then: systemctl restart weft",
         ),
+        EngineState::Ready(engine, _) if engine.info.selinux => Finding::warning(
+            ABOUT,
+            "the container engine uses SELinux, and Weft does not relabel the sources of bind \
+             mounts, even with :z or :Z",
+            "if a container is denied access to one: chcon -R -t container_file_t DIRECTORY",
+        ),
         EngineState::Ready(engine, _) => {
             let socket = engine.socket.display();
             Finding::ok(ABOUT, format!("container images run on {:?} at {socket}", engine.kind))

@@ -3,7 +3,7 @@
 //! While the engine is unresponsive, its containers keep their last known state.
 
 use crate::task_table::{TaskEntry, TaskTable};
-use crate::{RuntimeError, TaskLaunch, TaskObservation};
+use crate::{Exit, RuntimeError, TaskLaunch, TaskObservation};
 use std::sync::Arc;
 use weft_proto::TaskId;
 use weft_proto::spec::HealthCheck;
@@ -19,6 +19,8 @@ pub(super) struct Entry {
     pub(super) health: Option<Option<HealthCheck>>,
     /// Last known state.
     pub(super) observation: TaskObservation,
+    /// Set while the runtime stops the container of its own accord: the exit to report then.
+    pub(super) outcome: Option<Exit>,
 }
 
 impl TaskEntry for Entry {
@@ -27,7 +29,8 @@ impl TaskEntry for Entry {
     }
 
     fn set_observation(&mut self, observation: TaskObservation) {
-        self.observation = observation;
+        let outcome = self.outcome.take_if(|_| observation.exit().is_some());
+        self.observation = outcome.map_or(observation, TaskObservation::Exited);
     }
 }
 
@@ -39,6 +42,21 @@ impl TaskTable<Entry> {
     /// Sets the ID of a container that was only known by its name.
     pub(super) fn set_container_id(&self, task: TaskId, container: String) {
         let _ = self.with_entry(task, |entry| entry.container = container);
+    }
+
+    /// Sets the exit that a running task reports, however its container exits.
+    pub(super) fn set_outcome(&self, task: TaskId, exit: Exit) {
+        let _ = self.with_entry(task, |entry| entry.outcome = Some(exit));
+    }
+
+    /// Shows a task as running although it has ended, so that no successor starts next to it. It
+    /// keeps its exit, or gets `unknown` if that was missed.
+    pub(super) fn set_running_again(&self, task: TaskId, running: TaskObservation, unknown: Exit) {
+        let _ = self.with_entry(task, |entry| {
+            let first = std::mem::replace(&mut entry.observation, running);
+            entry.outcome.get_or_insert(first.exit().cloned().unwrap_or(unknown));
+        });
+        self.notify();
     }
 
     /// Sets the health check of a task's image.

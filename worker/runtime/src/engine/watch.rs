@@ -5,17 +5,19 @@
 //! as having an engine: tasks that are waiting for it fail, and running tasks keep running.
 
 use crate::engine::client::{Engine, EngineError, EngineKind, EngineState, connect, status};
+use crate::engine::container::{NOT_FOUND, inspect, is_response, kill, observe, remove_container};
 use crate::engine::container_config::{NODE_LABEL, TASK_LABEL};
 use crate::engine::container_files::RunningRecord;
 use crate::engine::docker_setup::Setup;
-use crate::engine::state::{health_check, observation};
+use crate::engine::state::{RESTARTED, health_check, is_second_run};
 use crate::engine::task_entry::Entry;
-use crate::engine::{Shared, docker_setup, firewall};
+use crate::engine::{Shared, docker_setup, firewall, socket_mounts};
+use crate::log::parse_time;
 use crate::{Exit, ExitReason, TaskObservation};
 use bollard::errors::Error;
-use bollard::models::ContainerInspectResponse;
+use bollard::models::{ContainerInspectResponse, EventMessageTypeEnum};
 use bollard::query_parameters::{EventsOptionsBuilder, ListContainersOptionsBuilder};
-use futures::StreamExt;
+use futures::{StreamExt, stream};
 use std::collections::{BTreeSet, HashMap};
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -35,14 +37,13 @@ const DISCOVERY_INTERVAL: Duration = Duration::from_secs(10);
 const GONE_AFTER: Duration = Duration::from_secs(120);
 /// Interval between pings, needed because a hung engine does not close its connections.
 const PING_INTERVAL: Duration = Duration::from_secs(30);
-/// Interval and number of the retries for a container in a transient state.
-const TRANSIENT_RETRY_INTERVAL: Duration = Duration::from_millis(100);
-const TRANSIENT_RETRIES: u32 = 50;
-/// Status code for a container that does not exist.
-const NOT_FOUND: u16 = 404;
 /// Events that change the state of a task; the last two are Podman's: for the end of a container's
 /// clean-up, and for `destroy`.
 const EVENTS: [&str; 6] = ["start", "die", "oom", "destroy", "cleanup", "remove"];
+/// Events that change which volumes exist; the last one is Podman's for `destroy`.
+const VOLUME_EVENTS: [&str; 4] = ["create", "destroy", "prune", "remove"];
+/// Why a task ended whose container is gone.
+pub(super) const REMOVED: &str = "its container was removed";
 
 /// Watches the engine until the future is dropped.
 pub(super) async fn follow(shared: Arc<Shared>) {
@@ -88,10 +89,17 @@ async fn find(shared: &Shared, last_seen: Instant) -> Result<(Engine, Setup), En
     let waits = last_seen.elapsed() < GONE_AFTER || shared.tasks.any_running();
     let tasks_at = shared.record.socket().filter(|_| waits);
     let socket = shared.config.choice.socket(tasks_at);
-    let engine = connect(&socket.ok_or(EngineError::Missing)?).await?;
+    let mut engine = connect(&socket.ok_or(EngineError::Missing)?).await?;
+    if let Some(why) = engine.info.unusable() {
+        return Err(EngineError::NotReady(why.to_owned()));
+    }
     let setup = docker_setup::ensure(&engine, &shared.config.program, &shared.record).await?;
     if engine.kind == EngineKind::Docker {
         firewall::accept_mesh(shared.config.iptables).await;
+        if engine.info.runtime.is_none() {
+            // The setup has just added it.
+            engine = connect(&engine.socket).await?;
+        }
     }
     Ok((engine, setup))
 }
@@ -100,19 +108,30 @@ async fn find(shared: &Shared, last_seen: Instant) -> Result<(Engine, Setup), En
 async fn follow_engine(shared: &Shared, engine: &Engine, setup: Setup) -> Error {
     let label = format!("{NODE_LABEL}={}", shared.config.node);
     let now = (shared.config.now)().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let mut filters = HashMap::from([("label", vec![label.as_str()]), ("type", vec!["container"])]);
-    // Podman's filter has other names for some of them.
-    if engine.kind == EngineKind::Docker {
-        filters.insert("event", EVENTS.to_vec());
-    }
-    // Subscribe from a time before the listing, so that no event in between is missed.
-    let options =
-        EventsOptionsBuilder::default().since(&now.as_secs().to_string()).filters(&filters).build();
-    let mut events = Box::pin(engine.docker.events(Some(options)));
+    let subscribe = |kind, labels: &[&str], actions: &[&str]| {
+        let mut filters = HashMap::from([("type", vec![kind]), ("label", labels.to_vec())]);
+        // Podman's filter has other names for some of them.
+        if engine.kind == EngineKind::Docker {
+            filters.insert("event", actions.to_vec());
+        }
+        filters.retain(|_, values| !values.is_empty());
+        // From a time before the listing, so that no event in between is missed.
+        let since = now.as_secs().to_string();
+        let options = EventsOptionsBuilder::default().since(&since).filters(&filters).build();
+        // Ends with an error, since the other subscription may go on.
+        engine.docker.events(Some(options)).chain(stream::once(async { Err(closed()) })).boxed()
+    };
+    let mut events = stream::select(
+        subscribe("container", &[&label], &EVENTS),
+        subscribe("volume", &[], &VOLUME_EVENTS),
+    );
     if let Err(error) = sync(shared, engine, &label).await {
         return error;
     }
     shared.set_state(EngineState::Ready(engine.clone(), setup));
+    // Its volumes can be listed now, and may have changed.
+    shared.tasks.notify();
+    let _stops = socket_mounts::stop_disconnected(shared, engine);
     info!(socket = %engine.socket.display(), kind = ?engine.kind, "container engine ready");
     loop {
         let event = match timeout(PING_INTERVAL, events.next()).await {
@@ -124,8 +143,15 @@ async fn follow_engine(shared: &Shared, engine: &Engine, setup: Setup) -> Error 
                 Err(error) => return error,
             },
         };
+        let action = event.action.as_deref().unwrap_or_default();
+        if event.typ == Some(EventMessageTypeEnum::VOLUME) {
+            if VOLUME_EVENTS.contains(&action) {
+                shared.tasks.notify();
+            }
+            continue;
+        }
         // Each health check is an event, too.
-        if !event.action.is_some_and(|action| EVENTS.contains(&action.as_str())) {
+        if !EVENTS.contains(&action) {
             continue;
         }
         let Some(container) = event.actor.and_then(|actor| actor.id) else {
@@ -147,9 +173,15 @@ async fn sync(shared: &Shared, engine: &Engine, label: &str) -> Result<(), Error
     let options = ListContainersOptionsBuilder::default().all(true).filters(&filters).build();
     let mut seen = BTreeSet::new();
     for container in engine.docker.list_containers(Some(options)).await? {
-        if let Some(id) = container.id {
+        let Some(id) = container.id else {
+            continue;
+        };
+        let task = container.labels.as_ref().and_then(|labels| labels.get(TASK_LABEL));
+        if !task.is_some_and(String::is_empty) {
             refresh(shared, engine, &id).await?;
             seen.insert(id);
+        } else if let Err(error) = remove_container(engine, &id).await {
+            warn!(%error, container = id, "cannot remove a temporary container");
         }
     }
     // Those that the engine does not list have been removed.
@@ -168,27 +200,21 @@ async fn sync(shared: &Shared, engine: &Engine, label: &str) -> Result<(), Error
 /// # Errors
 /// The engine is not responding.
 async fn refresh(shared: &Shared, engine: &Engine, container: &str) -> Result<(), Error> {
-    for _ in 0..TRANSIENT_RETRIES {
-        let looked = match engine.docker.inspect_container(container, None).await {
-            Ok(found) => update(shared, engine, found).await,
-            Err(error) => Err(error),
-        };
-        let Err(error) = looked else {
-            return Ok(());
-        };
-        if status(&error) == Some(NOT_FOUND) {
+    let refreshed = match inspect(engine, container).await {
+        Ok(Some(found)) => update(shared, engine, found).await,
+        Ok(None) => {
             removed(shared, container);
-            return Ok(());
+            Ok(())
         }
-        // It is being removed, or between two states: Podman reports a container as "stopped" until
-        // its cleanup is complete.
-        if status(&error).is_none() && !matches!(error, Error::JsonDataError { .. }) {
-            return Err(error);
+        Err(error) => Err(error),
+    };
+    match refreshed {
+        Err(error) if is_response(&error) => {
+            warn!(%error, container, "cannot update the state of a container");
+            Ok(())
         }
-        tokio::time::sleep(TRANSIENT_RETRY_INTERVAL).await;
+        refreshed => refreshed,
     }
-    warn!(container, "cannot inspect a container");
-    Ok(())
 }
 
 /// Marks a task as exited when its container was removed externally. A task that was only prepared
@@ -203,7 +229,7 @@ fn removed(shared: &Shared, container: &str) {
                 }
                 shared.tasks.remove(task);
             }
-            Ok(_) => shared.set(task, shared.lost("its container was removed")),
+            Ok(_) => shared.set(task, TaskObservation::Exited(shared.lost(REMOVED))),
             Err(_) => {}
         }
     }
@@ -214,11 +240,12 @@ async fn update(
     engine: &Engine,
     found: ContainerInspectResponse,
 ) -> Result<(), Error> {
-    let Some((task, id, seen)) = task_of(&found) else {
+    let Some((task, id)) = task_of(&found) else {
         return Ok(());
     };
-    shared.record_running(task, &seen);
+    let seen = observe(engine, &found).await;
     let Ok(entry) = shared.tasks.get(task) else {
+        shared.record_running(task, &seen);
         let launch = shared.files.launch(task).map(Arc::new);
         let observation = match launch {
             Some(_) => seen,
@@ -229,21 +256,40 @@ async fn update(
             launch,
             health: Some(image_health(engine, found.image.as_deref()).await?),
             observation,
+            outcome: None,
         };
         shared.tasks.insert(task, entry);
         return Ok(());
     };
     // An earlier daemon recorded its name only.
-    shared.tasks.set_container_id(task, id);
+    shared.tasks.set_container_id(task, id.clone());
+    let runs = matches!(seen, TaskObservation::Running { .. });
+    if is_second_run(&entry.observation, &seen) || (runs && entry.outcome.is_some()) {
+        warn!(%task, container = id, "killing the container of a task that has ended");
+        shared.tasks.set_running_again(task, seen, shared.lost(RESTARTED));
+        return kill(engine, &id, "SIGKILL").await;
+    }
+    shared.record_running(task, &seen);
     if entry.health.is_none() {
         let health = image_health(engine, found.image.as_deref()).await?;
         shared.tasks.set_health(task, health);
     }
-    // The call that is starting it has newer information.
-    if entry.observation != TaskObservation::Starting || seen != TaskObservation::Prepared {
-        shared.set(task, seen);
+    match (&entry.observation, seen) {
+        // The call that is starting it has newer information.
+        (TaskObservation::Starting, TaskObservation::Prepared) => {}
+        // Podman resets a container before it restarts it. As prepared, it would be started again.
+        (TaskObservation::Running { .. }, TaskObservation::Prepared) => {
+            if has_started(&found) {
+                shared.set(task, TaskObservation::Exited(shared.lost(RESTARTED)));
+            }
+        }
+        (_, seen) => shared.set(task, seen),
     }
     Ok(())
+}
+
+fn has_started(found: &ContainerInspectResponse) -> bool {
+    found.state.as_ref().and_then(|state| parse_time(state.started_at.as_deref()?)).is_some()
 }
 
 /// Returns the state of a container whose files and process were lost in a reboot. Only a
@@ -259,10 +305,10 @@ fn after_reboot(seen: TaskObservation, now: SystemTime) -> TaskObservation {
     TaskObservation::Exited(Exit { reason: ExitReason::Rebooted, oom_killed: false, at })
 }
 
-fn task_of(found: &ContainerInspectResponse) -> Option<(TaskId, String, TaskObservation)> {
+fn task_of(found: &ContainerInspectResponse) -> Option<(TaskId, String)> {
     let labels = found.config.as_ref()?.labels.as_ref()?;
     let task = labels.get(TASK_LABEL)?.parse().ok()?;
-    Some((task, found.id.clone()?, observation(found.state.as_ref()?)))
+    found.state.as_ref().and(Some((task, found.id.clone()?)))
 }
 
 /// Returns the health check of a container's image, since the container's own is disabled.
@@ -306,17 +352,18 @@ impl Shared {
                 && !runs_in(pid, netns.as_deref())
             {
                 let why = "it exited while its container engine was down";
-                self.set(task, self.lost(why));
+                self.set(task, TaskObservation::Exited(self.lost(why)));
             }
         }
     }
 
-    fn lost(&self, why: &str) -> TaskObservation {
-        TaskObservation::Exited(Exit {
+    /// The exit of a task whose own result is unknown.
+    pub(super) fn lost(&self, why: &str) -> Exit {
+        Exit {
             reason: ExitReason::Lost(why.to_owned()),
             oom_killed: false,
             at: (self.config.now)(),
-        })
+        }
     }
 }
 

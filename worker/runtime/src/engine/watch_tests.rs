@@ -1,15 +1,15 @@
 use super::*;
-use crate::engine::client;
-use crate::engine::container_files::TaskFiles;
+use crate::engine::container_files::{PERMIT, StartGuard, TaskFiles};
 use crate::engine::fake_engine::{FakeEngine, launch};
+use crate::engine::{EngineRuntime, client};
 use crate::fixture::task_id;
 use crate::{Runtime, RuntimeError};
-use serde_json::json;
+use serde_json::{Value, json};
 
 /// Writes a task's files as an earlier daemon left them. With a PID, the task was running.
 fn left_by_earlier_daemon(engine: &FakeEngine, task: TaskId, pid: Option<u32>) {
     let files = TaskFiles::open(engine.files()).unwrap();
-    files.write(&launch(task)).unwrap();
+    files.write(&launch(task), StartGuard::Mount).unwrap();
     if let Some(pid) = pid {
         let started_at = UNIX_EPOCH;
         let record = RunningRecord { pid, started_at };
@@ -75,6 +75,92 @@ async fn a_container_is_tracked_by_id_and_recreated_if_removed_before_its_start(
     let runtime = engine.runtime();
     client::wait_until_responsive(&runtime.shared.state).await;
     assert!(!runtime.observe().contains_key(&gone), "it is prepared again");
+}
+
+const INSPECT: &str = "GET /containers/c1/json";
+const START: &str = "POST /containers/c1/start";
+const KILL: &str = "POST /containers/c1/kill";
+
+/// The container of task 1, whose process `pid` started at that second of a minute.
+fn container(status: &str, pid: u32, code: i32) -> Value {
+    let at = format!("2026-12-21T22:00:{pid:02}Z");
+    let state = json!({ "Status": status, "Pid": pid, "ExitCode": code, "StartedAt": at });
+    json!({ "Id": "c1", "Config": { "Labels": { TASK_LABEL: task_id(1) } }, "State": state })
+}
+
+async fn prepared() -> (FakeEngine, EngineRuntime) {
+    let mut engine = FakeEngine::new();
+    engine.respond("POST /containers/create", 201, json!({ "Id": "c1", "Warnings": [] }));
+    engine.respond(START, 204, Value::Null);
+    engine.respond(KILL, 204, Value::Null);
+    engine.start();
+    let runtime = engine.runtime();
+    runtime.prepare(launch(task_id(1))).await.unwrap();
+    (engine, runtime)
+}
+
+/// Delivers an event for the container, and returns the state of its task.
+async fn after_event(engine: &FakeEngine, runtime: &EngineRuntime, now: Value) -> TaskObservation {
+    engine.respond(INSPECT, 200, now);
+    let connection = client::wait_until_responsive(&runtime.shared.state).await;
+    refresh(&runtime.shared, &connection, "c1").await.unwrap();
+    runtime.observe().remove(&task_id(1)).unwrap()
+}
+
+fn reason(seen: &TaskObservation) -> Option<&ExitReason> {
+    seen.exit().map(|exit| &exit.reason)
+}
+
+#[tokio::test]
+async fn a_command_that_exits_at_once_on_podman_has_its_exit_code() {
+    let (engine, runtime) = prepared().await;
+    engine.respond(INSPECT, 200, container("exited", 7, 3));
+    engine.respond_once(INSPECT, 200, container("stopped", 7, 3));
+    let seen = runtime.start(task_id(1)).await.unwrap();
+    assert_eq!(reason(&seen), Some(&ExitReason::Code(3)));
+}
+
+#[tokio::test]
+async fn a_container_has_no_permit_to_start_before_and_after_its_start() {
+    let (engine, runtime) = prepared().await;
+    let permit = engine.files().join(task_id(1).to_string()).join(PERMIT);
+    assert!(!permit.exists());
+    engine.respond(INSPECT, 200, container("running", 7, 0));
+    runtime.start(task_id(1)).await.unwrap();
+    assert!(!permit.exists());
+}
+
+#[tokio::test]
+async fn a_container_that_was_pruned_is_not_created_again_by_its_start() {
+    let (engine, runtime) = prepared().await;
+    engine.respond(START, 404, json!({ "message": "no such container" }));
+    let seen = runtime.start(task_id(1)).await.unwrap();
+    assert!(matches!(reason(&seen), Some(ExitReason::NotStarted(_))), "{seen:?}");
+    assert_eq!(engine.calls().iter().filter(|call| call.ends_with("/create")).count(), 1);
+}
+
+#[tokio::test]
+async fn a_container_that_runs_again_is_killed_and_counts_as_running_until_then() {
+    let restarted = ExitReason::Lost(RESTARTED.to_owned());
+    for (first, expected) in [("exited", ExitReason::Code(0)), ("running", restarted)] {
+        let (engine, runtime) = prepared().await;
+        after_event(&engine, &runtime, container(first, 7, 0)).await;
+        after_event(&engine, &runtime, container(first, 7, 0)).await;
+        assert!(!engine.calls().contains(&KILL.to_owned()));
+        let seen = after_event(&engine, &runtime, container("running", 8, 0)).await;
+        assert!(matches!(seen, TaskObservation::Running { pid: 8, .. }), "{seen:?}");
+        assert!(engine.calls().contains(&KILL.to_owned()));
+        let seen = after_event(&engine, &runtime, container("exited", 8, 1)).await;
+        assert_eq!(reason(&seen), Some(&expected));
+    }
+}
+
+#[tokio::test]
+async fn a_container_that_has_run_is_never_prepared_again() {
+    let (engine, runtime) = prepared().await;
+    after_event(&engine, &runtime, container("running", 7, 0)).await;
+    let seen = after_event(&engine, &runtime, container("created", 7, 0)).await;
+    assert!(seen.exit().is_some(), "{seen:?}");
 }
 
 #[test]

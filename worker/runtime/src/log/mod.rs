@@ -12,6 +12,7 @@ mod timestamp;
 mod writer;
 
 pub(crate) use follow::stream;
+pub(crate) use reader::join_records;
 pub(crate) use timestamp::parse_any as parse_time;
 pub(crate) use writer::LogWriter;
 

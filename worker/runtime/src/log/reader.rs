@@ -1,8 +1,9 @@
 //! Reads log lines: joins the records of long ones, and finds the last lines.
 
 use super::records::{Position, RecordReader};
-use super::{LINE_BYTES, LogLine, LogQuery, LogStream, Tail};
+use super::{LINE_BYTES, LogLine, LogLines, LogQuery, LogStream, Tail};
 use bytes::Bytes;
+use futures::{StreamExt, stream};
 use std::collections::VecDeque;
 use std::io;
 use std::path::Path;
@@ -77,6 +78,22 @@ impl Joiner {
         };
         open.into_iter().flatten().map(line).collect()
     }
+}
+
+/// Joins the records of long lines that come from elsewhere than log files.
+pub(crate) fn join_records(records: LogLines) -> LogLines {
+    let mut joiner = Joiner::default();
+    let join = move |record| {
+        let lines: Vec<_> = match record {
+            Some(Ok(record)) => {
+                joiner.add(Position::default(), record);
+                joiner.ready.drain(..).map(|ready| Ok(ready.line)).collect()
+            }
+            error_or_end => joiner.flush().into_iter().map(Ok).chain(error_or_end).collect(),
+        };
+        stream::iter(lines)
+    };
+    records.map(Some).chain(stream::iter([None])).flat_map(join).boxed()
 }
 
 fn index(stream: LogStream) -> usize {

@@ -12,7 +12,7 @@ mod task_entry;
 mod teardown_limiter;
 
 use crate::cgroup::{Cgroups, Group, Usage};
-use crate::shim::Clock;
+use crate::shim::{Clock, preflight};
 use crate::task_dir::LaunchRecord;
 use crate::task_table::TaskTable;
 use crate::{
@@ -230,6 +230,9 @@ impl Shared {
             } else {
                 Err(RuntimeError::Conflict(task))
             };
+        }
+        if launch.preflight {
+            preflight(&launch).map_err(|why| RuntimeError::CannotStart { task, why })?;
         }
         let dir = self.task_dir(task);
         let failed = |source| RuntimeError::Prepare { task, path: dir.path().to_owned(), source };

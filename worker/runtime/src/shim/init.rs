@@ -23,7 +23,8 @@ use std::process::{Command, ExitCode, Stdio};
 use std::{fs, io};
 
 /// Default `PATH`, the same as for a root login.
-const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+pub(crate) const DEFAULT_PATH: &str =
+    "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// Executes the task's command, and only returns after an error. The error message goes to the
 /// supervisor through standard input, which a successful exec closes.

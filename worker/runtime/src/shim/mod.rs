@@ -16,6 +16,7 @@ mod exec;
 mod init;
 mod mounts;
 mod output;
+mod preflight;
 mod priority;
 mod privileges;
 mod proxy_protocol;
@@ -33,7 +34,10 @@ mod sysctls;
 mod user_and_groups;
 mod volume;
 
+pub(crate) use init::DEFAULT_PATH;
+pub(crate) use preflight::check as preflight;
 pub(crate) use proxy_protocol::local_header as proxy_protocol_header;
+pub(crate) use user_and_groups::resolve_account;
 
 use crate::task_dir::TaskDir;
 use std::ffi::{OsStr, OsString};

@@ -28,7 +28,7 @@ pub(super) fn check<'a>(
     Ok(Mounts { binds: binds.collect::<Result<_, _>>()?, tmpfs: &launch.options.tmpfs, hidden })
 }
 
-fn check_source(bind: &Bind, hidden: &[PathBuf]) -> Result<Bind, SetupError> {
+pub(super) fn check_source(bind: &Bind, hidden: &[PathBuf]) -> Result<Bind, SetupError> {
     let shown = || bind.source.display().to_string();
     if let Origin::Volume { .. } = bind.origin {
         // Created later, once the task's own files are visible. The host's symbolic links would
@@ -62,7 +62,7 @@ fn check_source(bind: &Bind, hidden: &[PathBuf]) -> Result<Bind, SetupError> {
 }
 
 /// Resolves the part of a path that exists.
-fn resolve_existing(path: &Path) -> PathBuf {
+pub(super) fn resolve_existing(path: &Path) -> PathBuf {
     let known = path.ancestors().find_map(|known| {
         let rest = path.strip_prefix(known).ok()?;
         Some((known.canonicalize().ok()?, rest))

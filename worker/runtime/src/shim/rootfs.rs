@@ -145,7 +145,7 @@ fn mount_reaper(program: &Path) -> Option<Reaper> {
 }
 
 /// Resolves symbolic links in the hidden directories, and skips those that do not exist.
-fn existing_dirs(hidden: &[PathBuf]) -> Result<Vec<PathBuf>, SetupError> {
+pub(super) fn existing_dirs(hidden: &[PathBuf]) -> Result<Vec<PathBuf>, SetupError> {
     let mut found = Vec::new();
     for path in hidden {
         match path.canonicalize() {

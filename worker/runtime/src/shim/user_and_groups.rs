@@ -70,6 +70,12 @@ fn find_number(table: &str, name: &str) -> Option<u32> {
     name.parse().ok().or_else(named)
 }
 
+/// Returns the UID and GID of `user[:group]`, given the contents of /etc/passwd and /etc/group.
+pub(crate) fn resolve_account(user: &str, passwd: &str, group: &str) -> Result<(u32, u32), String> {
+    let account = resolve(user, passwd, group).map_err(|error| error.message())?;
+    Ok((account.uid, account.gid))
+}
+
 fn resolve(wanted: &str, passwd: &str, group: &str) -> Result<Account, SetupError> {
     let (user, named_group) = match wanted.split_once(':') {
         Some((user, group)) => (user, Some(group)),
