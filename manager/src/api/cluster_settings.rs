@@ -1,7 +1,7 @@
-//! Updates the cluster's settings: certificate lifetime, routing mesh encryption and HTTP routing.
+//! Updates the cluster's settings, such as the certificate lifetime and HTTP routing.
 
 use crate::api::error::ApiError;
-use crate::api::{cluster, http_routes};
+use crate::api::{cluster, feature_gate, http_routes};
 use crate::propose::retry::Decision;
 use crate::store::State;
 use std::time::Duration;
@@ -28,6 +28,10 @@ pub(super) fn update(
     if let Some(encrypted) = request.ingress_encrypted {
         cluster.settings.ingress_encrypted = encrypted;
     }
+    if let Some(strict) = request.strict_data {
+        feature_gate::check_data_identity(state)?;
+        cluster.settings.strict_data = strict;
+    }
     if let Some(http) = &request.http {
         cluster.settings.http = http_routes::read_settings(state, &old.settings.http, http)?;
     }
@@ -44,7 +48,10 @@ pub(super) fn summary(request: &wire::UpdateClusterRequest) -> String {
         format!("turned encryption of the routing mesh {how}")
     });
     let routes = request.http.as_ref().map(|_| "changed the settings of HTTP routing".to_owned());
-    let parts: Vec<_> = life.into_iter().chain(mesh).chain(routes).collect();
+    let data = request
+        .strict_data
+        .map(|strict| format!("turned strict data {}", if strict { "on" } else { "off" }));
+    let parts: Vec<_> = life.into_iter().chain(mesh).chain(routes).chain(data).collect();
     if parts.is_empty() {
         return "changed nothing".to_owned();
     }

@@ -1,6 +1,7 @@
 //! Defines the errors of the API and maps them to gRPC status codes.
 
 use crate::allocator::AllocateError;
+use crate::api::data_choice::ChoiceError;
 use crate::api::http_routes::{RouteError, SettingsError};
 use crate::api::lookup::TargetError;
 use crate::api::secret_or_config::SecretOrConfigError;
@@ -134,6 +135,13 @@ pub(super) enum ApiError {
     )]
     VolumeInRunningTask { volume: String, users: String },
     #[error(
+        "volume {volume} was not created by this cluster, so it is not removed: to delete its data, \
+         run \"docker volume rm {volume}\" on {nodes}"
+    )]
+    ForeignVolume { volume: String, nodes: String },
+    #[error(transparent)]
+    Choice(#[from] ChoiceError),
+    #[error(
         "node {node} has the only data of volume {}, and services are waiting for it: start the \
          node again, or discard the data with \"weft node rm --force {node}\"", volumes.join(", ")
     )]
@@ -249,6 +257,7 @@ impl From<ApiError> for Status {
                 | RotationError::Unusable(_),
             ) => Status::invalid_argument(text),
             ApiError::Target(error) => error.into(),
+            ApiError::Choice(error) => error.into(),
             ApiError::Routes(error) => error.into(),
             ApiError::SecretOrConfig(error) => error.into(),
             ApiError::Allocate(error) => error.into(),
@@ -279,7 +288,9 @@ impl From<ApiError> for Status {
             | ApiError::RootOnNode { .. }
             | ApiError::RoleChangeNeedsAdmin => Status::permission_denied(text),
             ApiError::Outdated { .. } | ApiError::ChangedMeanwhile { .. } => Status::aborted(text),
-            ApiError::CreatedButRemoved(_) => Status::not_found(text),
+            ApiError::CreatedButRemoved(_) | ApiError::ForeignVolume { .. } => {
+                Status::not_found(text)
+            }
             ApiError::Behind { .. } | ApiError::ProgressUnknown => Status::unavailable(text),
             ApiError::Root(_)
             | ApiError::Token(_)

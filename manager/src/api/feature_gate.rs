@@ -66,6 +66,16 @@ pub(super) fn check_volumes(state: &State) -> Result<(), ApiError> {
     check_managers(state, Feature::Volumes)
 }
 
+/// Rejects choices between copies, and the setting `strict_data`, while a manager would drop them.
+pub(super) fn check_data_identity(state: &State) -> Result<(), ApiError> {
+    check_managers(state, Feature::DataIdentity)
+}
+
+/// Checks whether a node reports on its data, and applies choices between copies.
+pub(super) fn reports_data(node: &Node) -> bool {
+    node.description.features.contains(&Feature::DataIdentity)
+}
+
 /// Checks whether a node deletes the data of removed volumes.
 pub(super) fn deletes_volumes(node: &Node) -> bool {
     node.description.features.contains(&Feature::Volumes)

@@ -92,6 +92,13 @@ impl Control for ControlService {
         volume::remove(self, request).await
     }
 
+    async fn use_volume(
+        &self,
+        request: Request<wire::UseVolumeRequest>,
+    ) -> RpcResult<wire::UseVolumeResponse> {
+        volume::choose(self, request).await
+    }
+
     async fn create_service(
         &self,
         request: Request<wire::CreateServiceRequest>,
@@ -111,6 +118,13 @@ impl Control for ControlService {
         request: Request<wire::UpdateServiceRequest>,
     ) -> RpcResult<wire::UpdateServiceResponse> {
         service::update(self, request).await
+    }
+
+    async fn resolve_service_image(
+        &self,
+        request: Request<wire::ResolveServiceImageRequest>,
+    ) -> RpcResult<wire::ResolveServiceImageResponse> {
+        service::resolve_image(self, request).await
     }
 
     async fn rollback_service(

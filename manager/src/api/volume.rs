@@ -1,17 +1,18 @@
 //! Creates, lists and removes volumes.
 
+use crate::api::data_copies::Copies;
 use crate::api::error::ApiError;
 use crate::api::lookup::check_stack;
-use crate::api::{feature_gate, lookup};
+use crate::api::{data_copies, feature_gate, lookup};
 use crate::propose::retry::Decision;
 use crate::request_context::Scope;
 use crate::store::State;
 use crate::volumes;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use weft_proto::command::Change;
-use weft_proto::object::{Meta, Node, NodeState, Volume};
-use weft_proto::spec::VolumeSpec;
+use weft_proto::object::{Meta, Node, Service, Task, Volume};
+use weft_proto::spec::{DataSource, VolumeSpec};
 use weft_proto::{NodeId, VolumeId, wire};
 
 /// Creates a volume, or returns the existing one of this name: as in Docker, that is not an error
@@ -66,7 +67,7 @@ fn check_stack_isolation(scope: &Scope, spec: &VolumeSpec) -> Result<(), ApiErro
     Err(ApiError::RootOnNode { what, stack })
 }
 
-/// Lists one volume, or all of them by name when `target` is empty, with their nodes and users.
+/// Lists one volume, or all of them by name when `target` is empty, with their copies and users.
 pub(super) fn list(
     state: &State,
     scope: &Scope,
@@ -81,12 +82,91 @@ pub(super) fn list(
     };
     found.sort_by(|a, b| a.spec.name.cmp(&b.spec.name));
     let users = volumes::users(state, |labels| scope.has(labels));
-    let listing = |volume: Arc<Volume>| wire::VolumeListing {
+    let recorded = |volume: Arc<Volume>| wire::VolumeListing {
         hostnames: volume.copies.keys().map(|node| hostname(state, *node)).collect(),
-        users: users.get(&volume.spec.name).into_iter().flatten().cloned().collect(),
         volume: Some((&*volume).into()),
+        ..listing(state, scope, &DataSource::Volume(volume.spec.name.clone()), &users)
     };
-    Ok(found.into_iter().map(listing).collect())
+    Ok(found.into_iter().map(recorded).collect())
+}
+
+/// As [`list`], with the volumes and bind mounts that only nodes know of.
+pub(super) fn list_all(
+    state: &State,
+    scope: &Scope,
+    target: &str,
+) -> Result<Vec<wire::VolumeListing>, ApiError> {
+    let sources = match target {
+        "" => data_copies::reported_sources(state),
+        target => target.parse().into_iter().collect(),
+    };
+    let users = volumes::users(state, |labels| scope.has(labels));
+    let mut found: Vec<wire::VolumeListing> = sources
+        .iter()
+        .filter(|source| state.volume_named(source.as_str()).is_none())
+        .filter(|source| is_visible(state, scope, source))
+        .map(|source| listing(state, scope, source, &users))
+        .filter(|listing| !listing.copies.is_empty())
+        .collect();
+    if target.is_empty() || found.is_empty() {
+        found.extend(list(state, scope, target)?);
+    }
+    found.sort_by(|a, b| a.source.cmp(&b.source));
+    Ok(found)
+}
+
+fn listing(
+    state: &State,
+    scope: &Scope,
+    source: &DataSource,
+    users: &BTreeMap<String, BTreeSet<String>>,
+) -> wire::VolumeListing {
+    let users = match source {
+        DataSource::Volume(name) => users.get(name).into_iter().flatten().cloned().collect(),
+        DataSource::Bind(_) => {
+            let names = mounted_by(state, scope, source).map(|service| &service.spec.name);
+            names.map(|name| format!("service {name}")).collect()
+        }
+    };
+    wire::VolumeListing {
+        source: source.to_string(),
+        copies: Copies::of(state, source).listings(scope),
+        users,
+        ..wire::VolumeListing::default()
+    }
+}
+
+/// Returns the services in `scope` that keep data in a source, whichever node they run on.
+fn mounted_by<'a>(
+    state: &'a State,
+    scope: &Scope,
+    source: &DataSource,
+) -> impl Iterator<Item = &'a Arc<Service>> {
+    let mounts =
+        move |task: Task| task.data_mounts(None).iter().any(|mount| mount.source == *source);
+    state
+        .services()
+        .filter(move |service| {
+            !service.spec.task.mounts.is_empty() && scope.has(&service.spec.labels)
+        })
+        .filter(move |service| Task::all_planned(service.id, &service.spec).any(mounts))
+}
+
+/// Checks whether the caller may see a source and choose between its copies. Users of a stack may
+/// only if it is a volume of that stack, or would become one.
+pub(super) fn is_visible(state: &State, scope: &Scope, source: &DataSource) -> bool {
+    let (stack, name) = match (scope.only(), source) {
+        (None, _) => return true,
+        (Some(_), DataSource::Bind(_)) => return false,
+        (Some(stack), DataSource::Volume(name)) => (stack, name),
+    };
+    match state.volume_named(name) {
+        Some(volume) => scope.has(&volume.spec.labels),
+        None => {
+            name.starts_with(&format!("{stack}_"))
+                && mounted_by(state, scope, source).next().is_some()
+        }
+    }
 }
 
 fn hostname(state: &State, node: NodeId) -> String {
@@ -115,7 +195,8 @@ pub(super) fn remove(
     force: bool,
 ) -> Result<Decision<Removed>, ApiError> {
     feature_gate::check_volumes(state)?;
-    let volume = lookup::volume(state, scope, target)?;
+    let volume = lookup::volume(state, scope, target)
+        .map_err(|error| foreign(state, scope, target).unwrap_or(error.into()))?;
     let name = &volume.spec.name;
     let users: BTreeSet<String> =
         volumes::users(state, |labels| scope.has(labels)).remove(name).unwrap_or_default();
@@ -127,24 +208,35 @@ pub(super) fn remove(
     }
     let mut rest = Volume::clone(&volume);
     let (mut changes, mut notes) = (Vec::new(), Vec::new());
-    for id in volume.copies.keys() {
-        let node = state.node(*id);
-        if node.is_some_and(|node| runs_with(state, node, name)) {
-            continue;
-        }
-        rest.copies.remove(id);
-        if let Some(node) = node {
+    rest.copies.retain(|id, _| state.node(*id).is_some());
+    let source = DataSource::Volume(name.clone());
+    for copy in Copies::of(state, &source).iter() {
+        let (node, host) = (copy.node, &copy.node.description.hostname);
+        if runs_with(state, node, name) {
+            rest.copies.entry(node.id).or_default();
+            notes.push(format!("{name}: its data on {host} is kept, because a task uses it"));
+        } else if volume.copies.contains_key(&node.id) || copy.has_history() {
+            rest.copies.remove(&node.id);
             notes.extend(removal_note(&volume, node));
             if feature_gate::deletes_volumes(node) {
                 let mut node = Node::clone(node);
                 node.volume_removals.insert(volume.id, name.clone());
+                node.data_choices.remove(&source);
                 changes.push(Change::update(node));
             }
+        } else if volume.is_kept_by_node() {
+            notes.push(format!(
+                "{name}: the copy on {host} is kept, because this cluster has never used it: to \
+                 delete it, run \"docker volume rm {name}\" there"
+            ));
         }
+    }
+    if !volume.is_kept_by_node() {
+        notes.push(format!("{name}: its driver decides whether the data is deleted"));
     }
     if rest.copies.is_empty() {
         changes.push(Change::remove(rest));
-    } else if rest.copies == volume.copies {
+    } else if changes.is_empty() && volume.copies.keys().all(|id| rest.copies.contains_key(id)) {
         return Err(ApiError::VolumeInRunningTask {
             volume: name.clone(),
             users: users.into_iter().collect::<Vec<_>>().join(", "),
@@ -153,6 +245,15 @@ pub(super) fn remove(
         changes.push(Change::update(rest));
     }
     Ok(Decision { changes, outcome: Removed { id: volume.id, name: name.clone(), notes } })
+}
+
+/// Returns the error for removing a volume that only nodes know of: other programs may own it.
+fn foreign(state: &State, scope: &Scope, target: &str) -> Option<ApiError> {
+    let source = DataSource::Volume(target.to_owned());
+    let copies = Copies::of(state, &source);
+    let nodes: Vec<&str> = copies.iter().map(|copy| &*copy.node.description.hostname).collect();
+    (!nodes.is_empty() && is_visible(state, scope, &source))
+        .then(|| ApiError::ForeignVolume { volume: target.to_owned(), nodes: nodes.join(", ") })
 }
 
 /// Checks whether a task with the volume should run on a node.
@@ -166,9 +267,8 @@ fn runs_with(state: &State, node: &Node, name: &str) -> bool {
 
 fn removal_note(volume: &Volume, node: &Node) -> Option<String> {
     let (name, host) = (&volume.spec.name, &node.description.hostname);
-    let responses = node.status.state == NodeState::Ready && !node.is_away();
     let deletes = feature_gate::deletes_volumes(node);
-    match (volume.is_kept_by_node(), responses) {
+    match (volume.is_kept_by_node(), !data_copies::is_down(node)) {
         (false, _) => None,
         (true, _) if !deletes => {
             Some(format!("{name}: {host} runs an older release, so delete the data there manually"))

@@ -73,9 +73,13 @@ pub(super) const TABLE: &[Rpc] = &[
     rpc("/weft.v1.Control/CreateVolume", OPERATORS).in_stack().cli("volume create"),
     rpc("/weft.v1.Control/ListVolumes", VIEWERS).in_stack().cli("volume ls"),
     rpc("/weft.v1.Control/RemoveVolume", OPERATORS).in_stack().cli("volume rm"),
+    // The handler also rejects bind mounts for users of a stack.
+    rpc("/weft.v1.Control/UseVolume", OPERATORS).in_stack().cli("volume use"),
     rpc("/weft.v1.Control/CreateService", OPERATORS).in_stack().cli("service create"),
     rpc("/weft.v1.Control/CreateStoppedService", OPERATORS).in_stack().cli("cluster import"),
     rpc("/weft.v1.Control/UpdateService", OPERATORS).in_stack().cli("service update"),
+    // The manager contacts a registry with the cluster's credentials.
+    rpc("/weft.v1.Control/ResolveServiceImage", OPERATORS).in_stack().cli("stack deploy"),
     rpc("/weft.v1.Control/RollbackService", OPERATORS).in_stack().cli("service rollback"),
     rpc("/weft.v1.Control/RemoveService", OPERATORS).in_stack().cli("service rm"),
     rpc("/weft.v1.Control/StopService", OPERATORS).in_stack().cli("service stop"),

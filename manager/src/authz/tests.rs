@@ -40,6 +40,8 @@ const CONTROL: &[(&str, For)] = &[
     ("CreateVolume", For::Operators),
     ("ListVolumes", For::Viewers),
     ("RemoveVolume", For::Operators),
+    ("UseVolume", For::Operators),
+    ("ResolveServiceImage", For::Operators),
     ("CreateService", For::Operators),
     ("CreateStoppedService", For::Operators),
     ("UpdateService", For::Operators),

@@ -10,6 +10,7 @@ mod join_token;
 mod key_ring;
 mod network;
 mod node;
+mod planned_task;
 mod removed_node;
 mod secret_or_config;
 mod service;

@@ -5,6 +5,7 @@ mod network;
 mod node;
 mod secret_or_config;
 mod service;
+mod volume;
 
 pub(crate) use cluster::http_settings;
 pub(crate) use network::networks;
@@ -14,3 +15,4 @@ pub(crate) use service::{
     rows, service, services, services_and_certificates, tasks, tasks_and_nodes, tasks_of_node,
     tasks_on_live_nodes, unprogrammed,
 };
+pub(crate) use volume::volumes;

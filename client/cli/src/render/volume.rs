@@ -3,26 +3,92 @@
 use crate::render::{table, time};
 use serde::Serialize;
 use weft_proto::convert::ConvertError;
-use weft_proto::object::Volume;
+use weft_proto::object::{Content, Volume};
 use weft_proto::spec::Labels;
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, VolumeId, wire};
+
+/// Shown in place of a driver for a bind mount.
+const BIND: &str = "bind";
 
 /// Volume in a list. The keys of its JSON are stable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct VolumeRow {
     pub(crate) name: String,
-    pub(crate) id: VolumeId,
+    /// Null if only nodes know of it.
+    pub(crate) id: Option<VolumeId>,
+    /// `bind` for a bind mount; empty if only nodes know of it.
     pub(crate) driver: String,
     pub(crate) options: Labels,
     pub(crate) labels: Labels,
-    pub(crate) created_at: Timestamp,
+    pub(crate) created_at: Option<Timestamp>,
     /// `local` if the data is stored on the nodes' disks; `global` if all nodes can reach it.
     pub(crate) scope: &'static str,
     /// The slot that owns the volume, for a per-task volume.
     pub(crate) slot: Option<String>,
     pub(crate) nodes: Vec<VolumeNode>,
     pub(crate) used_by: Vec<String>,
+    pub(crate) copies: Vec<CopyRow>,
+}
+
+impl VolumeRow {
+    /// Checks whether it is a volume that the cluster has recorded, or that a service mounts.
+    pub(crate) fn is_of_cluster(&self) -> bool {
+        self.id.is_some() || self.driver != BIND && !self.used_by.is_empty()
+    }
+}
+
+/// The copy on one node, as that node reports it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct CopyRow {
+    pub(crate) hostname: String,
+    pub(crate) node_id: String,
+    /// As in [`wire::CopyListing`].
+    pub(crate) state: String,
+    /// The replicas whose current copy it is.
+    pub(crate) replicas: Vec<String>,
+    /// Last change of its files, if reported.
+    pub(crate) modified_at: Option<Timestamp>,
+    /// It was chosen, and the node has yet to confirm that.
+    pub(crate) pending: bool,
+    pub(crate) node_down: bool,
+}
+
+impl From<wire::CopyListing> for CopyRow {
+    fn from(copy: wire::CopyListing) -> Self {
+        CopyRow {
+            hostname: copy.hostname,
+            node_id: copy.node_id,
+            state: copy.state,
+            replicas: copy.replicas,
+            modified_at: (copy.modified_ms != 0).then(|| Timestamp::from_millis(copy.modified_ms)),
+            pending: copy.pending,
+            node_down: copy.node_down,
+        }
+    }
+}
+
+impl CopyRow {
+    /// Formats its state, as in `current for db.1`.
+    fn state(&self) -> String {
+        match self.replicas.as_slice() {
+            [] => self.state.clone(),
+            [one] => format!("{} for {one}", self.state),
+            [one, others @ ..] => format!("{} for {one} and {} more", self.state, others.len()),
+        }
+    }
+
+    fn details(&self) -> String {
+        let replicas = Some(self.replicas.join(", ")).filter(|names| !names.is_empty());
+        let details = [
+            Some(self.state.clone()),
+            replicas.map(|names| format!("copy of {names}")),
+            self.modified_at.map(|at| format!("modified {}", time::rfc3339(at))),
+            self.pending.then(|| "chosen, but not confirmed yet".to_owned()),
+            self.node_down.then(|| "the node is not responding".to_owned()),
+        ];
+        details.into_iter().flatten().collect::<Vec<_>>().join("; ")
+    }
 }
 
 /// Node with data of a volume.
@@ -37,33 +103,57 @@ pub(crate) struct VolumeNode {
 /// # Errors
 /// The manager sent something invalid.
 pub(crate) fn row(listing: wire::VolumeListing) -> Result<VolumeRow, ConvertError> {
-    let volume = Volume::try_from(listing.volume.unwrap_or_default())?;
-    let scope = if volume.is_kept_by_node() { "local" } else { "global" };
-    let mut nodes: Vec<VolumeNode> = volume
-        .copies
-        .keys()
-        .zip(listing.hostnames)
-        .map(|(id, hostname)| VolumeNode { hostname, id: *id })
-        .collect();
+    let volume = listing.volume.map(Volume::try_from).transpose()?;
+    let copies: Vec<CopyRow> = listing.copies.into_iter().map(CopyRow::from).collect();
+    let mut nodes: Vec<VolumeNode> = if copies.is_empty() {
+        // Older managers do not list copies.
+        let ids = volume.iter().flat_map(|volume| volume.copies.keys());
+        ids.zip(listing.hostnames).map(|(id, hostname)| VolumeNode { hostname, id: *id }).collect()
+    } else {
+        let node = |copy: &CopyRow| {
+            Some(VolumeNode { hostname: copy.hostname.clone(), id: copy.node_id.parse().ok()? })
+        };
+        copies
+            .iter()
+            .filter(|copy| copy.state != Content::Missing.name())
+            .filter_map(node)
+            .collect()
+    };
     nodes.sort_by(|a, b| a.hostname.cmp(&b.hostname));
-    Ok(VolumeRow {
-        id: volume.id,
-        driver: volume.spec.driver().to_owned(),
-        created_at: volume.meta.created_at,
-        scope,
+    let reported = VolumeRow {
+        driver: if listing.source.starts_with('/') { BIND } else { "" }.to_owned(),
+        name: listing.source,
+        id: None,
+        options: Labels::new(),
+        labels: Labels::new(),
+        created_at: None,
+        scope: "local",
+        slot: None,
         nodes,
         used_by: listing.users,
+        copies,
+    };
+    let Some(volume) = volume else {
+        return Ok(reported);
+    };
+    Ok(VolumeRow {
+        id: Some(volume.id),
+        driver: volume.spec.driver().to_owned(),
+        created_at: Some(volume.meta.created_at),
+        scope: if volume.is_kept_by_node() { "local" } else { "global" },
         slot: volume.slot,
         name: volume.spec.name,
         options: volume.spec.options,
         labels: volume.spec.labels,
+        ..reported
     })
 }
 
 /// Formats the table.
 pub(crate) fn table(rows: &[VolumeRow]) -> String {
     let line = |row: &VolumeRow| {
-        [row.name.clone(), row.driver.clone(), or_none(&hostnames(row)), or_none(&row.used_by)]
+        let driver = if row.driver.is_empty() { "-" } else { &row.driver };
+        [row.name.clone(), driver.to_owned(), or_none(&places(row)), or_none(&row.used_by)]
     };
     let header = ["VOLUME NAME", "DRIVER", "NODES", "USED BY"];
     table::table(header, rows.iter().map(line))
@@ -74,17 +164,32 @@ pub(crate) fn inspect(row: &VolumeRow) -> String {
     let pairs = |labels: &Labels| {
         labels.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(", ")
     };
-    table::pairs(&[
+    let keys: Vec<String> =
+        row.copies.iter().map(|copy| format!("Copy on {}", copy.hostname)).collect();
+    let mut lines = vec![
         ("Name", row.name.clone()),
-        ("ID", row.id.to_string()),
-        ("Created", time::rfc3339(row.created_at)),
+        ("ID", row.id.map(|id| id.to_string()).unwrap_or_default()),
+        ("Created", row.created_at.map(time::rfc3339).unwrap_or_default()),
         ("Driver", row.driver.clone()),
         ("Options", pairs(&row.options)),
         ("Nodes", hostnames(row).join(", ")),
         ("Used by", row.used_by.join(", ")),
         ("Slot", row.slot.clone().unwrap_or_default()),
         ("Labels", pairs(&row.labels)),
-    ])
+    ];
+    lines.extend(keys.iter().zip(&row.copies).map(|(key, copy)| (key.as_str(), copy.details())));
+    table::pairs(&lines)
+}
+
+/// Formats the nodes, with the state of their copies unless there is only one and all is well.
+fn places(row: &VolumeRow) -> Vec<String> {
+    let lost =
+        |copy: &CopyRow| Content::ALL.iter().any(|it| it.is_lost() && it.name() == copy.state);
+    let plain = row.copies.len() < 2 && !row.copies.iter().any(lost);
+    if plain || row.scope == "global" {
+        return hostnames(row);
+    }
+    row.copies.iter().map(|copy| format!("{} ({})", copy.hostname, copy.state())).collect()
 }
 
 fn hostnames(row: &VolumeRow) -> Vec<String> {
@@ -117,6 +222,7 @@ mod tests {
             }),
             hostnames: nodes.iter().map(|name| (*name).to_owned()).collect(),
             users: users.iter().map(|name| (*name).to_owned()).collect(),
+            ..wire::VolumeListing::default()
         };
         let rows = [listing("db", &["n2"], &["service db"]), listing("new", &[], &[])];
         let rows: Vec<VolumeRow> = rows.map(|one| row(one).unwrap()).into();
@@ -127,5 +233,27 @@ mod tests {
              new           local    -       -"
         );
         assert!(inspect(&rows[0]).contains("Nodes:    n2\n"));
+    }
+
+    #[test]
+    fn several_copies_and_lost_ones_are_shown_with_their_states() {
+        let copy = |n: u128, state: &str, replicas: &[&str]| wire::CopyListing {
+            node_id: NodeId::from_entropy(n).to_string(),
+            hostname: format!("n{n}"),
+            state: state.to_owned(),
+            replicas: replicas.iter().map(|name| (*name).to_owned()).collect(),
+            modified_ms: 1000 * i64::from(replicas.is_empty()),
+            ..wire::CopyListing::default()
+        };
+        let listed = |source: &str, copies| {
+            row(wire::VolumeListing { source: source.to_owned(), copies, ..Default::default() })
+        };
+        let db = listed("db", vec![copy(1, "unused", &[]), copy(2, "current", &["db.1"])]).unwrap();
+        assert_eq!(places(&db), ["n1 (unused)", "n2 (current for db.1)"]);
+        assert!(inspect(&db).contains("Copy on n1:  unused; modified 1970-"), "{}", inspect(&db));
+        assert!(!db.is_of_cluster());
+        let lost = listed("/srv/db", vec![copy(3, "missing", &["db.1"])]).unwrap();
+        assert_eq!(places(&lost), ["n3 (missing for db.1)"]);
+        assert!(lost.nodes.is_empty());
     }
 }

@@ -4,7 +4,7 @@ use crate::api::blocking::block_in_place_if_large;
 use crate::api::control_service::{ControlService, RpcResult, removed_id};
 use crate::api::error::ApiError;
 use crate::api::idempotency::RequestId;
-use crate::api::{applied_endpoints, dns_conflicts, http_routes, lookup, service, update_order};
+use crate::api::{applied_endpoints, dns_conflicts, http_routes, image_volumes, lookup, service, update_order};
 use crate::propose::retry::Consistency;
 use crate::request_context;
 use crate::request_context::Scope;
@@ -104,7 +104,12 @@ pub(in crate::api) async fn update(
     let spec = api.with_digest(spec, kept).await;
     let consistency = api.consistency_for(target);
     let scope = Scope::current();
-    let update = |state: &State| service::update(state, &scope, target, version, &spec);
+    let mut kept_files = Vec::new();
+    let update = |state: &State| {
+        let decision = service::update(state, &scope, target, version, &spec)?;
+        kept_files = image_volumes::warnings(state, &decision.outcome);
+        Ok(decision)
+    };
     let (decided, view) = api.transact_idempotent(id, consistency, update).await?.parts();
     let service = match (decided, &view) {
         (Some(service), view) => {
@@ -118,6 +123,7 @@ pub(in crate::api) async fn update(
         (None, None) => return Err(ApiError::CreatedButRemoved("change").into()),
     };
     let mut warnings = view.map(|view| warnings(&view, &scope, &service)).unwrap_or_default();
+    warnings.extend(kept_files);
     warnings.extend(service::stopped_warning(&service));
     let moving = if request.rebalance { rebalance(api, &service).await? } else { 0 };
     Ok(Response::new(wire::UpdateServiceResponse {
@@ -159,6 +165,22 @@ pub(in crate::api) async fn programmed(
     Ok(Response::new(response))
 }
 
+/// Returns the digest that the tag of a service's image has now.
+pub(in crate::api) async fn resolve_image(
+    api: &ControlService,
+    request: Request<wire::ResolveServiceImageRequest>,
+) -> RpcResult<wire::ResolveServiceImageResponse> {
+    let service =
+        lookup::service(&*api.view().await?, &Scope::current(), &request.get_ref().target)?;
+    let mut spec = wire::ServiceSpec::from(&service.spec);
+    if let Some(image) = spec.task.as_mut().and_then(|task| task.image.as_mut()) {
+        image.digest.clear();
+    }
+    let image = api.with_digest(spec, None).await.task.and_then(|task| task.image);
+    let digest = image.map(|image| image.digest).unwrap_or_default();
+    Ok(Response::new(wire::ResolveServiceImageResponse { digest }))
+}
+
 /// Rolls a service back to the spec before its last update.
 pub(in crate::api) async fn rollback(
     api: &ControlService,
@@ -169,7 +191,12 @@ pub(in crate::api) async fn rollback(
     let (target, version) = (&*request.target, request.version);
     let consistency = api.consistency_for(target);
     let scope = Scope::current();
-    let rollback = |state: &State| service::rollback(state, &scope, target, version);
+    let mut warnings = Vec::new();
+    let rollback = |state: &State| {
+        let decision = service::rollback(state, &scope, target, version)?;
+        warnings = image_volumes::warnings(state, &decision.outcome);
+        Ok(decision)
+    };
     let (decided, view) = api.transact_idempotent(id, consistency, rollback).await?.parts();
     let service = match (decided, view) {
         (Some(service), view) => {
@@ -180,7 +207,7 @@ pub(in crate::api) async fn rollback(
         (None, Some(view)) => lookup::service(&view, &scope, target)?,
         (None, None) => return Err(ApiError::CreatedButRemoved("change").into()),
     };
-    Ok(Response::new(wire::RollbackServiceResponse { service: Some((&*service).into()) }))
+    Ok(Response::new(wire::RollbackServiceResponse { service: Some((&*service).into()), warnings }))
 }
 
 /// Stops a service.

@@ -1,11 +1,12 @@
-//! Handles the RPCs that create, list and remove volumes.
+//! Handles the RPCs that create, list and remove volumes, and choose between their copies.
 
 use crate::api::blocking::block_in_place_if_large;
 use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::error::ApiError;
 use crate::api::idempotency::RequestId;
-use crate::api::volume;
+use crate::api::{data_choice, node, volume};
 use crate::propose::retry::Consistency;
+use crate::request_context;
 use crate::request_context::Scope;
 use crate::store::State;
 use tonic::{Request, Response};
@@ -48,7 +49,8 @@ pub(in crate::api) async fn list(
     let request = request.into_inner();
     let view = api.read(request.read).await?;
     let scope = Scope::current();
-    let list = || volume::list(&view, &scope, &request.target);
+    let list = if request.all { volume::list_all } else { volume::list };
+    let list = || list(&view, &scope, &request.target);
     Ok(Response::new(wire::ListVolumesResponse {
         volumes: block_in_place_if_large(&view, list)?,
         shown: api.shown(&view),
@@ -73,4 +75,36 @@ pub(in crate::api) async fn remove(
     };
     tracing::info!(id, name, force, "volume removed");
     Ok(Response::new(wire::RemoveVolumeResponse { volume_id: id, name, notes }))
+}
+
+/// Makes a node's copy of a volume or bind mount the one that tasks use.
+pub(in crate::api) async fn choose(
+    api: &ControlService,
+    request: Request<wire::UseVolumeRequest>,
+) -> RpcResult<wire::UseVolumeResponse> {
+    let request = request.into_inner();
+    let id = RequestId::read(&request.request_id)?.command("use volume");
+    let (scope, this) = (Scope::current(), api.members.this_node());
+    let choose = |state: &State| {
+        let node = node::find(state, &request.node, this)?;
+        let decision = data_choice::choose(state, &scope, &node, &request)?;
+        request_context::set_summary(data_choice::summary(&request, &decision.outcome));
+        Ok(decision)
+    };
+    let response =
+        match api.transact_idempotent(id, Consistency::Linearizable, choose).await?.parts() {
+            (Some(response), _) => response,
+            // An earlier attempt stored the choice.
+            (None, Some(view)) => {
+                let node = node::find(&view, &request.node, this)?;
+                wire::UseVolumeResponse {
+                    node_id: node.id.to_string(),
+                    hostname: node.description.hostname.clone(),
+                    ..wire::UseVolumeResponse::default()
+                }
+            }
+            (None, None) => return Err(ApiError::CreatedButRemoved("change").into()),
+        };
+    tracing::info!(source = request.source, node = response.hostname, "copy chosen");
+    Ok(Response::new(response))
 }

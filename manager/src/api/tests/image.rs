@@ -80,3 +80,25 @@ async fn same_image_is_resolved_again_on_request() {
         assert_eq!(digest_of(&response.into_inner().service.unwrap()), found);
     }
 }
+
+#[tokio::test]
+async fn a_moved_tag_is_found_without_changing_the_service() {
+    let mut harness = harness(vec![]);
+    let registries = Arc::new(Registries::default());
+    harness.control = harness.control.with_images(Some(registries.clone()));
+    let [old, new] = ["a", "b"].map(|digit| format!("sha256:{}", digit.repeat(64)));
+    let mut requested = spec(1, &[], &[]);
+    let task = requested.task.as_mut().unwrap();
+    task.set_runtime(wire::Runtime::Container);
+    let reference = "nginx:latest".to_owned();
+    task.image = Some(wire::Image { reference, digest: old, ..wire::Image::default() });
+    harness.create(requested).await.unwrap();
+    let revision = harness.fake.store().view().revision();
+    for found in ["", &new] {
+        *registries.0.lock() = found.parse().ok();
+        let request = wire::ResolveServiceImageRequest { target: "svc1".to_owned() };
+        let response = harness.control.resolve_service_image(tonic::Request::new(request)).await;
+        assert_eq!(response.unwrap().into_inner().digest, found);
+    }
+    assert_eq!(harness.fake.store().view().revision(), revision);
+}

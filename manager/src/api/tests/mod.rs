@@ -3,6 +3,7 @@
 mod access;
 mod ca;
 mod cluster;
+mod data_choice;
 mod equivalent_specs;
 mod http_routes;
 mod idempotency;

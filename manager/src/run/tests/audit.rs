@@ -24,6 +24,7 @@ const READS: &[&str] = &[
     "Control/ListNetworks",
     "Control/ListVolumes",
     "Control/ListServices",
+    "Control/ResolveServiceImage",
     "Control/ListTasks",
     "Control/ServiceLogs",
     "Control/Watch",
@@ -59,6 +60,7 @@ const CHANGES: &[(&str, &str)] = &[
     ("Control/RemoveNetwork", "removed network net7"),
     ("Control/CreateStoppedService", "created service svc1"),
     ("Control/CreateVolume", "created volume data"),
+    ("Control/UseVolume", "chose the copy of chosen on n1, even if empty, for svc1.1"),
     ("Control/RemoveVolume", "removed volume data"),
     ("Control/RemoveNode", "removed node n2"),
     ("Control/UpdateKeys", "keys of encrypted networks: rotate now, rotate every 60s"),
@@ -121,6 +123,16 @@ fn service(env: &str) -> Option<wire::ServiceSpec> {
     let mut spec = wire::ServiceSpec::from(&fixture::service(1, 1).spec);
     spec.task.as_mut()?.env = vec![env.to_owned()];
     Some(spec)
+}
+
+fn with_volume(mut spec: wire::ServiceSpec) -> wire::ServiceSpec {
+    spec.task.get_or_insert_default().mounts = vec![wire::Mount {
+        kind: wire::mount::Kind::Volume.into(),
+        source: "chosen".to_owned(),
+        target: "/data".to_owned(),
+        ..wire::Mount::default()
+    }];
+    spec
 }
 
 async fn change_everything(world: &World) {
@@ -188,7 +200,7 @@ async fn change_everything(world: &World) {
     };
     socket.start_service(start).await.unwrap();
     let stopped = wire::CreateServiceRequest {
-        spec: service("A=1"),
+        spec: service("A=1").map(with_volume),
         ..wire::CreateServiceRequest::default()
     };
     let service = wire::RemoveServiceRequest { target, request_id: String::new() };
@@ -221,6 +233,13 @@ async fn change_volumes(socket: &mut Socket) {
         ..wire::CreateVolumeRequest::default()
     };
     socket.create_volume(create).await.unwrap();
+    let choose = wire::UseVolumeRequest {
+        source: "chosen".to_owned(),
+        node: "n1".to_owned(),
+        empty: true,
+        ..wire::UseVolumeRequest::default()
+    };
+    socket.use_volume(choose).await.unwrap();
     let remove = wire::RemoveVolumeRequest { target, ..wire::RemoveVolumeRequest::default() };
     socket.remove_volume(remove).await.unwrap();
 }

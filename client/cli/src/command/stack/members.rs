@@ -69,7 +69,7 @@ pub(super) async fn files(
 
 /// Fetches all volumes; returns none if the manager is too old to support them.
 pub(super) async fn all_volumes(client: &Client) -> anyhow::Result<Vec<Volume>> {
-    let request = wire::ListVolumesRequest { target: String::new(), read: client.read_options() };
+    let request = wire::ListVolumesRequest { read: client.read_options(), ..Default::default() };
     let listed = match client.control().list_volumes(request).await {
         Ok(response) => response.into_inner().volumes,
         Err(status) if status.code() == Code::Unimplemented => return Ok(Vec::new()),

@@ -40,7 +40,7 @@ impl Import<'_> {
     }
 
     async fn has_volume(&self, name: &str) -> Result<bool> {
-        let request = wire::ListVolumesRequest { target: name.to_owned(), read: None };
+        let request = wire::ListVolumesRequest { target: name.to_owned(), all: false, read: None };
         match self.cluster.control().list_volumes(request).await {
             Ok(found) => Ok(!found.into_inner().volumes.is_empty()),
             Err(status) if status.code() == Code::NotFound => Ok(false),

@@ -1,16 +1,18 @@
 //! `weft volume`.
 
+mod choose;
+
 use crate::cli_context::CliContext;
 use crate::multi_target::each;
-use crate::output;
 use crate::output::filter::{Attribute, FilterKey};
 use crate::output::row_format::DisplayFields;
 use crate::output::{DetailArgs, ListArgs, ReadArgs, Row, with_filter_keys};
 use crate::render::volume as render;
 use crate::render::volume::VolumeRow;
 use crate::value::label::Label;
+use crate::{fetch, output};
 use clap::{Args, Subcommand};
-use weft_client::{Client, Control, RequestError};
+use weft_client::Control;
 use weft_proto::wire;
 
 /// Subcommands of `weft volume`. Targets are names, IDs or unique ID prefixes.
@@ -21,12 +23,24 @@ pub(crate) enum VolumeCommand {
     /// List volumes
     #[command(visible_alias = "list")]
     #[command(mut_arg("filter", with_filter_keys::<VolumeRow>))]
-    Ls(ListArgs),
+    Ls(LsArgs),
     /// Display detailed information on one or more volumes
     Inspect(InspectArgs),
     /// Remove one or more volumes and their data
     #[command(visible_alias = "remove")]
     Rm(RmArgs),
+    /// Choose which node's copy of a volume or bind mount a service uses; nothing is deleted
+    Use(choose::UseArgs),
+}
+
+/// Options of `weft volume ls`.
+#[derive(Debug, Args)]
+pub(crate) struct LsArgs {
+    /// Also list the nodes' other volumes, and bind mounts with data
+    #[arg(short, long)]
+    all: bool,
+    #[command(flatten)]
+    list: ListArgs,
 }
 
 /// Options of `weft volume create`.
@@ -51,7 +65,7 @@ const LOCAL: &str = "local";
 /// Options of `weft volume inspect`.
 #[derive(Debug, Args)]
 pub(crate) struct InspectArgs {
-    /// Volume names, IDs or unique ID prefixes
+    /// Volume names, IDs or unique ID prefixes, or paths of bind mounts
     #[arg(required = true, value_name = "VOLUME")]
     targets: Vec<String>,
     #[command(flatten)]
@@ -88,7 +102,10 @@ impl Row for VolumeRow {
 
     fn attribute(&self, key: &str) -> Attribute<'_> {
         match key {
-            "dangling" if self.used_by.is_empty() => Attribute::Equal(vec!["true", "1"]),
+            // Scripts remove what is dangling, and other programs may use the nodes' other volumes.
+            "dangling" if self.used_by.is_empty() && self.id.is_some() => {
+                Attribute::Equal(vec!["true", "1"])
+            }
             "dangling" => Attribute::Equal(vec!["false", "0"]),
             "driver" => Attribute::Equal(vec![&self.driver]),
             "name" => Attribute::Contains(&self.name),
@@ -112,13 +129,10 @@ impl Row for VolumeRow {
 pub(super) async fn run(context: &CliContext, command: VolumeCommand) -> anyhow::Result<()> {
     match command {
         VolumeCommand::Create(args) => create(context, args).await,
-        VolumeCommand::Ls(list) => {
-            let client = context.connect().await?.with_read_options(list.read);
-            let rows = fetch(&client, "").await?;
-            list.print(rows, render::table)
-        }
+        VolumeCommand::Ls(args) => ls(context, args).await,
         VolumeCommand::Inspect(args) => inspect(context, &args).await,
         VolumeCommand::Rm(args) => rm(context, args).await,
+        VolumeCommand::Use(args) => choose::run(context, args).await,
     }
 }
 
@@ -147,22 +161,26 @@ async fn create(context: &CliContext, args: CreateArgs) -> anyhow::Result<()> {
     output::text(&volume.spec.unwrap_or_default().name)
 }
 
-/// Fetches a volume, or all with an empty target.
-async fn fetch(client: &Client, target: &str) -> anyhow::Result<Vec<VolumeRow>> {
-    let request =
-        wire::ListVolumesRequest { target: target.to_owned(), read: client.read_options() };
-    let response =
-        client.control().list_volumes(request).await.map_err(RequestError::from)?.into_inner();
-    client.report_revision(response.shown.as_ref());
-    let rows: Result<_, _> = response.volumes.into_iter().map(render::row).collect();
-    Ok(rows?)
+async fn ls(context: &CliContext, LsArgs { all, list }: LsArgs) -> anyhow::Result<()> {
+    let client = context.connect().await?.with_read_options(list.read);
+    let (rows, others): (Vec<VolumeRow>, Vec<VolumeRow>) =
+        fetch::volumes(&client, "").await?.into_iter().partition(|row| all || row.is_of_cluster());
+    let mut as_table = false;
+    list.print(rows, |rows| {
+        as_table = true;
+        render::table(rows)
+    })?;
+    if as_table && !others.is_empty() {
+        eprintln!("Not shown: {} more on the nodes; list them with --all.", others.len());
+    }
+    Ok(())
 }
 
 async fn inspect(context: &CliContext, args: &InspectArgs) -> anyhow::Result<()> {
     let client = context.connect().await?.with_read_options(args.read);
     let mut volumes = Vec::new();
     let missing = each(&args.targets, async |target| {
-        volumes.extend(fetch(&client, target).await?);
+        volumes.extend(fetch::volumes(&client, target).await?);
         Ok(())
     })
     .await;

@@ -1,0 +1,18 @@
+//! Fetches volumes.
+
+use crate::render::volume::{VolumeRow, row};
+use weft_client::{Client, RequestError};
+use weft_proto::wire;
+
+/// Fetches a volume, or all with an empty target, including those that only nodes know of.
+pub(crate) async fn volumes(client: &Client, target: &str) -> anyhow::Result<Vec<VolumeRow>> {
+    let request = wire::ListVolumesRequest {
+        target: target.to_owned(),
+        all: true,
+        read: client.read_options(),
+    };
+    let response =
+        client.control().list_volumes(request).await.map_err(RequestError::from)?.into_inner();
+    client.report_revision(response.shown.as_ref());
+    Ok(response.volumes.into_iter().map(row).collect::<Result<_, _>>()?)
+}
