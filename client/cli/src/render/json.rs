@@ -10,7 +10,7 @@ use std::io::Write;
 use weft_proto::time::Timestamp;
 
 /// Names of the fields that are times.
-const TIMES: [&str; 23] = [
+const TIMES: [&str; 24] = [
     "asked",
     "at",
     "born",
@@ -21,6 +21,7 @@ const TIMES: [&str; 23] = [
     "ended",
     "expires",
     "expires_ms",
+    "modified",
     "next_run",
     "not_after",
     "retry_at",

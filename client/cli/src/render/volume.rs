@@ -48,7 +48,7 @@ pub(crate) struct CopyRow {
     /// The replicas whose current copy it is.
     pub(crate) replicas: Vec<String>,
     /// Last change of its files, if reported.
-    pub(crate) modified_at: Option<Timestamp>,
+    pub(crate) modified: Option<Timestamp>,
     /// It was chosen, and the node has yet to confirm that.
     pub(crate) pending: bool,
     pub(crate) node_down: bool,
@@ -61,7 +61,7 @@ impl From<wire::CopyListing> for CopyRow {
             node_id: copy.node_id,
             state: copy.state,
             replicas: copy.replicas,
-            modified_at: (copy.modified_ms != 0).then(|| Timestamp::from_millis(copy.modified_ms)),
+            modified: (copy.modified_ms != 0).then(|| Timestamp::from_millis(copy.modified_ms)),
             pending: copy.pending,
             node_down: copy.node_down,
         }
@@ -83,7 +83,7 @@ impl CopyRow {
         let details = [
             Some(self.state.clone()),
             replicas.map(|names| format!("copy of {names}")),
-            self.modified_at.map(|at| format!("modified {}", time::rfc3339(at))),
+            self.modified.map(|at| format!("modified {}", time::rfc3339(at))),
             self.pending.then(|| "chosen, but not confirmed yet".to_owned()),
             self.node_down.then(|| "the node is not responding".to_owned()),
         ];
