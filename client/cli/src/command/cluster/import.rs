@@ -38,6 +38,10 @@ pub(crate) struct ImportArgs {
     /// Create services in the stopped state; start them with "weft service start"
     #[arg(long)]
     stopped: bool,
+    /// Also import services whose data is on nodes that have not joined; they are created stopped,
+    /// so that you can copy the data first
+    #[arg(long)]
+    without_data: bool,
     /// Show what would be created without making changes
     #[arg(long)]
     dry_run: bool,
@@ -55,7 +59,12 @@ fn socket(text: &str) -> Result<PathBuf, String> {
 pub(super) async fn run(context: &CliContext, args: ImportArgs) -> anyhow::Result<()> {
     let channel = context.connect().await?.channel();
     let cluster = Cluster::remote(channel, context.clock());
-    let options = ImportOptions { only: args.only, stopped: args.stopped, dry_run: args.dry_run };
+    let options = ImportOptions {
+        only: args.only,
+        stopped: args.stopped,
+        dry_run: args.dry_run,
+        without_data: args.without_data,
+    };
     let done = weft_docker::import_swarm(&args.docker_host, &cluster, &options).await?;
     output::text(&rendered(&done, args.dry_run))?;
     let commands: Vec<&str> = done.iter().filter_map(|done| done.command.as_deref()).collect();

@@ -12,6 +12,11 @@ impl Ids {
         self.0.insert(swarm.to_owned(), here.to_owned());
     }
 
+    /// Returns the ID that an object of Swarm has in this cluster.
+    pub(super) fn get(&self, swarm: &str) -> Option<&str> {
+        self.0.get(swarm).map(String::as_str)
+    }
+
     /// Reports whether an ID belongs to an object in this cluster.
     pub(super) fn has(&self, here: &str) -> bool {
         self.0.values().any(|id| id == here)

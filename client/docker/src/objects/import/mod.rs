@@ -5,7 +5,9 @@
 //! reveals, and join more nodes. Existing objects are therefore left unchanged, except for services
 //! that are still stopped.
 
+mod data;
 mod ids;
+mod last_tasks;
 mod networks;
 mod nodes;
 mod secrets_and_configs;
@@ -32,6 +34,8 @@ pub struct ImportOptions {
     pub stopped: bool,
     /// Only report what would be done.
     pub dry_run: bool,
+    /// Also create services whose data is on nodes that are not in this cluster, as stopped.
+    pub without_data: bool,
 }
 
 /// The result of importing one object.

@@ -1,6 +1,7 @@
 //! Creates services, and updates those that are still stopped.
 
 use crate::error::{ApiError, Result};
+use crate::objects::import::data::ServiceData;
 use crate::objects::import::ids::Ids;
 use crate::objects::import::swarm::Service;
 use crate::objects::import::{Import, Outcome};
@@ -53,27 +54,55 @@ impl Import<'_> {
             return Ok(());
         }
         let wanted = read(&spec)?;
+        let data = self.find_data(service, &wanted);
         if let Some(here) = here {
-            return self.update_if_stopped(here, spec, wanted).await;
+            self.update_if_stopped(here, spec, wanted).await?;
+            if here.stopped {
+                self.choose_data(&data, Some(here)).await?;
+            }
+            return Ok(());
+        }
+        if let Some(why) = data.unreachable().filter(|_| !self.options.without_data) {
+            let details = format!("{why}: join it first, or import with --without-data");
+            self.record(KIND, name, Outcome::Waits, details);
+            return Ok(());
         }
         self.volumes(&task).await?;
+        self.create_service(spec, &data, warnings).await
+    }
+
+    /// Creates a service. It has no tasks before the copies of its data are chosen.
+    async fn create_service(
+        &mut self,
+        spec: wire::ServiceSpec,
+        data: &ServiceData,
+        mut warnings: Vec<String>,
+    ) -> Result<()> {
+        let name = spec.name.clone();
         // A job has already run in Swarm, and would run again.
-        let stopped = self.options.stopped || Mode::from(&spec).is_job();
+        let mut stopped =
+            self.options.stopped || Mode::from(&spec).is_job() || !data.cautions.is_empty();
+        let mut control = self.cluster.control();
         if !self.options.dry_run {
             let request =
                 wire::CreateServiceRequest { spec: Some(spec), request_id: String::new() };
-            let mut control = self.cluster.control();
-            let created = if stopped {
+            let created = if stopped || data.has_copies() {
                 control.create_stopped_service(request).await.map_err(explain_unimplemented)?
             } else {
                 control.create_service(request).await?
             };
             warnings.extend(created.into_inner().warnings);
         }
+        stopped |= !self.choose_data(data, None).await?;
         if stopped {
+            warnings.splice(0..0, data.cautions.iter().cloned());
             warnings.insert(0, format!("stopped: weft service start {name}"));
+        } else if data.has_copies() && !self.options.dry_run {
+            let request =
+                wire::StartServiceRequest { target: name.clone(), request_id: String::new() };
+            control.start_service(request).await?;
         }
-        self.record(KIND, name, Outcome::Created, warnings.join("; "));
+        self.record(KIND, &name, Outcome::Created, warnings.join("; "));
         Ok(())
     }
 

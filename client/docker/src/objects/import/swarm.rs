@@ -2,6 +2,7 @@
 
 use crate::engine::send_get;
 use crate::error::{ApiError, Result};
+use crate::objects::import::last_tasks::Task;
 use crate::objects::spec::{Port, ServiceSpec};
 use crate::objects::unknown_fields;
 use axum::body::to_bytes;
@@ -30,6 +31,7 @@ pub(super) struct Swarm {
     /// Only those of the queried node.
     pub(super) volumes: Vec<Volume>,
     pub(super) services: Vec<Service>,
+    pub(super) tasks: Vec<Task>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -81,6 +83,8 @@ struct Volumes {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub(super) struct Service {
+    #[serde(rename = "ID")]
+    pub(super) id: String,
     pub(super) spec: Value,
     pub(super) endpoint: Endpoint,
 }
@@ -141,6 +145,7 @@ impl Swarm {
         Ok(Swarm {
             socket: socket.to_owned(),
             services,
+            tasks: get(socket, "/tasks").await?,
             nodes: get(socket, "/nodes").await?,
             networks: get(socket, "/networks").await?,
             secrets: get(socket, "/secrets").await?,

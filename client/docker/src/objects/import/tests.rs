@@ -1,5 +1,7 @@
 //! Imports responses recorded from Docker 20.10 in Swarm mode.
 
+mod data;
+
 use super::*;
 use crate::tests::Connect;
 use axum::Router;
@@ -17,9 +19,12 @@ const RECORDED: &str = include_str!("recorded.json");
 
 /// Serves the recorded responses on a temporary socket. Other paths return an error.
 fn docker(dir: &Path, server: &'static str) -> PathBuf {
+    serve(dir, server, serde_json::from_str(RECORDED).unwrap())
+}
+
+fn serve(dir: &Path, server: &'static str, recorded: Value) -> PathBuf {
     let socket = dir.join("docker.sock");
     let listener = UnixListener::bind(&socket).unwrap();
-    let recorded: Value = serde_json::from_str(RECORDED).unwrap();
     let response = move |uri: Uri| {
         let found = recorded.get(uri.path()).map(Value::to_string);
         async move {
