@@ -9,6 +9,9 @@ use weft_proto::wire::mount::Kind;
 /// Paths of the node's Docker socket. Programs that discover services through it expect Swarm mode.
 const DOCKER_SOCKETS: [&str; 2] = ["/var/run/docker.sock", "/run/docker.sock"];
 
+/// The fix for a part of a mount that is empty. Taking it as omitted would mount other data.
+pub(crate) const IF_UNSET: &str = "if it comes from a variable, set that variable";
+
 /// Returns the identity of a `volumes` item for merging: its target path.
 pub(crate) fn identity(node: &Node) -> Option<String> {
     match node.text() {
@@ -95,6 +98,12 @@ fn short(text: &str) -> Result<wire::Mount, String> {
     let parts: Vec<&str> = text.split(':').collect();
     let (source, target, options) = match parts.as_slice() {
         [target] => ("", *target, ""),
+        ["", _, ..] => {
+            return Err(format!(
+                "the source is empty: {IF_UNSET}; for an anonymous volume, write only the target"
+            ));
+        }
+        [_, "", ..] => return Err(format!("the target is empty: {IF_UNSET}")),
         [source, target] if target.starts_with('/') => (*source, *target, ""),
         [target, options] if target.starts_with('/') => ("", *target, *options),
         [source, target] => (*source, *target, ""),
@@ -156,11 +165,17 @@ fn long(item: Field<'_>) -> Option<wire::Mount> {
     mount.read_only = read_only;
     if kind == Kind::Bind && source.is_empty() {
         item.reject("a bind mount has no source: add source: PATH, a directory on the node");
+    } else if kind == Kind::Volume && is_empty(item.node, "source") {
+        item.reject(format!("the source is empty: {IF_UNSET}; for an anonymous volume, omit it"));
     }
     if let Some(bind) = bind {
         bind_options(bind.fields(), &mut mount);
     }
     if let Some(volume) = volume {
+        if is_empty(volume.node, "subpath") {
+            volume
+                .reject(format!("the subpath is empty: {IF_UNSET}; for the whole volume, omit it"));
+        }
         let mut fields = volume.fields();
         mount.no_copy = fields.get("nocopy").is_some_and(Field::flag);
         let subpath = fields.get("subpath").and_then(Field::text);
@@ -177,6 +192,11 @@ fn long(item: Field<'_>) -> Option<wire::Mount> {
         fields.finish();
     }
     Some(mount)
+}
+
+/// Checks whether a key is given, with an empty string as its value.
+pub(crate) fn is_empty(map: &Node, key: &str) -> bool {
+    map.get(key).and_then(Node::text).is_some_and(str::is_empty)
 }
 
 fn bind_options(mut fields: Fields<'_>, mount: &mut wire::Mount) {

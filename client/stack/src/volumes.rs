@@ -3,6 +3,7 @@
 
 use crate::field::Field;
 use crate::labels;
+use crate::mounts::{IF_UNSET, is_empty};
 use crate::object_name::named;
 use crate::report::Place;
 use std::collections::BTreeMap;
@@ -53,6 +54,13 @@ pub(crate) fn read(field: Field<'_>, stack: &str) -> Volumes {
 }
 
 fn volume(entry: Field<'_>, stack: &str) -> Volume {
+    let legacy = entry.node.get("external").is_some_and(|external| is_empty(external, "name"));
+    if is_empty(entry.node, "name") || legacy {
+        entry.reject(format!(
+            "the name of volume {} is empty: {IF_UNSET}; for the default name, omit it",
+            entry.name
+        ));
+    }
     let mut fields = entry.fields();
     let name = named(&mut fields, stack, entry.name);
     let driver = fields
@@ -80,6 +88,21 @@ mod tests {
     use crate::fixture::stack;
     use weft_proto::object::Volume as Existing;
     use weft_proto::wire;
+
+    #[test]
+    fn an_unset_variable_does_not_select_another_volume() {
+        for (mount, volume, problem) in [
+            ("'${DATA}:/d'", "", "the source is empty"),
+            ("data:/d", "{name: '${DATA}'}", "the name of volume data is empty"),
+            ("data:/d", "{external: {name: $DATA}}", "the name of volume data is empty"),
+        ] {
+            let file = format!(
+                "services: {{db: {{image: a, volumes: [{mount}]}}}}\nvolumes:\n  data: {volume}"
+            );
+            let error = stack(&file).unwrap_err();
+            assert!(error.contains(problem), "{error}");
+        }
+    }
 
     #[test]
     fn an_existing_volume_matches_unless_its_driver_differs() {

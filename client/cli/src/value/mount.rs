@@ -31,6 +31,10 @@ pub(crate) fn parse(text: &str) -> Result<wire::Mount, String> {
                 }
                 .into();
             }
+            // Usually an unset variable of the shell. Taking it as omitted would mount other data.
+            "source" | "src" | "volume-subpath" if value == Some("") => {
+                return Err(format!("option {key:?} is empty: give it a value, or omit it"));
+            }
             "source" | "src" => some()?.clone_into(&mut mount.source),
             "target" | "dst" | "destination" => some()?.clone_into(&mut mount.target),
             "readonly" | "ro" => mount.read_only = switch()?,
@@ -71,6 +75,12 @@ pub(crate) fn parse_short(text: &str) -> Result<wire::Mount, String> {
     let parts: Vec<&str> = text.split(':').collect();
     let (source, target, options) = match parts.as_slice() {
         [target] => ("", *target, ""),
+        ["", _, ..] => {
+            return Err(
+                "the source is empty: for an anonymous volume, write only the target".to_owned()
+            );
+        }
+        [_, "", ..] => return Err("the target is empty: expected e.g. /srv/data:/data".to_owned()),
         [source, target] if target.starts_with('/') => (*source, *target, ""),
         [target, options] => ("", *target, *options),
         [source, target, options] => (*source, *target, *options),
@@ -179,7 +189,7 @@ mod tests {
         assert_eq!(short("/data:ro"), texts(Kind::Volume, "", true));
         assert_eq!(short("db:/data"), texts(Kind::Volume, "db", false));
         assert_eq!(short("/srv:/data:ro"), texts(Kind::Bind, "/srv", true));
-        for text in ["./a:/data", "a:/b:c:d", "a:/data:z"] {
+        for text in ["./a:/data", "a:/b:c:d", "a:/data:z", ":/data", ":/data:ro", "/srv:"] {
             assert!(parse_short(text).is_err(), "{text}");
         }
     }
@@ -188,6 +198,7 @@ mod tests {
     fn errors_show_the_expected_format() {
         assert!(parse("source=a").unwrap_err().contains("missing target"));
         assert!(parse("type=nfs,target=/a").unwrap_err().contains("bind, volume or tmpfs"));
+        assert!(parse("source=,target=/a").unwrap_err().contains("is empty"));
         assert!(parse("traget=/a").unwrap_err().contains("unknown option"));
     }
 }
