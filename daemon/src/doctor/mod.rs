@@ -13,6 +13,7 @@ mod managers;
 mod path_mtu;
 mod ports;
 mod quorum;
+mod strict_data;
 
 use crate::node::{NodeFile, Paths};
 use std::collections::BTreeSet;
@@ -89,6 +90,7 @@ pub(crate) async fn run_checks(facts: &NodeFacts) -> Findings {
         let mut others: BTreeSet<IpAddr> = managers.iter().map(SocketAddr::ip).collect();
         if let Ok(client) = &facts.daemon {
             found.extend(quorum::observe(client).await.map(quorum::evaluate));
+            found.extend(strict_data::observe(client).await.and_then(strict_data::evaluate));
             others.extend(path_mtu::nodes(client).await);
         }
         others.remove(&file.data_addr);

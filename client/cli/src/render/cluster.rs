@@ -47,6 +47,8 @@ pub(crate) struct ClusterState {
     pub(crate) wireguard_port: u16,
     /// Managers are locked after a restart.
     pub(crate) autolock: bool,
+    /// Data in bind mounts and in volumes that images declare keeps tasks on their nodes.
+    pub(crate) strict_data: bool,
     /// Validity period of node certificates.
     pub(crate) certificate_ttl: String,
     /// Settings of HTTP routing.
@@ -176,6 +178,7 @@ pub(crate) fn info(
                 vxlan_port: ports.vxlan,
                 wireguard_port: ports.wireguard,
                 autolock: cluster.autolock,
+                strict_data: settings.strict_data,
                 certificate_ttl: time::span(Duration::from_millis(settings.certificate_ttl_ms)),
                 http: settings.http.unwrap_or_default().into(),
                 managers: Managers {
@@ -233,6 +236,7 @@ pub(crate) fn text(info: &ClusterInfo) -> String {
         ));
         let autolock = if cluster.autolock { "on" } else { "off" };
         rows.push(("Autolock", autolock.to_owned()));
+        rows.push(("Strict data", if cluster.strict_data { "on" } else { "off" }.to_owned()));
         rows.push(("Certificate lifetime", cluster.certificate_ttl.clone()));
         rows.extend(cluster.http.lines());
         rows.push(("Revision", cluster.revision.to_string()));

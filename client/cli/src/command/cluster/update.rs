@@ -4,7 +4,7 @@ use crate::cli_context::CliContext;
 use crate::command::cluster::autolock::AutolockArgs;
 use crate::conflict_retry::retry_on_conflict;
 use crate::output;
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
 use clap::Args;
 use ipnet::IpNet;
 use std::net::IpAddr;
@@ -29,6 +29,10 @@ pub(crate) struct UpdateArgs {
     /// the mesh
     #[arg(long, value_name = "true|false")]
     ingress_encrypted: Option<bool>,
+    /// Keep tasks with their data in writable bind mounts and in volumes that images declare, as
+    /// with named volumes (on in a new cluster)
+    #[arg(long, value_name = "true|false")]
+    strict_data: Option<bool>,
     #[command(flatten)]
     http: HttpArgs,
     #[command(flatten)]
@@ -125,11 +129,13 @@ fn change<T: Clone + PartialEq>(list: &mut Vec<T>, add: &[T], remove: &[T]) {
 
 /// Builds the request, or returns `None` if no option needs it. Autolock uses a separate RPC.
 fn request(args: &UpdateArgs) -> Option<wire::UpdateClusterRequest> {
-    let asked = args.cert_ttl.is_some() || args.ingress_encrypted.is_some();
+    let asked =
+        args.cert_ttl.is_some() || args.ingress_encrypted.is_some() || args.strict_data.is_some();
     asked.then(|| wire::UpdateClusterRequest {
         certificate_ttl_ms: args.cert_ttl,
         development: args.development,
         ingress_encrypted: args.ingress_encrypted,
+        strict_data: args.strict_data,
         ..wire::UpdateClusterRequest::default()
     })
 }
@@ -145,6 +151,18 @@ async fn update(
         async move { control.update_cluster(request).await }
     };
     client.retry(update).await?;
+    Ok(())
+}
+
+/// Checks that the setting is on: an older manager ignores it, and reports success.
+async fn confirm_strict_data(client: &Client) -> anyhow::Result<()> {
+    let get = |mut control: Control| async move {
+        control.get_cluster(wire::GetClusterRequest::default()).await
+    };
+    ensure!(
+        client.retry(get).await?.settings.is_some_and(|settings| settings.strict_data),
+        "this manager runs an older release, which does not support --strict-data: upgrade it first"
+    );
     Ok(())
 }
 
@@ -182,6 +200,9 @@ pub(super) async fn run(context: &CliContext, args: &UpdateArgs) -> anyhow::Resu
         let client = context.connect().await?;
         if let Some(request) = request {
             update(context, &client, request).await?;
+        }
+        if args.strict_data == Some(true) {
+            confirm_strict_data(&client).await?;
         }
         if args.http.is_given() {
             update_http(context, &client, &args.http).await?;
