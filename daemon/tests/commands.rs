@@ -2,6 +2,8 @@
 //! the command lines that the rig uses.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+#[path = "commands/data.rs"]
+mod data;
 mod fake;
 
 use fake::Fake;

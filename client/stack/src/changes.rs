@@ -16,7 +16,6 @@ const KEYS: &[(&str, &str)] = &[
     ("rollback", "deploy.rollback_config"),
     ("endpoint_mode", "deploy.endpoint_mode"),
     ("task.image.reference", "image"),
-    ("task.image.digest", "image (its newer content)"),
     ("task.image.entrypoint", "entrypoint"),
     ("task.image.pull", "pull_policy"),
     ("task.env", "environment"),
@@ -47,9 +46,13 @@ const KEYS: &[(&str, &str)] = &[
     ("task", ""),
 ];
 
-/// Spec keys that duplicate others.
-const COPIES: [&str; 3] =
-    ["labels.com.docker.stack.image", "task.image.processors", "task.template_labels"];
+/// Spec keys that follow from others.
+const COPIES: [&str; 4] = [
+    "labels.com.docker.stack.image",
+    "task.image.digest",
+    "task.image.processors",
+    "task.template_labels",
+];
 
 /// Lists the differences between a service's current and new spec as stack file keys:
 /// `deploy.replicas: 2 -> 5`. Values are shown only for numbers and the image, since others may
@@ -233,6 +236,9 @@ mod tests {
         let mut task = (*other.task).clone();
         task.image.as_mut().unwrap().reference = "nginx:2".parse().unwrap();
         other.task = task.into();
-        assert_eq!(changes(&spec(""), &other), ["image: nginx -> nginx:2"]);
+        let mut pinned = spec("");
+        pinned.task.image.as_mut().unwrap().digest =
+            format!("sha256:{}", "0".repeat(64)).parse().ok();
+        assert_eq!(changes(&pinned, &other), ["image: nginx -> nginx:2"]);
     }
 }

@@ -8,6 +8,7 @@ use weft_proto::{NetworkId, ServiceId, wire};
 
 pub(super) fn register(fake: FakeCluster, state: &Shared) -> FakeCluster {
     fake.handles("CreateService", state.control(create_service))
+        .handles("CreateStoppedService", state.control(create_stopped_service))
         .handles("UpdateService", state.control(update_service))
         .handles("RemoveService", state.control(remove_service))
         .handles("StopService", state.control(stop_service))
@@ -73,6 +74,15 @@ fn create_service(
         ..wire::Service::default()
     };
     state.services.push(service.clone());
+    Ok(wire::CreateServiceResponse { service: Some(service), warnings: Vec::new() })
+}
+
+fn create_stopped_service(
+    state: &mut State,
+    request: wire::CreateServiceRequest,
+) -> Result<wire::CreateServiceResponse, Status> {
+    let created = create_service(state, request)?.service.unwrap();
+    let service = set_stopped(state, &created.id, true)?;
     Ok(wire::CreateServiceResponse { service: Some(service), warnings: Vec::new() })
 }
 

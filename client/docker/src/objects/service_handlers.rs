@@ -317,8 +317,7 @@ async fn roll_back(cluster: &Cluster, service: &wire::Service) -> Result<Vec<Str
         version: version(service),
         request_id: String::new(),
     };
-    cluster.control().rollback_service(request).await?;
-    Ok(Vec::new())
+    Ok(cluster.control().rollback_service(request).await?.into_inner().warnings)
 }
 
 async fn remove(State(cluster): State<Cluster>, Path(id): Path<String>) -> Result<()> {

@@ -50,8 +50,9 @@ pub(super) async fn run(context: &CliContext, args: &RollbackArgs) -> anyhow::Re
         let request = request.clone();
         async move { control.rollback_service(request).await }
     };
-    let service = client.retry(rollback).await?.service;
-    let service = Service::try_from(service.unwrap_or_default())?;
+    let response = client.retry(rollback).await?;
+    let service = Service::try_from(response.service.unwrap_or_default())?;
     output::text(service.id.as_str())?;
+    output::warnings(&response.warnings);
     wait::converge(context, &client, &args.wait, &service).await
 }

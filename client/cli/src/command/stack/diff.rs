@@ -1,12 +1,16 @@
 //! Decides what has to change in the cluster for a stack. Pure.
 
 use crate::render::service::Counts;
-use std::collections::BTreeMap;
-use weft_proto::object::{Data, Network, SecretOrConfig, SecretOrConfigVersion, Service, Volume};
-use weft_proto::spec::{SecretOrConfigKind, ServiceSpec};
+use std::collections::{BTreeMap, BTreeSet};
+use weft_proto::object::{
+    Data, Network, SecretOrConfig, SecretOrConfigVersion, Service, Task, UpdateState, Volume,
+};
+use weft_proto::spec::{
+    DataSource, Labels, RUN_LABEL, SecretOrConfigKind, ServiceSpec, VolumeSpec, stack_of,
+};
 use weft_proto::time::Timestamp;
-use weft_proto::{NetworkId, SecretOrConfigId, wire};
-use weft_stack::{changes, preserve_unmanaged_fields};
+use weft_proto::{NetworkId, NodeId, SecretOrConfigId, ServiceId, wire};
+use weft_stack::{Stack, changes, preserve_unmanaged_fields};
 
 /// Existing objects that the stack may use, regardless of their owner.
 #[derive(Clone, Debug, Default)]
@@ -22,6 +26,8 @@ pub(super) struct Cluster {
 pub(super) enum ServiceChange<'a> {
     Create,
     Update(&'a Service, Box<ServiceUpdate>),
+    /// The spec is the same, but the update or rollback to it is paused.
+    Resume(&'a Service),
     /// No change; the flag is true if all of its tasks are running.
     Keep(&'a Service, bool),
 }
@@ -63,6 +69,7 @@ impl Cluster {
         };
         let new = self.complete_spec(&preserve_unmanaged_fields(spec.clone(), &old.spec), old);
         match read(&new).map(|new| new.written_like(&old.spec)) {
+            Some(new) if new == old.spec && is_paused(old) => ServiceChange::Resume(old),
             Some(new) if new == old.spec => {
                 let updating = old.update.as_ref().is_some_and(|update| !update.state.has_ended());
                 let done = if old.spec.mode.is_job() { counts.completed } else { counts.running };
@@ -99,6 +106,9 @@ impl Cluster {
                 reference.version = file.current();
             }
         }
+        for mount in &mut task.mounts {
+            self.keep_driver(mount, &before.mounts);
+        }
         if let (Some(image), Some(before)) = (&mut task.image, before.image)
             && image.reference == before.reference
         {
@@ -116,6 +126,83 @@ impl Cluster {
             .collect();
         spec
     }
+
+    /// Keeps the driver and options of a mount if the file differs from its volume, which cannot be
+    /// changed: the tasks would be restarted for nothing.
+    fn keep_driver(&self, mount: &mut wire::Mount, before: &[wire::Mount]) {
+        let options: Labels = mount
+            .driver_options
+            .iter()
+            .map(|option| (option.key.clone(), option.value.clone()))
+            .collect();
+        let driver = Some(mount.driver.clone()).filter(|driver| !driver.is_empty());
+        let wanted = VolumeSpec { driver, options, ..VolumeSpec::default() };
+        let differs = self.volumes.iter().map(|volume| &volume.spec).any(|volume| {
+            volume.name == mount.source
+                && (volume.driver(), &volume.options) != (wanted.driver(), &wanted.options)
+        });
+        let old =
+            before.iter().find(|old| (&old.source, &old.target) == (&mount.source, &mount.target));
+        if let Some(old) = old.filter(|_| differs) {
+            mount.driver.clone_from(&old.driver);
+            mount.driver_options.clone_from(&old.driver_options);
+        }
+    }
+
+    /// Returns the services that are no longer in the files, but write to data that a service of the
+    /// files is about to start writing to. Usually the latter is the same service under a new name.
+    pub(super) fn predecessors<'a>(&'a self, stack: &'a Stack) -> Vec<Predecessor<'a>> {
+        let mut claimed: BTreeMap<DataSource, &weft_stack::Service> = BTreeMap::new();
+        for service in &stack.services {
+            let mut services = self.services.iter().map(|(old, _)| &old.spec);
+            let old = services.find(|old| old.name.as_str() == service.spec.name);
+            let before = old.map(written_data).unwrap_or_default();
+            let after = read(&service.spec).as_ref().map(written_data).unwrap_or_default();
+            claimed.extend(after.difference(&before).map(|data| (data.clone(), service)));
+        }
+        let predecessor = |service: &'a Service| {
+            let data =
+                written_data(&service.spec).into_iter().find(|data| claimed.contains_key(data))?;
+            Some(Predecessor { service, successor: claimed.get(&data)?, data })
+        };
+        self.leftovers(stack).filter(|service| !service.stopped).filter_map(predecessor).collect()
+    }
+
+    /// Returns the stack's services that are not in any file.
+    pub(super) fn leftovers<'a>(&'a self, stack: &'a Stack) -> impl Iterator<Item = &'a Service> {
+        self.services.iter().map(|(service, _)| service).filter(|service| {
+            let labels = &service.spec.labels;
+            // Jobs started by `weft run` are never in a file.
+            stack_of(labels) == Some(stack.name.as_str())
+                && !labels.contains_key(RUN_LABEL)
+                && !stack.has(service.spec.name.as_str())
+        })
+    }
+}
+
+/// A service that must stop before another one starts on its data.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Predecessor<'a> {
+    pub(super) service: &'a Service,
+    pub(super) successor: &'a weft_stack::Service,
+    pub(super) data: DataSource,
+}
+
+/// Returns the volumes and bind mounts that the tasks of a service write to.
+fn written_data(spec: &ServiceSpec) -> BTreeSet<DataSource> {
+    let written = |task: Task| -> Vec<DataSource> {
+        // Any node will do: two services have the same name there if they have it everywhere.
+        let mounts = task.data_mounts(Some((NodeId::FIRST, "node"))).into_iter();
+        let named = mounts.filter(|mount| mount.volume.is_none_or(|volume| volume.name.is_some()));
+        named.filter(|mount| mount.writable).map(|mount| mount.source).collect()
+    };
+    Task::all_planned(ServiceId::FIRST, spec).flat_map(written).collect()
+}
+
+/// Checks whether the update or rollback of a service is paused, and can be resumed.
+pub(super) fn is_paused(service: &Service) -> bool {
+    let state = service.update.as_ref().map(|update| update.state);
+    !service.stopped && matches!(state, Some(UpdateState::Paused | UpdateState::RollbackPaused))
 }
 
 /// Converts a spec for comparison. A dry run creates no networks, secrets or configs, so

@@ -126,6 +126,30 @@ fn a_dry_run_lists_changes_without_creating_objects() {
     assert_eq!(update.keys, ["networks", "secrets and configs./run/secrets/pw"]);
 }
 
+#[test]
+fn changed_options_of_an_existing_volume_restart_nothing() {
+    let (mut cluster, mut spec) = cluster();
+    let mount = wire::Mount {
+        kind: wire::mount::Kind::Volume.into(),
+        source: "data".to_owned(),
+        target: "/data".to_owned(),
+        ..wire::Mount::default()
+    };
+    let mut old = wire::ServiceSpec::from(&cluster.services[0].0.spec);
+    old.task.as_mut().unwrap().mounts = vec![mount.clone()];
+    cluster.services[0].0.spec = old.try_into().unwrap();
+    let driver_options = vec![wire::Label { key: "type".to_owned(), value: "tmpfs".to_owned() }];
+    spec.task.as_mut().unwrap().mounts = vec![wire::Mount { driver_options, ..mount }];
+    assert!(matches!(cluster.service(&spec), ServiceChange::Update(..)), "it has no volume yet");
+    let volume = wire::Volume {
+        id: weft_proto::VolumeId::from_entropy(1).to_string(),
+        spec: Some(wire::VolumeSpec { name: "data".to_owned(), ..wire::VolumeSpec::default() }),
+        ..wire::Volume::default()
+    };
+    cluster.volumes = vec![volume.try_into().unwrap()];
+    assert!(matches!(cluster.service(&spec), ServiceChange::Keep(..)));
+}
+
 /// Returns the sample stack files of the repository.
 fn samples() -> Vec<PathBuf> {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../stack/tests/files");

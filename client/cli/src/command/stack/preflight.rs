@@ -84,7 +84,7 @@ impl Cluster {
                 // A name with a placeholder refers to many volumes.
                 None if volume.external && !name.contains("{{") => format!(
                     "external volume {name} does not exist yet: the service starts with an empty \
-                     one, unless its node already has it"
+                     one, unless a node already has it"
                 ),
                 Some(existing) if !volume.external && !volume.differences(existing).is_empty() => {
                     format!(

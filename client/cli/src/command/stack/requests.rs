@@ -69,14 +69,24 @@ impl Requests<'_> {
         Ok(versions.iter().map(|version| version.number).max().unwrap_or_default())
     }
 
-    pub(super) async fn create_service(&self, spec: &wire::ServiceSpec) -> anyhow::Result<Service> {
+    pub(super) async fn create_service(
+        &self,
+        spec: &wire::ServiceSpec,
+        stopped: bool,
+    ) -> anyhow::Result<Service> {
         let request = wire::CreateServiceRequest {
             spec: Some(spec.clone()),
             request_id: self.context.request_id(),
         };
         let create = |mut control: Control| {
             let request = request.clone();
-            async move { control.create_service(request).await }
+            async move {
+                if stopped {
+                    control.create_stopped_service(request).await
+                } else {
+                    control.create_service(request).await
+                }
+            }
         };
         let created = self.client.retry(create).await?;
         output::warnings(&created.warnings);
@@ -106,6 +116,30 @@ impl Requests<'_> {
         let created = self.client.retry(update).await?;
         output::warnings(&created.warnings);
         Ok(Service::try_from(created.service.unwrap_or_default())?)
+    }
+
+    pub(super) async fn stop_service(&self, service: &Service) -> anyhow::Result<Service> {
+        let request = wire::StopServiceRequest {
+            target: service.id.to_string(),
+            request_id: self.context.request_id(),
+        };
+        let stop = |mut control: Control| {
+            let request = request.clone();
+            async move { control.stop_service(request).await }
+        };
+        Ok(Service::try_from(self.client.retry(stop).await?.service.unwrap_or_default())?)
+    }
+
+    pub(super) async fn start_service(&self, service: &Service) -> anyhow::Result<Service> {
+        let request = wire::StartServiceRequest {
+            target: service.id.to_string(),
+            request_id: self.context.request_id(),
+        };
+        let start = |mut control: Control| {
+            let request = request.clone();
+            async move { control.start_service(request).await }
+        };
+        Ok(Service::try_from(self.client.retry(start).await?.service.unwrap_or_default())?)
     }
 
     pub(super) async fn remove_service(&self, service: &Service) -> anyhow::Result<()> {

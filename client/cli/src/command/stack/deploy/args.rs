@@ -53,6 +53,6 @@ pub(crate) struct DeployArgs {
 pub(super) enum ResolveImage {
     /// For every image, so that services are updated when a tag has moved
     Always,
-    /// Only for images that have changed in the files
+    /// Only for images that have changed in the files, or have pull_policy: always
     Changed,
 }

@@ -6,8 +6,9 @@ use crate::command::stack::members;
 use crate::command::stack::requests::Requests;
 use crate::{fetch, output};
 use anyhow::{Context as _, bail};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use weft_client::Client;
+use weft_proto::object::Service;
 use weft_proto::spec::{SecretOrConfigKind, stack_of};
 use weft_stack::{File, Network, Problems, Stack};
 
@@ -38,6 +39,8 @@ pub(super) struct Deployment<'a> {
     pub(super) args: &'a DeployArgs,
     /// Changes that have been printed.
     pub(super) announced: BTreeSet<String>,
+    /// Services that were created stopped, until their predecessors have stopped; by name.
+    pub(super) unstarted: BTreeMap<String, Service>,
     /// Tasks can run on more than one node.
     pub(super) several_nodes: bool,
 }

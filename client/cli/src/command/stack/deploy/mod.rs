@@ -2,6 +2,7 @@
 
 mod args;
 mod deployment;
+mod moved_tags;
 mod prune;
 mod services;
 
@@ -14,7 +15,7 @@ use crate::command::stack::deploy::services::Rollout;
 use crate::command::stack::diff::Cluster;
 use crate::command::stack::files;
 use crate::command::stack::requests::Requests;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use weft_client::{Client, RequestError};
 use weft_proto::object::{Node, NodeState};
 use weft_proto::spec::ImageRef;
@@ -42,6 +43,7 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
         stack: &stack,
         args: &args,
         announced: BTreeSet::new(),
+        unstarted: BTreeMap::new(),
         several_nodes: several_nodes(&client).await?,
     };
     deployment.check()?;
@@ -65,7 +67,8 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
             changed => break changed?,
         }
     };
-    if deployment.announced.is_empty() {
+    let moved = deployment.moved_tags(&rollout.pinned).await;
+    if deployment.announced.is_empty() && !moved {
         eprintln!("weft: stack {} is up to date", stack.name);
     }
     deployment.converge(rollout).await
@@ -75,10 +78,8 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
 async fn apply(deployment: &mut Deployment<'_>) -> anyhow::Result<Rollout> {
     deployment.networks().await?;
     deployment.files().await?;
-    if deployment.args.prune {
-        // Prune first: new services may need the same ports.
-        deployment.prune().await?;
-    }
+    // First, because new services may need the same ports and data.
+    deployment.retire_leftovers().await?;
     deployment.services().await
 }
 

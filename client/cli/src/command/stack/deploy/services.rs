@@ -1,14 +1,14 @@
 //! Creates and updates the services of a stack, and waits until they run.
 
-use crate::command::stack::deploy::args::ResolveImage;
 use crate::command::stack::deploy::deployment::Deployment;
-use crate::command::stack::diff::ServiceChange;
+use crate::command::stack::deploy::moved_tags::has_tag;
+use crate::command::stack::diff::{ServiceChange, is_paused};
 use crate::convergence::wait;
 use crate::error::Interrupted;
 use anyhow::{Context as _, bail};
 use futures::{StreamExt, stream};
 use std::collections::{BTreeMap, BTreeSet};
-use weft_proto::object::Service;
+use weft_proto::object::{Service, UpdateState};
 use weft_proto::{ServiceId, wire};
 use weft_stack::Condition;
 
@@ -25,6 +25,8 @@ pub(super) struct Rollout {
     settled: BTreeSet<ServiceId>,
     /// Errors of the failed services.
     failures: Vec<String>,
+    /// Services that keep the digest of their image, wherever its tag points now.
+    pub(super) pinned: Vec<Service>,
 }
 
 impl Deployment<'_> {
@@ -34,12 +36,19 @@ impl Deployment<'_> {
         let cluster = std::mem::take(&mut self.cluster);
         for service in &self.stack.services {
             let name = &service.spec.name;
-            let created = match cluster.service(&service.spec) {
+            let follows_tag = self.follows_tag(&service.spec);
+            let cannot_update = || format!("{}: cannot update {name}", service.place);
+            let unstarted = self.unstarted.contains_key(name);
+            let change =
+                if unstarted { ServiceChange::Create } else { cluster.service(&service.spec) };
+            let created = match change {
                 ServiceChange::Keep(old, runs) => {
-                    let renewed = self
-                        .refresh_digest(old)
-                        .await
-                        .with_context(|| format!("{}: cannot update {name}", service.place))?;
+                    let renewed = if follows_tag {
+                        self.refresh_digest(old).await.with_context(cannot_update)?
+                    } else {
+                        rollout.pinned.push(old.clone());
+                        None
+                    };
                     if old.stopped {
                         eprintln!(
                             "weft: service {name} stays stopped: start it with \"weft service start \
@@ -51,31 +60,51 @@ impl Deployment<'_> {
                     }
                     renewed.unwrap_or_else(|| old.clone())
                 }
+                ServiceChange::Resume(old) => {
+                    if !self.announce("resume", "the paused update of service", name)? {
+                        continue;
+                    }
+                    // The fix for a broken image is often pushed under the same tag.
+                    let resolve = follows_tag || rolls_out_image(old);
+                    if !resolve {
+                        rollout.pinned.push(old.clone());
+                    }
+                    self.update(old, (&old.spec).into(), resolve)
+                        .await
+                        .with_context(cannot_update)?
+                }
                 ServiceChange::Update(old, update) => {
+                    let image = update.spec.task.as_ref().and_then(|task| task.image.as_ref());
+                    if !follows_tag && image.is_some_and(|image| !image.digest.is_empty()) {
+                        rollout.pinned.push(old.clone());
+                    }
                     let keys = update.keys.iter().map(|key| format!("\n  {key}"));
                     let what = name.to_owned() + &keys.collect::<String>();
                     if !self.announce("update", "service", &what)? {
                         continue;
                     }
-                    let mut spec = update.spec;
-                    let always = self.args.resolve_image == ResolveImage::Always;
-                    if always {
-                        clear_digest(&mut spec);
-                    }
-                    self.requests
-                        .update_service(old, spec, always)
+                    let mut new = self
+                        .update(old, update.spec, follows_tag)
                         .await
-                        .with_context(|| format!("{}: cannot update {name}", service.place))?
+                        .with_context(cannot_update)?;
+                    // Managers take a change of the replicas alone for scaling, which resumes nothing.
+                    if is_paused(&new) && is_paused(old) {
+                        self.announce("resume", "the paused update of service", name)?;
+                        let spec = (&new.spec).into();
+                        new = self.update(&new, spec, false).await.with_context(cannot_update)?;
+                    }
+                    new
                 }
                 ServiceChange::Create => {
                     if !self.announce("create", "service", name)? {
                         continue;
                     }
                     self.await_dependencies(service, &mut rollout).await?;
-                    self.requests
-                        .create_service(&service.spec)
-                        .await
-                        .with_context(|| format!("{}: cannot create {name}", service.place))?
+                    let created = match self.unstarted.remove(name) {
+                        Some(stopped) => self.requests.start_service(&stopped).await,
+                        None => self.requests.create_service(&service.spec, false).await,
+                    };
+                    created.with_context(|| format!("{}: cannot create {name}", service.place))?
                 }
             };
             rollout.present.insert(service.name.clone(), created);
@@ -84,23 +113,38 @@ impl Deployment<'_> {
         Ok(rollout)
     }
 
+    /// Replaces the spec of a service. With `resolve`, the manager resolves its image again.
+    async fn update(
+        &self,
+        old: &Service,
+        mut spec: wire::ServiceSpec,
+        resolve: bool,
+    ) -> anyhow::Result<Service> {
+        if resolve {
+            clear_digest(&mut spec);
+        }
+        self.requests.update_service(old, spec, resolve).await
+    }
+
     /// Resolves the digest of an unchanged image name again. Returns the updated service if the
     /// digest changed.
     async fn refresh_digest(&mut self, old: &Service) -> anyhow::Result<Option<Service>> {
-        let moves = |image: &weft_proto::spec::Image| image.reference.digest().is_none();
-        let asked = self.args.resolve_image == ResolveImage::Always && !self.args.dry_run;
-        if !asked || !old.spec.task.image.as_ref().is_some_and(moves) {
+        if !old.spec.task.image.as_ref().is_some_and(has_tag) {
             return Ok(None);
         }
-        let mut spec = wire::ServiceSpec::from(&old.spec);
-        clear_digest(&mut spec);
-        let created = self.requests.update_service(old, spec, true).await?;
-        if created.meta.version == old.meta.version {
+        let what = format!("{}\n  image (newer content)", old.spec.name);
+        if self.args.dry_run {
+            if self.moved_image(old).await.is_some() {
+                self.announce("update", "service", &what)?;
+            }
             return Ok(None);
         }
-        let what = format!("{}\n  image (newer content)", created.spec.name);
+        let updated = self.update(old, (&old.spec).into(), true).await?;
+        if updated.meta.version == old.meta.version {
+            return Ok(None);
+        }
         self.announce("update", "service", &what)?;
-        Ok(Some(created))
+        Ok(Some(updated))
     }
 
     /// Waits for the dependencies of a new service. The service is created even if they fail:
@@ -132,7 +176,7 @@ impl Deployment<'_> {
         if self.args.dry_run {
             return Ok(());
         }
-        let Rollout { present, settled, mut failures } = rollout;
+        let Rollout { present, settled, mut failures, .. } = rollout;
         let left = present.into_values().filter(|service| !settled.contains(&service.id));
         let (requests, args) = (self.requests, &self.args.wait);
         let wait = |service: Service| async move {
@@ -152,6 +196,14 @@ impl Deployment<'_> {
             all => bail!("{} services are not running:\n{}", all.len(), all.join("\n")),
         }
     }
+}
+
+/// Checks whether the paused update of a service changes its image. A rollback keeps its digest,
+/// because the tag may name the very image that it gets away from.
+fn rolls_out_image(service: &Service) -> bool {
+    let forward = service.update.as_ref().is_some_and(|update| update.state == UpdateState::Paused);
+    let previous = service.previous.as_ref().map(|previous| &previous.task.image);
+    forward && previous.is_some_and(|image| *image != service.spec.task.image)
 }
 
 /// Clears the digest, so that the manager resolves the image again.
