@@ -19,6 +19,7 @@ mod id;
 pub mod ipv6;
 pub mod key;
 pub mod log_order;
+pub mod login;
 pub mod metrics;
 pub mod name;
 pub mod object;

@@ -13,6 +13,7 @@ impl From<&Image> for wire::Image {
             entrypoint: image.entrypoint.clone().map(|words| wire::Words { words }),
             pull: wire::PullPolicy::from(image.pull).into(),
             processors: image.processors.clone(),
+            login: None,
         }
     }
 }

@@ -1,6 +1,8 @@
 //! Defines the container image of a task, and parses image references as Docker does.
 
+use crate::Hex;
 use crate::spec::{ParseSecretOrConfigNameError, SecretOrConfigName, runs_images_for};
+use aws_lc_rs::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
@@ -142,9 +144,9 @@ impl ImageRef {
         parts.tag.or(default)
     }
 
-    /// Name of the secret with the cluster's credentials for its registry.
-    pub fn login_secret(&self) -> Option<SecretOrConfigName> {
-        login_secret(self.registry()).ok()
+    /// Repository without its registry, as written.
+    pub fn path(&self) -> &str {
+        Parts::of(&self.0).path
     }
 
     /// Digest, if it is part of the reference.
@@ -185,7 +187,7 @@ impl FromStr for ImageRef {
 
 /// Name prefix of the secrets that hold registry credentials.
 pub const LOGIN_PREFIX: &str = "registry.";
-/// Label of such a secret, with the registry's name as users write it.
+/// Label of such a secret, with the registry or repository that it is for.
 pub const LOGIN_LABEL: &str = "weft.registry";
 
 /// Name of the secret with the cluster's credentials for a registry: `registry.example_5000` for
@@ -198,7 +200,7 @@ pub fn login_secret(registry: &str) -> Result<SecretOrConfigName, ParseSecretOrC
     format!("{LOGIN_PREFIX}{host}").parse()
 }
 
-fn is_registry(text: &str) -> bool {
+pub(crate) fn is_registry(text: &str) -> bool {
     let (host, port) = match text.rsplit_once(':') {
         Some((host, port)) if !port.ends_with(']') => (host, Some(port)),
         Some(_) | None => (text, None),
@@ -218,7 +220,7 @@ fn is_registry(text: &str) -> bool {
 }
 
 /// Checks for lowercase letters and digits, separated by `.`, `_`, `__` or any number of `-`.
-fn is_path_component(text: &str) -> bool {
+pub(crate) fn is_path_component(text: &str) -> bool {
     let inner = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit();
     let bytes = text.as_bytes();
     let edge = |b: Option<&u8>| b.is_some_and(|b| inner(*b));
@@ -257,6 +259,11 @@ impl ParseImageError {
 pub struct Digest(String);
 
 impl Digest {
+    /// The digest of a manifest.
+    pub fn of(manifest: &[u8]) -> Self {
+        Digest(format!("sha256:{}", Hex(digest(&SHA256, manifest).as_ref())))
+    }
+
     /// The digest as text.
     pub fn as_str(&self) -> &str {
         &self.0
@@ -337,13 +344,6 @@ mod tests {
         let exact: ImageRef = format!("app@{DIGEST}").parse().unwrap();
         assert_eq!(exact.tag(), None);
         assert_eq!(exact.digest().unwrap().as_str(), DIGEST);
-    }
-
-    #[test]
-    fn credentials_are_found_by_the_registry_of_an_image() {
-        let secret = |text: &str| text.parse::<ImageRef>().unwrap().login_secret().unwrap();
-        assert_eq!(secret("r.example:5000/a").as_str(), "registry.r.example_5000");
-        assert_eq!(secret("nginx").as_str(), "registry.docker.io");
     }
 
     #[test]

@@ -35,6 +35,7 @@ pub use hostname::{Hostname, ParseHostnameError};
 pub use image::{
     Digest, Image, ImageRef, LOGIN_LABEL, LOGIN_PREFIX, ParseImageError, PullPolicy, login_secret,
 };
+pub(crate) use image::{is_path_component, is_registry};
 pub use mode::Mode;
 pub use mount::{BindSource, Mount, MountSource, Propagation, TmpfsSource, VolumeSource};
 pub use network::NetworkSpec;

@@ -54,6 +54,11 @@ pub struct ParseSecretOrConfigNameError {
 }
 
 impl SecretOrConfigName {
+    /// A name that this crate has built from valid parts.
+    pub(crate) fn derived(name: String) -> Self {
+        SecretOrConfigName(name)
+    }
+
     /// The name as text.
     pub fn as_str(&self) -> &str {
         &self.0
