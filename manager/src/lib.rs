@@ -24,6 +24,7 @@ pub mod peer;
 pub mod propose;
 pub mod quorum;
 pub mod recovery;
+mod registry_logins;
 pub mod request_context;
 pub mod run;
 pub mod scheduler;

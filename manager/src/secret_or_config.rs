@@ -5,6 +5,7 @@
 //! restores the former data. A version is kept while a spec, the spec before it, or a task that has
 //! not ended names it.
 
+use crate::registry_logins;
 use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -44,6 +45,17 @@ pub fn needed(state: &State) -> BTreeMap<SecretOrConfigId, BTreeSet<u64>> {
         }
     }
     needed
+}
+
+/// Returns the changes that drop unused registry logins, and the unused versions of what stays.
+pub fn tidy(state: &State) -> Vec<Change> {
+    let unused = registry_logins::unused(state);
+    let mut changes = forgotten(state);
+    changes.retain(|change| {
+        !matches!(change, Change::Put { object, .. } if unused.iter().any(|login| login.key() == object.key()))
+    });
+    changes.extend(unused.into_iter().map(Change::remove));
+    changes
 }
 
 /// Returns the changes that drop the data of unused versions. The current version always stays.

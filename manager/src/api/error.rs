@@ -57,6 +57,16 @@ pub(super) enum ApiError {
          whole number, e.g. 1500ms or 1536M"
     )]
     LabelTooNew { label: String, node: String },
+    #[error(
+        "{node} cannot use logins of single repositories or credential helpers yet: upgrade it \
+         first, or log in to the whole registry with a password"
+    )]
+    LoginTooNew { node: String },
+    #[error(
+        "registry {registry} refuses the login ({why}): check the username and password, or store \
+         it anyway with --no-verify"
+    )]
+    LoginRefused { registry: String, why: String },
     #[error("{kind} {name} already exists: choose another name, or remove it first")]
     NameTaken { kind: &'static str, name: Name },
     #[error(
@@ -268,6 +278,8 @@ impl From<ApiError> for Status {
             | ApiError::NameTooNew { .. }
             | ApiError::ConstraintTooNew { .. }
             | ApiError::LabelTooNew { .. }
+            | ApiError::LoginTooNew { .. }
+            | ApiError::LoginRefused { .. }
             | ApiError::CannotEncrypt(_)
             | ApiError::OlderManager { .. }
             | ApiError::VolumeUsed { .. }

@@ -2,14 +2,13 @@
 //! and a rollback returns to the old one.
 
 use crate::api::control_service::ControlService;
-use crate::api::lookup;
+use crate::api::registry_login;
+use crate::registry_logins;
 use crate::request_context::Scope;
-use crate::store::{Claim, State};
 use std::fmt;
-use weft_proto::object::{Data, ObjectKey};
-use weft_proto::spec::{
-    Digest, Image, ImageRef, PullPolicy, SecretOrConfigKind, ServiceSpec, TaskSpec,
-};
+use weft_proto::login::{Credentials, Login, LoginOwner, LoginScope};
+use weft_proto::object::Data;
+use weft_proto::spec::{Digest, Image, ImageRef, PullPolicy, ServiceSpec, TaskSpec};
 use weft_proto::wire;
 
 /// An image as its registry describes it.
@@ -21,19 +20,28 @@ pub struct FoundImage {
     pub processors: Vec<String>,
 }
 
+/// Explains why a registry did not grant a request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RegistryError {
+    /// It responded that it has no such image, or refused access.
+    Rejected(String),
+    /// It could not be asked, or gave no usable response.
+    NoAnswer(String),
+}
+
 /// Queries image registries.
 #[tonic::async_trait]
 pub trait ImageRegistries: fmt::Debug + Send + Sync {
-    /// Returns the current digest of an image; `None` if the registry does not provide it.
-    async fn digest(&self, image: &ImageRef, login: Option<Data>) -> Option<Digest>;
+    /// Returns the current digest and the architectures of an image. Tries the logins in order, and
+    /// then none.
+    async fn find(&self, image: &ImageRef, logins: &[Login]) -> Result<FoundImage, RegistryError>;
 
-    /// Returns the digest and architectures of an image; `None` if the registry does not provide
-    /// them.
-    async fn find(&self, image: &ImageRef, login: Option<Data>) -> Option<FoundImage> {
-        let digest = self.digest(image, login).await?;
-        let processors = Vec::new();
-        Some(FoundImage { digest, processors })
-    }
+    /// Checks that a registry accepts credentials.
+    async fn verify(
+        &self,
+        registry: &LoginScope,
+        credentials: &Credentials,
+    ) -> Result<(), RegistryError>;
 }
 
 /// Returns the service's image if its digest must be resolved. An existing digest is kept, so that
@@ -70,51 +78,52 @@ pub(super) fn keep_digest(spec: &mut ServiceSpec, old: &ServiceSpec) {
     spec.task = task.into();
 }
 
-/// Returns the cluster's credentials for the registry of an image.
-pub(super) fn login(state: &State, image: &ImageRef) -> Option<Data> {
-    let claim = Claim::SecretOrConfigName(SecretOrConfigKind::Secret, image.login_secret()?);
-    let ObjectKey::SecretOrConfig(_, id) = state.holder(&claim)? else {
-        return None;
-    };
-    state.secret_or_config(id)?.data().cloned()
-}
-
 impl ControlService {
-    /// Pins the image in a service's spec to its digest, if that can be resolved. If the service
-    /// `kept` already runs this image without a digest, it stays unpinned: otherwise any update
-    /// would restart all tasks. `kept` is `None` for a new service, or if the caller requested that
-    /// the image be resolved again.
-    pub(super) async fn with_digest(
+    /// Pins the image in a service's spec to its digest, if that can be resolved. Returns a warning
+    /// if the registry responded that it will not provide the image. That is no reason to reject
+    /// the spec: the image may be pushed later, or exist on the nodes.
+    ///
+    /// If the service `target` already runs this image without a digest, it stays unpinned unless
+    /// the caller asks to resolve it `again`: otherwise any update would restart all tasks. `sent`
+    /// is the login that came with the request.
+    pub(super) async fn pin_image(
         &self,
-        mut spec: wire::ServiceSpec,
-        kept: Option<&str>,
-    ) -> wire::ServiceSpec {
+        spec: &mut wire::ServiceSpec,
+        target: Option<&str>,
+        again: bool,
+        sent: Option<&Data>,
+    ) -> Option<String> {
+        let images = self.images.as_ref()?;
+        let (_, reference) = unresolved(spec)?;
+        let view = self.view().await.ok()?;
+        let old = registry_login::predecessor(&view, &Scope::current(), target, spec);
         let force_update = spec.task.as_ref().map_or(0, |task| task.force_update);
-        if let Some(images) = &self.images
-            && let Some((image, reference)) = unresolved(&mut spec)
-        {
-            let view = self.view().await.ok();
-            let keeps_image = kept.zip(view.as_deref()).is_some_and(|(target, view)| {
-                let Ok(old) = lookup::service(view, &Scope::current(), target) else {
-                    return false;
-                };
-                let (task, image) = (&old.spec.task, old.spec.task.image.as_ref());
-                // Tasks that are replaced anyway can use the current digest.
-                task.force_update == force_update
-                    && image.is_some_and(|old| old.digest.is_none() && old.reference == reference)
-            });
-            if keeps_image {
-                return spec;
-            }
-            let login = view.and_then(|view| login(&view, &reference));
-            let response = images.find(&reference, login);
-            let response = self.registry_timeouts.wait(reference.registry(), response);
-            if let Some(Some(found)) = response.await {
+        let keeps_image = old.as_ref().filter(|_| target.is_some() && !again).is_some_and(|old| {
+            let (task, image) = (&old.spec.task, old.spec.task.image.as_ref());
+            // Tasks that are replaced anyway can use the current digest.
+            task.force_update == force_update
+                && image.is_some_and(|old| old.digest.is_none() && old.reference == reference)
+        });
+        if keeps_image {
+            return None;
+        }
+        let own = sent.cloned().or_else(|| registry_login::kept(&view, old.as_ref()?, &reference));
+        let own = own.map(|data| Login { owner: LoginOwner::Service, data });
+        let logins: Vec<_> =
+            own.into_iter().chain(registry_logins::shared(&view, &reference)).collect();
+        let response = images.find(&reference, &logins);
+        match self.registry_timeouts.wait(reference.registry(), response).await? {
+            Ok(found) => {
+                let (image, _) = unresolved(spec)?;
                 image.digest = found.digest.to_string();
                 image.processors = found.processors;
+                None
             }
+            Err(RegistryError::Rejected(why)) => {
+                Some(format!("{why}; until then, tasks start only on nodes that have the image"))
+            }
+            Err(RegistryError::NoAnswer(_)) => None,
         }
-        spec
     }
 }
 

@@ -135,7 +135,7 @@ pub(super) fn secret_or_config(
     target: &str,
 ) -> Result<Arc<SecretOrConfig>, TargetError> {
     let mine = |found: &&Arc<SecretOrConfig>| {
-        found.kind == kind && found.acme.is_none() && scope.has(&found.spec.labels)
+        found.kind == kind && !found.is_internal() && scope.has(&found.spec.labels)
     };
     let id = target.trim().parse().ok();
     if let Some(found) = id.and_then(|id| state.secret_or_config(id)).filter(mine) {

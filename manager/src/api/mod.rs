@@ -41,6 +41,7 @@ mod network;
 mod node;
 mod port_validation;
 mod redact;
+mod registry_login;
 mod registry_timeout;
 mod relabel;
 mod replica;
@@ -61,6 +62,6 @@ mod tests;
 
 pub use control_service::ControlService;
 pub use handlers::autolock::ManagerLocks;
-pub use image_digest::{FoundImage, ImageRegistries};
+pub use image_digest::{FoundImage, ImageRegistries, RegistryError};
 pub use members::Members;
 pub use replica::Replica;

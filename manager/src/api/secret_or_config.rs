@@ -217,18 +217,26 @@ pub(super) fn update(
     data: &Data,
 ) -> Result<Decision<Updated>, ApiError> {
     let old = lookup::secret_or_config(state, scope, kind, target)?;
+    replace_data(state, scope, &old, data)
+}
+
+/// As [`update`], for one that was found already.
+pub(super) fn replace_data(
+    state: &State,
+    scope: &Scope,
+    old: &SecretOrConfig,
+    data: &Data,
+) -> Result<Decision<Updated>, ApiError> {
+    let kind = old.kind;
     check(kind, &old.spec, data)?;
     if old.data() == Some(data) {
         return Ok(Decision {
             changes: Vec::new(),
-            outcome: Updated {
-                secret_or_config: SecretOrConfig::clone(&old),
-                services: Vec::new(),
-            },
+            outcome: Updated { secret_or_config: old.clone(), services: Vec::new() },
         });
     }
     let next = old.current().saturating_add(1);
-    let mut secret_or_config = SecretOrConfig::clone(&old);
+    let mut secret_or_config = old.clone();
     secret_or_config.versions.insert(next, version(data));
     let needed = secret_or_config::needed(state);
     let mut kept = secret_or_config::kept(&secret_or_config, needed.get(&old.id));
@@ -275,7 +283,7 @@ pub(super) fn list(
     let mut found: Vec<SecretOrConfig> = if target.is_empty() {
         state
             .secrets_and_configs()
-            .filter(|found| found.kind == kind && found.acme.is_none())
+            .filter(|found| found.kind == kind && !found.is_internal())
             .filter(|found| scope.has(&found.spec.labels))
             .map(|m| SecretOrConfig::clone(m).without_data())
             .collect()

@@ -3,8 +3,8 @@
 use crate::access::Frames;
 use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::handlers::{
-    audit, autolock, ca, cluster, keys, network, node, secret_or_config, service, task, token,
-    user, volume, watch,
+    audit, autolock, ca, cluster, keys, network, node, registry_login, secret_or_config, service,
+    task, token, user, volume, watch,
 };
 use crate::api::{access, explain};
 use futures::stream::BoxStream;
@@ -327,6 +327,13 @@ impl Control for ControlService {
         request: Request<wire::CreateMaterialRequest>,
     ) -> RpcResult<wire::CreateMaterialResponse> {
         secret_or_config::create(self, SecretOrConfigKind::Secret, request).await
+    }
+
+    async fn login_registry(
+        &self,
+        request: Request<wire::LoginRegistryRequest>,
+    ) -> RpcResult<wire::LoginRegistryResponse> {
+        registry_login::log_in(self, request).await
     }
 
     async fn update_secret(

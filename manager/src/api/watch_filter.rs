@@ -66,7 +66,7 @@ impl WatchFilter {
             // The same rules as for the calls that list them.
             Item::JoinToken(_) => !limited && self.role == UserRole::Admin,
             Item::SecretOrConfig(found) => {
-                let own = found.acme.is_some();
+                let own = found.is_internal();
                 !own && self.role != UserRole::Viewer && self.scope.has(&found.spec.labels)
             }
             Item::Cluster(_) | Item::Node(_) | Item::User(_) | Item::KeyRing(_) => !limited,

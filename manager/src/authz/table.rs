@@ -109,6 +109,7 @@ pub(super) const TABLE: &[Rpc] = &[
     rpc("/weft.v1.Control/UpdateSecret", OPERATORS).in_stack().cli("secret update"),
     rpc("/weft.v1.Control/ListSecrets", OPERATORS).in_stack().cli("secret ls"),
     rpc("/weft.v1.Control/RemoveSecret", OPERATORS).in_stack().cli("secret rm"),
+    rpc("/weft.v1.Control/LoginRegistry", OPERATORS).cli("registry login"),
     rpc("/weft.v1.Control/CreateConfig", OPERATORS).in_stack().cli("config create"),
     rpc("/weft.v1.Control/UpdateConfig", OPERATORS).in_stack().cli("config update"),
     rpc("/weft.v1.Control/ListConfigs", OPERATORS).in_stack().cli("config ls"),

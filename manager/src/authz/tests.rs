@@ -55,6 +55,7 @@ const CONTROL: &[(&str, For)] = &[
     // The task's node opens a connection on behalf of the task.
     ("Explain", For::Operators),
     ("ExplainPort", For::Operators),
+    ("LoginRegistry", For::Operators),
     // It may do whatever the task may do.
     ("Access", For::Operators),
     ("Watch", For::Viewers),

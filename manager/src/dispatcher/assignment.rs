@@ -7,7 +7,7 @@ use crate::dispatcher::route_sync::RouteSync;
 use crate::http_routing::{ServiceCluster, cluster_of_router};
 use crate::keys::Tunnels;
 use crate::store::{Claim, State};
-use crate::volumes;
+use crate::{registry_logins, volumes};
 use ipnet::Ipv4Net;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -17,7 +17,7 @@ use weft_proto::assignment::{
     SecretOrConfigRecord, ServiceRecord,
 };
 use weft_proto::object::{NodeState, ObjectKey, Service, Task};
-use weft_proto::spec::{Protocol, SecretOrConfigKind};
+use weft_proto::spec::Protocol;
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::{NetworkId, NodeId, SecretOrConfigId};
 
@@ -96,17 +96,15 @@ pub(super) fn versions_of(view: &State, task: &Task) -> Vec<Version> {
         .files
         .iter()
         .map(|file| (file.secret_or_config, file.version))
-        .chain(login(view, task))
+        .chain(logins(view, task))
         .collect()
 }
 
-fn login(view: &State, task: &Task) -> Option<Version> {
-    let name = task.spec.image.as_ref()?.reference.login_secret()?;
-    let claim = Claim::SecretOrConfigName(SecretOrConfigKind::Secret, name);
-    let ObjectKey::SecretOrConfig(_, id) = view.holder(&claim)? else {
-        return None;
-    };
-    Some((id, view.secret_or_config(id)?.current()))
+fn logins<'a>(view: &'a State, task: &'a Task) -> impl Iterator<Item = Version> {
+    let images = task.spec.image.iter();
+    images
+        .flat_map(|image| registry_logins::secrets(view, task.service, &image.reference))
+        .map(|secret| (secret.id, secret.current()))
 }
 
 /// Returns one version of a secret or config.

@@ -47,7 +47,7 @@ fn secret_named<'a>(state: &'a State, name: &str) -> Option<&'a Arc<SecretOrConf
         return None;
     };
     let found = state.secret_or_config(id);
-    found.filter(|found| found.acme.is_none())
+    found.filter(|found| !found.is_internal())
 }
 
 /// Returns the services whose routes may refer to the secret of this name.

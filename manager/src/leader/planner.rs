@@ -93,7 +93,7 @@ impl Planner {
         changes.extend(unused_removed_networks(state));
         // Not urgent: a full resync is often enough.
         if whole {
-            changes.extend(secret_or_config::forgotten(state));
+            changes.extend(secret_or_config::tidy(state));
         }
         Round { changes, wake_at: [plan.wake_at, placed.wake_at].into_iter().flatten().min() }
     }

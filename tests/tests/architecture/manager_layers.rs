@@ -49,6 +49,7 @@ pub(crate) const MANAGER: &[Layer] = &[
             // Approved nodes are registered like all others.
             "ca",
             "secret_or_config",
+            "registry_logins",
             "volumes",
             // Allocates numbers and addresses for objects that users create.
             "allocator",
@@ -75,6 +76,7 @@ pub(crate) const MANAGER: &[Layer] = &[
             "sessions",
             "trace",
             "access",
+            "registry_logins",
             "volumes",
             "http_routing",
         ],
@@ -131,7 +133,9 @@ pub(crate) const MANAGER: &[Layer] = &[
     layer("access", &["sessions"], NO_ENGINE),
     layer("managers", &["store"], PURE),
     // Tracks which versions of secrets and configs are in use.
-    layer("secret_or_config", &["store"], PURE),
+    layer("secret_or_config", &["store", "registry_logins"], PURE),
+    // Which secrets an image is pulled with.
+    layer("registry_logins", &["store"], PURE),
     // Where tasks have their data.
     layer("volumes", &["store"], PURE),
     layer("status", &["allocator", "propose"], NO_ENGINE),

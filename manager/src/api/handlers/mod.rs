@@ -8,6 +8,7 @@ pub(super) mod cluster;
 pub(super) mod keys;
 pub(super) mod network;
 pub(super) mod node;
+pub(super) mod registry_login;
 pub(super) mod secret_or_config;
 pub(super) mod service;
 pub(super) mod task;

@@ -4,7 +4,7 @@ use crate::api::blocking::block_in_place_if_large;
 use crate::api::control_service::{ControlService, RpcResult, removed_id};
 use crate::api::error::ApiError;
 use crate::api::idempotency::RequestId;
-use crate::api::{applied_endpoints, dns_conflicts, http_routes, image_volumes, lookup, service, update_order};
+use crate::api::{applied_endpoints, dns_conflicts, http_routes, image_volumes, lookup, registry_login, service, update_order};
 use crate::propose::retry::Consistency;
 use crate::request_context;
 use crate::request_context::Scope;
@@ -37,17 +37,21 @@ async fn create_as(
     stopped: bool,
 ) -> RpcResult<wire::CreateServiceResponse> {
     let name = RequestId::read(&request.request_id)?;
-    let spec = request.spec.ok_or(ApiError::Incomplete("service spec"))?;
-    let spec = api.with_digest(spec, None).await;
+    let mut spec = request.spec.ok_or(ApiError::Incomplete("service spec"))?;
+    let scope = Scope::current();
+    let login = registry_login::take_sent(&mut spec, &scope)?;
+    let unavailable = api.pin_image(&mut spec, None, false, login.as_ref()).await;
     let call = "create service";
     let id = ServiceId::from_entropy(name.object(call, || api.bits()));
-    let scope = Scope::current();
     let create = |state: &State| {
-        if stopped {
-            service::create_stopped(state, &scope, id, &spec)
+        let created = if stopped {
+            service::create_stopped(state, &scope, id, &spec)?
         } else {
-            service::create(state, &scope, id, &spec)
-        }
+            service::create(state, &scope, id, &spec)?
+        };
+        let copied = registry_login::predecessor(state, &scope, None, &spec);
+        let (copied, login) = (copied.as_deref(), login.as_ref());
+        registry_login::with_login(state, created, copied, login, &|| api.bits())
     };
     let done = api.transact_idempotent(name.command(call), Consistency::Local, create).await?;
     let (decided, view) = done.parts();
@@ -59,10 +63,10 @@ async fn create_as(
         .and_then(|view| view.service(id).cloned())
         .or(decided.map(Arc::new))
         .ok_or(ApiError::CreatedButRemoved("service"))?;
-    let warnings = view.map(|view| warnings(&view, &scope, &service));
+    let warnings = view.map(|view| warnings(&view, &scope, &service, login.is_some()));
     Ok(Response::new(wire::CreateServiceResponse {
         service: Some((&*service).into()),
-        warnings: warnings.unwrap_or_default(),
+        warnings: warnings.into_iter().flatten().chain(unavailable).collect(),
     }))
 }
 
@@ -98,17 +102,19 @@ pub(in crate::api) async fn update(
 ) -> RpcResult<wire::UpdateServiceResponse> {
     let request = request.into_inner();
     let id = RequestId::read(&request.request_id)?.command("update service");
-    let spec = request.spec.ok_or(ApiError::Incomplete("service spec"))?;
+    let mut spec = request.spec.ok_or(ApiError::Incomplete("service spec"))?;
     let (target, version) = (&*request.target, request.version);
-    let kept = Some(target).filter(|_| !request.resolve_image);
-    let spec = api.with_digest(spec, kept).await;
-    let consistency = api.consistency_for(target);
     let scope = Scope::current();
+    let login = registry_login::take_sent(&mut spec, &scope)?;
+    let again = request.resolve_image;
+    let unavailable = api.pin_image(&mut spec, Some(target), again, login.as_ref()).await;
+    let consistency = api.consistency_for(target);
     let mut kept_files = Vec::new();
     let update = |state: &State| {
-        let decision = service::update(state, &scope, target, version, &spec)?;
-        kept_files = image_volumes::warnings(state, &decision.outcome);
-        Ok(decision)
+        let updated = service::update(state, &scope, target, version, &spec)?;
+        kept_files = image_volumes::warnings(state, &updated.outcome);
+        let old = state.service(updated.outcome.id).map(|old| &**old);
+        registry_login::with_login(state, updated, old, login.as_ref(), &|| api.bits())
     };
     let (decided, view) = api.transact_idempotent(id, consistency, update).await?.parts();
     let service = match (decided, &view) {
@@ -122,7 +128,9 @@ pub(in crate::api) async fn update(
         (None, Some(view)) => lookup::service(view, &scope, target)?,
         (None, None) => return Err(ApiError::CreatedButRemoved("change").into()),
     };
-    let mut warnings = view.map(|view| warnings(&view, &scope, &service)).unwrap_or_default();
+    let mut warnings =
+        view.map(|view| warnings(&view, &scope, &service, login.is_some())).unwrap_or_default();
+    warnings.extend(unavailable);
     warnings.extend(kept_files);
     warnings.extend(service::stopped_warning(&service));
     let moving = if request.rebalance { rebalance(api, &service).await? } else { 0 };
@@ -268,8 +276,11 @@ pub(in crate::api) async fn remove(
 }
 
 /// Returns warnings about the last change of a service.
-fn warnings(state: &State, scope: &Scope, service: &Service) -> Vec<String> {
+fn warnings(state: &State, scope: &Scope, service: &Service, sent_login: bool) -> Vec<String> {
     let mut warnings = Vec::new();
+    if sent_login {
+        warnings.extend(registry_login::not_stored_warning(state));
+    }
     if dns_conflicts::may_have_changed(service) {
         warnings.extend(dns_conflicts::warnings(state, scope, service));
     }

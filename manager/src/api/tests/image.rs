@@ -1,8 +1,8 @@
-use crate::api::ImageRegistries;
 use crate::api::tests::{harness, spec};
+use crate::api::{FoundImage, ImageRegistries, RegistryError};
 use parking_lot::Mutex;
 use std::sync::Arc;
-use weft_proto::object::Data;
+use weft_proto::login::{Credentials, Login, LoginScope};
 use weft_proto::spec::{Digest, ImageRef};
 use weft_proto::wire;
 use weft_proto::wire::control_server::Control;
@@ -13,8 +13,13 @@ struct Registries(Mutex<Option<Digest>>);
 
 #[tonic::async_trait]
 impl ImageRegistries for Registries {
-    async fn digest(&self, _: &ImageRef, _: Option<Data>) -> Option<Digest> {
-        self.0.lock().clone()
+    async fn find(&self, _: &ImageRef, _: &[Login]) -> Result<FoundImage, RegistryError> {
+        let digest = self.0.lock().clone().ok_or(RegistryError::NoAnswer("timeout".to_owned()))?;
+        Ok(FoundImage { digest, processors: Vec::new() })
+    }
+
+    async fn verify(&self, _: &LoginScope, _: &Credentials) -> Result<(), RegistryError> {
+        Ok(())
     }
 }
 

@@ -14,6 +14,7 @@ mod mode;
 mod network;
 mod node;
 mod reads;
+mod registry_login;
 mod secret_or_config;
 mod service;
 mod stopped;

@@ -78,6 +78,7 @@ const CHANGES: &[(&str, &str)] = &[
     ("Control/CreateSecret", "created secret pass"),
     ("Control/UpdateSecret", "changed secret pass"),
     ("Control/RemoveSecret", "removed secret pass"),
+    ("Control/LoginRegistry", "created secret registry.r.example"),
     ("Control/CreateConfig", "created config conf"),
     ("Control/UpdateConfig", "changed config conf"),
     ("Control/RemoveConfig", "removed config conf"),
@@ -310,6 +311,12 @@ async fn change_secrets_and_configs(socket: &mut Socket) {
     socket.create_secret(create("pass")).await.unwrap();
     socket.update_secret(update("pass")).await.unwrap();
     socket.remove_secret(remove("pass")).await.unwrap();
+    let login = wire::LoginRegistryRequest {
+        registry: "r.example".to_owned(),
+        credentials: Some(weft_proto::login::Credentials::basic("me", "pw").into()),
+        ..wire::LoginRegistryRequest::default()
+    };
+    socket.login_registry(login).await.unwrap();
     socket.create_config(create("conf")).await.unwrap();
     socket.update_config(update("conf")).await.unwrap();
     socket.remove_config(remove("conf")).await.unwrap();

@@ -55,7 +55,11 @@ impl State {
                 self.volumes().next().is_some()
                     || nodes.any(|node| !node.volume_removals.is_empty())
             }
-            Feature::Access | Feature::ScopedLogins => false,
+            Feature::Access => false,
+            // An older agent would pull without them, and an older manager would not send them.
+            Feature::ScopedLogins => {
+                self.secrets_and_configs().any(|secret| secret.is_scoped_login())
+            }
             // Nodes repeat their reports, but nobody repeats a choice.
             Feature::DataIdentity => self.nodes().any(|node| !node.data_choices.is_empty()),
             // An older agent would start such a task at once.

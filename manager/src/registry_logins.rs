@@ -1,0 +1,70 @@
+//! Finds the registry logins in the state, and those that their services no longer need. Pure.
+
+use crate::store::{Claim, State};
+use std::sync::Arc;
+use weft_proto::ServiceId;
+use weft_proto::login::{Login, LoginScope, logins_for, secrets_for, service_secret};
+use weft_proto::object::{ObjectKey, SecretOrConfig, Service};
+use weft_proto::spec::{ImageRef, SecretOrConfigKind, SecretOrConfigName};
+
+/// Returns the secret of this name.
+pub(crate) fn secret<'a>(
+    state: &'a State,
+    name: &SecretOrConfigName,
+) -> Option<&'a Arc<SecretOrConfig>> {
+    let claim = Claim::SecretOrConfigName(SecretOrConfigKind::Secret, name.clone());
+    let ObjectKey::SecretOrConfig(_, id) = state.holder(&claim)? else {
+        return None;
+    };
+    state.secret_or_config(id)
+}
+
+/// Returns a service's own login for the repository of an image.
+pub(crate) fn of_service<'a>(
+    state: &'a State,
+    service: ServiceId,
+    image: &ImageRef,
+) -> Option<&'a Arc<SecretOrConfig>> {
+    secret(state, &service_secret(service, &LoginScope::of_image(image)))
+}
+
+/// Returns the secrets that a service may pull an image with.
+pub(crate) fn secrets<'a>(
+    state: &'a State,
+    service: ServiceId,
+    image: &ImageRef,
+) -> Vec<&'a Arc<SecretOrConfig>> {
+    secrets_for(Some(service), image).iter().filter_map(|(_, name)| secret(state, name)).collect()
+}
+
+/// Returns the logins for an image that are not those of a service.
+pub(crate) fn shared(state: &State, image: &ImageRef) -> Vec<Login> {
+    logins_for(None, image, |name| secret(state, name)?.data())
+}
+
+/// Returns the logins of removed services, and those for repositories that not even a rollback
+/// would pull from, without their data.
+pub(crate) fn unused(state: &State) -> Vec<SecretOrConfig> {
+    let is_unused = |login: &&Arc<SecretOrConfig>| {
+        login.login_service().is_some_and(|id| {
+            let scope = login.login_scope();
+            !state
+                .service(id)
+                .zip(scope)
+                .is_some_and(|(service, scope)| pulls_from(service, &scope))
+        })
+    };
+    state
+        .secrets_and_configs()
+        .filter(is_unused)
+        .map(|login| SecretOrConfig::clone(login).without_data())
+        .collect()
+}
+
+fn pulls_from(service: &Service, repository: &LoginScope) -> bool {
+    [&service.spec]
+        .into_iter()
+        .chain(service.previous.as_deref())
+        .filter_map(|spec| spec.task.image.as_ref())
+        .any(|image| LoginScope::of_image(&image.reference) == *repository)
+}
