@@ -8,7 +8,8 @@ use weft_proto::assignment::{
     Assignment, AssignmentKey, Assignments, EndpointRecord, HttpRouterRecord, HttpServiceRecord,
     NetworkRecord, PeerRecord, PublishedRecord, SecretOrConfigRecord, ServiceRecord,
 };
-use weft_proto::object::{Data, Task};
+use weft_proto::login::{Login, logins_for};
+use weft_proto::object::Task;
 use weft_proto::spec::{FileRef, ImageRef, Protocol, SecretOrConfigKind};
 use weft_proto::{NetworkId, NodeId, SecretOrConfigId, ServiceId, TaskId};
 use weft_routes::{Action, Route};
@@ -173,14 +174,15 @@ impl Desired {
         self.secrets_and_configs.get(&(file.secret_or_config, file.version))
     }
 
-    /// Returns the cluster's credentials for the registry of an image, if a manager has sent one.
-    pub fn registry_login(&self, image: &ImageRef) -> Option<&Data> {
-        let name = image.login_secret()?;
-        self.secrets_and_configs
-            .values()
-            .filter(|record| record.kind == SecretOrConfigKind::Secret && record.name == name)
-            .max_by_key(|record| record.version)
-            .map(|record| &record.data)
+    /// Returns the logins that a service may pull an image with, in the order in which to try them.
+    pub fn registry_logins(&self, service: ServiceId, image: &ImageRef) -> Vec<Login> {
+        logins_for(Some(service), image, |name| {
+            self.secrets_and_configs
+                .values()
+                .filter(|record| record.kind == SecretOrConfigKind::Secret && record.name == *name)
+                .max_by_key(|record| record.version)
+                .map(|record| &record.data)
+        })
     }
 
     /// Lists the container-side ports of a task that are published, or that HTTP routes lead to.
@@ -297,6 +299,29 @@ mod tests {
 
     fn step(revision: u64, snapshot: bool, upserts: Vec<Assignment>) -> Assignments {
         Assignments { revision, snapshot, upserts, removals: Vec::new(), managers: Vec::new() }
+    }
+
+    #[test]
+    fn a_task_never_gets_the_login_of_another_service_on_its_node() {
+        let (own, other) = (ServiceId::from_entropy(1), ServiceId::from_entropy(2));
+        let record = |n: u8, name| {
+            Assignment::SecretOrConfig(SecretOrConfigRecord {
+                kind: SecretOrConfigKind::Secret,
+                id: SecretOrConfigId::from_entropy(n.into()),
+                version: 1,
+                name,
+                template: false,
+                data: weft_proto::object::Data::new(vec![n]),
+            })
+        };
+        let of_service = weft_proto::login::service_secret(own, &"r.example/app".parse().unwrap());
+        let records = vec![record(1, "registry.r.example".parse().unwrap()), record(2, of_service)];
+        let desired = Desired::default().after(step(1, true, records));
+        let logins = |service| -> Vec<u8> {
+            let logins = desired.registry_logins(service, &"r.example/app:1".parse().unwrap());
+            logins.iter().map(|login| login.data.bytes()[0]).collect()
+        };
+        assert_eq!((logins(own), logins(other)), (vec![2, 1], vec![1]));
     }
 
     #[test]

@@ -151,7 +151,7 @@ mod tests {
             mounts: Vec::new(),
             slot: "web.1".to_owned(),
             options: ContainerOptions::default(),
-            login: None,
+            logins: Vec::new(),
             labels: BTreeMap::new(),
         }
     }

@@ -117,7 +117,7 @@ impl TaskLaunch {
         stored.files = Vec::new();
         stored.preflight = false;
         if let Some(container) = &mut stored.image {
-            container.login = None;
+            container.logins.clear();
         }
         stored
     }

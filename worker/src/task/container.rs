@@ -28,7 +28,7 @@ pub(super) fn container(task: &Task, image: &Image, node: &NodeFacts) -> ImageLa
         mounts: spec.mounts.iter().map(|mount| expand_mount(mount, task, node)).collect(),
         slot: task.volume_prefix(),
         options,
-        login: None,
+        logins: Vec::new(),
         labels: BTreeMap::from([
             (SERVICE_LABEL.to_owned(), task.service_name.to_string()),
             (SLOT_LABEL.to_owned(), task.name()),

@@ -14,7 +14,7 @@ fn container(mounts: Vec<Mount>) -> ImageLaunch {
         mounts,
         slot: "web.1.abc".to_owned(),
         options: ContainerOptions::default(),
-        login: None,
+        logins: Vec::new(),
         labels: BTreeMap::from([("weft.service".to_owned(), "web".to_owned())]),
     }
 }

@@ -2,6 +2,7 @@
 //! because a Docker engine would be reconfigured, and this machine may have a real one.
 
 use crate::TaskLaunch;
+use crate::engine::registry::{CredentialHelpers, RegistryConfig};
 use crate::engine::{
     DiskSpace, EngineChoice, EngineConfig, EngineRuntime, ImageLaunch, ImageLimits,
 };
@@ -121,6 +122,10 @@ impl FakeEngine {
             node: "n1".to_owned(),
             program: "/usr/bin/weft".into(),
             image_limits: ImageLimits::default(),
+            registries: RegistryConfig {
+                helpers: CredentialHelpers::default(),
+                retry_after: |_, _| Box::pin(async { Some(Duration::from_secs(3600)) }),
+            },
             iptables: &[],
             disk_space: |dir| {
                 let free = std::fs::read_to_string(dir.join("free")).ok()?.parse().ok()?;
@@ -189,7 +194,7 @@ pub(super) fn launch(task: TaskId) -> TaskLaunch {
         mounts: Vec::new(),
         slot: "web.1".to_owned(),
         options: ContainerOptions::default(),
-        login: None,
+        logins: Vec::new(),
         labels: BTreeMap::new(),
     };
     let mut launch = TaskLaunch::new(task, Vec::new());

@@ -1,23 +1,36 @@
 //! Finds or pulls the image of a task.
 
-use crate::engine::ImageLaunch;
 use crate::engine::client::{Engine, EngineError, status};
+use crate::engine::registry::pauses::Turn;
+use crate::engine::registry::{ARCHITECTURE_ADVICE, Failure, FailureKind, with_logins};
 use crate::engine::state::health_check;
+use crate::engine::{ImageLaunch, Shared};
 use bollard::auth::DockerCredentials;
 use bollard::errors::Error;
 use bollard::models::{CreateImageInfo, ImageInspect};
 use bollard::query_parameters::{CreateImageOptionsBuilder, RemoveImageOptions};
+use chrono::{DateTime, Utc};
 use futures::StreamExt;
 use std::collections::BTreeMap;
 use std::env::consts::ARCH;
-use weft_proto::object::Data;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout};
+use tracing::warn;
+use weft_proto::login::Credentials;
 use weft_proto::spec::{
-    Digest, HealthCheck, Image, ImageRef, PullPolicy, WRONG_ARCHITECTURE, image_architecture,
+    Digest, HealthCheck, ImageRef, PullPolicy, WRONG_ARCHITECTURE, image_architecture,
     runs_images_for,
 };
 
 /// Status code for an image that the engine does not have.
 const NOT_FOUND: u16 = 404;
+/// Longest wait of a task for a pause to end. Its replacement may get a node that has the image,
+/// and gets the current logins.
+const WAIT_MAX: Duration = Duration::from_secs(60);
+/// Interval at which a waiting task looks whether the pull of another one has ended the pause.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// Timeout for asking a registry how long to wait.
+const RETRY_AFTER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The properties of an image that affect its containers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -37,6 +50,7 @@ pub(super) struct ImageDetails {
 /// Pulls an image as its pull policy requires, and inspects it. `progress` receives status messages
 /// for users.
 pub(super) async fn ensure(
+    shared: &Shared,
     engine: &Engine,
     container: &ImageLaunch,
     progress: impl Fn(String),
@@ -49,7 +63,10 @@ pub(super) async fn ensure(
         Err(error) => return Err(EngineError::of(error, &engine.socket)),
     };
     let pulls = match image.pull {
-        PullPolicy::Always => true,
+        // A pull by digest cannot bring anything new.
+        PullPolicy::Always => {
+            here.is_none() || (image.digest.is_none() && image.reference.digest().is_none())
+        }
         PullPolicy::Missing => here.is_none(),
         PullPolicy::Never => false,
     };
@@ -63,20 +80,16 @@ pub(super) async fn ensure(
             ))),
         };
     }
-    if let Err(error) =
-        pull(engine, &name, credentials(&image.reference, container.login.as_ref()), &progress)
-            .await
-    {
-        return Err(match EngineError::of(error, &engine.socket) {
-            EngineError::Refused(why) => explain(image, container.login.is_some(), &why),
-            EngineError::DiskFull(why) => {
-                EngineError::DiskFull(format!("image {}: {why}", image.reference))
-            }
-            error @ (EngineError::Missing
-            | EngineError::NotReady(_)
-            | EngineError::Unresponsive { .. }) => error,
-        });
+    let patience = if here.is_some() { Duration::ZERO } else { WAIT_MAX };
+    let pulled = match wait_for_turn(shared, container, patience, &progress).await {
+        Ok(turn) => pull_with_logins(shared, engine, container, &turn, &progress).await,
+        Err(paused) => Err(paused),
+    };
+    if let (Err(EngineError::Refused(why)), Some(found)) = (&pulled, &here) {
+        warn!(image = name, why, "cannot pull; using the image that this node has");
+        return facts(name, found.clone(), false);
     }
+    pulled?;
     let found = engine
         .docker
         .inspect_image(&name)
@@ -92,20 +105,109 @@ pub(super) async fn ensure(
     facts
 }
 
+/// Waits until earlier failures no longer keep this node from pulling a task's image.
+async fn wait_for_turn(
+    shared: &Shared,
+    container: &ImageLaunch,
+    patience: Duration,
+    progress: &impl Fn(String),
+) -> Result<Turn, EngineError> {
+    let (deadline, mut reported) = (Instant::now() + patience, None);
+    loop {
+        let now = Instant::now();
+        let pause = match shared.pauses.lock().take_turn(&container.image, &container.logins, now) {
+            Ok(turn) => return Ok(turn),
+            Err(pause) => pause,
+        };
+        let end = DateTime::<Utc>::from((shared.config.now)() + (pause.until - now));
+        let (end, why) = (end.format("%H:%M:%S UTC").to_string(), pause.why);
+        if now >= deadline {
+            let why = format!("{why}; this node does not try again before {end}");
+            return Err(EngineError::Refused(why));
+        }
+        if reported.replace(pause.until) != Some(pause.until) {
+            progress(format!("waiting until {end} to pull again: {why}"));
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Pulls a task's image, and records the outcome for the next pulls.
+async fn pull_with_logins(
+    shared: &Shared,
+    engine: &Engine,
+    container: &ImageLaunch,
+    turn: &Turn,
+    progress: &impl Fn(String),
+) -> Result<(), EngineError> {
+    let (image, name) = (&container.image.reference, &container.image.pinned_name());
+    let config = &shared.config.registries;
+    let downloading = |percent| {
+        // Other tasks need not wait until the download has finished.
+        shared.pauses.lock().succeeded(turn);
+        progress(format!("pulling {name}: {percent} %"));
+    };
+    let downloading = &downloading;
+    progress(format!("pulling {name}"));
+    let request = |login| async move {
+        match pull(engine, name, credentials(image, login), downloading).await {
+            Ok(()) => Ok(Ok(())),
+            Err(error) => failure(engine, image, error).map_or_else(|error| Ok(Err(error)), Err),
+        }
+    };
+    let refusal = match with_logins(image, &container.logins, &config.helpers, request).await {
+        Ok(Ok(())) => {
+            shared.pauses.lock().succeeded(turn);
+            return Ok(());
+        }
+        Ok(Err(error)) => return Err(error),
+        Err(refusal) => refusal,
+    };
+    shared.pauses.lock().failed(turn, &refusal, None, Instant::now());
+    if matches!(refusal.kind, FailureKind::RateLimited | FailureKind::Unavailable) {
+        let asked = (config.retry_after)(image.clone(), refusal.credentials.clone());
+        let asked = timeout(RETRY_AFTER_TIMEOUT, asked).await.ok().flatten();
+        shared.pauses.lock().failed(turn, &refusal, asked, Instant::now());
+    }
+    Err(EngineError::Refused(refusal.message))
+}
+
+/// Tells a failure of the registry from an error of the engine itself.
+fn failure(engine: &Engine, image: &ImageRef, error: Error) -> Result<Failure, EngineError> {
+    // The engine responds to a pull only after the registry has.
+    if matches!(error, Error::RequestTimeoutError) {
+        return Ok(Failure { kind: FailureKind::Unreachable, why: "timeout".to_owned() });
+    }
+    let error = EngineError::of(error, &engine.socket);
+    if let EngineError::Refused(why) = error {
+        return Ok(Failure::of_image(image, why));
+    }
+    if let EngineError::DiskFull(why) = error {
+        return Err(EngineError::DiskFull(format!("image {image}: {why}")));
+    }
+    Err(error)
+}
+
 /// Queries an image's registry for its digest and architectures.
 pub(super) async fn query_registry(
     engine: &Engine,
     image: &ImageRef,
-    login: Option<&Data>,
-) -> Result<(Digest, Vec<String>), String> {
-    let login = credentials(image, login);
+    login: Option<Credentials>,
+) -> Result<(Digest, Vec<String>), Failure> {
+    let other = |why: String| Failure { kind: FailureKind::Other, why };
     let found = engine
         .docker
-        .inspect_registry_image(image.as_str(), login)
+        .inspect_registry_image(image.as_str(), credentials(image, login))
         .await
-        .map_err(|error| error.to_string())?;
-    let digest =
-        found.descriptor.digest.unwrap_or_default().parse().map_err(|error| format!("{error}"))?;
+        .map_err(|error| {
+            failure(engine, image, error).unwrap_or_else(|error| other(error.to_string()))
+        })?;
+    let digest = found
+        .descriptor
+        .digest
+        .unwrap_or_default()
+        .parse()
+        .map_err(|error| other(format!("{error}")))?;
     let processors = found
         .platforms
         .into_iter()
@@ -114,25 +216,31 @@ pub(super) async fn query_registry(
     Ok((digest, processors.collect()))
 }
 
-/// Returns the registry credentials for the engine; `None` if they are missing or invalid.
-pub(super) fn credentials(image: &ImageRef, login: Option<&Data>) -> Option<DockerCredentials> {
-    let login: DockerCredentials = serde_json::from_slice(login?.bytes()).ok()?;
-    Some(DockerCredentials { serveraddress: Some(image.registry().to_owned()), ..login })
+fn credentials(image: &ImageRef, login: Option<Credentials>) -> Option<DockerCredentials> {
+    let login = login?;
+    Some(DockerCredentials {
+        username: login.username,
+        password: login.password,
+        auth: login.auth,
+        email: None,
+        serveraddress: Some(image.registry().to_owned()),
+        identitytoken: login.identity_token,
+        registrytoken: login.registry_token,
+    })
 }
 
 async fn pull(
     engine: &Engine,
     name: &str,
     login: Option<DockerCredentials>,
-    progress: &impl Fn(String),
+    downloading: &impl Fn(i64),
 ) -> Result<(), Error> {
-    progress(format!("pulling {name}"));
     let options = CreateImageOptionsBuilder::default().from_image(name).build();
     let mut steps = Box::pin(engine.docker.create_image(Some(options), None, login));
     let mut layers = Layers::default();
     while let Some(step) = steps.next().await {
         if let Some(percent) = layers.add(&step?) {
-            progress(format!("pulling {name}: {percent} %"));
+            downloading(percent);
         }
     }
     Ok(())
@@ -164,57 +272,6 @@ impl Layers {
         grown.then_some(percent)
     }
 }
-
-/// Explains a failed pull and suggests a fix.
-fn explain(image: &Image, has_login: bool, why: &str) -> EngineError {
-    let (name, registry) = (&image.reference, image.reference.registry());
-    let lower = why.to_lowercase();
-    let mentions = |words: &[&str]| words.iter().any(|word| lower.contains(word));
-    let login = format!("weft registry login {registry}");
-    let meaning = if mentions(&[
-        "no matching manifest",
-        "no match for platform",
-        "no image found in",
-    ]) {
-        format!(
-            "image {name} {WRONG_ARCHITECTURE}, {}: {ARCHITECTURE_ADVICE}",
-            image_architecture(ARCH)
-        )
-    } else if mentions(&["toomanyrequests", "rate limit"]) {
-        format!("registry {registry} is rate limiting pulls of {name}: run \"{login}\"")
-    } else if mentions(&["unauthorized", "no basic auth", "authentication required"]) {
-        if has_login {
-            format!(
-                "registry {registry} refuses the cluster's login for image {name}: renew it with \
-                 \"{login}\""
-            )
-        } else {
-            format!("registry {registry} requires a login for image {name}: run \"{login}\"")
-        }
-    } else if mentions(&[
-        "denied",
-        "not found",
-        "manifest unknown",
-        "does not exist",
-        "name unknown",
-    ]) {
-        // Docker Hub also reports "denied" for images that do not exist.
-        format!(
-            "there is no image {name} on this node or in registry {registry}: check its name; push \
-             it if it was only built on another node; if it is private, run \"{login}\""
-        )
-    } else if mentions(&["timeout", "refused", "no such host", "unreachable", "deadline exceeded"])
-    {
-        format!("registry {registry} cannot be reached for image {name}")
-    } else {
-        format!("image {name} cannot be pulled")
-    };
-    EngineError::Refused(format!("{meaning} ({why})"))
-}
-
-/// Advice for an image that does not support the node's architecture.
-const ARCHITECTURE_ADVICE: &str = "the service only runs on nodes with another architecture; once there is an image for this \
-     one too, run: weft service update --force";
 
 /// Returns true if the kernel emulates other architectures.
 fn emulates() -> bool {
@@ -250,10 +307,6 @@ mod tests {
     use super::*;
     use bollard::models::ProgressDetail;
 
-    fn image(reference: &str) -> Image {
-        Image::of(reference.parse().unwrap())
-    }
-
     #[test]
     fn progress_counts_the_bytes_of_all_layers() {
         let step = |id: &str, status: &str, current| CreateImageInfo {
@@ -268,22 +321,6 @@ mod tests {
         assert_eq!(layers.add(&step("a", "Extracting", 0)), None);
         assert_eq!(layers.add(&step("a", "Downloading", 100)), Some(100));
         assert_eq!(layers.add(&step("b", "Downloading", 0)), None, "it never falls");
-    }
-
-    #[test]
-    fn a_failed_pull_is_explained_with_advice() {
-        for (why, words) in [
-            ("manifest for a:1 not found: manifest unknown", "check its name"),
-            ("Get https://r/v2/: unauthorized: authentication required", "weft registry login"),
-            ("no matching manifest for linux/arm64/v8", "not made for this node"),
-            ("dial tcp: i/o timeout", "docker.io cannot be reached"),
-            ("something else", "image a:1 cannot be pulled (something else)"),
-        ] {
-            let text = explain(&image("a:1"), false, why).to_string();
-            assert!(text.contains(words) && text.contains(why), "{text}");
-        }
-        let text = explain(&image("a:1"), true, "unauthorized").to_string();
-        assert!(text.contains("refuses the cluster's login"), "{text}");
     }
 
     #[test]

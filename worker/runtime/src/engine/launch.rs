@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use weft_proto::object::Data;
+use weft_proto::login::Login;
 use weft_proto::spec::{ContainerOptions, Image, Mount};
 
 /// The image and options of a task's container. Where a field is `None`, the image's default
@@ -26,10 +26,9 @@ pub struct ImageLaunch {
     pub slot: String,
     /// Options.
     pub options: ContainerOptions,
-    /// Credentials for the image's registry: a JSON object with `username` and `password`. Not
-    /// stored.
+    /// Logins for the image's registry, in the order in which they are tried. Not stored.
     #[serde(skip)]
-    pub login: Option<Data>,
+    pub logins: Vec<Login>,
     /// Labels by which the engine's users find the task.
     pub labels: BTreeMap<String, String>,
 }

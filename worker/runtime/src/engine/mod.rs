@@ -29,6 +29,8 @@ mod image_link;
 mod image_pull;
 mod image_store;
 mod info;
+#[cfg(test)]
+mod image_pull_tests;
 mod launch;
 mod log_limits;
 mod logs;
@@ -38,6 +40,7 @@ mod oom;
 mod preflight;
 mod pulled_images;
 mod socket_mounts;
+pub mod registry;
 mod state;
 mod support;
 mod task_entry;
@@ -59,6 +62,8 @@ use crate::engine::container_files::TaskFiles;
 use crate::engine::docker_setup::SetupRecord;
 use crate::engine::health_check::CheckError;
 use crate::engine::pulled_images::PulledImages;
+use crate::engine::registry::pauses::Pauses;
+use crate::engine::registry::{Failure, RegistryConfig};
 use crate::engine::task_entry::Entry;
 use crate::process::open_ports;
 use crate::shim::Clock;
@@ -81,7 +86,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 use weft_proto::TaskId;
 use weft_proto::finding::Finding;
-use weft_proto::object::Data;
+use weft_proto::login::Credentials;
 use weft_proto::spec::{Digest, HealthCheck, ImageRef};
 
 /// Name of the runtime in Docker's configuration.
@@ -107,6 +112,8 @@ pub struct EngineConfig {
     pub program: PathBuf,
     /// When to remove unused images.
     pub image_limits: ImageLimits,
+    /// Access to registries besides the engine.
+    pub registries: RegistryConfig,
     /// Provides the time.
     pub now: Clock,
     /// Provides the space on the file system that contains a directory.
@@ -130,6 +137,7 @@ struct Shared {
     record: SetupRecord,
     tasks: TaskTable<Entry>,
     pulled: PulledImages,
+    pauses: Mutex<Pauses>,
     images: ImageLink,
     /// Held during image garbage collection, so that only one query to the managers is pending.
     collecting: tokio::sync::Mutex<()>,
@@ -158,6 +166,7 @@ impl EngineRuntime {
             files,
             tasks: TaskTable::new(),
             pulled: PulledImages::open(config.images.clone()),
+            pauses: Mutex::default(),
             images: ImageLink::default(),
             collecting: tokio::sync::Mutex::default(),
             state: channel::Sender::default(),
@@ -192,12 +201,20 @@ impl EngineRuntime {
     pub async fn query_registry(
         &self,
         image: &ImageRef,
-        login: Option<&Data>,
-    ) -> Option<Result<(Digest, Vec<String>), String>> {
-        let state = self.shared.state.borrow().clone();
-        match state {
+        login: Option<Credentials>,
+    ) -> Option<Result<(Digest, Vec<String>), Failure>> {
+        Some(image_pull::query_registry(&self.docker()?, image, login).await)
+    }
+
+    /// Returns the socket of the engine if that is Docker, and usable.
+    pub fn docker_socket(&self) -> Option<PathBuf> {
+        self.docker().map(|engine| engine.socket)
+    }
+
+    fn docker(&self) -> Option<Engine> {
+        match &*self.shared.state.borrow() {
             EngineState::Ready(engine, _) if engine.kind == EngineKind::Docker => {
-                Some(image_pull::query_registry(&engine, image, login).await)
+                Some(engine.clone())
             }
             EngineState::Ready(..) | EngineState::Unknown | EngineState::Unusable(_) => None,
         }
