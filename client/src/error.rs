@@ -134,6 +134,11 @@ impl RequestError {
         matches!(self.code, Code::AlreadyExists | Code::Aborted | Code::NotFound)
     }
 
+    /// Reports whether the manager runs a release that lacks the call.
+    pub fn is_unimplemented(&self) -> bool {
+        self.code == Code::Unimplemented
+    }
+
     /// Reports whether the object does not exist.
     pub fn is_not_found(&self) -> bool {
         self.code == Code::NotFound

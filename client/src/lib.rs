@@ -8,6 +8,7 @@ pub mod contexts;
 mod error;
 #[cfg(feature = "test-util")]
 pub mod fake;
+pub mod registry_login;
 mod retry;
 mod stale_reads;
 pub mod task_stream;

@@ -220,7 +220,7 @@ fn services_and_logs_work_without_permission_to_list_nodes() {
 }
 
 #[test]
-fn a_stack_deploy_stores_the_registry_credentials_of_its_images() {
+fn a_stack_deploy_sends_registry_credentials_with_the_services_that_need_them() {
     let fake = Fake::start();
     let dir = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| {
@@ -246,21 +246,36 @@ fn a_stack_deploy_stores_the_registry_credentials_of_its_images() {
         assert_eq!(run.code, 0, "{run:?}");
         run
     };
-    let logins = || std::mem::take(&mut fake.state.lock().unwrap().secrets);
+    let logins = || {
+        let mut state = fake.state.lock().unwrap();
+        let specs = state.services.iter_mut().filter_map(|service| service.spec.as_mut());
+        let sent = specs.filter_map(|spec| {
+            let login = spec.task.as_mut()?.image.as_mut()?.login.take()?;
+            Some(format!("{} {}:{}", spec.name, login.username, login.password))
+        });
+        sent.collect::<Vec<_>>()
+    };
+    let shared = || std::mem::take(&mut fake.state.lock().unwrap().secrets);
     let would = ["stack", "deploy", "--with-registry-auth", "--dry-run", "-c", &file, "shop"];
     ok(&fake, &would);
+    let run = deploy("--with-registry-auth");
+    assert_eq!(logins(), ["shop_web me:pw"]);
+    assert!(run.err.contains("not logged in to docker.io"), "{run:?}");
     deploy("--quiet");
     assert!(logins().is_empty());
+    // An unchanged service gets the new token too, also from users who are restricted to a stack.
+    fake.state.lock().unwrap().limited = true;
+    deploy("--with-registry-auth");
+    assert_eq!(logins(), ["shop_web me:pw"]);
+    assert!(shared().is_empty());
+
+    // A node of release 0.2.0 only knows the cluster's login.
+    fake.state.lock().unwrap().limited = false;
+    fake.state.lock().unwrap().without_scoped_logins = true;
     let run = deploy("--with-registry-auth");
     let login = br#"{"password":"pw","username":"me"}"#.to_vec();
-    assert_eq!(logins(), [("registry.r.example_5000".to_owned(), login)]);
-    assert!(run.err.contains("not logged in to docker.io"), "{run:?}");
-    // Users who are restricted to a stack cannot store credentials, so the deploy continues with
-    // the existing ones.
-    fake.state.lock().unwrap().limited = true;
-    let run = deploy("--with-registry-auth");
-    assert!(run.err.contains("not for you"), "{run:?}");
-    assert!(logins().is_empty());
+    assert_eq!(shared(), [("registry.r.example_5000".to_owned(), login)]);
+    assert!(run.err.contains("n1 runs an older release") && logins().is_empty(), "{run:?}");
 }
 
 #[test]

@@ -66,6 +66,12 @@ fn escape(value: &str) -> String {
         .collect()
 }
 
+/// Builds the form that trades an identity token for access to what a token URL names.
+pub(super) fn refresh_form(url: &Uri, token: &str) -> String {
+    let (token, wanted) = (escape(token), url.query().unwrap_or_default());
+    format!("grant_type=refresh_token&client_id=weft&refresh_token={token}&{wanted}")
+}
+
 /// Builds the header for basic authentication.
 pub(super) fn basic(user: &str, password: &str) -> anyhow::Result<HeaderValue> {
     secret(format!("Basic {}", STANDARD.encode(format!("{user}:{password}"))))

@@ -1,38 +1,27 @@
-//! Queries registries for image digests when no container engine can: a manager may have no engine,
-//! and Podman has no such endpoint.
+//! Queries registries for what the container engine cannot tell: a manager may have no engine,
+//! Podman resolves no digests, and no engine passes on `Retry-After`.
 
 mod challenge;
+mod proxy;
 pub(crate) mod resolver;
+mod session;
 mod transport;
 
 use crate::http_client::BufferedResponse;
-use crate::image_registry::challenge::Challenge;
-use crate::image_registry::transport::get;
-use anyhow::{Context, bail};
-use http::header::{ACCEPT, AUTHORIZATION, WWW_AUTHENTICATE};
-use http::uri::Authority;
-use http::{HeaderMap, HeaderValue, StatusCode, Uri};
+use crate::image_registry::session::Session;
+use chrono::DateTime;
+use http::header::{DATE, RETRY_AFTER};
+use http::{HeaderMap, StatusCode};
 use serde::Deserialize;
+use std::time::Duration;
+use weft_cli::environment;
 use weft_manager::api::FoundImage;
-use weft_proto::object::Data;
-use weft_proto::spec::ImageRef;
+use weft_proto::login::{Credentials, LoginScope};
+use weft_proto::spec::{Digest, ImageRef};
+use weft_runtime::engine::registry::{CredentialHelpers, Failure, FailureKind, RegistryConfig};
 
-/// Accepted manifest types: multi-architecture indexes and single images.
-const MANIFESTS: &str = "application/vnd.oci.image.index.v1+json, \
-    application/vnd.docker.distribution.manifest.list.v2+json, \
-    application/vnd.oci.image.manifest.v1+json, \
-    application/vnd.docker.distribution.manifest.v2+json";
-/// Header with the digest of a manifest.
+/// Optional header with the digest of a manifest.
 const DIGEST: &str = "docker-content-digest";
-/// Docker Hub's name in image references, and the host of its registry.
-const DOCKER_HUB: (&str, &str) = ("docker.io", "registry-1.docker.io");
-
-/// The cluster's credentials for a registry.
-#[derive(Deserialize)]
-struct Login {
-    username: String,
-    password: String,
-}
 
 /// A manifest; an index has `manifests`, an image has `config`.
 #[derive(Debug, Default, Deserialize)]
@@ -58,82 +47,94 @@ struct Platform {
     os: String,
 }
 
+/// Returns how this node deals with registries besides its engine.
+pub(crate) fn config() -> RegistryConfig {
+    RegistryConfig {
+        helpers: helpers(),
+        retry_after: |image, login| {
+            Box::pin(async move { retry_after(&image, login.as_ref()).await })
+        },
+    }
+}
+
+fn helpers() -> CredentialHelpers {
+    CredentialHelpers::in_path(&environment::variable("PATH").unwrap_or_default())
+}
+
 /// Returns the current digest of an image, and the architectures that it supports.
-///
-/// # Errors
-/// The registry is unreachable or rejects the request.
-pub(crate) async fn find(image: &ImageRef, login: Option<&Data>) -> anyhow::Result<FoundImage> {
-    let base_url = base_url(image);
-    let tag = image.tag().unwrap_or("latest");
-    let url: Uri = format!("{base_url}/manifests/{tag}").parse()?;
-    let mut headers = HeaderMap::new();
-    headers.insert(ACCEPT, HeaderValue::from_static(MANIFESTS));
-    let mut response = get(&url, &headers).await?;
-    if response.status == StatusCode::UNAUTHORIZED {
-        headers.insert(AUTHORIZATION, authorize(image.registry(), &response, login).await?);
-        response = get(&url, &headers).await?;
-    }
-    if !response.status.is_success() {
-        bail!("the registry responded with {}", response.status);
-    }
-    let digest =
-        response.headers.get(DIGEST).context("the registry returned no digest")?.to_str()?;
+async fn find(image: &ImageRef, login: Option<&Credentials>) -> Result<FoundImage, Failure> {
+    let repository = LoginScope::of_image(image);
+    let mut session = Session::new(&repository, login);
+    let response = granted(session.get(&manifest_path(image)).await)?;
     let manifest: Manifest = serde_json::from_slice(&response.body).unwrap_or_default();
+    let named = response.headers.get(DIGEST).and_then(|digest| digest.to_str().ok()?.parse().ok());
+    // The page of a proxy or a portal has a hash too.
+    let is_manifest = manifest.config.is_some() || !manifest.manifests.is_empty();
+    let digest =
+        named.or_else(|| is_manifest.then(|| Digest::of(&response.body))).ok_or_else(|| {
+            Failure { kind: FailureKind::Other, why: "the response is not a manifest".to_owned() }
+        })?;
     let platforms = match &manifest.config {
         // If the config cannot be read, the architecture is unknown and no node is excluded.
         Some(config) => {
-            let url = format!("{base_url}/blobs/{}", config.digest).parse()?;
-            let found = get(&url, &headers).await.ok();
+            let path = format!("{}/blobs/{}", repository.path(), config.digest);
+            let found = session.get(&path).await.ok();
             found.and_then(|found| serde_json::from_slice(&found.body).ok()).into_iter().collect()
         }
         None => manifest.manifests.into_iter().filter_map(|listed| listed.platform).collect(),
     };
-    Ok(FoundImage { digest: digest.parse()?, processors: processors(platforms) })
+    Ok(FoundImage { digest, processors: processors(platforms) })
 }
 
-/// Returns the base URL of an image's repository. As in Docker, only local registries are reached
-/// without TLS.
-fn base_url(image: &ImageRef) -> String {
-    let registry = image.registry();
-    let path = image.repository();
-    let path = path.strip_prefix(registry).unwrap_or(path).trim_start_matches('/');
-    let (hub, hub_host) = DOCKER_HUB;
-    match registry {
-        _ if registry == hub && !path.contains('/') => {
-            format!("https://{hub_host}/v2/library/{path}")
-        }
-        _ if registry == hub => format!("https://{hub_host}/v2/{path}"),
-        _ if transport::is_local(registry) => format!("http://{registry}/v2/{path}"),
-        _ => format!("https://{registry}/v2/{path}"),
-    }
+/// Checks that a registry accepts credentials.
+async fn verify(registry: &LoginScope, login: &Credentials) -> Result<(), Failure> {
+    granted(Session::new(registry, Some(login)).get("").await).map(drop)
 }
 
-/// Responds to a registry's challenge, with the credentials or with a token obtained for them.
-async fn authorize(
-    registry: &str,
-    refusal: &BufferedResponse,
-    login: Option<&Data>,
-) -> anyhow::Result<HeaderValue> {
-    let asked = refusal
-        .headers
-        .get(WWW_AUTHENTICATE)
-        .context("the registry requires authentication, but sent no challenge")?;
-    let login: Option<Login> = login.and_then(|login| serde_json::from_slice(login.bytes()).ok());
-    let basic =
-        login.map(|login| challenge::basic(&login.username, &login.password)).transpose()?;
-    match Challenge::parse(asked.to_str()?)? {
-        Challenge::Basic => basic.context("the registry requires authentication"),
-        Challenge::Bearer(url) => {
-            transport::check_redirect(registry, url.authority().map_or("", Authority::as_str))?;
-            let mut headers = HeaderMap::new();
-            headers.extend(basic.map(|basic| (AUTHORIZATION, basic)));
-            let response = get(&url, &headers).await?;
-            if !response.status.is_success() {
-                bail!("the registry rejected the credentials with {}", response.status);
-            }
-            challenge::bearer(&response.body)
-        }
+/// Asks a registry that has just turned a pull away how long to wait.
+async fn retry_after(image: &ImageRef, login: Option<&Credentials>) -> Option<Duration> {
+    let (mut session, path) =
+        (Session::new(&LoginScope::of_image(image), login), manifest_path(image));
+    let response = match session.get(&path).await {
+        Ok(response) => response,
+        // The engine may know it as an insecure registry.
+        Err(_) => transport::get_without_tls(&session.url(&path).parse().ok()?).await.ok()?,
+    };
+    requested_pause(&response.headers)
+}
+
+/// Reads `Retry-After`, which is a number of seconds or a date by the server's clock.
+fn requested_pause(headers: &HeaderMap) -> Option<Duration> {
+    let text = |name| headers.get(name)?.to_str().ok();
+    let asked = text(RETRY_AFTER)?.trim();
+    if let Ok(seconds) = asked.parse() {
+        return Some(Duration::from_secs(seconds));
     }
+    let date = |text| DateTime::parse_from_rfc2822(text).ok();
+    (date(asked)? - date(text(DATE)?)?).to_std().ok()
+}
+
+fn manifest_path(image: &ImageRef) -> String {
+    let digest = image.digest();
+    let name = digest.as_ref().map(Digest::as_str).or(image.tag()).unwrap_or_default();
+    format!("{}/manifests/{name}", LoginScope::of_image(image).path())
+}
+
+/// Returns a successful response, or classifies the failure.
+fn granted(response: anyhow::Result<BufferedResponse>) -> Result<BufferedResponse, Failure> {
+    let response = response
+        .map_err(|error| Failure { kind: FailureKind::Unreachable, why: format!("{error:#}") })?;
+    let says = |code| String::from_utf8_lossy(&response.body).contains(code);
+    let kind = match response.status {
+        status if status.is_success() => return Ok(response),
+        StatusCode::UNAUTHORIZED => FailureKind::Unauthorized,
+        StatusCode::FORBIDDEN => FailureKind::Denied,
+        StatusCode::NOT_FOUND if says("MANIFEST_UNKNOWN") => FailureKind::UnknownManifest,
+        StatusCode::NOT_FOUND => FailureKind::NotFound,
+        StatusCode::TOO_MANY_REQUESTS => FailureKind::RateLimited,
+        _ => FailureKind::Other,
+    };
+    Err(Failure { kind, why: format!("it responded with {}", response.status) })
 }
 
 fn processors(platforms: Vec<Platform>) -> Vec<String> {

@@ -32,15 +32,21 @@ async fn registry() -> (String, JoinSet<()>) {
 fn answer(request: &str, addr: &str) -> String {
     let has = |text: &str| request.contains(text);
     // "me:right"
-    let known = has("authorization: basic bwu6cmlnahq=");
+    let known = has("authorization: basic bwu6cmlnahq=") || has("&refresh_token=right&service=s");
+    let granted = has("authorization: bearer t");
     let (status, header, body) = match request.split_whitespace().nth(1).unwrap() {
         "/token?service=s&scope=repository:app:pull" if known => {
             ("200 OK", String::new(), r#"{"token": "t"}"#)
         }
-        "/v2/app/manifests/1" if has("authorization: bearer t") => {
+        "/v2/app/manifests/1" if granted => {
             ("200 OK", format!("Docker-Content-Digest: {DIGEST_1}"), LIST)
         }
-        "/v2/app/manifests/1" => {
+        "/v2/app/manifests/headless" if granted => ("200 OK", String::new(), LIST),
+        "/v2/app/manifests/portal" if granted => ("200 OK", String::new(), "<html>"),
+        "/v2/app/manifests/busy" if granted => ("429 No", "Retry-After: 3600".to_owned(), ""),
+        "/v2/" if granted => ("200 OK", String::new(), "{}"),
+        _ if granted => ("404 No", String::new(), r#"{"errors": [{"code": "MANIFEST_UNKNOWN"}]}"#),
+        path if path.starts_with("/v2/") => {
             let realm = format!("realm=\"http://{addr}/token\"");
             let wanted = format!("Bearer {realm},service=\"s\",scope=\"repository:app:pull\"");
             ("401 No", format!("WWW-Authenticate: {wanted}"), "")
@@ -54,20 +60,65 @@ fn answer(request: &str, addr: &str) -> String {
     )
 }
 
+fn login(password: &str) -> Credentials {
+    Credentials::basic("me", password)
+}
+
 #[tokio::test]
-async fn a_digest_is_resolved_with_the_clusters_credentials() {
+async fn a_digest_is_resolved_with_a_password_or_an_identity_token() {
     let (addr, _server) = registry().await;
     let image: ImageRef = format!("{addr}/app:1").parse().unwrap();
-    let login = |password: &str| {
-        let login = serde_json::json!({ "username": "me", "password": password });
-        Data::new(serde_json::to_vec(&login).unwrap())
+    for right in [login("right"), Credentials::token("right")] {
+        let found = find(&image, Some(&right)).await.unwrap();
+        assert_eq!(found.digest.as_str(), DIGEST_1);
+        assert_eq!(found.processors, ["amd64", "arm64"]);
+    }
+    for wrong in [Some(login("wrong")), Some(Credentials::token("wrong")), None] {
+        assert_eq!(find(&image, wrong.as_ref()).await.unwrap_err().kind, FailureKind::Denied);
+    }
+}
+
+#[tokio::test]
+async fn without_a_header_the_digest_is_the_hash_of_the_manifest() {
+    let (addr, _server) = registry().await;
+    let find = async |tag: &str| {
+        let found =
+            find(&format!("{addr}/app:{tag}").parse().unwrap(), Some(&login("right"))).await;
+        found.map(|found| found.digest.to_string()).map_err(|failure| failure.kind)
     };
-    let found = find(&image, Some(&login("right"))).await.unwrap();
-    assert_eq!(found.digest.as_str(), DIGEST_1);
-    assert_eq!(found.processors, ["amd64", "arm64"]);
-    let error = find(&image, Some(&login("wrong"))).await.unwrap_err();
-    assert!(error.to_string().contains("rejected the credentials"), "{error}");
-    assert!(find(&image, None).await.is_err());
+    assert_eq!(
+        find("headless").await.unwrap(),
+        "sha256:03cdaf4afb0b3e2182128efb11cb2797aa939b3bd5636820c1d5dbdd29360a9f"
+    );
+    assert_eq!(find("portal").await, Err(FailureKind::Other));
+    assert_eq!(find("latset").await, Err(FailureKind::UnknownManifest));
+}
+
+#[tokio::test]
+async fn a_password_is_checked_with_the_registry() {
+    let (addr, _server) = registry().await;
+    let registry = addr.parse().unwrap();
+    assert_eq!(verify(&registry, &login("right")).await, Ok(()));
+    assert_eq!(verify(&registry, &login("wrong")).await.unwrap_err().kind, FailureKind::Denied);
+}
+
+#[tokio::test]
+async fn a_registry_tells_how_long_to_wait() {
+    let (addr, _server) = registry().await;
+    for (tag, seconds) in [("busy", Some(3600)), ("1", None)] {
+        let image = format!("{addr}/app:{tag}").parse().unwrap();
+        let pause = retry_after(&image, Some(&login("right"))).await;
+        assert_eq!(pause, seconds.map(Duration::from_secs));
+    }
+    let until = |time: &str| {
+        let date = |time: &str| format!("Fri, 15 Jan 2027 {time} GMT").parse().unwrap();
+        requested_pause(&HeaderMap::from_iter([
+            (DATE, date("08:00:00")),
+            (RETRY_AFTER, date(time)),
+        ]))
+    };
+    assert_eq!(until("08:02:00"), Some(Duration::from_secs(120)));
+    assert_eq!(until("07:00:00"), None);
 }
 
 #[test]
@@ -82,9 +133,13 @@ fn a_remote_registry_cannot_redirect_to_this_machine() {
 
 #[test]
 fn image_urls_match_dockers() {
-    let base_url = |image: &str| base_url(&image.parse().unwrap());
+    let base_url = |image: &str| {
+        let repository = LoginScope::of_image(&image.parse().unwrap());
+        Session::new(&repository, None).url(repository.path())
+    };
     for (image, expected) in [
         ("nginx:1.27", "https://registry-1.docker.io/v2/library/nginx"),
+        ("index.docker.io/nginx", "https://registry-1.docker.io/v2/library/nginx"),
         ("docker.io/me/app", "https://registry-1.docker.io/v2/me/app"),
         ("r.example:5000/a/b", "https://r.example:5000/v2/a/b"),
         ("localhost:5000/a", "http://localhost:5000/v2/a"),

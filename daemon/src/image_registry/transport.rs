@@ -1,9 +1,10 @@
 //! Fetches small documents over HTTP, with TLS unless the server is local.
 
 use crate::http_client::{BufferedResponse, exchange};
+use crate::image_registry::proxy;
 use anyhow::{Context, bail};
-use http::header::{AUTHORIZATION, HOST, LOCATION};
-use http::{HeaderMap, Request, Uri};
+use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST, LOCATION};
+use http::{HeaderMap, HeaderValue, Method, Request, Uri};
 use std::net::IpAddr;
 use std::sync::Arc;
 use tokio::net::TcpStream;
@@ -12,6 +13,7 @@ use tokio_rustls::rustls::crypto::aws_lc_rs;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
+use weft_cli::environment;
 
 /// System CA bundles of Debian-based and Red Hat-based distributions.
 const SYSTEM_CA_BUNDLES: [&str; 2] =
@@ -50,7 +52,7 @@ pub(super) async fn get(url: &Uri, headers: &HeaderMap) -> anyhow::Result<Buffer
     let first = url.authority().context("the address has no host")?.clone();
     let (mut url, mut headers) = (url.clone(), headers.clone());
     for _ in 0..=REDIRECTS {
-        let response = fetch(&url, &headers)
+        let response = fetch(&url, &headers, None)
             .await
             .with_context(|| format!("request to {} failed", url.authority().unwrap_or(&first)))?;
         if !response.status.is_redirection() {
@@ -75,25 +77,64 @@ pub(super) async fn get(url: &Uri, headers: &HeaderMap) -> anyhow::Result<Buffer
     bail!("{first} redirects too many times")
 }
 
-async fn fetch(url: &Uri, headers: &HeaderMap) -> anyhow::Result<BufferedResponse> {
+/// Posts a form. Follows no redirect, which would hand its secret to another server.
+///
+/// # Errors
+/// The server is unreachable or not trusted.
+pub(super) async fn post(url: &Uri, form: String) -> anyhow::Result<BufferedResponse> {
+    let kind = HeaderValue::from_static("application/x-www-form-urlencoded");
+    fetch(url, &HeaderMap::from_iter([(CONTENT_TYPE, kind)]), Some(form)).await
+}
+
+/// Fetches a document over plain HTTP, whatever the URL's scheme. Sends no credentials, and anybody
+/// on the path may have forged the response.
+///
+/// # Errors
+/// The server is unreachable.
+pub(super) async fn get_without_tls(url: &Uri) -> anyhow::Result<BufferedResponse> {
+    let host = url.host().context("the address has no host")?.trim_matches(['[', ']']);
+    let stream = TcpStream::connect((host, url.port_u16().unwrap_or(80))).await?;
+    exchange(stream, request(url, &HeaderMap::new(), None)?, BODY_MAX).await
+}
+
+async fn fetch(
+    url: &Uri,
+    headers: &HeaderMap,
+    body: Option<String>,
+) -> anyhow::Result<BufferedResponse> {
     let authority = url.authority().context("the address has no host")?;
     let host = authority.host().trim_matches(['[', ']']);
-    let plain = url.scheme_str() == Some("http");
-    if plain && !is_local(authority.as_str()) {
+    let (plain, local) = (url.scheme_str() == Some("http"), is_local(authority.as_str()));
+    if plain && !local {
         bail!("the response cannot be trusted without TLS");
     }
     let port = authority.port_u16().unwrap_or(if plain { 80 } else { 443 });
-    let stream = TcpStream::connect((host, port)).await?;
-    let mut request = Request::get(url.path_and_query().map_or("/", |path| path.as_str()))
-        .header(HOST, authority.as_str())
-        .body(String::new())?;
-    request.headers_mut().extend(headers.clone());
+    let stream = match proxy::select(host, port, environment::variable).filter(|_| !local) {
+        Some(proxy) => proxy::tunnel(&proxy, &format!("{}:{port}", authority.host())).await?,
+        None => TcpStream::connect((host, port)).await?,
+    };
+    let request = request(url, headers, body)?;
     if plain {
         return exchange(stream, request, BODY_MAX).await;
     }
     let connector = TlsConnector::from(Arc::new(tls(authority.as_str())?));
     let name = ServerName::try_from(host.to_owned())?;
     exchange(connector.connect(name, stream).await?, request, BODY_MAX).await
+}
+
+/// Builds a POST request if there is a body, and otherwise a GET request.
+fn request(
+    url: &Uri,
+    headers: &HeaderMap,
+    body: Option<String>,
+) -> anyhow::Result<Request<String>> {
+    let mut request = Request::builder()
+        .method(if body.is_some() { Method::POST } else { Method::GET })
+        .uri(url.path_and_query().map_or("/", |path| path.as_str()))
+        .header(HOST, url.authority().context("the address has no host")?.as_str())
+        .body(body.unwrap_or_default())?;
+    request.headers_mut().extend(headers.clone());
+    Ok(request)
 }
 
 /// Builds a TLS configuration that trusts the system CAs and this registry's CAs.

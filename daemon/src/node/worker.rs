@@ -1,5 +1,6 @@
 //! Builds, starts and stops the worker of this daemon.
 
+use crate::image_registry;
 use crate::node::handle::NodeHandle;
 use crate::node::node_file::NodeFile;
 use anyhow::Context;
@@ -198,6 +199,7 @@ impl NodeHandle {
             record: paths.state_dir.join("container-engine.json"),
             images: paths.state_dir.join("pulled-images.json"),
             image_limits: self.config.image_limits,
+            registries: image_registry::config(),
             iptables: IPTABLES,
             disk_space: DiskSpace::of,
             node: identity.node.to_string(),

@@ -28,6 +28,8 @@ pub(crate) struct State {
     pub(crate) networks: Vec<wire::Network>,
     /// Names and data of the created secrets. They are never listed.
     pub(crate) secrets: Vec<(String, Vec<u8>)>,
+    /// Its node runs a release that knows only one login for each registry.
+    pub(crate) without_scoped_logins: bool,
     pub(crate) tokens: Vec<wire::JoinToken>,
     /// Number of join requests that are still to be told to wait for approval.
     pub(crate) pending_joins: u32,

@@ -19,6 +19,7 @@ pub(super) fn register(fake: FakeCluster, state: &Shared) -> FakeCluster {
         .handles("ListNetworks", state.control(list_networks))
         .handles("RemoveNetwork", state.control(remove_network))
         .handles("CreateSecret", state.control(create_secret))
+        .fails("UpdateSecret", Status::not_found("there is no such secret"))
         .returns("ListSecrets", &wire::ListMaterialsResponse::default())
         .streams("ServiceLogs", &[log_line("hello", false), log_line("oh no", true)])
 }

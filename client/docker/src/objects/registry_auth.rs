@@ -1,8 +1,5 @@
-//! Stores the registry credentials that a client sends with a service, so that nodes can pull its
-//! image.
-//!
-//! In Swarm mode they belong to the service. Weft has one set of credentials per registry for the
-//! whole cluster.
+//! Passes on the registry credentials that a client sends with a service. As in Swarm mode, they
+//! belong to that service.
 
 use crate::cluster::Cluster;
 use crate::error::{ApiError, Result};
@@ -10,9 +7,10 @@ use axum::http::HeaderMap;
 use base64::Engine as _;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use serde::Deserialize;
-use tonic::{Code, Status};
+use weft_client::registry_login;
+use weft_proto::login::Credentials;
 use weft_proto::object::Data;
-use weft_proto::spec::{ImageRef, LOGIN_LABEL};
+use weft_proto::spec::ImageRef;
 use weft_proto::wire;
 
 const HEADER: &str = "X-Registry-Auth";
@@ -31,27 +29,23 @@ struct Login {
     registrytoken: String,
 }
 
-/// Stores the credentials in a service request's headers. Returns warnings.
-pub(super) async fn store_from_headers(
+/// Adds the credentials in a service request's headers to its spec. Returns warnings.
+pub(super) async fn attach(
     cluster: &Cluster,
     headers: &HeaderMap,
-    spec: &wire::ServiceSpec,
+    spec: &mut wire::ServiceSpec,
 ) -> Result<Vec<String>> {
-    let Some(login) = read(headers)? else {
+    let image = spec.task.as_mut().and_then(|task| task.image.as_mut());
+    let (Some(login), Some(image)) = (read(headers)?, image) else {
         return Ok(Vec::new());
     };
-    let image = spec.task.as_ref().and_then(|task| task.image.as_ref());
-    let image = image.and_then(|image| image.reference.parse::<ImageRef>().ok());
-    let Some((image, name)) = image.and_then(|image| Some((image.clone(), image.login_secret()?)))
-    else {
+    let Ok(reference) = image.reference.parse::<ImageRef>() else {
         return Ok(Vec::new());
     };
-    let registry = image.registry();
-    let text = match (&login.identitytoken, &login.username) {
-        (token, _) if !token.is_empty() => serde_json::json!({"identitytoken": token}),
-        (_, user) if !user.is_empty() => {
-            serde_json::json!({"username": user, "password": login.password})
-        }
+    let registry = reference.registry();
+    let credentials = match (&login.identitytoken, &login.username) {
+        (token, _) if !token.is_empty() => Credentials::token(token),
+        (_, user) if !user.is_empty() => Credentials::basic(user, &login.password),
         // A registry token would expire before most tasks start.
         _ => {
             return Ok(vec![format!(
@@ -60,15 +54,12 @@ pub(super) async fn store_from_headers(
             )]);
         }
     };
-    let data = Data::new(text.to_string().into_bytes());
-    match store(cluster, name.as_str(), registry, &data).await {
-        Ok(()) => Ok(Vec::new()),
-        // Nodes use the cluster's existing credentials.
-        Err(status) if status.code() == Code::PermissionDenied => {
-            Ok(vec![format!("the credentials for {registry} are not stored: {}", status.message())])
-        }
-        Err(status) => Err(status.into()),
-    }
+    let Some(node) = registry_login::older_node(cluster.control()).await? else {
+        image.login = Some(credentials.into());
+        return Ok(Vec::new());
+    };
+    registry_login::store_shared(cluster.control(), registry, &credentials).await?;
+    Ok(vec![registry_login::shared_warning(registry, &node)])
 }
 
 fn read(headers: &HeaderMap) -> Result<Option<Login>> {
@@ -92,31 +83,6 @@ fn read(headers: &HeaderMap) -> Result<Option<Login>> {
     let parts = [&login.username, &login.identitytoken, &login.registrytoken];
     let is_given = parts.iter().any(|text| !text.is_empty());
     Ok(is_given.then_some(login))
-}
-
-/// Updates or creates the secret with the credentials. Idempotent.
-async fn store(cluster: &Cluster, name: &str, registry: &str, data: &Data) -> Result<(), Status> {
-    let mut control = cluster.control();
-    let request = wire::UpdateMaterialRequest {
-        target: name.to_owned(),
-        data: data.bytes().to_vec(),
-        ..wire::UpdateMaterialRequest::default()
-    };
-    match control.update_secret(request).await {
-        Err(status) if status.code() == Code::NotFound => {}
-        response => return response.map(drop),
-    }
-    let label = wire::Label { key: LOGIN_LABEL.to_owned(), value: registry.to_owned() };
-    let request = wire::CreateMaterialRequest {
-        spec: Some(wire::MaterialSpec {
-            name: name.to_owned(),
-            labels: vec![label],
-            template: false,
-        }),
-        data: data.bytes().to_vec(),
-        request_id: String::new(),
-    };
-    control.create_secret(request).await.map(drop)
 }
 
 #[cfg(test)]

@@ -110,7 +110,7 @@ async fn create(
         let image = &sent.task_template.container_spec.image;
         spec.name = generated_name(image, cluster.now().as_millis().unsigned_abs());
     }
-    warnings.extend(registry_auth::store_from_headers(&cluster, &headers, &spec).await?);
+    warnings.extend(registry_auth::attach(&cluster, &headers, &mut spec).await?);
     let request = wire::CreateServiceRequest { spec: Some(spec), request_id: String::new() };
     let id = match cluster.control().create_service(request).await {
         Ok(response) => {
@@ -226,7 +226,7 @@ async fn update(
                 sent.apply_to(&stored, &mut warnings)?
             };
             stopped::keep_replicas(&service, &mut spec);
-            warnings.extend(registry_auth::store_from_headers(&cluster, &headers, &spec).await?);
+            warnings.extend(registry_auth::attach(&cluster, &headers, &mut spec).await?);
             write(&cluster, &service, spec, warnings).await
         };
         match written {

@@ -4,14 +4,13 @@ use anyhow::{Context as _, bail};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use std::collections::BTreeMap;
 use std::io::Write as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
+use weft_proto::login::{Credentials, HelperName, LoginScope};
 use zeroize::Zeroizing;
-
-/// Username that credential helpers return when they store a token instead of a password.
-const TOKEN_USER: &str = "<token>";
 
 /// A credentials file: `~/.docker/config.json`, or Podman's `auth.json`.
 #[derive(Debug, Default, Deserialize)]
@@ -35,24 +34,15 @@ struct Entry {
     token: String,
 }
 
-/// Output of a credential helper.
-#[derive(Deserialize)]
-struct HelperOutput {
-    #[serde(rename = "Username")]
-    username: String,
-    #[serde(rename = "Secret")]
-    secret: String,
-}
-
-/// Returns the credentials for a registry from the first file that has them, encoded as the content
-/// of the cluster's secret.
+/// Returns the credentials for a registry from the first file that has them. Those of a credential
+/// helper name it, so that nodes with the same helper can renew them.
 ///
 /// # Errors
 /// A file is invalid, or its credential helper fails.
 pub(super) fn find(
     files: &[PathBuf],
-    registry: &str,
-) -> anyhow::Result<Option<Zeroizing<Vec<u8>>>> {
+    registry: &LoginScope,
+) -> anyhow::Result<Option<Credentials>> {
     for path in files {
         let Ok(text) = std::fs::read(path).map(Zeroizing::new) else {
             continue;
@@ -68,35 +58,28 @@ pub(super) fn find(
     Ok(None)
 }
 
-/// Returns the registry name for a key of the file: `https://index.docker.io/v1/` is `docker.io`.
-fn registry_of(key: &str) -> &str {
-    let host = key.split_once("://").map_or(key, |(_, rest)| rest);
-    match host.split('/').next().unwrap_or(host) {
-        "index.docker.io" | "registry-1.docker.io" => "docker.io",
-        host => host,
-    }
-}
-
 fn login(
     file: CredentialsFile,
-    registry: &str,
-    ask: impl Fn(&str, &str) -> anyhow::Result<Option<HelperOutput>>,
-) -> anyhow::Result<Option<Zeroizing<Vec<u8>>>> {
-    let is_it = |key: &str| registry_of(key) == registry;
+    registry: &LoginScope,
+    ask: impl Fn(&HelperName, &str) -> anyhow::Result<Option<Credentials>>,
+) -> anyhow::Result<Option<Credentials>> {
+    let is_it = |key: &str| {
+        let host = key.split_once("://").map_or(key, |(_, rest)| rest).split('/').next();
+        host.and_then(|host| host.parse().ok()).as_ref() == Some(registry)
+    };
     let own = file.helpers.iter().find(|(key, _)| is_it(key));
     let found = file.auths.iter().find(|(key, _)| is_it(key));
-    let known = found.map_or(registry, |(key, _)| key.as_str());
+    let address = registry.server_address();
+    let known = found.map_or(address.as_str(), |(key, _)| key.as_str());
     let helper = match own {
         Some((key, helper)) => Some((helper, key.as_str())),
         None => file.store.as_ref().map(|store| (store, known)),
     };
-    if let Some((helper, key)) = helper
-        && let Some(kept) = ask(helper, key)?
-    {
-        return Ok(Some(match kept.username.as_str() {
-            TOKEN_USER => encode(&[("identitytoken", &kept.secret)])?,
-            user => encode(&[("username", user), ("password", &kept.secret)])?,
-        }));
+    if let Some((helper, key)) = helper.filter(|(helper, _)| !helper.is_empty()) {
+        let helper: HelperName = helper.parse()?;
+        if let Some(kept) = ask(&helper, key)? {
+            return Ok(Some(Credentials { helper: Some(helper), ..kept }));
+        }
     }
     let Some((_, entry)) = found.filter(|(_, entry)| !entry.auth.is_empty()) else {
         return Ok(None);
@@ -106,22 +89,14 @@ fn login(
     let (user, password) = text.split_once(':').context("it has no password")?;
     let password = password.trim_end_matches('\0');
     Ok(Some(match entry.token.as_str() {
-        "" => encode(&[("username", user), ("password", password)])?,
-        token => encode(&[("identitytoken", token)])?,
+        "" => Credentials::basic(user, password),
+        token => Credentials::token(token),
     }))
 }
 
-fn encode(fields: &[(&str, &str)]) -> anyhow::Result<Zeroizing<Vec<u8>>> {
-    let fields: BTreeMap<_, _> = fields.iter().copied().collect();
-    Ok(Zeroizing::new(serde_json::to_vec(&fields)?))
-}
-
 /// Runs a credential helper; returns `None` if it has no credentials for this registry.
-fn run_helper(name: &str, key: &str) -> anyhow::Result<Option<HelperOutput>> {
-    if Path::new(name).components().count() != 1 {
-        bail!("invalid helper {name:?}: expected a name such as pass");
-    }
-    let program = format!("docker-credential-{name}");
+fn run_helper(name: &HelperName, key: &str) -> anyhow::Result<Option<Credentials>> {
+    let program = name.program();
     let mut child = Command::new(&program)
         .arg("get")
         .stdin(Stdio::piped())
@@ -140,8 +115,10 @@ fn run_helper(name: &str, key: &str) -> anyhow::Result<Option<HelperOutput>> {
         }
         bail!("{program} fails: {}", message.trim());
     }
-    let kept = serde_json::from_slice(&message);
-    Ok(Some(kept.with_context(|| format!("{program} returned no credentials"))?))
+    // Some helpers respond with empty fields for a registry that they do not know.
+    serde_json::from_slice::<IgnoredAny>(&message)
+        .with_context(|| format!("{program} returned no credentials"))?;
+    Ok(Credentials::from_helper_output(&message))
 }
 
 #[cfg(test)]
@@ -150,13 +127,12 @@ mod tests {
 
     fn found(file: &str, registry: &str) -> Option<serde_json::Value> {
         let file = serde_json::from_str(file).unwrap();
-        let ask = |helper: &str, key: &str| {
-            let has = helper == "pass" && key == "r.example";
-            Ok(has
-                .then(|| HelperOutput { username: TOKEN_USER.to_owned(), secret: "t".to_owned() }))
+        let ask = |helper: &HelperName, key: &str| {
+            let has = helper.program() == "docker-credential-pass" && key == "r.example";
+            Ok(has.then(|| Credentials::token("t")))
         };
-        let login = login(file, registry, ask).unwrap()?;
-        Some(serde_json::from_slice(&login).unwrap())
+        let login = login(file, &registry.parse().unwrap(), ask).unwrap()?;
+        Some(serde_json::to_value(&login).unwrap())
     }
 
     #[test]
@@ -166,6 +142,8 @@ mod tests {
             ("https://index.docker.io/v1/", "docker.io"),
             ("https://r.example:5000/v2/", "r.example:5000"),
             ("r.example:5000", "r.example:5000"),
+            ("GHCR.io", "ghcr.io"),
+            ("https://index.docker.io/v1/", "index.docker.io"),
         ] {
             let file = format!(r#"{{"auths": {{"{key}": {{"auth": "{auth}"}}}}}}"#);
             let login = found(&file, registry).unwrap();
@@ -182,6 +160,7 @@ mod tests {
             r#"{"credHelpers": {"r.example": "pass"}}"#,
         ] {
             assert_eq!(found(file, "r.example").unwrap()["identitytoken"], "t");
+            assert_eq!(found(file, "r.example").unwrap()["helper"], "pass");
             assert_eq!(found(file, "other.example"), None);
         }
     }

@@ -1,22 +1,25 @@
-//! `weft registry`: manages the cluster's registry credentials.
+//! `weft registry`: manages the registry logins that all services share.
 //!
-//! Credentials are stored as a secret whose name is derived from the registry's. They are therefore
+//! A login is stored as a secret whose name is derived from the registry's. It is therefore
 //! encrypted at rest, never returned by the API, and sent only to nodes that run images from that
 //! registry.
 
 mod docker_credentials;
+mod service_logins;
+
+pub(crate) use service_logins::attach as attach_logins;
 
 use crate::cli_context::CliContext;
-use crate::{environment, fetch, output};
+use crate::{fetch, output};
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
 use std::collections::BTreeSet;
 use std::io::Read;
-use weft_client::{Client, Control, is_denied};
-use weft_proto::object::Data;
-use weft_proto::spec::{
-    ImageRef, LOGIN_LABEL, LOGIN_PREFIX, SecretOrConfigKind, SecretOrConfigName, login_secret,
-};
+use tonic::Response;
+use weft_client::{Client, Control, registry_login};
+use weft_proto::login::{Credentials, HelperName, LoginScope};
+use weft_proto::object::SecretOrConfig;
+use weft_proto::spec::SecretOrConfigKind;
 use weft_proto::wire;
 
 /// Maximum length of a password or token in bytes.
@@ -37,7 +40,8 @@ pub(crate) enum RegistryCommand {
 /// The registry argument of `login` and `logout`.
 #[derive(Debug, Args)]
 pub(crate) struct RegistryArgs {
-    /// Registry host as it appears in image names, e.g. registry.example:5000
+    /// Registry host as it appears in image names, e.g. registry.example:5000; with a path, e.g.
+    /// ghcr.io/team, only the repositories at and below it
     #[arg(value_name = "REGISTRY", default_value = "docker.io")]
     registry: String,
 }
@@ -48,173 +52,102 @@ pub(crate) struct LoginArgs {
     #[command(flatten)]
     target: RegistryArgs,
     /// Username
-    #[arg(short, long, value_name = "NAME")]
-    username: String,
+    #[arg(short, long, value_name = "NAME", required_unless_present = "credential_helper")]
+    username: Option<String>,
     /// Take the password from standard input
-    #[arg(long, required = true)]
+    #[arg(long, required_unless_present = "credential_helper")]
     password_stdin: bool,
-}
-
-impl RegistryArgs {
-    fn secret(&self) -> anyhow::Result<SecretOrConfigName> {
-        login_secret(&self.registry).with_context(|| {
-            format!(
-                "invalid registry {:?}: expected a name like registry.example:5000",
-                self.registry
-            )
-        })
-    }
+    /// Have nodes run docker-credential-NAME for fresh credentials at each pull, e.g. ecr-login
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["username", "password_stdin"])]
+    credential_helper: Option<HelperName>,
+    /// Store the login without checking it with the registry
+    #[arg(long)]
+    no_verify: bool,
 }
 
 pub(super) async fn run(context: &CliContext, command: RegistryCommand) -> anyhow::Result<()> {
     match command {
-        RegistryCommand::Login(args) => login(context, &args).await,
-        RegistryCommand::Logout(target) => {
-            let name = target.secret()?.to_string();
-            let client = context.connect().await?;
-            if !is_known(&client, &name).await? {
+        RegistryCommand::Login(args) => login(context, args).await,
+        RegistryCommand::Logout(target) => logout(context, &target.registry).await,
+        RegistryCommand::Ls => {
+            let secrets = secrets(&context.connect().await?).await?;
+            let scopes: BTreeSet<_> =
+                secrets.iter().filter_map(SecretOrConfig::login_scope).collect();
+            scopes.iter().try_for_each(|scope| output::text(scope.as_str()))
+        }
+    }
+}
+
+async fn login(context: &CliContext, args: LoginArgs) -> anyhow::Result<()> {
+    let registry = args.target.registry;
+    let scope: LoginScope = registry.parse()?;
+    let credentials = &match args.username {
+        Some(username) => credentials(&username, std::io::stdin().lock())?,
+        None => Credentials { helper: args.credential_helper, ..Credentials::default() },
+    };
+    let client = context.connect().await?;
+    let request = wire::LoginRegistryRequest {
+        registry: registry.clone(),
+        credentials: Some(credentials.clone().into()),
+        no_verify: args.no_verify,
+        request_id: context.request_id(),
+    };
+    let log_in = |mut control: Control| {
+        let request = request.clone();
+        async move { control.login_registry(request).await }
+    };
+    match client.retry(log_in).await {
+        Ok(response) => output::warnings(&response.warnings),
+        Err(error) if error.is_unimplemented() => {
+            if !scope.is_registry() || credentials.helper.is_some() {
                 bail!(
-                    "the cluster has no credentials for {}: see \"weft registry ls\"",
-                    target.registry
+                    "this manager runs an older release, which only knows passwords for whole \
+                     registries: upgrade it first"
                 );
             }
-            let request =
-                wire::RemoveMaterialRequest { target: name, request_id: context.request_id() };
-            let remove = |mut control: Control| {
-                let request = request.clone();
-                async move { control.remove_secret(request).await }
+            // That release looks for the spelling of the image's name.
+            let spelled =
+                &if registry.contains('/') { scope.to_string() } else { registry.clone() };
+            let store = |control| async move {
+                registry_login::store_shared(control, spelled, credentials).await.map(Response::new)
             };
-            client.retry(remove).await?;
-            output::text(&target.registry)
+            client.retry(store).await?;
         }
-        RegistryCommand::Ls => {
-            let client = context.connect().await?;
-            let secrets =
-                fetch::secrets_or_configs(&client, SecretOrConfigKind::Secret, "").await?;
-            let logins = secrets.iter().filter_map(|(secret, _)| {
-                let name = secret.spec.name.as_str().strip_prefix(LOGIN_PREFIX)?;
-                Some(secret.spec.labels.get(LOGIN_LABEL).map_or(name, String::as_str))
-            });
-            for registry in logins {
-                output::text(registry)?;
-            }
-            Ok(())
-        }
+        Err(error) => return Err(error.into()),
     }
+    output::text(&registry)
 }
 
-async fn login(context: &CliContext, args: &LoginArgs) -> anyhow::Result<()> {
-    let data = credentials(&args.username, std::io::stdin().lock())?;
+/// Removes a login under every spelling of its registry.
+async fn logout(context: &CliContext, registry: &str) -> anyhow::Result<()> {
+    let scope = Some(registry.parse::<LoginScope>()?);
     let client = context.connect().await?;
-    put(context, &client, &args.target, &data).await?;
-    output::text(&args.target.registry)
-}
-
-/// Stores the user's credentials for an image's registry in the cluster, for
-/// `--with-registry-auth`.
-///
-/// # Errors
-/// The user has no credentials for that registry, or no permission to store them.
-pub(crate) async fn send_credentials(
-    context: &CliContext,
-    client: &Client,
-    image: &ImageRef,
-) -> anyhow::Result<()> {
-    let registry = image.registry();
-    if !send_if_known(context, client, registry).await? {
-        bail!(
-            "you are not logged in to {registry}: run \"docker login {registry}\", or \"weft \
-             registry login {registry}\" without --with-registry-auth"
-        );
+    let mut logins = secrets(&client).await?;
+    logins.retain(|secret| secret.login_scope() == scope);
+    if logins.is_empty() {
+        bail!("the cluster has no credentials for {registry}: see \"weft registry ls\"");
     }
-    Ok(())
-}
-
-/// Stores the user's credentials for several registries in the cluster. Many images are public, so
-/// missing credentials are only a warning.
-///
-/// # Errors
-/// Credentials cannot be read, or the cluster is unreachable.
-pub(crate) async fn send_all_credentials(
-    context: &CliContext,
-    client: &Client,
-    registries: &BTreeSet<String>,
-) -> anyhow::Result<()> {
-    for registry in registries {
-        match send_if_known(context, client, registry).await {
-            Ok(true) => {}
-            Ok(false) => eprintln!(
-                "weft: you are not logged in to {registry}: its images are pulled with the \
-                 cluster's credentials, if any"
-            ),
-            // Users restricted to a stack are denied, but an admin may already have stored
-            // credentials.
-            Err(error) if is_denied(&error) => {
-                eprintln!("weft: the cluster rejected your credentials for {registry}: {error}");
-            }
-            Err(error) => return Err(error),
-        }
+    for login in logins {
+        let request = wire::RemoveMaterialRequest {
+            target: login.id.to_string(),
+            request_id: context.request_id(),
+        };
+        let remove = |mut control: Control| {
+            let request = request.clone();
+            async move { control.remove_secret(request).await }
+        };
+        client.retry(remove).await?;
     }
-    Ok(())
+    output::text(registry)
 }
 
-/// Stores the user's credentials for a registry in the cluster; returns false if there are none.
-async fn send_if_known(
-    context: &CliContext,
-    client: &Client,
-    registry: &str,
-) -> anyhow::Result<bool> {
-    let Some(login) = docker_credentials::find(&environment::credential_files(), registry)? else {
-        return Ok(false);
-    };
-    let registry = registry.to_owned();
-    let data = Data::new(login.to_vec());
-    put(context, client, &RegistryArgs { registry }, &data).await?;
-    Ok(true)
+async fn secrets(client: &Client) -> anyhow::Result<Vec<SecretOrConfig>> {
+    let listed = fetch::secrets_or_configs(client, SecretOrConfigKind::Secret, "").await?;
+    Ok(listed.into_iter().map(|(secret, _)| secret).collect())
 }
 
-/// Creates or replaces the cluster's credentials for a registry.
-async fn put(
-    context: &CliContext,
-    client: &Client,
-    target: &RegistryArgs,
-    data: &Data,
-) -> anyhow::Result<()> {
-    let name = target.secret()?.to_string();
-    let known = is_known(client, &name).await?;
-    let request_id = context.request_id();
-    let put = |mut control: Control| {
-        let (data, request_id) = (data.bytes().to_vec(), request_id.clone());
-        let (name, registry) = (name.clone(), target.registry.clone());
-        async move {
-            if known {
-                let request =
-                    wire::UpdateMaterialRequest { target: name, data, labels: None, request_id };
-                return control.update_secret(request).await.map(drop_answer);
-            }
-            let label = wire::Label { key: LOGIN_LABEL.to_owned(), value: registry };
-            let spec = wire::MaterialSpec { name, labels: vec![label], template: false };
-            let request = wire::CreateMaterialRequest { spec: Some(spec), data, request_id };
-            control.create_secret(request).await.map(drop_answer)
-        }
-    };
-    client.retry(put).await?;
-    Ok(())
-}
-
-async fn is_known(client: &Client, name: &str) -> anyhow::Result<bool> {
-    Ok(fetch::secrets_or_configs(client, SecretOrConfigKind::Secret, "")
-        .await?
-        .iter()
-        .any(|(secret, _)| secret.spec.name.as_str() == name))
-}
-
-fn drop_answer<T>(response: tonic::Response<T>) -> tonic::Response<()> {
-    response.map(drop)
-}
-
-/// Reads the password, strips the trailing newline, and builds the content of the secret.
-fn credentials(username: &str, input: impl Read) -> anyhow::Result<Data> {
+/// Reads the password, and strips the trailing newline.
+fn credentials(username: &str, input: impl Read) -> anyhow::Result<Credentials> {
     let mut password = zeroize::Zeroizing::new(String::new());
     input
         .take(PASSWORD_MAX)
@@ -224,8 +157,7 @@ fn credentials(username: &str, input: impl Read) -> anyhow::Result<Data> {
     if password.is_empty() {
         bail!("the password is empty: write it to standard input");
     }
-    let login = serde_json::json!({ "username": username, "password": password });
-    Ok(Data::new(serde_json::to_vec(&login)?))
+    Ok(Credentials::basic(username, password))
 }
 
 #[cfg(test)]
@@ -234,9 +166,8 @@ mod tests {
 
     #[test]
     fn the_trailing_newline_is_stripped_from_a_password() {
-        let data = credentials("me", &b"pass word\r\n"[..]).unwrap();
-        let login: serde_json::Value = serde_json::from_slice(data.bytes()).unwrap();
-        assert_eq!(login["password"], "pass word");
+        let login = credentials("me", &b"pass word\r\n"[..]).unwrap();
+        assert_eq!(login.password.unwrap(), "pass word");
         assert!(credentials("me", &b"\n"[..]).is_err());
     }
 }

@@ -105,8 +105,8 @@ pub(crate) struct CreateArgs {
     /// Service mode
     #[arg(long, value_enum, value_name = "MODE", default_value = "replicated")]
     mode: Mode,
-    /// Send your "docker login" credentials for the image's registry to the cluster (see also "weft
-    /// registry login")
+    /// Store your "docker login" credentials for the image's registry with the service (see also
+    /// "weft registry login")
     #[arg(long)]
     with_registry_auth: bool,
     #[command(flatten)]
@@ -198,13 +198,13 @@ fn generated_name() -> String {
 pub(super) async fn run(context: &CliContext, mut args: CreateArgs) -> anyhow::Result<()> {
     let wait = std::mem::take(&mut args.wait);
     let with_login = args.with_registry_auth;
-    let spec = spec(args, &environment::variable, generated_name)?;
+    let mut spec = spec(args, &environment::variable, generated_name)?;
     let env = spec.task.as_ref().map(|task| task.env.as_slice());
     if let Some(warning) = env::warning(env.unwrap_or_default()) {
         eprintln!("weft: {warning}");
     }
     let client = context.connect().await?;
-    image::send_credentials(context, &client, &spec, with_login).await?;
+    image::attach_login(&client, &mut spec, with_login).await?;
     let request = wire::CreateServiceRequest { spec: Some(spec), request_id: context.request_id() };
     let create = |mut control: Control| {
         let request = request.clone();
@@ -214,7 +214,7 @@ pub(super) async fn run(context: &CliContext, mut args: CreateArgs) -> anyhow::R
     let service = Service::try_from(response.service.unwrap_or_default())?;
     output::text(service.id.as_str())?;
     output::warnings(&response.warnings);
-    image::warn_if_unresolved(service.spec.task.image.as_ref(), None);
+    image::warn_if_unresolved(service.spec.task.image.as_ref(), None, &response.warnings);
     if let Some(note) = render::first_run(&service, context.now()) {
         eprintln!("weft: {note}");
     }

@@ -1,39 +1,54 @@
 //! Handles a service's image: sends registry credentials, and warns if nodes may run different
 //! versions.
 
-use crate::cli_context::CliContext;
 use crate::command::registry;
-use anyhow::Context as _;
+use anyhow::bail;
 use weft_client::Client;
 use weft_proto::spec::{Image, PullPolicy};
 use weft_proto::wire;
 
-/// Stores the user's credentials for the image's registry in the cluster, if `asked`.
+/// Adds the user's credentials for the image's registry to a spec, if `asked`.
 ///
 /// # Errors
 /// The service has no image, or the user has no credentials.
-pub(super) async fn send_credentials(
-    context: &CliContext,
+pub(super) async fn attach_login(
     client: &Client,
-    spec: &wire::ServiceSpec,
+    spec: &mut wire::ServiceSpec,
     asked: bool,
 ) -> anyhow::Result<()> {
     if !asked {
         return Ok(());
     }
-    let image = spec
-        .task
-        .as_ref()
-        .and_then(|task| task.image.as_ref())
-        .context("--with-registry-auth is for images: specify one with --image")?;
-    registry::send_credentials(context, client, &image.reference.parse()?).await
+    if spec.task.as_ref().is_none_or(|task| task.image.is_none()) {
+        bail!("--with-registry-auth is for images: specify one with --image");
+    }
+    if let Some(registry) = registry::attach_logins(client, vec![spec]).await?.first() {
+        bail!(
+            "you are not logged in to {registry}: run \"docker login {registry}\", or \"weft \
+             registry login {registry}\" without --with-registry-auth"
+        );
+    }
+    Ok(())
 }
 
-/// Warns if no manager could resolve the image's digest. `before` is the image that it replaces.
-pub(super) fn warn_if_unresolved(image: Option<&Image>, before: Option<&Image>) {
-    if let Some(warning) = image.filter(|_| image != before).and_then(unresolved_warning) {
+/// Warns if no manager could resolve the image's digest, unless one of the manager's `warnings`
+/// gives the reason. `before` is the image that it replaces.
+pub(super) fn warn_if_unresolved(
+    image: Option<&Image>,
+    before: Option<&Image>,
+    warnings: &[String],
+) {
+    let changed = image.filter(|_| image != before);
+    let unexplained = changed.filter(|image| !is_explained(image, warnings));
+    if let Some(warning) = unexplained.and_then(unresolved_warning) {
         eprintln!("Warning: {warning}");
     }
+}
+
+fn is_explained(image: &Image, warnings: &[String]) -> bool {
+    let reference = &image.reference;
+    let names = [format!("image {reference}"), format!("registry {}", reference.registry())];
+    warnings.iter().any(|warning| names.iter().all(|name| warning.contains(name)))
 }
 
 fn unresolved_warning(image: &Image) -> Option<String> {

@@ -65,8 +65,8 @@ pub(crate) struct UpdateArgs {
     /// shell, but nothing is expanded
     #[arg(long, value_name = "ARGS", allow_hyphen_values = true, conflicts_with = "command")]
     args: Option<Words>,
-    /// Send your "docker login" credentials for the image's registry to the cluster (see also "weft
-    /// registry login")
+    /// Store your "docker login" credentials for the image's registry with the service (see also
+    /// "weft registry login")
     #[arg(long)]
     with_registry_auth: bool,
     #[command(flatten)]
@@ -123,11 +123,11 @@ pub(super) async fn run(context: &CliContext, mut args: UpdateArgs) -> anyhow::R
     let resolve_image = args.flags.has_image();
     let (old, _) = fetch::service(&client, &args.target).await?;
     let names = network_names(&client).await?;
-    let (spec, warnings) = spec(&old, args, &names, &environment::variable)?;
+    let (mut spec, warnings) = spec(&old, args, &names, &environment::variable)?;
     for warning in &warnings.0 {
         eprintln!("weft: {warning}");
     }
-    image::send_credentials(context, &client, &spec, with_login).await?;
+    image::attach_login(&client, &mut spec, with_login).await?;
     let request = wire::UpdateServiceRequest {
         target: old.id.to_string(),
         // Optimistic locking: a concurrent change makes this one fail.
@@ -146,7 +146,7 @@ pub(super) async fn run(context: &CliContext, mut args: UpdateArgs) -> anyhow::R
     output::text(service.id.as_str())?;
     output::warnings(&response.warnings);
     let before = old.spec.task.image.as_ref();
-    image::warn_if_unresolved(service.spec.task.image.as_ref(), before);
+    image::warn_if_unresolved(service.spec.task.image.as_ref(), before, &response.warnings);
     if rebalance {
         let name = &service.spec.name;
         let note = match response.moving {

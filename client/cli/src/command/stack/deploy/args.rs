@@ -40,7 +40,7 @@ pub(crate) struct DeployArgs {
     /// When to query the registry to resolve image digests
     #[arg(long, value_enum, value_name = "WHEN", default_value = "changed")]
     pub(super) resolve_image: ResolveImage,
-    /// Send your "docker login" credentials for the images' registries to the cluster (see also
+    /// Store your "docker login" credentials for the images' registries with the services (see also
     /// "weft registry login")
     #[arg(long)]
     pub(super) with_registry_auth: bool,

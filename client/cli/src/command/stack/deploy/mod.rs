@@ -3,13 +3,13 @@
 mod args;
 mod deployment;
 mod moved_tags;
+mod logins;
 mod prune;
 mod services;
 
 pub(super) use args::DeployArgs;
 
 use crate::cli_context::CliContext;
-use crate::command::registry;
 use crate::command::stack::deploy::deployment::Deployment;
 use crate::command::stack::deploy::services::Rollout;
 use crate::command::stack::diff::Cluster;
@@ -18,9 +18,7 @@ use crate::command::stack::requests::Requests;
 use std::collections::{BTreeMap, BTreeSet};
 use weft_client::{Client, RequestError};
 use weft_proto::object::{Node, NodeState};
-use weft_proto::spec::ImageRef;
 use weft_proto::wire;
-use weft_stack::Stack;
 
 /// Maximum number of attempts when a deployment conflicts with concurrent changes.
 const ATTEMPTS: usize = 20;
@@ -28,7 +26,7 @@ const ATTEMPTS: usize = 20;
 pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Result<()> {
     let project = args.files.read(false)?;
     files::print_hints(&project.hints);
-    let stack = project.stack(args.stack.as_str(), &args.profile, files::SOURCES)?;
+    let mut stack = project.stack(args.stack.as_str(), &args.profile, files::SOURCES)?;
     files::print_hints(&stack.hints);
     if let Some(name) = project.name().filter(|name| *name != stack.name) {
         eprintln!(
@@ -37,6 +35,9 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
         );
     }
     let client = context.connect().await?;
+    if args.with_registry_auth && !args.dry_run {
+        logins::attach(&client, &mut stack).await?;
+    }
     let mut deployment = Deployment {
         requests: Requests { context, client: &client },
         cluster: Cluster::fetch(&client, &stack).await?,
@@ -49,10 +50,6 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
     deployment.check()?;
     for hint in deployment.cluster.volume_hints(&stack) {
         eprintln!("weft: {hint}");
-    }
-    if args.with_registry_auth && !args.dry_run {
-        // Do this first: managers query the registries for the digests of new images.
-        registry::send_all_credentials(context, &client, &registries(&stack)).await?;
     }
     let mut attempt = 1;
     let rollout = loop {
@@ -78,6 +75,7 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
 async fn apply(deployment: &mut Deployment<'_>) -> anyhow::Result<Rollout> {
     deployment.networks().await?;
     deployment.files().await?;
+    deployment.renew_logins().await?;
     // First, because new services may need the same ports and data.
     deployment.retire_leftovers().await?;
     deployment.services().await
@@ -85,17 +83,6 @@ async fn apply(deployment: &mut Deployment<'_>) -> anyhow::Result<Rollout> {
 
 fn is_overtaken(error: &anyhow::Error) -> bool {
     error.downcast_ref::<RequestError>().is_some_and(RequestError::is_overtaken)
-}
-
-/// Returns the registries of all images in a stack.
-fn registries(stack: &Stack) -> BTreeSet<String> {
-    stack
-        .services
-        .iter()
-        .filter_map(|service| service.spec.task.as_ref())
-        .filter_map(|task| task.image.as_ref()?.reference.parse::<ImageRef>().ok())
-        .map(|image| image.registry().to_owned())
-        .collect()
 }
 
 /// Checks whether tasks can run on more than one node.

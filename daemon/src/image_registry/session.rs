@@ -1,0 +1,95 @@
+//! Sends requests to one registry, and authenticates when it asks for that.
+
+use crate::http_client::BufferedResponse;
+use crate::image_registry::challenge::Challenge;
+use crate::image_registry::{challenge, transport};
+use anyhow::Context;
+use http::header::{ACCEPT, AUTHORIZATION, WWW_AUTHENTICATE};
+use http::uri::Authority;
+use http::{HeaderMap, HeaderValue, StatusCode, Uri};
+use weft_proto::login::{Credentials, LoginScope};
+
+/// Accepted manifest types: multi-architecture indexes and single images.
+const MANIFESTS: &str = "application/vnd.oci.image.index.v1+json, \
+    application/vnd.docker.distribution.manifest.list.v2+json, \
+    application/vnd.oci.image.manifest.v1+json, \
+    application/vnd.docker.distribution.manifest.v2+json";
+/// Docker Hub's name in image references, and the host of its registry.
+const DOCKER_HUB: (&str, &str) = ("docker.io", "registry-1.docker.io");
+
+/// Requests to a registry with the same credentials.
+pub(super) struct Session<'a> {
+    registry: LoginScope,
+    login: Option<&'a Credentials>,
+    headers: HeaderMap,
+}
+
+impl<'a> Session<'a> {
+    pub(super) fn new(scope: &LoginScope, login: Option<&'a Credentials>) -> Self {
+        let headers = HeaderMap::from_iter([(ACCEPT, HeaderValue::from_static(MANIFESTS))]);
+        Self { registry: scope.registry(), login, headers }
+    }
+
+    /// Returns the URL of a path in the registry's API. As in Docker, only local registries are
+    /// reached without TLS.
+    pub(super) fn url(&self, path: &str) -> String {
+        let (hub, hub_host) = DOCKER_HUB;
+        match self.registry.as_str() {
+            registry if registry == hub => format!("https://{hub_host}/v2/{path}"),
+            registry if transport::is_local(registry) => format!("http://{registry}/v2/{path}"),
+            registry => format!("https://{registry}/v2/{path}"),
+        }
+    }
+
+    /// Fetches a document. If the registry's token server refuses, the response is that server's.
+    ///
+    /// # Errors
+    /// The registry is unreachable, or does not follow the protocol.
+    pub(super) async fn get(&mut self, path: &str) -> anyhow::Result<BufferedResponse> {
+        let url: Uri = self.url(path).parse()?;
+        let response = transport::get(&url, &self.headers).await?;
+        let asked = response.headers.get(WWW_AUTHENTICATE);
+        let Some(asked) = asked.filter(|_| response.status == StatusCode::UNAUTHORIZED) else {
+            return Ok(response);
+        };
+        let authorization = match (Challenge::parse(asked.to_str()?)?, self.basic()?) {
+            (Challenge::Basic, Some(basic)) => basic,
+            (Challenge::Basic, None) => return Ok(response),
+            (Challenge::Bearer(url), basic) => {
+                let granted = self.request_token(&url, basic).await?;
+                if !granted.status.is_success() {
+                    return Ok(granted);
+                }
+                challenge::bearer(&granted.body)?
+            }
+        };
+        self.headers.insert(AUTHORIZATION, authorization);
+        transport::get(&url, &self.headers).await
+    }
+
+    fn basic(&self) -> anyhow::Result<Option<HeaderValue>> {
+        let both =
+            self.login.and_then(|login| login.username.as_ref().zip(login.password.as_ref()));
+        both.map(|(user, password)| challenge::basic(user, password)).transpose()
+    }
+
+    async fn request_token(
+        &self,
+        url: &Uri,
+        basic: Option<HeaderValue>,
+    ) -> anyhow::Result<BufferedResponse> {
+        let server = url.authority().map_or("", Authority::as_str);
+        transport::check_redirect(self.registry.as_str(), server)?;
+        let Some(token) = self.login.and_then(|login| login.identity_token.as_ref()) else {
+            let headers = HeaderMap::from_iter(basic.map(|basic| (AUTHORIZATION, basic)));
+            return transport::get(url, &headers).await;
+        };
+        let form = challenge::refresh_form(url, token);
+        let mut response = transport::post(url, form).await.context("cannot renew the token")?;
+        // OAuth reports an expired token as a bad request.
+        if response.status == StatusCode::BAD_REQUEST {
+            response.status = StatusCode::UNAUTHORIZED;
+        }
+        Ok(response)
+    }
+}
