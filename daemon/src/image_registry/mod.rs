@@ -93,12 +93,11 @@ async fn verify(registry: &LoginScope, login: &Credentials) -> Result<(), Failur
 
 /// Asks a registry that has just turned a pull away how long to wait.
 async fn retry_after(image: &ImageRef, login: Option<&Credentials>) -> Option<Duration> {
-    let (mut session, path) =
-        (Session::new(&LoginScope::of_image(image), login), manifest_path(image));
-    let response = match session.get(&path).await {
+    let (repository, path) = (LoginScope::of_image(image), manifest_path(image));
+    let response = match Session::new(&repository, login).get(&path).await {
         Ok(response) => response,
         // The engine may know it as an insecure registry.
-        Err(_) => transport::get_without_tls(&session.url(&path).parse().ok()?).await.ok()?,
+        Err(_) => Session::without_tls(&repository).get(&path).await.ok()?,
     };
     requested_pause(&response.headers)
 }

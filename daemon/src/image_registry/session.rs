@@ -22,12 +22,18 @@ pub(super) struct Session<'a> {
     registry: LoginScope,
     login: Option<&'a Credentials>,
     headers: HeaderMap,
+    without_tls: bool,
 }
 
 impl<'a> Session<'a> {
     pub(super) fn new(scope: &LoginScope, login: Option<&'a Credentials>) -> Self {
         let headers = HeaderMap::from_iter([(ACCEPT, HeaderValue::from_static(MANIFESTS))]);
-        Self { registry: scope.registry(), login, headers }
+        Self { registry: scope.registry(), login, headers, without_tls: false }
+    }
+
+    /// A session over plain HTTP. It has no credentials, since anybody on the path may respond.
+    pub(super) fn without_tls(scope: &LoginScope) -> Self {
+        Self { without_tls: true, ..Self::new(scope, None) }
     }
 
     /// Returns the URL of a path in the registry's API. As in Docker, only local registries are
@@ -36,7 +42,9 @@ impl<'a> Session<'a> {
         let (hub, hub_host) = DOCKER_HUB;
         match self.registry.as_str() {
             registry if registry == hub => format!("https://{hub_host}/v2/{path}"),
-            registry if transport::is_local(registry) => format!("http://{registry}/v2/{path}"),
+            registry if self.without_tls || transport::is_local(registry) => {
+                format!("http://{registry}/v2/{path}")
+            }
             registry => format!("https://{registry}/v2/{path}"),
         }
     }
@@ -47,7 +55,7 @@ impl<'a> Session<'a> {
     /// The registry is unreachable, or does not follow the protocol.
     pub(super) async fn get(&mut self, path: &str) -> anyhow::Result<BufferedResponse> {
         let url: Uri = self.url(path).parse()?;
-        let response = transport::get(&url, &self.headers).await?;
+        let response = self.fetch(&url, &self.headers).await?;
         let asked = response.headers.get(WWW_AUTHENTICATE);
         let Some(asked) = asked.filter(|_| response.status == StatusCode::UNAUTHORIZED) else {
             return Ok(response);
@@ -64,7 +72,17 @@ impl<'a> Session<'a> {
             }
         };
         self.headers.insert(AUTHORIZATION, authorization);
-        transport::get(&url, &self.headers).await
+        self.fetch(&url, &self.headers).await
+    }
+
+    /// Only the registry itself is ever asked without TLS, whatever server its responses name.
+    async fn fetch(&self, url: &Uri, headers: &HeaderMap) -> anyhow::Result<BufferedResponse> {
+        let is_registry = url.authority().is_some_and(|server| server == self.registry.as_str());
+        if self.without_tls && is_registry {
+            transport::get_without_tls(url, headers).await
+        } else {
+            transport::get(url, headers).await
+        }
     }
 
     fn basic(&self) -> anyhow::Result<Option<HeaderValue>> {
@@ -82,7 +100,7 @@ impl<'a> Session<'a> {
         transport::check_redirect(self.registry.as_str(), server)?;
         let Some(token) = self.login.and_then(|login| login.identity_token.as_ref()) else {
             let headers = HeaderMap::from_iter(basic.map(|basic| (AUTHORIZATION, basic)));
-            return transport::get(url, &headers).await;
+            return self.fetch(url, &headers).await;
         };
         let form = challenge::refresh_form(url, token);
         let mut response = transport::post(url, form).await.context("cannot renew the token")?;

@@ -86,15 +86,18 @@ pub(super) async fn post(url: &Uri, form: String) -> anyhow::Result<BufferedResp
     fetch(url, &HeaderMap::from_iter([(CONTENT_TYPE, kind)]), Some(form)).await
 }
 
-/// Fetches a document over plain HTTP, whatever the URL's scheme. Sends no credentials, and anybody
-/// on the path may have forged the response.
+/// Fetches a document over plain HTTP, whatever the URL's scheme. Anybody on the path may read the
+/// request and forge the response.
 ///
 /// # Errors
 /// The server is unreachable.
-pub(super) async fn get_without_tls(url: &Uri) -> anyhow::Result<BufferedResponse> {
+pub(super) async fn get_without_tls(
+    url: &Uri,
+    headers: &HeaderMap,
+) -> anyhow::Result<BufferedResponse> {
     let host = url.host().context("the address has no host")?.trim_matches(['[', ']']);
     let stream = TcpStream::connect((host, url.port_u16().unwrap_or(80))).await?;
-    exchange(stream, request(url, &HeaderMap::new(), None)?, BODY_MAX).await
+    exchange(stream, request(url, headers, None)?, BODY_MAX).await
 }
 
 async fn fetch(

@@ -3,6 +3,7 @@
 use crate::api::feature_gate;
 use crate::request_context::Scope;
 use crate::store::State;
+use crate::volumes::SUPERSEDED;
 use std::collections::{BTreeMap, BTreeSet};
 use weft_proto::object::{Content, DataCopy, DataEpoch, Node, NodeState, Replica, Task};
 use weft_proto::spec::DataSource;
@@ -70,7 +71,7 @@ impl<'a> Copies<'a> {
         all.sort_by(|a, b| a.node.description.hostname.cmp(&b.node.description.hostname));
         let mut highest: BTreeMap<&Replica, (DataEpoch, usize)> = BTreeMap::new();
         for (index, copy) in all.iter().enumerate().filter(|(_, copy)| copy.counts()) {
-            for (replica, epoch) in &copy.epochs {
+            for (replica, epoch) in copy.epochs.iter().filter(|(_, epoch)| **epoch != SUPERSEDED) {
                 let known = highest.entry(replica).or_insert((*epoch, index));
                 *known = (*known).max((*epoch, index));
             }

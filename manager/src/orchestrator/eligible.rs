@@ -1,6 +1,7 @@
 //! Checks whether a node may run tasks of a service: availability, runtime, constraints, resources.
 
 use crate::store::State;
+use crate::volumes;
 use std::sync::Arc;
 use weft_proto::object::{Feature, Node, NodeState, Task};
 use weft_proto::spec::{Availability, TaskSpec};
@@ -38,7 +39,10 @@ pub(super) fn eviction(state: &State, task: &Task) -> Option<Eviction> {
             Availability::Drain => Some(Eviction::MustMove("its node is drained".to_owned())),
             Availability::Active | Availability::Pause => {
                 let requested = task.moving.then_some(Eviction::Rebalanced);
-                spec_mismatch(node, &task.spec).map(Eviction::MustMove).or(requested)
+                spec_mismatch(node, &task.spec)
+                    .or_else(|| volumes::misplaced(state, task))
+                    .map(Eviction::MustMove)
+                    .or(requested)
             }
         },
     }

@@ -7,6 +7,7 @@ use crate::orchestrator::replacement_order::exclusive_data;
 use crate::orchestrator::slot_history::{SlotHistory, may_have_run};
 use crate::store::State;
 use std::sync::Arc;
+use std::time::Duration;
 use weft_proto::addr::IngressSlice;
 use weft_proto::object::{Node, Task};
 use weft_proto::task_state::TaskState;
@@ -32,6 +33,13 @@ pub(super) fn may_start(builder: &mut PlanBuilder<'_>, history: &SlotHistory, ne
 pub(super) fn is_blocked(history: &SlotHistory, new: &Task) -> bool {
     let runs = |task: &Task| may_have_run(task) && !task.status.state.is_terminal();
     history.tasks.iter().any(|task| task.node == new.node && runs(task))
+}
+
+/// Returns until when a replacement waits for the node of its predecessor to report whether that
+/// wrote any data as it stopped. A node does so within a second.
+pub(super) fn report_deadline(history: &SlotHistory, new: &Task) -> Timestamp {
+    let last_change = history.tasks.iter().map(|task| task.status.at).max();
+    last_change.unwrap_or(new.status.at).after(Duration::from_secs(10))
 }
 
 fn is_prepared(state: &State, task: &Task) -> bool {

@@ -9,6 +9,7 @@ use crate::orchestrator::restart::{Restart, decide};
 use crate::orchestrator::rolling_update::UpdateProgress;
 use crate::orchestrator::slot_tasks::{OutdatedTask, ReplaceCause, Slot, SlotTasks};
 use crate::orchestrator::{handover, replacement_order, rolling_update};
+use crate::volumes;
 use std::cell::OnceCell;
 use std::sync::Arc;
 use std::time::Duration;
@@ -156,8 +157,11 @@ impl SlotReconciler<'_, '_> {
         if handover::is_blocked(&slot.history, new) {
             let reason = "the task that it replaces does not stop, so it is scheduled again";
             self.builder.end(new, DesiredState::Shutdown, reason);
-        } else {
+        } else if volumes::may_start(self.builder.state, new) {
             self.builder.put(handover::started(new, self.builder.now));
+        } else if self.builder.is_due(handover::report_deadline(&slot.history, new)) {
+            let reason = "its data may be on another node, so it is scheduled again";
+            self.builder.end(new, DesiredState::Shutdown, reason);
         }
     }
 

@@ -22,8 +22,7 @@ pub use audit::AUDIT_RECORDS;
 pub use history::{ChangeSet, Delta, Lagged};
 pub use item::Item;
 pub use state::{
-    DataSources, ServiceRoutes, State, address_constraint, new_name_of_network,
-    new_name_of_service, task_in_slot,
+    DataSources, ServiceRoutes, State, address_constraint, new_name_of_network, new_name_of_service,
 };
 pub use unique_claims::Claim;
 pub use watch::Store;

@@ -10,7 +10,7 @@ use weft_proto::time::Timestamp;
 
 /// Epoch of a replica on a copy that was outdated when the node with the current one was removed.
 /// Without it, the older copy would then pass for the current one.
-pub(super) const SUPERSEDED: DataEpoch = DataEpoch(0);
+pub const SUPERSEDED: DataEpoch = DataEpoch(0);
 
 /// Maximum number of copies that a message lists.
 const MAX_LISTED: usize = 8;

@@ -17,6 +17,7 @@ mod start_check;
 mod usage;
 
 pub use cleanup::{Loss, tidy, without_node};
+pub use copies::SUPERSEDED;
 pub use home::{Home, WAITING_FOR_DATA, Wait};
 pub use location::VolumeTable;
 pub use start_check::{may_start, misplaced};

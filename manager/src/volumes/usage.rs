@@ -1,11 +1,11 @@
 //! Lists who uses a volume.
 
-use crate::store::{State, task_in_slot};
+use crate::store::State;
 use crate::volumes::image_declared::owner;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use weft_proto::NodeId;
-use weft_proto::object::{Node, NodeState, Service};
+use weft_proto::object::{Node, NodeState, Service, Task};
 use weft_proto::spec::{Labels, MountSource, VolumeSource};
 
 /// Placeholders for users of a volume that the caller may not see.
@@ -68,7 +68,7 @@ pub fn users(state: &State, sees: impl Fn(&Labels) -> bool) -> BTreeMap<String, 
 
 /// Returns the names of a slot's volumes: on all nodes, where they depend on the node.
 fn names(state: &State, service: &Service, slot: u32) -> Vec<String> {
-    let task = task_in_slot(service, &service.spec, slot);
+    let task = Task::planned(service.id, &service.spec, slot);
     let name = |(name, _): (String, &VolumeSource)| name;
     let anywhere = task.volumes(None);
     if anywhere.len() == task.volumes(Some((NodeId::FIRST, ""))).len() {
@@ -88,7 +88,7 @@ fn names(state: &State, service: &Service, slot: u32) -> Vec<String> {
 pub(super) fn has(service: &Service, slot: u32, name: &str) -> bool {
     let specs = [Some(&service.spec), service.previous.as_deref()];
     specs.into_iter().flatten().any(|spec| {
-        let task = task_in_slot(service, spec, slot);
+        let task = Task::planned(service.id, spec, slot);
         task.volumes(None).into_iter().any(|(other, _)| other == name)
     })
 }

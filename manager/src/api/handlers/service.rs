@@ -4,7 +4,10 @@ use crate::api::blocking::block_in_place_if_large;
 use crate::api::control_service::{ControlService, RpcResult, removed_id};
 use crate::api::error::ApiError;
 use crate::api::idempotency::RequestId;
-use crate::api::{applied_endpoints, dns_conflicts, http_routes, image_volumes, lookup, registry_login, service, update_order};
+use crate::api::{
+    applied_endpoints, dns_conflicts, http_routes, image_volumes, lookup, registry_login, service,
+    update_order,
+};
 use crate::propose::retry::Consistency;
 use crate::request_context;
 use crate::request_context::Scope;
@@ -184,7 +187,8 @@ pub(in crate::api) async fn resolve_image(
     if let Some(image) = spec.task.as_mut().and_then(|task| task.image.as_mut()) {
         image.digest.clear();
     }
-    let image = api.with_digest(spec, None).await.task.and_then(|task| task.image);
+    api.pin_image(&mut spec, Some(service.id.as_str()), true, None).await;
+    let image = spec.task.and_then(|task| task.image);
     let digest = image.map(|image| image.digest).unwrap_or_default();
     Ok(Response::new(wire::ResolveServiceImageResponse { digest }))
 }

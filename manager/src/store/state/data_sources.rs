@@ -3,13 +3,11 @@
 
 use crate::store::state::State;
 use rpds::RedBlackTreeMapSync;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
-use weft_proto::object::{Meta, Service, Task, TaskStatus};
-use weft_proto::spec::{DataSource, ServiceSpec};
-use weft_proto::task_state::{DesiredState, TaskState};
-use weft_proto::time::Timestamp;
-use weft_proto::{ServiceId, TaskId};
+use weft_proto::ServiceId;
+use weft_proto::object::{Service, Task};
+use weft_proto::spec::DataSource;
 
 /// Slots whose sources are indexed; as many as a node reports.
 const MAX_SLOTS: u32 = 1_000;
@@ -63,7 +61,7 @@ fn sources_of(service: &Service) -> BTreeSet<DataSource> {
         return BTreeSet::new();
     }
     let of_slot = |slot| -> BTreeSet<DataSource> {
-        let task = task_in_slot(service, &service.spec, slot);
+        let task = Task::planned(service.id, &service.spec, slot);
         task.data_mounts(None).into_iter().map(|mount| mount.source).collect()
     };
     let first = of_slot(1);
@@ -72,32 +70,4 @@ fn sources_of(service: &Service) -> BTreeSet<DataSource> {
     }
     let slots = service.spec.mode.slots().unwrap_or(1).clamp(1, MAX_SLOTS);
     (1..=slots).flat_map(of_slot).collect()
-}
-
-/// Builds the task that a service would have in a slot, to expand the names of its mounts.
-pub fn task_in_slot(service: &Service, spec: &ServiceSpec, slot: u32) -> Task {
-    Task {
-        meta: Meta::default(),
-        id: TaskId::FIRST,
-        service: service.id,
-        service_name: service.spec.name.clone(),
-        slot,
-        iteration: 0,
-        node: None,
-        spec: spec.task.clone(),
-        status: TaskStatus {
-            state: TaskState::New,
-            at: Timestamp::default(),
-            message: String::new(),
-            error: String::new(),
-            exit_code: None,
-        },
-        desired: DesiredState::Running,
-        addresses: BTreeMap::new(),
-        ingress_addr: None,
-        released: false,
-        moving: false,
-        replaces: None,
-        data_epoch: None,
-    }
 }

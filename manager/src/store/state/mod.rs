@@ -8,7 +8,7 @@ mod service_routes;
 mod snapshot;
 mod tombstones;
 
-pub use data_sources::{DataSources, task_in_slot};
+pub use data_sources::DataSources;
 pub use required_features::{address_constraint, new_name_of_network, new_name_of_service};
 pub use service_routes::ServiceRoutes;
 

@@ -2,8 +2,8 @@
 
 mod args;
 mod deployment;
-mod moved_tags;
 mod logins;
+mod moved_tags;
 mod prune;
 mod services;
 
