@@ -308,11 +308,17 @@ mod tests {
         let runtime = engine.runtime();
         let mut launch = launch(task_id(1));
         (launch.command, launch.preflight) = (vec!["ngnix".to_owned()], true);
-        let error = runtime.prepare(launch).await.unwrap_err();
+        let error = runtime.prepare(launch.clone()).await.unwrap_err();
         assert_eq!(error.to_string(), "command \"ngnix\" not found in image site:1");
         let removals = engine.calls().into_iter().filter(|call| call.starts_with("DELETE"));
         assert_eq!(removals.count(), 2, "the task's container and the temporary one");
         assert!(runtime.observe().is_empty());
+
+        // Podman reports a link into a mount as missing.
+        let source = MountSource::Volume(VolumeSource::default());
+        let mount = Mount { target: "/opt".to_owned(), read_only: false, source };
+        launch.image.as_mut().unwrap().mounts = vec![mount];
+        runtime.prepare(launch).await.unwrap();
     }
 
     #[tokio::test]

@@ -4,7 +4,7 @@
 //! mount all of them for each request.
 
 use crate::engine::Shared;
-use crate::engine::client::{Engine, EngineError, status};
+use crate::engine::client::{Engine, EngineError, EngineKind, status};
 use crate::engine::container::{NOT_FOUND, remove_container};
 use crate::engine::container_config::{NODE_LABEL, TASK_LABEL};
 use crate::engine::create::create_container;
@@ -81,6 +81,19 @@ impl<'a> ImageFiles<'a> {
             }
             Err(_) => None,
         }
+    }
+
+    /// Returns where a symbolic link leads in the end; `None` for any other path.
+    pub(super) async fn link_target(&mut self, path: &str) -> Option<String> {
+        let container = self.container().await?;
+        let options = ContainerArchiveInfoOptionsBuilder::default().path(path).build();
+        let found = self.engine.docker.get_container_archive_info(&container, Some(options)).await;
+        Some(found.ok()?.link_target).filter(|target| !target.is_empty())
+    }
+
+    /// Returns true if a link whose target is missing counts as existing. Podman follows it.
+    pub(super) fn sees_links(&self) -> bool {
+        self.engine.kind == EngineKind::Docker
     }
 
     /// Reads a text file, which is empty if it is missing; `None` if the engine cannot tell.

@@ -71,16 +71,25 @@ pub(super) async fn check_image(
     let Some((program, candidates)) = program_paths(launch, container, config) else {
         return Ok(());
     };
-    for path in &candidates {
-        // In most images, /bin is a link to /usr/bin.
-        if is_mounted(path) || is_mounted(Path::new(&format!("/usr{}", path.display()))) {
-            return Ok(());
-        }
+    // The program may come from a mount, also through a link.
+    if candidates.iter().any(|path| is_mounted(path)) || !(mounted.is_empty() || files.sees_links())
+    {
+        return Ok(());
     }
     // Most programs are in the last directories of `PATH`.
     for path in candidates.iter().rev() {
         if files.has(&path.to_string_lossy()).await != Some(false) {
             return Ok(());
+        }
+    }
+    for path in &candidates {
+        for dir in path.ancestors().skip(1) {
+            if let Some(target) = files.link_target(&dir.to_string_lossy()).await
+                && let Ok(rest) = path.strip_prefix(dir)
+                && is_mounted(&Path::new(&target).join(rest))
+            {
+                return Ok(());
+            }
         }
     }
     Err(format!("command {program:?} not found in image {}", container.image.reference))
