@@ -276,6 +276,8 @@ fn spawn(kind: Kind, host: &Host, dir: &Path, cgroup: &str) -> anyhow::Result<Ch
 fn podman(dir: &Path, socket: &str) -> Command {
     let mut command = Command::new("podman");
     command
+        // Its monitor creates a file there when a container runs out of memory.
+        .current_dir(dir)
         .env("CONTAINERS_CONF", dir.join("containers.conf"))
         .arg("--root")
         .arg(dir.join("data"))

@@ -7,6 +7,7 @@ mod balancers;
 mod certs;
 mod consistency;
 mod console;
+mod container_promises;
 mod containers;
 mod convergence;
 mod demo;
