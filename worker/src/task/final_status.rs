@@ -23,15 +23,14 @@ pub(super) fn ended(exit: &Exit, limits: &Resources) -> TaskStatus {
             exit_code: Some(0),
         };
     }
-    let error = match &exit.reason {
-        ExitReason::Signal(number) if exit.oom_killed && *number == Signal::SIGKILL as i32 => {
-            out_of_memory(limits)
-        }
+    let own = reason(&exit.reason);
+    let error = if !exit.oom_killed {
+        own
+    } else if exit.reason == ExitReason::Signal(Signal::SIGKILL as i32) {
+        out_of_memory(limits)
+    } else {
         // The task outlived the process that was killed, and may have exited for another reason.
-        own if exit.oom_killed => {
-            format!("{}, after one of its processes ran {}", reason(own), out_of_memory(limits))
-        }
-        own => reason(own),
+        format!("{own}, after one of its processes ran {}", out_of_memory(limits))
     };
     TaskStatus { exit_code: exit.shell_code(), ..failed(error, exit.at.into()) }
 }
