@@ -184,12 +184,14 @@ impl Import<'_> {
             request_id: String::new(),
         };
         if !self.options.dry_run {
-            self.cluster.control().use_volume(request).await.map_err(|status| match status.code() {
-                Code::Unimplemented => ApiError::unsupported(format!(
+            self.cluster.control().use_volume(request).await.map_err(|status| {
+                if status.code() != Code::Unimplemented {
+                    return status.into();
+                }
+                ApiError::unsupported(format!(
                     "this manager runs an older release, which cannot record that the data is on \
                      {hostname}: upgrade it, and import again"
-                )),
-                _ => status.into(),
+                ))
             })?;
         }
         Ok((outcome, details))
