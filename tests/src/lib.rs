@@ -2,6 +2,7 @@
 //! driven through the CLI.
 #![forbid(unsafe_code)]
 
+mod busy_registry;
 mod certificate_authority;
 mod cluster;
 mod container_tasks;
@@ -23,6 +24,7 @@ mod websocket;
 mod whoami;
 mod workstation;
 
+pub use busy_registry::BusyRegistry;
 pub use certificate_authority::{CertificateAuthority, NameServer};
 pub use cluster::{Cluster, GUEST_TIMEOUT, Machines, TIMEOUT, distinct, get_from, weft_binary};
 pub use debian_image::{DebianImage, postgres_dirs};

@@ -206,7 +206,8 @@ fn log_in(node: &Host, password: &str) -> anyhow::Result<()> {
     let weft = format!("{} --socket {}", weft_binary()?.display(), node.socket().display());
     let (user, registry) = (ImageRegistry::USER, ImageRegistry::ADDR);
     let line = format!(
-        "printf %s {password} | {weft} registry login {registry} --username {user} --password-stdin"
+        "printf %s {password} | {weft} registry login {registry} --username {user} \
+         --password-stdin --no-verify"
     );
     let done = node.sh(&["sh", "-c", &line])?;
     ensure!(done.success(), "{}", done.combined());
@@ -272,7 +273,7 @@ fn images_come_from_a_private_registry(cluster: &Cluster, docker: &Docker) -> an
 
     // Without credentials, with wrong ones, and with the right ones.
     let created = create("app", &tag("1"))?;
-    assert!(created.combined().contains("did not return a digest"), "{}", created.combined());
+    assert!(created.combined().contains("requires a login"), "{}", created.combined());
     wait_error(cluster, "app", "requires a login")?;
     log_in(node, "wrong")?;
     wait_error(cluster, "app", "refuses the cluster's login")?;

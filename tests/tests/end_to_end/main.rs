@@ -36,6 +36,7 @@ mod package;
 mod peer_failure;
 mod prepared_updates;
 mod recovery;
+mod registries;
 mod released;
 mod secrets;
 mod services;
