@@ -371,7 +371,7 @@ impl<'a> Session<'a> {
             }
             // Handled where the manager's address is known, or a newer manager's message that this
             // version does not know.
-            Some(Down::Access(_) | Down::DataRequests(_)) | None => Ok(()),
+            Some(Down::Access(_)) | None => Ok(()),
         }
     }
 

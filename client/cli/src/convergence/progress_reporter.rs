@@ -13,6 +13,8 @@ pub(crate) struct ProgressScreen(MultiProgress);
 pub(crate) struct ProgressReporter {
     name: String,
     output: Output,
+    /// The last message that was printed above the bar.
+    printed: String,
 }
 
 #[derive(Debug)]
@@ -30,7 +32,7 @@ impl ProgressReporter {
             (true, Some(ProgressScreen(screen))) => Output::Bar(screen.add(bar(name))),
             (true, None) => Output::Lines(String::new()),
         };
-        ProgressReporter { name: name.to_owned(), output }
+        ProgressReporter { name: name.to_owned(), output, printed: String::new() }
     }
 
     pub(crate) fn show(&mut self, progress: &Progress) {
@@ -50,7 +52,13 @@ impl ProgressReporter {
         match &mut self.output {
             Output::Silent => {}
             Output::Bar(bar) => {
-                bar.set_message(text.replace(char::is_control, " "));
+                let text = text.replace(char::is_control, " ");
+                // The bar would cut off the command that the user has to run.
+                if text.contains("`weft ") && text != self.printed {
+                    bar.println(format!("{}: {text}", self.name));
+                    self.printed.clone_from(&text);
+                }
+                bar.set_message(text);
                 bar.tick();
             }
             Output::Lines(last) if last == text => {}

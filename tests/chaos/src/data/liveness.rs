@@ -65,6 +65,8 @@ fn service_settled(
     if slots.len() != replicas as usize {
         return late(format!("slots {slots:?} have tasks, but it has {replicas} replicas"));
     }
+    // An update does not take down another replica while one waits for its node or its data.
+    let held = wanted.iter().any(|task| task.state == "pending");
     for (slot, replica) in service.slots.iter().filter(|(slot, _)| slots.contains(slot)) {
         let asks = wanted.iter().any(|task| task.slot == *slot && task.asks());
         match outcome(replica, round) {
@@ -74,7 +76,7 @@ fn service_settled(
                 let text = format!("slot {slot} has lost its data, and no task names the command");
                 return Err((Promise::RightData, text));
             }
-            Outcome::Runs | Outcome::RunsOrAsks => runs(service, *slot, replica, seen)
+            Outcome::Runs | Outcome::RunsOrAsks => runs(service, *slot, replica, seen, held)
                 .or_else(|why| late(format!("slot {slot} {why}")))?,
         }
     }
@@ -109,7 +111,13 @@ fn outcome(replica: &Replica, round: &Round) -> Outcome {
     }
 }
 
-fn runs(service: &Service, slot: u32, replica: &Replica, seen: &Observation) -> Result<(), String> {
+fn runs(
+    service: &Service,
+    slot: u32,
+    replica: &Replica,
+    seen: &Observation,
+    held: bool,
+) -> Result<(), String> {
     let running = service.running(seen, slot);
     let [container] = running.as_slice() else {
         return Err(format!("has {} running containers", running.len()));
@@ -121,7 +129,7 @@ fn runs(service: &Service, slot: u32, replica: &Replica, seen: &Observation) -> 
     let writer = &run.writer;
     if replica.doomed.as_ref() == Some(id) && run.last < RECORDS_AFTER_RESTART {
         Err(format!("may yet lose task {id}, whose container was restarted by hand"))
-    } else if writer.revision != service.revision && !service.paused {
+    } else if writer.revision != service.revision && !service.paused && !held {
         Err(format!("runs revision {}, not {}", writer.revision, service.revision))
     } else if seen.task(id).is_none_or(|task| task.state != "running") {
         Err(format!("runs, but its task {id} is not shown as running"))

@@ -1,6 +1,6 @@
 //! Starts, stops and removes single containers.
 
-use crate::engine::client::{Engine, EngineError, EngineKind, status};
+use crate::engine::client::{Engine, EngineError, status};
 use crate::engine::{Shared, client, oom, state, watch};
 use crate::{ExitReason, StopPolicy, TaskObservation};
 use bollard::errors::Error;
@@ -59,10 +59,9 @@ pub(super) async fn inspect(
 }
 
 /// Derives the state of a task from its container.
-pub(super) async fn observe(engine: &Engine, found: &ContainerInspectResponse) -> TaskObservation {
+pub(super) async fn observe(found: &ContainerInspectResponse) -> TaskObservation {
     let mut seen = state::observation(&found.state.clone().unwrap_or_default());
     if let TaskObservation::Exited(exit) = &mut seen
-        && engine.kind == EngineKind::Podman
         && exit.reason == ExitReason::Signal(SIGKILL)
         && !exit.oom_killed
         && let Some(id) = found.id.clone()
@@ -101,7 +100,7 @@ pub(super) async fn start_container(
     let seen = loop {
         let engine = client::ready(&shared.state).await?;
         match inspect(&engine, container).await {
-            Ok(Some(found)) => break observe(&engine, &found).await,
+            Ok(Some(found)) => break observe(&found).await,
             Ok(None) => break TaskObservation::Exited(shared.lost(watch::REMOVED)),
             Err(_) => sleep(watch::RETRY).await,
         }

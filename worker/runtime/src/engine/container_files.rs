@@ -37,7 +37,7 @@ pub(super) const GUARD_TARGET: &str = "/.weft-task";
 /// The SELinux context of files that containers may use.
 const CONTAINER_FILE: &str = "system_u:object_r:container_file_t:s0";
 /// File name prefix of secrets and configs.
-const FILE: &str = "file.";
+pub(super) const FILE: &str = "file.";
 /// Size of the file system, so that secrets cannot exhaust the memory.
 const SIZE: &str = "mode=0700,size=256m";
 

@@ -5,9 +5,10 @@
 //! Docker does not accept the path of a namespace, but it passes the container's full OCI spec to
 //! the runtime before anything in the container runs.
 
-use crate::engine::container_files::{GUARD_TARGET, NETNS, PERMIT, RUNNING};
+use crate::engine::container_files::{FILE, GUARD_TARGET, NETNS, PERMIT, RUNNING};
 use serde_json::{Value, json};
 use std::ffi::OsString;
+use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
@@ -59,6 +60,7 @@ fn fail(args: &[OsString], why: &str) -> ExitCode {
 fn enter(path: &Path) -> io::Result<()> {
     let mut spec: Value = serde_json::from_slice(&fs::read(path)?)?;
     let dir = admit(&mut spec)?;
+    allow_executable_files(&mut spec, &dir);
     // A task on the host's network has no link.
     if let Ok(netns) = fs::read_link(dir.join(NETNS)) {
         if !netns.exists() {
@@ -91,6 +93,21 @@ fn admit(spec: &mut Value) -> io::Result<PathBuf> {
         (dir, first_start)
     };
     admitted.then_some(dir).ok_or_else(|| io::Error::other(REFUSAL))
+}
+
+/// Lets a container execute those of its secrets and configs whose mode allows it. Their file system
+/// has `noexec`, which Docker 25 and later pass on to the mounts.
+fn allow_executable_files(spec: &mut Value, dir: &Path) {
+    let prefix = dir.join(FILE).to_string_lossy().into_owned();
+    for mount in spec["mounts"].as_array_mut().into_iter().flatten() {
+        let source = mount["source"].as_str().filter(|source| source.starts_with(&prefix));
+        let file = source.and_then(|source| fs::metadata(source).ok());
+        if file.is_some_and(|file| file.permissions().mode() & 0o111 != 0)
+            && let Some(options) = mount["options"].as_array_mut()
+        {
+            options.extend(["ro", "nosuid", "nodev", "exec"].map(Value::from));
+        }
+    }
 }
 
 /// Returns the directory of the file that is mounted at `target`.
@@ -140,6 +157,21 @@ mod tests {
                 json!([{ "type": "mount" }, { "type": "network", "path": "/dev/null" }])
             );
         }
+    }
+
+    #[test]
+    fn only_files_with_an_executable_mode_can_be_executed() {
+        let dir = tempfile::tempdir().unwrap();
+        let mounts = [("file.0", 0o555), ("file.1", 0o444)].map(|(name, mode)| {
+            let path = dir.path().join(name);
+            fs::write(&path, "").unwrap();
+            fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
+            json!({ "source": path, "options": ["rbind"] })
+        });
+        let mut spec = json!({ "mounts": mounts });
+        allow_executable_files(&mut spec, dir.path());
+        assert_eq!(spec["mounts"][0]["options"], json!(["rbind", "ro", "nosuid", "nodev", "exec"]));
+        assert_eq!(spec["mounts"][1]["options"], json!(["rbind"]));
     }
 
     #[test]

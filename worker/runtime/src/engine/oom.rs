@@ -1,5 +1,6 @@
 //! Finds out from the kernel's log whether a container ran out of memory, as the kubelet does.
-//! Podman often does not report it, and the container's cgroup is gone when its exit is known.
+//! Podman, and Docker on cgroup v2, often do not report it, and the container's cgroup is gone when
+//! its exit is known.
 
 use nix::fcntl::OFlag;
 use std::fs::OpenOptions;

@@ -243,7 +243,7 @@ async fn update(
     let Some((task, id)) = task_of(&found) else {
         return Ok(());
     };
-    let seen = observe(engine, &found).await;
+    let seen = observe(&found).await;
     let Ok(entry) = shared.tasks.get(task) else {
         shared.record_running(task, &seen);
         let launch = shared.files.launch(task).map(Arc::new);
