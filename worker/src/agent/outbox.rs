@@ -7,6 +7,7 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 use weft_proto::TaskId;
 use weft_proto::object::TaskStatus;
+use weft_proto::task_state::TaskState;
 
 /// The latest unacknowledged status of each task.
 pub type Outbox = BTreeMap<TaskId, TaskStatus>;
@@ -39,19 +40,27 @@ pub async fn keep_outbox(
 fn add(outbox: &watch::Sender<Outbox>, report: TaskReport) {
     outbox.send_modify(|outbox| {
         let known = outbox.entry(report.task).or_insert_with(|| report.status.clone());
-        if known.state < report.status.state {
+        if is_news(known, &report.status) {
             *known = report.status;
         }
     });
+}
+
+/// Checks whether a status has a later state, or says anew what a task waits for before it runs.
+fn is_news(known: &TaskStatus, status: &TaskStatus) -> bool {
+    let waits = (TaskState::Accepted..TaskState::Running).contains(&known.state);
+    let remark = waits && known.state == status.state && known.message != status.message;
+    known.state < status.state || remark
 }
 
 /// Removes acknowledged reports and those of deleted tasks. Returns true if any was removed.
 fn remove_acknowledged(outbox: &mut Outbox, desired: &Desired) -> bool {
     let before = outbox.len();
     outbox.retain(|task, status| {
-        desired.tasks.get(task).is_some_and(|task| {
-            task.status.state < status.state && !task.status.state.is_terminal()
-        })
+        desired
+            .tasks
+            .get(task)
+            .is_some_and(|task| is_news(&task.status, status) && !task.status.state.is_terminal())
     });
     outbox.len() != before
 }
@@ -60,7 +69,6 @@ fn remove_acknowledged(outbox: &mut Outbox, desired: &Desired) -> bool {
 mod tests {
     use super::*;
     use crate::fixture::{desired, status, task, task_id};
-    use weft_proto::task_state::TaskState;
 
     #[test]
     fn a_report_is_kept_until_the_cluster_shows_it() {
@@ -74,6 +82,21 @@ mod tests {
         assert!(remove_acknowledged(&mut outbox, &desired(1, [task(1), known])));
         assert_eq!(outbox.keys().collect::<Vec<_>>(), [&task_id(1)]);
         assert!(!remove_acknowledged(&mut outbox, &desired(2, [task(1)])));
+    }
+
+    #[test]
+    fn the_reason_for_a_wait_is_not_lost_behind_the_state_before_it() {
+        let preparing = status(TaskState::Preparing);
+        let waiting = TaskStatus { message: "waiting to pull".to_owned(), ..preparing.clone() };
+        let outbox = watch::Sender::new(Outbox::new());
+        for status in [preparing.clone(), waiting.clone()] {
+            add(&outbox, TaskReport { task: task_id(1), status });
+        }
+        let mut outbox = outbox.borrow().clone();
+        let showing = |status| desired(1, [weft_proto::object::Task { status, ..task(1) }]);
+        assert!(!remove_acknowledged(&mut outbox, &showing(preparing)));
+        assert_eq!(outbox[&task_id(1)], waiting);
+        assert!(remove_acknowledged(&mut outbox, &showing(waiting)));
     }
 
     #[test]
