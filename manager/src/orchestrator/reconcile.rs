@@ -4,7 +4,7 @@
 use crate::orchestrator::eligible::is_up;
 use crate::orchestrator::in_place_update::update_in_place;
 use crate::orchestrator::plan_builder::PlanBuilder;
-use crate::orchestrator::replacement_order::{ReplacementOrder, exclusive_data, stops_first_note};
+use crate::orchestrator::replacement_order::{FirstStep, exclusive_data, stops_first_note};
 use crate::orchestrator::restart::{Restart, decide};
 use crate::orchestrator::rolling_update::UpdateProgress;
 use crate::orchestrator::slot_tasks::{OutdatedTask, ReplaceCause, Slot, SlotTasks};
@@ -363,9 +363,9 @@ impl SlotReconciler<'_, '_> {
         let spec = slot.spec(service, self.progress.paused);
         let requested = self.progress.config.order;
         match replacement_order::choose(state, service, spec, outdated, requested, can_prepare) {
-            ReplacementOrder::StartFirst => self.create(slot, None),
-            ReplacementOrder::PrepareFirst => self.create(slot, Some(outdated.task.id)),
-            ReplacementOrder::StopFirst => self.stop_first(tasks),
+            FirstStep::Start => self.create(slot, None),
+            FirstStep::Prepare => self.create(slot, Some(outdated.task.id)),
+            FirstStep::Stop => self.stop_first(tasks),
         }
     }
 

@@ -10,14 +10,15 @@ use weft_proto::object::{Feature, Service, Task};
 use weft_proto::spec::{ServiceSpec, UpdateOrder};
 use weft_proto::time::Timestamp;
 
+/// How the replacement of a task begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum ReplacementOrder {
+pub(super) enum FirstStep {
     /// The old task stops once the new one runs.
-    StartFirst,
+    Start,
     /// The old task stops once the new one is prepared, which then starts.
-    PrepareFirst,
+    Prepare,
     /// The new task is created once the old one has stopped.
-    StopFirst,
+    Stop,
 }
 
 /// Chooses how to replace a task with one of `spec`. `can_prepare`: see [`supports_preparing`].
@@ -28,26 +29,22 @@ pub(super) fn choose(
     outdated: &OutdatedTask,
     requested: UpdateOrder,
     can_prepare: bool,
-) -> ReplacementOrder {
+) -> FirstStep {
     let old = &outdated.task;
     let moves = outdated.cause != ReplaceCause::SpecChanged;
     // No other node can take it, so there is nothing to wait for.
     if moves && !volumes::pinning_volumes(state, old).is_empty() {
-        return ReplacementOrder::StopFirst;
+        return FirstStep::Stop;
     }
     // A task that only moves needs no downtime, whatever the service asks for.
     let overlap = moves && !service.spec.mode.is_global() || requested == UpdateOrder::StartFirst;
     let new = Task { spec: spec.task.clone(), ..Task::clone(old) };
     if overlap && exclusive_data(state, old, &new).is_none() {
-        return ReplacementOrder::StartFirst;
+        return FirstStep::Start;
     }
     // The node would take the old task for another program that listens on the port.
     let port_conflict = old.spec.options.host_network && !new.spec.host_ports.is_empty();
-    if can_prepare && !port_conflict {
-        ReplacementOrder::PrepareFirst
-    } else {
-        ReplacementOrder::StopFirst
-    }
+    if can_prepare && !port_conflict { FirstStep::Prepare } else { FirstStep::Stop }
 }
 
 /// Describes the data that keeps a task and its replacement from running at the same time.
