@@ -1,8 +1,8 @@
 //! Composes the worker: builds its components, connects them with channels, and shuts them down.
 
 use crate::agent::{
-    Agent, CertificateValidity, Dial, Hello, Managers, Membership, Outbox, Renewal, keep_outbox,
-    persist_assignments,
+    Agent, CertificateValidity, CompletedTasks, Dial, Hello, Managers, Membership, Outbox, Renewal,
+    keep_outbox, persist_assignments,
 };
 use crate::db::Db;
 use crate::desired::Desired;
@@ -44,6 +44,8 @@ const REPORTS: usize = 256;
 const VOLUMES_DIR: &str = "volumes";
 /// File below the state directory that records which data the node has.
 const DATA_LEDGER: &str = "data.json";
+/// File below the state directory with the tasks that have completed.
+const COMPLETED_TASKS: &str = "completed.json";
 
 /// The configuration of a worker.
 #[derive(Clone, Debug)]
@@ -130,19 +132,21 @@ pub async fn run(
     let _guard = end.clone().drop_guard();
 
     let db = Db::new(&config.state_dir).sealed_with(config.local_key.clone());
-    let known = load(&db);
+    let mut known = load(&db);
     info!(
         node = %config.me, revision = known.revision, tasks = known.tasks.len(),
         "worker starts with its last assignments"
     );
-    let known = Arc::new(known);
-    let saved = Arc::clone(&known);
-    let (desired, desired_rx) = watch::channel(known);
+    let saved = Arc::new(known.clone());
+    let completed = CompletedTasks(config.state_dir.join(COMPLETED_TASKS));
+    let unreported = completed.restore(&mut known);
+    let (desired, desired_rx) = watch::channel(Arc::new(known));
     let (reports, reports_rx) = mpsc::channel(REPORTS);
-    let (outbox, outbox_rx) = watch::channel(Outbox::new());
+    let (outbox, outbox_rx) = watch::channel(unreported);
     let (applied, applied_rx) = watch::channel(0);
 
     let mut components = JoinSet::new();
+    spawn(&mut components, "completed task writer", completed.follow(outbox_rx.clone()));
     let peers = config.peers.clone();
     let by_kernel =
         route_http(&mut components, http_router, desired_rx.clone(), peers, applied, &end);
@@ -157,16 +161,7 @@ pub async fn run(
     );
     serve_health(&mut components, &config, &applied_rx, &end);
     let volumes = VolumeLink::default();
-    let data = Arc::new(NodeData::open(NodeDataConfig {
-        node: config.me,
-        hostname: config.description.hostname.clone(),
-        dir: config.state_dir.join(VOLUMES_DIR),
-        ledger: config.state_dir.join(DATA_LEDGER),
-        runtime: Arc::clone(&runtime),
-        desired: desired_rx.clone(),
-        link: volumes.clone(),
-        new_id: rand::random,
-    }));
+    let data = open_data(&config, &runtime, desired_rx.clone(), &volumes);
     spawn(&mut components, "volume sync", Arc::clone(&data).run(end.clone()));
     let channels = AgentChannels { desired, outbox: outbox_rx, applied: applied_rx };
     // Without an agent the desired state never changes; its channels must stay open.
@@ -229,6 +224,24 @@ pub async fn run(
     while components.join_next().await.is_some() {}
     drop(idle_channels);
     if requested { Ok(()) } else { outcome }
+}
+
+fn open_data(
+    config: &WorkerConfig,
+    runtime: &Arc<dyn Runtime>,
+    desired: watch::Receiver<Arc<Desired>>,
+    link: &VolumeLink,
+) -> Arc<NodeData> {
+    Arc::new(NodeData::open(NodeDataConfig {
+        node: config.me,
+        hostname: config.description.hostname.clone(),
+        dir: config.state_dir.join(VOLUMES_DIR),
+        ledger: config.state_dir.join(DATA_LEDGER),
+        runtime: Arc::clone(runtime),
+        desired,
+        link: link.clone(),
+        new_id: rand::random,
+    }))
 }
 
 /// Starts a server for health checks and metrics on each configured address.

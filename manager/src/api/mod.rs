@@ -37,6 +37,7 @@ mod logs;
 mod lookup;
 mod members;
 mod mode_validation;
+mod mount_changes;
 mod network;
 mod node;
 mod port_validation;

@@ -270,6 +270,9 @@ fn removal_note(volume: &Volume, node: &Node) -> Option<String> {
     let deletes = feature_gate::deletes_volumes(node);
     match (volume.is_kept_by_node(), !data_copies::is_down(node)) {
         (false, _) => None,
+        (true, _) if volume.spec.options.contains_key("device") => {
+            Some(format!("{name}: the files of its device on {host} are kept"))
+        }
         (true, _) if !deletes => {
             Some(format!("{name}: {host} runs an older release, so delete the data there manually"))
         }

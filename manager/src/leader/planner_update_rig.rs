@@ -16,6 +16,8 @@ use weft_proto::{CommandId, NodeId};
 
 /// Command of tasks that no node can prepare.
 pub(super) const MISSING: &str = "missing";
+/// Command of tasks that are prepared, and that the engine then refuses to start.
+pub(super) const REFUSED: &str = "refused";
 
 pub(super) struct UpdateRig {
     store: Store,
@@ -101,12 +103,18 @@ impl UpdateRig {
             let missing = task.spec.command[0] == MISSING;
             Some(if missing { TaskState::Rejected } else { TaskState::Starting })
         } else {
-            (state == TaskState::Starting && task.replaces.is_none()).then_some(TaskState::Running)
+            let refused = task.spec.command[0] == REFUSED;
+            let next = if refused { TaskState::Failed } else { TaskState::Running };
+            (state == TaskState::Starting && task.replaces.is_none()).then_some(next)
         }
     }
 
     pub(super) fn report(&self, task: &Task, state: TaskState) -> Change {
-        Change::update(task.clone().state(state).at(self.now))
+        let mut task = task.clone().state(state).at(self.now);
+        if state == TaskState::Failed && task.spec.command[0] == REFUSED {
+            NOT_STARTED.clone_into(&mut task.status.message);
+        }
+        Change::update(task)
     }
 
     pub(super) fn settle(&mut self) {

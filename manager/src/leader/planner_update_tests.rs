@@ -7,7 +7,7 @@ mod rig;
 use crate::fixture::*;
 use crate::orchestrator;
 use proptest::prelude::*;
-use rig::{MISSING, UpdateRig};
+use rig::{MISSING, REFUSED, UpdateRig};
 use std::num::NonZeroU32;
 use weft_proto::command::Change;
 use weft_proto::object::*;
@@ -128,6 +128,29 @@ fn an_update_that_no_node_can_take_pauses_soon_and_stops_nothing() {
         );
         let message = pauses(&mut cluster_of(2, web), |s| s.task.reservations.nano_cpus = 5 * CPU);
         assert!(message.contains("5 CPU"), "{message}");
+    }
+}
+
+#[test]
+fn the_old_spec_runs_again_if_the_engine_refuses_to_start_the_new_one() {
+    let web = service(1, 1);
+    let mut rig = cluster_of(1, web.clone());
+    rig.update(|spec| spec.task.command = vec![REFUSED.to_owned()]);
+    rig.finish();
+    assert_eq!(rig.service().update.unwrap().state, UpdateState::Paused);
+    let live: Vec<_> = rig.live().into_iter().map(|task| (task.status.state, task.spec)).collect();
+    assert_eq!(live, [(TaskState::Running, web.spec.task)]);
+}
+
+#[test]
+fn start_first_stops_first_if_only_the_old_task_can_free_a_host_port() {
+    for mode in [Mode::Replicated { replicas: 2 }, Mode::Global] {
+        let mut web = service(1, 2);
+        (web.spec.mode, web.spec.update.order) = (mode, UpdateOrder::StartFirst);
+        web.spec.task.host_ports = host_port();
+        let mut rig = cluster_of(2, web);
+        rig.update(force);
+        completes(&mut rig, 2);
     }
 }
 

@@ -7,6 +7,7 @@ use crate::orchestrator::plan_builder::PlanBuilder;
 use crate::orchestrator::replacement_order::{FirstStep, exclusive_data, stops_first_note};
 use crate::orchestrator::restart::{Restart, decide};
 use crate::orchestrator::rolling_update::UpdateProgress;
+use crate::orchestrator::slot_history::may_have_run;
 use crate::orchestrator::slot_tasks::{OutdatedTask, ReplaceCause, Slot, SlotTasks};
 use crate::orchestrator::{handover, replacement_order, rolling_update};
 use crate::volumes;
@@ -283,7 +284,7 @@ impl SlotReconciler<'_, '_> {
         }
         // The replacement for a paused update never ran, and the slot returns to the old spec.
         let spec = slot.spec(self.service, self.progress.paused);
-        if ended.replaces.is_some() && ended.spec != spec.task {
+        if !may_have_run(ended) && ended.spec != spec.task {
             return Restart::Now;
         }
         decide(&slot.history, ended, self.builder.now)

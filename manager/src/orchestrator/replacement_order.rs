@@ -5,9 +5,10 @@ use crate::orchestrator::plan_builder::{SlotKey, new_task};
 use crate::orchestrator::slot_tasks::{OutdatedTask, ReplaceCause};
 use crate::store::State;
 use crate::volumes;
+use std::sync::Arc;
 use weft_proto::TaskId;
-use weft_proto::object::{Feature, Service, Task};
-use weft_proto::spec::{ServiceSpec, UpdateOrder};
+use weft_proto::object::{Feature, Node, Service, Task};
+use weft_proto::spec::{HostPort, ServiceSpec, UpdateOrder};
 use weft_proto::time::Timestamp;
 
 /// How the replacement of a task begins.
@@ -39,12 +40,28 @@ pub(super) fn choose(
     // A task that only moves needs no downtime, whatever the service asks for.
     let overlap = moves && !service.spec.mode.is_global() || requested == UpdateOrder::StartFirst;
     let new = Task { spec: spec.task.clone(), ..Task::clone(old) };
-    if overlap && exclusive_data(state, old, &new).is_none() {
+    let blocked = || !moves && needs_its_ports(state, service, old, &new);
+    if overlap && exclusive_data(state, old, &new).is_none() && !blocked() {
         return FirstStep::Start;
     }
     // The node would take the old task for another program that listens on the port.
     let port_conflict = old.spec.options.host_network && !new.spec.host_ports.is_empty();
     if can_prepare && !port_conflict { FirstStep::Prepare } else { FirstStep::Stop }
+}
+
+/// Returns true if a replacement needs host ports of the old task, and can only run on its node.
+fn needs_its_ports(state: &State, service: &Service, old: &Task, new: &Task) -> bool {
+    let is_taken = |port: &HostPort| {
+        let mut held = old.spec.host_ports.iter();
+        held.any(|held| (held.protocol, held.published) == (port.protocol, port.published))
+    };
+    let is_free = |node: &Arc<Node>| {
+        let has_replica = |task: &Arc<Task>| task.service == service.id && task.is_wanted();
+        node_eligibility(node, &new.spec) == NodeEligibility::Run
+            && !state.tasks_of_node(node.id).any(has_replica)
+    };
+    new.spec.host_ports.iter().any(is_taken)
+        && (service.spec.mode.is_global() || !state.nodes().any(is_free))
 }
 
 /// Describes the data that keeps a task and its replacement from running at the same time.

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use weft_proto::ServiceId;
-use weft_proto::object::{Service, Task};
+use weft_proto::object::{NOT_STARTED, Service, Task};
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 
@@ -113,9 +113,12 @@ impl SlotHistory {
     }
 }
 
-/// Returns false for a task that has not reached a node, or that its node was only to prepare.
+/// Returns false for a task that has not reached a node, that its node was only to prepare, or
+/// whose command could not be executed.
 pub(super) fn may_have_run(task: &Task) -> bool {
-    task.status.state >= TaskState::Assigned && task.replaces.is_none()
+    task.status.state >= TaskState::Assigned
+        && task.replaces.is_none()
+        && task.status.message != NOT_STARTED
 }
 
 /// Returns true if the task has the service's current spec.

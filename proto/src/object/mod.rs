@@ -35,7 +35,7 @@ pub use node::{
 pub use removed_node::RemovedNode;
 pub use secret_or_config::{Data, SecretOrConfig, SecretOrConfigVersion};
 pub use service::{JobRun, RoutesChange, Service, UpdateState, UpdateStatus};
-pub use task::{Task, TaskStatus};
+pub use task::{NOT_STARTED, Task, TaskStatus};
 pub use user::{KeyDigest, ParseUserRoleError, User, UserRole};
 pub use volume::{Volume, VolumeCopy};
 

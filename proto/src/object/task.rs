@@ -68,6 +68,10 @@ impl Task {
     }
 }
 
+/// Status message of a task that failed before its command was executed, and so has touched no
+/// data. Stored in the state, so the text must not change.
+pub const NOT_STARTED: &str = "failed to start";
+
 /// Observed status of a task.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TaskStatus {

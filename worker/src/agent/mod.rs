@@ -7,6 +7,7 @@
 
 mod access;
 mod certificate_renewal;
+mod completed_tasks;
 #[cfg(test)]
 pub(crate) mod fake_manager;
 mod logs;
@@ -20,6 +21,7 @@ mod session_loop;
 mod trace;
 
 pub use certificate_renewal::Renewal;
+pub use completed_tasks::CompletedTasks;
 pub use manager_selection::Managers;
 pub use node_role::{Membership, NodeAssignment};
 pub use outbox::{Outbox, keep_outbox};

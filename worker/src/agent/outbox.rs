@@ -50,7 +50,8 @@ fn add(outbox: &watch::Sender<Outbox>, report: TaskReport) {
 fn is_news(known: &TaskStatus, status: &TaskStatus) -> bool {
     let waits = (TaskState::Accepted..TaskState::Running).contains(&known.state);
     let remark = waits && known.state == status.state && known.message != status.message;
-    known.state < status.state || remark
+    // A task ends once: one that has completed is not lost in a later reboot.
+    !known.state.is_terminal() && known.state < status.state || remark
 }
 
 /// Removes acknowledged reports and those of deleted tasks. Returns true if any was removed.

@@ -3,7 +3,7 @@
 
 use crate::task::{JobFailure, TaskView};
 use nix::sys::signal::Signal;
-use weft_proto::object::TaskStatus;
+use weft_proto::object::{NOT_STARTED, TaskStatus};
 use weft_proto::spec::Resources;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
@@ -24,6 +24,9 @@ pub(super) fn ended(exit: &Exit, limits: &Resources) -> TaskStatus {
         };
     }
     let own = reason(&exit.reason);
+    if matches!(exit.reason, ExitReason::NotStarted(_)) {
+        return TaskStatus { message: NOT_STARTED.to_owned(), ..failed(own, exit.at.into()) };
+    }
     let error = if !exit.oom_killed {
         own
     } else if exit.reason == ExitReason::Signal(Signal::SIGKILL as i32) {

@@ -124,7 +124,8 @@ impl Record {
     /// Notes that a volume, which had no data before a container was created, has only that
     /// container's image's files.
     pub(super) fn populated(&mut self, found: Found) {
-        if let (false, Found::Local(files)) = (self.has_data, found) {
+        // A directory that a volume is bound to may have had its files before the volume existed.
+        if let (false, None, Found::Local(files)) = (self.has_data, &self.device, found) {
             self.image_files = files.fingerprint.filter(|_| !files.empty);
         }
     }
@@ -253,6 +254,13 @@ mod tests {
         record.release(|_| false);
         let report = record.report(Some(dir(7, 2)), false);
         assert_eq!((report.content, report.replicas.len()), (Content::Data, 1));
+    }
+
+    #[test]
+    fn files_in_the_directory_that_a_new_volume_is_bound_to_are_data() {
+        let mut record = Record { device: Some("/srv/db".into()), ..Record::default() };
+        record.populated(dir(0, 1));
+        assert_eq!(record.content(Some(dir(0, 1))), Content::Data);
     }
 
     #[test]

@@ -5,8 +5,8 @@ use crate::api::control_service::{ControlService, RpcResult, removed_id};
 use crate::api::error::ApiError;
 use crate::api::idempotency::RequestId;
 use crate::api::{
-    applied_endpoints, dns_conflicts, http_routes, image_volumes, lookup, registry_login, service,
-    update_order,
+    applied_endpoints, dns_conflicts, http_routes, image_volumes, lookup, mount_changes,
+    registry_login, service, update_order,
 };
 use crate::propose::retry::Consistency;
 use crate::request_context;
@@ -116,6 +116,7 @@ pub(in crate::api) async fn update(
     let update = |state: &State| {
         let updated = service::update(state, &scope, target, version, &spec)?;
         kept_files = image_volumes::warnings(state, &updated.outcome);
+        kept_files.extend(mount_changes::hidden_image_volumes(state, &updated.outcome));
         let old = state.service(updated.outcome.id).map(|old| &**old);
         registry_login::with_login(state, updated, old, login.as_ref(), &|| api.bits())
     };
@@ -292,5 +293,6 @@ fn warnings(state: &State, scope: &Scope, service: &Service, sent_login: bool) -
         warnings.extend(http_routes::warnings(state, scope, service));
     }
     warnings.extend(update_order::warning(state, service));
+    warnings.extend(mount_changes::ignored_options(state, service));
     warnings
 }

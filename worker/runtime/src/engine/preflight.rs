@@ -12,7 +12,7 @@ use crate::shim::{DEFAULT_PATH, resolve_account};
 use bollard::models::ContainerConfig;
 use std::fs;
 use std::path::{Path, PathBuf};
-use weft_proto::spec::MountSource;
+use weft_proto::spec::{MountSource, is_kept_by_node};
 
 pub(super) const PASSWD: &str = "/etc/passwd";
 pub(super) const GROUP: &str = "/etc/group";
@@ -30,6 +30,18 @@ pub(super) fn check_node(container: &ImageLaunch) -> Result<(), String> {
         }
     }
     for mount in &container.mounts {
+        if let MountSource::Volume(volume) = &mount.source
+            && is_kept_by_node(volume.driver.as_deref(), &volume.driver_options)
+            && let Some(device) = volume.driver_options.get("device")
+            && device.starts_with('/')
+            && is_missing(device)
+        {
+            return Err(format!(
+                "{device}, the device of the volume at {}, does not exist on this node: create it \
+                 there",
+                mount.target
+            ));
+        }
         if let MountSource::Bind(bind) = &mount.source
             && is_missing(&bind.path)
         {
@@ -145,7 +157,7 @@ mod tests {
     use super::*;
     use crate::engine::fake_engine::launch;
     use crate::fixture::task_id;
-    use weft_proto::spec::{BindSource, Device, Mount};
+    use weft_proto::spec::{BindSource, Device, Mount, VolumeSource};
 
     #[test]
     fn a_missing_source_or_device_is_found_before_the_start() {
@@ -161,6 +173,10 @@ mod tests {
         container.mounts = bind(true);
         assert_eq!(check_node(&container), Ok(()));
         assert!(Path::new(&path).is_dir());
+        let driver_options = [("device".to_owned(), format!("{path}/below"))].into();
+        let volume = VolumeSource { driver_options, ..VolumeSource::default() };
+        container.mounts[0].source = MountSource::Volume(volume);
+        assert!(check_node(&container).unwrap_err().contains("the device of the volume at /d"));
         let [source, target, permissions] = ["/dev/no-such", "/dev/a", "rwm"].map(str::to_owned);
         container.options.devices = vec![Device { source, target, permissions }];
         assert!(check_node(&container).unwrap_err().contains("device /dev/no-such"));
