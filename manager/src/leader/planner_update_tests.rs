@@ -161,7 +161,12 @@ fn an_update_to_volumes_on_different_nodes_stops_nothing() {
         service.spec.task.mounts = vec![volume(name)];
         service.into()
     });
-    let mut rig = UpdateRig::new([[node(1).into(), node(2).into()], services].concat());
+    let nodes = [(1, "files"), (2, "db")].map(|(n, name)| {
+        let mut node = node(n);
+        node.description.volumes.insert(name.to_owned());
+        Object::from(node)
+    });
+    let mut rig = UpdateRig::new([nodes, services].concat());
     let message = pauses(&mut rig, |spec| spec.task.mounts.push(volume("db")));
     assert!(message.contains("volume files is on n1, volume db is on n2"), "{message}");
 }

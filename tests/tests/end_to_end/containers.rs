@@ -184,13 +184,21 @@ fn an_image_is_a_service_like_any_other_and_survives_crashes() -> anyhow::Result
 
     // A node that leaves removes its containers, and its entries in Docker's configuration.
     assert!(docker.config()?.contains("oci-runtime"));
-    cluster.workers[0].weft_ok(&["cluster", "leave"])?;
+    leave_with_data(worker)?;
     assert_eq!(docker.run(&["ps", "-aq"])?, "");
     let left = docker.config()?;
     ensure!(left == "{\"debug\": false}\n", "{left}");
     let firewall = worker.sh(&["iptables", "-S", "FORWARD"])?.stdout;
     ensure!(firewall.contains("DOCKER-USER") && !firewall.contains("weft0"), "{firewall}");
     cluster.down()
+}
+
+/// Leaves the cluster, which needs `--force`: `web` has written to the volume of its image.
+fn leave_with_data(worker: &Host) -> anyhow::Result<()> {
+    let refusal = worker.weft(&["cluster", "leave"])?.combined();
+    ensure!(refusal.contains("has the only data of volume web.1."), "{refusal}");
+    worker.weft_ok(&["cluster", "leave", "--force"])?;
+    Ok(())
 }
 
 /// Pushes an image whose page shows `text` to the registry, and removes it from the node.
@@ -349,7 +357,7 @@ fn podman_runs_images_as_docker_does_and_both_come_from_private_registries() -> 
     let healthy = ["--health-cmd", check, "--health-interval", "1s"];
     let healthy = [&healthy[..], &["--stop-signal", "KILL"]].concat();
     an_image_is_a_service_like_any_other(&cluster, worker, &mut podman, &healthy)?;
-    worker.weft_ok(&["cluster", "leave"])?;
+    leave_with_data(worker)?;
     assert_eq!(podman.run(&["ps", "-aq"])?, "");
     cluster.first_manager().weft_ok(&["service", "rm", "web"])?;
 
