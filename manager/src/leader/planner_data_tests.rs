@@ -163,12 +163,29 @@ fn lost_data_is_waited_for_also_by_a_renamed_service() {
         let mut rig = cluster_of(3, &[pinned(db(), 2)]);
         rig.remove_services();
         rig.put(2, "db", content);
+        // It must not pass for the lost data.
+        rig.put(1, "db", Content::Data);
         rig.add(with_volume(5, 1, Some("db")));
         let reason = rig.place().unwrap_err();
         assert!(reason.contains("node n2") && reason.contains("weft volume use db"), "{reason}");
         rig.choose("db", 3);
         assert_eq!(rig.place(), Ok(node_id(3)));
     }
+}
+
+#[test]
+fn a_service_that_gets_its_old_name_back_does_not_return_to_its_old_copy() {
+    let mut rig = cluster_of(2, &[db()]);
+    rig.power(node_id(1), NodeState::Down);
+    rig.remove_services();
+    rig.add(with_volume(2, 1, Some("db")));
+    rig.choose("db", 2);
+    rig.power(node_id(1), NodeState::Ready);
+    rig.remove_services();
+    rig.add(Service { id: service_id(9), ..db() });
+    assert!(rig.place().unwrap_err().contains("several nodes have data"));
+    rig.choose("db", 1);
+    assert_eq!(rig.place(), Ok(node_id(1)));
 }
 
 #[test]
@@ -246,6 +263,15 @@ fn a_task_does_not_return_to_a_bind_mount_that_it_has_left_behind() {
     rig.power(node_id(1), NodeState::Ready);
     rig.power(node_id(2), NodeState::Down);
     assert!(rig.place().unwrap_err().contains("n1 (outdated)"));
+}
+
+#[test]
+fn a_renamed_service_finds_the_bind_mount_that_it_has_written() {
+    let mut rig = cluster_of(3, &[pinned(with_bind(1), 3)]);
+    rig.remove_services();
+    rig.put(1, DIR, Content::Data);
+    rig.add(with_bind(2));
+    assert_eq!(rig.place(), Ok(node_id(3)));
 }
 
 #[test]

@@ -63,9 +63,10 @@ impl<'a> Question<'a> {
             Some(own) if own.content.is_lost() => {
                 Err(Undecided::Lost(own.hostname().to_owned(), own.content))
             }
+            Some(own) if self.has_rival(own) => Err(Undecided::Several),
             Some(own) if own.has_data() || self.may_be_written(own) => Ok(self.with_data(own)),
             // The user chose to start without data, so no other copy is wanted.
-            Some(own) if own.chosen => Ok(Affinity {
+            Some(own) if own.is_chosen() => Ok(Affinity {
                 preferred: [own.node.id].into(),
                 excluded: self.nodes(Copy::had_data),
                 ..Affinity::default()
@@ -89,6 +90,22 @@ impl<'a> Question<'a> {
         own.map(Some).ok_or(Undecided::Several)
     }
 
+    /// Checks whether the service may have gone on to another copy under another name, since it last
+    /// had this one. Epochs cannot tell, because each name has its own.
+    fn has_rival(&self, own: &Copy<'_>) -> bool {
+        let is_rival = |copy: &Copy<'_>| {
+            let supersedes = |other: &Replica| {
+                other.slot == self.task.slot
+                    && other.service != self.task.service_name
+                    && !self.copies.is_outdated_for(copy, other)
+                    && (copy.choice > own.choice
+                        || copy.choice == own.choice && self.copies.is_outdated_for(own, other))
+            };
+            copy.slots.is_empty() && self.allows(copy.node) && copy.replicas.keys().any(supersedes)
+        };
+        self.copies.all.iter().any(is_rival) && self.last_node().is_none()
+    }
+
     /// Returns the node of the slot's previous task.
     fn last_node(&self) -> Option<NodeId> {
         self.state
@@ -104,7 +121,7 @@ impl<'a> Question<'a> {
         let counts = copy.had_data() || self.may_be_written(copy);
         match copy.replicas.get(self.replica?) {
             Some(&SUPERSEDED) => None,
-            Some(epoch) => (counts || copy.chosen || !copy.in_use).then_some(*epoch),
+            Some(epoch) => (counts || copy.is_chosen() || !copy.in_use).then_some(*epoch),
             None => {
                 // A reader follows the replicas that write.
                 let placed = copy.slots.contains(&(self.task.service, self.task.slot))
@@ -124,7 +141,7 @@ impl<'a> Question<'a> {
     fn with_data(&self, own: &Copy<'_>) -> Affinity {
         let mut required = BTreeSet::from([own.node.id]);
         // People keep the same files on several nodes, unless one of them chose this copy.
-        if self.kind == Kind::Bind && own.has_data() && !own.chosen {
+        if self.kind == Kind::Bind && own.has_data() && !own.is_chosen() {
             required.extend(self.nodes(|copy| copy.has_data() && !self.is_outdated(copy)));
         }
         Affinity {
@@ -148,28 +165,36 @@ impl<'a> Question<'a> {
         let usable: BTreeSet<NodeId> = current().filter(has_data).map(ids).collect();
         let shared: BTreeSet<NodeId> =
             current().filter(has_data).filter(|copy| !copy.slots.is_empty()).map(ids).collect();
+        // Other copies may be older than a lost one. A bind mount counts only if a replica wrote it.
+        let was_used = |copy: &&Copy<'_>| self.kind != Kind::Bind || !copy.replicas.is_empty();
+        let lost = || current().filter(|copy| copy.content.is_lost());
+        let missed = lost().find(was_used).or_else(|| lost().find(|_| usable.is_empty()));
         let required = if !shared.is_empty() {
             Some(shared)
-        } else if !usable.is_empty() {
+        } else if let Some(lost) = missed {
+            return Err(Undecided::Lost(lost.hostname().to_owned(), lost.content));
+        } else if self.copies.all.iter().any(|copy| copy.has_data() && self.was_superseded(copy)) {
+            return Err(Undecided::OnlyOutdated);
+        } else if usable.is_empty() {
+            None
+        } else {
             let served = self.copies.all.iter().filter(|copy| self.is_siblings(copy)).count();
             if self.kind != Kind::Bind && usable.len() > self.replicas.saturating_sub(served).max(1)
             {
                 return Err(Undecided::Several);
             }
             Some(usable)
-        } else if let Some(lost) = current().find(|copy| copy.content.is_lost()) {
-            return Err(Undecided::Lost(lost.hostname().to_owned(), lost.content));
-        } else if self.copies.all.iter().any(|copy| copy.has_data() && self.was_superseded(copy)) {
-            return Err(Undecided::OnlyOutdated);
-        } else {
-            None
         };
         // Services that mount one source are meant to share it, even before it has data.
         let of_others = |copy: &Copy<'_>| copy.slots.iter().any(|(id, _)| *id != self.task.service);
         let mut preferred = self.nodes(|copy| of_others(copy) && !self.is_siblings(copy));
         if self.kind == Kind::Bind {
             // Tasks of release 0.2.0 leave no record of what they wrote.
-            preferred.extend(required.as_ref().and_then(|_| self.last_node()));
+            let last =
+                required.as_ref().and_then(|nodes| self.last_node().filter(|n| nodes.contains(n)));
+            // Under another name, the service may have written to one of the copies.
+            let written = current().filter(|copy| !copy.replicas.is_empty()).map(ids);
+            preferred = last.map_or_else(|| written.collect(), |last| [last].into());
         } else if preferred.is_empty() {
             preferred = self.nodes(|copy| !self.is_siblings(copy));
         }

@@ -23,8 +23,8 @@ pub(super) struct Copy<'a> {
     pub(super) replicas: BTreeMap<Replica, DataEpoch>,
     /// It is empty, but a task may have written to it since the report.
     pub(super) in_use: bool,
-    /// A user chose it.
-    pub(super) chosen: bool,
+    /// ID of the last choice of it, which is higher for later ones; 0: none.
+    pub(super) choice: u64,
     /// The slots of existing services that were last placed on it.
     pub(super) slots: BTreeSet<(ServiceId, u32)>,
     modified: Option<Timestamp>,
@@ -39,6 +39,10 @@ impl Copy<'_> {
     /// Checks whether it has data, or had some that is gone.
     pub(super) fn had_data(&self) -> bool {
         self.has_data() || self.content.is_lost()
+    }
+
+    pub(super) fn is_chosen(&self) -> bool {
+        self.choice != 0
     }
 
     pub(super) fn hostname(&self) -> &str {
@@ -69,7 +73,7 @@ impl<'a> Copies<'a> {
             .filter_map(|node| copy_on(state, node, source, volume, trusted))
             .collect();
         let mut newest: BTreeMap<Replica, DataEpoch> = BTreeMap::new();
-        for copy in all.iter().filter(|copy| copy.had_data() || copy.chosen) {
+        for copy in all.iter().filter(|copy| copy.had_data() || copy.is_chosen()) {
             for (replica, epoch) in &copy.replicas {
                 let known = newest.entry(replica.clone()).or_default();
                 *known = (*known).max(*epoch);
@@ -156,7 +160,7 @@ fn copy_on<'a>(
         content: reported.content,
         replicas: reported.replicas,
         in_use: reported.in_use,
-        chosen: choice.is_some() || reported.choice != 0,
+        choice: choice.map_or(reported.choice, |choice| choice.id),
         slots: slots.filter(|(service, _)| state.service(*service).is_some()).copied().collect(),
         modified: reported.modified,
     })

@@ -62,7 +62,12 @@ pub(super) fn take(cluster: &DockerCluster, change: &Change) -> anyhow::Result<(
             cluster.engine(container.place.node).run(&["rm", "-f", &container.name()]).map(drop)
         }
         Step::RemoveCopy { place, .. } => remove_copy(cluster, place),
-        Step::EmptyCopy { place, .. } => Ok(fs::remove_file(directory(cluster, place).join(FILE))?),
+        Step::EmptyCopy { place, .. } => {
+            match fs::remove_file(directory(cluster, place).join(FILE)) {
+                Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
+                removed => Ok(removed?),
+            }
+        }
         Step::MakeCopy { place, records, .. } => make_copy(cluster, place, records),
         Step::Choose { slot, place: Place { node, source }, records, names_replica } => {
             let replica = names_replica.then(|| format!("--replica {name}.{slot}"));

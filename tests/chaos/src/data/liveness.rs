@@ -129,7 +129,11 @@ fn runs(
     let writer = &run.writer;
     if replica.doomed.as_ref() == Some(id) && run.last < RECORDS_AFTER_RESTART {
         Err(format!("may yet lose task {id}, whose container was restarted by hand"))
-    } else if writer.revision != service.revision && !service.paused && !held {
+    } else if writer.revision != service.revision
+        && !service.paused
+        && !service.revision_unknown
+        && !held
+    {
         Err(format!("runs revision {}, not {}", writer.revision, service.revision))
     } else if seen.task(id).is_none_or(|task| task.state != "running") {
         Err(format!("runs, but its task {id} is not shown as running"))

@@ -80,6 +80,10 @@ pub(super) struct Service {
     pub(super) revision: u32,
     /// The revision that a rollback returns to, if the last change was an update.
     pub(super) previous: Option<u32>,
+    /// The update to the previous revision may not have completed, so a rollback may skip it.
+    unfinished: bool,
+    /// Such a rollback was its last change.
+    pub(super) revision_unknown: bool,
     pub(super) flaw: Option<Flaw>,
     /// Trouble on a node may have failed tasks of its last update.
     pub(super) may_pause: bool,
@@ -103,6 +107,8 @@ impl Service {
             replicas: 1,
             revision: 0,
             previous: None,
+            unfinished: false,
+            revision_unknown: false,
             flaw: None,
             may_pause: false,
             paused: false,
@@ -207,6 +213,28 @@ impl Service {
     pub(super) fn apply(&mut self, step: &Step, round: &Round, seen: &Observation) {
         self.earlier_tasks = self.tasks(seen).iter().map(|task| task.id.clone()).collect();
         let number = round.number;
+        match step {
+            Step::Update(_) | Step::BadUpdate(..) => {
+                let waits =
+                    self.tasks(seen).iter().any(|it| it.is_wanted() && it.state != "running");
+                let good = matches!(step, Step::Update(_));
+                self.unfinished = waits || self.paused || self.revision_unknown;
+                self.revision_unknown &= !good;
+            }
+            Step::Rollback => self.revision_unknown |= self.unfinished,
+            Step::Create { .. } => (self.unfinished, self.revision_unknown) = (false, false),
+            Step::Remove
+            | Step::Scale(_)
+            | Step::Stop
+            | Step::Start
+            | Step::RestartContainer(_)
+            | Step::RemoveContainer(_)
+            | Step::StartContainer(_)
+            | Step::RemoveCopy { .. }
+            | Step::EmptyCopy { .. }
+            | Step::MakeCopy { .. }
+            | Step::Choose { .. } => {}
+        }
         match step {
             Step::Create { renamed } => self.create(*renamed, round),
             Step::Remove => {
