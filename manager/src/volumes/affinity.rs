@@ -93,13 +93,15 @@ impl<'a> Question<'a> {
     /// Checks whether the service may have gone on to another copy under another name, since it last
     /// had this one. Epochs cannot tell, because each name has its own.
     fn has_rival(&self, own: &Copy<'_>) -> bool {
+        // Without a choice, only a task with a bind mount gets to another copy.
+        let has_left =
+            |other: &Replica| self.kind == Kind::Bind || self.copies.is_outdated_for(own, other);
         let is_rival = |copy: &Copy<'_>| {
             let supersedes = |other: &Replica| {
                 other.slot == self.task.slot
                     && other.service != self.task.service_name
                     && !self.copies.is_outdated_for(copy, other)
-                    && (copy.choice > own.choice
-                        || copy.choice == own.choice && self.copies.is_outdated_for(own, other))
+                    && (copy.choice > own.choice || copy.choice == own.choice && has_left(other))
             };
             copy.slots.is_empty() && self.allows(copy.node) && copy.replicas.keys().any(supersedes)
         };

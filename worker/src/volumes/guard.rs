@@ -124,6 +124,7 @@ impl NodeData {
     /// Inspects the data of a task, and returns why it must not be used.
     async fn check(&self, inventory: &mut Inventory, task: &Task) -> Result<(), String> {
         inventory.survey.list(&*self.runtime).await;
+        inventory.note_stops(&self.runtime.observe());
         let mut checked = Ok(());
         for source in inventory.sources(task).into_keys() {
             inventory.refresh_for(task, &source).await;

@@ -67,6 +67,8 @@ pub(super) struct Files {
     pub(super) empty: bool,
     /// It does not survive a reboot.
     pub(super) in_memory: bool,
+    /// When an entry was last added to it or removed; for a file, when it was written.
+    pub(super) touched: Timestamp,
     pub(super) id: Option<DataId>,
     /// `None` if it was not asked for, or there are too many files.
     pub(super) fingerprint: Option<Fingerprint>,
@@ -105,6 +107,7 @@ fn try_inspect(path: &Path, query: Query) -> io::Result<Found> {
     }
     let mut files = Files {
         empty: if root.is_dir() { entries(path)?.next().is_none() } else { root.len() == 0 },
+        touched: root.modified()?.into(),
         in_memory: !query.volume && IN_MEMORY.contains(&kind),
         id: query.volume.then(|| read_id(path).or_else(|| write_id(path, query.mark?))).flatten(),
         ..Files::default()

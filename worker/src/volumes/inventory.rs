@@ -31,7 +31,8 @@ struct User {
     writes: BTreeSet<DataSource>,
     /// Number of its sources that were tracked when it was admitted.
     tracked: usize,
-    stopped: bool,
+    /// When it stopped.
+    stopped: Option<Timestamp>,
 }
 
 #[derive(Debug)]
@@ -107,7 +108,13 @@ impl Inventory {
             return;
         };
         self.found.insert(source.clone(), found);
-        let written = self.is_written(source);
+        // Files that were deleted after a task had stopped were not deleted by it.
+        let ran_then = |user: &User| match (found, user.stopped) {
+            (Found::Local(files), Some(stopped)) => files.touched <= stopped,
+            _ => true,
+        };
+        let written =
+            self.users.values().any(|user| user.writes.contains(source) && ran_then(user));
         if let Some(record) = self.ledger.records.get_mut(source) {
             // An engine creates such a volume again whenever it is mounted.
             let remote = found == Found::Shared && matches!(source, DataSource::Volume(_));
@@ -177,7 +184,7 @@ impl Inventory {
             replica: task.replica(),
             writes: self.writes(task),
             tracked: self.tracked(task),
-            stopped: false,
+            stopped: None,
         };
         self.users.insert(task.id, user);
     }
@@ -258,10 +265,8 @@ impl Inventory {
                 self.admit(task).await;
             }
         }
-        for (id, user) in &mut self.users {
-            user.stopped = seen.get(id).is_none_or(|seen| seen.exit().is_some());
-        }
-        let stopped = self.users.values().filter(|user| user.stopped);
+        self.note_stops(seen);
+        let stopped = self.users.values().filter(|user| user.stopped.is_some());
         let mut due: BTreeSet<DataSource> =
             stopped.flat_map(|user| &user.writes).chain(self.awaited()).cloned().collect();
         if all {
@@ -275,7 +280,7 @@ impl Inventory {
         // A task counts until its last writes have been seen.
         let found = &self.found;
         let seen_last = |source: &DataSource| found.contains_key(source) || !due.contains(source);
-        self.users.retain(|_, user| !user.stopped || !user.writes.iter().all(seen_last));
+        self.users.retain(|_, user| user.stopped.is_none() || !user.writes.iter().all(seen_last));
         // Before the first assignments, a running task may not be known.
         let unknown = seen.iter().any(|(id, seen)| runs(seen) && !self.users.contains_key(id));
         let users = &self.users;
@@ -286,6 +291,16 @@ impl Inventory {
             }
             !record.is_blank() || writers().next().is_some()
         });
+    }
+
+    /// Notes which tasks have stopped.
+    pub(super) fn note_stops(&mut self, seen: &BTreeMap<TaskId, TaskObservation>) {
+        for (id, user) in &mut self.users {
+            user.stopped = match seen.get(id) {
+                Some(seen) => seen.exit().map(|exit| exit.at.into()),
+                None => Some(user.stopped.unwrap_or_default()),
+            };
+        }
     }
 
     /// Lists the sources whose report changes with the next write of a running task.

@@ -182,6 +182,17 @@ async fn no_task_starts_on_lost_data_until_a_user_chooses_even_after_a_restart()
 }
 
 #[tokio::test]
+async fn files_that_are_deleted_just_after_a_task_has_stopped_are_lost() {
+    let node = Node::new([with_db(1), with_db(2)]);
+    node.write("db");
+    node.start(task(1).id).await.unwrap();
+    let policy = weft_runtime::StopPolicy { signal: 15, grace: std::time::Duration::ZERO };
+    node.runtime.stop(task(1).id, policy).await.unwrap();
+    fs::remove_file(node.volume("db").join("data/file")).unwrap();
+    assert!(node.start(task(2).id).await.unwrap_err().contains("is empty, but had data"));
+}
+
+#[tokio::test]
 async fn a_second_task_of_a_replica_waits_until_the_first_has_stopped() {
     let removed = Task { desired: DesiredState::Remove, ..with_db(1) };
     // An update that starts first, a service that was removed, and one that is forgotten.

@@ -82,6 +82,8 @@ pub(super) struct Service {
     pub(super) previous: Option<u32>,
     /// The update to the previous revision may not have completed, so a rollback may skip it.
     unfinished: bool,
+    /// The last round in which it was updated, or a task waited.
+    busy_in: u32,
     /// Such a rollback was its last change.
     pub(super) revision_unknown: bool,
     pub(super) flaw: Option<Flaw>,
@@ -108,6 +110,7 @@ impl Service {
             revision: 0,
             previous: None,
             unfinished: false,
+            busy_in: 0,
             revision_unknown: false,
             flaw: None,
             may_pause: false,
@@ -209,32 +212,32 @@ impl Service {
         }
     }
 
+    /// A rollback skips a spec whose update never completed, and then replaces healthy tasks.
+    fn track_rollback_target(&mut self, step: &Step, round: u32, seen: &Observation) {
+        if self.tasks(seen).iter().any(|task| task.is_wanted() && task.state != "running") {
+            self.busy_in = round;
+        }
+        if let Step::Update(_) | Step::BadUpdate(..) = step {
+            // An update completes a moment after its last task runs.
+            self.unfinished = self.busy_in + 1 >= round || self.paused || self.revision_unknown;
+        }
+        if let Step::Update(_) | Step::Create { .. } = step {
+            self.revision_unknown = false;
+        }
+        if let Step::Update(_) | Step::Rollback = step {
+            self.busy_in = round;
+        }
+        if self.unfinished && matches!(step, Step::Rollback) {
+            self.revision_unknown = true;
+            self.unprotect();
+        }
+    }
+
     /// Records a step that is about to be taken.
     pub(super) fn apply(&mut self, step: &Step, round: &Round, seen: &Observation) {
         self.earlier_tasks = self.tasks(seen).iter().map(|task| task.id.clone()).collect();
         let number = round.number;
-        match step {
-            Step::Update(_) | Step::BadUpdate(..) => {
-                let waits =
-                    self.tasks(seen).iter().any(|it| it.is_wanted() && it.state != "running");
-                let good = matches!(step, Step::Update(_));
-                self.unfinished = waits || self.paused || self.revision_unknown;
-                self.revision_unknown &= !good;
-            }
-            Step::Rollback => self.revision_unknown |= self.unfinished,
-            Step::Create { .. } => (self.unfinished, self.revision_unknown) = (false, false),
-            Step::Remove
-            | Step::Scale(_)
-            | Step::Stop
-            | Step::Start
-            | Step::RestartContainer(_)
-            | Step::RemoveContainer(_)
-            | Step::StartContainer(_)
-            | Step::RemoveCopy { .. }
-            | Step::EmptyCopy { .. }
-            | Step::MakeCopy { .. }
-            | Step::Choose { .. } => {}
-        }
+        self.track_rollback_target(step, number, seen);
         match step {
             Step::Create { renamed } => self.create(*renamed, round),
             Step::Remove => {

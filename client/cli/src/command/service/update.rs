@@ -137,11 +137,7 @@ pub(super) async fn run(context: &CliContext, mut args: UpdateArgs) -> anyhow::R
         request_id: context.request_id(),
         resolve_image,
     };
-    let update = |mut control: Control| {
-        let request = request.clone();
-        async move { control.update_service(request).await }
-    };
-    let response = client.retry(update).await?;
+    let response = send(context, &client, &old, request).await?;
     let service = Service::try_from(response.service.unwrap_or_default())?;
     output::text(service.id.as_str())?;
     output::warnings(&response.warnings);
@@ -158,6 +154,31 @@ pub(super) async fn run(context: &CliContext, mut args: UpdateArgs) -> anyhow::R
     }
     vip_scheduler::warn_unsupported(&client, &service).await;
     wait::converge(context, &client, &wait, &service).await
+}
+
+/// Sends an update. The cluster also writes to a service, such as the progress of its last update;
+/// only a change of its spec by somebody else is a conflict.
+async fn send(
+    context: &CliContext,
+    client: &Client,
+    old: &Service,
+    mut request: wire::UpdateServiceRequest,
+) -> anyhow::Result<wire::UpdateServiceResponse> {
+    loop {
+        let update = |mut control: Control| {
+            let request = request.clone();
+            async move { control.update_service(request).await }
+        };
+        let error = match client.retry(update).await {
+            Err(error) if error.is_outdated() => error,
+            response => return Ok(response?),
+        };
+        let (now, _) = fetch::service(client, old.id.as_str()).await?;
+        if now.spec != old.spec || now.meta.version == request.version {
+            return Err(error.into());
+        }
+        (request.version, request.request_id) = (now.meta.version, context.request_id());
+    }
 }
 
 impl UpdateArgs {
