@@ -276,9 +276,12 @@ fn a_renamed_service_finds_the_bind_mount_that_it_has_written() {
 
 #[test]
 fn services_with_one_bind_mount_run_on_one_node() {
-    let rig = cluster_of(3, &[with_bind(1), with_bind(2)]);
+    let mut rig = cluster_of(3, &[with_bind(1), with_bind(2)]);
     let tasks = rig.tasks();
     assert!(tasks[0].node.is_some() && tasks[0].node == tasks[1].node, "{tasks:?}");
+    rig.remove_services();
+    rig.add(Service { id: service_id(9), ..with_bind(1) });
+    assert_eq!(rig.place().ok(), tasks[0].node);
 }
 
 #[test]

@@ -103,7 +103,10 @@ impl<'a> Question<'a> {
                     && !self.copies.is_outdated_for(copy, other)
                     && (copy.choice > own.choice || copy.choice == own.choice && has_left(other))
             };
-            copy.slots.is_empty() && self.allows(copy.node) && copy.replicas.keys().any(supersedes)
+            copy.node.id != own.node.id
+                && copy.slots.is_empty()
+                && self.allows(copy.node)
+                && copy.replicas.keys().any(supersedes)
         };
         self.copies.all.iter().any(is_rival) && self.last_node().is_none()
     }
