@@ -120,6 +120,7 @@ pub fn settings() -> ClusterSettings {
         key_rotation: KEY_ROTATION,
         ingress_encrypted: NETWORK_ENCRYPTED,
         strict_data: true,
+        strict_access: true,
         data_ports: DataPorts::default(),
         http: HttpSettings::default(),
     }

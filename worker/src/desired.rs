@@ -12,7 +12,6 @@ use weft_proto::login::{Login, logins_for};
 use weft_proto::object::Task;
 use weft_proto::spec::{FileRef, ImageRef, Protocol, SecretOrConfigKind};
 use weft_proto::{NetworkId, NodeId, SecretOrConfigId, ServiceId, TaskId};
-use weft_routes::{Action, Route};
 
 /// The desired state of this node: the part of the cluster's state that its tasks need, at one
 /// revision.
@@ -250,13 +249,8 @@ impl Desired {
 
 /// Lists the ports of a service's tasks that its HTTP routes lead to.
 fn routed_ports(service: &HttpServiceRecord) -> Vec<u16> {
-    let reading = weft_routes::read(&service.labels, &service.ports);
-    let port = |route: &Route| match &route.action {
-        Action::Forward(forward) => Some(forward.port),
-        Action::Passthrough(passthrough) => Some(passthrough.port),
-        Action::Redirect(_) | Action::Deny(_) => None,
-    };
-    reading.routes.iter().filter_map(port).collect()
+    let context = weft_routes::Context::decode(&service.ports, &service.context);
+    weft_routes::ports(&weft_routes::read(&service.labels, &context)).into_iter().collect()
 }
 
 /// Adds what changed between two maps to `delta`.

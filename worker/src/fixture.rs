@@ -71,6 +71,7 @@ pub(crate) fn routed(revision: u64, host: &str) -> Desired {
         name: task(1).service_name,
         labels: labels.into(),
         ports: Vec::new(),
+        context: Default::default(),
         backends: Vec::new(),
         secrets: Vec::new(),
     };

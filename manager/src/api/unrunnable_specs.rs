@@ -3,7 +3,7 @@
 
 use crate::allocator::{AddressNeed, address_need};
 use crate::api::error::ApiError;
-use crate::store::{ServiceRoutes, State};
+use crate::store::State;
 use weft_proto::spec::{Constraint, Resources, ServiceSpec};
 
 /// Minimum memory of a task, as in Docker: no program starts with less.
@@ -104,10 +104,10 @@ fn check_host_network(spec: &ServiceSpec) -> Result<(), InfeasibleError> {
     if !spec.ports.is_empty() || !task.host_ports.is_empty() {
         return Err(InfeasibleError::HostAndPorts("--publish"));
     }
-    match ServiceRoutes::of(spec) {
-        Some(_) => Err(InfeasibleError::HostAndPorts("the labels with HTTP routes")),
-        None => Ok(()),
+    if spec.labels.keys().any(|key| weft_routes::is_route_label(key)) {
+        return Err(InfeasibleError::HostAndPorts("the labels with HTTP routes"));
     }
+    Ok(())
 }
 
 fn check_resources(what: &'static str, amount: Resources) -> Result<(), InfeasibleError> {

@@ -251,6 +251,8 @@ impl DeltaBuilder<'_> {
         self.delta.tunnels.all |= encrypts_mesh(self.old) != encrypts_mesh(self.new);
         let routing = |state: &State| Some(state.cluster()?.settings.http.clone());
         self.delta.routers.all |= routing(self.old) != routing(self.new);
+        // Settings are part of the context of routes.
+        self.services.extend(self.new.routed_services().map(|(service, _)| service.id));
         let all: BTreeSet<NodeId> = [self.old, self.new]
             .iter()
             .flat_map(|state| state.nodes().map(|node| node.id))

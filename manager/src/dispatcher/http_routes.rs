@@ -44,7 +44,8 @@ fn service(view: &State, id: ServiceId, cluster: &ServiceCluster) -> Option<Assi
         service: id,
         name: service.spec.name.clone(),
         labels: routes.labels().clone(),
-        ports: routes.ports().to_vec(),
+        ports: routes.context().ports.clone(),
+        context: routes.context().encode(),
         backends: view.tasks_of_service(id).filter_map(to_backend).collect(),
         secrets: secrets_of(view, service, routes, cluster),
     }))

@@ -36,7 +36,7 @@ mod tests {
 
     fn hosts(labels: &[(&str, &str)]) -> Vec<BTreeSet<String>> {
         let labels = labels.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
-        let read = read(&labels.collect(), &[80]);
+        let read = read(&labels.collect(), &crate::Context::with_ports(&[80]));
         assert_eq!(read.problems, []);
         read.routes.iter().map(acme_hosts).collect()
     }

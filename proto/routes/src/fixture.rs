@@ -1,5 +1,6 @@
 //! Builds routes and requests for tests.
 
+use crate::context::Owner;
 use crate::labels::Reading;
 use crate::route::*;
 use crate::table::Request;
@@ -11,6 +12,7 @@ pub(crate) fn route(hosts: &[&str], paths: &[&str]) -> Route {
     Route {
         name: String::new(),
         dialect: Dialect::Weft,
+        owner: Owner::default(),
         service_cluster: None,
         matches: Matches {
             hosts: hosts.iter().map(|text| host(text)).collect(),
@@ -88,7 +90,7 @@ pub(crate) fn read(labels: &[(&str, &str)]) -> Reading {
 
 pub(crate) fn read_with(labels: &[(&str, &str)], ports: &[u16]) -> Reading {
     let own = labels.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
-    crate::labels::read(&own.collect(), ports)
+    crate::labels::read(&own.collect(), &crate::Context::with_ports(ports))
 }
 
 /// Returns the routes of valid labels.

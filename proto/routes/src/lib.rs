@@ -7,6 +7,7 @@
 mod acme;
 mod conflict_index;
 mod conflicts;
+mod context;
 mod describe;
 mod explain;
 #[cfg(test)]
@@ -23,6 +24,7 @@ mod table;
 
 pub use acme::{acme_hosts, acme_secret_name};
 pub use conflicts::{Conflict, conflict};
+pub use context::{Context, EntryPoint, EntryPointError, Owner};
 pub use explain::{Explanation, Reason, Target, explain};
 pub use host_ownership::foreign_host;
 pub use labels::{

@@ -1,5 +1,6 @@
 //! Defines a route: which requests it matches, and how it handles them.
 
+use crate::context::Owner;
 use ipnet::IpNet;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,6 +14,8 @@ pub struct Route {
     pub dialect: Dialect,
     /// The service cluster that serves it; `None`: the nodes without one.
     pub service_cluster: Option<String>,
+    /// Whose route it is.
+    pub owner: Owner,
     /// The requests that it matches.
     pub matches: Matches,
     /// HTTPS settings; `None`: plain HTTP only.

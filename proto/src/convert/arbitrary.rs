@@ -156,6 +156,7 @@ pub(super) fn settings() -> impl Strategy<Value = ClusterSettings> {
                 key_rotation,
                 ingress_encrypted,
                 strict_data: !ingress_encrypted,
+                strict_access: subnet_prefix % 2 == 0,
                 data_ports,
                 http: http_settings(),
             }

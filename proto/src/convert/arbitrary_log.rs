@@ -332,6 +332,7 @@ fn http_service_record() -> impl Strategy<Value = HttpServiceRecord> {
         |(service, name, labels, ports, (backends, secrets))| HttpServiceRecord {
             service,
             name,
+            context: labels.values().cloned().zip(labels.keys().cloned()).collect(),
             labels,
             ports,
             backends,

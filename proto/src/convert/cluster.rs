@@ -78,6 +78,7 @@ impl From<&ClusterSettings> for wire::ClusterSettings {
             key_rotation_ms: field::millis(settings.key_rotation),
             ingress_encrypted: settings.ingress_encrypted,
             strict_data: settings.strict_data,
+            strict_access: settings.strict_access,
             data_ports: Some(settings.data_ports.into()),
             http: Some((&settings.http).into()),
         }
@@ -116,6 +117,7 @@ fn read_settings(wire: wire::ClusterSettings) -> Result<ClusterSettings, Convert
         key_rotation: read_key_rotation(wire.key_rotation_ms)?,
         ingress_encrypted: wire.ingress_encrypted,
         strict_data: wire.strict_data,
+        strict_access: wire.strict_access,
         data_ports: DataPorts::try_from(wire.data_ports.unwrap_or_default())?,
         http: HttpSettings::try_from(wire.http.unwrap_or_default())?,
     })

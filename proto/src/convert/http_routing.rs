@@ -39,6 +39,7 @@ impl From<&HttpServiceRecord> for wire::HttpServiceRecord {
             name: record.name.to_string(),
             labels: field::wire_labels(&record.labels),
             ports: record.ports.iter().map(|port| (*port).into()).collect(),
+            context: field::wire_labels(&record.context),
             backends: record.backends.iter().map(Into::into).collect(),
             secrets: record.secrets.iter().map(Into::into).collect(),
         }
@@ -53,6 +54,7 @@ pub(super) fn read_service(
         name: field::parse("name", &wire.name)?,
         labels: wire.labels.into_iter().map(|label| (label.key, label.value)).collect(),
         ports: field::list("ports", wire.ports, |port| field::port("", port))?,
+        context: wire.context.into_iter().map(|label| (label.key, label.value)).collect(),
         backends: field::list("backends", wire.backends, read_backend)?,
         secrets: field::list("secrets", wire.secrets, read_secret)?,
     })

@@ -82,6 +82,11 @@ pub struct ClusterSettings {
     /// volume does. Off in clusters that were created before this setting existed.
     #[serde(default)]
     pub strict_data: bool,
+    /// Users who are limited to a stack cannot run tasks without an image, operators cannot mount
+    /// Weft's own state, and the metrics port tells strangers no names. Off in clusters that were
+    /// created before this setting existed.
+    #[serde(default)]
+    pub strict_access: bool,
 }
 
 /// Settings of HTTP routing.

@@ -127,11 +127,17 @@ pub enum Feature {
     PreparedTasks,
     /// Registry logins of single repositories and services, and credential helpers.
     ScopedLogins,
+    /// Routes that refuse what they cannot guard, forward authentication, and the context of labels.
+    RouteGuards,
+    /// Default certificates, and certificates that are ordered through DNS.
+    ClusterCertificates,
+    /// The setting `strict_access`, and what administrators allow single stacks.
+    StrictAccess,
 }
 
 impl Feature {
     /// All features, which this release supports.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 14] = [
         Self::TaskOptions,
         Self::Names,
         Self::AddressConstraints,
@@ -143,6 +149,9 @@ impl Feature {
         Self::DataIdentity,
         Self::PreparedTasks,
         Self::ScopedLogins,
+        Self::RouteGuards,
+        Self::ClusterCertificates,
+        Self::StrictAccess,
     ];
 
     /// Its name.
@@ -159,6 +168,9 @@ impl Feature {
             Self::DataIdentity => "data-identity",
             Self::PreparedTasks => "prepared-tasks",
             Self::ScopedLogins => "scoped-logins",
+            Self::RouteGuards => "route-guards",
+            Self::ClusterCertificates => "cluster-certificates",
+            Self::StrictAccess => "strict-access",
         }
     }
 
@@ -176,6 +188,11 @@ impl Feature {
             Self::DataIdentity => "choices between copies of data",
             Self::PreparedTasks => "tasks that are prepared before an update stops the old ones",
             Self::ScopedLogins => "registry logins of single repositories and services",
+            Self::RouteGuards => {
+                "shared middlewares, mapped entry points and forward authentication"
+            }
+            Self::ClusterCertificates => "default certificates and DNS challenges",
+            Self::StrictAccess => "strict access",
         }
     }
 }

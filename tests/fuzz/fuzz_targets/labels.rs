@@ -12,7 +12,7 @@ fuzz_target!(|text: &str| {
     let (labels, addresses) = text.split_once("\n\n").unwrap_or((text, "a.test"));
     let labels = labels.lines().filter_map(|line| line.split_once('='));
     let labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
-    let routes = read(&labels, &[80, 8080]).routes;
+    let routes = read(&labels, &weft_routes::Context::with_ports(&[80, 8080])).routes;
     let entries: Vec<Entry<usize>> = routes.into_iter().enumerate()
         .map(|(number, route)| Entry::new(route, number))
         .collect();

@@ -25,6 +25,7 @@ fn route(tasks: &[Ipv4Addr], port: u16, balance: Balance) -> Entry<Arc<RoutedSer
         route: Arc::new(Route {
             name: String::new(),
             dialect: Dialect::Weft,
+            owner: weft_routes::Owner::default(),
             service_cluster: None,
             matches: Matches::default(),
             tls: None,

@@ -250,7 +250,8 @@ impl Services {
             .collect();
         let tasks = earlier.map_or(&[][..], |earlier| &earlier.service.backends);
         let cluster = self.service_cluster();
-        let reading = weft_routes::read(&record.labels, &record.ports);
+        let context = weft_routes::Context::decode(&record.ports, &record.context);
+        let reading = weft_routes::read(&record.labels, &context);
         let mut routes = reading.routes;
         routes.retain(|route| route.service_cluster == cluster);
         // Warnings concern the labels of other proxies, and were shown when the service was

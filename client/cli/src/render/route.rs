@@ -53,7 +53,8 @@ pub(crate) fn is_ready(task: &Task, nodes: &[Node]) -> bool {
 
 /// Reads the routes of a service.
 pub(crate) fn read(service: &Service) -> Reading {
-    weft_routes::read(&service.spec.labels, &service.spec.published_targets())
+    let context = weft_routes::Context::with_ports(&service.spec.published_targets());
+    weft_routes::read(&service.spec.labels, &context)
 }
 
 /// Lists the routes of services by host and path, followed by unsupported labels.

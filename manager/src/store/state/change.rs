@@ -30,7 +30,7 @@ impl State {
             }
         }
         match item {
-            Item::Cluster(cluster) => self.cluster = Some(cluster),
+            Item::Cluster(cluster) => self.put_cluster(cluster),
             Item::Node(node) => self.nodes.insert_mut(node.id, node),
             Item::Network(network) => self.networks.insert_mut(network.id, network),
             Item::Service(service) => self.put_service(service),

@@ -20,7 +20,10 @@ impl State {
                 | Feature::Volumes
                 | Feature::HttpRouting
                 | Feature::StoppedServices
-                | Feature::DataIdentity => role == Role::Manager,
+                | Feature::DataIdentity
+                | Feature::RouteGuards
+                | Feature::ClusterCertificates
+                | Feature::StrictAccess => role == Role::Manager,
                 // Nothing of it is stored.
                 Feature::Access => false,
                 Feature::Names
@@ -56,10 +59,12 @@ impl State {
                     || nodes.any(|node| !node.volume_removals.is_empty())
             }
             Feature::Access => false,
+            Feature::RouteGuards => false,
             // An older agent would pull without them, and an older manager would not send them.
             Feature::ScopedLogins => {
                 self.secrets_and_configs().any(|secret| secret.is_scoped_login())
             }
+            Feature::ClusterCertificates => false,
             // Nodes repeat their reports, but nobody repeats a choice.
             Feature::DataIdentity => self.nodes().any(|node| !node.data_choices.is_empty()),
             // An older agent would start such a task at once.
@@ -75,6 +80,7 @@ impl State {
                     // An older manager would treat them as user secrets and expose them.
                     || self.secrets_and_configs().any(|secret| secret.acme.is_some())
             }
+            Feature::StrictAccess => false,
             // A manager that drops this would start them.
             Feature::StoppedServices => self.services().any(|service| service.stopped),
             Feature::LabelUnits => {

@@ -3,22 +3,44 @@
 use super::State;
 use std::sync::{Arc, OnceLock};
 use weft_proto::ServiceId;
-use weft_proto::object::Service;
-use weft_proto::spec::{Labels, ServiceSpec};
-use weft_routes::Reading;
+use weft_proto::object::{Cluster, Service};
+use weft_proto::spec::{Labels, ServiceSpec, stack_of};
+use weft_routes::{Context, Owner, Reading};
 
 /// The labels of a service that describe HTTP routes. They are parsed lazily rather than when
 /// stored, where a parser bug would crash every manager.
 #[derive(Debug)]
 pub struct ServiceRoutes {
     labels: Labels,
-    ports: Vec<u16>,
+    context: Context,
     reading: OnceLock<Reading>,
 }
 
 impl ServiceRoutes {
-    /// Finds those labels in a spec; `None` if there are none.
-    pub fn of(spec: &ServiceSpec) -> Option<Self> {
+    /// Returns the labels, as they were written.
+    pub fn labels(&self) -> &Labels {
+        &self.labels
+    }
+
+    /// Returns what else their meaning depends on.
+    pub fn context(&self) -> &Context {
+        &self.context
+    }
+
+    /// Returns the parsed labels.
+    pub fn read(&self) -> &Reading {
+        self.reading.get_or_init(|| weft_routes::read(&self.labels, &self.context))
+    }
+
+    /// Checks whether two services have the same routes.
+    pub fn same_routes(&self, other: &Self) -> bool {
+        (&self.labels, &self.context) == (&other.labels, &other.context)
+    }
+}
+
+impl State {
+    /// Returns the routes that a spec has in this state; `None` if no label of it describes one.
+    pub fn routes_of(&self, spec: &ServiceSpec) -> Option<ServiceRoutes> {
         let labels: Labels = spec
             .labels
             .iter()
@@ -26,34 +48,20 @@ impl ServiceRoutes {
             .map(|(key, value)| (key.clone(), value.clone()))
             .collect();
         (!labels.is_empty()).then(|| ServiceRoutes {
-            ports: spec.published_targets(),
+            context: self.route_context(spec),
             labels,
             reading: OnceLock::new(),
         })
     }
 
-    /// Returns the labels, as they were written.
-    pub fn labels(&self) -> &Labels {
-        &self.labels
+    fn route_context(&self, spec: &ServiceSpec) -> Context {
+        Context {
+            ports: spec.published_targets(),
+            owner: Owner { stack: stack_of(&spec.labels).map(str::to_owned), confined: false },
+            ..Context::default()
+        }
     }
 
-    /// Returns the published ports of the service's tasks, for routes that name none.
-    pub fn ports(&self) -> &[u16] {
-        &self.ports
-    }
-
-    /// Returns the parsed labels.
-    pub fn read(&self) -> &Reading {
-        self.reading.get_or_init(|| weft_routes::read(&self.labels, &self.ports))
-    }
-
-    /// Checks whether two services have the same routes.
-    pub fn same_routes(&self, other: &Self) -> bool {
-        (&self.labels, &self.ports) == (&other.labels, &other.ports)
-    }
-}
-
-impl State {
     /// Returns the HTTP routes of a service; `None` if no label of it describes one.
     pub fn service_routes(&self, id: ServiceId) -> Option<&Arc<ServiceRoutes>> {
         self.service_routes.get(&id)
@@ -66,7 +74,28 @@ impl State {
 
     /// Writes a service. Its parsed routes are kept if its labels are unchanged.
     pub(super) fn put_service(&mut self, service: Arc<Service>) {
-        let new = ServiceRoutes::of(&service.spec);
+        self.index_routes(&service);
+        self.data_sources.put(&service);
+        self.services.insert_mut(service.id, service);
+    }
+
+    /// Writes the cluster object, whose settings are part of the context of all routes.
+    pub(super) fn put_cluster(&mut self, cluster: Arc<Cluster>) {
+        let old = self.cluster.replace(Arc::clone(&cluster));
+        if old.is_none_or(|old| old.settings != cluster.settings) {
+            self.index_all_routes();
+        }
+    }
+
+    fn index_all_routes(&mut self) {
+        let routed: Vec<_> = self.routed_services().map(|(service, _)| service.clone()).collect();
+        for service in routed {
+            self.index_routes(&service);
+        }
+    }
+
+    fn index_routes(&mut self, service: &Service) {
+        let new = self.routes_of(&service.spec);
         let known = self.service_routes.get(&service.id).zip(new.as_ref());
         let same = known.is_some_and(|(known, new)| known.same_routes(new));
         match new {
@@ -74,8 +103,6 @@ impl State {
             Some(new) => self.service_routes.insert_mut(service.id, Arc::new(new)),
             None => _ = self.service_routes.remove_mut(&service.id),
         }
-        self.data_sources.put(&service);
-        self.services.insert_mut(service.id, service);
     }
 }
 

@@ -3,6 +3,7 @@
 use super::keys::{Keys, Label, Report};
 use super::values::Parsed;
 use super::{Address, Labels, Reading, values};
+use crate::context::Owner;
 use crate::route::{
     Action, Balance, Certificate, Dialect, Forward, HostPattern, Matches, Passthrough, PathPattern,
     Protocol, Rewrite, Route, Scheme, Tls,
@@ -73,6 +74,7 @@ fn routes(keys: &Keys<'_>, ports: &[u16]) -> Vec<Route> {
     let route = Route {
         name: String::new(),
         dialect: Dialect::Interlock,
+        owner: Owner::default(),
         service_cluster: keys.read("service_cluster", |text| Ok(text.to_owned())),
         matches,
         tls,

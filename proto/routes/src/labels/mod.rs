@@ -16,6 +16,7 @@ mod weft;
 pub(crate) use address::Address;
 pub use extended_units::label_with_extended_units;
 
+use crate::context::Context;
 use crate::route::{Action, Certificate, Route};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -55,18 +56,21 @@ pub fn is_route_label(key: &str) -> bool {
     FAMILIES.iter().any(|family| key.starts_with(family)) || key == routing_mesh::ONLY
 }
 
-/// Parses a service's routes from its labels. `ports` are the target ports it publishes, the
-/// default for routes that specify none.
-pub fn read(labels: &BTreeMap<String, String>, ports: &[u16]) -> Reading {
+/// Parses a service's routes from its labels.
+pub fn read(labels: &BTreeMap<String, String>, context: &Context) -> Reading {
+    let ports = &context.ports;
     let mut reading = Reading::default();
     // In order of precedence.
     weft::read(labels, ports, &mut reading);
     interlock::read(labels, ports, &mut reading);
     routing_mesh::read(labels, ports, &mut reading);
     docker_flow::read(labels, ports, &mut reading);
-    traefik::read(labels, ports, &mut reading);
+    traefik::read(labels, context, &mut reading);
     limits::check(&mut reading);
     overlaps::resolve(&mut reading);
+    for route in &mut reading.routes {
+        route.owner.clone_from(&context.owner);
+    }
     reading
 }
 

@@ -3,6 +3,7 @@
 use super::interlock::redirect;
 use super::keys::{Keys, Label, Report};
 use super::{Address, Labels, Reading, values};
+use crate::context::Owner;
 use crate::route::{
     Action, Balance, Dialect, Forward, HostPattern, Matches, Passthrough, PathPattern, Route,
     Scheme, Tls,
@@ -70,6 +71,7 @@ fn route(number: &str, keys: &Keys<'_>, ports: &[u16]) -> Option<Route> {
     let route = |matches, tls, action| Route {
         name: number.to_owned(),
         dialect: Dialect::RoutingMesh,
+        owner: Owner::default(),
         service_cluster: None,
         matches,
         tls,

@@ -221,7 +221,7 @@ proptest! {
     ) {
         let labels: BTreeMap<String, String> =
                 labels.into_iter().map(|(key, value)| (key.to_owned(), value)).chain(more).collect();
-        let reading = read(&labels, &[80]);
+        let reading = read(&labels, &crate::Context::with_ports(&[80]));
         prop_assert!(reading.problems.len() <= limits::MAX_PROBLEMS);
         for problem in &reading.problems {
             prop_assert!(!problem.message.is_empty() && is_route_label(&problem.label));

@@ -46,6 +46,7 @@ fn route() -> Route {
     Route {
         name: String::new(),
         dialect: Dialect::Weft,
+        owner: weft_routes::Owner::default(),
         service_cluster: None,
         matches: Matches { hosts: scope().into_iter().collect(), ..Matches::default() },
         tls: Some(Tls {

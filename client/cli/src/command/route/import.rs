@@ -78,7 +78,8 @@ fn check(
             .iter()
             .map(|label| (label.key.clone(), label.value.clone()))
             .collect::<BTreeMap<_, _>>();
-        let reading = weft_routes::read(&labels, &published_targets(&service.spec));
+        let context = weft_routes::Context::with_ports(&published_targets(&service.spec));
+        let reading = weft_routes::read(&labels, &context);
         let row = |route: Option<&Route>, problem| CheckedRoute {
             file: file.clone(),
             service: service.name.clone(),

@@ -6,6 +6,7 @@ mod matches;
 
 use super::keys::{Keys, Label, Report};
 use super::{Labels, Reading, values};
+use crate::context::Owner;
 use crate::route::{Action, Balance, Dialect, Passthrough, Route, Scheme, Tls};
 use std::collections::BTreeMap;
 
@@ -149,6 +150,7 @@ fn routes(index: &str, keys: &Keys<'_>, ports: &[u16]) -> Vec<Route> {
         name: index.to_owned(),
         dialect: Dialect::DockerFlow,
         // `docker-flow` is the default proxy's name.
+        owner: Owner::default(),
         service_cluster: keys
             .read("proxyInstanceName", |text| Ok(text.to_owned()))
             .filter(|name| name != "docker-flow"),

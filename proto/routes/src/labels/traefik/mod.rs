@@ -13,6 +13,7 @@ mod version1;
 
 use super::keys::{Label, Report, nearest};
 use super::{Labels, Reading, values};
+use crate::context::Context;
 use crate::route::Dialect;
 use std::collections::BTreeMap;
 
@@ -36,7 +37,8 @@ struct Definitions<'a> {
     per_service: bool,
 }
 
-pub(crate) fn read(labels: &Labels, ports: &[u16], reading: &mut Reading) {
+pub(crate) fn read(labels: &Labels, context: &Context, reading: &mut Reading) {
+    let ports = &context.ports;
     let own: Vec<(&str, Label<'_>)> = labels
         .iter()
         .filter_map(|(name, value)| Some((name.strip_prefix(PREFIX)?, Label { name, value })))

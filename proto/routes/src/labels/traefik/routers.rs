@@ -1,6 +1,7 @@
 //! Parses HTTP routers, which connect rules to services.
 
 use super::{Definitions, conditions, middlewares, services};
+use crate::context::Owner;
 use crate::labels::keys::{Keys, Report};
 use crate::labels::traefik::route_builder::RouteBuilder;
 use crate::labels::values::Parsed;
@@ -78,6 +79,7 @@ fn router(
             builder.routes(Route {
                 name: name.to_owned(),
                 dialect: Dialect::Traefik,
+                owner: Owner::default(),
                 service_cluster: None,
                 matches,
                 tls,

@@ -2,6 +2,7 @@
 
 use super::routers::entry_points;
 use super::{Definitions, conditions, services};
+use crate::context::Owner;
 use crate::labels::keys::{Keys, Report};
 use crate::labels::{Reading, values};
 use crate::route::{Action, Balance, Dialect, Matches, Passthrough, Route, Scheme};
@@ -77,6 +78,7 @@ fn router(
         Route {
             name: name.to_owned(),
             dialect: Dialect::Traefik,
+            owner: Owner::default(),
             service_cluster: None,
             matches,
             tls: None,

@@ -5,6 +5,7 @@ use super::redirects::HostRedirect;
 use super::routers::{check, entry_points};
 use super::services::protocol;
 use super::{Part, conditions, headers};
+use crate::context::Owner;
 use crate::labels::keys::{Keys, Label, Report};
 use crate::labels::traefik::route_builder::RouteBuilder;
 use crate::labels::values::Parsed;
@@ -171,6 +172,7 @@ fn segment(name: &str, keys: &Keys<'_>, ports: &[u16]) -> Vec<Route> {
     builder.routes(Route {
         name: name.to_owned(),
         dialect: Dialect::Traefik,
+        owner: Owner::default(),
         service_cluster: None,
         matches,
         tls,

@@ -6,6 +6,7 @@ mod tls;
 use super::keys::{Keys, Label, Report};
 use super::values::Parsed;
 use super::{Address, Labels, Reading, values};
+use crate::context::Owner;
 use crate::route::{Action, Dialect, HeaderPattern, Matches, Passthrough, Redirect, Route};
 use std::collections::BTreeMap;
 
@@ -172,6 +173,7 @@ fn routes_of(name: &str, keys: &Keys<'_>, ports: &[u16]) -> Vec<Route> {
     let route = Route {
         name: name.to_owned(),
         dialect: Dialect::Weft,
+        owner: Owner::default(),
         service_cluster: keys.read("service-cluster", |text| Ok(text.to_owned())),
         matches,
         tls,

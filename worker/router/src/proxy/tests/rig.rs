@@ -82,6 +82,7 @@ pub(super) fn route(host: &str, forward: Forward) -> Route {
     Route {
         name: String::new(),
         dialect: Dialect::Weft,
+        owner: weft_routes::Owner::default(),
         service_cluster: None,
         matches: Matches { hosts: vec![HostPattern::Exact(host.into())], ..Matches::default() },
         tls: None,
