@@ -84,6 +84,7 @@ impl NodeData {
         }
         let mut inventory = self.inventory.lock().await;
         if !inventory.sources(task).is_empty() {
+            inventory.load()?;
             self.check(&mut inventory, task).await?;
         }
         let sources = inventory.sources(task).into_keys();
@@ -100,6 +101,7 @@ impl NodeData {
         if inventory.sources(task).is_empty() {
             return Ok(0);
         }
+        inventory.load()?;
         let desired = Arc::clone(&self.desired.borrow());
         let seen = self.runtime.observe();
         if let Some((other, source)) = inventory.other_writer(task, &desired, &seen) {

@@ -10,6 +10,7 @@ use crate::volumes::{DataRequests, VolumeReport};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::PathBuf;
+use tracing::error;
 use weft_proto::object::{Content, DataReport, Replica, Task};
 use weft_proto::spec::DataSource;
 use weft_proto::time::Timestamp;
@@ -54,9 +55,19 @@ impl Inventory {
         file: PathBuf,
         new_id: fn() -> u64,
     ) -> Self {
-        let (file, ledger) = LedgerFile::open(file);
+        let mut file = LedgerFile::at(file);
+        let ledger = file.read().inspect_err(|why| error!("{why}")).unwrap_or_default();
         let (found, users) = (BTreeMap::new(), BTreeMap::new());
         Inventory { node, survey: Survey::new(dir), ledger, file, found, users, new_id }
+    }
+
+    /// Reads the ledger if that has failed so far. Without it, an emptied volume looks like a new
+    /// one, so nothing is started, deleted or reported.
+    pub(super) fn load(&mut self) -> Result<(), String> {
+        if !self.file.is_read() {
+            self.ledger = self.file.read()?;
+        }
+        Ok(())
     }
 
     /// Returns the sources that a task mounts or its image declares, and whether it can write to
@@ -341,6 +352,9 @@ impl Inventory {
 
     /// Fills in the node's report.
     pub(super) fn report(&self, report: &mut VolumeReport) {
+        if !self.file.is_read() {
+            return;
+        }
         if self.survey.is_complete() {
             report.names = Some(self.survey.names().take(MAX_REPORTED).cloned().collect());
         }

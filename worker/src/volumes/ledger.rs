@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 use tokio::task::spawn_blocking;
-use tracing::error;
 use weft_kernel::durable;
 use weft_proto::spec::DataSource;
 
@@ -27,25 +26,38 @@ pub(super) struct Ledger {
 #[derive(Debug)]
 pub(super) struct LedgerFile {
     path: PathBuf,
-    saved: Ledger,
+    /// `None` until it has been read.
+    saved: Option<Ledger>,
 }
 
 impl LedgerFile {
-    /// Reads the file. Without one, all data is still found, but not that some is lost.
-    pub(super) fn open(path: PathBuf) -> (Self, Ledger) {
-        let saved = read(&path).unwrap_or_else(|error| {
-            error!(path = %path.display(), %error, "cannot read which data this node had");
-            Ledger::default()
-        });
-        (LedgerFile { path, saved: saved.clone() }, saved)
+    pub(super) fn at(path: PathBuf) -> Self {
+        LedgerFile { path, saved: None }
     }
 
-    /// Writes and syncs the ledger if it has changed.
+    pub(super) fn is_read(&self) -> bool {
+        self.saved.is_some()
+    }
+
+    /// Reads the file, or says what to do about it. A missing one is empty: all data is then still
+    /// found, but not that some is lost.
+    pub(super) fn read(&mut self) -> Result<Ledger, String> {
+        let ledger = read(&self.path).map_err(|error| {
+            format!(
+                "cannot read {}, which records the data that this node had ({error}): restore it, \
+                 or remove it to go on with the data that is there now",
+                self.path.display()
+            )
+        })?;
+        Ok(self.saved.insert(ledger).clone())
+    }
+
+    /// Writes and syncs the ledger if it has changed. A file that was not read stays as it is.
     pub(super) async fn save(&mut self, ledger: &Ledger) -> io::Result<()> {
-        if *ledger != self.saved {
+        if self.saved.as_ref().is_some_and(|saved| saved != ledger) {
             let (path, bytes) = (self.path.clone(), serde_json::to_vec(ledger)?);
             spawn_blocking(move || durable::replace(&path, &bytes)).await??;
-            self.saved = ledger.clone();
+            self.saved = Some(ledger.clone());
         }
         Ok(())
     }

@@ -64,6 +64,9 @@ impl NodeData {
     /// Runs one round; unless it is `full`, only for the data of tasks that have stopped or have not
     /// written yet. Returns true if a first write is awaited.
     pub(super) async fn round(&self, full: bool) -> bool {
+        if self.inventory.lock().await.load().is_err() {
+            return false;
+        }
         let removals = self.link.removals.borrow().clone();
         if let Some(removals) = removals.filter(|_| full) {
             self.delete(&removals).await;

@@ -108,6 +108,30 @@ fn with_db(n: u32) -> Task {
 }
 
 #[tokio::test]
+async fn no_task_starts_on_its_data_while_the_ledger_is_unreadable() {
+    let mut node = Node::new([with_db(1), task(2)]);
+    node.write("db");
+    node.start(task(1).id).await.unwrap();
+    node.stop(task(1).id).await;
+    let ledger = node.dir.path().join("ledger");
+    let intact = fs::read(&ledger).unwrap();
+    fs::write(&ledger, "{\"records").unwrap();
+    fs::remove_dir_all(node.volume("db")).unwrap();
+    node.restart();
+
+    node.data.round(true).await;
+    let why = node.start(task(1).id).await.unwrap_err();
+    assert!(why.starts_with("cannot read") && why.contains("restore it"), "{why}");
+    assert_eq!(node.report(), VolumeReport::default());
+    assert_eq!(fs::read_to_string(&ledger).unwrap(), "{\"records");
+    node.start(task(2).id).await.expect("it has no data");
+
+    fs::write(&ledger, intact).unwrap();
+    let why = node.start(task(1).id).await.unwrap_err();
+    assert!(why.contains("no longer has"), "{why}");
+}
+
+#[tokio::test]
 async fn a_removed_volume_is_deleted_with_its_files_and_others_stay() {
     let node = Node::new([]);
     node.write("db");
