@@ -56,7 +56,10 @@ impl Runtime for Runtimes {
     async fn prepare(&self, launch: TaskLaunch) -> Result<(), RuntimeError> {
         match launch.image {
             Some(_) => self.containers.prepare(launch).await,
-            None => self.processes.prepare(launch).await,
+            None => {
+                let engine_dirs = self.containers.data_dirs();
+                self.processes.prepare(TaskLaunch { engine_dirs, ..launch }).await
+            }
         }
     }
 

@@ -101,6 +101,11 @@ pub trait Runtime: fmt::Debug + Send + Sync {
     /// when the container engine creates or removes a volume.
     fn changes(&self) -> watch::Receiver<u64>;
 
+    /// Lists the directories in which a container engine keeps the files of its tasks.
+    fn data_dirs(&self) -> Vec<PathBuf> {
+        Vec::new()
+    }
+
     /// Lists the volumes that the runtime keeps, by name; `None` while they are not known.
     async fn volumes(&self) -> Option<BTreeMap<String, VolumeStorage>> {
         Some(BTreeMap::new())

@@ -70,6 +70,9 @@ pub struct TaskLaunch {
     pub hosts: String,
     /// Host directories hidden from the task: the node's keys, state and sockets.
     pub hidden_dirs: Vec<PathBuf>,
+    /// Directories of the node's container engine, which the task sees only through a bind mount.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub engine_dirs: Vec<PathBuf>,
     /// Bind mounts.
     pub mounts: Vec<Bind>,
     /// Less common options.
@@ -103,6 +106,7 @@ impl TaskLaunch {
             resolv_conf: String::new(),
             hosts: "127.0.0.1 localhost\n::1 localhost\n".to_owned(),
             hidden_dirs: Vec::new(),
+            engine_dirs: Vec::new(),
             mounts: Vec::new(),
             options: LaunchOptions::default(),
             files: Vec::new(),

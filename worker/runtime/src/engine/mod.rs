@@ -17,6 +17,7 @@ mod container_config;
 mod container_files;
 mod create;
 mod daemon_json;
+mod data_dirs;
 mod disk_space;
 mod docker_setup;
 #[cfg(test)]
@@ -59,6 +60,7 @@ use crate::cgroup::{ContainerGroups, Usage};
 use crate::engine::client::EngineState;
 use crate::engine::container::{kill, remove_container, start_container, stop_signal};
 use crate::engine::container_files::TaskFiles;
+use crate::engine::data_dirs::DataDirs;
 use crate::engine::docker_setup::SetupRecord;
 use crate::engine::health_check::CheckError;
 use crate::engine::pulled_images::PulledImages;
@@ -91,6 +93,9 @@ use weft_proto::spec::{Digest, HealthCheck, ImageRef};
 
 /// Name of the runtime in Docker's configuration.
 pub const RUNTIME: &str = "weft";
+
+/// The file with the engine's directories, next to [`EngineConfig::record`].
+const DATA_DIRS: &str = "engine-dirs.json";
 
 /// Timeout for the engine to report the exit of a killed container.
 const KILL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -137,6 +142,7 @@ struct Shared {
     record: SetupRecord,
     tasks: TaskTable<Entry>,
     pulled: PulledImages,
+    data_dirs: DataDirs,
     pauses: Mutex<Pauses>,
     images: ImageLink,
     /// Held during image garbage collection, so that only one query to the managers is pending.
@@ -166,6 +172,7 @@ impl EngineRuntime {
             files,
             tasks: TaskTable::new(),
             pulled: PulledImages::open(config.images.clone()),
+            data_dirs: DataDirs::open(config.record.with_file_name(DATA_DIRS)),
             pauses: Mutex::default(),
             images: ImageLink::default(),
             collecting: tokio::sync::Mutex::default(),
@@ -473,6 +480,10 @@ impl Runtime for EngineRuntime {
 
     fn changes(&self) -> channel::Receiver<u64> {
         self.shared.tasks.changes()
+    }
+
+    fn data_dirs(&self) -> Vec<PathBuf> {
+        self.shared.data_dirs.all()
     }
 
     async fn volumes(&self) -> Option<BTreeMap<String, VolumeStorage>> {

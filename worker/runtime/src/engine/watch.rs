@@ -90,6 +90,7 @@ async fn find(shared: &Shared, last_seen: Instant) -> Result<(Engine, Setup), En
     let tasks_at = shared.record.socket().filter(|_| waits);
     let socket = shared.config.choice.socket(tasks_at);
     let mut engine = connect(&socket.ok_or(EngineError::Missing)?).await?;
+    shared.data_dirs.note(&engine);
     if let Some(why) = engine.info.unusable() {
         return Err(EngineError::NotReady(why.to_owned()));
     }

@@ -224,7 +224,9 @@ impl Shared {
         let task = launch.id;
         launch.check().map_err(|source| RuntimeError::Launch { task, source })?;
         if let Some(known) = self.tasks.launch(task) {
-            return if *known == launch.without_files() {
+            // The node may have found its engine in the meantime.
+            let engine_dirs = known.engine_dirs.clone();
+            return if *known == (TaskLaunch { engine_dirs, ..launch.without_files() }) {
                 self.tasks.hold_files(task, launch.files);
                 Ok(())
             } else {

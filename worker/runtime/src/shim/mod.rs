@@ -12,6 +12,7 @@ mod capabilities;
 mod command;
 mod copy_files;
 mod devices;
+mod engine_dirs;
 mod exec;
 mod init;
 mod mounts;

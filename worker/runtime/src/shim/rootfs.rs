@@ -7,6 +7,7 @@
 //! Updating the host's packages while a task runs is undefined behavior in overlayfs, so restart
 //! tasks afterwards.
 
+use super::engine_dirs::EngineDirs;
 use super::reaper::Reaper;
 use super::setup_error::{SetupError, step};
 use super::{devices, mounts, reaper, run_dirs, scratch, sysctls};
@@ -51,6 +52,7 @@ pub(super) fn enter_root(dir: &TaskDir, launch: &TaskLaunch) -> Result<Root, Set
     mount("none", "/", None, MsFlags::MS_REC | MsFlags::MS_SLAVE, "")
         .map_err(step("cannot detach from the host's mounts"))?;
     let hidden = existing_dirs(&launch.hidden_dirs)?;
+    let engine_dirs = EngineDirs::find(&launch.engine_dirs)?;
     let mounts = mounts::check(launch, &hidden)?;
     let scratch = scratch::prepare(dir, launch)?;
     let root = overlay(&scratch)?;
@@ -67,6 +69,7 @@ pub(super) fn enter_root(dir: &TaskDir, launch: &TaskLaunch) -> Result<Root, Set
     for path in &hidden {
         mask(path)?;
     }
+    engine_dirs.hide()?;
     mounts.create_volumes(&account)?;
     mounts.apply()?;
     nix::mount::umount2(OLD_ROOT, MntFlags::MNT_DETACH)

@@ -75,6 +75,34 @@ async fn hidden_directories_are_empty_also_below_a_mounted_parent() {
 }
 
 #[tokio::test]
+async fn the_directories_of_engines_are_empty_unless_a_mount_asks_for_them() {
+    let bench = Bench::new();
+    let runtime = bench.open().await;
+    // Tasks have their own `/tmp`, so this stands for a `data-root` on the root file system.
+    let data_root = tempfile::tempdir_in("/var/tmp").unwrap();
+    fs::write(data_root.path().join("rows"), "canary").unwrap();
+    let looked = format!("cat {}/rows", data_root.path().display());
+    assert_eq!(run(&runtime, bench.shell(&looked)).await.1.trim(), "canary");
+
+    let looked = format!(
+        "find {} /var/lib/docker /var/lib/containerd /var/lib/containers -mindepth 1; \
+         touch /var/lib/docker/x 2>/dev/null || cat /asked/rows",
+        data_root.path().display()
+    );
+    let launch = TaskLaunch {
+        engine_dirs: vec![data_root.path().to_owned()],
+        mounts: vec![Bind {
+            source: data_root.path().to_owned(),
+            target: "/asked".into(),
+            read_only: true,
+            origin: Origin::Host { create: false, follow: false },
+        }],
+        ..bench.shell(&looked)
+    };
+    assert_eq!(run(&runtime, launch).await.1.trim(), "canary");
+}
+
+#[tokio::test]
 async fn writes_of_a_task_do_not_reach_the_host() {
     let bench = Bench::new();
     let runtime = bench.open().await;
