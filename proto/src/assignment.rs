@@ -211,6 +211,8 @@ pub struct PeerRecord {
     pub ipv6_addrs: Vec<Ipv6Addr>,
     /// The node's own IPv4 addresses, with the same restriction.
     pub ipv4_addrs: Vec<Ipv4Addr>,
+    /// Networks that may read the metrics, besides the nodes; `None`: anybody.
+    pub metrics_clients: Option<Vec<IpNet>>,
 }
 
 impl PeerRecord {
@@ -227,6 +229,7 @@ impl PeerRecord {
             data_ports: DataPorts::default(),
             ipv6_addrs: Vec::new(),
             ipv4_addrs: Vec::new(),
+            metrics_clients: None,
         }
     }
 }

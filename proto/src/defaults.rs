@@ -121,6 +121,7 @@ pub fn settings() -> ClusterSettings {
         ingress_encrypted: NETWORK_ENCRYPTED,
         strict_data: true,
         strict_access: true,
+        metrics_clients: Vec::new(),
         data_ports: DataPorts::default(),
         http: HttpSettings::default(),
     }

@@ -159,7 +159,7 @@ pub async fn run(
         &counts,
         &sessions,
     );
-    serve_health(&mut components, &config, &applied_rx, &end);
+    serve_health(&mut components, &config, &applied_rx, &desired_rx, &end);
     let volumes = VolumeLink::default();
     let data = open_data(&config, &runtime, desired_rx.clone(), &volumes);
     spawn(&mut components, "volume sync", Arc::clone(&data).run(end.clone()));
@@ -249,9 +249,11 @@ fn serve_health(
     components: &mut JoinSet<&'static str>,
     config: &WorkerConfig,
     applied: &watch::Receiver<u64>,
+    desired: &watch::Receiver<Arc<Desired>>,
     end: &CancellationToken,
 ) {
     let page = MetricsPage::new(config.metrics.clone());
+    let page = health::Metrics { page, desired: desired.clone() };
     for (addr, metrics) in health::listeners(config.health_addr, config.metrics_addr) {
         let health = Health { applied: applied.clone(), membership: config.membership.subscribe() };
         let page = metrics.then(|| page.clone());

@@ -4,9 +4,14 @@ use crate::api::error::ApiError;
 use crate::api::{cluster, feature_gate, http_routes};
 use crate::propose::retry::Decision;
 use crate::store::State;
+use ipnet::IpNet;
 use std::time::Duration;
+use weft_proto::convert::ConvertError;
 use weft_proto::object::Cluster;
 use weft_proto::{defaults, wire};
+
+/// Maximum number of networks that may read metrics. Every node gets them with each of its peers.
+const MAX_METRICS_CLIENTS: usize = 32;
 
 /// Applies the requested cluster settings.
 pub(super) fn update(
@@ -32,10 +37,37 @@ pub(super) fn update(
         feature_gate::check_data_identity(state)?;
         cluster.settings.strict_data = strict;
     }
+    if changes_metrics_clients(request) {
+        feature_gate::check_strict_access(state)?;
+        let clients = &mut cluster.settings.metrics_clients;
+        let removed = read_networks(&request.metrics_clients_rm)?;
+        clients.extend(read_networks(&request.metrics_clients_add)?);
+        clients.retain(|client| !removed.contains(client));
+        clients.sort();
+        clients.dedup();
+        if clients.len() > MAX_METRICS_CLIENTS {
+            let problem =
+                format!("has more than {MAX_METRICS_CLIENTS} entries: use wider networks");
+            return Err(ConvertError::at("metrics_clients", problem).into());
+        }
+    }
     if let Some(http) = &request.http {
         cluster.settings.http = http_routes::read_settings(state, &old.settings.http, http)?;
     }
     Ok(cluster::replace(&old, cluster))
+}
+
+fn changes_metrics_clients(request: &wire::UpdateClusterRequest) -> bool {
+    !request.metrics_clients_add.is_empty() || !request.metrics_clients_rm.is_empty()
+}
+
+fn read_networks(texts: &[String]) -> Result<Vec<IpNet>, ConvertError> {
+    let read = |text: &String| {
+        let problem = || format!("invalid network {text:?}: expected a CIDR such as 10.0.0.0/24");
+        let network = text.parse::<IpNet>();
+        network.map(|net| net.trunc()).map_err(|_| ConvertError::at("metrics_clients", problem()))
+    };
+    texts.iter().map(read).collect()
 }
 
 /// Summarizes a settings update for the audit log.
@@ -51,7 +83,10 @@ pub(super) fn summary(request: &wire::UpdateClusterRequest) -> String {
     let data = request
         .strict_data
         .map(|strict| format!("turned strict data {}", if strict { "on" } else { "off" }));
-    let parts: Vec<_> = life.into_iter().chain(mesh).chain(routes).chain(data).collect();
+    let metrics =
+        changes_metrics_clients(request).then(|| "changed who may read metrics".to_owned());
+    let parts: Vec<_> =
+        life.into_iter().chain(metrics).chain(mesh).chain(routes).chain(data).collect();
     if parts.is_empty() {
         return "changed nothing".to_owned();
     }

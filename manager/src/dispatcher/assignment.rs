@@ -268,5 +268,6 @@ pub(super) fn peer(view: &State, id: NodeId) -> Option<Assignment> {
         ipv6: node.description.ipv6,
         ipv6_addrs: node.description.ipv6_addrs.clone(),
         ipv4_addrs: node.description.ipv4_nets.iter().map(Ipv4Net::addr).collect(),
+        metrics_clients: settings.strict_access.then(|| settings.metrics_clients.clone()),
     }))
 }

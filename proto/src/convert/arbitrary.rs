@@ -149,6 +149,7 @@ pub(super) fn settings() -> impl Strategy<Value = ClusterSettings> {
         |(address_pools, subnet_prefix, bits, prefix, rest)| {
             let (certificate_ttl, key_rotation, ingress_encrypted, data_ports) = rest;
             ClusterSettings {
+                metrics_clients: address_pools.iter().skip(1).copied().collect(),
                 address_pools,
                 subnet_prefix,
                 ingress_pool: Ipv4Net::new(Ipv4Addr::from_bits(bits), prefix).unwrap().trunc(),

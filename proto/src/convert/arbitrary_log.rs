@@ -290,6 +290,7 @@ fn peer_record() -> impl Strategy<Value = PeerRecord> {
             ingress_pool: settings.ingress_pool,
             encrypted: settings.ingress_encrypted,
             data_ports: settings.data_ports,
+            metrics_clients: settings.strict_access.then_some(settings.metrics_clients),
         },
     )
 }

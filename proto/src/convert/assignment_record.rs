@@ -163,11 +163,15 @@ impl From<&PeerRecord> for wire::PeerRecord {
             ipv6: record.ipv6,
             ipv6_addrs: field::texts(&record.ipv6_addrs),
             ipv4_addrs: field::texts(&record.ipv4_addrs),
+            private_metrics: record.metrics_clients.is_some(),
+            metrics_clients: field::texts(record.metrics_clients.as_deref().unwrap_or_default()),
         }
     }
 }
 
 pub(super) fn read_peer(wire: wire::PeerRecord) -> Result<PeerRecord, ConvertError> {
+    let clients =
+        field::list("metrics_clients", wire.metrics_clients, |net| field::cidr("", &net))?;
     Ok(PeerRecord {
         node: field::parse("node_id", &wire.node_id)?,
         hostname: wire.hostname,
@@ -183,6 +187,7 @@ pub(super) fn read_peer(wire: wire::PeerRecord) -> Result<PeerRecord, ConvertErr
         ipv4_addrs: field::list("ipv4_addrs", wire.ipv4_addrs, |addr| {
             field::parse::<Ipv4Addr>("", &addr)
         })?,
+        metrics_clients: wire.private_metrics.then_some(clients),
     })
 }
 

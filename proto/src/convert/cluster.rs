@@ -79,6 +79,7 @@ impl From<&ClusterSettings> for wire::ClusterSettings {
             ingress_encrypted: settings.ingress_encrypted,
             strict_data: settings.strict_data,
             strict_access: settings.strict_access,
+            metrics_clients: field::texts(&settings.metrics_clients),
             data_ports: Some(settings.data_ports.into()),
             http: Some((&settings.http).into()),
         }
@@ -118,6 +119,9 @@ fn read_settings(wire: wire::ClusterSettings) -> Result<ClusterSettings, Convert
         ingress_encrypted: wire.ingress_encrypted,
         strict_data: wire.strict_data,
         strict_access: wire.strict_access,
+        metrics_clients: field::list("metrics_clients", wire.metrics_clients, |net| {
+            field::cidr("", &net)
+        })?,
         data_ports: DataPorts::try_from(wire.data_ports.unwrap_or_default())?,
         http: HttpSettings::try_from(wire.http.unwrap_or_default())?,
     })

@@ -87,6 +87,9 @@ pub struct ClusterSettings {
     /// created before this setting existed.
     #[serde(default)]
     pub strict_access: bool,
+    /// Networks that may read the metrics despite `strict_access`, besides the nodes.
+    #[serde(default)]
+    pub metrics_clients: Vec<IpNet>,
 }
 
 /// Settings of HTTP routing.

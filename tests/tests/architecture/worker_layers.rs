@@ -85,5 +85,5 @@ pub(crate) const WORKER: &[Layer] = &[
         ],
         NO_CLUSTER,
     ),
-    layer("health", &["agent"], NO_LINUX),
+    layer("health", &["agent", "desired"], NO_LINUX),
 ];

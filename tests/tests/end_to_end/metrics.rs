@@ -89,6 +89,14 @@ fn every_node_exports_current_metrics_without_secrets() -> anyhow::Result<()> {
     let command = ["--", "sh", "-c", "exec weft whoami # $PASSWORD"];
     manager.weft_ok(&[&create[..], &placed, &limited, &command].concat())?;
 
+    // A new cluster tells strangers no names. Its nodes are none.
+    let url = format!("http://{}:{HEALTH_PORT}/metrics", worker.addr());
+    ensure!(get_from(manager, &url)?.contains("weft_node_info"));
+    let page = scrape(&cluster, worker).unwrap_or_default();
+    ensure!(!page.contains("weft_node_info"), "{page}");
+    let client = cluster.client.addr().to_string();
+    manager.weft_ok(&["cluster", "update", "--metrics-client-add", &client])?;
+
     // Resource usage of tasks, from their cgroups.
     let web: &[&str] = &["service=\"web\""];
     wait_above(&cluster, worker, "weft_task_running", web, 1.0)?;

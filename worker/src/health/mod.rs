@@ -5,9 +5,10 @@
 //! traffic: its data plane is programmed, and it is neither drained nor removed. Managers need not
 //! be reachable, since a node keeps carrying traffic without them.
 //!
-//! `/metrics` serves Prometheus metrics without authentication, so they contain only names and
+//! `/metrics` knows its clients only by their addresses, so the metrics contain only names and
 //! numbers, never secrets, environments, commands or client addresses.
 
+mod metrics_access;
 mod metrics_page;
 mod server;
 
@@ -15,7 +16,7 @@ mod server;
 mod tests;
 
 pub use metrics_page::MetricsPage;
-pub use server::serve;
+pub use server::{Metrics, serve};
 
 use crate::agent::Membership;
 use std::net::SocketAddr;

@@ -1,6 +1,7 @@
 //! Serves `/healthz`, `/readyz` and `/metrics`.
 
-use crate::health::{Health, MetricsPage};
+use crate::desired::Desired;
+use crate::health::{Health, MetricsPage, metrics_access};
 use http::header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE};
 use http::{Request, Response, StatusCode};
 use hyper::body::Incoming;
@@ -8,11 +9,11 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use std::convert::Infallible;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
@@ -31,7 +32,16 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 #[derive(Clone, Debug)]
 pub(super) struct Pages {
     pub(super) health: Health,
-    pub(super) metrics: Option<MetricsPage>,
+    pub(super) metrics: Option<Metrics>,
+}
+
+/// The metrics, and the state that says who may read them.
+#[derive(Clone, Debug)]
+pub struct Metrics {
+    /// The page.
+    pub page: MetricsPage,
+    /// The node's assignments.
+    pub desired: watch::Receiver<Arc<Desired>>,
 }
 
 /// Serves health requests on `addr` until `stop`, and metrics if there are any. A port in use is
@@ -39,7 +49,7 @@ pub(super) struct Pages {
 pub async fn serve(
     addr: SocketAddr,
     health: Health,
-    metrics: Option<MetricsPage>,
+    metrics: Option<Metrics>,
     stop: CancellationToken,
 ) {
     let pages = Pages { health, metrics };
@@ -79,16 +89,15 @@ async fn accept(listener: &TcpListener, pages: &Pages) {
     loop {
         while open.try_join_next().is_some() {}
         match listener.accept().await {
-            Ok((stream, _)) => {
+            Ok((stream, client)) => {
                 // Over the limit the connection is closed immediately: a load balancer retries.
                 let Ok(permit) = Arc::clone(&permits).try_acquire_owned() else {
                     continue;
                 };
                 let pages = pages.clone();
                 open.spawn(async move {
-                    let _ =
-                        tokio::time::timeout(CONNECTION_MAX_AGE, serve_connection(stream, pages))
-                            .await;
+                    let served = serve_connection(stream, client.ip(), pages);
+                    let _ = tokio::time::timeout(CONNECTION_MAX_AGE, served).await;
                     drop(permit);
                 });
             }
@@ -100,10 +109,10 @@ async fn accept(listener: &TcpListener, pages: &Pages) {
     }
 }
 
-async fn serve_connection(stream: TcpStream, pages: Pages) {
+async fn serve_connection(stream: TcpStream, client: IpAddr, pages: Pages) {
     let answer = service_fn(move |request: Request<Incoming>| {
         let pages = pages.clone();
-        async move { Ok::<_, Infallible>(pages.answer(&request).await) }
+        async move { Ok::<_, Infallible>(pages.answer(&request, client).await) }
     });
     let served = http1::Builder::new()
         .timer(TokioTimer::new())
@@ -123,7 +132,7 @@ impl Pages {
         }
     }
 
-    pub(super) async fn answer<B>(&self, request: &Request<B>) -> Response<String> {
+    pub(super) async fn answer<B>(&self, request: &Request<B>, client: IpAddr) -> Response<String> {
         let reads = matches!(*request.method(), http::Method::GET | http::Method::HEAD);
         let (status, text) = match (reads, request.uri().path(), &self.metrics) {
             (false, _, _) => (StatusCode::METHOD_NOT_ALLOWED, "use GET\n".to_owned()),
@@ -135,7 +144,14 @@ impl Pages {
                     format!("this node should get no traffic: {why}\n"),
                 ),
             },
-            (true, "/metrics", Some(metrics)) => (StatusCode::OK, metrics.text().await),
+            (true, "/metrics", Some(metrics)) => {
+                let allowed = metrics_access::allows(&metrics.desired.borrow(), client);
+                if allowed {
+                    (StatusCode::OK, metrics.page.text().await)
+                } else {
+                    (StatusCode::FORBIDDEN, metrics_access::refusal(client))
+                }
+            }
             (true, _, _) => (StatusCode::NOT_FOUND, format!("there is {}\n", self.names())),
         };
         response(status, text)

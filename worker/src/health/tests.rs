@@ -8,6 +8,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 use weft_proto::Role;
+use weft_proto::assignment::PeerRecord;
 use weft_proto::metrics::{Counter, Kind, Page, Registry, Source};
 
 fn member(drained: bool) -> Membership {
@@ -19,8 +20,12 @@ fn health(applied: u64, membership: Membership) -> Health {
 }
 
 async fn get(path: &str, pages: &Pages) -> (StatusCode, String) {
+    get_from("127.0.0.1", path, pages).await
+}
+
+async fn get_from(client: &str, path: &str, pages: &Pages) -> (StatusCode, String) {
     let request = Request::get(path).body(()).unwrap();
-    let page = pages.answer(&request).await;
+    let page = pages.answer(&request, client.parse().unwrap()).await;
     (page.status(), page.into_body())
 }
 
@@ -54,7 +59,7 @@ async fn endpoints_return_a_status_code_and_a_reason() {
         assert_eq!(get(path, &fit).await.0, StatusCode::NOT_FOUND);
     }
     let post = Request::builder().method(Method::POST).uri("/readyz");
-    let refused = fit.answer(&post.body(()).unwrap()).await;
+    let refused = fit.answer(&post.body(()).unwrap(), [127, 0, 0, 1].into()).await;
     assert_eq!(refused.status(), StatusCode::METHOD_NOT_ALLOWED);
     assert_eq!(refused.headers()["allow"], "GET, HEAD");
 }
@@ -72,11 +77,42 @@ impl Source for Part {
     }
 }
 
+/// Returns the metrics of a node that knows this peer.
+fn metrics(registry: Registry, peer: Option<PeerRecord>) -> Metrics {
+    let mut desired = crate::fixture::desired(1, []);
+    desired.peers.extend(peer.map(|peer| (peer.node, peer)));
+    Metrics { page: MetricsPage::new(registry), desired: watch::channel(Arc::new(desired)).1 }
+}
+
+#[tokio::test]
+async fn strangers_get_no_metrics_under_strict_access() {
+    let (node, number) = (crate::fixture::node_id(), 1_u16.try_into().unwrap());
+    let open = PeerRecord::at(node, "n1".to_owned(), number, [192, 0, 2, 11].into());
+    let strict = PeerRecord {
+        ipv4_addrs: vec![[10, 0, 0, 11].into()],
+        metrics_clients: Some(vec!["198.51.100.0/24".parse().unwrap()]),
+        ..open.clone()
+    };
+    let knowing =
+        |peer| Pages { metrics: Some(metrics(Registry::default(), peer)), ..pages(false) };
+    let (open, strict, new) = (knowing(Some(open)), knowing(Some(strict)), knowing(None));
+    for client in ["::1", "192.0.2.11", "::ffff:10.0.0.11", "198.51.100.7"] {
+        assert_eq!(get_from(client, "/metrics", &strict).await.0, StatusCode::OK, "{client}");
+    }
+    let stranger = "::ffff:192.0.2.12";
+    let (status, text) = get_from(stranger, "/metrics", &strict).await;
+    assert_eq!(status, StatusCode::FORBIDDEN);
+    assert!(text.ends_with("--metrics-client-add 192.0.2.12\n"), "{text}");
+    assert_eq!(get_from(stranger, "/metrics", &new).await.0, StatusCode::FORBIDDEN);
+    assert_eq!(get_from(stranger, "/metrics", &open).await.0, StatusCode::OK);
+    assert_eq!(get_from(stranger, "/readyz", &strict).await.0, StatusCode::OK);
+}
+
 #[tokio::test]
 async fn concurrent_scrapes_share_one_page() {
     let registry = Registry::default();
     let _part = registry.add("test", Arc::new(Part::default()));
-    let pages = Pages { metrics: Some(MetricsPage::new(registry)), ..pages(false) };
+    let pages = Pages { metrics: Some(metrics(registry, None)), ..pages(false) };
     let (one, other) = futures::join!(get("/metrics", &pages), get("/metrics", &pages));
     assert_eq!(one, other);
     let (status, text) = one;

@@ -51,6 +51,8 @@ pub(crate) struct ClusterState {
     pub(crate) strict_data: bool,
     /// Validity period of node certificates.
     pub(crate) certificate_ttl: String,
+    /// Networks that may read the metrics under strict access, besides the nodes.
+    pub(crate) metrics_clients: Vec<String>,
     /// Settings of HTTP routing.
     pub(crate) http: HttpRow,
     /// Members of the Raft group.
@@ -180,6 +182,7 @@ pub(crate) fn info(
                 autolock: cluster.autolock,
                 strict_data: settings.strict_data,
                 certificate_ttl: time::span(Duration::from_millis(settings.certificate_ttl_ms)),
+                metrics_clients: settings.metrics_clients,
                 http: settings.http.unwrap_or_default().into(),
                 managers: Managers {
                     leader: cluster.leader_node_id,
@@ -238,6 +241,9 @@ pub(crate) fn text(info: &ClusterInfo) -> String {
         rows.push(("Autolock", autolock.to_owned()));
         rows.push(("Strict data", if cluster.strict_data { "on" } else { "off" }.to_owned()));
         rows.push(("Certificate lifetime", cluster.certificate_ttl.clone()));
+        if !cluster.metrics_clients.is_empty() {
+            rows.push(("Metrics clients", cluster.metrics_clients.join(", ")));
+        }
         rows.extend(cluster.http.lines());
         rows.push(("Revision", cluster.revision.to_string()));
         rows.extend(cluster.managers.map(|margin| ("Quorum", margin.to_string())));

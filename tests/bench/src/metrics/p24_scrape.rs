@@ -28,6 +28,8 @@ pub(crate) fn run(options: &Options, report: &mut Report) -> anyhow::Result<()> 
         let create = ["service", "create", "--name", "many", "--replicas"];
         let args = [&create[..], &[replicas.as_str(), "--", "sleep", "1d"]].concat();
         cluster.first_manager().weft_ok(&args)?;
+        let client = cluster.inner.client.addr().to_string();
+        cluster.first_manager().weft_ok(&["cluster", "update", "--metrics-client-add", &client])?;
         for (role, node) in [("manager", "n1"), ("worker", "n5")] {
             let node = cluster.inner.node(node)?;
             let times: anyhow::Result<Vec<f64>> =

@@ -129,6 +129,7 @@ const SWITCH_TO_PODMAN: &str = "until [ -z \"$(docker ps -aq)\" ]; do sleep 0.1;
 fn processes_and_containers_are_throttled_and_oom_killed_on_cgroup_v2() -> anyhow::Result<()> {
     let rig = Rig::new("limits", &weft_binary()?)?;
     let (client, machine) = (rig.client()?, start_node(&rig)?);
+    machine.sh(&format!("weft cluster update --metrics-client-add {}", client.addr()))?;
     let limits_are_enforced = |options: &str, parent: &str| {
         a_busy_task_is_throttled(&client, &machine, options, parent)?;
         a_task_over_its_memory_limit_is_killed(&machine, options, parent)

@@ -33,6 +33,12 @@ pub(crate) struct UpdateArgs {
     /// with named volumes (on in a new cluster)
     #[arg(long, value_name = "true|false")]
     strict_data: Option<bool>,
+    /// Let this address or subnet read the nodes' metrics, e.g. that of Prometheus (repeatable)
+    #[arg(long, value_name = "CIDR", value_parser = network)]
+    metrics_client_add: Vec<IpNet>,
+    /// Remove an address or subnet added with --metrics-client-add (repeatable)
+    #[arg(long, value_name = "CIDR", value_parser = network)]
+    metrics_client_rm: Vec<IpNet>,
     #[command(flatten)]
     http: HttpArgs,
     #[command(flatten)]
@@ -131,7 +137,11 @@ fn change<T: Clone + PartialEq>(list: &mut Vec<T>, add: &[T], remove: &[T]) {
 fn request(args: &UpdateArgs) -> Option<wire::UpdateClusterRequest> {
     let asked =
         args.cert_ttl.is_some() || args.ingress_encrypted.is_some() || args.strict_data.is_some();
+    let asked = asked || args.metrics_client_add.len() + args.metrics_client_rm.len() > 0;
+    let texts = |networks: &[IpNet]| networks.iter().map(IpNet::to_string).collect();
     asked.then(|| wire::UpdateClusterRequest {
+        metrics_clients_add: texts(&args.metrics_client_add),
+        metrics_clients_rm: texts(&args.metrics_client_rm),
         certificate_ttl_ms: args.cert_ttl,
         development: args.development,
         ingress_encrypted: args.ingress_encrypted,
