@@ -47,10 +47,11 @@ const KEYS: &[(&str, &str)] = &[
 ];
 
 /// Spec keys that follow from others.
-const COPIES: [&str; 4] = [
+const COPIES: [&str; 5] = [
     "labels.com.docker.stack.image",
     "task.image.digest",
     "task.image.processors",
+    "task.image.confined",
     "task.template_labels",
 ];
 

@@ -22,6 +22,7 @@ pub(super) fn image() -> impl Strategy<Value = Image> {
             entrypoint,
             pull,
             processors: vec!["amd64".to_owned()],
+            confined: false,
         },
     )
 }

@@ -14,6 +14,7 @@ impl From<&Image> for wire::Image {
             pull: wire::PullPolicy::from(image.pull).into(),
             processors: image.processors.clone(),
             login: None,
+            confined: image.confined,
         }
     }
 }
@@ -46,5 +47,6 @@ pub(super) fn read(wire: wire::Image) -> Result<Image, ConvertError> {
             PullPolicy::default(),
         )?,
         processors: wire.processors,
+        confined: wire.confined,
     })
 }

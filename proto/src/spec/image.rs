@@ -35,6 +35,11 @@ pub struct Image {
     /// unknown.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub processors: Vec<String>,
+    /// A user who is limited to a stack chose it. The node must ask the registry, with no login but
+    /// the service's own, even if it has the image: another stack may have pulled that. Only
+    /// managers set it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub confined: bool,
 }
 
 impl Image {
@@ -46,6 +51,7 @@ impl Image {
             entrypoint: None,
             pull: PullPolicy::default(),
             processors: Vec::new(),
+            confined: false,
         }
     }
 

@@ -114,6 +114,7 @@ impl Cluster {
         {
             image.digest = before.digest;
             image.processors = before.processors;
+            image.confined = before.confined;
         }
         let labels: BTreeMap<&str, &str> =
             spec.labels.iter().map(|label| (label.key.as_str(), label.value.as_str())).collect();
