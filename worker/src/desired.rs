@@ -8,9 +8,9 @@ use weft_proto::assignment::{
     Assignment, AssignmentKey, Assignments, EndpointRecord, HttpRouterRecord, HttpServiceRecord,
     NetworkRecord, PeerRecord, PublishedRecord, SecretOrConfigRecord, ServiceRecord,
 };
-use weft_proto::login::{Login, logins_for};
+use weft_proto::login::{Login, LoginOwner, logins_for};
 use weft_proto::object::Task;
-use weft_proto::spec::{FileRef, ImageRef, Protocol, SecretOrConfigKind};
+use weft_proto::spec::{FileRef, Image, Protocol, SecretOrConfigKind};
 use weft_proto::{NetworkId, NodeId, SecretOrConfigId, ServiceId, TaskId};
 
 /// The desired state of this node: the part of the cluster's state that its tasks need, at one
@@ -174,14 +174,17 @@ impl Desired {
     }
 
     /// Returns the logins that a service may pull an image with, in the order in which to try them.
-    pub fn registry_logins(&self, service: ServiceId, image: &ImageRef) -> Vec<Login> {
-        logins_for(Some(service), image, |name| {
+    pub fn registry_logins(&self, service: ServiceId, image: &Image) -> Vec<Login> {
+        let mut logins = logins_for(Some(service), &image.reference, |name| {
             self.secrets_and_configs
                 .values()
                 .filter(|record| record.kind == SecretOrConfigKind::Secret && record.name == *name)
                 .max_by_key(|record| record.version)
                 .map(|record| &record.data)
-        })
+        });
+        // The node may have the cluster's logins for other tasks.
+        logins.retain(|login| !image.confined || login.owner == LoginOwner::Service);
+        logins
     }
 
     /// Lists the container-side ports of a task that are published, or that HTTP routes lead to.
@@ -311,11 +314,13 @@ mod tests {
         let of_service = weft_proto::login::service_secret(own, &"r.example/app".parse().unwrap());
         let records = vec![record(1, "registry.r.example".parse().unwrap()), record(2, of_service)];
         let desired = Desired::default().after(step(1, true, records));
-        let logins = |service| -> Vec<u8> {
-            let logins = desired.registry_logins(service, &"r.example/app:1".parse().unwrap());
+        let logins = |service, confined| -> Vec<u8> {
+            let image = Image { confined, ..Image::of("r.example/app:1".parse().unwrap()) };
+            let logins = desired.registry_logins(service, &image);
             logins.iter().map(|login| login.data.bytes()[0]).collect()
         };
-        assert_eq!((logins(own), logins(other)), (vec![2, 1], vec![1]));
+        assert_eq!((logins(own, false), logins(other, false)), (vec![2, 1], vec![1]));
+        assert_eq!((logins(own, true), logins(other, true)), (vec![2], vec![]));
     }
 
     #[test]

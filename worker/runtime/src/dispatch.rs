@@ -155,6 +155,7 @@ mod tests {
             slot: "web.1".to_owned(),
             options: ContainerOptions::default(),
             logins: Vec::new(),
+            service: None,
             labels: BTreeMap::new(),
         }
     }

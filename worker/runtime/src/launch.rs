@@ -122,6 +122,7 @@ impl TaskLaunch {
         stored.preflight = false;
         if let Some(container) = &mut stored.image {
             container.logins.clear();
+            container.service = None;
         }
         stored
     }

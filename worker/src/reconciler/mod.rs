@@ -501,7 +501,7 @@ fn complete(launch: &mut TaskLaunch, task: &Task, desired: &Desired, node: &Reso
     add_hosts(&mut launch.hosts, task);
     set_dns_options(&mut launch.resolv_conf, task);
     if let Some(container) = &mut launch.image {
-        container.logins = desired.registry_logins(task.service, &container.image.reference);
+        container.logins = desired.registry_logins(task.service, &container.image);
     }
 }
 

@@ -29,6 +29,7 @@ pub(super) fn container(task: &Task, image: &Image, node: &NodeFacts) -> ImageLa
         slot: task.volume_prefix(),
         options,
         logins: Vec::new(),
+        service: Some(task.service),
         labels: BTreeMap::from([
             (SERVICE_LABEL.to_owned(), task.service_name.to_string()),
             (SLOT_LABEL.to_owned(), task.name()),

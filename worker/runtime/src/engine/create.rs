@@ -64,6 +64,9 @@ impl Shared {
         let facts =
             self.retry_while_disk_full(task, engine, &cancel, image).await.map_err(refused)?;
         self.pulled.note(&facts, (self.config.now)());
+        if let Some(service) = container.service.filter(|_| container.image.confined) {
+            self.pulled.grant(&facts, service, (self.config.now)());
+        }
         let created = self.create_with(engine, launch, container, &facts, &cancel).await;
         self.files.forbid_start(task);
         if !matches!(created, Ok(Some(_)))

@@ -195,6 +195,7 @@ pub(super) fn launch(task: TaskId) -> TaskLaunch {
         slot: "web.1".to_owned(),
         options: ContainerOptions::default(),
         logins: Vec::new(),
+        service: None,
         labels: BTreeMap::new(),
     };
     let mut launch = TaskLaunch::new(task, Vec::new());

@@ -180,7 +180,7 @@ mod tests {
     }
 
     fn images(used: &[(&str, u64)]) -> Images {
-        let image = |used| Pulled { id: String::new(), used_at: hour(used) };
+        let image = |used| Pulled { id: String::new(), used_at: hour(used), granted: Vec::new() };
         used.iter().map(|(name, used)| ((*name).to_owned(), image(*used))).collect()
     }
 

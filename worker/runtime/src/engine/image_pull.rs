@@ -62,13 +62,18 @@ pub(super) async fn ensure(
         Err(error) if status(&error) == Some(NOT_FOUND) => None,
         Err(error) => return Err(EngineError::of(error, &engine.socket)),
     };
+    // The node's copy may be another stack's private image, so it counts only if the registry has
+    // given it to this service before.
+    let known = here.as_ref().and_then(|here| here.id.clone());
+    let granted = |id: &String| shared.pulled.was_granted(&name, id, container.service);
+    let here = here.filter(|_| !image.confined || known.as_ref().is_some_and(granted));
     let pulls = match image.pull {
         // A pull by digest cannot bring anything new.
         PullPolicy::Always => {
             here.is_none() || (image.digest.is_none() && image.reference.digest().is_none())
         }
         PullPolicy::Missing => here.is_none(),
-        PullPolicy::Never => false,
+        PullPolicy::Never => image.confined && here.is_none(),
     };
     if !pulls {
         return match here {
@@ -95,7 +100,6 @@ pub(super) async fn ensure(
         .inspect_image(&name)
         .await
         .map_err(|error| EngineError::of(error, &engine.socket))?;
-    let known = here.and_then(|here| here.id);
     let pulled = known != found.id;
     let facts = facts(name.clone(), found, pulled);
     if facts.is_err() && pulled {

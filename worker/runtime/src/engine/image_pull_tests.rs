@@ -7,6 +7,7 @@ use crate::{Runtime, StopPolicy, TaskLaunch};
 use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;
+use weft_proto::ServiceId;
 use weft_proto::spec::{Digest, Image, PullPolicy};
 
 const PULL: &str = "POST /images/create";
@@ -51,6 +52,27 @@ async fn a_digest_that_the_node_has_is_not_pulled() {
     engine.respond(&inspect, 200, json!({ "Id": "sha256:1", "Config": {} }));
     engine.runtime().prepare(task(1, &image)).await.unwrap();
     assert_eq!(pulls(&engine), 0);
+}
+
+#[tokio::test]
+async fn a_stack_user_gets_an_image_of_the_node_only_from_the_registry() {
+    let engine = engine("denied");
+    let confined = |number, service, pull| {
+        let mut launch = task(number, &Image { confined: true, pull, ..always("site:1") });
+        launch.image.as_mut().unwrap().service = Some(ServiceId::from_entropy(service));
+        launch
+    };
+    engine.respond_once("GET /images/site:1/json", 404, json!({ "message": "no such image" }));
+    engine.respond_once(PULL, 200, json!({ "status": "done" }));
+    engine.runtime().prepare(confined(1, 1, PullPolicy::Missing)).await.unwrap();
+
+    // Each runtime is a restarted daemon. The registry now refuses everybody.
+    engine.runtime().prepare(confined(2, 1, PullPolicy::Missing)).await.unwrap();
+    assert_eq!(pulls(&engine), 1);
+    for (number, pull) in (3..).zip([PullPolicy::Missing, PullPolicy::Always, PullPolicy::Never]) {
+        let error = engine.runtime().prepare(confined(number, 2, pull)).await.unwrap_err();
+        assert!(error.to_string().contains("denied"), "{pull:?}: {error}");
+    }
 }
 
 async fn wait_for_progress(runtime: &EngineRuntime, launch: &TaskLaunch, words: &str) -> String {

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
+use weft_proto::ServiceId;
 use weft_proto::login::Login;
 use weft_proto::spec::{ContainerOptions, Image, Mount};
 
@@ -29,6 +30,9 @@ pub struct ImageLaunch {
     /// Logins for the image's registry, in the order in which they are tried. Not stored.
     #[serde(skip)]
     pub logins: Vec<Login>,
+    /// The task's service. Not stored.
+    #[serde(skip)]
+    pub service: Option<ServiceId>,
     /// Labels by which the engine's users find the task.
     pub labels: BTreeMap<String, String>,
 }

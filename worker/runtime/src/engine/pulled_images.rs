@@ -10,9 +10,13 @@ use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 use tracing::warn;
 use weft_kernel::durable;
+use weft_proto::ServiceId;
 
 /// Interval between writes if only timestamps have changed, since those need not be exact on disk.
 const SAVE_INTERVAL: Duration = Duration::from_secs(60 * 60);
+
+/// Maximum number of services that are remembered for an image. Others ask the registry again.
+const MAX_GRANTED: usize = 64;
 
 /// An image that was pulled for a task.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,6 +25,9 @@ pub(super) struct Pulled {
     pub(super) id: String,
     /// When a task last used it.
     pub(super) used_at: SystemTime,
+    /// The services of stack users that the registry has given it to, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) granted: Vec<ServiceId>,
 }
 
 /// Images by name.
@@ -71,13 +78,32 @@ impl PulledImages {
     pub(super) fn note(&self, facts: &ImageDetails, now: SystemTime) {
         let mut known = self.known.lock();
         if facts.pulled {
-            let image = Pulled { id: facts.id.clone(), used_at: now };
+            let image = Pulled { id: facts.id.clone(), used_at: now, granted: Vec::new() };
             known.images.insert(facts.name.clone(), image);
             self.save(&mut known, now);
         } else if let Some(image) = known.images.get_mut(&facts.name) {
             image.used_at = now;
             self.save_later(&mut known, now);
         }
+    }
+
+    /// Records that the registry has given an image to a service, whose tasks can then start while
+    /// the registry is away.
+    pub(super) fn grant(&self, facts: &ImageDetails, service: ServiceId, now: SystemTime) {
+        let mut known = self.known.lock();
+        let image = known.images.get_mut(&facts.name).filter(|image| image.id == facts.id);
+        if let Some(image) = image.filter(|image| !image.granted.contains(&service)) {
+            image.granted.drain(..image.granted.len().saturating_sub(MAX_GRANTED - 1));
+            image.granted.push(service);
+            self.save(&mut known, now);
+        }
+    }
+
+    /// Checks whether the registry has given this very image to a service.
+    pub(super) fn was_granted(&self, name: &str, id: &str, service: Option<ServiceId>) -> bool {
+        let known = self.known.lock();
+        let image = known.images.get(name).filter(|image| image.id == id);
+        image.zip(service).is_some_and(|(image, service)| image.granted.contains(&service))
     }
 
     /// Returns the images that no task uses. `in_use` has the names of the others.
