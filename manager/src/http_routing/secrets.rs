@@ -17,7 +17,7 @@ pub fn named_secrets(route: &Route) -> impl Iterator<Item = &str> {
     };
     let users = match &route.action {
         Action::Forward(forward) => forward.users.as_ref(),
-        Action::Redirect(_) | Action::Passthrough(_) | Action::Deny(_) => None,
+        Action::Redirect(_) | Action::Passthrough(_) | Action::Deny(_) | Action::Refuse(_) => None,
     };
     let users = users.and_then(|users| users.secret.as_deref());
     certificate.into_iter().flatten().chain(users)

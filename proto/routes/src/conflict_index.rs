@@ -12,7 +12,7 @@ type Cluster<'a> = Option<&'a str>;
 pub(crate) struct ConflictIndex<'a> {
     /// The host patterns as strings, to skip most routes quickly.
     hosts: BTreeSet<&'a str>,
-    requests: BTreeMap<(Cluster<'a>, Rule), &'a Route>,
+    requests: BTreeMap<(Cluster<'a>, Rule, Option<i64>), &'a Route>,
     /// TLS passthrough routes.
     connections: BTreeMap<(Cluster<'a>, HostRule), &'a Route>,
     /// Routes for which the router terminates TLS.
@@ -31,8 +31,12 @@ pub(crate) struct Clash<'a, 'b> {
 }
 
 impl<'a> ConflictIndex<'a> {
-    /// Indexes a route. If several match the same traffic, the first one is kept.
+    /// Indexes a route. If several match the same traffic, the first one is kept. A refusal claims
+    /// nothing.
     pub(crate) fn add(&mut self, route: &'a Route) {
+        if route.refuses() {
+            return;
+        }
         let cluster = route.service_cluster.as_deref();
         self.hosts.extend(texts(route));
         for rule in Rule::of(route) {
@@ -44,13 +48,13 @@ impl<'a> ConflictIndex<'a> {
             if route.has_certificate() {
                 self.certificates.entry(host).or_insert(route);
             }
-            self.requests.entry((cluster, rule)).or_insert(route);
+            self.requests.entry((cluster, rule, priority(route))).or_insert(route);
         }
     }
 
     /// Returns the conflict between `route` and an indexed route, if any.
     pub(crate) fn clash<'b>(&self, route: &'b Route) -> Option<Clash<'a, 'b>> {
-        if !texts(route).any(|text| self.hosts.contains(text)) {
+        if route.refuses() || !texts(route).any(|text| self.hosts.contains(text)) {
             return None;
         }
         let cluster = route.service_cluster.as_deref();
@@ -62,10 +66,15 @@ impl<'a> ConflictIndex<'a> {
                 return other.or_else(|| Some(clash(self.certificates.get(&host)?, true)));
             }
             let other = self.connections.get(&host).filter(|_| route.has_certificate());
-            let same = self.requests.get(&(cluster, rule));
+            let same = self.requests.get(&(cluster, rule, priority(route)));
             same.map(|same| clash(same, false)).or_else(|| Some(clash(other?, true)))
         })
     }
+}
+
+/// Routers of Traefik with different priorities do not conflict.
+fn priority(route: &Route) -> Option<i64> {
+    route.matches.rank.map(|rank| rank.priority)
 }
 
 fn texts(route: &Route) -> impl Iterator<Item = &str> {

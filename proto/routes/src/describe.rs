@@ -3,7 +3,8 @@
 //! `weft route ls --format json` prints these texts as `details`, so they are part of the interface.
 
 use crate::route::{
-    Action, Balance, Forward, HostPattern, Matches, PathPattern, Protocol, Redirect, Route, Scheme,
+    Action, Balance, Forward, HeaderPattern, HostPattern, Matches, PathPattern, Protocol, Redirect,
+    Refusal, Route, Scheme,
 };
 
 /// Number of list items to show; the rest is only counted.
@@ -17,7 +18,7 @@ impl Route {
 
     /// Describes the requests it matches, as in `https://app.example.com/api, only GET`.
     pub fn address(&self) -> String {
-        let secure = matches!(self.action, Action::Passthrough(_))
+        let secure = self.takes_connections()
             || self.matches.scheme == Some(Scheme::Https)
             || (self.matches.scheme.is_none() && self.has_certificate());
         let scheme = if secure { "https" } else { "http" };
@@ -50,6 +51,12 @@ impl Route {
             }
             Action::Redirect(redirect) => format!("redirect to {}", address(redirect)),
             Action::Deny(status) => format!("refused with status {status}"),
+            Action::Refuse(Refusal { reason, connections: true }) => {
+                format!("connections refused: {reason}")
+            }
+            Action::Refuse(Refusal { reason, .. }) => {
+                format!("refused with status {}: {reason}", Refusal::STATUS)
+            }
         }
     }
 }
@@ -74,7 +81,7 @@ pub(crate) fn host(host: &HostPattern) -> String {
     }
 }
 
-fn path(path: &PathPattern) -> String {
+pub(crate) fn path(path: &PathPattern) -> String {
     match path {
         PathPattern::Prefix(text) => text.clone(),
         PathPattern::Exact(text) => format!("{text} (alone)"),
@@ -84,16 +91,20 @@ fn path(path: &PathPattern) -> String {
     }
 }
 
+pub(crate) fn header(header: &HeaderPattern) -> String {
+    match &header.value {
+        Some(value) if header.part => format!("with {value:?} in header {}", header.name),
+        Some(value) => format!("with header {}: {value}", header.name),
+        None => format!("with header {}", header.name),
+    }
+}
+
 fn conditions(matches: &Matches) -> impl Iterator<Item = String> {
     let list = |word: &str, items: Vec<String>| {
         (!items.is_empty()).then(|| format!("{word} {}", items.join(" or ")))
     };
     let methods = list("only", matches.methods.iter().cloned().collect());
-    let headers = matches.headers.iter().map(|header| match &header.value {
-        Some(value) if header.part => format!("with {value:?} in header {}", header.name),
-        Some(value) => format!("with header {}: {value}", header.name),
-        None => format!("with header {}", header.name),
-    });
+    let headers = matches.headers.iter().map(header);
     let cookies = matches.cookies.iter().map(|(name, value)| format!("with cookie {name}={value}"));
     let clients = list("from", matches.clients.iter().map(ToString::to_string).collect());
     let except = list("not", matches.except_paths.iter().map(path).collect());
@@ -103,6 +114,7 @@ fn conditions(matches: &Matches) -> impl Iterator<Item = String> {
         .chain(cookies)
         .chain(clients)
         .chain(except)
+        .chain(matches.conditions.iter().map(ToString::to_string))
         .collect::<Vec<_>>()
         .into_iter()
 }

@@ -1,9 +1,10 @@
 //! Explains which route matches a request, and why the others do not.
 
+use crate::condition::Condition;
 use crate::labels::Address;
 use crate::normalize;
 use crate::precedence::{Rule, has_cookie};
-use crate::route::{Action, Route, Scheme};
+use crate::route::{Route, Scheme};
 use crate::table::{Entry, Request, Table};
 use http::HeaderMap;
 use std::cmp::Reverse;
@@ -20,6 +21,8 @@ pub struct Target {
     pub host: String,
     /// Normalized path.
     pub path: String,
+    /// Query, without the question mark.
+    pub query: String,
 }
 
 impl Target {
@@ -28,7 +31,8 @@ impl Target {
     /// # Errors
     /// The URL is invalid. The message states the expected format.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let text = text.split(['?', '#']).next().unwrap_or_default();
+        let text = text.split('#').next().unwrap_or_default();
+        let (text, query) = text.split_once('?').unwrap_or((text, ""));
         let from = text.find("://").map_or(0, |at| at + 3);
         let slash = text.get(from..).and_then(|rest| rest.find('/'));
         let (start, path) = text.split_at(slash.map_or(text.len(), |at| from + at));
@@ -39,6 +43,7 @@ impl Target {
             scheme: address.scheme.unwrap_or(Scheme::Http),
             host: address.host.unwrap_or_default(),
             path: path.into_owned(),
+            query: query.to_owned(),
         })
     }
 
@@ -49,7 +54,8 @@ impl Target {
         headers: &'a HeaderMap,
         client: IpAddr,
     ) -> Request<'a> {
-        Request { scheme: self.scheme, host: &self.host, path: &self.path, method, headers, client }
+        let Self { scheme, host, path, query } = self;
+        Request { scheme: *scheme, host, path, query, method, headers, client }
     }
 }
 
@@ -82,12 +88,20 @@ pub enum Reason {
     Header(String),
     /// This cookie is missing, or has another value.
     Cookie(String),
+    /// This condition is not met.
+    Condition(String),
     /// The client is not in one of the route's networks.
     Client,
     /// TLS is passed through for this host, so the router never sees the request.
     Passthrough,
     /// The route matches, but another one takes precedence.
     Outranked,
+    /// The route matches, but another of Traefik's routers takes precedence.
+    Priority,
+    /// The router matches an HTTPS request, but its labels do not say that it takes those.
+    UnknownTls,
+    /// The route is confined to its stack, and another stack has the host name.
+    OtherStack,
 }
 
 impl fmt::Display for Reason {
@@ -104,6 +118,14 @@ impl fmt::Display for Reason {
             Self::Client => f.write_str("client in another network"),
             Self::Passthrough => f.write_str("TLS is passed through on this host"),
             Self::Outranked => f.write_str("a more specific route matches"),
+            Self::Condition(condition) => write!(f, "only {condition}"),
+            Self::Priority => {
+                f.write_str("a router with a higher priority, or the same and a guard, matches")
+            }
+            Self::UnknownTls => f.write_str(
+                "has neither entrypoints nor tls, and a route with TLS matches: set one of them",
+            ),
+            Self::OtherStack => f.write_str("another stack has a route for this host"),
         }
     }
 }
@@ -124,13 +146,23 @@ pub fn explain<'a, T>(entries: &'a [Entry<T>], request: &Request<'_>) -> Explana
         if matched.contains(&number) {
             explanation.takes.push(entry)
         } else {
-            let reason = reason(&entry.route, request, !passthrough.is_empty());
+            let mut reason = reason(&entry.route, request, !passthrough.is_empty());
+            if reason == Reason::Outranked {
+                reason = if table.lookup(request.host).bars(&entry.route) {
+                    Reason::OtherStack
+                } else {
+                    outranked(&entry.route, found.first(), request)
+                };
+            }
             explanation.others.push((entry, reason));
         }
     }
     explanation.others.sort_by_key(|(_, reason)| Reverse(reason.clone()));
     if matched.is_empty() {
-        let strict = explanation.others.iter().any(|(_, reason)| *reason == Reason::Outranked);
+        let strict = explanation
+            .others
+            .iter()
+            .any(|(_, reason)| matches!(reason, Reason::Outranked | Reason::UnknownTls));
         let lenient = normalize::lenient(request.path);
         explanation.ambiguous = lenient.filter(|path| {
             let request = Request { path, ..*request };
@@ -138,6 +170,21 @@ pub fn explain<'a, T>(entries: &'a [Entry<T>], request: &Request<'_>) -> Explana
         });
     }
     explanation
+}
+
+/// Returns why a route that matches a request does not get it.
+fn outranked(route: &Route, winner: Option<&Entry<usize>>, request: &Request<'_>) -> Reason {
+    let winner = winner.map(|entry| &*entry.route);
+    let order = winner.and_then(Route::order);
+    if route.order().is_some() && order >= route.order() {
+        Reason::Priority
+    } else if route.assumes_tls() && request.scheme == Scheme::Https {
+        Reason::UnknownTls
+    } else if route.owner.confined && winner.is_some_and(|it| it.owner.stack != route.owner.stack) {
+        Reason::OtherStack
+    } else {
+        Reason::Outranked
+    }
 }
 
 /// Returns why a route does not match a request. `passthrough`: TLS is passed through for this
@@ -148,7 +195,7 @@ fn reason(route: &Route, request: &Request<'_>, passthrough: bool) -> Reason {
     if rules.peek().is_none() {
         return Reason::Host;
     }
-    if matches!(route.action, Action::Passthrough(_)) {
+    if route.takes_connections() {
         return match request.scheme {
             Scheme::Http => Reason::Port(Scheme::Https),
             Scheme::Https => Reason::Outranked,
@@ -176,6 +223,12 @@ fn reason(route: &Route, request: &Request<'_>, passthrough: bool) -> Reason {
         && !matches.clients.iter().any(|net| net.contains(&client))
     {
         Reason::Client
+    } else if let Some(unmet) = matches.conditions.iter().find(|one| !one.takes(request)) {
+        if matches!(unmet, Condition::Clients(_)) {
+            Reason::Client
+        } else {
+            Reason::Condition(unmet.to_string())
+        }
     } else if passthrough {
         Reason::Passthrough
     } else {

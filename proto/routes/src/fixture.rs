@@ -53,6 +53,7 @@ pub(crate) fn get<'a>(host: &'a str, path: &'a str, headers: &'a HeaderMap) -> R
         scheme: Scheme::Http,
         host,
         path,
+        query: "",
         method: "GET",
         headers,
         client: IpAddr::V4(Ipv4Addr::new(10, 0, 0, 1)),
@@ -114,17 +115,20 @@ pub(crate) fn only(labels: &[(&str, &str)]) -> Route {
 pub(crate) fn forward(labels: &[(&str, &str)]) -> Forward {
     match only(labels).action {
         Action::Forward(forward) => *forward,
-        other @ (Action::Redirect(_) | Action::Passthrough(_) | Action::Deny(_)) => {
+        other @ (Action::Redirect(_)
+        | Action::Passthrough(_)
+        | Action::Deny(_)
+        | Action::Refuse(_)) => {
             panic!("{other:?}")
         }
     }
 }
 
-/// Asserts that the labels yield no route, and one problem at `label` that contains `text`.
+/// Asserts that the labels yield nothing but refusals, and one problem at `label` that contains `text`.
 #[track_caller]
 pub(crate) fn assert_rejected(labels: &[(&str, &str)], label: &str, text: &str) {
     let reading = read(labels);
-    assert_eq!(reading.routes, [], "{labels:?}");
+    assert!(reading.routes.iter().all(Route::refuses), "{labels:?}");
     let problems: Vec<String> = reading.problems.iter().map(ToString::to_string).collect();
     let found = problems.iter().any(|problems| {
         problems.starts_with(&format!("label {label}: ")) && problems.contains(text)

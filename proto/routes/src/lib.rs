@@ -3,32 +3,45 @@
 //! Labels are the only stored form of a route: managers validate them, and each node's router
 //! parses them again. Both use this crate, which knows nothing about the cluster or the network.
 #![forbid(unsafe_code)]
+#![allow(
+    clippy::mutable_key_type,
+    reason = "expressions have caches, but are compared by their text"
+)]
 
 mod acme;
+mod condition;
 mod conflict_index;
 mod conflicts;
 mod context;
 mod describe;
 mod explain;
+mod expression;
 #[cfg(test)]
 mod fixture;
+#[cfg(test)]
+mod fixture_cluster;
 mod host_match;
 mod host_ownership;
 mod host_routes;
 mod labels;
+mod lookup;
 pub mod normalize;
 mod path_match;
 mod precedence;
+mod rank;
 mod route;
 mod table;
 
 pub use acme::{acme_hosts, acme_secret_name};
+pub use condition::Condition;
 pub use conflicts::{Conflict, conflict};
 pub use context::{Context, EntryPoint, EntryPointError, Owner};
 pub use explain::{Explanation, Reason, Target, explain};
+pub use expression::Expression;
 pub use host_ownership::foreign_host;
 pub use labels::{
     Problem, Reading, is_route_label, label_with_extended_units, ports, read, secrets,
 };
+pub use rank::{Guard, Rank};
 pub use route::*;
 pub use table::{Entry, Request, Table};

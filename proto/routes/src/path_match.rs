@@ -82,22 +82,22 @@ impl<V: Copy> Paths<V> {
         Self { prefixes: linked(prefixes), suffixes, suffix_lengths }
     }
 
-    /// Returns the value of the first rule that matches the request.
-    pub(crate) fn find(&self, request: &Request<'_>) -> Option<V> {
+    /// Returns the value of the first rule that matches the request and is `eligible`.
+    pub(crate) fn find(&self, request: &Request<'_>, eligible: impl Fn(V) -> bool) -> Option<V> {
         let path = request.path;
         let mut best: Option<&Candidate<V>> = None;
         let after = self.prefixes.partition_point(|head| *head.text <= *path);
         let mut at = after.checked_sub(1);
         while let Some(head) = at.and_then(|at| self.prefixes.get(at)) {
             if let Some(rest) = path.strip_prefix(&*head.text) {
-                best = better(best, &head.candidates, rest, request);
+                best = better(best, &head.candidates, rest, request, &eligible);
             }
             at = head.parent;
         }
         for length in &self.suffix_lengths {
             let tail = path.len().checked_sub(*length).and_then(|from| path.get(from..));
             if let Some(candidates) = tail.and_then(|tail| self.suffixes.get(tail)) {
-                best = better(best, candidates, "", request);
+                best = better(best, candidates, "", request, &eligible);
             }
         }
         best.map(|best| best.value)
@@ -105,16 +105,18 @@ impl<V: Copy> Paths<V> {
 }
 
 /// Returns the first candidate that matches the request, unless the best one so far outranks it.
-fn better<'c, V>(
+fn better<'c, V: Copy>(
     best: Option<&'c Candidate<V>>,
     candidates: &'c [Candidate<V>],
     rest: &str,
     request: &Request<'_>,
+    eligible: impl Fn(V) -> bool,
 ) -> Option<&'c Candidate<V>> {
     candidates
         .iter()
         .take_while(|candidate| best.is_none_or(|best| candidate.rank < best.rank))
-        .find(|candidate| candidate.kind.allows(rest) && candidate.conditions.take(request))
+        .filter(|candidate| candidate.kind.allows(rest) && candidate.conditions.take(request))
+        .find(|candidate| eligible(candidate.value))
         .or(best)
 }
 

@@ -3,9 +3,9 @@
 //!
 //! Rules sort by precedence: the first one that matches a request wins.
 
-use crate::route::{
-    Action, Certificate, HeaderPattern, HostPattern, Matches, PathPattern, Route, Scheme,
-};
+use crate::condition::Condition;
+use crate::rank::Guard;
+use crate::route::{Certificate, HeaderPattern, HostPattern, Matches, PathPattern, Route, Scheme};
 use crate::table::Request;
 use http::HeaderMap;
 use http::header::COOKIE;
@@ -59,6 +59,8 @@ pub(crate) struct Conditions {
     pub(crate) clients: BTreeSet<IpNet>,
     /// Excluded paths.
     pub(crate) except: BTreeSet<PathPattern>,
+    /// Further conditions that must all be met.
+    others: BTreeSet<Condition>,
 }
 
 impl Rule {
@@ -72,7 +74,7 @@ impl Rule {
     pub(crate) fn at(route: &Route, host: &HostRule) -> BTreeSet<Self> {
         let matches = &route.matches;
         // With passthrough, the router never sees a path.
-        let passthrough = matches!(route.action, Action::Passthrough(_));
+        let passthrough = route.takes_connections();
         let paths = if passthrough || matches.paths.is_empty() {
             vec![PathPattern::Prefix(String::new())]
         } else {
@@ -80,10 +82,13 @@ impl Rule {
         };
         let conditions =
             Arc::new(if passthrough { Conditions::default() } else { Conditions::of(matches) });
+        // An expression has no length, and may guard a part of any other route's path.
+        let guards_part =
+            route.guard() >= Guard::Guarded && conditions.others.iter().any(Condition::names_paths);
         let rule = |path: PathPattern| Self {
             host: host.clone(),
             priority: Reverse(matches.priority),
-            length: Reverse(path.text().len()),
+            length: Reverse(if guards_part { usize::MAX } else { path.text().len() }),
             path,
             conditions: Arc::clone(&conditions),
         };
@@ -177,9 +182,10 @@ impl Conditions {
             cookies: matches.cookies.iter().cloned().collect(),
             clients: matches.clients.iter().map(IpNet::trunc).collect(),
             except: matches.except_paths.iter().map(plain).collect(),
+            others: matches.conditions.iter().cloned().collect(),
             ..Self::default()
         };
-        let single = conditions.headers.len() + conditions.cookies.len();
+        let single = conditions.headers.len() + conditions.cookies.len() + conditions.others.len();
         conditions.count = Reverse(single + kinds.into_iter().filter(|kind| *kind).count());
         let widest = conditions.clients.iter().map(IpNet::prefix_len).min();
         conditions.narrow = Reverse(widest.unwrap_or_default());
@@ -196,7 +202,8 @@ impl Conditions {
                     || self.clients.iter().any(|net| net.contains(&client)))
                 && self.headers.iter().all(|header| header.is_in(request.headers))
                 && self.cookies.iter().all(|cookie| has_cookie(request.headers, cookie))
-                && !self.except.iter().any(|path| path.takes(request.path)))
+                && !self.except.iter().any(|path| path.takes(request.path))
+                && self.others.iter().all(|condition| condition.takes(request)))
     }
 }
 
@@ -230,8 +237,7 @@ impl Route {
     /// Checks whether the route serves this scheme at all.
     pub(crate) fn serves(&self, scheme: Scheme) -> bool {
         let open = self.matches.scheme.is_none_or(|only| only == scheme);
-        open && !matches!(self.action, Action::Passthrough(_))
-            && (scheme == Scheme::Http || self.tls.is_some())
+        open && !self.takes_connections() && (scheme == Scheme::Http || self.tls.is_some())
     }
 
     /// Checks whether the route provides a certificate for its host names.

@@ -1,6 +1,8 @@
 //! Defines a route: which requests it matches, and how it handles them.
 
+use crate::condition::Condition;
 use crate::context::Owner;
+use crate::rank::Rank;
 use ipnet::IpNet;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -83,6 +85,10 @@ pub struct Matches {
     pub scheme: Option<Scheme>,
     /// Takes precedence over the length of the path; the highest wins.
     pub priority: i32,
+    /// Further conditions that must all be met.
+    pub conditions: Vec<Condition>,
+    /// Its place among Traefik's routers; `None` for other kinds of routes.
+    pub rank: Option<Rank>,
 }
 
 /// The scheme of a request, which is given by the port it arrives on.
@@ -185,6 +191,22 @@ pub enum Action {
     Passthrough(Passthrough),
     /// Deny them with this status.
     Deny(u16),
+    /// Refuse them, because the route's labels cannot be honored.
+    Refuse(Refusal),
+}
+
+/// Stands in for a route that cannot be served, so that no weaker route gets its requests.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Refusal {
+    /// What is wrong with the labels. For the cluster's users, not for clients.
+    pub reason: String,
+    /// It stands in for TLS passthrough, and refuses connections rather than requests.
+    pub connections: bool,
+}
+
+impl Refusal {
+    /// The status of its responses.
+    pub const STATUS: u16 = 503;
 }
 
 /// A redirect to another URL.

@@ -2,6 +2,7 @@
 
 use crate::host_match::Hosts;
 use crate::host_routes::HostRoutes;
+use crate::lookup::Lookup;
 use crate::normalize;
 use crate::precedence::HostRule;
 use crate::route::{Route, Scheme};
@@ -20,6 +21,8 @@ pub struct Request<'a> {
     pub host: &'a str,
     /// Path, without the query.
     pub path: &'a str,
+    /// Query as it was sent, without the question mark.
+    pub query: &'a str,
     /// Method.
     pub method: &'a str,
     /// Headers.
@@ -50,7 +53,11 @@ impl<T> Entry<T> {
 /// Hosts are tried in this order: the exact name, the longest wildcard (`*.example.com`), patterns
 /// like `shop.*`, and routes without a host. Among the routes of a host, the highest priority wins,
 /// then the longest path, then the most other conditions. If none of a host's routes matches, the
-/// next pattern is tried.
+/// next pattern is tried. If the first route in this order is one of Traefik's routers, the one with
+/// the highest [`crate::Rank`] among all of those takes the request.
+///
+/// A confined route ([`crate::Owner`]) takes nothing for a host that another stack names as
+/// specifically.
 #[derive(Clone, Debug)]
 pub struct Table<T>(Arc<Hosts<HostRoutes<T>>>);
 
@@ -121,7 +128,7 @@ impl<T> Table<T> {
 
     /// Returns the passthrough routes of a host name; none if the router terminates TLS.
     pub fn find_passthrough(&self, server_name: &str) -> &[Entry<T>] {
-        self.0.find(server_name).find_map(HostRoutes::connections).unwrap_or_default()
+        self.lookup(server_name).connection().unwrap_or_default()
     }
 
     /// Returns all routes, once for each of their host patterns.
@@ -130,7 +137,11 @@ impl<T> Table<T> {
     }
 
     fn first(&self, request: &Request<'_>) -> &[Entry<T>] {
-        self.0.find(request.host).find_map(|routes| routes.find(request)).unwrap_or_default()
+        self.lookup(request.host).request(request).unwrap_or_default()
+    }
+
+    pub(crate) fn lookup<'h>(&self, host: &'h str) -> Lookup<'_, 'h, T> {
+        Lookup { hosts: &self.0, host }
     }
 }
 

@@ -219,7 +219,7 @@ impl Metrics {
         let entries = state.table.entries();
         let with_tasks = entries.filter(|entry| match entry.route.action {
             Action::Forward(_) | Action::Passthrough(_) => true,
-            Action::Redirect(_) | Action::Deny(_) => false,
+            Action::Redirect(_) | Action::Deny(_) | Action::Refuse(_) => false,
         });
         let service = |service: &RoutedService| (service.name.clone(), service.backends.len());
         let services = with_tasks.map(|entry| service(&entry.service));

@@ -77,7 +77,9 @@ impl Passthroughs {
                 let route = route.clone();
                 tasks.map(|task| Candidate { task, route: route.clone() }).collect()
             }
-            Action::Forward(_) | Action::Redirect(_) | Action::Deny(_) => Vec::new(),
+            Action::Forward(_) | Action::Redirect(_) | Action::Deny(_) | Action::Refuse(_) => {
+                Vec::new()
+            }
         };
         let mut all: Vec<Candidate> = routes.iter().flat_map(of_route).collect();
         let cursor = self.cursor.replace(self.cursor.get().wrapping_add(1));

@@ -127,17 +127,19 @@ fn row(service: &Service, route: &Route, ready: usize, problem: Option<String>) 
     let port = match &route.action {
         Action::Forward(forward) => Some(forward.port),
         Action::Passthrough(passthrough) => Some(passthrough.port),
-        Action::Redirect(_) | Action::Deny(_) => None,
+        Action::Redirect(_) | Action::Deny(_) | Action::Refuse(_) => None,
     };
     // The service and its port have separate columns.
     let target = match port {
         Some(_) => target.split_once(", ").map_or("", |(_, notes)| notes),
+        None if route.refuses() => "",
         None => &target,
     };
     let details: Vec<&str> =
         [conditions, target].into_iter().filter(|text| !text.is_empty()).collect();
     let status = match (problem, port, ready) {
         (Some(problem), ..) => problem,
+        (None, None, _) if route.refuses() => route.target(""),
         (None, None, _) => "ready".to_owned(),
         (None, Some(_), 0) => "no task ready".to_owned(),
         (None, Some(_), 1) => "1 task ready".to_owned(),

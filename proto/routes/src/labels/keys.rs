@@ -1,43 +1,88 @@
 //! Looks up labels by key, and collects their problems.
 
+use super::refusals::{Doubts, Role};
 use super::values::Parsed;
-use super::{Problem, Reading, values};
+use super::{Problem, Reading, refusals, values};
 use crate::route::{Dialect, Route};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 
 /// Minimum similarity for a "did you mean" suggestion; the same as for keys in stack files.
 const MIN_SIMILARITY: f64 = 0.75;
 
-/// The problems with one route's labels. A route with any problem is not served, because the
+/// The problems with one route's labels. A route with any problem is refused, because the
 /// invalid label may have been meant to protect it.
 #[derive(Debug)]
 pub(crate) struct Report {
-    fatal: bool,
+    dialect: Dialect,
     problems: RefCell<Vec<Problem>>,
+    warnings: RefCell<Vec<Problem>>,
+    doubts: RefCell<Doubts>,
+    is_discarded: Cell<bool>,
 }
 
 impl Report {
     pub(crate) fn new(dialect: Dialect) -> Self {
-        Self { fatal: dialect.is_strict(), problems: RefCell::default() }
+        Self {
+            dialect,
+            problems: RefCell::default(),
+            warnings: RefCell::default(),
+            doubts: RefCell::default(),
+            is_discarded: Cell::new(false),
+        }
     }
 
     /// Records a problem.
     pub(crate) fn reject(&self, label: impl Into<String>, message: impl Into<String>) {
-        let problem = Problem { label: label.into(), message: message.into(), fatal: self.fatal };
+        let fatal = self.dialect.is_strict();
+        let problem = Problem { label: label.into(), message: message.into(), fatal };
         let mut problems = self.problems.borrow_mut();
         if !problems.contains(&problem) {
             problems.push(problem);
         }
     }
 
-    /// Adds the routes to `reading`, or the problems if there are any.
-    pub(crate) fn finish(self, routes: Vec<Route>, reading: &mut Reading) {
-        let problems = self.problems.into_inner();
-        if problems.is_empty() {
-            reading.routes.extend(routes);
+    /// Records a problem for which the caller has already refused the affected requests.
+    pub(crate) fn warn(&self, label: String, message: String) {
+        self.warnings.borrow_mut().push(Problem { label, message, fatal: false });
+    }
+
+    /// Notes that the route is for none of the router's ports, so that it serves and refuses
+    /// nothing, and its problems do not matter.
+    pub(crate) fn discard(&self) {
+        self.is_discarded.set(true);
+    }
+
+    pub(crate) fn is_clean(&self) -> bool {
+        self.problems.borrow().is_empty()
+    }
+
+    /// Notes that the label for a key is missing or cannot be read.
+    fn doubt(&self, key: &str) {
+        self.doubts.borrow_mut().roles.extend(Role::of(key));
+    }
+
+    /// Remembers the label that names the hosts.
+    fn notice(&self, key: &str, label: Label<'_>) {
+        if Role::of(key) == Some(Role::Hosts) {
+            let hosts = &mut self.doubts.borrow_mut().hosts;
+            let (_, text) = hosts.get_or_insert_with(|| (label.name.to_owned(), String::new()));
+            text.extend([label.value, " "]);
         }
-        for problem in problems {
+    }
+
+    /// Adds the routes to `reading`. If there are problems, adds those, and refusals in place of
+    /// the routes.
+    pub(crate) fn finish(self, mut routes: Vec<Route>, reading: &mut Reading) {
+        let mut problems = self.problems.into_inner();
+        if self.is_discarded.get() {
+            (routes, problems) = (Vec::new(), Vec::new());
+        }
+        if !problems.is_empty() {
+            routes = refusals::of(self.dialect, routes, &mut problems, &self.doubts.into_inner());
+        }
+        reading.routes.extend(routes);
+        for problem in problems.into_iter().chain(self.warnings.into_inner()) {
             if !reading.problems.contains(&problem) {
                 reading.problems.push(problem);
             }
@@ -78,9 +123,17 @@ impl<'a> Keys<'a> {
         for (key, label) in labels {
             if !keys.knows(key) {
                 report.reject(label.name, keys.unknown(key));
-            } else if let Some(other) = keys.labels.insert(key.to_ascii_lowercase(), label) {
+                if let Some(meant) = keys.misspelled(key) {
+                    report.notice(meant, label);
+                    report.doubt(meant);
+                }
+                continue;
+            }
+            report.notice(key, label);
+            if let Some(other) = keys.labels.insert(key.to_ascii_lowercase(), label) {
                 let text = format!("duplicates {}: remove one of them", other.name);
                 report.reject(label.name, text);
+                report.doubt(key);
             }
         }
         keys
@@ -109,6 +162,12 @@ impl<'a> Keys<'a> {
             Some(near) => format!("unknown label: did you mean {}{near}?", self.prefix),
             None => format!("unknown label: expected one of {}", known.join(", ")),
         }
+    }
+
+    /// Returns the key that an unknown one resembles.
+    fn misspelled(&self, key: &str) -> Option<&'static str> {
+        let first = |key: &'static str| key.trim_end_matches(['.', '*']);
+        nearest(key, &self.known.iter().copied().map(first).collect::<Vec<_>>())
     }
 
     /// Returns a label's full key, whether or not the label is set.
@@ -144,6 +203,9 @@ impl<'a> Keys<'a> {
     /// Records a problem with a label, whether or not it is set.
     pub(crate) fn reject(&self, key: &str, message: impl Into<String>) {
         self.report.reject(self.name(key), message);
+        if !self.has(key) {
+            self.report.doubt(key);
+        }
     }
 
     /// Records a problem with a label that is set.
@@ -172,6 +234,10 @@ impl<'a> Keys<'a> {
         let reject = |expected| {
             let text = format!("invalid value {}: {expected}", values::quote(label.value));
             self.report.reject(label.name, text);
+            let is_it = |one: &Label<'_>| (one.name, one.value) == (label.name, label.value);
+            for (key, _) in self.labels.iter().filter(|(_, one)| is_it(one)) {
+                self.report.doubt(key);
+            }
         };
         parse(label.value.trim()).map_err(reject).ok()
     }

@@ -7,6 +7,7 @@ mod interlock;
 mod keys;
 mod limits;
 mod overlaps;
+mod refusals;
 mod route_builder;
 mod routing_mesh;
 mod traefik;
@@ -23,9 +24,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The routes parsed from a service's labels, and the problems found.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Reading {
-    /// Routes that can be served exactly as specified.
+    /// Routes that can be served exactly as specified, and refusals in place of the others.
     pub routes: Vec<Route>,
-    /// Invalid or unsupported labels. Routes that depend on them are left out of `routes`.
+    /// Invalid or unsupported labels. Routes that depend on them are refusals.
     pub problems: Vec<Problem>,
 }
 
@@ -66,6 +67,7 @@ pub fn read(labels: &BTreeMap<String, String>, context: &Context) -> Reading {
     routing_mesh::read(labels, ports, &mut reading);
     docker_flow::read(labels, ports, &mut reading);
     traefik::read(labels, context, &mut reading);
+    refusals::place(&mut reading);
     limits::check(&mut reading);
     overlaps::resolve(&mut reading);
     for route in &mut reading.routes {
@@ -97,7 +99,7 @@ pub fn ports(reading: &Reading) -> BTreeSet<u16> {
     let port = |route: &Route| match &route.action {
         Action::Forward(forward) => Some(forward.port),
         Action::Passthrough(passthrough) => Some(passthrough.port),
-        Action::Redirect(_) | Action::Deny(_) => None,
+        Action::Redirect(_) | Action::Deny(_) | Action::Refuse(_) => None,
     };
     reading.routes.iter().filter_map(port).collect()
 }

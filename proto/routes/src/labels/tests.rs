@@ -41,7 +41,7 @@ fn a_service_may_repeat_a_route_but_not_contradict_it() {
     let text = "label weft.http.*: the route a and the route b match the same requests";
     assert!(reading.problems[0].to_string().starts_with(text), "{reading:?}");
     assert!(reading.problems[0].fatal);
-    assert_eq!(reading.routes, [], "neither is served");
+    assert!(reading.routes.iter().all(Route::refuses), "neither is served");
 }
 
 #[test]
@@ -75,7 +75,7 @@ fn a_service_has_limits() {
         names.iter().zip(&hosts).map(|(n, h)| (n.as_str(), h.as_str())).collect();
     assert_eq!(fixture::read(&labels[1..]).routes.len(), limits::MAX_ROUTES);
     let reading = fixture::read(&labels);
-    assert!(reading.routes.is_empty() && reading.problems[0].fatal);
+    assert!(reading.routes.iter().all(Route::refuses) && reading.problems[0].fatal);
     let hosts =
         (0..limits::MAX_HOSTS).map(|n| format!("h{n}.example")).collect::<Vec<_>>().join(",");
     let paths = "/a,/b,/c,/d,/e,/f";

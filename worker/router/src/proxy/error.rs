@@ -15,6 +15,8 @@ pub(crate) enum ProxyError {
     NoRoute,
     /// The route denies the request.
     Denied(StatusCode),
+    /// The route's labels cannot be honored.
+    Refused,
     /// Authentication is required. Holds the value of `WWW-Authenticate`.
     Unauthorized(HeaderValue),
     /// The rate limit is exceeded. Holds the seconds until the client may retry.
@@ -44,6 +46,7 @@ impl ProxyError {
             ProxyError::Misdirected => StatusCode::MISDIRECTED_REQUEST,
             ProxyError::NoRoute => StatusCode::NOT_FOUND,
             ProxyError::Denied(status) => *status,
+            ProxyError::Refused => StatusCode::SERVICE_UNAVAILABLE,
             ProxyError::Unauthorized(_) => StatusCode::UNAUTHORIZED,
             ProxyError::RateLimited(_) => StatusCode::TOO_MANY_REQUESTS,
             ProxyError::TooLarge => StatusCode::PAYLOAD_TOO_LARGE,
@@ -62,6 +65,7 @@ impl ProxyError {
             ProxyError::Misdirected => "misdirected",
             ProxyError::NoRoute => "no-route",
             ProxyError::Denied(_) => "denied",
+            ProxyError::Refused => "refused",
             ProxyError::Unauthorized(_) => "unauthorized",
             ProxyError::RateLimited(_) => "rate-limit",
             ProxyError::TooLarge => "too-large",
@@ -94,6 +98,10 @@ impl ProxyError {
             ProxyError::Denied(_) => {
                 ("Request denied", format!("The service {service} does not allow this request."))
             }
+            ProxyError::Refused => (
+                "The route is not in service",
+                format!("The route of {service} for this address cannot be served as configured."),
+            ),
             ProxyError::Unauthorized(_) => (
                 "Please sign in",
                 format!("The service {service} requires a user name and password."),

@@ -61,6 +61,7 @@ pub(crate) fn page(error: &ProxyError, context: &RequestContext) -> Response<Pay
         | ProxyError::Misdirected
         | ProxyError::NoRoute
         | ProxyError::Denied(_)
+        | ProxyError::Refused
         | ProxyError::TooLarge
         | ProxyError::SlowClient
         | ProxyError::Unreachable

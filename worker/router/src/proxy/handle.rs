@@ -161,6 +161,7 @@ fn local_response(
         }
         (_, RouteAction::Forward(_)) => return Ok(None),
         (_, RouteAction::Deny(status)) => return Err(ProxyError::Denied(*status)),
+        (_, RouteAction::Refuse) => return Err(ProxyError::Refused),
         (_, RouteAction::Redirect(redirect)) => (
             StatusCode::from_u16(redirect.status).unwrap_or(StatusCode::FOUND),
             filter::location(redirect, context.origin.scheme, context.host(), target),

@@ -28,6 +28,7 @@ pub(crate) enum RouteAction {
     Forward(Box<Upstream>),
     Redirect(Redirect),
     Deny(StatusCode),
+    Refuse,
 }
 
 /// The tasks of a service, and the settings for forwarding requests to them.
@@ -72,6 +73,7 @@ impl RouteBackend {
                 }
                 Action::Redirect(redirect) => RouteAction::Redirect(redirect.clone()),
                 Action::Deny(code) => RouteAction::Deny(status(*code)),
+                Action::Refuse(_) => RouteAction::Refuse,
                 // TLS passthrough connections never reach the HTTP layer.
                 Action::Passthrough(_) => RouteAction::Deny(StatusCode::MISDIRECTED_REQUEST),
             },
@@ -96,7 +98,7 @@ impl RouteBackend {
     pub(crate) fn upstream(&self) -> Option<&Upstream> {
         match &self.action {
             RouteAction::Forward(upstream) => Some(upstream),
-            RouteAction::Redirect(_) | RouteAction::Deny(_) => None,
+            RouteAction::Redirect(_) | RouteAction::Deny(_) | RouteAction::Refuse => None,
         }
     }
 }

@@ -71,6 +71,7 @@ impl Routes {
                 scheme: context.origin.scheme,
                 host: &host,
                 path: &path,
+                query: head.uri.query().unwrap_or_default(),
                 method,
                 headers: &head.headers,
                 client: context.origin.client,

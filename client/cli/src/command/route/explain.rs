@@ -16,7 +16,7 @@ use weft_routes::{Entry, Target};
 /// Options of `weft route explain`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Exits with status 1 if no route matches the request.\nExample: weft route explain \
+    after_help = "Exits with status 1 if no route serves the request.\nExample: weft route explain \
      https://app.example.com/api --header 'X-Version: 2'"
 )]
 pub(crate) struct ExplainArgs {
@@ -91,7 +91,8 @@ pub(super) async fn run(context: &CliContext, args: &ExplainArgs) -> anyhow::Res
         Format::Json => output::json(&explained)?,
         Format::Table => output::text(&route_explain::text(&explained))?,
     }
-    Ok(if explained.takes.is_empty() { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+    let is_unserved = found.takes.iter().all(|entry| entry.route.refuses());
+    Ok(if is_unserved { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
 /// Returns the routes of a service cluster, with their services.

@@ -1,74 +1,177 @@
 //! Converts a router's rule into match conditions, one set per alternative.
 
-use super::grammar;
 use super::grammar::Rule;
+use super::matchers::Syntax;
+use super::{grammar, matchers};
+use crate::condition::Condition;
+use crate::labels::limits;
 use crate::labels::values::Parsed;
-use crate::labels::{limits, values};
-use crate::route::{HeaderPattern, HostPattern, Matches, PathPattern};
+use crate::route::{HostPattern, Matches};
 
-/// Parses a rule.
-pub(crate) fn read(text: &str) -> Parsed<Vec<Matches>> {
-    alternatives(&grammar::parse(text)?)
+/// Maximum number of alternatives that a rule is split into. A rule with more stays in one piece.
+const MAX_ALTERNATIVES: usize = 32;
+
+/// What can be read of a rule.
+#[derive(Debug)]
+pub(crate) struct Alternatives {
+    /// They match at least what the rule matches, and no more unless there is an error.
+    pub(crate) matches: Vec<Matches>,
+    /// What is wrong with the rule.
+    pub(crate) error: Option<String>,
 }
 
-fn alternatives(rule: &Rule) -> Parsed<Vec<Matches>> {
-    match rule {
-        Rule::Is(name, values) => condition(name, values).map(|matches| vec![matches]),
-        Rule::Not(inner) => match &**inner {
-            Rule::Is(name, values) => except(name, values).map(|matches| vec![matches]),
-            Rule::Not(_) | Rule::All(_) | Rule::Any(_) => Err(only_paths()),
-        },
-        Rule::Any(rules) => {
-            let mut all = Vec::new();
-            for rule in rules {
-                for matches in alternatives(rule)? {
-                    join(&mut all, matches)?;
+/// Parses a rule that has no errors.
+pub(crate) fn read(text: &str) -> Parsed<Vec<Matches>> {
+    let Alternatives { matches, error } = Alternatives::of(grammar::parse(text), Syntax::Either);
+    error.map_or(Ok(matches), Err)
+}
+
+impl Alternatives {
+    pub(crate) fn of(rule: Parsed<Rule>, syntax: Syntax) -> Self {
+        let mut reader = Reader { syntax, error: None, expressions: 0 };
+        let condition = match rule {
+            Ok(rule) => reader.condition(&rule, false),
+            Err(error) => reader.unreadable(error),
+        };
+        let matches = split(&condition).unwrap_or_else(|| {
+            let hosts = hosts_of(&condition).unwrap_or_default();
+            vec![Matches { hosts, conditions: vec![condition], ..Matches::default() }]
+        });
+        Self { matches, error: reader.error }
+    }
+}
+
+struct Reader {
+    syntax: Syntax,
+    error: Option<String>,
+    expressions: usize,
+}
+
+impl Reader {
+    /// Moves negations down to the matchers, so that an unreadable one counts as met either way.
+    fn condition(&mut self, rule: &Rule, negated: bool) -> Condition {
+        match rule {
+            Rule::Not(inner) => self.condition(inner, !negated),
+            Rule::All(rules) | Rule::Any(rules) => {
+                let parts = rules.iter().map(|rule| self.condition(rule, negated)).collect();
+                if matches!(rule, Rule::All(_)) == negated {
+                    Condition::Any(parts)
+                } else {
+                    Condition::All(parts)
                 }
             }
-            Ok(all)
+            Rule::Is(name, values) => match self.matcher(name, values) {
+                Ok(condition) if negated => Condition::Not(Box::new(condition)),
+                Ok(condition) => condition,
+                Err(error) => self.unreadable(error),
+            },
         }
-        Rule::All(rules) => {
-            let mut all = vec![Matches::default()];
-            for rule in rules {
-                let more = alternatives(rule)?;
-                let mut both = Vec::new();
-                for one in &all {
-                    for other in &more {
-                        join(&mut both, and(one, other)?)?;
-                    }
-                }
-                all = both;
+    }
+
+    fn matcher(&mut self, name: &str, values: &[String]) -> Parsed<Condition> {
+        // Counted before they are compiled, which takes time and memory.
+        self.expressions += match name {
+            "hostregexp" | "pathregexp" | "headerregexp" | "headersregexp" => values.len(),
+            "queryregexp" => 1,
+            _ => values.iter().filter(|value| value.contains(['{', '*'])).count(),
+        };
+        if self.expressions > limits::MAX_EXPRESSIONS {
+            return Err(format!(
+                "expected at most {} regular expressions",
+                limits::MAX_EXPRESSIONS
+            ));
+        }
+        matchers::read(name, values, self.syntax)
+    }
+
+    fn unreadable(&mut self, error: String) -> Condition {
+        self.error.get_or_insert(error);
+        Condition::Unreadable
+    }
+}
+
+/// Splits a condition into alternatives that the table can index; `None` if there are too many.
+fn split(condition: &Condition) -> Option<Vec<Matches>> {
+    let mut all = Vec::new();
+    if let Condition::Any(parts) = condition {
+        for part in parts {
+            for matches in split(part)? {
+                join(&mut all, matches)?;
             }
-            Ok(all)
         }
+    } else if let Condition::All(parts) = condition {
+        all.push(Matches::default());
+        for part in parts {
+            let more = split(part)?;
+            for one in std::mem::take(&mut all) {
+                for other in &more {
+                    join(&mut all, and(one.clone(), other.clone()))?;
+                }
+            }
+        }
+    } else {
+        all.push(single(condition.clone()));
+    }
+    Some(all)
+}
+
+fn single(condition: Condition) -> Matches {
+    let mut matches = Matches::default();
+    if let Condition::Hosts(hosts) = condition {
+        matches.hosts = hosts;
+    } else if let Condition::Paths(paths) = condition {
+        matches.paths = paths;
+    } else if let Condition::Methods(methods) = condition {
+        matches.methods = methods;
+    } else if let Condition::Header(header) = condition {
+        matches.headers.push(header);
+    } else if let Condition::Not(inner) = &condition
+        && let Condition::Paths(paths) = &**inner
+    {
+        matches.except_paths.clone_from(paths);
+    } else {
+        matches.conditions.push(condition);
+    }
+    matches
+}
+
+/// Returns patterns that include every host that a condition matches; `None` if there are none.
+fn hosts_of(condition: &Condition) -> Option<Vec<HostPattern>> {
+    if let Condition::Hosts(hosts) = condition {
+        Some(hosts.clone())
+    } else if let Condition::All(parts) = condition {
+        parts.iter().find_map(hosts_of)
+    } else if let Condition::Any(parts) = condition {
+        parts.iter().try_fold(Vec::new(), |mut all, part| {
+            add(&mut all, hosts_of(part)?);
+            Some(all)
+        })
+    } else {
+        None
     }
 }
 
 /// Adds an alternative, merging two that differ only in their hosts or paths.
-fn join(all: &mut Vec<Matches>, new: Matches) -> Parsed<()> {
+fn join(all: &mut Vec<Matches>, new: Matches) -> Option<()> {
     if all.contains(&new) {
-        return Ok(());
+        return Some(());
     }
     for old in all.iter_mut() {
         let given = !old.hosts.is_empty() && !new.hosts.is_empty();
         let hosts = Matches { hosts: old.hosts.clone(), ..new.clone() };
         if given && hosts == *old {
             add(&mut old.hosts, new.hosts);
-            return Ok(());
+            return Some(());
         }
         let given = !old.paths.is_empty() && !new.paths.is_empty();
         let paths = Matches { paths: old.paths.clone(), ..new.clone() };
         if given && paths == *old {
             add(&mut old.paths, new.paths);
-            return Ok(());
+            return Some(());
         }
     }
     all.push(new);
-    if all.len() > limits::MAX_ROUTES {
-        Err("expected a rule with fewer alternatives".to_owned())
-    } else {
-        Ok(())
-    }
+    (all.len() <= MAX_ALTERNATIVES).then_some(())
 }
 
 fn add<T: PartialEq>(list: &mut Vec<T>, more: Vec<T>) {
@@ -80,178 +183,24 @@ fn add<T: PartialEq>(list: &mut Vec<T>, more: Vec<T>) {
 }
 
 /// Returns the conjunction of two sets of conditions.
-pub(crate) fn and(one: &Matches, other: &Matches) -> Parsed<Matches> {
-    let methods = match (one.methods.is_empty(), other.methods.is_empty()) {
-        (true, _) => other.methods.clone(),
-        (_, true) => one.methods.clone(),
-        (false, false) => one.methods.intersection(&other.methods).cloned().collect(),
-    };
-    if methods.is_empty() && !one.methods.is_empty() {
-        return Err("the rule can never match: a request has only one method".to_owned());
-    }
-    let mut headers = one.headers.clone();
-    add(&mut headers, other.headers.clone());
-    let mut except_paths = one.except_paths.clone();
-    add(&mut except_paths, other.except_paths.clone());
-    Ok(Matches {
-        hosts: either(&one.hosts, &other.hosts, "Host")?,
-        paths: either(&one.paths, &other.paths, "Path")?,
-        except_paths,
-        methods,
-        headers,
-        clients: either(&one.clients, &other.clients, "ClientIP")?,
-        ..Matches::default()
-    })
+fn and(mut one: Matches, other: Matches) -> Matches {
+    add(&mut one.headers, other.headers);
+    add(&mut one.except_paths, other.except_paths);
+    add(&mut one.conditions, other.conditions);
+    let second = [
+        both(&mut one.hosts, other.hosts).map(Condition::Hosts),
+        both(&mut one.paths, other.paths).map(Condition::Paths),
+        both(&mut one.methods, other.methods).map(Condition::Methods),
+    ];
+    add(&mut one.conditions, second.into_iter().flatten().collect());
+    one
 }
 
-fn either<T: Clone + PartialEq>(one: &[T], other: &[T], name: &str) -> Parsed<Vec<T>> {
-    match (one, other) {
-        ([], other) => Ok(other.to_vec()),
-        (one, other) if other.is_empty() || one == other => Ok(one.to_vec()),
-        _ => Err(format!("expected at most one {name} per alternative: separate them with ||")),
+/// Fills an empty list. Returns the other list if both have to be checked.
+fn both<T: Default + PartialEq>(one: &mut T, other: T) -> Option<T> {
+    if *one == T::default() {
+        *one = other;
+        return None;
     }
-}
-
-pub(crate) fn condition(name: &str, values: &[String]) -> Parsed<Matches> {
-    let none = Matches::default();
-    if values.is_empty() {
-        return Err(format!("expected a value for {name}, as in Host(`app.example.com`)"));
-    }
-    let text = values.join(",");
-    Ok(match name {
-        "host" | "hostheader" | "hostsni" => Matches {
-            hosts: values.iter().map(|value| exact_host(value)).collect::<Parsed<_>>()?,
-            ..none
-        },
-        "hostregexp" => {
-            let hosts: Vec<Option<HostPattern>> =
-                values.iter().map(|value| host_pattern(value)).collect::<Parsed<_>>()?;
-            Matches {
-                // A pattern that matches every host is no condition.
-                hosts: hosts.into_iter().collect::<Option<_>>().unwrap_or_default(),
-                ..none
-            }
-        }
-        "path" | "pathprefix" => Matches { paths: paths(name, values)?, ..none },
-        "method" => Matches { methods: values::methods(&text)?, ..none },
-        "clientip" => Matches { clients: values::networks(&text)?, ..none },
-        "header" | "headers" => match values {
-            [name, value] => Matches {
-                headers: vec![HeaderPattern {
-                    name: values::header_name(name)?,
-                    value: Some(value.clone()),
-                    part: false,
-                }],
-                ..none
-            },
-            _ => {
-                return Err(
-                    "expected a name and a value, as in Header(`X-Version`, `2`)".to_owned()
-                );
-            }
-        },
-        "query" | "queryregexp" => {
-            return Err("routing by query is not supported: use a path or a header".to_owned());
-        }
-        "pathregexp" | "headerregexp" | "headersregexp" => {
-            return Err(
-                "routing by regular expression is not supported: use PathPrefix, Path or Header"
-                    .to_owned(),
-            );
-        }
-        _ => {
-            return Err(format!(
-                "unknown condition {name}: expected Host, PathPrefix, Path, Method, Header or \
-                 ClientIP"
-            ));
-        }
-    })
-}
-
-fn only_paths() -> String {
-    "expected ! only before Path and PathPrefix".to_owned()
-}
-
-fn except(name: &str, values: &[String]) -> Parsed<Matches> {
-    match name {
-        "path" | "pathprefix" => {
-            Ok(Matches { except_paths: paths(name, values)?, ..Matches::default() })
-        }
-        _ => Err(only_paths()),
-    }
-}
-
-fn exact_host(text: &str) -> Parsed<HostPattern> {
-    match values::host(text)? {
-        host @ HostPattern::Exact(_) => Ok(host),
-        HostPattern::Suffix(_) | HostPattern::Prefix(_) => {
-            Err(r"expected HostRegexp for wildcards, as in HostRegexp(`^.+\.example\.com$`)"
-                .to_owned())
-        }
-    }
-}
-
-fn paths(name: &str, values: &[String]) -> Parsed<Vec<PathPattern>> {
-    let kind = match name {
-        "path" => PathPattern::Exact,
-        _ => PathPattern::Text,
-    };
-    let read = |text: &String| {
-        if text.contains('{') {
-            Err("expected a path without {...}: routing by regular expression is not supported"
-                .to_owned())
-        } else {
-            values::path(text).map(kind)
-        }
-    };
-    values.iter().map(read).collect()
-}
-
-/// Parses a regular expression that is a simple wildcard: `{any:.+}.example.com` in Traefik 2,
-/// `^.+\.example\.com$` in Traefik 3. Returns `None` if it matches every host.
-pub(crate) fn host_pattern(text: &str) -> Parsed<Option<HostPattern>> {
-    const ANYTHING: [&str; 7] =
-        [".+", ".*", "[^.]+", "[a-z]+", "[a-z0-9]+", "[a-z0-9-]+", "[a-zA-Z0-9-]+"];
-    let invalid = || r"expected a simple wildcard, as in ^.+\.example\.com$".to_owned();
-    let text = text.trim_start_matches('^').trim_end_matches('$');
-    // Traefik 2 puts named expressions in braces; the rest is literal.
-    let (text, plain) = match (text.find('{'), text.find('}')) {
-        (Some(from), Some(to)) if from < to => {
-            let inner = text
-                .get(from + 1..to)
-                .unwrap_or_default()
-                .split_once(':')
-                .map_or(".+", |(_, expression)| expression);
-            let around = (text.get(..from), text.get(to + 1..));
-            let (Some(before), Some(after)) = around else {
-                return Err(invalid());
-            };
-            (format!("{before}{inner}{after}"), true)
-        }
-        _ => (text.to_owned(), false),
-    };
-    if ANYTHING.contains(&text.as_str()) {
-        return Ok(None);
-    }
-    let bare = |part: &str| if plain { part.to_owned() } else { part.replace("\\.", ".") };
-    let wild = |part: &str| ANYTHING.iter().chain(&["(.+)", "(.*)"]).any(|known| *known == part);
-    let dot = if plain { "." } else { "\\." };
-    let cut = |from: usize| (text.get(..from), text.get(from + dot.len()..));
-    let places: Vec<usize> = text.match_indices(dot).map(|(at, _)| at).collect();
-    for at in places {
-        let (Some(before), Some(after)) = cut(at) else {
-            continue;
-        };
-        let pattern = match (wild(before), wild(after)) {
-            (true, false) => format!("*.{}", bare(after)),
-            (false, true) => format!("{}.*", bare(before)),
-            _ => continue,
-        };
-        return values::host(&pattern).map(Some).map_err(|_| invalid());
-    }
-    if text.contains(['*', '+', '[', '(']) {
-        Err(invalid())
-    } else {
-        values::host(&bare(&text)).map(Some).map_err(|_| invalid())
-    }
+    Some(other).filter(|other| *other != T::default() && other != one)
 }

@@ -135,10 +135,16 @@ impl Parser<'_> {
             .ok_or_else(|| format!("expected {quote:?} after the value"))?;
         let text = self.text.get(from..end).unwrap_or_default();
         // Backslashes are literal only inside backticks.
-        Ok(match quote {
-            '`' => text.to_owned(),
-            _ => text.replace("\\\\", "\\"),
-        })
+        if quote == '`' {
+            return Ok(text.to_owned());
+        }
+        // Go would read these as other characters.
+        let is_code =
+            |rest: &str| rest.starts_with(|c: char| c.is_ascii_digit() || "xuU".contains(c));
+        if text.replace("\\\\", "").split('\\').skip(1).any(is_code) {
+            return Err("expected backticks around a value with escapes".to_owned());
+        }
+        Ok(text.replace("\\\\", "\\"))
     }
 }
 

@@ -1,9 +1,12 @@
 //! Parses the labels of Traefik, `traefik.*`.
 
 mod conditions;
+mod entry_points;
 mod grammar;
 mod headers;
+mod matchers;
 mod middlewares;
+mod placement;
 mod redirects;
 mod route_builder;
 mod routers;
@@ -28,13 +31,18 @@ const PARTS: &[&str] = &["http", "tcp", "udp"];
 type Part<'a> = Vec<(&'a str, Label<'a>)>;
 
 /// Everything that a service's labels define, by lowercase name.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Definitions<'a> {
     routers: BTreeMap<String, Part<'a>>,
     services: BTreeMap<String, Part<'a>>,
     middlewares: BTreeMap<String, Part<'a>>,
     /// Traefik sends to the service's virtual IP, not to its tasks.
     per_service: bool,
+    /// The HTTPS entry point has TLS of its own: the cluster has a default certificate.
+    default_tls: bool,
+    /// Labels that seem to be a router's, but are misspelled before its name: with their problems.
+    misspelled: BTreeMap<&'a str, String>,
+    context: &'a Context,
 }
 
 pub(crate) fn read(labels: &Labels, context: &Context, reading: &mut Reading) {
@@ -51,14 +59,19 @@ pub(crate) fn read(labels: &Labels, context: &Context, reading: &mut Reading) {
     if own.is_empty() || enabled.is_some_and(|enabled| enabled != Ok(true)) {
         return;
     }
-    let modern = own.iter().any(|(key, _)| PARTS.contains(&first(key).as_str()));
-    if !modern {
-        version1::read(&own, ports, reading);
+    // Labels of version 1 often stay beside newer ones, which replace them.
+    let (old, new): (Part<'_>, Part<'_>) = own.iter().partition(|(key, _)| version1::has(key));
+    if !new.iter().any(|(key, _)| PARTS.contains(&first(key).as_str())) {
+        version1::read(&own, context, reading);
         return;
     }
-    let http = definitions(&own, "http.", reading);
-    routers::read(&http, ports, reading);
-    tcp::read(&definitions(&own, "tcp.", reading), ports, reading);
+    let http = definitions(&new, "http.", context, reading);
+    if http.routers.is_empty() && old.iter().any(|(key, _)| version1::is_rule(key)) {
+        version1::read(&old, context, reading);
+    } else {
+        routers::read(&http, ports, reading);
+    }
+    tcp::read(&definitions(&new, "tcp.", context, reading), ports, reading);
     if let Some((_, label)) = own.iter().find(|(key, _)| first(key) == "udp") {
         let report = Report::new(Dialect::Traefik);
         report.reject(label.name, "not supported: publish UDP ports instead");
@@ -70,18 +83,37 @@ fn first(key: &str) -> String {
     key.split('.').next().unwrap_or_default().to_ascii_lowercase()
 }
 
-/// Groups labels like `http.routers.NAME.KEY`. Unknown ones are reported, but disable no route.
+/// Groups labels like `http.routers.NAME.KEY`. Unknown ones are reported, and refuse only a router
+/// that they seem to belong to.
 fn definitions<'a>(
     own: &[(&'a str, Label<'a>)],
     family: &str,
+    context: &'a Context,
     reading: &mut Reading,
 ) -> Definitions<'a> {
     let report = Report::new(Dialect::Traefik);
-    let mut found = Definitions::default();
+    let mut found = Definitions {
+        routers: BTreeMap::new(),
+        services: BTreeMap::new(),
+        middlewares: BTreeMap::new(),
+        per_service: false,
+        default_tls: false,
+        misspelled: BTreeMap::new(),
+        context,
+    };
     for (key, label) in own {
         let lower = key.to_ascii_lowercase();
         if lower == "docker.lbswarm" || lower == "swarm.lbswarm" {
             found.per_service = values::flag(label.value.trim()) == Ok(true);
+        }
+        if let Some((name, tail)) = misspelled_router(key) {
+            if family == "http." {
+                let text =
+                    format!("unknown label: did you mean {PREFIX}http.routers.{name}.{tail}?");
+                found.misspelled.insert(label.name, text);
+                found.routers.entry(name.to_ascii_lowercase()).or_default().push((tail, *label));
+            }
+            continue;
         }
         let known = PROVIDER_KEYS.iter().chain(PARTS);
         if !known.clone().any(|known| *known == first(key)) {
@@ -117,6 +149,19 @@ fn definitions<'a>(
     found
 }
 
+/// Returns the router's name and the rest of a key like `http.router.NAME.middlewares`.
+fn misspelled_router(key: &str) -> Option<(&str, &str)> {
+    let is_like = |text: &str, word: &str| nearest(text, &[word]).is_some();
+    let (family, rest) = key.split_once('.')?;
+    if is_like(family, "routers") {
+        return rest.split_once('.');
+    }
+    let (kind, rest) = rest.split_once('.')?;
+    let is_right = family.eq_ignore_ascii_case("http") && kind.eq_ignore_ascii_case("routers");
+    (!is_right && is_like(family, "http") && is_like(kind, "routers"))
+        .then(|| rest.split_once('.'))?
+}
+
 /// Strips the provider from a name: `auth@docker` is the `auth` defined in the service's labels.
 fn local(name: &str) -> Option<&str> {
     match name.split_once('@') {
@@ -126,5 +171,7 @@ fn local(name: &str) -> Option<&str> {
     }
 }
 
+#[cfg(test)]
+mod rule_tests;
 #[cfg(test)]
 mod tests;

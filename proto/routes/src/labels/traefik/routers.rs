@@ -1,11 +1,14 @@
 //! Parses HTTP routers, which connect rules to services.
 
-use super::{Definitions, conditions, middlewares, services};
-use crate::context::Owner;
+use super::conditions::Alternatives;
+use super::entry_points::EntryPoints;
+use super::matchers::Syntax;
+use super::placement::{BOTH, Placement};
+use super::{Definitions, Part, grammar, middlewares, placement, services};
 use crate::labels::keys::{Keys, Report};
 use crate::labels::traefik::route_builder::RouteBuilder;
-use crate::labels::values::Parsed;
 use crate::labels::{Reading, values};
+use crate::rank::Guard;
 use crate::route::{
     Action, Certificate, Dialect, Forward, HostPattern, Matches, Route, Scheme, Tls,
 };
@@ -37,6 +40,10 @@ pub(crate) fn read(definitions: &Definitions<'_>, ports: &[u16], reading: &mut R
     }
     for (name, part) in &definitions.routers {
         let report = Report::new(Dialect::Traefik);
+        for (_, label) in part {
+            let problem = definitions.misspelled.get(label.name);
+            problem.into_iter().for_each(|text| report.reject(label.name, text));
+        }
         let prefix = format!("traefik.http.routers.{name}.");
         let keys = Keys::new(prefix, part.iter().copied(), KEYS, &report);
         let routes = router(name, &keys, definitions, ports, &report);
@@ -54,7 +61,10 @@ fn router(
     if !keys.has("rule") {
         keys.reject("rule", "missing: set a rule, as in Host(`app.example.com`)");
     }
-    let alternatives = keys.read("rule", conditions::read).unwrap_or_default();
+    let syntax = keys.read("rulesyntax", Syntax::parse).unwrap_or(Syntax::Either);
+    let rule = grammar::parse(keys.get("rule").map_or("", |label| label.value));
+    let Alternatives { matches: alternatives, error } = Alternatives::of(rule, syntax);
+    keys.read("rule", |_| error.map_or(Ok(()), Err));
     let first = alternatives.first().cloned().unwrap_or_default();
     let nowhere = keys.get("service").is_some_and(|label| label.value == "noop@internal");
     let forward = if nowhere {
@@ -68,27 +78,12 @@ fn router(
     if let Some(list) = keys.get("middlewares") {
         middlewares::apply(list, definitions, &mut builder, report);
     }
-    let scheme = keys.read("entrypoints", entry_points).flatten();
-    let routes: Vec<Route> = alternatives
-        .into_iter()
-        .flat_map(|mut matches| {
-            check(keys, &matches, &builder);
-            matches.priority = priority(keys);
-            let (tls, scheme) = tls(keys, &matches, scheme);
-            matches.scheme = scheme;
-            builder.routes(Route {
-                name: name.to_owned(),
-                dialect: Dialect::Traefik,
-                owner: Owner::default(),
-                service_cluster: None,
-                matches,
-                tls,
-                action: Action::Deny(404),
-            })
-        })
-        .collect();
+    alternatives.iter().for_each(|matches| check(keys, matches, &builder));
+    check_options(keys);
+    let placement = place(name, keys, definitions, placement::guard(&builder), report);
+    let routes = placement.routes(&alternatives, &builder, report, |matches| tls(keys, matches));
     let forwards = |route: &Route| matches!(route.action, Action::Forward(_));
-    if nowhere && routes.iter().any(forwards) {
+    if nowhere && report.is_clean() && routes.iter().any(forwards) {
         keys.reject("service", "noop@internal serves nothing: add a middleware that redirects");
     }
     routes
@@ -96,77 +91,91 @@ fn router(
 
 /// Rejects incompatible combinations of a router's rule and middlewares.
 pub(crate) fn check(keys: &Keys<'_>, matches: &Matches, builder: &RouteBuilder) {
-    if builder.clients.is_some() && !matches.clients.is_empty() {
-        keys.reject("rule", "expected ClientIP or a list of allowed networks, not both");
-    }
     let named = |host: &HostPattern| matches!(host, HostPattern::Exact(_));
     if !builder.host_redirects.is_empty() && !matches.hosts.iter().all(named) {
         keys.reject("rule", "expected full host names where a redirect changes them");
     }
 }
 
-/// In Traefik a router's priority defaults to the length of its rule. Here the longest path wins by
-/// default, so an explicit priority is converted to its offset from that length.
-fn priority(keys: &Keys<'_>) -> i32 {
-    let Some(given) =
-        keys.read("priority", values::number::<i64>).filter(|priority| *priority != 0)
-    else {
-        return 0;
-    };
-    let length = keys.get("rule").map_or(0, |label| label.value.trim().len());
-    let above = given.saturating_sub(i64::try_from(length).unwrap_or(i64::MAX));
-    let limit = i64::from(i32::MAX);
-    i32::try_from(above.clamp(-limit, limit)).unwrap_or_default()
-}
-
-/// Maps entry points to a scheme by their conventional names; `None`: both.
-pub(crate) fn entry_points(text: &str) -> Parsed<Option<Scheme>> {
-    let one = |name: &str| {
-        let name = name.to_ascii_lowercase();
-        let has = |parts: &[&str]| parts.iter().any(|part| name.contains(part));
-        if has(&["secure", "https", "tls", "ssl", "443"]) {
-            Ok(Scheme::Https)
-        } else if has(&["web", "http", "80"]) {
-            Ok(Scheme::Http)
-        } else {
-            Err("expected web (port 80) or websecure (port 443); publish other ports instead"
-                .to_owned())
-        }
-    };
-    let schemes = values::list(text).map(one).collect::<Parsed<Vec<_>>>()?;
-    let first = schemes.first().copied();
-    Ok(first.filter(|first| schemes.iter().all(|scheme| scheme == first)))
-}
-
-/// A router with TLS matches only HTTPS, and one without only HTTP, unless its entry points include
-/// more.
-fn tls(
+/// A router with TLS matches only HTTPS. One without matches the ports of its entry points: it
+/// would not be on `websecure` unless that had TLS for all routers.
+fn place<'a>(
+    name: &'a str,
     keys: &Keys<'_>,
-    matches: &Matches,
-    scheme: Option<Scheme>,
-) -> (Option<Tls>, Option<Scheme>) {
-    keys.reject_all(
-        &["tls.options"],
-        "TLS options cannot be read from labels: if clients need certificates, verify them in the \
-         tasks",
-    );
+    definitions: &Definitions<'_>,
+    guard: Guard,
+    report: &Report,
+) -> Placement<'a> {
+    let mut rank = placement::rank(keys, "");
+    rank.guard = if keys.has("middlewares") { guard.max(Guard::Middlewares) } else { guard };
+    let entry_points = EntryPoints::read(keys, "entrypoints", definitions.context);
     let on = keys.read("tls", values::flag);
-    let resolver = keys.has("tls.certresolver");
-    let below = keys.below("tls").next().is_some();
-    if on == Some(true) || (on.is_none() && below) {
-        if scheme == Some(Scheme::Http) {
-            keys.reject("entrypoints", "expected websecure: there is no TLS on port 80");
+    let has_tls = on == Some(true) || (on.is_none() && keys.below("tls").next().is_some());
+    let mut schemes = if has_tls { &[Scheme::Https] } else { BOTH };
+    let service = keys.get("service").map_or("", |label| label.value);
+    match &entry_points {
+        Some(listed) if listed.is_off() => report.discard(),
+        // Traefik's dashboard is often on a port of its own, with a rule for all hosts.
+        Some(listed) if !listed.has_port() && is_internal(service) => {
+            report.warn(keys.name("service"), format!("{service} is internal to Traefik"));
+            report.discard();
+            schemes = &[];
         }
-        let named = |host: &HostPattern| matches!(host, HostPattern::Exact(_));
-        let ordered = resolver && !matches.hosts.is_empty() && matches.hosts.iter().all(named);
-        let certificate = if ordered { Certificate::Automatic } else { Certificate::OfHost };
-        let tls = Tls { certificate, redirect: None };
-        return (Some(tls), Some(Scheme::Https));
+        Some(listed) if listed.served(schemes).is_empty() && listed.problem().is_none() => {
+            keys.reject("entrypoints", "expected websecure: there is no TLS on port 80");
+            schemes = BOTH;
+        }
+        None if !has_tls => {
+            let is_guarded = guard >= Guard::Guarded || !report.is_clean();
+            rank.assumes_tls = on.is_none()
+                && service != "noop@internal"
+                && may_take_https(keys, definitions, is_guarded);
+            schemes = if rank.assumes_tls { BOTH } else { &[Scheme::Http] };
+        }
+        Some(_) | None => {}
     }
-    match scheme {
-        Some(Scheme::Https) => (Some(Tls::of_host()), scheme),
-        // Both entry points are listed.
-        None if keys.has("entrypoints") => (Some(Tls::of_host()), None),
-        None | Some(Scheme::Http) => (None, scheme),
+    let lead = placement::lead(keys, rank);
+    Placement { name, rank, lead, label: keys.name("entrypoints"), entry_points, schemes }
+}
+
+fn is_internal(service: &str) -> bool {
+    service.ends_with("@internal") && service != "noop@internal"
+}
+
+/// Decides whether a router without entry points and TLS also takes HTTPS requests, as it does in
+/// Traefik if the entry point has TLS. A guard does, unless it has a twin with TLS. An open router
+/// was meant for plain HTTP if other routers of its service have TLS labels.
+fn may_take_https(keys: &Keys<'_>, definitions: &Definitions<'_>, is_guarded: bool) -> bool {
+    let has_tls = |part: &&Part<'_>| part.iter().any(|(key, _)| super::first(key) == "tls");
+    let is_twin = |part: &Part<'_>| {
+        ["rule", "priority"].into_iter().all(|wanted| {
+            let theirs = part.iter().find(|(key, _)| key.eq_ignore_ascii_case(wanted));
+            theirs.map(|(_, label)| label.value) == keys.get(wanted).map(|label| label.value)
+        })
+    };
+    let mut secure = definitions.routers.values().filter(has_tls);
+    if is_guarded {
+        !secure.any(is_twin)
+    } else {
+        definitions.default_tls && secure.next().is_none()
     }
+}
+
+/// Accepts only the default TLS options, which a router without the label has too.
+fn check_options(keys: &Keys<'_>) {
+    let is_default = |value: &str| matches!(value.trim(), "default" | "default@file");
+    if keys.get("tls.options").is_some_and(|label| !is_default(label.value)) {
+        let text = "TLS options cannot be read from labels: if clients need certificates, verify \
+             them in the tasks";
+        keys.reject("tls.options", text);
+    }
+}
+
+/// Returns the HTTPS settings for one alternative of the rule.
+fn tls(keys: &Keys<'_>, matches: &Matches) -> Tls {
+    let resolver = keys.has("tls.certresolver") && keys.read("tls", values::flag) != Some(false);
+    let named = |host: &HostPattern| matches!(host, HostPattern::Exact(_));
+    let ordered = resolver && !matches.hosts.is_empty() && matches.hosts.iter().all(named);
+    let certificate = if ordered { Certificate::Automatic } else { Certificate::OfHost };
+    Tls { certificate, redirect: None }
 }

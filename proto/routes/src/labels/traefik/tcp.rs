@@ -1,11 +1,10 @@
 //! Parses TLS passthrough routers, `traefik.tcp.*`.
 
-use super::routers::entry_points;
-use super::{Definitions, conditions, services};
+use super::{Definitions, conditions, entry_points, placement, services};
 use crate::context::Owner;
 use crate::labels::keys::{Keys, Report};
 use crate::labels::{Reading, values};
-use crate::route::{Action, Balance, Dialect, Matches, Passthrough, Route, Scheme};
+use crate::route::{Action, Balance, Dialect, Matches, Passthrough, Route};
 
 const KEYS: &[&str] = &[
     "rule",
@@ -42,9 +41,7 @@ fn router(
         keys.reject("tls.passthrough", text);
     }
     keys.reject_all(&["middlewares"], "not supported with TLS passthrough: handle it in the tasks");
-    if keys.read("entrypoints", entry_points) == Some(Some(Scheme::Http)) {
-        keys.reject("entrypoints", "expected websecure: there is no TLS on port 80");
-    }
+    entry_points::check_connections(keys, definitions.context, report);
     if !keys.has("rule") {
         keys.reject("rule", "missing: set a rule, as in HostSNI(`app.example.com`)");
     }
@@ -67,6 +64,7 @@ fn router(
     };
     let alternatives = keys.read("rule", rule).unwrap_or_default();
     let priority = keys.read("priority", values::number::<i32>).unwrap_or_default();
+    let rank = placement::rank(keys, "");
     let service = services::find(keys, definitions, "tcp", report);
     let passthrough = Passthrough {
         port: service.port("loadbalancer.server.port", ports),
@@ -75,6 +73,7 @@ fn router(
     };
     let routes = alternatives.into_iter().map(|mut matches| {
         matches.priority = priority;
+        matches.rank = Some(rank);
         Route {
             name: name.to_owned(),
             dialect: Dialect::Traefik,

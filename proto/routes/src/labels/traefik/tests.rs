@@ -56,9 +56,6 @@ fn rules_become_conditions() {
 #[test]
 fn unsupported_rules_suggest_an_alternative() {
     let deep = format!("{}Host(`a`){}", "(".repeat(100), ")".repeat(100));
-    let wide: Vec<String> =
-        (0..20).map(|n| format!("(Path(`/a`) || Header(`X-{n}`, `1`))")).collect();
-    let wide = wide.join(" && ");
     let cases = [
         ("", "expected a condition"),
         ("Host(a.example)", "in backticks"),
@@ -67,24 +64,18 @@ fn unsupported_rules_suggest_an_alternative() {
         ("Host(`a`) & Path(`/b`)", "expected '&'"),
         ("Host()", "expected a value"),
         ("Hots(`a`)", "unknown condition hots"),
-        ("Host(`a`) && Host(`b`)", "expected at most one Host"),
-        ("Host(`*.a.example`)", "HostRegexp"),
-        ("HostRegexp(`a|b`)", "simple wildcard"),
-        ("HostRegexp(\"rabbitmq{any:.*}\")", "simple wildcard"),
-        ("PathRegexp(`^/a`)", "routing by regular expression"),
-        ("Path(`/a/{id:[0-9]+}`)", "routing by regular expression"),
-        ("Query(`a`, `b`)", "routing by query"),
-        ("!Host(`a`)", "only before Path"),
-        ("Method(`GET`) && Method(`PUT`)", "can never match"),
+        ("Host(`a.*`)", "HostRegexp"),
+        ("Host(`a`) && PathRegexp(`(a`)", "unclosed group"),
+        ("Host(`a`) && Query(`a`, `b`, `c`)", "a name and a value"),
+        ("Host(`a`) && HeaderRegexp(`X-Real-Ip`, `^10`)", "expected ClientIP"),
+        (r#"Host(`a`) && Path("/\x61")"#, "expected backticks"),
         (&deep, "parentheses"),
-        (&wide, "fewer alternatives"),
     ];
     for (rule, text) in cases {
-        assert_rejected(
-            &[("traefik.http.routers.app.rule", rule), PORT],
-            "traefik.http.routers.app.rule",
-            text,
-        );
+        let reading = read(&[(HOST.0, rule), PORT]);
+        assert!(reading.routes.iter().all(Route::refuses), "{rule}");
+        assert_eq!(reading.problems[0].label, HOST.0);
+        assert!(reading.problems[0].message.contains(text), "{rule}: {:?}", reading.problems);
     }
 }
 
@@ -109,14 +100,14 @@ fn entry_points_and_tls_choose_the_port() {
     assert_eq!(ordered.tls.unwrap().certificate, Certificate::Automatic);
     let off = route(&[("traefik.http.routers.app.tls", "false")]);
     assert_eq!(off.tls, None);
-    assert_rejected(&[HOST, PORT, (points, "metrics")], points, "publish other ports");
+    assert_rejected(&[HOST, PORT, (points, "metrics")], points, "unknown entry point metrics");
     assert_rejected(&[HOST, PORT, (points, "web"), tls], points, "no TLS on port 80");
     let mutual = "traefik.http.routers.app.tls.options";
     assert_rejected(&[HOST, PORT, (mutual, "mtls@file")], mutual, "verify them in the tasks");
 }
 
 #[test]
-fn priorities_count_from_the_length_of_the_rule() {
+fn among_other_kinds_of_routes_priorities_count_from_the_length_of_the_rule() {
     let priority =
         |value| only(&[HOST, PORT, ("traefik.http.routers.app.priority", value)]).matches.priority;
     assert!(priority("1") < 0, "lower than routers without one");
@@ -272,7 +263,10 @@ fn labels_apply_unless_traefik_is_disabled() {
     assert_eq!(routes(&[HOST, PORT, ("traefik.enable", "true")]).len(), 1);
     let providers = [("traefik.docker.network", "proxy"), ("traefik.constraint-label", "public")];
     assert_eq!(routes(&[HOST, PORT, providers[0], providers[1]]).len(), 1);
-    let reading = read(&[HOST, PORT, ("traefik.htpt.routers.a.rule", "x")]);
+    let reading = read(&[HOST, PORT, ("traefik.htpt.routers.a.rule", "Host(`b`)")]);
+    assert_eq!(reading.routes.iter().map(Route::refuses).collect::<Vec<_>>(), [true, false]);
+    assert!(reading.problems[0].message.contains("did you mean traefik.http.routers.a.rule?"));
+    let reading = read(&[HOST, PORT, ("traefik.htpt.services.a.x", "x")]);
     assert_eq!(reading.routes.len(), 1);
     assert!(reading.problems[0].message.contains("did you mean traefik.http?"));
     assert_rejected(
@@ -364,7 +358,6 @@ proptest! {
         if let Ok(alternatives) = conditions::read(&rule) {
             prop_assert!(!alternatives.is_empty());
         }
-        let _ = conditions::host_pattern(&rule);
         let _ = redirects::HostRedirect::parse(&rule, &rule, 301);
     }
 }

@@ -1,18 +1,24 @@
 //! Parses the labels of Traefik 1, like `traefik.frontend.rule`.
 
+use super::conditions::Alternatives;
+use super::entry_points::EntryPoints;
+use super::grammar::Rule;
+use super::matchers::Syntax;
 use super::middlewares::{status, users};
+use super::placement::{BOTH, Placement};
 use super::redirects::HostRedirect;
-use super::routers::{check, entry_points};
+use super::routers::check;
 use super::services::protocol;
-use super::{Part, conditions, headers};
-use crate::context::Owner;
+use super::{Part, entry_points, headers, placement};
+use crate::context::Context;
 use crate::labels::keys::{Keys, Label, Report};
 use crate::labels::traefik::route_builder::RouteBuilder;
 use crate::labels::values::Parsed;
 use crate::labels::{Reading, values};
+use crate::rank::Rank;
 use crate::route::{
-    Action, Balance, Certificate, Dialect, Forward, HeaderChange, HostPattern, Matches, Protocol,
-    Rewrite, Route, Scheme, StickyCookie, Tls, Users,
+    Balance, Certificate, Dialect, Forward, HeaderChange, HostPattern, Matches, Protocol, Rewrite,
+    Route, Scheme, StickyCookie, Tls, Users,
 };
 use std::collections::BTreeMap;
 
@@ -95,20 +101,25 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("backend.circuitbreaker", "not supported: failing tasks already receive no requests"),
 ];
 
-pub(crate) fn read<'a>(own: &[(&'a str, Label<'a>)], ports: &[u16], reading: &mut Reading) {
-    let meant = |key: &str| {
-        let parts = ["frontend", "port", "backend", "protocol"];
-        key.split('.')
-            .take(2)
-            .any(|part| parts.iter().any(|known| part.eq_ignore_ascii_case(known)))
-    };
-    if !own.iter().any(|(key, _)| meant(key)) {
+/// Checks whether a key is one that only version 1 has.
+pub(crate) fn has(key: &str) -> bool {
+    let parts = ["frontend", "port", "backend", "protocol", "weight", "domain"];
+    let is_known = |part: &str| parts.iter().any(|known| part.eq_ignore_ascii_case(known));
+    key.split('.').take(2).any(is_known)
+}
+
+pub(crate) fn is_rule(key: &str) -> bool {
+    key.to_ascii_lowercase().ends_with("frontend.rule")
+}
+
+pub(crate) fn read<'a>(own: &[(&'a str, Label<'a>)], context: &Context, reading: &mut Reading) {
+    if !own.iter().any(|(key, _)| has(key)) {
         return;
     }
     for (name, part) in segments(own) {
         let report = Report::new(Dialect::Traefik);
         let keys = Keys::new("traefik.".to_owned(), part, KEYS, &report);
-        let routes = segment(&name, &keys, ports);
+        let routes = segment(&name, &keys, context, &report);
         report.finish(routes, reading);
     }
 }
@@ -141,7 +152,7 @@ fn segments<'a>(own: &[(&'a str, Label<'a>)]) -> BTreeMap<String, Part<'a>> {
     segments
 }
 
-fn segment(name: &str, keys: &Keys<'_>, ports: &[u16]) -> Vec<Route> {
+fn segment(name: &str, keys: &Keys<'_>, context: &Context, report: &Report) -> Vec<Route> {
     for (key, text) in UNSUPPORTED {
         keys.reject_all(&[key], text);
         for (_, label) in keys.below(key) {
@@ -153,41 +164,43 @@ fn segment(name: &str, keys: &Keys<'_>, ports: &[u16]) -> Vec<Route> {
              traefik.frontend.rule=Host:app.example.com";
         keys.reject("frontend.rule", text);
     }
-    let (mut matches, rewrites) = keys.read("frontend.rule", rule).unwrap_or_default();
-    let mut builder = builder(keys, ports, &matches);
+    let parsed = rule(keys.get("frontend.rule").map_or("", |label| label.value));
+    let rewrites = parsed.as_ref().map(|(_, rewrites)| rewrites.clone()).unwrap_or_default();
+    let Alternatives { matches: alternatives, error } =
+        Alternatives::of(parsed.map(|(rule, _)| rule), Syntax::V2);
+    keys.read("frontend.rule", |_| error.map_or(Ok(()), Err));
+    let mut builder = builder(keys, context, &alternatives.first().cloned().unwrap_or_default());
     // Prefixes that the rule strips are removed before any other rewrite.
     builder.forward.rewrites = rewrites;
-    check(keys, &matches, &builder);
-    matches.scheme = keys.read("frontend.entrypoints", entry_points).flatten();
-    let named = |host: &HostPattern| matches!(host, HostPattern::Exact(_));
-    let ordered = !matches.hosts.is_empty() && matches.hosts.iter().all(named);
-    let tls = match matches.scheme {
-        Some(Scheme::Http) => None,
+    alternatives.iter().for_each(|matches| check(keys, matches, &builder));
+    let key = "frontend.entrypoints";
+    let entry_points = EntryPoints::read(keys, key, context);
+    if entry_points.as_ref().is_some_and(EntryPoints::is_off) {
+        report.discard();
+    }
+    let rank = Rank { guard: placement::guard(&builder), ..placement::rank(keys, "frontend.") };
+    let label = keys.name(key);
+    let placement = Placement { name, rank, lead: 0, label, entry_points, schemes: BOTH };
+    placement.routes(&alternatives, &builder, report, |matches| {
+        let named = |host: &HostPattern| matches!(host, HostPattern::Exact(_));
+        let ordered = !matches.hosts.is_empty() && matches.hosts.iter().all(named);
         // Traefik 1 typically requested certificates for all host names in its rules.
-        Some(Scheme::Https) if ordered => {
-            Some(Tls { certificate: Certificate::Automatic, redirect: None })
+        if ordered && matches.scheme == Some(Scheme::Https) {
+            Tls { certificate: Certificate::Automatic, redirect: None }
+        } else {
+            Tls::of_host()
         }
-        Some(Scheme::Https) | None => Some(Tls::of_host()),
-    };
-    builder.routes(Route {
-        name: name.to_owned(),
-        dialect: Dialect::Traefik,
-        owner: Owner::default(),
-        service_cluster: None,
-        matches,
-        tls,
-        action: Action::Deny(404),
     })
 }
 
-fn builder(keys: &Keys<'_>, ports: &[u16], matches: &Matches) -> RouteBuilder {
+fn builder(keys: &Keys<'_>, context: &Context, matches: &Matches) -> RouteBuilder {
     let protocol = keys.read("protocol", protocol).unwrap_or(Protocol::Http);
     let mut forward = Forward {
         protocol,
         balance: balance(keys, matches),
         per_service: keys.flag("backend.loadbalancer.swarm"),
         weight: keys.read("weight", values::number),
-        ..Forward::to(keys.port("port", ports))
+        ..Forward::to(keys.port("port", &context.ports))
     };
     if keys.read("frontend.passhostheader", values::flag) == Some(false) {
         keys.reject(
@@ -221,7 +234,7 @@ fn builder(keys: &Keys<'_>, ports: &[u16], matches: &Matches) -> RouteBuilder {
         builder.clients = builder.clients.or(keys.read(key, values::networks));
     }
     let status = status(keys.flag("frontend.redirect.permanent"));
-    let to = keys.read("frontend.redirect.entrypoint", entry_points).flatten();
+    let to = keys.read("frontend.redirect.entrypoint", |name| entry_points::scheme(name, context));
     builder.scheme = to.map(|scheme| (scheme, status));
     let replacement = keys.get("frontend.redirect.replacement").map(|label| label.value);
     let parse = |text: &str| HostRedirect::parse(text, replacement.unwrap_or_default(), status);
@@ -255,11 +268,14 @@ fn custom_headers(text: &str) -> Parsed<Vec<HeaderChange>> {
 }
 
 /// Parses `Host:a.example.com,b.example.com;PathPrefixStrip:/app`. All parts must match.
-fn rule(text: &str) -> Parsed<(Matches, Vec<Rewrite>)> {
-    let mut all = Matches::default();
+fn rule(text: &str) -> Parsed<(Rule, Vec<Rewrite>)> {
+    let expected = || "expected NAME:VALUES;..., as in Host:app.example.com;PathPrefix:/api";
+    if !text.contains(':') {
+        return Err(expected().to_owned());
+    }
+    let mut all = Vec::new();
     let mut rewrites = Vec::new();
     for part in text.split(';').filter(|part| !part.trim().is_empty()) {
-        let expected = || "expected NAME:VALUES;..., as in Host:app.example.com;PathPrefix:/api";
         let (name, list) = part.split_once(':').ok_or_else(expected)?;
         let values: Vec<String> = values::list(list).map(str::to_owned).collect();
         let name = name.trim().to_ascii_lowercase();
@@ -274,14 +290,16 @@ fn rule(text: &str) -> Parsed<(Matches, Vec<Rewrite>)> {
                 continue;
             }
             "pathstrip" | "pathprefixstrip" => {
+                if list.contains('{') {
+                    return Err("expected a prefix to strip without {...}".to_owned());
+                }
                 let paths = values.iter().map(|path| values::path(path));
                 rewrites.push(Rewrite::StripPrefix(paths.collect::<Parsed<_>>()?));
                 name.trim_end_matches("strip")
             }
             name => name,
         };
-        let more = conditions::condition(condition, &values)?;
-        all = conditions::and(&all, &more)?;
+        all.push(Rule::Is(condition.to_owned(), values));
     }
-    Ok((all, rewrites))
+    Ok((Rule::All(all), rewrites))
 }

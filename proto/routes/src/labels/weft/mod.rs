@@ -211,6 +211,7 @@ fn matches(keys: &Keys<'_>) -> Matches {
         clients: keys.read("from", values::networks).unwrap_or_default(),
         scheme: None,
         priority: keys.read("priority", values::number).unwrap_or_default(),
+        ..Matches::default()
     }
 }
 

@@ -305,7 +305,7 @@ fn unsupported_labels_are_rejected_with_a_fix() {
 #[test]
 fn passwords_are_not_repeated_in_problems() {
     let reading = read(&[HOST, ("weft.http.users", "admin:hunter2")]);
-    assert_eq!(reading.routes, []);
+    assert!(reading.routes[0].refuses());
     assert!(reading.problems[0].message.contains("name of a secret"));
     assert!(!reading.problems[0].message.contains("hunter2"));
 }
@@ -317,7 +317,7 @@ fn the_port_is_required_unless_exactly_one_is_published() {
         (&[80, 443], "choose one of the published ports 80, 443"),
     ] {
         let reading = read_with(&[HOST], ports);
-        assert_eq!(reading.routes, []);
+        assert!(reading.routes[0].refuses());
         assert!(reading.problems[0].message.contains(text), "{:?}", reading.problems);
     }
 }

@@ -55,17 +55,20 @@ fn redirects_and_denials_need_no_task() {
             host: Some("new.io".into()),
             path: None,
         });
+        let refusal = Refusal { reason: "label x: unknown".into(), connections: false };
         let mut secure = route("secure.io", Forward::to(1));
         secure.tls = Some(Tls { certificate: Certificate::OfHost, redirect: Some(308) });
         let rig = Rig::new(vec![
             service(with("old.io", redirect), &[]),
             service(with("closed.io", Action::Deny(403)), &[]),
+            service(with("broken.io", Action::Refuse(refusal)), &[]),
             service(secure, &[]),
         ])
         .await;
         for (host, status, location) in [
             ("old.io", 302, Some("http://new.io/x?y=1")),
             ("closed.io", 403, None),
+            ("broken.io", 503, None),
             ("secure.io", 308, Some("https://secure.io/x?y=1")),
         ] {
             let response = rig.send(get(host, "/x?y=1").body(empty()).unwrap()).await;
