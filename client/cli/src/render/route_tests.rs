@@ -84,13 +84,15 @@ fn the_route_list_shows_targets_and_problems() {
         "shop.example.com       web       80     shop-cert   sticky by cookie   1 task ready",
         "shop.example.com/api   api       9000   -           only GET           no task ready",
     ];
-    assert_eq!(lines[..3], expected);
-    assert!(lines[3].starts_with("-                      old"), "{table}");
-    assert!(lines[3].contains("not served: label weft.http.hots"), "{table}");
+    assert_eq!([lines[0], lines[2], lines[3]], expected);
+    assert!(lines[1].starts_with("old.example.com        old"), "{table}");
+    assert!(lines[1].contains("refused with status 503: label weft.http.hots"), "{table}");
+    assert!(lines[4].starts_with("-                      old"), "{table}");
+    assert!(lines[4].contains("not served: label weft.http.hots"), "{table}");
     let json = serde_json::to_value(&rows).unwrap();
-    assert_eq!(json[0]["route"], "shop.example.com");
-    assert_eq!((&json[0]["port"], &json[0]["ready"]), (&80.into(), &1.into()));
-    assert_eq!(json[2]["route"], serde_json::Value::Null);
+    assert_eq!(json[1]["route"], "shop.example.com");
+    assert_eq!((&json[1]["port"], &json[1]["ready"]), (&80.into(), &1.into()));
+    assert_eq!(json[3]["route"], serde_json::Value::Null);
 }
 
 #[test]
@@ -143,8 +145,10 @@ fn a_request_is_explained_with_its_candidate_tasks() {
     };
     let text = explain("https://shop.example.com/cart");
     let squeezed = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert_eq!(squeezed(&text), squeezed(EXPLAINED));
+    assert_eq!(squeezed(&text), squeezed(&format!("{EXPLAINED} Not shown: 1 for other hosts")));
+    let refused = explain("http://old.example.com/");
+    assert!(refused.contains("refused with status 503: label weft.http.hots"), "{refused}");
     let nobody = explain("http://other.example.com/");
     assert!(nobody.starts_with("No route matches http://other.example.com/"), "{nobody}");
-    assert!(nobody.ends_with("Not shown: 2 for other hosts"), "{nobody}");
+    assert!(nobody.ends_with("Not shown: 3 for other hosts"), "{nobody}");
 }

@@ -86,7 +86,8 @@ fn check(
             route: route.map(|route| route.line(&service.name)),
             problem,
         };
-        for route in &reading.routes {
+        // The problems below stand for the refusals.
+        for route in reading.routes.iter().filter(|route| !route.refuses()) {
             let others = known.iter().map(|(name, routes)| (name.as_str(), routes.as_slice()));
             let conflict = weft_routes::conflict(std::slice::from_ref(route), others);
             rows.push(row(Some(route), conflict.map(|conflict| conflict.to_string())));
