@@ -9,6 +9,8 @@ use response::Head;
 // Included by path, because the whole router takes minutes to build.
 #[path = "../../../worker/router/src/upstream/chunked.rs"]
 mod chunked;
+#[path = "../../../worker/router/src/repair/head.rs"]
+mod repair;
 #[path = "../../../worker/router/src/upstream/response.rs"]
 mod response;
 

@@ -27,6 +27,7 @@ mod process;
 mod proxy;
 mod proxy_protocol;
 mod recorder;
+mod repair;
 mod router;
 mod services;
 mod state;

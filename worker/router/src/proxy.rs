@@ -26,12 +26,14 @@ use crate::proxy::client_connection::{Client, drive};
 use crate::proxy::handle::handle;
 use crate::proxy::http2_streams::{StreamExecutor, WithStreams};
 use crate::proxy::metered_io::MeteredIo;
+use crate::repair::{Repaired, RequestNotes, Requests};
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::rc::Rc;
+use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 pub(crate) use limits::Spawn;
@@ -70,8 +72,8 @@ where
         };
     let client = Rc::new(Client::new(connection, http2, worker, metered.traffic()));
     let served = client.clone();
-    let io = TokioIo::new(metered);
     if http2 {
+        let io = TokioIo::new(metered);
         // Boxed, since hyper moves it several times.
         let service = service_fn(move |request| Box::pin(handle(served.clone(), request)));
         let executor = StreamExecutor::default();
@@ -80,7 +82,13 @@ where
         let finish = |all: Pin<&mut WithStreams<_>>| all.tell(http2::Connection::graceful_shutdown);
         drive(served, finish, &client).await;
     } else {
-        let service = service_fn(move |request| handle(served.clone(), request));
+        let notes = Arc::<RequestNotes>::default();
+        let requests = Requests::new(usize::from(limits::HEAD_MAX), notes.clone());
+        let io = TokioIo::new(Repaired::new(metered, requests));
+        let service = service_fn(move |mut request| {
+            notes.complete(&mut request);
+            handle(served.clone(), request)
+        });
         let served = limits::http1().serve_connection(io, service).with_upgrades();
         drive(served, http1::UpgradeableConnection::graceful_shutdown, &client).await;
     }

@@ -9,6 +9,8 @@ pub(crate) enum ProxyError {
     Malformed(&'static str),
     /// The method is not supported: `TRACE`, or `CONNECT` as sent to forward proxies.
     Method,
+    /// The request has too many headers, or they are too large.
+    HeadersTooLarge,
     /// The host differs from the connection's SNI.
     Misdirected,
     /// No route matches.
@@ -43,6 +45,7 @@ impl ProxyError {
         match self {
             ProxyError::Malformed(_) => StatusCode::BAD_REQUEST,
             ProxyError::Method => StatusCode::METHOD_NOT_ALLOWED,
+            ProxyError::HeadersTooLarge => StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE,
             ProxyError::Misdirected => StatusCode::MISDIRECTED_REQUEST,
             ProxyError::NoRoute => StatusCode::NOT_FOUND,
             ProxyError::Denied(status) => *status,
@@ -62,6 +65,7 @@ impl ProxyError {
         match self {
             ProxyError::Malformed(_) => "malformed",
             ProxyError::Method => "method",
+            ProxyError::HeadersTooLarge => "headers-too-large",
             ProxyError::Misdirected => "misdirected",
             ProxyError::NoRoute => "no-route",
             ProxyError::Denied(_) => "denied",
@@ -86,6 +90,10 @@ impl ProxyError {
             ProxyError::Method => (
                 "Method not allowed",
                 String::from("The router only forwards requests to its own services."),
+            ),
+            ProxyError::HeadersTooLarge => (
+                "The request headers are too large",
+                String::from("The limit is 64 KiB in 1,000 lines. Deleting cookies may help."),
             ),
             ProxyError::Misdirected => (
                 "Misdirected request",

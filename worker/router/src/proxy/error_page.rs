@@ -58,6 +58,7 @@ pub(crate) fn page(error: &ProxyError, context: &RequestContext) -> Response<Pay
             headers.insert(header::ALLOW, HeaderValue::from_static(allowed));
         }
         ProxyError::Malformed(_)
+        | ProxyError::HeadersTooLarge
         | ProxyError::Misdirected
         | ProxyError::NoRoute
         | ProxyError::Denied(_)

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 /// Maximum size of the request line and headers, in bytes. Browsers send a few thousand; nginx
 /// allows 32 KiB.
-const HEAD_MAX: u16 = 65_535;
+pub(crate) const HEAD_MAX: u16 = 65_535;
 /// Maximum buffer size per connection, in bytes.
 const BUFFER_MAX: usize = 128 * 1024;
 /// Maximum number of concurrent streams per HTTP/2 connection, as in nginx.
@@ -50,7 +50,7 @@ impl Limits {
 }
 
 /// Configures HTTP/1 connections. Keeps hyper's default of 100 headers, because a higher limit
-/// would cost an allocation per request.
+/// would cost an allocation per request; `repair` hands over those of longer requests.
 pub(crate) fn http1() -> http1::Builder {
     let mut http = http1::Builder::new();
     http.max_header_size(usize::from(HEAD_MAX)).max_buf_size(BUFFER_MAX);

@@ -5,6 +5,7 @@ mod basics;
 mod error_pages;
 mod filters;
 mod frames;
+mod irregular;
 mod retries;
 mod rig;
 mod safety;

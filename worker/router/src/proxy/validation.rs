@@ -2,6 +2,7 @@
 //! differently.
 
 use crate::proxy::error::ProxyError;
+use crate::repair::Refusal;
 use http::header::{HOST, TRANSFER_ENCODING};
 use http::request::Parts;
 use http::{Method, Version};
@@ -19,6 +20,11 @@ pub(crate) struct Address<'a> {
 impl<'a> Address<'a> {
     /// Validates a request. `server_name` is the SNI of the connection, if it uses TLS.
     pub(crate) fn read(head: &'a Parts, server_name: Option<&str>) -> Result<Self, ProxyError> {
+        match head.extensions.get() {
+            Some(Refusal::Malformed(why)) => return Err(ProxyError::Malformed(why)),
+            Some(Refusal::TooLarge) => return Err(ProxyError::HeadersTooLarge),
+            None => {}
+        }
         if head.method == Method::TRACE || head.method == Method::CONNECT && !is_websocket(head) {
             return Err(ProxyError::Method);
         }

@@ -1,5 +1,6 @@
 //! Opens connections to tasks.
 
+use crate::repair::{Expectation, Repaired, Responses};
 use crate::upstream::http1_client::Direct;
 use crate::upstream::pool::{Transport, UpstreamProtocol};
 use crate::upstream::request_body::Upload;
@@ -12,6 +13,7 @@ use rustls::pki_types::ServerName;
 use std::error::Error;
 use std::fmt;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
@@ -22,8 +24,15 @@ const BUFFER_MAX: usize = 128 * 1024;
 /// A new connection.
 pub(crate) enum Dialed {
     Direct(Box<Direct>),
-    Http1(http1::SendRequest<Upload>),
+    Http1(Http1Sender),
     Http2(http2::SendRequest<Upload>),
+}
+
+/// The sending half of an HTTP/1 connection that hyper drives.
+#[derive(Debug)]
+pub(crate) struct Http1Sender {
+    pub(crate) requests: http1::SendRequest<Upload>,
+    pub(crate) expectation: Arc<Expectation>,
 }
 
 impl fmt::Debug for Dialed {
@@ -71,19 +80,21 @@ pub(crate) async fn dial(
 }
 
 /// Hands a connection to hyper's HTTP/1 client.
-pub(crate) async fn handshake_http1<I>(io: I) -> Result<http1::SendRequest<Upload>, hyper::Error>
+pub(crate) async fn handshake_http1<I>(io: I) -> Result<Http1Sender, hyper::Error>
 where
     I: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let mut http = http1::Builder::new();
     http.max_buf_size(BUFFER_MAX);
-    let (sender, connection) = http.handshake(TokioIo::new(io)).await?;
+    let expectation = Arc::<Expectation>::default();
+    let io = Repaired::new(io, Responses(expectation.clone()));
+    let (requests, connection) = http.handshake(TokioIo::new(io)).await?;
     let connection = connection.with_upgrades();
     tokio::task::spawn_local(async move {
         // Requests on the connection get the error too.
         let _ended = connection.await;
     });
-    Ok(sender)
+    Ok(Http1Sender { requests, expectation })
 }
 
 async fn handshake_http2<I>(io: I) -> Result<Dialed, Box<dyn Error + Send + Sync>>

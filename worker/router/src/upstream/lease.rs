@@ -1,6 +1,6 @@
 //! Sends a request over an exclusive or multiplexed connection, and reads the response.
 
-use crate::upstream::connect::handshake_http1;
+use crate::upstream::connect::{Http1Sender, handshake_http1};
 use crate::upstream::http1_client::Direct;
 use crate::upstream::request_body::Upload;
 use crate::upstream::response::{BodyDecoder, Malformed};
@@ -9,7 +9,7 @@ use bytes::Bytes;
 use http::{Request, Response};
 use http_body::{Body, Frame, SizeHint};
 use hyper::body::Incoming;
-use hyper::client::conn::{TrySendError, http1, http2};
+use hyper::client::conn::{TrySendError, http2};
 use std::cell::Cell;
 use std::error::Error;
 use std::net::SocketAddr;
@@ -49,7 +49,7 @@ pub(crate) enum Sender {
     /// Direct: carries one request at a time, without a body.
     Direct(Box<Direct>),
     /// Driven by hyper: carries one request at a time.
-    Http1(http1::SendRequest<Upload>),
+    Http1(Http1Sender),
     /// Multiplexed: carries many requests at once.
     Http2(
         http2::SendRequest<Upload>,
@@ -127,7 +127,9 @@ impl Lease {
                 Source::Direct
             }
             Sender::Http1(sender) => {
-                Source::Awaited(Box::pin(sender.try_send_request(outgoing.request(false)?)))
+                let request = outgoing.request(false)?;
+                sender.expectation.expect_response();
+                Source::Awaited(Box::pin(sender.requests.try_send_request(request)))
             }
             Sender::Http2(sender, _) => {
                 Source::Awaited(Box::pin(sender.try_send_request(outgoing.request(true)?)))
@@ -142,7 +144,7 @@ impl Lease {
     fn return_to_pool(self) {
         let free = match self.sender {
             Sender::Direct(connection) if connection.is_ready() => IdleSender::Direct(connection),
-            Sender::Http1(sender) if !sender.is_closed() => IdleSender::Driven(sender),
+            Sender::Http1(sender) if !sender.requests.is_closed() => IdleSender::Driven(sender),
             Sender::Direct(_) | Sender::Http1(_) | Sender::Http2(..) => return,
         };
         self.target.keep(free, self.owner);
@@ -175,7 +177,10 @@ impl UpstreamResponse {
         cx: &mut Context<'_>,
     ) -> Poll<Result<Response<()>, SendError>> {
         if let Source::Awaited(pending) = &mut self.source {
-            let response = ready!(pending.as_mut().poll(cx)).map_err(SendError::of)?;
+            let mut response = ready!(pending.as_mut().poll(cx)).map_err(SendError::of)?;
+            if let Some(Lease { sender: Sender::Http1(sender), .. }) = &self.lease {
+                sender.expectation.complete(response.headers_mut());
+            }
             return Poll::Ready(Ok(response.map(|body| self.source = Source::Driven(body))));
         }
         match self.direct() {

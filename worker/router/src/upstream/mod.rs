@@ -10,6 +10,7 @@ mod response;
 mod target;
 mod tls;
 
+pub(crate) use chunked::Chunked;
 pub(crate) use http1_client::Direct;
 pub(crate) use lease::{OutgoingRequest, SendError, UpstreamResponse};
 pub(crate) use pool::{Pool, Transport};

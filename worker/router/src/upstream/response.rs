@@ -1,14 +1,13 @@
 //! Parses a task's HTTP/1 response: the headers and the framing of the body (RFC 9112, 6.3).
 
 use super::chunked::{Chunked, InvalidChunk, Part};
+use crate::repair::{HEADERS_MAX, Repair, is_identity, repair_response};
 use bytes::{Buf, Bytes};
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
 use std::mem::MaybeUninit;
 
 /// Maximum size of the status line and headers, in bytes.
 const HEAD_MAX: usize = 128 << 10;
-/// Maximum number of response headers.
-const HEADERS_MAX: usize = 100;
 
 /// The task's response is not valid HTTP.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
@@ -28,19 +27,31 @@ impl Head {
     /// Consumes the headers from `received`. Returns `None` if more input is needed. `is_head` is
     /// true for a response to a `HEAD` request.
     pub(crate) fn take(received: &mut Bytes, is_head: bool) -> Result<Option<Self>, Malformed> {
+        // The headers that the parser has no room for, if the response has been repaired.
+        let mut repaired: Option<HeaderMap> = None;
         loop {
             let mut lines = [const { MaybeUninit::uninit() }; HEADERS_MAX];
             let mut head = httparse::Response::new(&mut []);
             let parsed = httparse::ParserConfig::default()
-                .parse_response_with_uninit_headers(&mut head, received, &mut lines)
-                .map_err(|_| Malformed("the headers cannot be parsed"))?;
-            let httparse::Status::Complete(length) = parsed else {
-                return if received.len() > HEAD_MAX {
-                    Err(Malformed("the headers are too large"))
-                } else {
-                    Ok(None)
-                };
+                .parse_response_with_uninit_headers(&mut head, received, &mut lines);
+            let identity = || head.headers.iter().any(|line| is_identity(line.name, line.value));
+            let length = match parsed {
+                Ok(httparse::Status::Complete(length)) if !identity() => length,
+                Ok(httparse::Status::Partial) => return incomplete(received),
+                Ok(_) | Err(_) => match repair_response(received) {
+                    Repair::Done(strict) if repaired.is_none() => {
+                        received.advance(strict.replaces);
+                        *received = [&strict.head, &**received].concat().into();
+                        repaired = Some(strict.more);
+                        continue;
+                    }
+                    Repair::Incomplete => return incomplete(received),
+                    Repair::Done(_) | Repair::Invalid => {
+                        return Err(Malformed("the headers cannot be parsed"));
+                    }
+                },
             };
+            let more = repaired.take();
             let status = head
                 .code
                 .and_then(|code| StatusCode::from_u16(code).ok())
@@ -54,6 +65,9 @@ impl Head {
             let mut response = Response::new(());
             *response.status_mut() = status;
             let framing = read_headers(head.headers, received, response.headers_mut())?;
+            if let Some(more) = more {
+                response.headers_mut().extend(more);
+            }
             let http10 = head.version == Some(0);
             let empty = matches!(status, StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED);
             let rest = if is_head || switches || empty {
@@ -70,6 +84,10 @@ impl Head {
             }));
         }
     }
+}
+
+fn incomplete(received: &Bytes) -> Result<Option<Head>, Malformed> {
+    if received.len() > HEAD_MAX { Err(Malformed("the headers are too large")) } else { Ok(None) }
 }
 
 /// The body framing and connection options that the headers specify.

@@ -3,13 +3,13 @@
 use crate::balance;
 use crate::proxy::Timers;
 use crate::state::Backend;
-use crate::upstream::connect::{Dialed, dial};
+use crate::upstream::connect::{Dialed, Http1Sender, dial};
 use crate::upstream::http1_client::Direct;
 use crate::upstream::lease::{Lease, Sender, Stream};
 use crate::upstream::pool::Transport;
 use crate::upstream::request_body::Upload;
 use crate::write_batcher::WriteBatcher;
-use hyper::client::conn::{http1, http2};
+use hyper::client::conn::http2;
 use std::cell::{Cell, RefCell};
 use std::fmt;
 use std::net::SocketAddr;
@@ -87,21 +87,21 @@ struct Idle {
 /// An idle HTTP/1 connection.
 pub(crate) enum IdleSender {
     Direct(Box<Direct>),
-    Driven(http1::SendRequest<Upload>),
+    Driven(Http1Sender),
 }
 
 impl IdleSender {
     fn is_ready(&self) -> bool {
         match self {
             Self::Direct(connection) => connection.is_ready(),
-            Self::Driven(sender) => sender.is_ready(),
+            Self::Driven(sender) => sender.requests.is_ready(),
         }
     }
 
     fn is_closed(&self) -> bool {
         match self {
             Self::Direct(connection) => !connection.is_ready(),
-            Self::Driven(sender) => sender.is_closed(),
+            Self::Driven(sender) => sender.requests.is_closed(),
         }
     }
 }

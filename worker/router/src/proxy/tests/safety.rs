@@ -25,7 +25,7 @@ fn ambiguous_requests_are_rejected() {
             ("GET / HTTP/1.1\r\n\r\n", 400),
             ("GET / HTTP/1.1\r\nhost: a.io\r\nhost: a.io\r\n\r\n", 400),
             ("GET http://b.io/ HTTP/1.1\r\nhost: a.io\r\n\r\n", 400),
-            ("GET / HTTP/1.1\r\nhost: a.io\r\nx: a\r\n b\r\n\r\n", 400),
+            ("GET / HTTP/1.1\r\nhost: a.io\r\nx: a\r\n content-length: 1\r\n\r\n", 400),
             ("GET / HTTP/1.1\r\nhost : a.io\r\n\r\n", 400),
             ("GET / HTTP/1.1\r\nhost: a.io\r\nx: a\0b\r\n\r\n", 400),
             ("GET / HTTP/1.1\r\nhost: a.io\r\nx: a\rb\r\n\r\n", 400),
@@ -90,7 +90,7 @@ fn header_limits_are_far_above_normal_use() {
             let headers: String = (0..count).map(header).collect();
             format!("GET / HTTP/1.1\r\nhost: a.io\r\nconnection: close\r\n{headers}\r\n")
         };
-        for (count, size, status) in [(90, 500, 200), (101, 1, 431), (70, 1_000, 431)] {
+        for (count, size, status) in [(90, 500, 200), (1_001, 1, 431), (70, 1_000, 431)] {
             let response = rig.raw(with(count, size).as_bytes()).await;
             let expected = format!("HTTP/1.1 {status} ");
             assert!(response.starts_with(&expected), "{count} {size} {response:.80}");
