@@ -46,6 +46,9 @@ impl Route {
                     .map(|_| "only by HTTPS".to_owned());
                 [first].into_iter().chain(only).chain(notes(forward)).collect::<Vec<_>>().join(", ")
             }
+            Action::Passthrough(passthrough) if self.tls.is_some() => {
+                format!("{service}:{}, TCP without TLS", passthrough.port)
+            }
             Action::Passthrough(passthrough) => {
                 format!("{service}:{}, TLS passed through", passthrough.port)
             }

@@ -159,15 +159,7 @@ pub fn explain<'a, T>(entries: &'a [Entry<T>], request: &Request<'_>) -> Explana
     }
     explanation.others.sort_by_key(|(_, reason)| Reverse(reason.clone()));
     if matched.is_empty() {
-        let strict = explanation
-            .others
-            .iter()
-            .any(|(_, reason)| matches!(reason, Reason::Outranked | Reason::UnknownTls));
-        let lenient = normalize::lenient(request.path);
-        explanation.ambiguous = lenient.filter(|path| {
-            let request = Request { path, ..*request };
-            strict || !table.find(&request).is_empty()
-        });
+        explanation.ambiguous = table.other_reading(request, table.first(request));
     }
     explanation
 }

@@ -80,6 +80,7 @@ pub(crate) fn passthrough(hosts: &[&str]) -> Route {
         port: 443,
         balance: Balance::LeastRequests,
         proxy_protocol: None,
+        idle: Timeouts::default().idle,
     });
     Route { action, ..route(hosts, &[]) }
 }

@@ -29,6 +29,8 @@ pub mod normalize;
 mod path_match;
 mod precedence;
 mod rank;
+mod proxied;
+mod readings;
 mod route;
 mod table;
 
@@ -40,7 +42,8 @@ pub use explain::{Explanation, Reason, Target, explain};
 pub use expression::Expression;
 pub use host_ownership::foreign_host;
 pub use labels::{
-    Problem, Reading, is_route_label, label_with_extended_units, ports, read, secrets,
+    Problem, Reading, is_route_label, label_with_extended_units, label_with_new_guards, ports,
+    read, secrets,
 };
 pub use rank::{Guard, Rank};
 pub use route::*;

@@ -1,7 +1,7 @@
 //! Normalizes host names and paths to the canonical form in which routes match them.
 //!
-//! Input that servers could interpret differently is rejected: a route that protects `/admin` must
-//! see every request that a task would serve from there.
+//! A route that protects `/admin` must see every request that a task would serve from there, so the
+//! table also checks the other ways in which servers read a path.
 
 use std::borrow::Cow;
 use std::net::Ipv6Addr;
@@ -35,10 +35,6 @@ pub enum Refusal {
     /// The path escapes the root.
     #[error("the path leads above /")]
     Above,
-    /// Dots next to an encoded slash, a backslash or a semicolon, which servers interpret
-    /// differently.
-    #[error("the path has . or .. next to an encoded slash, a backslash or a semicolon")]
-    Dots,
 }
 
 /// Returns a host name in lowercase, without port and trailing dot. IPv6 addresses keep their
@@ -104,11 +100,11 @@ fn is_label(text: &str) -> bool {
 }
 
 /// Returns a path without `.`, `..` and double slashes, and with each character in canonical form:
-/// decoded if that keeps its meaning, otherwise percent-encoded in uppercase. Encoded slashes stay
-/// encoded. Forward the result unchanged, so that tasks see the path that was matched.
+/// decoded unless it is a separator or unsafe, otherwise percent-encoded in uppercase. Routes match
+/// this form; tasks get that of [`forwarded_path`].
 ///
 /// # Errors
-/// The path is invalid or ambiguous.
+/// The path is invalid.
 pub fn path(text: &str) -> Result<Cow<'_, str>, Refusal> {
     if !text.starts_with('/') {
         return Err(Refusal::Start);
@@ -116,7 +112,25 @@ pub fn path(text: &str) -> Result<Cow<'_, str>, Refusal> {
     if is_normal(text) {
         return Ok(Cow::Borrowed(text));
     }
-    without_dots(&canonical_encoding(text)?).map(Cow::Owned)
+    without_dots(&canonical_encoding(text, is_plain, is_plain)?).map(Cow::Owned)
+}
+
+/// Returns a path as Traefik forwards it: like [`path`], but reserved characters stay as they were
+/// sent, since they do not equal their escapes (RFC 3986, 2.2).
+///
+/// # Errors
+/// The path is invalid.
+pub fn forwarded_path(text: &str) -> Result<String, Refusal> {
+    let unreserved = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte);
+    let bare = |byte| is_plain(byte) || matches!(byte, b'[' | b']');
+    without_dots(&canonical_encoding(text, unreserved, bare)?)
+}
+
+/// Returns a path with its dots and slashes, as a server reads it that decodes nothing, and as one
+/// does that decodes.
+pub(crate) fn spellings(text: &str) -> Result<[String; 2], Refusal> {
+    let undecoded = canonical_encoding(text, |_| false, is_plain)?;
+    Ok([undecoded, canonical_encoding(text, is_plain, is_plain)?])
 }
 
 /// Fast path for most paths that are already normalized.
@@ -129,14 +143,18 @@ fn is_normal(text: &str) -> bool {
     })
 }
 
-/// Characters that mean the same whether or not they are encoded. Excludes `+`, which some servers
+/// Characters that match whether or not they are encoded. Excludes `+`, which some servers
 /// read as a space, and `;`, which starts parameters.
 fn is_plain(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || b"-._~!$&'()*,:=@".contains(&byte)
 }
 
-/// Converts each character to its canonical encoding.
-fn canonical_encoding(text: &str) -> Result<String, Refusal> {
+/// Decodes the escapes of `decoded` characters, and encodes the characters that may not be `bare`.
+fn canonical_encoding(
+    text: &str,
+    decoded: fn(u8) -> bool,
+    bare: fn(u8) -> bool,
+) -> Result<String, Refusal> {
     let mut out = String::with_capacity(text.len());
     let mut bytes = text.bytes();
     while let Some(byte) = bytes.next() {
@@ -146,14 +164,14 @@ fn canonical_encoding(text: &str) -> Result<String, Refusal> {
                 let code = digit().zip(digit()).map(|(high, low)| high * 16 + low);
                 match code.and_then(|code| u8::try_from(code).ok()) {
                     None | Some(0) => return Err(Refusal::Percent),
-                    Some(byte) if is_plain(byte) => out.push(char::from(byte)),
+                    Some(byte) if decoded(byte) => out.push(char::from(byte)),
                     Some(byte) => encode(byte, &mut out),
                 }
             }
             b'?' | b'#' => return Err(Refusal::Character),
             byte if byte.is_ascii_control() => return Err(Refusal::Character),
             b'/' | b'+' | b';' => out.push(char::from(byte)),
-            byte if is_plain(byte) => out.push(char::from(byte)),
+            byte if bare(byte) => out.push(char::from(byte)),
             byte => encode(byte, &mut out),
         }
     }
@@ -171,64 +189,23 @@ fn encode(byte: u8, out: &mut String) {
 /// Resolves `.` and `..`, and merges slashes.
 fn without_dots(text: &str) -> Result<String, Refusal> {
     let mut out = String::with_capacity(text.len());
-    let mut open = true;
-    for segment in text.split('/').skip(1) {
-        open = matches!(segment, "" | "." | "..");
+    for segment in text.split('/') {
         match segment {
             "" | "." => {}
             ".." => {
                 let parent = out.rfind('/').ok_or(Refusal::Above)?;
                 out.truncate(parent);
             }
-            _ if hides_dots(segment) => return Err(Refusal::Dots),
             _ => {
                 out.push('/');
                 out.push_str(segment);
             }
         }
     }
-    if open {
+    if out.is_empty() || text.ends_with('/') {
         out.push('/');
     }
     Ok(out)
-}
-
-/// Whether a server that decodes first, or strips parameters, would find `.` or `..` in this
-/// segment.
-fn hides_dots(segment: &str) -> bool {
-    let decoded = decode_separators(segment);
-    decoded.split('/').map(without_parameters).any(|name| matches!(name, "." | ".."))
-}
-
-/// Decodes the characters that some servers treat as separators of segments and parameters.
-fn decode_separators(text: &str) -> String {
-    text.replace("%2F", "/").replace("%5C", "/").replace("%3B", ";")
-}
-
-fn without_parameters(segment: &str) -> &str {
-    segment.split(';').next().unwrap_or_default()
-}
-
-/// Returns a normalized path as a lenient server reads it: with encoded slashes and backslashes as
-/// slashes, and without parameters (`/a;x=1/b`). Returns `None` if that changes nothing.
-pub(crate) fn lenient(path: &str) -> Option<String> {
-    const TELLING: [&str; 5] = [";", "%2F", "%5C", "%3B", "%2B"];
-    let simple = !path.bytes().any(|byte| matches!(byte, b'%' | b';'));
-    if simple || !TELLING.iter().any(|text| path.contains(text)) {
-        return None;
-    }
-    let decoded = decode_separators(path).replace("%2B", "+");
-    let mut out = String::with_capacity(decoded.len());
-    for name in decoded.split('/').map(without_parameters) {
-        if !name.is_empty() {
-            out.push('/');
-            out.push_str(name);
-        }
-    }
-    if out.is_empty() || decoded.ends_with('/') {
-        out.push('/');
-    }
-    (out != path).then_some(out)
 }
 
 #[cfg(test)]

@@ -59,8 +59,8 @@ fn paths_are_normalized() {
         ("/a/b/", "/a/b/"),
         ("/a//b///c", "/a/b/c"),
         ("/a/./b", "/a/b"),
-        ("/a/b/..", "/a/"),
-        ("/a/b/.", "/a/b/"),
+        ("/a/b/..", "/a"),
+        ("/a/b/.", "/a/b"),
         ("/a/b/../../admin", "/admin"),
         ("/a/%2e%2E/admin", "/admin"),
         ("/a/.%2e/admin", "/admin"),
@@ -83,18 +83,8 @@ fn paths_are_normalized() {
 }
 
 #[test]
-fn ambiguous_paths_are_rejected() {
+fn invalid_paths_are_rejected() {
     let cases = [
-        ("/admin/..%2f", Refusal::Dots),
-        ("/public/..%2fadmin", Refusal::Dots),
-        ("/public%2f..%2fadmin", Refusal::Dots),
-        ("/public%2f%2e%2e/admin", Refusal::Dots),
-        ("/public/..\\admin", Refusal::Dots),
-        ("/public/..%5Cadmin", Refusal::Dots),
-        ("/public/..;/admin", Refusal::Dots),
-        ("/public/..;x=1/admin", Refusal::Dots),
-        ("/public/..%3b/admin", Refusal::Dots),
-        ("/public/.%2f", Refusal::Dots),
         ("/..", Refusal::Above),
         ("/a/../../b", Refusal::Above),
         ("/a%00", Refusal::Percent),
@@ -115,20 +105,25 @@ fn ambiguous_paths_are_rejected() {
 }
 
 #[test]
-fn a_lenient_server_sees_slashes_where_they_were_encoded() {
+fn a_forwarded_path_is_the_one_that_traefik_forwards() {
+    // What Traefik 3.7.1 sent to a task.
     let cases = [
-        ("/a%2Fb", Some("/a/b")),
-        ("/%2Fadmin", Some("/admin")),
-        ("/a%5Cb", Some("/a/b")),
-        ("/admin;x=1/y", Some("/admin/y")),
-        ("/;x/admin", Some("/admin")),
-        ("/c%2B%2B", Some("/c++")),
-        ("/a%20b", None),
-        ("/a/b/", None),
-        ("/", None),
+        ("/%21a%3ab%40", "/%21a%3Ab%40"),
+        ("/%61%7e", "/a~"),
+        ("/a//b/./c/../d", "/a/b/d"),
+        ("/a/b/..", "/a"),
+        ("/a/b/../", "/a/"),
+        ("/a/%2e%2e/b", "/b"),
+        ("/a[1]", "/a[1]"),
+        ("/a%5b1%5d", "/a%5B1%5D"),
+        ("/a{b}^`", "/a%7Bb%7D%5E%60"),
+        ("/a(b)'*", "/a(b)'*"),
+        ("/files/.%2FR", "/files/.%2FR"),
+        ("/a/..;/b", "/a/..;/b"),
+        ("/a%2f//b", "/a%2F/b"),
     ];
     for (text, expected) in cases {
-        assert_eq!(lenient(text).as_deref(), expected, "{text}");
+        assert_eq!(forwarded_path(text).as_deref(), Ok(expected), "{text}");
     }
 }
 
@@ -139,8 +134,8 @@ proptest! {
             prop_assert_eq!(path(&once), Ok(Cow::Borrowed(&*once)));
             let segments: Vec<&str> = once.split('/').collect();
             prop_assert!(!segments.contains(&"..") && !segments.contains(&"."));
-            let lenient = lenient(&once).unwrap_or_default();
-            prop_assert!(!lenient.split('/').any(|name| name == ".." || name == "."));
+            let forwarded = forwarded_path(&text).unwrap();
+            prop_assert_eq!(path(&forwarded), Ok(Cow::Borrowed(&*once)));
         }
     }
 

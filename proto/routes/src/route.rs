@@ -186,8 +186,8 @@ pub enum Action {
     Forward(Box<Forward>),
     /// Respond with a redirect.
     Redirect(Redirect),
-    /// Pass TLS connections through to the tasks, by server name (SNI). Paths, headers and other
-    /// request conditions do not apply.
+    /// Pass TLS connections through to the tasks, by server name (SNI). If the route has `tls`, the
+    /// router decrypts them. Paths, headers and other request conditions do not apply.
     Passthrough(Passthrough),
     /// Deny them with this status.
     Deny(u16),
@@ -231,6 +231,8 @@ pub struct Passthrough {
     pub balance: Balance,
     /// Starts connections with a PROXY protocol header of this version.
     pub proxy_protocol: Option<ProxyVersion>,
+    /// Timeout for inactivity in both directions.
+    pub idle: Duration,
 }
 
 /// Version of the PROXY protocol.
@@ -262,6 +264,10 @@ pub struct Forward {
     pub rewrites: Vec<Rewrite>,
     /// Host header for the tasks; `None`: the client's.
     pub host: Option<String>,
+    /// Makes the task's address and port the Host header.
+    pub task_as_host: bool,
+    /// Sends the path exactly as the client did, with its dots and double slashes.
+    pub keep_path: bool,
     /// Changes to the request headers, in order.
     pub request_headers: Vec<HeaderChange>,
     /// Changes to the response headers, in order.
@@ -292,6 +298,8 @@ impl Forward {
             upgrades: None,
             rewrites: Vec::new(),
             host: None,
+            task_as_host: false,
+            keep_path: false,
             request_headers: Vec::new(),
             response_headers: Vec::new(),
             users: None,
@@ -408,6 +416,23 @@ pub struct Timeouts {
     pub response: Duration,
     /// For inactivity in both directions, on upgraded connections and during bodies.
     pub idle: Duration,
+    /// For the client to send more of a request body; `None`: the router's default.
+    pub upload: Option<Duration>,
+    /// For the client to read more of a response; `None`: the router's default.
+    pub download: Option<Duration>,
+}
+
+impl Timeouts {
+    /// A timeout that is turned off: ten years, which no clock overflows on. TCP keepalive still
+    /// closes the connections of peers that are gone.
+    pub const OFF: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
+
+    /// Returns those of Traefik's routers. Traefik has no such limits, but a peer that is alive and
+    /// silent for a day has forgotten its connection.
+    pub fn of_traefik() -> Self {
+        let day = Duration::from_secs(24 * 3600);
+        Self { response: day, idle: day, download: Some(day), ..Self::default() }
+    }
 }
 
 impl Default for Timeouts {
@@ -416,6 +441,8 @@ impl Default for Timeouts {
             connect: Duration::from_secs(3),
             response: Duration::from_secs(60),
             idle: Duration::from_secs(3600),
+            upload: None,
+            download: None,
         }
     }
 }

@@ -3,8 +3,8 @@
 use crate::host_match::Hosts;
 use crate::host_routes::HostRoutes;
 use crate::lookup::Lookup;
-use crate::normalize;
 use crate::precedence::HostRule;
+use crate::readings;
 use crate::route::{Route, Scheme};
 use http::HeaderMap;
 use std::collections::{BTreeMap, HashSet};
@@ -119,11 +119,9 @@ impl<T> Table<T> {
     /// authentication and network restrictions.
     pub fn find(&self, request: &Request<'_>) -> &[Entry<T>] {
         let found = self.first(request);
-        let Some(path) = normalize::lenient(request.path) else {
-            return found;
-        };
-        let lenient = Request { path: &path, ..*request };
-        if are_same(self.first(&lenient), found) { found } else { &[] }
+        let ambiguous =
+            readings::has_others(request.path) && self.other_reading(request, found).is_some();
+        if ambiguous { &[] } else { found }
     }
 
     /// Returns the passthrough routes of a host name; none if the router terminates TLS.
@@ -136,7 +134,7 @@ impl<T> Table<T> {
         self.0.values().flat_map(HostRoutes::all)
     }
 
-    fn first(&self, request: &Request<'_>) -> &[Entry<T>] {
+    pub(crate) fn first(&self, request: &Request<'_>) -> &[Entry<T>] {
         self.lookup(request.host).request(request).unwrap_or_default()
     }
 
@@ -155,12 +153,6 @@ fn by_host<T: Clone>(
         }
     }
     hosts
-}
-
-/// Compares routes by identity.
-fn are_same<T>(some: &[Entry<T>], others: &[Entry<T>]) -> bool {
-    let mut pairs = some.iter().zip(others);
-    some.len() == others.len() && pairs.all(|(one, other)| Arc::ptr_eq(&one.route, &other.route))
 }
 
 #[cfg(test)]

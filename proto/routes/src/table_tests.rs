@@ -214,7 +214,7 @@ fn an_encoded_slash_cannot_bypass_a_protected_path() {
     let table =
         table(vec![route(&["a"], &["/"]), route(&["a"], &["/admin"]), route(&["a"], &["/api"])]);
     let find = |text: &str| {
-        let path = normalize::path(text).unwrap();
+        let path = crate::normalize::path(text).unwrap();
         services(table.find(&get("a", &path, &HeaderMap::new())))
     };
     assert_eq!(find("/admin/x"), [1]);

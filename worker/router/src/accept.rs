@@ -2,14 +2,17 @@
 
 use crate::filter::Clients;
 use crate::metrics::ConnectionCounts;
-use crate::passthrough::Passthroughs;
+use crate::passthrough::{Passthroughs, decrypts};
 use crate::preread::Preread;
 use crate::proxy::{Connection, Worker, serve};
 use crate::recorder::ThreadRecorder;
 use crate::state::State;
 use crate::tls::{ACME_TLS, Certificates, Hello, UNRECOGNIZED_NAME, alert, server_config};
+use crate::tls_failures::TlsFailures;
+use crate::tls_termination;
 use crate::write_batcher::WriteBatcher;
 use arc_swap::ArcSwap;
+use http::HeaderValue;
 use rustls::ServerConfig;
 use std::io;
 use std::net::SocketAddr;
@@ -40,6 +43,9 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 const PLAIN_HTTP_RESPONSE: &[u8] = b"HTTP/1.1 400 Bad Request\r\nconnection: close\r\n\
     content-type: text/plain\r\ncontent-length: 36\r\n\r\nThis port expects HTTPS, not HTTP.\r\n";
 
+/// Where the kernel shows the host name.
+const HOST_NAME: &str = "/proc/sys/kernel/hostname";
+
 /// State shared by all threads.
 #[derive(Debug)]
 pub(crate) struct Shared {
@@ -52,6 +58,8 @@ pub(crate) struct Shared {
     /// Connection permits. When none are left, clients wait in the kernel's listen backlog.
     pub(crate) permits: Arc<Semaphore>,
     pub(crate) connections: ConnectionCounts,
+    pub(crate) tls_failures: Arc<TlsFailures>,
+    host_name: Option<HeaderValue>,
 }
 
 impl Shared {
@@ -77,6 +85,10 @@ impl Shared {
             clients: Arc::default(),
             permits: Arc::new(Semaphore::new(max_connections.min(Semaphore::MAX_PERMITS))),
             connections: ConnectionCounts::default(),
+            tls_failures: Arc::default(),
+            host_name: std::fs::read_to_string(HOST_NAME)
+                .ok()
+                .and_then(|name| name.trim().parse().ok()),
         })
     }
 }
@@ -95,13 +107,15 @@ impl Acceptor {
         recorder: Rc<ThreadRecorder>,
         batcher: WriteBatcher,
     ) -> Self {
-        let worker = Worker::new(
+        let mut worker = Worker::new(
             Arc::clone(&shared.state),
             Arc::clone(&shared.clients),
             recorder,
             batcher,
             CancellationToken::new(),
         );
+        worker.tls_failures = Arc::clone(&shared.tls_failures);
+        worker.host_name.clone_from(&shared.host_name);
         Self {
             shared,
             worker: Rc::new(worker),
@@ -175,11 +189,13 @@ impl Acceptor {
             }
             return Err(io::ErrorKind::InvalidData.into());
         };
-        let tasks = {
+        let (tasks, decrypted) = {
             let state = self.shared.state.load();
             let routes = state.table.find_passthrough(name.as_deref().unwrap_or_default());
             let passthrough = !routes.is_empty();
-            passthrough.then(|| self.passthroughs.candidates(routes, preread.client.ip()))
+            let tasks =
+                passthrough.then(|| self.passthroughs.candidates(routes, preread.client.ip()));
+            if decrypts(routes) { (None, tasks) } else { (tasks, None) }
         };
         if let Some(tasks) = tasks {
             let sent = self.passthroughs.pass(preread, tasks).await?;
@@ -191,8 +207,17 @@ impl Acceptor {
             return Err(io::Error::other("there is no certificate for this host"));
         }
         let (client, local) = (preread.client, preread.local);
-        let acceptor = TlsAcceptor::from(Arc::clone(&self.shared.tls));
         let io = preread.into_io(&self.worker.batcher);
+        if let Some(tasks) = decrypted {
+            // Boxed, so that this rare path does not enlarge the future of every connection.
+            let handshake = Box::pin(tls_termination::accept(io, &self.shared.tls));
+            if let Some(stream) = timeout_at(deadline, handshake).await?? {
+                let passed = self.passthroughs.pass_decrypted(stream, (client, local), tasks);
+                self.shared.connections.sent(Box::pin(passed).await?);
+            }
+            return Ok(());
+        }
+        let acceptor = TlsAcceptor::from(Arc::clone(&self.shared.tls));
         let stream = timeout_at(deadline, acceptor.accept(io)).await??;
         let protocol = stream.get_ref().1.alpn_protocol();
         if protocol == Some(ACME_TLS) {

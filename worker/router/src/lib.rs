@@ -35,6 +35,8 @@ mod state;
 mod tests;
 mod threads;
 mod tls;
+mod tls_failures;
+mod tls_termination;
 mod upstream;
 mod write_batcher;
 

@@ -1,7 +1,7 @@
 //! Opens the HTTP and HTTPS ports, with one listening socket per thread.
 
 use crate::threads::Threads;
-use socket2::{Domain, Protocol, SockAddr, Socket, TcpKeepalive, Type};
+use socket2::{Domain, Protocol, SockAddr, SockRef, Socket, TcpKeepalive, Type};
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
@@ -131,14 +131,20 @@ fn bind(port: u16, share: bool) -> io::Result<Socket> {
             (socket, SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)))
         }
     };
-    let keepalive = TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE_INTERVAL);
     socket.set_reuse_address(true)?;
     socket.set_reuse_port(share)?;
-    socket.set_tcp_nodelay(true)?;
-    socket.set_tcp_keepalive(&keepalive)?;
+    configure(&socket)?;
     socket.set_nonblocking(true)?;
     socket.bind(&SockAddr::from(addr))?;
     Ok(socket)
+}
+
+/// Sets the options of all connections. Keepalive frees those of dead peers, whatever the timeouts.
+pub(crate) fn configure(socket: &impl AsFd) -> io::Result<()> {
+    let keepalive = TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE_INTERVAL);
+    let socket = SockRef::from(socket);
+    socket.set_tcp_nodelay(true)?;
+    socket.set_tcp_keepalive(&keepalive)
 }
 
 /// Formats the reason why a port cannot be opened.

@@ -1,9 +1,10 @@
-//! Implements TLS passthrough: forwards connections to tasks without terminating TLS.
+//! Forwards TLS connections to tasks by their server name: as they are (passthrough), or decrypted.
 
+use crate::listeners::configure;
 use crate::preread::Preread;
-use crate::proxy_protocol;
 use crate::state::{Backend, RoutedService};
 use crate::tls::{INTERNAL_ERROR, alert};
+use crate::{proxy_protocol, tls_termination};
 use bytes::BytesMut;
 use std::cell::{Cell, RefCell};
 use std::cmp::Reverse;
@@ -13,7 +14,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::time::{Instant, sleep_until, timeout};
@@ -48,21 +49,37 @@ impl Passthroughs {
         mut preread: Preread,
         candidates: Vec<Candidate>,
     ) -> io::Result<u64> {
-        let limits = Timeouts::default();
-        let mut failed = io::Error::other("the service has no ready task");
-        for candidate in candidates {
-            let addr = SocketAddr::from((candidate.task.addr, candidate.route.port));
-            let connecting = timeout(limits.connect, TcpStream::connect(addr)).await;
-            match connecting.map_err(io::Error::from).flatten() {
-                Ok(task) => {
-                    let _open = self.count(candidate.task.task);
-                    return connect(preread, task, &candidate.route, limits.idle).await;
-                }
-                Err(error) => failed = error,
+        let (mut task, chosen) = match dial(candidates, preread.client, preread.local).await {
+            Ok(dialed) => dialed,
+            Err(error) => {
+                preread.stream.write_all(&alert(INTERNAL_ERROR)).await?;
+                return Err(error);
             }
-        }
-        preread.stream.write_all(&alert(INTERNAL_ERROR)).await?;
-        Err(failed)
+        };
+        let _open = self.count(chosen.task.task);
+        task.write_all(&preread.buffered).await?;
+        let (from_client, to_client) = preread.stream.into_split();
+        let (from_task, to_task) = task.into_split();
+        let last = Cell::new(Instant::now());
+        let (there, back) = (copy(from_client, to_task, &last), copy(from_task, to_client, &last));
+        until_idle(there, back, &last, chosen.route.idle).await
+    }
+
+    /// Like [`Self::pass`], for a connection whose TLS the router has terminated.
+    pub(crate) async fn pass_decrypted(
+        &self,
+        stream: impl AsyncRead + AsyncWrite,
+        (client, local): (SocketAddr, SocketAddr),
+        candidates: Vec<Candidate>,
+    ) -> io::Result<u64> {
+        let (task, chosen) = dial(candidates, client, local).await?;
+        let _open = self.count(chosen.task.task);
+        let (from_client, to_client) = tokio::io::split(stream);
+        let (from_task, to_task) = task.into_split();
+        let last = Cell::new(Instant::now());
+        let there = tls_termination::copy(from_client, to_task, &last);
+        let back = tls_termination::copy(from_task, to_client, &last);
+        until_idle(there, back, &last, chosen.route.idle).await
     }
 
     /// Returns the tasks to try, best first. Empty if the routes are not passthrough routes.
@@ -81,7 +98,8 @@ impl Passthroughs {
                 Vec::new()
             }
         };
-        let mut all: Vec<Candidate> = routes.iter().flat_map(of_route).collect();
+        let alike = routes.iter().filter(|entry| entry.route.tls.is_some() == decrypts(routes));
+        let mut all: Vec<Candidate> = alike.flat_map(of_route).collect();
         let cursor = self.cursor.replace(self.cursor.get().wrapping_add(1));
         let count = all.len().max(1);
         all.rotate_left(cursor % count);
@@ -103,6 +121,11 @@ impl Passthroughs {
         *self.open.borrow_mut().entry(task).or_default() += 1;
         Open { passthroughs: self, task }
     }
+}
+
+/// Returns true if the router terminates TLS for these routes.
+pub(crate) fn decrypts(routes: &[Entry<Arc<RoutedService>>]) -> bool {
+    routes.first().is_some_and(|entry| entry.route.tls.is_some())
 }
 
 /// Counts a connection while it is open.
@@ -132,26 +155,38 @@ fn affinity(client: IpAddr, task: TaskId) -> u64 {
     hasher.finish()
 }
 
-async fn connect(
-    preread: Preread,
-    mut task: TcpStream,
-    route: &Passthrough,
+/// Connects to the first candidate that accepts the connection.
+async fn dial(
+    candidates: Vec<Candidate>,
+    client: SocketAddr,
+    local: SocketAddr,
+) -> io::Result<(TcpStream, Candidate)> {
+    let mut failed = io::Error::other("the service has no ready task");
+    for candidate in candidates {
+        let addr = SocketAddr::from((candidate.task.addr, candidate.route.port));
+        let connecting = timeout(Timeouts::default().connect, TcpStream::connect(addr)).await;
+        match connecting.map_err(io::Error::from).flatten() {
+            Ok(mut task) => {
+                configure(&task)?;
+                if let Some(version) = candidate.route.proxy_protocol {
+                    task.write_all(&proxy_protocol::header(version, client, local)).await?;
+                }
+                return Ok((task, candidate));
+            }
+            Err(error) => failed = error,
+        }
+    }
+    Err(failed)
+}
+
+/// Drives both directions until they end, or the `last` progress is `idle` ago.
+async fn until_idle(
+    there: impl Future<Output = io::Result<u64>>,
+    back: impl Future<Output = io::Result<u64>>,
+    last: &Cell<Instant>,
     idle: Duration,
 ) -> io::Result<u64> {
-    task.set_nodelay(true)?;
-    if let Some(version) = route.proxy_protocol {
-        let header = proxy_protocol::header(version, preread.client, preread.local);
-        task.write_all(&header).await?;
-    }
-    task.write_all(&preread.buffered).await?;
-    let (from_client, to_client) = preread.stream.into_split();
-    let (from_task, to_task) = task.into_split();
-    let last = Cell::new(Instant::now());
-    let both = async {
-        let there = copy(from_client, to_task, &last);
-        let back = copy(from_task, to_client, &last);
-        Ok(tokio::try_join!(there, back)?.1)
-    };
+    let both = async { Ok(tokio::try_join!(there, back)?.1) };
     let silence = async {
         while last.get().elapsed() < idle {
             sleep_until(last.get() + idle).await;

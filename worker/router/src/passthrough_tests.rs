@@ -33,6 +33,7 @@ fn route(tasks: &[Ipv4Addr], port: u16, balance: Balance) -> Entry<Arc<RoutedSer
                 port,
                 balance,
                 proxy_protocol: Some(ProxyVersion::V1),
+                idle: Timeouts::default().idle,
             }),
         }),
         service: Arc::new(service),

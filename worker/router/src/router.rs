@@ -187,7 +187,7 @@ impl Router {
 
     async fn next(&mut self, stop: &CancellationToken) -> Event {
         let pause = self.pause();
-        let Self { control, daemon, successors, predecessor, .. } = self;
+        let Self { control, daemon, successors, predecessor, shared, .. } = self;
         let update = async {
             match daemon {
                 Some(daemon) => daemon.next().await,
@@ -212,6 +212,7 @@ impl Router {
             update = update => update.map_or(Event::Disconnected, Event::Updated),
             Ok((next, _)) = handover_request => Event::HandoverRequested(next),
             () = alone => Event::PredecessorExited,
+            () = shared.tls_failures.changed() => Event::Tick,
             () = sleep(pause) => Event::Tick,
         }
     }
@@ -295,11 +296,12 @@ impl Router {
     fn report(&mut self, always: bool) {
         let revision = self.services.revision();
         let alone = self.predecessor.is_none();
+        let failures = self.shared.tls_failures.problems(&self.shared.state.load());
         let report = wire::RouterReport {
             revision,
             drained_revision: self.drains.drained(revision, alone, Instant::now()),
             ports: self.ports.report(),
-            problems: self.problems.clone(),
+            problems: self.problems.iter().cloned().chain(failures).collect(),
         };
         if !always && report == self.reported {
             return;

@@ -164,7 +164,7 @@ fn row(service: &Service, route: &Route, ready: usize, problem: Option<String>) 
 }
 
 fn tls(route: &Route) -> Option<String> {
-    if matches!(route.action, Action::Passthrough(_)) {
+    if matches!(route.action, Action::Passthrough(_)) && route.tls.is_none() {
         return Some("passthrough".to_owned());
     }
     match &route.tls.as_ref()?.certificate {

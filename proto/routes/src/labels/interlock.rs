@@ -6,7 +6,7 @@ use super::{Address, Labels, Reading, values};
 use crate::context::Owner;
 use crate::route::{
     Action, Balance, Certificate, Dialect, Forward, HostPattern, Matches, Passthrough, PathPattern,
-    Protocol, Rewrite, Route, Scheme, Tls,
+    Protocol, Rewrite, Route, Scheme, Timeouts, Tls,
 };
 
 pub(crate) const PREFIX: &str = "com.docker.lb.";
@@ -98,7 +98,12 @@ fn passthrough_settings(keys: &Keys<'_>, ports: &[u16]) -> Passthrough {
         &["context_root", "redirects", "sticky_session_cookie", "ssl_only"],
         "conflicts with ssl_passthrough: the router sees only the host name",
     );
-    Passthrough { port: keys.port("port", ports), balance: balance(keys), proxy_protocol: None }
+    Passthrough {
+        port: keys.port("port", ports),
+        balance: balance(keys),
+        proxy_protocol: None,
+        idle: Timeouts::default().idle,
+    }
 }
 
 fn forward(keys: &Keys<'_>, ports: &[u16], matches: &Matches) -> Forward {

@@ -17,6 +17,8 @@ mod weft;
 pub(crate) use address::Address;
 pub use extended_units::label_with_extended_units;
 
+pub use weft::new_guards::label_with_new_guards;
+
 use crate::context::Context;
 use crate::route::{Action, Certificate, Route};
 use std::collections::{BTreeMap, BTreeSet};
@@ -63,11 +65,16 @@ pub fn read(labels: &BTreeMap<String, String>, context: &Context) -> Reading {
     let mut reading = Reading::default();
     // In order of precedence.
     weft::read(labels, ports, &mut reading);
+    let given =
+        weft::beside::port(labels).map(|port| Context { ports: vec![port], ..context.clone() });
+    let context = given.as_ref().unwrap_or(context);
+    let ports = &context.ports;
     interlock::read(labels, ports, &mut reading);
     routing_mesh::read(labels, ports, &mut reading);
     docker_flow::read(labels, ports, &mut reading);
     traefik::read(labels, context, &mut reading);
     refusals::place(&mut reading);
+    weft::beside::apply(labels, &mut reading);
     limits::check(&mut reading);
     overlaps::resolve(&mut reading);
     for route in &mut reading.routes {

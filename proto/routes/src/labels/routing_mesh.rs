@@ -6,7 +6,7 @@ use super::{Address, Labels, Reading, values};
 use crate::context::Owner;
 use crate::route::{
     Action, Balance, Dialect, Forward, HostPattern, Matches, Passthrough, PathPattern, Route,
-    Scheme, Tls,
+    Scheme, Timeouts, Tls,
 };
 
 /// The label of a service with one route.
@@ -86,6 +86,7 @@ fn route(number: &str, keys: &Keys<'_>, ports: &[u16]) -> Option<Route> {
             port: port(keys, ports),
             balance: Balance::LeastRequests,
             proxy_protocol: None,
+            idle: Timeouts::default().idle,
         });
         return Some(route(matches, None, action));
     }

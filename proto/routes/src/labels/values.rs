@@ -118,10 +118,10 @@ pub(crate) fn path(text: &str) -> Parsed<String> {
     }
     // Requests for such paths are rejected if a lenient server could mistake them for another
     // route's.
-    match normalize::lenient(&path) {
-        Some(_) => Err("expected a path without ; and encoded slashes".to_owned()),
-        None => Ok(path.into_owned()),
+    if crate::readings::has_others(&path) {
+        return Err("expected a path without ; and encoded slashes".to_owned());
     }
+    Ok(path.into_owned())
 }
 
 pub(crate) fn methods(text: &str) -> Parsed<BTreeSet<String>> {

@@ -11,6 +11,7 @@ use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::Poll;
+use std::time::Duration;
 use tokio::task::JoinHandle;
 
 /// The state of a client connection, shared by its requests.
@@ -26,6 +27,8 @@ pub(crate) struct Client {
     /// Number of requests in flight.
     open: Cell<usize>,
     activity: Cell<Activity>,
+    /// How long the client may read nothing. Outlasts a request, whose last bytes may be buffered.
+    stall: Cell<Duration>,
     tunnel: RefCell<Option<JoinHandle<()>>>,
     /// Set when a response has waited too long for the client to read more of it.
     pub(crate) stuck: Rc<Cell<bool>>,
@@ -48,6 +51,7 @@ impl Client {
         Self {
             addr,
             addr_header: addr_header.unwrap_or_else(|_| HeaderValue::from_static("unknown")),
+            stall: Cell::new(worker.limits.stall),
             worker,
             connection,
             http2,
@@ -67,6 +71,17 @@ impl Client {
     /// Counts a request as in flight.
     pub(crate) fn begin(&self) {
         self.open.set(self.open.get() + 1);
+    }
+
+    /// Applies a route's limit for pauses in reading. Among concurrent requests, the longest counts.
+    pub(crate) fn allow_pause(&self, limit: Option<Duration>) {
+        let limit = limit.unwrap_or(self.worker.limits.stall);
+        self.stall.set(if self.open.get() > 1 { limit.max(self.stall.get()) } else { limit });
+    }
+
+    /// Returns how long the client may read nothing.
+    pub(crate) fn stall(&self) -> Duration {
+        self.stall.get()
     }
 
     /// Marks a request as complete.
@@ -105,7 +120,8 @@ impl Client {
             blocked: self.traffic.blocked(),
             stuck: self.stuck.take(),
         };
-        let (activity, verdict) = self.activity.get().check(&snapshot, &self.worker.limits);
+        let limits = Limits { stall: self.stall(), ..self.worker.limits };
+        let (activity, verdict) = self.activity.get().check(&snapshot, &limits);
         self.activity.set(activity);
         if verdict == Verdict::Keep && self.worker.shutdown.is_cancelled() {
             Verdict::Finish
@@ -201,6 +217,10 @@ impl Activity {
         if snapshot.open {
             return (self, Verdict::Keep);
         }
+        if snapshot.blocked {
+            // The end of a response is still waiting for the client.
+            self.since = snapshot.now;
+        }
         // HTTP/2 clients also send pings and window updates.
         if !snapshot.http2 && snapshot.read > self.read {
             let head_since = *self.head_since.get_or_insert(snapshot.now);
@@ -214,9 +234,11 @@ impl Activity {
         let head = millis(limits.head);
         let keep_alive = millis(limits.keep_alive);
         let idle = after(self.since);
+        // With HTTP/2 it waits for flow control, which does not show here.
+        let grace = if snapshot.http2 { millis(limits.stall) } else { head };
         let verdict = match self.fresh {
             true if idle >= head => Verdict::Close,
-            false if idle >= keep_alive + head => Verdict::Close,
+            false if idle >= keep_alive + grace => Verdict::Close,
             false if idle >= keep_alive => Verdict::Finish,
             true | false => Verdict::Keep,
         };
@@ -270,8 +292,10 @@ mod tests {
     #[test]
     fn a_client_that_stops_reading_its_response_times_out() {
         let stalled = |_| Snapshot { open: true, blocked: true, ..SNAPSHOT };
-        let closed = Some((60, Verdict::Close));
+        let closed = Some((900, Verdict::Close));
         assert_eq!(ended(Activity::begin(0), stalled), closed);
+        let last_bytes = |now| Snapshot { open: false, ..stalled(now) };
+        assert_eq!(ended(Activity { fresh: false, ..Activity::begin(0) }, last_bytes), closed);
         let slow = |now| Snapshot { written: now, ..stalled(now) };
         assert_eq!(ended(Activity::begin(0), slow), None);
     }

@@ -33,6 +33,8 @@ pub(crate) enum ProxyError {
     NoTask,
     /// No task was reachable, or the task closed the connection.
     Unreachable,
+    /// The TLS handshake with the task failed, for this reason.
+    TaskTls(&'static str),
     /// The task's response is not valid HTTP.
     BadResponse,
     /// The task did not respond in time.
@@ -56,6 +58,7 @@ impl ProxyError {
             ProxyError::SlowClient => StatusCode::REQUEST_TIMEOUT,
             ProxyError::Busy | ProxyError::NoTask => StatusCode::SERVICE_UNAVAILABLE,
             ProxyError::Unreachable | ProxyError::BadResponse => StatusCode::BAD_GATEWAY,
+            ProxyError::TaskTls(_) => StatusCode::BAD_GATEWAY,
             ProxyError::TimedOut => StatusCode::GATEWAY_TIMEOUT,
         }
     }
@@ -77,6 +80,7 @@ impl ProxyError {
             ProxyError::Busy => "busy",
             ProxyError::NoTask => "no-task",
             ProxyError::Unreachable => "unreachable",
+            ProxyError::TaskTls(_) => "task-tls",
             ProxyError::BadResponse => "bad-answer",
             ProxyError::TimedOut => "timeout",
         }
@@ -138,6 +142,10 @@ impl ProxyError {
             ProxyError::Unreachable => (
                 "The service is not responding",
                 format!("No task of {service} could be reached, or the connection was lost."),
+            ),
+            ProxyError::TaskTls(why) => (
+                "No secure connection to the service",
+                format!("HTTPS to the tasks of {service} fails: {why}."),
             ),
             ProxyError::BadResponse => (
                 "The service sent an invalid response",

@@ -66,6 +66,7 @@ pub(crate) fn page(error: &ProxyError, context: &RequestContext) -> Response<Pay
         | ProxyError::TooLarge
         | ProxyError::SlowClient
         | ProxyError::Unreachable
+        | ProxyError::TaskTls(_)
         | ProxyError::BadResponse
         | ProxyError::TimedOut => {}
     }

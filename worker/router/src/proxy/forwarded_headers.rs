@@ -1,16 +1,20 @@
 //! Sets the `X-Forwarded-*` headers that identify the client, taking trusted proxies into account.
 
-use crate::filter::join_values;
+use crate::filter::{join_values, upgrade};
 use crate::proxy::client_connection::Client;
+use crate::proxy::request_context::RequestContext;
+use crate::proxy::validation::is_websocket;
 use http::header::FORWARDED;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use ipnet::IpNet;
 use std::net::{IpAddr, SocketAddr};
-use weft_routes::Scheme;
+use weft_routes::{Dialect, Scheme};
 
 static FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 static PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
 static FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
+static PORT: HeaderName = HeaderName::from_static("x-forwarded-port");
+static SERVER: HeaderName = HeaderName::from_static("x-forwarded-server");
 static REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
 
 /// Where a request comes from.
@@ -22,6 +26,10 @@ pub(crate) struct Origin {
     pub(crate) scheme: Scheme,
     /// True if the request came from a trusted proxy.
     pub(crate) trusted: bool,
+    /// True if the headers get the values that Traefik would give them.
+    like_traefik: bool,
+    /// True if the scheme is written as `ws` or `wss`.
+    websocket: bool,
 }
 
 impl Origin {
@@ -29,8 +37,10 @@ impl Origin {
     pub(crate) fn of(peer: IpAddr, tls: bool, headers: &HeaderMap, trusted: &[IpNet]) -> Self {
         let is_trusted = |addr: IpAddr| trusted.iter().any(|network| network.contains(&addr));
         let scheme = if tls { Scheme::Https } else { Scheme::Http };
+        let direct =
+            Self { client: peer, scheme, trusted: false, like_traefik: false, websocket: false };
         if !is_trusted(peer) {
-            return Self { client: peer, scheme, trusted: false };
+            return direct;
         }
         let names = headers
             .get_all(&FOR)
@@ -48,9 +58,21 @@ impl Origin {
         let scheme = match headers.get(&PROTO).map(HeaderValue::as_bytes) {
             Some(proto) if proto.eq_ignore_ascii_case(b"https") => Scheme::Https,
             Some(proto) if proto.eq_ignore_ascii_case(b"http") => Scheme::Http,
+            Some(b"wss") => Scheme::Https,
+            Some(b"ws") => Scheme::Http,
             Some(_) | None => scheme,
         };
-        Self { client, scheme, trusted: true }
+        Self { client, scheme, trusted: true, ..direct }
+    }
+
+    /// Returns the origin as the request's route tells it to the task.
+    pub(crate) fn as_told_by(self, context: &RequestContext) -> Self {
+        let dialect = context.backend.as_ref().map(|backend| backend.dialect);
+        let like_traefik = dialect == Some(Dialect::Traefik);
+        let head = &context.head;
+        let upgrades =
+            || upgrade(head).is_some_and(|to| to.as_bytes().eq_ignore_ascii_case(b"websocket"));
+        Self { like_traefik, websocket: like_traefik && (is_websocket(head) || upgrades()), ..self }
     }
 
     /// Returns true for client headers that are not forwarded unchanged: those that the router
@@ -58,8 +80,10 @@ impl Origin {
     pub(crate) fn strips(&self, name: &HeaderName) -> bool {
         let name = name.as_str();
         match name.strip_prefix("x-forwarded-") {
-            Some("for" | "proto" | "host") => true,
-            Some("port" | "prefix" | "server" | "ssl" | "scheme") => !self.trusted,
+            Some("for" | "proto" | "host" | "port") => true,
+            Some("server") => self.like_traefik || !self.trusted,
+            Some("prefix" | "uri" | "method" | "ssl" | "scheme") => !self.trusted,
+            Some("tls-client-cert" | "tls-client-cert-info") => !self.trusted,
             _ => matches!(name, "forwarded" | "x-real-ip" | "x-request-id") || is_alias(name),
         }
     }
@@ -75,10 +99,15 @@ impl Origin {
     ) {
         static HTTP: HeaderValue = HeaderValue::from_static("http");
         static HTTPS: HeaderValue = HeaderValue::from_static("https");
-        let proto = match self.scheme {
-            Scheme::Http => &HTTP,
-            Scheme::Https => &HTTPS,
+        static WS: HeaderValue = HeaderValue::from_static("ws");
+        static WSS: HeaderValue = HeaderValue::from_static("wss");
+        let proto = match (self.scheme, self.websocket) {
+            (Scheme::Http, false) => &HTTP,
+            (Scheme::Https, false) => &HTTPS,
+            (Scheme::Http, true) => &WS,
+            (Scheme::Https, true) => &WSS,
         };
+        let port = self.port(host, client);
         let mut put = |name: &HeaderName, value: Option<&HeaderValue>| {
             if let Some(value) = value {
                 put(name, value);
@@ -90,10 +119,15 @@ impl Origin {
         };
         let addr = Some(&client.addr_header);
         if self.trusted {
-            let real = HeaderValue::try_from(self.client.to_string()).ok();
+            let real = match self.like_traefik {
+                true => trusted_values(&REAL_IP, None).or_else(|| addr.cloned()),
+                false => HeaderValue::try_from(self.client.to_string()).ok(),
+            };
             put(&FOR, trusted_values(&FOR, addr).as_ref());
             put(&REAL_IP, real.as_ref());
-            for (name, own) in [(&PROTO, Some(proto)), (&FORWARDED_HOST, host)] {
+            for (name, own) in
+                [(&PROTO, Some(proto)), (&FORWARDED_HOST, host), (&PORT, Some(&port))]
+            {
                 put(name, trusted_values(name, None).as_ref().or(own));
             }
         } else {
@@ -101,11 +135,31 @@ impl Origin {
             put(&REAL_IP, addr);
             put(&PROTO, Some(proto));
             put(&FORWARDED_HOST, host);
+            put(&PORT, Some(&port));
         }
+        put(&SERVER, client.worker.host_name.as_ref().filter(|_| self.like_traefik));
         if original.contains_key(FORWARDED) {
             let element = HeaderValue::try_from(forwarded(client.addr, proto, host)).ok();
             put(&FORWARDED, trusted_values(&FORWARDED, element.as_ref()).as_ref());
         }
+    }
+
+    /// Returns the port that the client addressed: that of the host, or the scheme's default.
+    fn port(&self, host: Option<&HeaderValue>, client: &Client) -> HeaderValue {
+        let host = host.map_or(&[][..], HeaderValue::as_bytes);
+        let digits = host.iter().rev().take_while(|byte| byte.is_ascii_digit()).count();
+        let (name, port) = host.split_at(host.len() - digits);
+        if port.is_empty() || !name.ends_with(b":") {
+            let secure = self.scheme == Scheme::Https || client.tls();
+            return HeaderValue::from_static(if secure { "443" } else { "80" });
+        }
+        let mut last = client.worker.last_port.borrow_mut();
+        if last.as_bytes() != port
+            && let Ok(port) = HeaderValue::from_bytes(port)
+        {
+            *last = port;
+        }
+        last.clone()
     }
 }
 

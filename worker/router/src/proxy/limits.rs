@@ -25,9 +25,10 @@ pub(crate) struct Limits {
     pub(crate) head: Duration,
     /// Between two requests on a connection.
     pub(crate) keep_alive: Duration,
-    /// For the client to read any of the data sent to it.
+    /// For the client to read any of the data sent to it, unless the route has its own. A player
+    /// reads nothing while its buffer is full, or its video is paused.
     pub(crate) stall: Duration,
-    /// For the next chunk of an HTTP/1 request body.
+    /// For the next chunk of an HTTP/1 request body, unless the route has its own.
     pub(crate) body: Duration,
 }
 
@@ -36,7 +37,7 @@ impl Default for Limits {
         Self {
             head: Duration::from_secs(30),
             keep_alive: Duration::from_secs(75),
-            stall: Duration::from_secs(60),
+            stall: Duration::from_secs(15 * 60),
             body: Duration::from_secs(60),
         }
     }

@@ -59,7 +59,7 @@ impl ResponseBody {
         context.sent += frame.data_ref().map_or(0, Bytes::len) as u64;
         if !ended {
             let worker = &context.client.worker;
-            let stall = worker.limits.stall;
+            let stall = context.client.stall();
             let timer = self.timer.get_or_insert_with(|| worker.timers.timer(stall));
             timer.set_flag(stall, &context.client.stuck);
             self.waits_for_client = true;

@@ -11,7 +11,9 @@ use std::cell::Cell;
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
-use weft_routes::{Action, Balance, Entry, Forward, HostPattern, Redirect, Route, StickyCookie};
+use weft_routes::{
+    Action, Balance, Dialect, Entry, Forward, HostPattern, Redirect, Route, StickyCookie,
+};
 
 /// One of the services behind a route.
 #[derive(Debug)]
@@ -20,6 +22,7 @@ pub(crate) struct RouteBackend {
     /// Status of the redirect from plain HTTP to HTTPS, if there is one.
     pub(crate) https_only: Option<StatusCode>,
     pub(crate) action: RouteAction,
+    pub(crate) dialect: Dialect,
 }
 
 /// How the route's requests are handled.
@@ -66,6 +69,7 @@ impl RouteBackend {
         let https_only = route.tls.as_ref().and_then(|tls| tls.redirect);
         Self {
             service: service.clone(),
+            dialect: route.dialect,
             https_only: https_only.and_then(|code| StatusCode::from_u16(code).ok()),
             action: match &route.action {
                 Action::Forward(forward) => {

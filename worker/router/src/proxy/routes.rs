@@ -16,7 +16,7 @@ use std::fmt;
 use std::rc::Rc;
 use std::sync::Arc;
 use weft_proto::assignment::HttpRouterRecord;
-use weft_routes::{Entry, Request};
+use weft_routes::{Entry, Request, Scheme, normalize};
 
 /// One revision of the routing table, with this thread's precomputed data for it.
 pub(crate) struct Routes {
@@ -37,7 +37,7 @@ pub(crate) struct RouteMatch {
     pub(crate) backend: Rc<RouteBackend>,
     /// `None` if no task is available, or the route needs none.
     pub(crate) target: Option<Rc<Target>>,
-    /// The normalized path, if it differs from the one that the client sent.
+    /// The path for the task; `None`: the one that the client sent.
     pub(crate) path: Option<String>,
 }
 
@@ -66,28 +66,41 @@ impl Routes {
         let server_name = context.client.connection.server_name.as_deref();
         let Address { host, path } = Address::read(head, server_name)?;
         let method = if is_websocket(head) { "GET" } else { head.method.as_str() };
-        let group = self.group(
-            &Request {
-                scheme: context.origin.scheme,
-                host: &host,
-                path: &path,
-                query: head.uri.query().unwrap_or_default(),
-                method,
-                headers: &head.headers,
-                client: context.origin.client,
-            },
-            worker,
-        );
-        let (backend, target) = group.ok_or(ProxyError::NoRoute)?.choose(context, attempts)?;
-        let path = match path {
-            Cow::Borrowed(_) => None,
-            Cow::Owned(path) => Some(path),
+        let mut request = Request {
+            scheme: context.origin.scheme,
+            host: &host,
+            path: &path,
+            query: head.uri.query().unwrap_or_default(),
+            method,
+            headers: &head.headers,
+            client: context.origin.client,
+        };
+        let table = &self.state.table;
+        let port = if context.client.tls() { Scheme::Https } else { Scheme::Http };
+        request.scheme = table.scheme_to_match(&request, port).ok_or(ProxyError::NoRoute)?;
+        let entries = table.find(&request);
+        let group = self.group(entries, worker).ok_or(ProxyError::NoRoute)?;
+        let (backend, target) = group.choose(context, attempts)?;
+        let path = match (&path, backend.upstream()) {
+            (Cow::Owned(_), Some(upstream)) => {
+                let ambiguous =
+                    ProxyError::Malformed("A server could read the path as another one.");
+                let sent = head.uri.path();
+                let changed =
+                    (!upstream.forward.keep_path).then(|| normalize::forwarded_path(sent));
+                let changed = changed.transpose().map_err(|_| ambiguous.clone())?;
+                let sent = changed.as_deref().unwrap_or(sent);
+                if sent != path && !table.allows_spelling(&request, entries, sent) {
+                    return Err(ambiguous);
+                }
+                changed
+            }
+            (Cow::Borrowed(_), _) | (_, None) => None,
         };
         Ok(RouteMatch { routes: self, backend, target, path })
     }
 
-    fn group(&self, request: &Request<'_>, worker: &Worker) -> Option<Rc<Group>> {
-        let entries = self.state.table.find(request);
+    fn group(&self, entries: &[Entry<Arc<RoutedService>>], worker: &Worker) -> Option<Rc<Group>> {
         let place = std::ptr::from_ref(entries.first()?).addr();
         let mut groups = self.groups.borrow_mut();
         let group = groups.entry((place, entries.len()));

@@ -11,6 +11,7 @@ use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::{Context, Poll};
 use std::time::Duration;
+use weft_routes::Protocol;
 
 /// Sends a request to a task and returns its response.
 pub(crate) async fn send_request(
@@ -35,8 +36,18 @@ pub(crate) async fn send_request(
         };
         target.connect(&options).await
     };
-    let lease = connected.map_err(|_| unsent(ProxyError::Unreachable))?;
+    let failures = &client.worker.tls_failures;
+    let lease = connected.map_err(|unreachable| {
+        if let (Some(reason), Some(backend)) = (unreachable.tls, &context.backend) {
+            failures.add(upstream.key, &backend.service, upstream.forward.port, reason);
+        }
+        unsent(unreachable.tls.map_or(ProxyError::Unreachable, ProxyError::TaskTls))
+    })?;
     let reused = lease.reused;
+    if !reused && matches!(upstream.forward.protocol, Protocol::Https { .. }) {
+        failures.remove(upstream.key);
+    }
+    client.allow_pause(upstream.forward.timeouts.download);
     let last = |error| Failure { problem: error, progress: Progress::NotRetryable, reused };
     let mut reply = lease.send(&(&*context, upstream_request)).map_err(last)?;
     context.mark_sent();
@@ -94,11 +105,11 @@ impl Deadline {
     ) -> Poll<ProxyError> {
         let worker = &context.client.worker;
         let timeouts = upstream_request.upstream.forward.timeouts;
-        let for_client = match context.client.http2 {
+        let for_client = timeouts.upload.unwrap_or(match context.client.http2 {
             // Both sides of a gRPC stream may be idle for a long time.
             true => timeouts.idle,
             false => worker.limits.body,
-        };
+        });
         let first = || worker.timers.timer(timeouts.response.min(for_client));
         let timer = self.timer.get_or_insert_with(first);
         while timer.poll(cx).is_ready() {
@@ -114,7 +125,8 @@ impl Deadline {
             if silent >= limit {
                 return Poll::Ready(error);
             }
-            timer.set(limit - silent);
+            // The other side may be the next to stall.
+            timer.set((limit - silent).min(timeouts.response).min(for_client));
         }
         Poll::Pending
     }

@@ -6,6 +6,7 @@ mod error_pages;
 mod filters;
 mod frames;
 mod irregular;
+mod labeled;
 mod retries;
 mod rig;
 mod safety;

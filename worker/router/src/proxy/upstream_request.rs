@@ -16,10 +16,10 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Uri, Version};
 use http_body::Body;
 use std::borrow::Cow;
 use std::rc::Rc;
-use weft_routes::Protocol;
+use weft_routes::{Protocol, normalize};
 
 /// Number of headers that the router adds to most requests.
-const ADDED: usize = 6;
+const ADDED: usize = 7;
 
 /// The protocol upgrade that a request asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,7 +42,8 @@ impl Upgrade {
             (false, None) => return Ok(Self::None),
         };
         let paths = upstream.forward.upgrades.as_ref();
-        let allowed = paths.is_none_or(|paths| paths.iter().any(|pattern| pattern.takes(path)));
+        let path = normalize::path(path).unwrap_or_default();
+        let allowed = paths.is_none_or(|paths| paths.iter().any(|pattern| pattern.takes(&path)));
         match wanted {
             wanted if allowed && upstream.forward.protocol != Protocol::Http2 => Ok(wanted),
             Self::Stream => {
@@ -56,7 +57,7 @@ impl Upgrade {
 /// A request to forward to a task.
 pub(crate) struct UpstreamRequest<'a> {
     pub(crate) upstream: &'a Upstream,
-    /// The normalized path, if it differs from the one that the client sent.
+    /// The path for the task; `None`: the one that the client sent.
     pub(crate) path: Option<&'a str>,
     pub(crate) upgrade: &'a Upgrade,
     pub(crate) transfer: Option<&'a Rc<Transfer>>,
@@ -71,7 +72,7 @@ impl OutgoingRequest for (&RequestContext, &UpstreamRequest<'_>) {
         let (context, upstream_request) = *self;
         let target = target(&context.head, upstream_request.upstream, upstream_request.path)?;
         to.start_request(&context.head.method, &target, |lines| {
-            each_header(context, upstream_request.upstream, |name, value| lines.add(name, value))
+            task_headers(context, upstream_request.upstream, |name, value| lines.add(name, value))
         })
     }
 
@@ -81,7 +82,7 @@ impl OutgoingRequest for (&RequestContext, &UpstreamRequest<'_>) {
         let upload = Upload::of(upstream_request.transfer);
         let head = &context.head;
         let mut headers = HeaderMap::with_capacity(head.headers.len() + ADDED);
-        each_header(context, upstream, |name, value| {
+        task_headers(context, upstream, |name, value| {
             headers.append(name, value.clone());
         })?;
         let mut method = head.method.clone();
@@ -118,6 +119,19 @@ impl OutgoingRequest for (&RequestContext, &UpstreamRequest<'_>) {
     }
 }
 
+/// Calls `put` for each header of the request to the chosen task.
+fn task_headers(
+    context: &RequestContext,
+    upstream: &Upstream,
+    mut put: impl FnMut(&HeaderName, &HeaderValue),
+) -> Result<(), ProxyError> {
+    let task = context.open.as_ref().filter(|_| upstream.forward.task_as_host);
+    let host = task.and_then(|task| HeaderValue::try_from(task.addr().to_string()).ok());
+    each_header(context, upstream, |name, value| {
+        put(name, host.as_ref().filter(|_| name == HOST).unwrap_or(value));
+    })
+}
+
 /// Calls `put` for each header of the upstream request.
 fn each_header(
     context: &RequestContext,
@@ -142,7 +156,7 @@ fn each_header(
     if let Some(host) = upstream.host.as_ref().or(host) {
         unless_replaced(&HOST, host);
     }
-    let origin = &context.origin;
+    let origin = context.origin.as_told_by(context);
     filter::end_to_end_headers(original, |name, value| {
         if !origin.strips(name) && !HeaderOp::are_shadowed_by(changes, name) {
             unless_replaced(name, value);

@@ -37,7 +37,7 @@ impl<'a> Address<'a> {
             return Err(ProxyError::Misdirected);
         }
         let path = normalize::path(head.uri.path()).map_err(|_| {
-            ProxyError::Malformed("The path is ambiguous or points outside the root.")
+            ProxyError::Malformed("The path has an invalid escape, or points outside the root.")
         })?;
         Ok(Self { host, path })
     }

@@ -7,9 +7,11 @@ use crate::proxy::retry::RetryBudget;
 use crate::proxy::routes::Routes;
 use crate::proxy::timers::{TICK, Timers};
 use crate::state::State;
+use crate::tls_failures::TlsFailures;
 use crate::upstream::{LingeringBodies, Pool};
 use crate::write_batcher::WriteBatcher;
 use arc_swap::{ArcSwap, Cache};
+use http::HeaderValue;
 use rand::rngs::SmallRng;
 use rand::{RngCore, SeedableRng};
 use std::cell::{Cell, RefCell};
@@ -26,6 +28,11 @@ pub(crate) struct Worker {
     pub(crate) shutdown: CancellationToken,
     pub(crate) clients: Arc<Clients>,
     pub(crate) limits: Limits,
+    pub(crate) tls_failures: Arc<TlsFailures>,
+    /// The name of this node, for `X-Forwarded-Server`.
+    pub(crate) host_name: Option<HeaderValue>,
+    /// The last port that a `Host` header named. Most requests name the same one, if any.
+    pub(crate) last_port: RefCell<HeaderValue>,
     pub(crate) timers: Timers,
     pub(crate) pool: Pool,
     pub(crate) batcher: WriteBatcher,
@@ -53,6 +60,9 @@ impl Worker {
             shutdown,
             clients,
             limits: Limits::default(),
+            tls_failures: Arc::default(),
+            host_name: None,
+            last_port: RefCell::new(HeaderValue::from_static("80")),
             timers: Timers::new(),
             pool: Pool::default(),
             batcher,

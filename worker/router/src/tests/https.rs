@@ -6,6 +6,7 @@ use crate::tls::fixture::{TestCertificate, make};
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::TLS12;
 use rustls::{ALL_VERSIONS, ClientConfig, RootCertStore, ServerConfig, SupportedProtocolVersion};
 use std::io;
@@ -96,6 +97,90 @@ async fn each_host_has_its_certificate_and_a_new_one_breaks_no_connection() {
     assert!(client(&new).connect("a.test").await.is_ok());
     assert!(client(&rest).connect("c.test").await.is_ok());
     assert!(get_over(first, "a.test").await.unwrap().contains(" 200 "));
+    router.end().await;
+}
+
+#[tokio::test]
+async fn a_tcp_router_decrypts_connections_for_a_task_without_tls() {
+    let mut router = TestRouter::start().await;
+    let generated = make(&["mq.test"], 0);
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+    let port = listener.local_addr().unwrap().port().to_string();
+    let labels = [
+        ("traefik.tcp.routers.mq.rule", "HostSNI(`mq.test`)"),
+        ("traefik.tcp.routers.mq.tls", "true"),
+        ("traefik.tcp.services.mq.loadbalancer.server.port", &port),
+        ("weft.http.tls", "mq"),
+    ];
+    let mut record = service(1, &labels, &[1]);
+    record.secrets.push(named("mq", 1));
+    let all = vec![Assignment::HttpService(record), secret("mq", 1, generated.bundle())];
+    assert_eq!(router.reset(all).await.problems, []);
+    let client =
+        Client { port: router.settings.tls_port, trusts: &generated, versions: ALL_VERSIONS };
+    let talk = async {
+        let mut stream = client.connect("mq.test").await.unwrap();
+        let (mut task, _) = listener.accept().await.unwrap();
+        // The task speaks first, as in SMTP.
+        task.write_u8(7).await.unwrap();
+        assert_eq!(stream.read_u8().await.unwrap(), 7);
+        stream.write_all(b"not HTTP").await.unwrap();
+        stream.shutdown().await.unwrap();
+        let mut received = String::new();
+        task.read_to_string(&mut received).await.unwrap();
+        assert_eq!(received, "not HTTP");
+    };
+    timeout(TIMEOUT, talk).await.unwrap();
+    router.end().await;
+}
+
+/// Starts a task whose certificate has X.509 version 1. Returns its port.
+async fn task_with_old_certificate() -> u16 {
+    let generated = make(&["a.test"], 0);
+    let mut der =
+        CertificateDer::from_pem_slice(generated.certificate.as_bytes()).unwrap().to_vec();
+    let version = der.windows(5).position(|field| field == [0xa0, 3, 2, 1, 2]).unwrap();
+    der[version + 4] = 0;
+    let key = PrivateKeyDer::from_pem_slice(generated.key.as_bytes()).unwrap();
+    let key = default_provider().key_provider.load_private_key(key).unwrap();
+    let certified = SingleCertAndKey::from(CertifiedKey::new(vec![der.into()], key));
+    let config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_no_client_auth()
+        .with_cert_resolver(Arc::new(certified));
+    let acceptor = TlsAcceptor::from(Arc::new(config));
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+    let port = listener.local_addr().unwrap().port();
+    tokio::spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            let handshake = acceptor.accept(stream);
+            tokio::spawn(async move { serve_task(handshake.await?, "old").await });
+        }
+    });
+    port
+}
+
+#[tokio::test]
+async fn a_tasks_certificate_is_named_as_the_problem_until_a_label_accepts_it() {
+    let mut router = TestRouter::start().await;
+    let port = task_with_old_certificate().await.to_string();
+    let mut labels = vec![
+        ("traefik.http.routers.a.rule", "Host(`a.test`)"),
+        ("traefik.http.services.a.loadbalancer.server.scheme", "https"),
+        ("traefik.http.services.a.loadbalancer.server.port", &port),
+    ];
+    router.reset(vec![Assignment::HttpService(service(1, &labels, &[1]))]).await;
+    let page = get(router.settings.port, "a.test").await.unwrap();
+    assert!(page.contains(" 502 ") && page.contains("the certificate is not signed"), "{page}");
+    let report = router.report_with(|report| !report.problems.is_empty()).await;
+    assert!(report.problems[0].message.contains("protocol=https-insecure"), "{report:?}");
+
+    labels.push(("weft.http.protocol", "https-insecure"));
+    let changed = vec![Assignment::HttpService(service(1, &labels, &[1]))];
+    assert_eq!(router.change(changed, vec![]).await.problems, []);
+    let page = get(router.settings.port, "a.test").await.unwrap();
+    assert!(page.contains(" 200 ") && page.contains("x-forwarded-server: "), "{page}");
     router.end().await;
 }
 

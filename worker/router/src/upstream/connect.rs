@@ -1,5 +1,6 @@
 //! Opens connections to tasks.
 
+use crate::listeners::configure;
 use crate::repair::{Expectation, Repaired, Responses};
 use crate::upstream::http1_client::Direct;
 use crate::upstream::pool::{Transport, UpstreamProtocol};
@@ -48,7 +49,7 @@ pub(crate) async fn dial(
     options: &ConnectOptions<'_>,
 ) -> Result<Dialed, Box<dyn Error + Send + Sync>> {
     let mut stream = TcpStream::connect(addr).await?;
-    stream.set_nodelay(true)?;
+    configure(&stream)?;
     if let Some(version) = transport.proxy_protocol {
         let header = match version {
             1 => HeaderBuilder::v1_proxy(options.client, options.local),
@@ -64,8 +65,8 @@ pub(crate) async fn dial(
         UpstreamProtocol::Http1 => Ok(Dialed::Http1(handshake_http1(stream).await?)),
         UpstreamProtocol::Http2 => handshake_http2(stream).await,
         UpstreamProtocol::Https { name, verify } => {
-            let config = tls::client_config(*verify, options.http1)
-                .ok_or("cannot read this machine's CA certificates")?;
+            let config =
+                tls::client_config(*verify, options.http1).ok_or("cannot configure TLS")?;
             let name = ServerName::try_from(String::from(&**name))
                 .unwrap_or_else(|_| ServerName::from(addr.ip()));
             let stream = TlsConnector::from(config).connect(name, stream).await?;

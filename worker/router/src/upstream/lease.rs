@@ -109,7 +109,7 @@ impl Lease {
         self.sender = match self.sender {
             Sender::Direct(connection) => {
                 let driven = handshake_http1(connection.into_io()).await;
-                Sender::Http1(driven.map_err(|_| Unreachable)?)
+                Sender::Http1(driven.map_err(|_| Unreachable::default())?)
             }
             driven @ (Sender::Http1(_) | Sender::Http2(..)) => driven,
         };

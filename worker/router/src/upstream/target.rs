@@ -8,6 +8,7 @@ use crate::upstream::http1_client::Direct;
 use crate::upstream::lease::{Lease, Sender, Stream};
 use crate::upstream::pool::Transport;
 use crate::upstream::request_body::Upload;
+use crate::upstream::tls;
 use crate::write_batcher::WriteBatcher;
 use hyper::client::conn::http2;
 use std::cell::{Cell, RefCell};
@@ -114,8 +115,11 @@ struct Shared {
 }
 
 /// Connecting to the task failed.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Unreachable;
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Unreachable {
+    /// Why the TLS handshake failed, if it did.
+    pub(crate) tls: Option<&'static str>,
+}
 
 impl Target {
     /// Creates a target without connecting to it.
@@ -176,7 +180,7 @@ impl Target {
             // All requests that need a multiplexed connection wait for the same attempt.
             self.connected.notified().await;
             if self.is_ejected(options.timers.now()) {
-                return Err(Unreachable);
+                return Err(Unreachable::default());
             }
             fresh = false;
         }
@@ -196,7 +200,9 @@ impl Target {
                 self.failures.set(failures + 1);
                 let rest = (first << failures.min(10)).min(longest);
                 self.ejected_until.set(now + rest);
-                return Err(Unreachable);
+                let error = failed.as_ref().and_then(|failed| failed.as_ref().err());
+                let tls = error.and_then(|error| tls::failure_reason(error.downcast_ref()?));
+                return Err(Unreachable { tls });
             }
         };
         self.failures.set(0);
@@ -313,6 +319,11 @@ impl ActiveRequest {
     /// The name of the task.
     pub(crate) fn task(&self) -> &str {
         &self.target.backend.name
+    }
+
+    /// The address and port of the task.
+    pub(crate) fn addr(&self) -> SocketAddr {
+        self.target.addr
     }
 
     /// Stops counting the request, because draining does not wait for upgraded connections.

@@ -1,10 +1,12 @@
 //! Configures TLS to tasks.
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{CryptoProvider, aws_lc_rs, verify_tls12_signature, verify_tls13_signature};
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use rustls::{
+    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
+};
 use std::sync::{Arc, LazyLock};
 
 /// The ALPN identifier of HTTP/2.
@@ -14,25 +16,52 @@ const HTTP1: &[u8] = b"http/1.1";
 const ROOTS: [&str; 2] = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
 
 static VERIFIED: LazyLock<Option<[Arc<ClientConfig>; 2]>> =
-    LazyLock::new(|| configs(Arc::new(aws_lc_rs::default_provider()), Some(roots()?)));
+    LazyLock::new(|| configs(Arc::new(aws_lc_rs::default_provider()), Some(roots())));
 static UNVERIFIED: LazyLock<Option<[Arc<ClientConfig>; 2]>> =
     LazyLock::new(|| configs(Arc::new(aws_lc_rs::default_provider()), None));
 
-/// Returns the client configuration for handshakes with tasks; `None` if the system's CA bundle
-/// cannot be loaded.
+/// Returns the client configuration for handshakes with tasks.
 pub(crate) fn client_config(verify: bool, http1: bool) -> Option<Arc<ClientConfig>> {
     let configs = if verify { &VERIFIED } else { &UNVERIFIED };
     let [both, only_http1] = configs.as_ref()?;
     Some(if http1 { only_http1 } else { both }.clone())
 }
 
-fn roots() -> Option<RootCertStore> {
+/// Explains a failed handshake, and what to do about it; `None` if TLS was not the cause.
+#[expect(clippy::wildcard_enum_match_arm, reason = "rustls has dozens of errors, and adds more")]
+pub(crate) fn failure_reason(error: &std::io::Error) -> Option<&'static str> {
+    macro_rules! unverified {
+        ($flaw:literal) => {
+            concat!(
+                "the certificate ",
+                $flaw,
+                "; the label weft.http.protocol=https-insecure accepts it"
+            )
+        };
+    }
+    let error: &Error = error.get_ref()?.downcast_ref()?;
+    let Error::InvalidCertificate(flaw) = error else {
+        return Some(match error {
+            Error::InvalidMessage(_) => "the port does not speak TLS; check port and protocol",
+            _ => "the handshake failed; tasks need TLS 1.2 or later, without client certificates",
+        });
+    };
+    Some(match flaw {
+        CertificateError::ExpiredContext { .. } => unverified!("has expired"),
+        CertificateError::NotValidYetContext { .. } => unverified!("is not valid yet"),
+        CertificateError::NotValidForNameContext { .. } => unverified!("is for another name"),
+        _ => unverified!("is not signed by a CA that the node trusts"),
+    })
+}
+
+/// Without a CA bundle there are none, and no certificate is trusted.
+fn roots() -> RootCertStore {
     let mut roots = RootCertStore::empty();
     let read = |path| CertificateDer::pem_file_iter(path).ok();
-    let found = ROOTS.iter().find_map(read)?;
+    let found = ROOTS.iter().find_map(read);
     // Some CA certificates predate the current rules and fail to parse.
-    roots.add_parsable_certificates(found.flatten());
-    (!roots.is_empty()).then_some(roots)
+    roots.add_parsable_certificates(found.into_iter().flatten().flatten());
+    roots
 }
 
 fn configs(
@@ -56,7 +85,9 @@ fn configs(
 }
 
 /// Accepts any certificate. Most tasks have self-signed ones, and traffic to them stays inside the
-/// cluster, which has its own encryption.
+/// cluster, which has its own encryption. The signature is not checked either: it would only prove
+/// that the peer has the key of a certificate of its own choice, and the check refuses old ones, such
+/// as those of X.509 version 1.
 #[derive(Debug)]
 struct NoCertVerification(Arc<CryptoProvider>);
 
@@ -74,22 +105,20 @@ impl ServerCertVerifier for NoCertVerification {
 
     fn verify_tls12_signature(
         &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
+        _message: &[u8],
+        _certificate: &CertificateDer<'_>,
+        _signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let algorithms = &self.0.signature_verification_algorithms;
-        verify_tls12_signature(message, certificate, signature, algorithms)
+        Ok(HandshakeSignatureValid::assertion())
     }
 
     fn verify_tls13_signature(
         &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
+        _message: &[u8],
+        _certificate: &CertificateDer<'_>,
+        _signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let algorithms = &self.0.signature_verification_algorithms;
-        verify_tls13_signature(message, certificate, signature, algorithms)
+        Ok(HandshakeSignatureValid::assertion())
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

@@ -7,7 +7,7 @@ mod matches;
 use super::keys::{Keys, Label, Report};
 use super::{Labels, Reading, values};
 use crate::context::Owner;
-use crate::route::{Action, Balance, Dialect, Passthrough, Route, Scheme, Tls};
+use crate::route::{Action, Balance, Dialect, Passthrough, Route, Scheme, Timeouts, Tls};
 use std::collections::BTreeMap;
 
 pub(crate) const PREFIX: &str = "com.df.";
@@ -163,6 +163,7 @@ fn routes(index: &str, keys: &Keys<'_>, ports: &[u16]) -> Vec<Route> {
             port: keys.port("port", ports),
             balance: Balance::LeastRequests,
             proxy_protocol: None,
+            idle: Timeouts::default().idle,
         });
         let text = "conflicts with reqMode=sni: the router sees only the host name";
         let unfit =

@@ -12,6 +12,7 @@ mod route_builder;
 mod routers;
 mod services;
 mod tcp;
+mod transports;
 mod version1;
 
 use super::keys::{Label, Report, nearest};
@@ -43,6 +44,7 @@ struct Definitions<'a> {
     /// Labels that seem to be a router's, but are misspelled before its name: with their problems.
     misspelled: BTreeMap<&'a str, String>,
     context: &'a Context,
+    transports: Option<transports::Transports<'a>>,
 }
 
 pub(crate) fn read(labels: &Labels, context: &Context, reading: &mut Reading) {
@@ -65,7 +67,8 @@ pub(crate) fn read(labels: &Labels, context: &Context, reading: &mut Reading) {
         version1::read(&own, context, reading);
         return;
     }
-    let http = definitions(&new, "http.", context, reading);
+    let mut http = definitions(&new, "http.", context, reading);
+    http.transports = Some(transports::Transports { labels, context });
     if http.routers.is_empty() && old.iter().any(|(key, _)| version1::is_rule(key)) {
         version1::read(&old, context, reading);
     } else {

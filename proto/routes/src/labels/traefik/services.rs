@@ -1,10 +1,10 @@
 //! Parses Traefik services, which define how routers reach the tasks.
 
-use super::{Definitions, local};
+use super::{Definitions, local, transports};
 use crate::labels::keys::{Keys, Label, Report};
 use crate::labels::values;
 use crate::labels::values::Parsed;
-use crate::route::{Balance, Forward, Matches, Protocol, ProxyVersion, StickyCookie};
+use crate::route::{Balance, Forward, Matches, Protocol, ProxyVersion, StickyCookie, Timeouts};
 
 pub(crate) const KEYS: &[&str] = &[
     "loadbalancer.server.port",
@@ -20,8 +20,10 @@ pub(crate) const KEYS: &[&str] = &[
     "loadbalancer.proxyprotocol.version",
     // Tasks have their own health checks, and responses are never buffered.
     "loadbalancer.healthcheck.*",
+    "loadbalancer.passivehealthcheck.*",
     "loadbalancer.responseforwarding.*",
     "loadbalancer.terminationdelay",
+    "loadbalancer.server.url",
     "weighted.*",
     "mirroring.*",
     "failover.*",
@@ -45,7 +47,11 @@ pub(crate) fn find<'a>(
         let text = if named.ends_with("@internal") {
             format!("{named} is internal to Traefik")
         } else {
-            format!("the service {named} is not defined in this service's labels")
+            format!(
+                "the service {named} is not defined in this service's labels: a route leads to \
+                 the tasks of its own service, so move the router's labels to the one that \
+                 defines {named}"
+            )
         };
         router.reject("service", text);
     }
@@ -56,10 +62,16 @@ pub(crate) fn find<'a>(
     let prefix =
         format!("traefik.{family}.services.{}.", if name.is_empty() { "NAME" } else { &name });
     let labels: Vec<(&str, Label<'a>)> = part.into_iter().flatten().copied().collect();
-    Keys::new(prefix, labels, KEYS, report)
+    let keys = Keys::new(prefix.clone(), labels.iter().copied(), KEYS, report);
+    if definitions.transports.is_some_and(|known| known.skips_verification(router, &keys)) {
+        return keys;
+    }
+    // Any other transport changes nothing.
+    let rest = labels.into_iter().filter(|(key, _)| !key.eq_ignore_ascii_case(transports::KEY));
+    Keys::new(prefix, rest, KEYS, report)
 }
 
-/// Parses the forwarding settings.
+/// Parses the forwarding settings of a service that [`find`] returned.
 pub(crate) fn forward(keys: &Keys<'_>, ports: &[u16], matches: &Matches) -> Forward {
     let missing = [
         ("weighted", "not supported: use weft.http.weight"),
@@ -71,17 +83,16 @@ pub(crate) fn forward(keys: &Keys<'_>, ports: &[u16], matches: &Matches) -> Forw
             keys.reject_label(label, text);
         }
     }
-    let transport = "transport settings cannot be read from labels: set weft.http.protocol=https-insecure if \
-         the tasks' certificates cannot be verified";
-    keys.reject_all(&["loadbalancer.serverstransport"], transport);
-    if keys.read("loadbalancer.passhostheader", values::flag) == Some(false) {
-        let text = "not supported: set the host name that the tasks expect with a headers middleware \
-             (customrequestheaders.Host)";
-        keys.reject("loadbalancer.passhostheader", text);
-    }
-    let protocol = keys.read("loadbalancer.server.scheme", protocol);
+    let text = "not supported: routes lead to the service's tasks, so set loadbalancer.server.port";
+    keys.reject_all(&["loadbalancer.server.url"], text);
+    let protocol = match keys.read("loadbalancer.server.scheme", protocol) {
+        Some(Protocol::Https { .. }) => Protocol::Https { verify: !keys.has(transports::KEY) },
+        other => other.unwrap_or(Protocol::Http),
+    };
     Forward {
-        protocol: protocol.unwrap_or(Protocol::Http),
+        protocol,
+        task_as_host: keys.read("loadbalancer.passhostheader", values::flag) == Some(false),
+        timeouts: Timeouts::of_traefik(),
         balance: sticky(keys, matches).unwrap_or_else(|| strategy(keys)),
         ..Forward::to(keys.port("loadbalancer.server.port", ports))
     }

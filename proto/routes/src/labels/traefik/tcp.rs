@@ -1,10 +1,13 @@
-//! Parses TLS passthrough routers, `traefik.tcp.*`.
+//! Parses TCP routers, `traefik.tcp.*`, which take TLS connections by their server name.
 
 use super::{Definitions, conditions, entry_points, placement, services};
 use crate::context::Owner;
 use crate::labels::keys::{Keys, Report};
-use crate::labels::{Reading, values};
-use crate::route::{Action, Balance, Dialect, Matches, Passthrough, Route};
+use crate::labels::{Problem, Reading, values};
+use crate::route::{
+    Action, Balance, Certificate, Dialect, HostPattern, Matches, Passthrough, Route, Scheme,
+    Timeouts, Tls,
+};
 
 const KEYS: &[&str] = &[
     "rule",
@@ -24,7 +27,25 @@ pub(crate) fn read(definitions: &Definitions<'_>, ports: &[u16], reading: &mut R
         let prefix = format!("traefik.tcp.routers.{name}.");
         let keys = Keys::new(prefix, part.iter().copied(), KEYS, &report);
         let routes = router(name, &keys, definitions, ports, &report);
-        report.finish(routes, reading);
+        let service = services::find(&keys, definitions, "tcp", &report);
+        let port = service.port("loadbalancer.server.port", ports);
+        let publish = format!("or publish the port, as with --publish {port}:{port}");
+        let before = reading.problems.len();
+        match obstacle(&keys, &routes, &reading.routes) {
+            // It would take no connection of the HTTPS port, so nothing must stand in for it there.
+            Some((key, text)) => {
+                let label = keys.name(key);
+                let message = format!("{text}, {publish}");
+                reading.problems.push(Problem { label, message, fatal: false });
+            }
+            None => report.finish(routes, reading),
+        }
+        let entry_points = format!("traefik.tcp.routers.{name}.entrypoints");
+        for problem in reading.problems.iter_mut().skip(before) {
+            if problem.label.eq_ignore_ascii_case(&entry_points) {
+                problem.message = format!("{}; {publish}", problem.message);
+            }
+        }
     }
 }
 
@@ -35,12 +56,14 @@ fn router(
     ports: &[u16],
     report: &Report,
 ) -> Vec<Route> {
-    if !keys.flag("tls.passthrough") {
-        let text = "expected tls.passthrough=true, so that the tasks terminate TLS; publish the port of \
-             other protocols instead";
-        keys.reject("tls.passthrough", text);
+    let passed = keys.flag("tls.passthrough");
+    keys.reject_all(&["middlewares"], "not supported for TCP routers: handle it in the tasks");
+    let options = keys.get("tls.options").map(|label| label.value.trim());
+    if !passed && options.is_some_and(|name| !matches!(name, "default" | "default@file")) {
+        let text = "TLS options cannot be read from labels: set tls.passthrough=true, and apply \
+             them in the tasks";
+        keys.reject("tls.options", text);
     }
-    keys.reject_all(&["middlewares"], "not supported with TLS passthrough: handle it in the tasks");
     entry_points::check_connections(keys, definitions.context, report);
     if !keys.has("rule") {
         keys.reject("rule", "missing: set a rule, as in HostSNI(`app.example.com`)");
@@ -70,6 +93,7 @@ fn router(
         port: service.port("loadbalancer.server.port", ports),
         balance: Balance::LeastRequests,
         proxy_protocol: services::proxy_protocol(&service),
+        idle: Timeouts::of_traefik().idle,
     };
     let routes = alternatives.into_iter().map(|mut matches| {
         matches.priority = priority;
@@ -79,10 +103,43 @@ fn router(
             dialect: Dialect::Traefik,
             owner: Owner::default(),
             service_cluster: None,
+            tls: (!passed).then(|| tls(keys, &matches)),
             matches,
-            tls: None,
             action: Action::Passthrough(passthrough.clone()),
         }
     });
     routes.collect()
+}
+
+fn tls(keys: &Keys<'_>, matches: &Matches) -> Tls {
+    let named = matches.hosts.iter().all(|host| matches!(host, HostPattern::Exact(_)));
+    let ordered = named && keys.has("tls.certresolver");
+    Tls {
+        certificate: if ordered { Certificate::Automatic } else { Certificate::OfHost },
+        redirect: None,
+    }
+}
+
+/// Returns why a router cannot share the HTTPS port with the `others`, and the key that says so.
+fn obstacle(keys: &Keys<'_>, routes: &[Route], others: &[Route]) -> Option<(&'static str, String)> {
+    if !keys.read("tls", values::flag).unwrap_or_else(|| keys.below("tls").next().is_some()) {
+        return Some((
+            "tls",
+            "a TCP router without TLS cannot share a port: set tls=true".to_owned(),
+        ));
+    }
+    if routes.iter().any(|route| route.tls.is_some() && route.matches.hosts.is_empty()) {
+        return Some((
+            "rule",
+            "expected host names, as HTTPS shares the port: name some".to_owned(),
+        ));
+    }
+    // As in Traefik, an HTTPS router takes precedence.
+    let hosts: Vec<&HostPattern> = routes.iter().flat_map(|route| &route.matches.hosts).collect();
+    let Route { name, .. } = others.iter().find(|other| {
+        other.dialect == Dialect::Traefik
+            && other.matches.scheme == Some(Scheme::Https)
+            && other.matches.hosts.iter().any(|host| hosts.contains(&host))
+    })?;
+    Some(("rule", format!("the HTTP router {name} takes this host name: choose another one")))
 }

@@ -122,15 +122,18 @@ fn services_configure_forwarding() {
     let with = |key: &str, value| forward(&[HOST, PORT, (&format!("{service}.{key}"), value)]);
     assert_eq!(with("server.scheme", "h2c").protocol, Protocol::Http2);
     assert_eq!(with("server.scheme", "https").protocol, Protocol::Https { verify: true });
-    assert_eq!(with("passhostheader", "true"), Forward::to(80));
-    assert_eq!(with("healthcheck.path", "/health"), Forward::to(80));
+    let plain = Forward { timeouts: Timeouts::of_traefik(), ..Forward::to(80) };
+    assert_eq!(with("passhostheader", "true"), plain);
+    for harmless in ["healthcheck.path", "passivehealthcheck.x", "responseforwarding.flushinterval"]
+    {
+        assert_eq!(with(harmless, "1"), plain);
+    }
     assert!(matches!(with("sticky.cookie", "true").balance, Balance::RouterCookie(_)));
     let Balance::RouterCookie(cookie) = with("sticky.cookie.name", "lb").balance else {
         panic!("no cookie");
     };
     assert_eq!((cookie.name.as_str(), cookie.secure, cookie.http_only), ("lb", false, false));
-    let off = format!("{service}.passhostheader");
-    assert_rejected(&[HOST, PORT, (&off, "false")], &off, "customrequestheaders.Host");
+    assert!(with("passhostheader", "false").task_as_host);
     let vip = [HOST, PORT, ("traefik.swarm.lbswarm", "true")];
     assert!(forward(&vip).per_service);
     // Without a port, the published one.
@@ -290,9 +293,45 @@ fn tcp_routers_pass_tls_through() {
     assert_eq!(found.proxy_protocol, Some(ProxyVersion::V2));
     let all = ("traefik.tcp.routers.db.rule", "HostSNI(`*`)");
     assert_eq!(lines(&[all, passthrough, port]), ["https://* -> web:5432, TLS passed through"]);
-    assert_rejected(&[rule, port], passthrough.0, "publish the port of other protocols");
+    assert_rejected(&[rule, port], "traefik.tcp.routers.db.tls", "--publish 5432:5432");
     let client = ("traefik.tcp.routers.db.rule", "HostSNI(`a`) && ClientIP(`10.0.0.1`)");
     assert_rejected(&[client, passthrough, port], client.0, "expected HostSNI alone");
+}
+
+#[test]
+fn a_tcp_router_with_tls_gets_a_certificate() {
+    let rule = ("traefik.tcp.routers.mq.rule", "HostSNI(`mq.example`)");
+    let resolver = ("traefik.tcp.routers.mq.tls.certresolver", "le");
+    let route = only(&[rule, resolver]);
+    assert_eq!(route.line("web"), "https://mq.example -> web:8080, TCP without TLS");
+    assert_eq!(route.tls.unwrap().certificate, Certificate::Automatic);
+    let options = ("traefik.tcp.routers.mq.tls.options", "clients@file");
+    assert_rejected(&[rule, resolver, options], options.0, "TLS options");
+}
+
+#[test]
+fn a_tcp_router_that_needs_its_own_port_leaves_the_http_routers_alone() {
+    let https = [
+        ("traefik.http.routers.git.rule", "Host(`git.example`)"),
+        ("traefik.http.routers.git.tls.certresolver", "le"),
+    ];
+    for (rule, entry_point, tls, remedy) in [
+        ("HostSNI(`*`)", "ssh", "false", "--publish 22:22"),
+        ("HostSNI(`*`)", "websecure", "true", "--publish 22:22"),
+        ("HostSNI(`ssh.example`)", "ssh", "true", "--publish 22:22"),
+        ("HostSNI(`git.example`)", "websecure", "true", "the HTTP router git takes"),
+    ] {
+        let tcp = [
+            ("traefik.tcp.routers.ssh.rule", rule),
+            ("traefik.tcp.routers.ssh.entrypoints", entry_point),
+            ("traefik.tcp.routers.ssh.tls", tls),
+            ("traefik.tcp.services.ssh.loadbalancer.server.port", "22"),
+        ];
+        let reading = read(&[&https[..], &tcp].concat());
+        assert_eq!(reading.routes, routes(&https), "{rule}");
+        let [problem] = &reading.problems[..] else { panic!("{reading:?}") };
+        assert!(problem.label.contains(".ssh.") && problem.message.contains(remedy), "{problem}");
+    }
 }
 
 #[test]

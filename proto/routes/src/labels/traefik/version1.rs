@@ -200,14 +200,10 @@ fn builder(keys: &Keys<'_>, context: &Context, matches: &Matches) -> RouteBuilde
         balance: balance(keys, matches),
         per_service: keys.flag("backend.loadbalancer.swarm"),
         weight: keys.read("weight", values::number),
+        task_as_host: keys.read("frontend.passhostheader", values::flag) == Some(false),
+        timeouts: crate::route::Timeouts::of_traefik(),
         ..Forward::to(keys.port("port", &context.ports))
     };
-    if keys.read("frontend.passhostheader", values::flag) == Some(false) {
-        keys.reject(
-            "frontend.passhostheader",
-            "not supported: use weft.http.set-header=Host: NAME",
-        );
-    }
     for key in ["frontend.auth.basic", "frontend.auth.basic.users"] {
         if let Some(entries) = keys.read_sensitive(key, users) {
             forward.users =

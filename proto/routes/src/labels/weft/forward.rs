@@ -25,6 +25,8 @@ pub(crate) fn read(
         upgrades: keys.read("websocket", upgrades).flatten(),
         rewrites: rewrites(keys, matches),
         host,
+        task_as_host: false,
+        keep_path: keys.flag("keep-path"),
         request_headers,
         response_headers: changes(
             keys,
@@ -41,10 +43,26 @@ pub(crate) fn read(
     }
 }
 
-fn timeouts(keys: &Keys<'_>) -> Timeouts {
+/// Parses `timeout`, `idle-timeout` and `client-timeout`.
+pub(crate) fn timeouts(keys: &Keys<'_>) -> Timeouts {
+    let parse = |text: &str| match is_off(text) {
+        true => Ok(Timeouts::OFF),
+        false => values::timeout_value(text).map_err(|expected| format!("{expected}, or off")),
+    };
     let default = Timeouts::default();
-    let response = keys.read("timeout", values::timeout_value);
-    Timeouts { response: response.unwrap_or(default.response), ..default }
+    let client = keys.read("client-timeout", parse);
+    Timeouts {
+        response: keys.read("timeout", parse).unwrap_or(default.response),
+        idle: keys.read("idle-timeout", parse).unwrap_or(default.idle),
+        upload: client,
+        download: client,
+        ..default
+    }
+}
+
+/// Whether the value of a timeout turns it off.
+pub(super) fn is_off(text: &str) -> bool {
+    text.eq_ignore_ascii_case("off")
 }
 
 /// Extracts the Host header, which is the request's destination and is handled separately.

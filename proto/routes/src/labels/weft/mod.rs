@@ -1,6 +1,8 @@
 //! Parses Weft's own labels, `weft.http.*`.
 
+pub(crate) mod beside;
 mod forward;
+pub(crate) mod new_guards;
 mod tls;
 
 use super::keys::{Keys, Label, Report};
@@ -50,6 +52,9 @@ const KEYS: &[&str] = &[
     "compress",
     "max-body",
     "timeout",
+    "idle-timeout",
+    "client-timeout",
+    "keep-path",
     "proxy-protocol",
 ];
 
@@ -80,6 +85,8 @@ const REQUEST_KEYS: &[&str] = &[
     "compress",
     "max-body",
     "timeout",
+    "client-timeout",
+    "keep-path",
 ];
 
 /// Keys that configure forwarding to tasks.
@@ -103,12 +110,27 @@ const FORWARDING_KEYS: &[&str] = &[
     "compress",
     "max-body",
     "timeout",
+    "idle-timeout",
+    "client-timeout",
+    "keep-path",
     "proxy-protocol",
 ];
 
 /// Parses the routes: `weft.http.KEY` for a single one, `weft.http.NAME.KEY` for several.
 pub(crate) fn read(labels: &Labels, ports: &[u16], reading: &mut Reading) {
-    let mut routes: BTreeMap<&str, Vec<(&str, Label<'_>)>> = BTreeMap::new();
+    let whole = groups(labels).into_iter().filter(|(_, group)| !beside::is_addition(group, labels));
+    for (name, group) in whole {
+        let report = Report::new(Dialect::Weft);
+        let routes = with_keys(name, &group, &report, |keys| routes_of(name, keys, ports));
+        report.finish(routes.unwrap_or_default(), reading);
+    }
+}
+
+/// The labels with one name, by key.
+type Group<'a> = Vec<(&'a str, Label<'a>)>;
+
+fn groups(labels: &Labels) -> BTreeMap<&str, Group<'_>> {
+    let mut routes: BTreeMap<&str, Group<'_>> = BTreeMap::new();
     for (name, value) in labels {
         let Some(rest) = name.strip_prefix(PREFIX) else {
             continue;
@@ -121,18 +143,24 @@ pub(crate) fn read(labels: &Labels, ports: &[u16], reading: &mut Reading) {
         let label = Label { name, value };
         routes.entry(route).or_default().push((key, label));
     }
-    for (name, labels) in routes {
-        let report = Report::new(Dialect::Weft);
-        if let Some((key, label)) = labels.first().filter(|_| KEYS.contains(&name)) {
-            let text = format!("the name of the route comes first: use {PREFIX}{key}.{name}");
-            report.reject(label.name, text);
-            report.finish(Vec::new(), reading);
-            continue;
-        }
-        let prefix = if name.is_empty() { PREFIX.to_owned() } else { format!("{PREFIX}{name}.") };
-        let routes = routes_of(name, &Keys::new(prefix, labels, KEYS, &report), ports);
-        report.finish(routes, reading);
+    routes
+}
+
+/// Calls `read` with the keys of a group, unless its name is a key.
+fn with_keys<T>(
+    name: &str,
+    group: &Group<'_>,
+    report: &Report,
+    read: impl FnOnce(&Keys<'_>) -> T,
+) -> Option<T> {
+    // The keys that came after 0.2.0 stay valid as names.
+    if let Some((key, label)) = group.first().filter(|_| new_guards::is_released(name)) {
+        let text = format!("the name of the route comes first: use {PREFIX}{key}.{name}");
+        report.reject(label.name, text);
+        return None;
     }
+    let prefix = if name.is_empty() { PREFIX.to_owned() } else { format!("{PREFIX}{name}.") };
+    Some(read(&Keys::new(prefix, group.iter().copied(), KEYS, report)))
 }
 
 /// Whether the key is followed by a header name, as in `set-header.X-Version`.
@@ -238,6 +266,7 @@ fn passthrough_settings(keys: &Keys<'_>, ports: &[u16]) -> Passthrough {
         port: keys.port("port", ports),
         balance: forward::balance(keys),
         proxy_protocol: forward::proxy_protocol(keys),
+        idle: forward::timeouts(keys).idle,
     }
 }
 

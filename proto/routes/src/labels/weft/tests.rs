@@ -102,6 +102,7 @@ fn passthrough_forwards_tls_connections() {
         ("weft.http.proxy-protocol", "v2"),
     ]);
     let expected = Passthrough {
+        idle: Timeouts::default().idle,
         port: 443,
         balance: Balance::ClientAddress,
         proxy_protocol: Some(ProxyVersion::V2),
@@ -175,6 +176,9 @@ fn labels_configure_forwarding() {
     assert_eq!(with("websocket", "false").upgrades, Some(Vec::new()));
     assert_eq!(with("websocket", "/ws,/total").upgrades, Some(vec![path("/ws"), path("/total")]));
     assert_eq!(with("proxy-protocol", "true").proxy_protocol, Some(ProxyVersion::V1));
+    assert_eq!(with("idle-timeout", "off").timeouts.idle, Timeouts::OFF);
+    let Timeouts { upload, download, .. } = with("client-timeout", "2h").timeouts;
+    assert_eq!([upload, download], [Some(Duration::from_secs(7200)); 2]);
     assert_eq!(with("timeout", "1m30s").timeouts.response, Duration::from_secs(90));
 }
 

@@ -35,6 +35,7 @@ forwarded: for=127.0.0.1;proto=http;host=\"a.io\"
 host: a.io
 x-forwarded-for: 127.0.0.1
 x-forwarded-host: a.io
+x-forwarded-port: 80
 x-forwarded-proto: http
 x-real-ip: 127.0.0.1
 x-request-id: abc

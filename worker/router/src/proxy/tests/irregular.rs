@@ -152,7 +152,8 @@ fn irregular_responses_are_passed_whether_or_not_the_request_has_a_body() {
                 // The test's client accepts only 100 headers.
                 if count > 1 {
                     let size = sent.len();
-                    let raw = format!("POST / HTTP/1.1\r\n{LAST}content-length: {size}\r\n\r\n{sent}");
+                    let raw =
+                        format!("POST / HTTP/1.1\r\n{LAST}content-length: {size}\r\n\r\n{sent}");
                     assert_eq!(rig.raw(raw.as_bytes()).await.matches(name).count(), count);
                     continue;
                 }
