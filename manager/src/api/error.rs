@@ -57,6 +57,8 @@ pub(super) enum ApiError {
          whole number, e.g. 1500ms or 1536M"
     )]
     LabelTooNew { label: String, node: String },
+    #[error("{node} would ignore label {label}, since it runs an older release: upgrade it first")]
+    RouteLabelTooNew { label: String, node: String },
     #[error(
         "{node} cannot use logins of single repositories or credential helpers yet: upgrade it \
          first, or log in to the whole registry with a password"
@@ -278,6 +280,7 @@ impl From<ApiError> for Status {
             | ApiError::NameTooNew { .. }
             | ApiError::ConstraintTooNew { .. }
             | ApiError::LabelTooNew { .. }
+            | ApiError::RouteLabelTooNew { .. }
             | ApiError::LoginTooNew { .. }
             | ApiError::LoginRefused { .. }
             | ApiError::CannotEncrypt(_)

@@ -30,6 +30,14 @@ pub(super) fn check_service(state: &State, spec: &ServiceSpec) -> Result<(), Api
             node: node.description.hostname.clone(),
         });
     }
+    if let Some(label) = weft_routes::label_with_new_guards(&spec.labels)
+        && let Some(node) = state.node_without(Feature::RouteGuards)
+    {
+        return Err(ApiError::RouteLabelTooNew {
+            label: label.to_owned(),
+            node: node.description.hostname.clone(),
+        });
+    }
     check_name(state, new_name_of_service(spec))
 }
 
@@ -159,6 +167,18 @@ mod tests {
         node.description.features.remove(&Feature::LabelUnits);
         let error = check_service(&fixture::state(vec![node.into()]), &spec).unwrap_err();
         assert!(error.to_string().starts_with("n1 cannot read"), "{error}");
+    }
+
+    #[test]
+    fn a_guard_beside_traefiks_labels_waits_until_no_router_would_ignore_it() {
+        let mut spec = fixture::service(1, 1).spec;
+        spec.labels.insert("traefik.http.routers.a.rule".to_owned(), "Host(`a`)".to_owned());
+        spec.labels.insert("weft.http.users".to_owned(), "staff".to_owned());
+        let mut node = fixture::node(1);
+        assert!(check_service(&fixture::state(vec![node.clone().into()]), &spec).is_ok());
+        node.description.features.remove(&Feature::RouteGuards);
+        let error = check_service(&fixture::state(vec![node.into()]), &spec).unwrap_err();
+        assert!(error.to_string().starts_with("n1 would ignore label weft.http.users"), "{error}");
     }
 
     #[test]
