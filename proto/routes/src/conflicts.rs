@@ -62,6 +62,9 @@ fn may_share(clash: &Clash<'_, '_>) -> bool {
     if clash.tls {
         return false;
     }
+    if first.scheme_redirect().is_some_and(|one| Some(one) == second.scheme_redirect()) {
+        return true;
+    }
     match (&first.action, &second.action) {
         (Action::Forward(one), Action::Forward(other)) => match (first.dialect, second.dialect) {
             (Dialect::Interlock, Dialect::Interlock) => true,

@@ -6,6 +6,7 @@ use crate::route::{
     Action, Balance, Forward, HeaderPattern, HostPattern, Matches, PathPattern, Protocol, Redirect,
     Refusal, Route, Scheme,
 };
+use crate::step::Step;
 
 /// Number of list items to show; the rest is only counted.
 const MAX_SHOWN: usize = 3;
@@ -36,7 +37,13 @@ impl Route {
 
     /// Describes what happens to the requests, as in `web:8080, sticky by cookie`.
     pub fn target(&self, service: &str) -> String {
+        if let Some(redirect) = self.scheme_redirect() {
+            return format!("redirect to {}", address(&redirect));
+        }
         match &self.action {
+            Action::Forward(forward) if forward.port == 0 => {
+                notes(forward).collect::<Vec<_>>().join(", ")
+            }
             Action::Forward(forward) => {
                 let first = format!("{service}:{}", forward.port);
                 let only = self
@@ -143,11 +150,14 @@ fn notes(forward: &Forward) -> impl Iterator<Item = String> {
     ];
     let flags = flags.into_iter().filter(|(on, _)| *on);
     let weight = forward.weight.map(|weight| format!("weight {weight}"));
+    let mut steps: Vec<String> = forward.steps.iter().filter_map(Step::note).collect();
+    steps.dedup();
     protocol
         .map(str::to_owned)
         .into_iter()
         .chain(balance)
         .chain(weight)
+        .chain(steps)
         .chain(flags.map(|(_, text)| text.to_owned()))
 }
 

@@ -1,4 +1,4 @@
-//! Compiles the regular expressions of rules, within limits on their size.
+//! Compiles the regular expressions of labels, within limits on their size.
 
 use crate::normalize;
 use crate::route::HostPattern;
@@ -14,9 +14,9 @@ const MAX_LENGTH: usize = 1024;
 /// Maximum size of a compiled expression, and of the cache of each thread that uses it, in bytes.
 const MAX_SIZE: usize = 256 * 1024;
 
-/// A regular expression in a rule. As in Go, classes such as `\w` contain only ASCII characters.
+/// A regular expression. As in Go, classes such as `\w` contain only ASCII characters.
 #[derive(Clone, Debug)]
-pub struct Expression(Regex);
+pub struct Expression(pub(crate) Regex);
 
 impl Expression {
     /// Compiles an expression. The error states what is expected.
@@ -40,8 +40,13 @@ impl Expression {
     }
 
     /// Checks whether it matches anywhere in a text.
-    pub(crate) fn is_match(&self, text: impl AsRef<[u8]>) -> bool {
+    pub fn is_match(&self, text: impl AsRef<[u8]>) -> bool {
         self.0.is_match(text.as_ref())
+    }
+
+    /// Returns the first match.
+    pub fn find<'t>(&self, text: &'t [u8]) -> Option<&'t [u8]> {
+        self.0.find(text).map(|found| found.as_bytes())
     }
 
     /// Returns patterns that include every host name that it matches, by which it can be indexed.

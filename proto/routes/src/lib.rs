@@ -20,6 +20,7 @@ mod expression;
 mod fixture;
 #[cfg(test)]
 mod fixture_cluster;
+mod forward_auth;
 mod host_match;
 mod host_ownership;
 mod host_routes;
@@ -28,10 +29,12 @@ mod lookup;
 pub mod normalize;
 mod path_match;
 mod precedence;
-mod rank;
 mod proxied;
+mod rank;
 mod readings;
 mod route;
+mod step;
+mod substitution;
 mod table;
 
 pub use acme::{acme_hosts, acme_secret_name};
@@ -40,11 +43,14 @@ pub use conflicts::{Conflict, conflict};
 pub use context::{Context, EntryPoint, EntryPointError, Owner};
 pub use explain::{Explanation, Reason, Target, explain};
 pub use expression::Expression;
+pub use forward_auth::{AuthAddress, ForwardAuth, Forwarded, SignInPage};
 pub use host_ownership::foreign_host;
 pub use labels::{
-    Problem, Reading, is_route_label, label_with_extended_units, label_with_new_guards, ports,
-    read, secrets,
+    Problem, Reading, check_middlewares, is_route_label, label_with_extended_units,
+    label_with_new_guards, ports, read, secrets,
 };
 pub use rank::{Guard, Rank};
 pub use route::*;
+pub use step::*;
+pub use substitution::{Substitution, TooLong};
 pub use table::{Entry, Request, Table};

@@ -1,6 +1,7 @@
 //! Defines what orders Traefik's routers, and how strongly a route protects its requests.
 
 use crate::route::{Action, Forward, Route};
+use crate::step::Step;
 
 /// The place of a route among those of Traefik's routers. All routes of one router share it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,6 +72,9 @@ impl Forward {
         // Lists every field, so that a new kind of guard cannot be overlooked here.
         let Self {
             users,
+            steps,
+            task_as_host: _,
+            keep_path: _,
             port: _,
             protocol: _,
             balance: _,
@@ -87,6 +91,6 @@ impl Forward {
             timeouts: _,
             proxy_protocol: _,
         } = self;
-        users.is_some()
+        users.is_some() || steps.iter().any(Step::checks_clients)
     }
 }

@@ -5,6 +5,7 @@
 
 use crate::normalize;
 use crate::route::{Action, Dialect, Forward, Route};
+use crate::step::Step;
 use crate::table::{Entry, Request, Table};
 use std::sync::Arc;
 
@@ -156,20 +157,12 @@ fn guards_no_more(other: &Route, route: &Route) -> bool {
     }
 }
 
-/// Whether the route does anything to a request that is not known to leave its path alone.
+/// Whether the route changes the paths of some requests.
 fn may_rewrite(route: &Route) -> bool {
     let Action::Forward(forward) = &route.action else {
         return false;
     };
-    let rest = Forward {
-        upgrades: None,
-        request_headers: Vec::new(),
-        users: None,
-        rate_limit: None,
-        max_body: None,
-        ..guards(forward)
-    };
-    !forward.rewrites.is_empty() || rest != Forward::to(0)
+    !forward.rewrites.is_empty() || forward.steps.iter().any(|step| matches!(step, Step::Path(_)))
 }
 
 #[cfg(test)]

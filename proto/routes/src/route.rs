@@ -3,6 +3,7 @@
 use crate::condition::Condition;
 use crate::context::Owner;
 use crate::rank::Rank;
+use crate::step::Step;
 use ipnet::IpNet;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -260,6 +261,8 @@ pub struct Forward {
     pub per_service: bool,
     /// Paths where a connection may be upgraded (websockets); `None`: all.
     pub upgrades: Option<Vec<PathPattern>>,
+    /// Steps, in order. They come after `rate_limit`, and before all other settings.
+    pub steps: Vec<Step>,
     /// Path rewrites, in order.
     pub rewrites: Vec<Rewrite>,
     /// Host header for the tasks; `None`: the client's.
@@ -296,6 +299,7 @@ impl Forward {
             weight: None,
             per_service: false,
             upgrades: None,
+            steps: Vec::new(),
             rewrites: Vec::new(),
             host: None,
             task_as_host: false,

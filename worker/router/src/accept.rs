@@ -76,6 +76,7 @@ impl Shared {
                 access_log: true,
             },
             table: Table::default(),
+            services: Default::default(),
         };
         let certificates = Arc::new(ArcSwap::from_pointee(Certificates::default()));
         Ok(Self {

@@ -1,19 +1,23 @@
 //! Serves the requests of one connection.
 
+mod auth_server;
 mod client_connection;
 mod error;
 mod error_page;
+mod forward_auth;
 mod forwarded_headers;
 mod handle;
 mod http2_streams;
 mod limits;
 mod metered_io;
+mod passage;
 mod request_context;
 mod response_body;
 mod retry;
 mod route_backend;
 mod routes;
 mod send;
+mod steps;
 #[cfg(test)]
 mod tests;
 mod timers;

@@ -168,6 +168,7 @@ impl Services {
             revision: self.revision,
             settings: self.settings.clone()?,
             table: self.table.clone(),
+            services: self.served.iter().map(|(id, one)| (*id, one.service.clone())).collect(),
         })
     }
 

@@ -18,6 +18,8 @@ pub(crate) struct State {
     pub(crate) settings: HttpRouterRecord,
     /// All routes with their services.
     pub(crate) table: Table<Arc<RoutedService>>,
+    /// All services, including those that only forward authentication calls.
+    pub(crate) services: BTreeMap<ServiceId, Arc<RoutedService>>,
 }
 
 /// A service with routes.

@@ -124,11 +124,7 @@ fn row(service: &Service, route: &Route, ready: usize, problem: Option<String>) 
     let (place, conditions) = address.split_once(", ").unwrap_or((&address, ""));
     let place = place.split_once("://").map_or(place, |(_, place)| place);
     let target = route.target("");
-    let port = match &route.action {
-        Action::Forward(forward) => Some(forward.port),
-        Action::Passthrough(passthrough) => Some(passthrough.port),
-        Action::Redirect(_) | Action::Deny(_) | Action::Refuse(_) => None,
-    };
+    let port = route.port();
     // The service and its port have separate columns.
     let target = match port {
         Some(_) => target.split_once(", ").map_or("", |(_, notes)| notes),

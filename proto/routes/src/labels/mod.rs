@@ -16,6 +16,7 @@ mod weft;
 
 pub(crate) use address::Address;
 pub use extended_units::label_with_extended_units;
+pub use traefik::check_middlewares;
 
 pub use weft::new_guards::label_with_new_guards;
 
@@ -61,10 +62,9 @@ pub fn is_route_label(key: &str) -> bool {
 
 /// Parses a service's routes from its labels.
 pub fn read(labels: &BTreeMap<String, String>, context: &Context) -> Reading {
-    let ports = &context.ports;
     let mut reading = Reading::default();
     // In order of precedence.
-    weft::read(labels, ports, &mut reading);
+    weft::read(labels, context, &mut reading);
     let given =
         weft::beside::port(labels).map(|port| Context { ports: vec![port], ..context.clone() });
     let context = given.as_ref().unwrap_or(context);
@@ -74,7 +74,7 @@ pub fn read(labels: &BTreeMap<String, String>, context: &Context) -> Reading {
     docker_flow::read(labels, ports, &mut reading);
     traefik::read(labels, context, &mut reading);
     refusals::place(&mut reading);
-    weft::beside::apply(labels, &mut reading);
+    weft::beside::apply(labels, context, &mut reading);
     limits::check(&mut reading);
     overlaps::resolve(&mut reading);
     for route in &mut reading.routes {
@@ -104,7 +104,7 @@ pub fn secrets(reading: &Reading) -> BTreeSet<&str> {
 /// Returns the ports of the tasks that routes send requests to.
 pub fn ports(reading: &Reading) -> BTreeSet<u16> {
     let port = |route: &Route| match &route.action {
-        Action::Forward(forward) => Some(forward.port),
+        Action::Forward(forward) => Some(forward.port).filter(|port| *port != 0),
         Action::Passthrough(passthrough) => Some(passthrough.port),
         Action::Redirect(_) | Action::Deny(_) | Action::Refuse(_) => None,
     };

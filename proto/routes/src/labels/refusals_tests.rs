@@ -121,7 +121,9 @@ fn a_tcp_router_with_a_problem_refuses_connections_but_no_https_route() {
     let all = "weft.http.host=*.test\nweft.http.passthrough=true";
     let tcp = "traefik.tcp.routers.t.rule";
     for rule in ["HostSNI(`a.test`)", "HostSNI(`a.test`) && ClientIP(`10.0.0.1`)"] {
-        let broken = format!("{tcp}={rule}\ntraefik.tcp.routers.t.middlewares=lan");
+        let broken = format!(
+            "{tcp}={rule}\ntraefik.tcp.routers.t.tls=true\ntraefik.tcp.routers.t.middlewares=lan"
+        );
         Cluster::of(&[all, &broken]).check(&[("https://a.test", "1 refused"), ("a.test", "")]);
         Cluster::of(&["weft.http.host=a.test", &broken]).check(&[("https://a.test", "0 open")]);
     }

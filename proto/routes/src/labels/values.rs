@@ -209,6 +209,23 @@ pub(crate) fn changed_header(text: &str) -> Parsed<String> {
     }
 }
 
+/// Names of headers.
+pub(crate) fn header_names(text: &str) -> Parsed<Vec<HeaderName>> {
+    let read = |name: &str| name.parse().map_err(|_| "expected names of headers".to_owned());
+    list(text).map(read).collect()
+}
+
+/// Names of headers that routes may change.
+pub(crate) fn changed_headers(text: &str) -> Parsed<Vec<HeaderName>> {
+    list(text).try_for_each(|name| changed_header(name).map(drop))?;
+    header_names(text)
+}
+
+/// The value of a header; `None` if it is empty.
+pub(crate) fn optional_header_value(text: &str) -> Parsed<Option<HeaderValue>> {
+    Ok(header_value(text)?.parse().ok().filter(|_| !text.is_empty()))
+}
+
 /// The value of a header.
 pub(crate) fn header_value(text: &str) -> Parsed<String> {
     match HeaderValue::from_str(text) {

@@ -128,13 +128,13 @@ impl Users {
         }
     }
 
-    /// Checks the credentials of a request. `route` is the route's key.
+    /// Checks the credentials of a request, and returns the user's name. `route` is the route's key.
     pub(crate) async fn admit(
         &self,
         route: u64,
         headers: &HeaderMap,
         passwords: &PasswordCache,
-    ) -> Result<(), AuthError> {
+    ) -> Result<String, AuthError> {
         let (name, password) = credentials(headers).ok_or(AuthError::Unknown)?;
         let known = self.entries.get(&name);
         // An unknown user takes as long as a wrong password, to prevent user enumeration.
@@ -145,7 +145,7 @@ impl Users {
         } else {
             passwords.check(route, stored, &password).await?
         };
-        if valid && known.is_some() { Ok(()) } else { Err(AuthError::Unknown) }
+        if valid && known.is_some() { Ok(name) } else { Err(AuthError::Unknown) }
     }
 }
 

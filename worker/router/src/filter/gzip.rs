@@ -1,7 +1,6 @@
 //! Compresses responses as they stream through.
 
 use bytes::Bytes;
-use flate2::Compression;
 use flate2::write::GzEncoder;
 use http::{HeaderMap, HeaderValue, StatusCode, header};
 use http_body::{Body, Frame};
@@ -9,6 +8,7 @@ use std::error::Error;
 use std::io::Write;
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use weft_routes::Compression;
 
 /// Minimum body size to compress, in bytes. Smaller bodies are not worth it.
 const SIZE_MIN: u64 = 1_000;
@@ -29,7 +29,7 @@ pub(crate) struct Gzip {
 impl Default for Gzip {
     fn default() -> Self {
         Self {
-            encoder: Some(GzEncoder::new(Vec::new(), Compression::new(LEVEL))),
+            encoder: Some(GzEncoder::new(Vec::new(), flate2::Compression::new(LEVEL))),
             unflushed: false,
             trailers: None,
         }
@@ -96,6 +96,7 @@ impl Gzip {
 
 /// Decides whether to compress a response, and updates its headers if so.
 pub(crate) fn negotiate_gzip(
+    settings: &Compression,
     request: &HeaderMap,
     status: StatusCode,
     size: Option<u64>,
@@ -107,8 +108,8 @@ pub(crate) fn negotiate_gzip(
         && !headers.contains_key(header::CONTENT_RANGE)
         && !text(header::CACHE_CONTROL).is_some_and(|cache| cache.contains("no-transform"))
         && status != StatusCode::PARTIAL_CONTENT
-        && size.is_none_or(|size| size >= SIZE_MIN)
-        && is_text(kind);
+        && size.is_none_or(|size| size >= settings.min_size.unwrap_or(SIZE_MIN))
+        && is_compressed(settings, kind);
     if !fits {
         return false;
     }
@@ -131,10 +132,19 @@ pub(crate) fn negotiate_gzip(
     true
 }
 
-/// Returns true for compressible content types. Excludes gRPC and event streams, whose clients wait
+/// Returns true if responses with this `Content-Type` are compressed.
+fn is_compressed(settings: &Compression, kind: &str) -> bool {
+    let kind = kind.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
+    let included = match settings.included.as_slice() {
+        [] => is_text(&kind),
+        included => included.contains(&kind) && !kind.starts_with("application/grpc"),
+    };
+    included && !settings.excluded.contains(&kind)
+}
+
+/// Returns true for compressible media types. Excludes gRPC and event streams, whose clients wait
 /// for each event.
 fn is_text(kind: &str) -> bool {
-    let kind = kind.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
     let text = kind.starts_with("text/") && kind != "text/event-stream";
     let known = [
         "application/javascript",
@@ -147,7 +157,7 @@ fn is_text(kind: &str) -> bool {
         "image/svg+xml",
         "image/x-icon",
     ];
-    text || known.contains(&kind.as_str())
+    text || known.contains(&kind)
         || kind.starts_with("application/") && (kind.ends_with("+json") || kind.ends_with("+xml"))
 }
 
@@ -180,7 +190,8 @@ mod tests {
         for (name, value) in response {
             headers.insert(*name, value.parse().unwrap());
         }
-        let compressed = negotiate_gzip(&request, StatusCode::OK, size, &mut headers);
+        let compressed =
+            negotiate_gzip(&Compression::default(), &request, StatusCode::OK, size, &mut headers);
         (compressed, headers)
     }
 

@@ -60,6 +60,12 @@ impl HeaderOp {
         }
     }
 
+    /// Applies the changes to a request, and removes the headers that could be mistaken for theirs.
+    pub(crate) fn apply_to_request(changes: &[Self], headers: &mut HeaderMap) {
+        remove_headers(headers, |name| Self::are_shadowed_by(changes, name));
+        Self::apply(changes, headers);
+    }
+
     /// Applies the changes in order.
     pub(crate) fn apply(changes: &[Self], headers: &mut HeaderMap) {
         for change in changes {
@@ -70,6 +76,19 @@ impl HeaderOp {
         Self::for_each_added(changes, |name, value| {
             headers.append(name, value.clone());
         });
+    }
+}
+
+/// Removes a request header, also where it is spelled with `_` for `-` or the reverse.
+pub(crate) fn remove_header(headers: &mut HeaderMap, name: &HeaderName) {
+    remove_headers(headers, |other| is_alias(name, other));
+}
+
+/// Removes the headers that a predicate selects.
+pub(crate) fn remove_headers(headers: &mut HeaderMap, unwanted: impl Fn(&HeaderName) -> bool) {
+    let names: Vec<HeaderName> = headers.keys().filter(|name| unwanted(name)).cloned().collect();
+    for name in names {
+        headers.remove(name);
     }
 }
 

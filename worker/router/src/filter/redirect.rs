@@ -1,6 +1,6 @@
 //! Builds the `Location` of redirects.
 
-use weft_routes::{Redirect, Scheme};
+use weft_routes::{Redirect, Scheme, TooLong, UrlChange};
 
 /// Returns the default port of a scheme.
 fn default_port(scheme: Scheme) -> u16 {
@@ -36,6 +36,36 @@ pub(crate) fn to_https(host: &str, target: &str, port: u16) -> String {
         format!("https://{host}{target}")
     } else {
         format!("https://{host}:{port}{target}")
+    }
+}
+
+/// Returns the URL that a step redirects to; `None` if it leaves the request's URL as it is.
+/// `scheme` is the client's, and `port` that of the connection, which a proxy may have made.
+pub(crate) fn changed_url(
+    change: &UrlChange,
+    scheme: Scheme,
+    port: Scheme,
+    host: &str,
+    target: &str,
+) -> Result<Option<Vec<u8>>, TooLong> {
+    let url = |scheme, host: &str| format!("{}://{host}{target}", name(scheme)).into_bytes();
+    match change {
+        UrlChange::Scheme(to, port) => {
+            let old = host.strip_suffix(&format!(":{}", default_port(scheme))).unwrap_or(host);
+            let port = port.map(|port| format!(":{port}")).unwrap_or_default();
+            let new = format!("{}{port}", without_port(host));
+            Ok((*to != scheme || new != old).then(|| url(*to, &new)))
+        }
+        UrlChange::Substitute(substitution) => {
+            let old = url(scheme, host);
+            // Traefik matches the connection's URL, so labels may have been written for that.
+            let received = url(port, host);
+            let new = match substitution.apply(&received)?.filter(|new| *new != received) {
+                None if port != scheme => substitution.apply(&old)?,
+                new => new,
+            };
+            Ok(new.filter(|new| *new != old))
+        }
     }
 }
 

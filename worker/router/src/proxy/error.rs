@@ -23,6 +23,12 @@ pub(crate) enum ProxyError {
     Unauthorized(HeaderValue),
     /// The rate limit is exceeded. Holds the seconds until the client may retry.
     RateLimited(u64),
+    /// Too many requests of the same source are in progress.
+    Crowded,
+    /// The authentication server gave no usable answer, for this reason.
+    AuthFailed(&'static str),
+    /// The task's response exceeds the route's limit.
+    ResponseTooLarge,
     /// The request body exceeds the route's limit.
     TooLarge,
     /// The request body timed out.
@@ -53,7 +59,11 @@ impl ProxyError {
             ProxyError::Denied(status) => *status,
             ProxyError::Refused => StatusCode::SERVICE_UNAVAILABLE,
             ProxyError::Unauthorized(_) => StatusCode::UNAUTHORIZED,
-            ProxyError::RateLimited(_) => StatusCode::TOO_MANY_REQUESTS,
+            ProxyError::RateLimited(_) | ProxyError::Crowded => StatusCode::TOO_MANY_REQUESTS,
+            // As in Traefik.
+            ProxyError::AuthFailed(_) | ProxyError::ResponseTooLarge => {
+                StatusCode::INTERNAL_SERVER_ERROR
+            }
             ProxyError::TooLarge => StatusCode::PAYLOAD_TOO_LARGE,
             ProxyError::SlowClient => StatusCode::REQUEST_TIMEOUT,
             ProxyError::Busy | ProxyError::NoTask => StatusCode::SERVICE_UNAVAILABLE,
@@ -75,6 +85,9 @@ impl ProxyError {
             ProxyError::Refused => "refused",
             ProxyError::Unauthorized(_) => "unauthorized",
             ProxyError::RateLimited(_) => "rate-limit",
+            ProxyError::Crowded => "in-flight-limit",
+            ProxyError::AuthFailed(_) => "forward-auth",
+            ProxyError::ResponseTooLarge => "response-too-large",
             ProxyError::TooLarge => "too-large",
             ProxyError::SlowClient => "slow-client",
             ProxyError::Busy => "busy",
@@ -121,6 +134,18 @@ impl ProxyError {
             ProxyError::RateLimited(seconds) => (
                 "Too many requests",
                 format!("The service {service} will accept your next request in {seconds} s."),
+            ),
+            ProxyError::Crowded => (
+                "Too many requests",
+                format!("The service {service} accepts no more requests at the same time."),
+            ),
+            ProxyError::AuthFailed(why) => (
+                "The request could not be authenticated",
+                format!("The authentication server of {service} {why}."),
+            ),
+            ProxyError::ResponseTooLarge => (
+                "The response is too large",
+                format!("The response exceeds the size limit of the service {service}."),
             ),
             ProxyError::TooLarge => (
                 "The request is too large",

@@ -63,6 +63,9 @@ pub(crate) fn page(error: &ProxyError, context: &RequestContext) -> Response<Pay
         | ProxyError::NoRoute
         | ProxyError::Denied(_)
         | ProxyError::Refused
+        | ProxyError::Crowded
+        | ProxyError::AuthFailed(_)
+        | ProxyError::ResponseTooLarge
         | ProxyError::TooLarge
         | ProxyError::SlowClient
         | ProxyError::Unreachable

@@ -2,7 +2,7 @@
 
 use crate::balance::{pin, pin_value, sets_cookie};
 use crate::filter;
-use crate::filter::{AuthError, Gzip, HeaderOp};
+use crate::filter::{Gzip, HeaderOp};
 use crate::proxy::client_connection::Client;
 use crate::proxy::error::ProxyError;
 use crate::proxy::error_page::{page, text_response};
@@ -11,10 +11,11 @@ use crate::proxy::response_body::{Payload, ResponseBody, UpstreamBody};
 use crate::proxy::retry::Attempts;
 use crate::proxy::route_backend::{RouteAction, RouteBackend, Upstream};
 use crate::proxy::send::send_request;
+use crate::proxy::steps::{authenticate, redirect_response};
 use crate::proxy::tunnel::tunnel;
 use crate::proxy::upstream_request::{Upgrade, UpstreamRequest};
 use crate::upstream::{Transfer, UpstreamResponse};
-use http::header::{EXPECT, LOCATION, SET_COOKIE};
+use http::header::{EXPECT, SET_COOKIE};
 use http::{HeaderValue, Request, Response, StatusCode, Version};
 use http_body::Body;
 use hyper::body::Incoming;
@@ -22,7 +23,7 @@ use hyper::upgrade::OnUpgrade;
 use std::convert::Infallible;
 use std::rc::Rc;
 use std::time::Duration;
-use weft_routes::{Balance, Scheme};
+use weft_routes::{Balance, Compression, Scheme};
 
 /// Path prefix of ACME HTTP-01 challenges.
 const ACME_CHALLENGE_PREFIX: &str = "/.well-known/acme-challenge/";
@@ -55,6 +56,9 @@ fn finish(
         context.error = error.name();
         (page(&error, &context), None)
     });
+    if let Some(passage) = &mut context.passage {
+        passage.change_response(response.headers_mut());
+    }
     let id = response.headers_mut().entry(REQUEST_ID);
     id.or_insert_with(|| context.request_id.clone());
     context.set_status(response.status());
@@ -101,8 +105,16 @@ async fn respond(
         let Some(upstream) = backend.upstream() else {
             return Err(ProxyError::NoRoute);
         };
-        if !admitted.is_some_and(|admitted| Rc::ptr_eq(&admitted, backend)) {
-            admit(context, upstream, transfer).await?;
+        // A request that took long to be admitted must not start again with each new revision.
+        let same = |before: &Upstream| {
+            std::ptr::eq(before, upstream)
+                || before.key == upstream.key && before.forward == upstream.forward
+        };
+        if !admitted.as_ref().and_then(|admitted| admitted.upstream()).is_some_and(same)
+            && let Some(response) =
+                admit(context, upstream, found.path.as_deref(), transfer).await?
+        {
+            return Ok((response, None));
         }
         admitted = Some(backend.clone());
         let Some(target) = &found.target else {
@@ -116,9 +128,10 @@ async fn respond(
         let path = found.path.as_deref();
         let upgrade =
             Upgrade::of(&context.head, upstream, path.unwrap_or(context.head.uri.path()))?;
+        let changed = context.passage.as_ref().map(|passage| passage.path().to_owned());
         let upstream_request = UpstreamRequest {
             upstream,
-            path,
+            path: changed.as_deref().or(path),
             upgrade: &upgrade,
             transfer,
             is_retry: attempts.any(),
@@ -167,41 +180,37 @@ fn local_response(
             filter::location(redirect, context.origin.scheme, context.host(), target),
         ),
     };
-    let kind = "text/plain; charset=utf-8";
-    let mut response = text_response(status, &context.head, kind, format!("{location}\n"));
-    let location = HeaderValue::try_from(location)
-        .map_err(|_| ProxyError::Malformed("The redirect location is invalid."))?;
-    response.headers_mut().insert(LOCATION, location);
-    Ok(Some(response))
+    redirect_response(context, status, location.as_bytes()).map(Some)
 }
 
-/// Applies the route's rate limit, authentication and body size limit.
+/// Applies the route's rate limit, steps, authentication and body size limit. Returns the response
+/// if a step answers the request.
 async fn admit(
-    context: &RequestContext,
+    context: &mut RequestContext,
     upstream: &Upstream,
+    path: Option<&str>,
     transfer: Option<&Rc<Transfer>>,
-) -> Result<(), ProxyError> {
+) -> Result<Option<Response<Payload>>, ProxyError> {
     let forward = &upstream.forward;
-    let clients = &context.client.worker.clients;
+    context.passage = None;
     if let Some(limit) = &forward.rate_limit {
-        clients
-            .rate_limiter
+        let limiter = &context.client.worker.clients.rate_limiter;
+        limiter
             .admit(upstream.key, context.origin.client, limit)
             .map_err(ProxyError::RateLimited)?;
     }
+    // Boxed, so that these rare paths do not enlarge the future of every request.
+    if !forward.steps.is_empty()
+        && let Some(response) = Box::pin(upstream.steps.run(context, upstream, path)).await?
+    {
+        return Ok(Some(response));
+    }
     if let Some(users) = &upstream.users {
-        let passwords = &clients.passwords;
-        // Boxed, so that this rare path does not enlarge the future of every request.
-        Box::pin(users.admit(upstream.key, &context.head.headers, passwords)).await.map_err(
-            |refusal| match refusal {
-                AuthError::Unknown => ProxyError::Unauthorized(users.challenge.clone()),
-                AuthError::Busy => ProxyError::Busy,
-            },
-        )?;
+        Box::pin(authenticate(context, users, upstream.key, &context.head.headers)).await?;
     }
     match (forward.max_body, transfer) {
         (Some(bytes), Some(transfer)) if !transfer.limit(bytes) => Err(ProxyError::TooLarge),
-        _ => Ok(()),
+        _ => Ok(None),
     }
 }
 
@@ -238,6 +247,12 @@ fn client_response(
     let headers = response.headers_mut();
     filter::strip_response(headers);
     HeaderOp::apply(&upstream.response_headers, headers);
+    if let Some(passage) = &mut context.passage {
+        if size.is_some_and(|size| size > passage.max_response) {
+            return Err(ProxyError::ResponseTooLarge);
+        }
+        passage.change_response(headers);
+    }
     match upstream_request.upgrade {
         Upgrade::Header(to) if switched => {
             headers.insert(http::header::CONNECTION, HeaderValue::from_static("upgrade"));
@@ -251,9 +266,11 @@ fn client_response(
     }
     let headers = response.headers_mut();
     set_sticky_cookie(context, upstream, task, headers);
-    let compress = upstream.forward.compress
-        && !response.body().is_end_stream()
-        && filter::negotiate_gzip(&context.head.headers, status, size, response.headers_mut());
+    let compress = compression(context, upstream).is_some_and(|compression| {
+        let request = &context.head.headers;
+        !response.body().is_end_stream()
+            && filter::negotiate_gzip(compression, request, status, size, response.headers_mut())
+    });
     let response = response.map(|body| {
         Payload::Task(UpstreamBody {
             body,
@@ -263,6 +280,14 @@ fn client_response(
         })
     });
     Ok((response, upgraded))
+}
+
+/// Returns the settings for compressing a response; `None` if the route does not compress.
+fn compression<'a>(context: &'a RequestContext, upstream: &Upstream) -> Option<&'a Compression> {
+    static ALL_TEXT: Compression =
+        Compression { included: Vec::new(), excluded: Vec::new(), min_size: None };
+    let of_step = context.passage.as_ref().and_then(|passage| passage.compression.as_deref());
+    of_step.or(upstream.forward.compress.then_some(&ALL_TEXT))
 }
 
 /// Sets the sticky cookie, if the route has session affinity.

@@ -3,6 +3,7 @@
 use crate::exchange::Exchange;
 use crate::proxy::client_connection::Client;
 use crate::proxy::forwarded_headers::Origin;
+use crate::proxy::passage::Passage;
 use crate::proxy::route_backend::RouteBackend;
 use crate::upstream::ActiveRequest;
 use http::header::HOST;
@@ -29,6 +30,8 @@ pub(crate) struct RequestContext {
     pub(crate) request_id: HeaderValue,
     /// The route and service that matched.
     pub(crate) backend: Option<Rc<RouteBackend>>,
+    /// What the route's steps made of the request; `None` if it has none.
+    pub(crate) passage: Option<Box<Passage>>,
     /// The task that is handling the request.
     pub(crate) open: Option<ActiveRequest>,
     /// Response body bytes sent so far.
@@ -64,6 +67,7 @@ impl RequestContext {
             origin,
             request_id,
             backend: None,
+            passage: None,
             open: None,
             sent: 0,
             error: "",

@@ -2,6 +2,7 @@
 
 use crate::filter::Gzip;
 use crate::proxy::Timer;
+use crate::proxy::error::ProxyError;
 use crate::proxy::request_context::RequestContext;
 use crate::upstream::{Transfer, UpstreamResponse};
 use bytes::Bytes;
@@ -48,6 +49,19 @@ impl ResponseBody {
     /// `context` is `None` if the request is tracked elsewhere.
     pub(crate) fn new(payload: Payload, context: Option<Box<RequestContext>>) -> Self {
         Self { payload, context, timer: None, waits_for_client: false, ended: false }
+    }
+
+    /// Checks whether a frame would exceed the route's size limit, and records that.
+    fn exceeds_limit(&mut self, frame: &Frame<Bytes>) -> bool {
+        let (Payload::Task(_), Some(context)) = (&self.payload, &mut self.context) else {
+            return false;
+        };
+        let size = || context.sent + frame.data_ref().map_or(0, Bytes::len) as u64;
+        let exceeds = context.passage.as_ref().is_some_and(|passage| size() > passage.max_response);
+        if exceeds {
+            context.error = ProxyError::ResponseTooLarge.name();
+        }
+        exceeds
     }
 
     /// Accounts for a frame that is sent to the client.
@@ -108,6 +122,9 @@ impl Body for ResponseBody {
             },
         };
         match polled {
+            Poll::Ready(Some(Ok(frame))) if this.exceeds_limit(&frame) => {
+                Poll::Ready(Some(Err("the response exceeds the size limit".into())))
+            }
             Poll::Ready(Some(Ok(frame))) => {
                 this.record_frame(&frame);
                 Poll::Ready(Some(Ok(frame)))

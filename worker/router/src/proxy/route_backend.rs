@@ -4,6 +4,7 @@ use crate::balance;
 use crate::balance::pin;
 use crate::filter::{HeaderOp, Users};
 use crate::proxy::Worker;
+use crate::proxy::steps::Steps;
 use crate::state::RoutedService;
 use crate::upstream::{Target, Transport};
 use http::{HeaderMap, HeaderValue, StatusCode};
@@ -39,6 +40,7 @@ pub(crate) enum RouteAction {
 pub(crate) struct Upstream {
     pub(crate) forward: Forward,
     pub(crate) targets: Vec<Rc<Target>>,
+    pub(crate) steps: Steps,
     pub(crate) host: Option<HeaderValue>,
     pub(crate) request_headers: Vec<HeaderOp>,
     pub(crate) response_headers: Vec<HeaderOp>,
@@ -123,6 +125,7 @@ impl Upstream {
         let secret = |name: &String| service.secrets.get(name).map(|secret| secret.bytes());
         let cursor = usize::try_from(worker.random() >> 33).unwrap_or(0);
         Self {
+            steps: Steps::new(&forward.steps),
             host: host.and_then(|host| HeaderValue::from_str(host).ok()),
             request_headers: HeaderOp::read(&forward.request_headers),
             response_headers: HeaderOp::read(&forward.response_headers),

@@ -55,6 +55,11 @@ impl Routes {
         &self.state.settings
     }
 
+    /// Returns a service by its ID.
+    pub(crate) fn service(&self, id: weft_proto::ServiceId) -> Option<&RoutedService> {
+        self.state.services.get(&id).map(|service| &**service)
+    }
+
     /// Finds the route for a request and selects a task.
     pub(crate) fn find(
         self: Rc<Self>,

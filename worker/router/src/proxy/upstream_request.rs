@@ -138,6 +138,20 @@ fn each_header(
     upstream: &Upstream,
     mut put: impl FnMut(&HeaderName, &HeaderValue),
 ) -> Result<(), ProxyError> {
+    let Some(passage) = &context.passage else {
+        return client_headers(context, upstream.host.as_ref(), &upstream.request_headers, put);
+    };
+    passage.headers.iter().for_each(|(name, value)| put(name, value));
+    Ok(())
+}
+
+/// Calls `put` for each header of the client's request, as it is forwarded with these changes.
+pub(crate) fn client_headers(
+    context: &RequestContext,
+    new_host: Option<&HeaderValue>,
+    changes: &[HeaderOp],
+    mut put: impl FnMut(&HeaderName, &HeaderValue),
+) -> Result<(), ProxyError> {
     let original = &context.head.headers;
     let authority = context
         .head
@@ -147,13 +161,12 @@ fn each_header(
         .transpose()
         .map_err(|_| ProxyError::Malformed("The host is invalid."))?;
     let host = authority.as_ref().or_else(|| original.get(HOST));
-    let changes = &upstream.request_headers;
     let mut unless_replaced = |name: &HeaderName, value: &HeaderValue| {
         if !HeaderOp::replace(changes, name) {
             put(name, value);
         }
     };
-    if let Some(host) = upstream.host.as_ref().or(host) {
+    if let Some(host) = new_host.or(host) {
         unless_replaced(&HOST, host);
     }
     let origin = context.origin.as_told_by(context);

@@ -4,7 +4,7 @@ use crate::state::Backend;
 use crate::upstream::target::Target;
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::rc::Rc;
 use std::sync::Arc;
 use weft_proto::TaskId;
@@ -90,6 +90,22 @@ impl Pool {
         let entry = targets.entry((backend.task, transport.clone())).or_insert_with(|| Entry {
             target: Rc::new(Target::new(backend.clone(), transport.clone())),
             unused: false,
+        });
+        entry.target.clone()
+    }
+
+    /// Returns the target for a server outside the cluster. Its address serves as its task ID.
+    pub(crate) fn server(&self, addr: IpAddr, transport: &Rc<Transport>) -> Rc<Target> {
+        let task = TaskId::from_entropy(match addr {
+            IpAddr::V4(addr) => addr.to_ipv6_mapped().to_bits(),
+            IpAddr::V6(addr) => addr.to_bits(),
+        });
+        let mut targets = self.targets.borrow_mut();
+        let entry = targets.entry((task, transport.clone())).or_insert_with(|| {
+            let name = addr.to_string();
+            let backend = Backend { task, name, addr: Ipv4Addr::UNSPECIFIED, open: 0.into() };
+            let target = Target::new(Arc::new(backend), transport.clone());
+            Entry { target: Rc::new(target.at((addr, transport.port).into())), unused: false }
         });
         entry.target.clone()
     }

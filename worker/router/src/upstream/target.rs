@@ -140,6 +140,11 @@ impl Target {
         }
     }
 
+    /// Changes the address, which may then be an IPv6 one.
+    pub(crate) fn at(self, addr: SocketAddr) -> Self {
+        Self { addr, ..self }
+    }
+
     /// Returns the number of requests in flight to the task, across all threads.
     pub(crate) fn open_requests(&self) -> usize {
         self.backend.open.load(Ordering::Relaxed)

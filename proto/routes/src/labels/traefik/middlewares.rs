@@ -1,17 +1,28 @@
-//! Parses middlewares, which transform a router's requests and responses.
+//! Finds the middlewares of a router, and turns them into the steps of its route.
 
-use super::redirects::HostRedirect;
-use super::{Definitions, headers, local};
+mod errors;
+mod forward_auth;
+mod guards;
+mod limits;
+mod paths;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use guards::users;
+
+use super::{Definitions, Part, headers, redirects};
+use crate::context::Context;
 use crate::labels::keys::{Keys, Label, Report};
 use crate::labels::traefik::route_builder::RouteBuilder;
-use crate::labels::values;
-use crate::labels::values::Parsed;
-use crate::route::{HeaderChange, RateLimit, Rewrite, Scheme, Users};
-use std::time::Duration;
+use crate::labels::{Problem, Reading, values};
+use crate::route::{Dialect, Forward};
+use crate::substitution::Expressions;
+use std::collections::{BTreeMap, BTreeSet};
 
 const KEYS: &[&str] = &[
     "stripprefix.prefixes",
     "stripprefix.forceslash",
+    "stripprefixregex.regex",
     "addprefix.prefix",
     "replacepath.path",
     "replacepathregex.regex",
@@ -19,6 +30,7 @@ const KEYS: &[&str] = &[
     "redirectscheme.scheme",
     "redirectscheme.port",
     "redirectscheme.permanent",
+    "redirectscheme.forcepermanentredirect",
     "redirectregex.regex",
     "redirectregex.replacement",
     "redirectregex.permanent",
@@ -27,17 +39,46 @@ const KEYS: &[&str] = &[
     "basicauth.realm",
     "basicauth.removeheader",
     "basicauth.headerfield",
+    "forwardauth.address",
+    "forwardauth.trustforwardheader",
+    "forwardauth.authrequestheaders",
+    "forwardauth.authresponseheaders",
+    "forwardauth.authresponseheadersregex",
+    "forwardauth.addauthcookiestoresponse",
+    "forwardauth.authsigninurl",
+    "forwardauth.maxresponsebodysize",
+    "forwardauth.preservelocationheader",
+    "forwardauth.preserverequestmethod",
+    "forwardauth.forwardbody",
+    "forwardauth.tls.insecureskipverify",
+    "forwardauth.tls.ca",
+    "forwardauth.tls.cert",
+    "forwardauth.tls.key",
+    // These affect only Traefik's access log, forwardbody, and nothing at all.
+    "forwardauth.headerfield",
+    "forwardauth.maxbodysize",
+    "forwardauth.tls.caoptional",
     "headers.*",
     "ratelimit.average",
     "ratelimit.period",
     "ratelimit.burst",
     "ratelimit.sourcecriterion.*",
+    "ratelimit.redis.*",
+    "inflightreq.amount",
+    "inflightreq.sourcecriterion.*",
     "compress",
     "compress.*",
     "ipallowlist.sourcerange",
-    "ipallowlist.ipstrategy*",
+    "ipallowlist.rejectstatuscode",
+    "ipallowlist.ipstrategy",
+    "ipallowlist.ipstrategy.*",
     "ipwhitelist.sourcerange",
-    "ipwhitelist.ipstrategy*",
+    "ipwhitelist.ipstrategy",
+    "ipwhitelist.ipstrategy.*",
+    "errors.status",
+    "errors.statusrewrites.*",
+    "errors.service",
+    "errors.query",
     "chain.middlewares",
     "buffering.maxrequestbodybytes",
     "buffering.maxresponsebodybytes",
@@ -46,29 +87,19 @@ const KEYS: &[&str] = &[
     "buffering.memresponsebodybytes",
     "buffering.retryexpression",
     "retry.*",
-    "contenttype*",
+    "contenttype",
+    "contenttype.*",
     "digestauth.*",
-    "forwardauth.*",
-    "stripprefixregex.*",
     "circuitbreaker.*",
-    "inflightreq.*",
-    "errors.*",
     "passtlsclientcert.*",
     "grpcweb.*",
     "plugin.*",
 ];
 
-/// Unsupported middlewares, and their alternatives.
+/// Unsupported middlewares and options, and their alternatives.
 const UNSUPPORTED: &[(&str, &str)] = &[
     ("digestauth", "not supported: use basicauth with HTTPS"),
-    (
-        "forwardauth",
-        "not supported: authenticate in the service, or run a proxy service in front of it",
-    ),
-    ("stripprefixregex", "not supported: use stripprefix"),
     ("circuitbreaker", "not supported: failing tasks already receive no requests"),
-    ("inflightreq", "not supported: use ratelimit"),
-    ("errors", "not supported: serve error pages from the service"),
     ("passtlsclientcert", "not supported: client certificates are not verified"),
     ("grpcweb", "not supported: run a proxy for it as a service"),
     ("plugin", "not supported: plugins require Traefik"),
@@ -76,18 +107,41 @@ const UNSUPPORTED: &[(&str, &str)] = &[
         "basicauth.usersfile",
         "not supported: list the users here, or name a secret in weft.http.users",
     ),
-    (
-        "basicauth.headerfield",
-        "not supported: tasks can read the user from the Authorization header",
-    ),
-    ("ratelimit.sourcecriterion", "not supported: limits apply per client address"),
-    ("ipallowlist.ipstrategy", "not supported: set the trusted proxies with weft cluster update"),
-    ("ipwhitelist.ipstrategy", "not supported: set the trusted proxies with weft cluster update"),
-    ("buffering.maxresponsebodybytes", "not supported: only request bodies can be limited"),
+    ("forwardauth.tls.ca", "not supported: add the CA to the nodes' system certificates"),
+    ("forwardauth.tls.cert", "not supported: the router has no client certificate"),
+    ("forwardauth.tls.key", "not supported: the router has no client certificate"),
+    ("ratelimit.redis", "not supported: each node counts for itself"),
+];
+
+/// The keys that middlewares cannot do without. Without this check, a guard with a forgotten label
+/// would let everybody pass.
+const REQUIRED: &[&str] = &[
+    "basicauth.users",
+    "forwardauth.address",
+    "ipallowlist.sourcerange",
+    "ipwhitelist.sourcerange",
+    "errors.status",
+    "redirectscheme.scheme",
+    "redirectregex.regex",
+    "replacepathregex.regex",
 ];
 
 /// Maximum number of middlewares per router, including those in chains.
 const MAX_MIDDLEWARES: usize = 100;
+
+/// The provider of the middlewares in service labels.
+const SWARM: &str = "swarm";
+/// The provider of the cluster's middlewares.
+const FILE: &str = "file";
+
+/// What middlewares can refer to.
+struct Scope<'a> {
+    /// The middlewares of the service; `None` while those of the cluster are checked on their own.
+    own: Option<&'a BTreeMap<String, Part<'a>>>,
+    context: &'a Context,
+    patterns: &'a Expressions,
+    report: &'a Report,
+}
 
 /// Applies the middlewares that a label lists.
 pub(crate) fn apply(
@@ -96,164 +150,138 @@ pub(crate) fn apply(
     builder: &mut RouteBuilder,
     report: &Report,
 ) {
-    for name in values::list(list.value) {
-        builder.steps += 1;
-        if builder.steps > MAX_MIDDLEWARES {
-            let text = format!(
-                "expected at most {MAX_MIDDLEWARES} middlewares, and chains without cycles"
-            );
-            report.reject(list.name, text);
-            return;
+    let Definitions { middlewares, context, patterns, .. } = definitions;
+    Scope { own: Some(middlewares), context, patterns, report }.apply(list, SWARM, builder);
+    for (label, position, page) in std::mem::take(&mut builder.sign_in_pages) {
+        if !errors::attach(page, builder.forward.steps.get_mut(position..).unwrap_or_default()) {
+            report.reject(label, errors::UNSUPPORTED);
         }
-        let part = local(name)
-            .map(str::to_ascii_lowercase)
-            .and_then(|name| definitions.middlewares.get_key_value(&name));
-        let Some((own, part)) = part else {
-            let text = format!(
-                "the middleware {name} is not defined in this service's labels: define it here too"
-            );
-            report.reject(list.name, text);
+    }
+}
+
+/// Checks the middlewares of a cluster, whose keys are `NAME.KEY`. The services that they refer to
+/// need not exist yet.
+pub fn check_middlewares(middlewares: &BTreeMap<String, String>) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    let mut context = Context::default();
+    let mut names = BTreeSet::new();
+    for (key, value) in middlewares {
+        let lower = key.to_ascii_lowercase();
+        let is_name = |name: &str| {
+            !name.is_empty() && !name.contains(|c: char| "@,".contains(c) || c.is_whitespace())
+        };
+        let Some((name, rest)) = lower.split_once('.').filter(|(name, _)| is_name(name)) else {
+            problems.push(fatal(key, "expected NAME.KEY, as in auth.basicauth.users"));
             continue;
         };
-        let prefix = format!("traefik.http.middlewares.{own}.");
-        let keys = Keys::new(prefix, part.iter().copied(), KEYS, report);
-        one(&keys, builder);
-        if let Some(chain) = keys.get("chain.middlewares") {
-            apply(chain, definitions, builder, report);
+        names.insert(name.to_owned());
+        if context.middlewares.insert(format!("{name}@{FILE}.{rest}"), value.clone()).is_some() {
+            problems.push(fatal(key, "is set twice: keys are not case-sensitive"));
         }
     }
+    let report = Report::new(Dialect::Traefik);
+    for name in &names {
+        let patterns = &Expressions::default();
+        let scope = Scope { own: None, context: &context, patterns, report: &report };
+        scope.apply(Label { name, value: name }, FILE, &mut RouteBuilder::new(Forward::to(0)));
+    }
+    let mut reading = Reading::default();
+    report.finish(Vec::new(), &mut reading);
+    let as_written = |text: &str| text.replace(&format!("@{FILE}."), ".");
+    let found = reading.problems.iter();
+    problems.extend(found.map(|one| fatal(&as_written(&one.label), &as_written(&one.message))));
+    problems
 }
 
-fn one(keys: &Keys<'_>, builder: &mut RouteBuilder) {
-    for (key, text) in UNSUPPORTED {
-        keys.reject_all(&[key], text);
-        let below: Vec<_> = keys.below(key).collect();
-        for (_, label) in below {
-            keys.reject_label(label, *text);
+fn fatal(label: &str, message: &str) -> Problem {
+    Problem { label: label.to_owned(), message: message.to_owned(), fatal: true }
+}
+
+impl<'a> Scope<'a> {
+    /// Applies a list of middlewares. A name without a provider has that of the list.
+    fn apply(&self, list: Label<'_>, provider: &str, builder: &mut RouteBuilder) {
+        for written in values::list(list.value) {
+            builder.middlewares += 1;
+            if builder.middlewares > MAX_MIDDLEWARES {
+                let text = format!(
+                    "expected at most {MAX_MIDDLEWARES} middlewares, and chains without cycles"
+                );
+                self.report.reject(list.name, text);
+                return;
+            }
+            let lower = written.to_ascii_lowercase();
+            let (name, provider) = match lower.split_once('@') {
+                Some((name, "docker")) => (name, SWARM),
+                Some(both) => both,
+                None => (lower.as_str(), provider),
+            };
+            let Some(keys) = self.find(name, provider) else {
+                if self.own.is_some() || provider != SWARM {
+                    self.report.reject(list.name, missing(written, name, provider));
+                }
+                continue;
+            };
+            let position = builder.forward.steps.len();
+            let page = errors::read(&keys).map(|page| (keys.name("errors.query"), position, page));
+            builder.sign_in_pages.extend(page);
+            self.read(&keys, &mut builder.forward);
+            if let Some(chain) = keys.get("chain.middlewares") {
+                self.apply(chain, provider, builder);
+            }
         }
     }
-    paths(keys, builder);
-    redirects(keys, builder);
-    let forward = &mut builder.forward;
-    headers::read(keys, "headers", forward);
-    if let Some(entries) = keys.read_sensitive("basicauth.users", users) {
-        let realm = keys.get("basicauth.realm").map(|label| label.value.to_owned());
-        forward.users = Some(Users {
-            realm: realm.unwrap_or_else(|| Users::REALM.to_owned()),
-            entries,
-            secret: None,
-            plain: false,
-        });
-        if keys.flag("basicauth.removeheader") {
-            let change = HeaderChange::Remove("authorization".to_owned());
-            forward.request_headers.push(change);
+
+    /// Finds a middleware, first among the service's own.
+    fn find(&self, name: &str, provider: &str) -> Option<Keys<'a>> {
+        if let Some(part) = self.own.filter(|_| provider == SWARM).and_then(|own| own.get(name)) {
+            let prefix = format!("traefik.http.middlewares.{name}.");
+            return Some(Keys::new(prefix, part.iter().copied(), KEYS, self.report));
         }
+        let prefix = format!("{name}@{provider}.");
+        let part: Part<'a> = (self.context.middlewares.range(prefix.clone()..))
+            .map_while(|(name, value)| Some((name.strip_prefix(&prefix)?, Label { name, value })))
+            .collect();
+        (!part.is_empty()).then(|| Keys::new(prefix, part, KEYS, self.report))
     }
-    if let Some(limit) = rate_limit(keys) {
-        forward.rate_limit = Some(limit);
-    }
-    if let Some(size) = keys.read("buffering.maxrequestbodybytes", values::number::<u64>) {
-        forward.max_body = Some(size).filter(|size| *size > 0);
-    }
-    forward.compress |= keys.flag("compress") || keys.below("compress").next().is_some();
-    for key in ["ipallowlist.sourcerange", "ipwhitelist.sourcerange"] {
-        let Some(clients) = keys.read(key, values::networks) else {
-            continue;
-        };
-        if builder.clients.as_ref().is_some_and(|others| *others != clients) {
-            keys.reject(key, "expected one list of allowed networks per router: merge them");
+
+    /// Adds the steps of one middleware. Unlike in Traefik, it may be of several kinds at once.
+    fn read(&self, keys: &Keys<'_>, forward: &mut Forward) {
+        for (key, text) in UNSUPPORTED {
+            keys.reject_all(&[key], text);
+            for (_, label) in keys.below(key) {
+                keys.reject_label(label, *text);
+            }
         }
-        builder.clients = Some(clients);
+        for key in REQUIRED.iter().filter(|key| !keys.has(key)) {
+            let kind = key.split('.').next().unwrap_or_default();
+            if keys.below(kind).next().is_some() {
+                keys.reject(key, format!("missing: {kind} does not work without it"));
+            }
+        }
+        let steps = &mut forward.steps;
+        steps.extend(redirects::scheme(keys));
+        steps.extend(redirects::regex(keys, "redirectregex", self.patterns));
+        steps.extend(guards::allow_lists(keys));
+        steps.extend(limits::rate_limit(keys));
+        steps.extend(limits::in_flight_limit(keys));
+        steps.extend(guards::basic_auth(keys));
+        steps.extend(forward_auth::read(keys, self));
+        steps.extend(paths::read(keys, self.patterns));
+        steps.extend(headers::read(keys, "headers", self.patterns));
+        steps.extend(limits::compress(keys));
+        limits::buffering(keys, forward);
     }
 }
 
-/// `name:hash,...` as `htpasswd` writes it.
-pub(crate) fn users(text: &str) -> Parsed<Vec<String>> {
-    let entries: Vec<String> = values::list(text).map(str::to_owned).collect();
-    if !entries.is_empty() && entries.iter().all(|entry| entry.contains(':')) {
-        Ok(entries)
-    } else {
-        Err("expected USER:HASH,... as htpasswd writes it".to_owned())
-    }
-}
-
-fn rate_limit(keys: &Keys<'_>) -> Option<RateLimit> {
-    let average = keys.read("ratelimit.average", values::number::<u32>);
-    let period = keys.read("ratelimit.period", values::timeout_value);
-    let burst = keys.read("ratelimit.burst", values::number::<u32>);
-    average.filter(|average| *average > 0).map(|average| RateLimit {
-        average,
-        period: period.unwrap_or(Duration::from_secs(1)),
-        burst: burst.unwrap_or(1).max(1),
-    })
-}
-
-fn paths(keys: &Keys<'_>, builder: &mut RouteBuilder) {
-    let prefixes = |text: &str| values::list(text).map(values::path).collect::<Parsed<Vec<_>>>();
-    let strip = keys.read("stripprefix.prefixes", prefixes);
-    let add = keys.read("addprefix.prefix", values::path);
-    let replace = keys.read("replacepath.path", values::path);
-    let to = keys.get("replacepathregex.replacement").map(|label| label.value);
-    let regex = keys.read("replacepathregex.regex", |text| replaced(text, to.unwrap_or_default()));
-    let rewrites = &mut builder.forward.rewrites;
-    rewrites.extend(strip.map(Rewrite::StripPrefix));
-    rewrites.extend(add.map(|path| Rewrite::AddPrefix(path.trim_end_matches('/').to_owned())));
-    rewrites.extend(replace.map(Rewrite::Replace));
-    rewrites.extend(regex.into_iter().flatten());
-}
-
-/// Parses an expression that only replaces a prefix: `^/app/?(.*)` with `/${1}`.
-fn replaced(regex: &str, replacement: &str) -> Parsed<Vec<Rewrite>> {
-    let expected = || {
-        "expected an expression that only replaces a prefix, as in ^/app/(.*) with /$1; use \
-         stripprefix"
-            .to_owned()
+/// Says how to define a middleware that is missing.
+fn missing(written: &str, name: &str, provider: &str) -> String {
+    let remedy = match provider {
+        SWARM => format!(
+            "set traefik.http.middlewares.{name}.KEY=VALUE in the labels of this service, or of \
+             one that it may refer to"
+        ),
+        FILE => format!("run weft cluster update --http-middleware-add {name}.KEY=VALUE"),
+        _ => "only the providers docker, swarm and file are supported".to_owned(),
     };
-    let regex = regex.strip_prefix('^').map(|text| text.trim_end_matches('$'));
-    let from = ["/?(.*)", "/(.*)", "/(.+)"]
-        .iter()
-        .find_map(|tail| regex?.strip_suffix(tail))
-        .ok_or_else(expected)?;
-    let to = ["/$1", "/${1}"]
-        .iter()
-        .find_map(|tail| replacement.strip_suffix(tail))
-        .ok_or_else(expected)?;
-    let plain = |text: &str| !text.contains(|c| r"\^$*+?()[]{}|".contains(c));
-    if !plain(from) || !plain(to) || from.is_empty() {
-        return Err(expected());
-    }
-    let strip = Rewrite::StripPrefix(vec![values::path(from)?]);
-    let add = match to {
-        "" => None,
-        to => Some(Rewrite::AddPrefix(values::path(to)?)),
-    };
-    Ok([strip].into_iter().chain(add).collect())
-}
-
-/// Returns the redirect status that preserves the method, which Traefik uses for all but GET.
-pub(crate) fn status(permanent: bool) -> u16 {
-    if permanent { 308 } else { 307 }
-}
-
-fn redirects(keys: &Keys<'_>, builder: &mut RouteBuilder) {
-    let scheme = keys.read("redirectscheme.scheme", |text| match text {
-        "https" => Ok(Scheme::Https),
-        "http" => Ok(Scheme::Http),
-        _ => Err("expected http or https".to_owned()),
-    });
-    if let Some(scheme) = scheme {
-        builder.scheme = Some((scheme, status(keys.flag("redirectscheme.permanent"))));
-    }
-    if keys.get("redirectscheme.port").is_some_and(|label| !["80", "443"].contains(&label.value)) {
-        keys.reject(
-            "redirectscheme.port",
-            "expected 80 or 443: redirects go to the router's own ports",
-        );
-    }
-    let to = keys.get("redirectregex.replacement").map(|label| label.value);
-    let status = status(keys.flag("redirectregex.permanent"));
-    let parse = |text: &str| HostRedirect::parse(text, to.unwrap_or_default(), status);
-    if let Some(step) = keys.read("redirectregex.regex", parse) {
-        builder.add_host_redirect(step, status);
-    }
+    format!("the middleware {written} is not defined: {remedy}")
 }

@@ -15,10 +15,13 @@ mod tcp;
 mod transports;
 mod version1;
 
+pub use middlewares::check_middlewares;
+
 use super::keys::{Label, Report, nearest};
 use super::{Labels, Reading, values};
 use crate::context::Context;
 use crate::route::Dialect;
+use crate::substitution::Expressions;
 use std::collections::BTreeMap;
 
 pub(crate) const PREFIX: &str = "traefik.";
@@ -44,6 +47,7 @@ struct Definitions<'a> {
     /// Labels that seem to be a router's, but are misspelled before its name: with their problems.
     misspelled: BTreeMap<&'a str, String>,
     context: &'a Context,
+    patterns: Expressions,
     transports: Option<transports::Transports<'a>>,
 }
 
@@ -103,6 +107,8 @@ fn definitions<'a>(
         default_tls: false,
         misspelled: BTreeMap::new(),
         context,
+        patterns: Expressions::default(),
+        transports: None,
     };
     for (key, label) in own {
         let lower = key.to_ascii_lowercase();

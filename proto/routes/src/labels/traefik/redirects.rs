@@ -1,101 +1,50 @@
-//! Parses `redirectregex` if it only changes the scheme or the host name.
+//! Parses the middlewares that redirect.
 
-use crate::labels::values::Parsed;
-use crate::normalize;
-use crate::route::{Redirect, Scheme};
+use crate::labels::keys::Keys;
+use crate::labels::values;
+use crate::route::Scheme;
+use crate::step::{Step, UrlChange, UrlRedirect};
+use crate::substitution::{Expressions, Substitution};
+use http::StatusCode;
 
-/// Redirects host names with a given prefix to other host names.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct HostRedirect {
-    /// Applies only to requests with this scheme.
-    pub(crate) from: Option<Scheme>,
-    /// Prefix of the host name; the full name if it ends with a slash.
-    prefix: String,
-    to: Scheme,
-    /// Replacement for the prefix.
-    replacement_prefix: String,
-    status: u16,
+/// Parses `redirectscheme`.
+pub(crate) fn scheme(keys: &Keys<'_>) -> Option<Step> {
+    let (scheme, default_port) = keys.read("redirectscheme.scheme", |text| match text {
+        "https" => Ok((Scheme::Https, 443)),
+        "http" => Ok((Scheme::Http, 80)),
+        _ => Err("expected http or https".to_owned()),
+    })?;
+    let port = keys.read("redirectscheme.port", values::port).filter(|port| *port != default_port);
+    let change = UrlChange::Scheme(scheme, port);
+    Some(Step::Redirect(if keys.flag("redirectscheme.forcepermanentredirect") {
+        let status = StatusCode::PERMANENT_REDIRECT;
+        UrlRedirect { change, get_status: status, status }
+    } else {
+        UrlRedirect::new(change, keys.flag("redirectscheme.permanent"))
+    }))
 }
 
-impl HostRedirect {
-    /// Parses an expression like `^https?://www\.example\.com/(.*)` and its replacement, like
-    /// `https://example.com/${1}`.
-    pub(crate) fn parse(regex: &str, replacement: &str, status: u16) -> Parsed<Self> {
-        let expected = || {
-            "expected an expression that only changes the scheme or the host, as in \
-             ^https?://www\\.example\\.com/(.*) with https://example.com/${1}"
-                .to_owned()
-        };
-        let regex = regex.trim_start_matches('^').trim_end_matches('$');
-        let from = [
-            ("https?://", None),
-            ("http(s)?://", None),
-            ("(https?)://", None),
-            ("http://", Some(Scheme::Http)),
-            ("https://", Some(Scheme::Https)),
-        ];
-        let (rest, from) = from
-            .into_iter()
-            .find_map(|(text, scheme)| Some((regex.strip_prefix(text)?, scheme)))
-            .ok_or_else(expected)?;
-        // Earlier capture groups count too.
-        let number = 1 + regex
-            .len()
-            .checked_sub(rest.len())
-            .map_or(0, |end| regex.get(..end).unwrap_or_default().matches('(').count());
-        let rest = rest.replace("\\.", ".").replace("\\/", "/").replace("\\-", "-");
-        let tails = ["?(.*)", "(.*)", "(.+)"];
-        let prefix = tails.iter().find_map(|tail| rest.strip_suffix(tail)).ok_or_else(expected)?;
-        let (to, target) = match replacement.split_once("://") {
-            Some(("http", target)) => (Scheme::Http, target),
-            Some(("https", target)) => (Scheme::Https, target),
-            _ => return Err(expected()),
-        };
-        let groups = [format!("${{{number}}}"), format!("${number}")];
-        let replacement_prefix = groups
-            .iter()
-            .find_map(|group| target.strip_suffix(group.as_str()))
-            .ok_or_else(expected)?;
-        let plain = |text: &str| {
-            let name = text.strip_suffix('/').unwrap_or(text);
-            let dotted = name.strip_suffix('.').unwrap_or(name);
-            normalize::host(dotted).is_ok() && !text.starts_with('/')
-        };
-        let whole = prefix.ends_with('/') == replacement_prefix.ends_with('/');
-        if whole && plain(prefix) && plain(replacement_prefix) {
-            Ok(Self {
-                from,
-                prefix: prefix.to_ascii_lowercase(),
-                to,
-                replacement_prefix: replacement_prefix.to_owned(),
-                status,
-            })
-        } else {
-            Err(expected())
-        }
-    }
+/// Returns a redirect to the default port of a scheme.
+pub(crate) fn to_scheme(scheme: Scheme, permanent: bool) -> Step {
+    Step::Redirect(UrlRedirect::new(UrlChange::Scheme(scheme, None), permanent))
+}
 
-    /// Returns the target scheme, if that is all the redirect changes, for every host.
-    pub(crate) fn scheme_only(&self) -> Option<Scheme> {
-        (self.prefix.is_empty() && self.replacement_prefix.is_empty()).then_some(self.to)
-    }
+/// Parses `regex`, `replacement` and `permanent` below `group`.
+pub(crate) fn regex(keys: &Keys<'_>, group: &str, patterns: &Expressions) -> Option<Step> {
+    let change = UrlChange::Substitute(substitution(keys, group, patterns)?);
+    Some(Step::Redirect(UrlRedirect::new(change, keys.flag(&format!("{group}.permanent")))))
+}
 
-    /// Returns the redirect for a host name; `None` if the expression does not match or would loop.
-    pub(crate) fn apply(&self, host: &str) -> Option<Redirect> {
-        let target = match self.prefix.strip_suffix('/') {
-            Some(name) if name == host => self.replacement_prefix.trim_end_matches('/').to_owned(),
-            Some(_) => return None,
-            None => format!("{}{}", self.replacement_prefix, host.strip_prefix(&self.prefix)?),
-        };
-        let same = target == host;
-        if same && self.from.is_none_or(|from| from == self.to) {
-            return None;
-        }
-        Some(Redirect {
-            status: self.status,
-            scheme: Some(self.to),
-            host: Some(target).filter(|_| !same),
-            path: None,
-        })
+/// Parses `regex` and `replacement` below `group`.
+pub(crate) fn substitution(
+    keys: &Keys<'_>,
+    group: &str,
+    patterns: &Expressions,
+) -> Option<Substitution> {
+    let pattern = keys.read(&format!("{group}.regex"), |text| patterns.parse(text))?;
+    let key = format!("{group}.replacement");
+    if !keys.has(&key) {
+        return Substitution::new(pattern, "").ok();
     }
+    keys.read(&key, |text| Substitution::new(pattern, &values::header_value(text)?))
 }

@@ -1,87 +1,64 @@
-//! Accumulates the effects of a router's middlewares, and builds its routes.
+//! Accumulates the steps of a router's middlewares, and builds its routes.
 
-use super::redirects::HostRedirect;
-use crate::route::{Action, Forward, HostPattern, Redirect, Route, Scheme};
-use ipnet::IpNet;
+use crate::forward_auth::SignInPage;
+use crate::route::{Action, Forward, HeaderChange, Route};
+use crate::step::{AllowList, ClientAddress, Step};
+use http::StatusCode;
 
 /// The effects of the middlewares so far.
 #[derive(Clone, Debug)]
 pub(crate) struct RouteBuilder {
-    /// Forwarding settings.
+    /// Forwarding settings. Port 0 stands for `noop@internal`, which has no tasks.
     pub(crate) forward: Forward,
-    /// Allowed client networks; `None`: all.
-    pub(crate) clients: Option<Vec<IpNet>>,
-    /// Redirects all requests to this scheme, with this status.
-    pub(crate) scheme: Option<(Scheme, u16)>,
-    /// Redirects from some host names to others.
-    pub(crate) host_redirects: Vec<HostRedirect>,
     /// Number of middlewares applied so far.
-    pub(crate) steps: usize,
+    pub(crate) middlewares: usize,
+    /// Pages for a later step, each with its label and the number of steps before it.
+    pub(crate) sign_in_pages: Vec<(String, usize, SignInPage)>,
 }
 
 impl RouteBuilder {
     pub(crate) fn new(forward: Forward) -> Self {
-        Self { forward, clients: None, scheme: None, host_redirects: Vec::new(), steps: 0 }
+        Self { forward, middlewares: 0, sign_in_pages: Vec::new() }
+    }
+
+    /// Checks whether a middleware redirects some requests.
+    pub(crate) fn redirects(&self) -> bool {
+        self.forward.steps.iter().any(|step| matches!(step, Step::Redirect(_)))
     }
 
     /// Builds a router's routes from `route`, which has its match conditions.
     pub(crate) fn routes(&self, mut route: Route) -> Vec<Route> {
-        route.action = Action::Forward(Box::new(self.forward.clone()));
+        let mut forward = self.forward.clone();
+        // It is also the name that the certificates of HTTPS tasks must have.
+        forward.host = forward.steps.iter().rev().find_map(new_host).or(forward.host);
+        if forward.port == 0 {
+            // What Traefik's `noop@internal` answers.
+            forward.steps.push(Step::Deny(StatusCode::IM_A_TEAPOT));
+        }
         let mut routes = Vec::new();
-        for step in &self.host_redirects {
-            for host in route.matches.hosts.clone() {
-                let HostPattern::Exact(name) = &host else {
-                    continue;
-                };
-                let Some(redirect) = step.apply(name) else {
-                    continue;
-                };
-                let mut moved = route.instead(Action::Redirect(redirect));
-                moved.matches.hosts = vec![host.clone()];
-                moved.matches.scheme = moved.matches.scheme.or(step.from);
-                routes.push(moved);
-                // A host that is redirected on both schemes never reaches the tasks.
-                if step.from.is_none() {
-                    route.matches.hosts.retain(|other| *other != host);
-                    if route.matches.hosts.is_empty() {
-                        return routes;
-                    }
-                }
-            }
-        }
-        if let Some((to, status)) = self.scheme {
-            let answer =
-                Action::Redirect(Redirect { status, scheme: Some(to), host: None, path: None });
-            let plain = route.tls.is_none().then_some(Scheme::Http);
-            match route.matches.scheme.or(plain) {
-                Some(from) if from == to => {}
-                Some(_) => {
-                    routes.push(route.instead(answer));
-                    return routes;
-                }
-                None => {
-                    let mut other = route.instead(answer);
-                    other.matches.scheme = Some(to.other());
-                    routes.push(other);
-                }
-            }
-        }
-        if let Some(clients) = &self.clients {
+        // An allow list that comes first is a condition, so `route explain` can name its verdict.
+        if let Some(Step::AllowClients(list)) = forward.steps.first()
+            && let AllowList { networks, address: ClientAddress::Origin, status } = list
+            && route.matches.clients.is_empty()
+        {
             // The route itself has one more condition, so this one matches the remaining clients.
-            routes.push(route.instead(Action::Deny(403)));
-            route.matches.clients.clone_from(clients);
+            routes.push(route.instead(Action::Deny(status.as_u16())));
+            route.matches.clients.clone_from(networks);
+            forward.steps.remove(0);
         }
+        route.action = Action::Forward(Box::new(forward));
         routes.push(route);
         routes
     }
 }
 
-impl RouteBuilder {
-    /// Adds a redirect that changes the host name, or only the scheme.
-    pub(crate) fn add_host_redirect(&mut self, step: HostRedirect, status: u16) {
-        match step.scheme_only() {
-            Some(scheme) => self.scheme = Some((scheme, status)),
-            None => self.host_redirects.push(step),
-        }
-    }
+/// Returns the `Host` header that a step sets.
+fn new_host(step: &Step) -> Option<String> {
+    let Step::Headers { request, .. } = step else {
+        return None;
+    };
+    request.iter().find_map(|change| match change {
+        HeaderChange::Set(name, value) if name == "host" => Some(value.clone()),
+        HeaderChange::Set(..) | HeaderChange::Add(..) | HeaderChange::Remove(_) => None,
+    })
 }

@@ -9,9 +9,7 @@ use crate::labels::keys::{Keys, Report};
 use crate::labels::traefik::route_builder::RouteBuilder;
 use crate::labels::{Reading, values};
 use crate::rank::Guard;
-use crate::route::{
-    Action, Certificate, Dialect, Forward, HostPattern, Matches, Route, Scheme, Tls,
-};
+use crate::route::{Certificate, Dialect, Forward, HostPattern, Matches, Route, Scheme, Tls};
 
 const KEYS: &[&str] = &[
     "rule",
@@ -78,23 +76,13 @@ fn router(
     if let Some(list) = keys.get("middlewares") {
         middlewares::apply(list, definitions, &mut builder, report);
     }
-    alternatives.iter().for_each(|matches| check(keys, matches, &builder));
     check_options(keys);
     let placement = place(name, keys, definitions, placement::guard(&builder), report);
     let routes = placement.routes(&alternatives, &builder, report, |matches| tls(keys, matches));
-    let forwards = |route: &Route| matches!(route.action, Action::Forward(_));
-    if nowhere && report.is_clean() && routes.iter().any(forwards) {
+    if nowhere && report.is_clean() && !builder.redirects() {
         keys.reject("service", "noop@internal serves nothing: add a middleware that redirects");
     }
     routes
-}
-
-/// Rejects incompatible combinations of a router's rule and middlewares.
-pub(crate) fn check(keys: &Keys<'_>, matches: &Matches, builder: &RouteBuilder) {
-    let named = |host: &HostPattern| matches!(host, HostPattern::Exact(_));
-    if !builder.host_redirects.is_empty() && !matches.hosts.iter().all(named) {
-        keys.reject("rule", "expected full host names where a redirect changes them");
-    }
 }
 
 /// A router with TLS matches only HTTPS. One without matches the ports of its entry points: it

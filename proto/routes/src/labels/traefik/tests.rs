@@ -2,7 +2,6 @@ use super::*;
 use crate::fixture::{read, *};
 use crate::route::*;
 use proptest::prelude::*;
-use std::time::Duration;
 
 const HOST: (&str, &str) = ("traefik.http.routers.app.rule", "Host(`a.example`)");
 const PORT: (&str, &str) = ("traefik.http.services.app.loadbalancer.server.port", "80");
@@ -10,16 +9,6 @@ const PORT: (&str, &str) = ("traefik.http.services.app.loadbalancer.server.port"
 /// Returns the route descriptions for a router with this rule.
 fn ruled(rule: &str) -> Vec<String> {
     lines(&[("traefik.http.routers.app.rule", rule), PORT])
-}
-
-/// Returns the forwarding settings with one middleware.
-fn through(key: &str, value: &str) -> Forward {
-    forward(&[
-        HOST,
-        PORT,
-        ("traefik.http.routers.app.middlewares", "m@docker"),
-        (&format!("traefik.http.middlewares.m.{key}"), value),
-    ])
 }
 
 #[test]
@@ -152,69 +141,6 @@ fn routers_find_their_service() {
 }
 
 #[test]
-fn middlewares_change_paths_headers_and_limits() {
-    let strip = Rewrite::StripPrefix(vec!["/a".to_owned(), "/b".to_owned()]);
-    assert_eq!(through("stripprefix.prefixes", "/a,/b").rewrites, [strip]);
-    assert_eq!(through("addprefix.prefix", "/a").rewrites, [Rewrite::AddPrefix("/a".to_owned())]);
-    assert_eq!(through("replacepath.path", "/a").rewrites, [Rewrite::Replace("/a".to_owned())]);
-    let users = through("basicauth.users", "test:$apr1$H6uskkkW$x").users.unwrap();
-    assert_eq!((users.entries.len(), users.plain), (1, false));
-    let limit = through("ratelimit.average", "100").rate_limit.unwrap();
-    assert_eq!((limit.average, limit.burst, limit.period), (100, 1, Duration::from_secs(1)));
-    assert!(through("compress", "true").compress);
-    assert_eq!(through("buffering.maxRequestBodyBytes", "2000000").max_body, Some(2_000_000));
-    let set = |name: &str, value: &str| [HeaderChange::Set(name.to_owned(), value.to_owned())];
-    let custom = through("headers.customrequestheaders.X-Script-Name", "test");
-    assert_eq!(custom.request_headers, set("x-script-name", "test"));
-    let gone = through("headers.customresponseheaders.Server", "").response_headers;
-    assert_eq!(gone, [HeaderChange::Remove("server".to_owned())]);
-    let host = through("headers.customrequestheaders.Host", "inner").host;
-    assert_eq!(host.as_deref(), Some("inner"));
-    let careful = [
-        ("framedeny", "true", set("x-frame-options", "DENY")),
-        ("contenttypenosniff", "true", set("x-content-type-options", "nosniff")),
-        ("referrerpolicy", "same-origin", set("referrer-policy", "same-origin")),
-        ("stsseconds", "60", set("strict-transport-security", "max-age=60")),
-    ];
-    for (key, value, expected) in careful {
-        assert_eq!(through(&format!("headers.{key}"), value).response_headers, expected);
-    }
-}
-
-#[test]
-fn middlewares_redirect() {
-    let redirected = |more: &[(&str, &str)]| {
-        let mut labels = vec![PORT, ("traefik.http.routers.app.middlewares", "m")];
-        labels.extend(more);
-        lines(&labels)
-    };
-    let to_https = ("traefik.http.middlewares.m.redirectscheme.scheme", "https");
-    let plain = ("traefik.http.routers.app.entrypoints", "web");
-    let line = "http://a.example -> redirect to https://(same host)";
-    assert_eq!(redirected(&[HOST, plain, to_https]), [line]);
-    let www = ("traefik.http.routers.app.rule", "Host(`a.example`, `www.a.example`)");
-    let from = "traefik.http.middlewares.m.redirectregex.regex";
-    let to = "traefik.http.middlewares.m.redirectregex.replacement";
-    let expected =
-        ["http://www.a.example -> redirect to https://a.example", "http://a.example -> web:80"];
-    for (regex, replacement) in [
-        (r"^https?://www\.a\.example/(.*)", "https://a.example/${1}"),
-        (r"^https?://www\.(.+)$", "https://$1"),
-    ] {
-        assert_eq!(redirected(&[www, (from, regex), (to, replacement)]), expected, "{regex}");
-    }
-    assert_eq!(redirected(&[HOST, plain, (from, "^http://(.*)"), (to, "https://$1")]), [line]);
-    let labels = [
-        HOST,
-        PORT,
-        ("traefik.http.routers.app.middlewares", "m"),
-        (from, "^/a/([0-9]+)"),
-        (to, "/$1"),
-    ];
-    assert_rejected(&labels, from, "only changes the scheme or the host");
-}
-
-#[test]
 fn only_allowed_networks_reach_the_tasks() {
     for name in ["ipallowlist", "ipwhitelist"] {
         let key = format!("traefik.http.middlewares.m.{name}.sourcerange");
@@ -229,33 +155,6 @@ fn only_allowed_networks_reach_the_tasks() {
             "http://a.example, from 10.0.0.0/8 -> web:80",
         ];
         assert_eq!(found, expected);
-    }
-}
-
-#[test]
-fn chains_join_middlewares_and_missing_ones_close_the_route() {
-    let used = "traefik.http.routers.app.middlewares";
-    let chain = "traefik.http.middlewares.all.chain.middlewares";
-    let strip = ("traefik.http.middlewares.s.stripprefix.prefixes", "/a");
-    let users = ("traefik.http.middlewares.Auth.basicauth.users", "a:b");
-    let joined = forward(&[HOST, PORT, (used, "all"), (chain, "auth,s@swarm"), strip, users]);
-    assert!(joined.users.is_some() && joined.rewrites.len() == 1);
-    assert_rejected(&[HOST, PORT, (used, "all"), (chain, "all")], chain, "without cycles");
-    assert_rejected(
-        &[HOST, PORT, (used, "auth@file")],
-        used,
-        "auth@file is not defined in this service's labels",
-    );
-    let missing = [
-        "forwardauth.address",
-        "digestauth.users",
-        "inflightreq.amount",
-        "plugin.x.y",
-        "headers.allowedhosts",
-    ];
-    for key in missing {
-        let label = format!("traefik.http.middlewares.m.{key}");
-        assert_rejected(&[HOST, PORT, (used, "m"), (&label, "x")], &label, "not supported");
     }
 }
 
@@ -328,7 +227,11 @@ fn a_tcp_router_that_needs_its_own_port_leaves_the_http_routers_alone() {
             ("traefik.tcp.services.ssh.loadbalancer.server.port", "22"),
         ];
         let reading = read(&[&https[..], &tcp].concat());
-        assert_eq!(reading.routes, routes(&https), "{rule}");
+        // An unknown entry point may be the HTTPS port, so the router's own name is refused there.
+        let own = [HostPattern::Exact("ssh.example".to_owned())];
+        let mut others = reading.routes.clone();
+        others.retain(|route| !(route.refuses() && route.matches.hosts == own));
+        assert_eq!(others, routes(&https), "{rule}");
         let [problem] = &reading.problems[..] else { panic!("{reading:?}") };
         assert!(problem.label.contains(".ssh.") && problem.message.contains(remedy), "{problem}");
     }
@@ -355,7 +258,7 @@ fn version_1_has_frontends() {
     ));
     let headers = with("frontend.headers.customResponseHeaders", "X-A:1||X-B:2").response_headers;
     assert_eq!(headers.len(), 2);
-    assert_eq!(with("frontend.headers.frameDeny", "true").response_headers.len(), 1);
+    assert_eq!(with("frontend.headers.frameDeny", "true").steps.len(), 1);
     let listed = [
         port,
         ("traefik.frontend.rule", "Host:a"),
@@ -397,6 +300,5 @@ proptest! {
         if let Ok(alternatives) = conditions::read(&rule) {
             prop_assert!(!alternatives.is_empty());
         }
-        let _ = redirects::HostRedirect::parse(&rule, &rule, 301);
     }
 }

@@ -4,12 +4,10 @@ use super::conditions::Alternatives;
 use super::entry_points::EntryPoints;
 use super::grammar::Rule;
 use super::matchers::Syntax;
-use super::middlewares::{status, users};
+use super::middlewares::users;
 use super::placement::{BOTH, Placement};
-use super::redirects::HostRedirect;
-use super::routers::check;
 use super::services::protocol;
-use super::{Part, entry_points, headers, placement};
+use super::{Part, entry_points, headers, placement, redirects};
 use crate::context::Context;
 use crate::labels::keys::{Keys, Label, Report};
 use crate::labels::traefik::route_builder::RouteBuilder;
@@ -20,6 +18,9 @@ use crate::route::{
     Balance, Certificate, Dialect, Forward, HeaderChange, HostPattern, Matches, Protocol, Rewrite,
     Route, Scheme, StickyCookie, Tls, Users,
 };
+use crate::step::{AllowList, ClientAddress, Step};
+use crate::substitution::Expressions;
+use http::StatusCode;
 use std::collections::BTreeMap;
 
 const KEYS: &[&str] = &[
@@ -72,10 +73,7 @@ const KEYS: &[&str] = &[
 
 /// Unsupported labels, and their alternatives.
 const UNSUPPORTED: &[(&str, &str)] = &[
-    (
-        "frontend.auth.forward",
-        "not supported: authenticate in the service, or run a proxy service in front of it",
-    ),
+    ("frontend.auth.forward", "not supported: use the forwardauth middleware of later versions"),
     ("frontend.auth.digest", "not supported: use frontend.auth.basic.users with HTTPS"),
     (
         "frontend.auth.headerfield",
@@ -116,10 +114,11 @@ pub(crate) fn read<'a>(own: &[(&'a str, Label<'a>)], context: &Context, reading:
     if !own.iter().any(|(key, _)| has(key)) {
         return;
     }
+    let patterns = Expressions::default();
     for (name, part) in segments(own) {
         let report = Report::new(Dialect::Traefik);
         let keys = Keys::new("traefik.".to_owned(), part, KEYS, &report);
-        let routes = segment(&name, &keys, context, &report);
+        let routes = segment(&name, &keys, context, &patterns, &report);
         report.finish(routes, reading);
     }
 }
@@ -152,7 +151,13 @@ fn segments<'a>(own: &[(&'a str, Label<'a>)]) -> BTreeMap<String, Part<'a>> {
     segments
 }
 
-fn segment(name: &str, keys: &Keys<'_>, context: &Context, report: &Report) -> Vec<Route> {
+fn segment(
+    name: &str,
+    keys: &Keys<'_>,
+    context: &Context,
+    patterns: &Expressions,
+    report: &Report,
+) -> Vec<Route> {
     for (key, text) in UNSUPPORTED {
         keys.reject_all(&[key], text);
         for (_, label) in keys.below(key) {
@@ -172,7 +177,7 @@ fn segment(name: &str, keys: &Keys<'_>, context: &Context, report: &Report) -> V
     let mut builder = builder(keys, context, &alternatives.first().cloned().unwrap_or_default());
     // Prefixes that the rule strips are removed before any other rewrite.
     builder.forward.rewrites = rewrites;
-    alternatives.iter().for_each(|matches| check(keys, matches, &builder));
+    builder.forward.steps = steps(keys, context, patterns);
     let key = "frontend.entrypoints";
     let entry_points = EntryPoints::read(keys, key, context);
     if entry_points.as_ref().is_some_and(EntryPoints::is_off) {
@@ -224,20 +229,26 @@ fn builder(keys: &Keys<'_>, context: &Context, matches: &Matches) -> RouteBuilde
             forward.request_headers.extend(changes.unwrap_or_default())
         }
     }
-    headers::read(keys, "frontend.headers", &mut forward);
-    let mut builder = RouteBuilder::new(forward);
-    for key in ["frontend.whitelist.sourcerange", "frontend.whitelistsourcerange"] {
-        builder.clients = builder.clients.or(keys.read(key, values::networks));
-    }
-    let status = status(keys.flag("frontend.redirect.permanent"));
-    let to = keys.read("frontend.redirect.entrypoint", |name| entry_points::scheme(name, context));
-    builder.scheme = to.map(|scheme| (scheme, status));
-    let replacement = keys.get("frontend.redirect.replacement").map(|label| label.value);
-    let parse = |text: &str| HostRedirect::parse(text, replacement.unwrap_or_default(), status);
-    if let Some(step) = keys.read("frontend.redirect.regex", parse) {
-        builder.add_host_redirect(step, status);
-    }
-    builder
+    RouteBuilder::new(forward)
+}
+
+/// Parses the allow list, redirects and security headers.
+fn steps(keys: &Keys<'_>, context: &Context, patterns: &Expressions) -> Vec<Step> {
+    let allow_lists = ["frontend.whitelist.sourcerange", "frontend.whitelistsourcerange"];
+    let networks = allow_lists.iter().find_map(|key| keys.read(key, values::networks));
+    let (address, status) = (ClientAddress::Origin, StatusCode::FORBIDDEN);
+    let permanent = keys.flag("frontend.redirect.permanent");
+    let scheme =
+        keys.read("frontend.redirect.entrypoint", |name| entry_points::scheme(name, context));
+    let temporary = keys.flag("frontend.headers.ssltemporaryredirect");
+    let https = temporary || keys.flag("frontend.headers.sslredirect");
+    let steps = [
+        scheme.map(|scheme| redirects::to_scheme(scheme, permanent)),
+        redirects::regex(keys, "frontend.redirect", patterns),
+        https.then(|| redirects::to_scheme(Scheme::Https, !temporary)),
+        networks.map(|networks| Step::AllowClients(AllowList { networks, address, status })),
+    ];
+    steps.into_iter().flatten().chain(headers::read(keys, "frontend.headers", patterns)).collect()
 }
 
 fn balance(keys: &Keys<'_>, matches: &Matches) -> Balance {

@@ -1,17 +1,17 @@
 //! Applies `weft.http.*` keys that define no route to the routes of other proxies' labels:
 //! `weft.http.KEY` to all of them, and `weft.http.NAME.KEY` to those of the router NAME.
 
-use super::{Group, PREFIX, forward, groups, tls, with_keys};
+use super::{Group, PREFIX, forward, forward_auth, groups, tls, with_keys};
+use crate::context::Context;
 use crate::labels::keys::{Keys, Report};
 use crate::labels::{Labels, Reading, is_route_label, values};
 use crate::route::{Action, Certificate, Dialect, Forward, Passthrough, Route, Scheme, Tls};
+use crate::step::Step;
 
 /// Keys that say which requests a route takes. Any of them makes a route of its own.
 const MATCHING: [&str; 7] = ["host", "path", "method", "header", "cookie", "from", "default"];
 /// Keys that keep clients out, and so must never be without effect.
 const GUARDS: [&str; 5] = ["from", "users", "rate-limit", "max-body", "forward-auth"];
-/// What the clients of a route get whose settings are invalid.
-const UNAVAILABLE: Action = Action::Deny(503);
 
 /// Whether these labels only add to the routes of other proxies' labels.
 pub(super) fn is_addition(group: &Group<'_>, labels: &Labels) -> bool {
@@ -48,7 +48,7 @@ pub(crate) fn has_protocol(labels: &Labels, router: &str) -> bool {
 }
 
 /// Applies the keys. Those with a name come last, and so win.
-pub(crate) fn apply(labels: &Labels, reading: &mut Reading) {
+pub(crate) fn apply(labels: &Labels, context: &Context, reading: &mut Reading) {
     let groups = groups(labels);
     if groups.is_empty() || !has_others(labels) {
         return;
@@ -72,19 +72,20 @@ pub(crate) fn apply(labels: &Labels, reading: &mut Reading) {
             let pairs = reading.routes.iter_mut().zip(&before);
             for (route, original) in pairs.filter(|(_, original)| is_target(original)) {
                 check_guards(keys, &group, original, &before, is_target);
-                Addition { keys, group: &group, named: !name.is_empty() }.apply(route, &before);
+                let addition = Addition { keys, group: &group, context, named: !name.is_empty() };
+                addition.apply(route, &before);
             }
         });
         let mut found = Reading::default();
         report.finish(Vec::new(), &mut found);
-        if !found.problems.is_empty() {
+        if let Some(problem) = found.problems.first() {
             // The invalid label may have been meant to protect them. A guard for a router that
             // does not exist may have been meant for any.
             let is_known = before.iter().any(is_target);
             let others = reading.routes.iter_mut().filter(|route| route.dialect != Dialect::Weft);
             let guards = group.iter().any(|(key, _)| is_guard(key)) || is_guard(name);
             for route in others.filter(|route| is_target(route) || guards && !is_known) {
-                route.action = UNAVAILABLE;
+                *route = route.clone().refusal(&problem.to_string());
             }
             reading.problems.extend(found.problems);
         }
@@ -136,7 +137,7 @@ fn check_guards(
     };
     for (key, label) in group.iter().filter(|(key, _)| is_guard(key)) {
         let name = &route.name;
-        let has_users = matches!(&route.action, Action::Forward(own) if own.users.is_some());
+        let has_users = matches!(&route.action, Action::Forward(own) if asks_for_password(own));
         let text = if matches!(route.action, Action::Passthrough(_)) {
             format!("cannot protect the connections of {}: name an HTTP router", route.place())
         } else if routes.iter().any(replaces) {
@@ -150,6 +151,10 @@ fn check_guards(
     }
 }
 
+fn asks_for_password(forward: &Forward) -> bool {
+    forward.users.is_some() || forward.steps.iter().any(|step| matches!(step, Step::BasicAuth(_)))
+}
+
 fn shares_host(one: &Route, other: &Route) -> bool {
     let (hosts, others) = (&one.matches.hosts, &other.matches.hosts);
     hosts.iter().any(|host| others.contains(host)) || (hosts.is_empty() && others.is_empty())
@@ -159,6 +164,7 @@ fn shares_host(one: &Route, other: &Route) -> bool {
 struct Addition<'a> {
     keys: &'a Keys<'a>,
     group: &'a Group<'a>,
+    context: &'a Context,
     /// They are for one router.
     named: bool,
 }
@@ -184,11 +190,16 @@ impl Addition<'_> {
                 self.connect(own, &given);
                 &mut unused
             }
-            Action::Redirect(_) | Action::Deny(_) => &mut unused,
+            Action::Redirect(_) | Action::Deny(_) | Action::Refuse(_) => &mut unused,
         };
         for key in families.iter().filter(|key| !replace(key, own, &given)) {
             let host = keys.name("host");
             keys.reject(key, format!("cannot be added to other proxies' labels: set {host} too"));
+        }
+        if let Some(step) = forward_auth::read(keys, self.context) {
+            // Before all rewrites, but nobody should sign in by HTTP on the way to HTTPS.
+            let redirects = own.steps.iter().take_while(|step| matches!(step, Step::Redirect(_)));
+            own.steps.insert(redirects.count(), step);
         }
         own.host = given.host.or(own.host.take());
         own.rewrites.extend(given.rewrites);
@@ -276,7 +287,13 @@ fn replace(key: &str, own: &mut Forward, given: &Forward) -> bool {
             own.timeouts.download = given.timeouts.download;
         }
         // These are not settings of forwarding, or add to the route's own.
-        "tls" | "https-only" | "service-cluster" | "strip-prefix" | "rewrite" => {}
+        "tls"
+        | "https-only"
+        | "service-cluster"
+        | "strip-prefix"
+        | "rewrite"
+        | "forward-auth"
+        | "forward-auth-headers" => {}
         _ => return key.ends_with("-header"),
     }
     true

@@ -72,7 +72,7 @@ fn a_certificate_and_a_redirect_extend_a_router_to_the_scheme_that_its_host_lack
 fn routes_with_an_invalid_addition_refuse_all_requests() {
     for wrong in [("weft.http.users", "a:b"), ("weft.http.usres", "a"), ("weft.http.weight", "1")] {
         assert_refused(&[APP, wrong], wrong.0);
-        assert_eq!(read(&[APP, wrong]).routes[0].action, Action::Deny(503), "{wrong:?}");
+        assert!(read(&[APP, wrong]).routes[0].refuses(), "{wrong:?}");
     }
 }
 

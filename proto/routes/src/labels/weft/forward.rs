@@ -23,6 +23,7 @@ pub(crate) fn read(
         weight: keys.read("weight", values::number),
         per_service: false,
         upgrades: keys.read("websocket", upgrades).flatten(),
+        steps: Vec::new(),
         rewrites: rewrites(keys, matches),
         host,
         task_as_host: false,

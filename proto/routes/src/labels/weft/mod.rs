@@ -2,13 +2,14 @@
 
 pub(crate) mod beside;
 mod forward;
+mod forward_auth;
 pub(crate) mod new_guards;
 mod tls;
 
 use super::keys::{Keys, Label, Report};
 use super::values::Parsed;
 use super::{Address, Labels, Reading, values};
-use crate::context::Owner;
+use crate::context::{Context, Owner};
 use crate::route::{Action, Dialect, HeaderPattern, Matches, Passthrough, Redirect, Route};
 use std::collections::BTreeMap;
 
@@ -48,6 +49,8 @@ const KEYS: &[&str] = &[
     "response-add-header.*",
     "response-remove-header",
     "users",
+    "forward-auth",
+    "forward-auth-headers",
     "rate-limit",
     "compress",
     "max-body",
@@ -81,6 +84,8 @@ const REQUEST_KEYS: &[&str] = &[
     "response-add-header",
     "response-remove-header",
     "users",
+    "forward-auth",
+    "forward-auth-headers",
     "rate-limit",
     "compress",
     "max-body",
@@ -106,6 +111,8 @@ const FORWARDING_KEYS: &[&str] = &[
     "response-add-header",
     "response-remove-header",
     "users",
+    "forward-auth",
+    "forward-auth-headers",
     "rate-limit",
     "compress",
     "max-body",
@@ -117,11 +124,11 @@ const FORWARDING_KEYS: &[&str] = &[
 ];
 
 /// Parses the routes: `weft.http.KEY` for a single one, `weft.http.NAME.KEY` for several.
-pub(crate) fn read(labels: &Labels, ports: &[u16], reading: &mut Reading) {
+pub(crate) fn read(labels: &Labels, context: &Context, reading: &mut Reading) {
     let whole = groups(labels).into_iter().filter(|(_, group)| !beside::is_addition(group, labels));
     for (name, group) in whole {
         let report = Report::new(Dialect::Weft);
-        let routes = with_keys(name, &group, &report, |keys| routes_of(name, keys, ports));
+        let routes = with_keys(name, &group, &report, |keys| routes_of(name, keys, context));
         report.finish(routes.unwrap_or_default(), reading);
     }
 }
@@ -169,7 +176,8 @@ fn has_header_suffix(key: &str) -> bool {
     KEYS.iter().any(below)
 }
 
-fn routes_of(name: &str, keys: &Keys<'_>, ports: &[u16]) -> Vec<Route> {
+fn routes_of(name: &str, keys: &Keys<'_>, context: &Context) -> Vec<Route> {
+    let ports = &context.ports;
     let default = keys.flag("default");
     let matches = matches(keys);
     let all = ["host", "path", "method", "header", "cookie", "from"];
@@ -195,7 +203,8 @@ fn routes_of(name: &str, keys: &Keys<'_>, ports: &[u16]) -> Vec<Route> {
         (tls::read(keys, &matches), Action::Redirect(redirect))
     } else {
         let tls = tls::read(keys, &matches);
-        let forward = forward::read(keys, ports, &matches, tls.as_ref());
+        let mut forward = forward::read(keys, ports, &matches, tls.as_ref());
+        forward.steps.extend(forward_auth::read(keys, context));
         (tls, Action::Forward(Box::new(forward)))
     };
     let route = Route {

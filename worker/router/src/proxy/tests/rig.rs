@@ -104,7 +104,9 @@ pub(super) fn state(services: Vec<Service>, trusted: &[&str]) -> State {
         }),
         route: service.route.into(),
     });
+    let entries: Vec<_> = entries.collect();
     State {
+        services: entries.iter().map(|entry| (entry.service.id, entry.service.clone())).collect(),
         revision: 1,
         settings: HttpRouterRecord {
             port: 80,
