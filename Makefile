@@ -127,6 +127,12 @@ calm: ## write for [MINUTES=10] on busy cores and count elections [TASKS=500: wh
 http-soak: ## send [REQUESTS=1000000] to HTTP routes, [RATE=1500] per second, while their services and nodes change
 	@$(MAKE) bench ONLY=p26 ARGS="--requests $(or $(REQUESTS),1000000) --rate $(or $(RATE),1500)"
 
+.PHONY: traefik-judge
+
+traefik-judge: ## compare the HTTP router with Traefik, and record its answers [SEED=..] [CASES=..]: only compare
+	traefik=$$(deploy/fetch-traefik.sh) && TRAEFIK=$$traefik SEED=$(SEED) CASES=$(CASES) \
+		$(CARGO) test --locked -p weft-router --lib traefik_is_asked_anew -- --ignored --nocapture
+
 fuzz: ## fuzz the parsers of HTTP routing for [MINUTES=10] each [TARGET=labels]
 	@command -v cargo-fuzz >/dev/null || $(CARGO) install --locked cargo-fuzz
 	for target in $(or $(TARGET),addresses client_hello headers labels responses); do \

@@ -4,4 +4,5 @@ mod acme_challenges;
 mod fixture;
 mod handover;
 mod https;
+mod traefik;
 mod updates;

@@ -1,0 +1,32 @@
+//! Generates random numbers that are the same on all platforms. The generators of `rand` may change
+//! with its releases, which would invalidate the recorded answers.
+
+/// The SplitMix64 generator.
+pub(super) struct Random(u64);
+
+impl Random {
+    /// Starts the stream with this number, which is independent of the seed's other streams.
+    pub(super) fn new(seed: u64, stream: usize) -> Self {
+        let first = Self(seed).next();
+        Self(Self(first ^ stream as u64).next())
+    }
+
+    fn next(&mut self) -> u64 {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        mixed ^ (mixed >> 31)
+    }
+
+    pub(super) fn below(&mut self, limit: usize) -> usize {
+        usize::try_from(self.next() % limit as u64).unwrap()
+    }
+
+    pub(super) fn percent(&mut self, chance: usize) -> bool {
+        self.below(100) < chance
+    }
+
+    pub(super) fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
+        choices[self.below(choices.len())]
+    }
+}
