@@ -42,6 +42,7 @@ mod secrets;
 mod services;
 mod systemd;
 mod tokens;
+mod traefik_applications;
 mod tutorial;
 mod users;
 mod volumes;
