@@ -39,6 +39,7 @@ fn main() -> Result<(), Box<dyn Error>> {
             ".weft.v1.CreateMaterialRequest",
             ".weft.v1.UpdateMaterialRequest",
             ".weft.v1.ExecStart",
+            ".weft.v1.DnsCredentials",
             // `src/login/credentials.rs` implements `Debug` for this.
             ".weft.v1.RegistryCredentials",
             // `src/zeroized.rs` implements `Debug` for these.

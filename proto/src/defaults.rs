@@ -117,6 +117,7 @@ pub fn settings() -> ClusterSettings {
         subnet_prefix: SUBNET_PREFIX,
         ingress_pool: ingress_pool(),
         certificate_ttl: CERTIFICATE_TTL,
+        certificates: crate::object::CertificateSettings::default(),
         key_rotation: KEY_ROTATION,
         ingress_encrypted: NETWORK_ENCRYPTED,
         strict_data: true,

@@ -16,6 +16,7 @@ macro_rules! redacted {
     )*};
 }
 redacted! {
+    DnsCredentials {}
     MaterialVersion { number, at_ms }
     MaterialRecord { kind, id, version, name, template }
     CreateMaterialRequest { spec, request_id }

@@ -1,32 +1,90 @@
-//! Determines which certificate the cluster must obtain for a route through ACME.
+//! Determines which certificates the cluster must obtain for a route through ACME.
 
+use crate::https::DefaultCertificate;
 use crate::route::{Certificate, HostPattern, Route};
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 
-/// Returns the host names of the ACME certificate that a route needs; empty if it needs none.
-/// Routes with the same names share a certificate.
+/// Starts the names of those among a service's secrets that may fit any of its host names. Routers
+/// take the first that does, in the order of the names. No user's secret has a space in its name.
+pub const ACME_SECRET_PREFIX: &str = "auto ";
+
+/// Returns the host names by which routers of release 0.2.0 look up a route's ACME certificate;
+/// empty if it needs none.
 pub fn acme_hosts(route: &Route) -> BTreeSet<String> {
     let certificate = route.tls.as_ref().map(|tls| &tls.certificate);
-    if certificate != Some(&Certificate::Automatic) {
+    if !matches!(certificate, Some(Certificate::Automatic | Certificate::Domains(_))) {
         return BTreeSet::new();
     }
-    route
-        .matches
-        .hosts
-        .iter()
-        .filter_map(|host| match host {
-            HostPattern::Exact(name) => Some(name.clone()),
-            // The HTTP-01 challenge cannot validate wildcards.
-            HostPattern::Suffix(_) | HostPattern::Prefix(_) => None,
-        })
-        .collect()
+    names(route, false).collect()
 }
 
-/// Returns the name of the certificate for these hosts among a service's secrets. It cannot collide
-/// with the name of a user's secret.
+/// Returns the sets of names to order certificates for. `wildcards`: the cluster can solve DNS
+/// challenges, which alone can validate them.
+pub fn acme_orders(route: &Route, wildcards: bool) -> Vec<BTreeSet<String>> {
+    let names = names(route, wildcards);
+    let mut orders = match route.tls.as_ref().map(|tls| &tls.certificate) {
+        Some(Certificate::Automatic) => vec![names.collect()],
+        Some(Certificate::Default(DefaultCertificate::Automatic)) => {
+            vec![names.filter(|name| is_domain(name)).collect()]
+        }
+        Some(Certificate::Domains(domains)) => {
+            let listed = |name: &String| domains.iter().any(|domain| domain.contains(name));
+            let rest = names.filter(|name| !covering_names(name).any(|name| listed(&name)));
+            domains.iter().cloned().chain([rest.collect()]).collect()
+        }
+        Some(
+            Certificate::Secret { .. }
+            | Certificate::Default(DefaultCertificate::Secret)
+            | Certificate::OfHost,
+        )
+        | None => Vec::new(),
+    };
+    // Let's Encrypt rejects an order with both a wildcard and a name that it covers.
+    for order in &mut orders {
+        let all = order.clone();
+        order.retain(|name| !covering_names(name).skip(1).any(|wildcard| all.contains(&wildcard)));
+    }
+    orders.retain(|order| !order.is_empty());
+    orders
+}
+
+fn names(route: &Route, wildcards: bool) -> impl Iterator<Item = String> {
+    let names = route.matches.hosts.iter().filter_map(certificate_name);
+    names.filter(move |name| wildcards || !name.starts_with('*'))
+}
+
+/// CAs issue no certificates for addresses and for names like `localhost`.
+fn is_domain(name: &str) -> bool {
+    name.trim_start_matches("*.").contains('.') && name.parse::<IpAddr>().is_err()
+}
+
+/// Returns a host pattern as certificates write it; `None` if they cannot.
+pub fn certificate_name(host: &HostPattern) -> Option<String> {
+    match host {
+        HostPattern::Exact(name) => Some(name.clone()),
+        HostPattern::Suffix(suffix) => Some(format!("*{suffix}")),
+        HostPattern::Prefix(_) => None,
+    }
+}
+
+/// Returns the names of which a certificate needs one to be valid for `name`: the name itself, and
+/// then the wildcard for its first label.
+pub fn covering_names(name: &str) -> impl Iterator<Item = String> + use<> {
+    let parent = name.split_once('.').filter(|(first, _)| *first != "*");
+    [name.to_owned()].into_iter().chain(parent.map(|(_, parent)| format!("*.{parent}")))
+}
+
+/// Returns the name under which routers of release 0.2.0 expect the certificate for these hosts
+/// among a service's secrets.
 pub fn acme_secret_name(hosts: &BTreeSet<String>) -> String {
     let hosts: Vec<&str> = hosts.iter().map(String::as_str).collect();
-    format!("auto {}", hosts.join(" "))
+    format!("{ACME_SECRET_PREFIX}{}", hosts.join(" "))
+}
+
+/// Returns the name of the private key of such a secret, if the key has a secret of its own.
+pub fn key_secret_name(certificate: &str) -> String {
+    format!("key {certificate}")
 }
 
 #[cfg(test)]

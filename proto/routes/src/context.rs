@@ -1,5 +1,6 @@
 //! Defines what the meaning of a service's labels depends on besides the labels themselves.
 
+use crate::https::HttpsSettings;
 use crate::route::Scheme;
 use ipnet::IpNet;
 use std::collections::BTreeMap;
@@ -12,6 +13,8 @@ use std::str::FromStr;
 pub struct Context {
     /// The ports of the tasks that a route without a port can mean.
     pub ports: Vec<u16>,
+    /// The cluster's settings for HTTPS.
+    pub https: HttpsSettings,
     /// Whose service it is.
     pub owner: Owner,
     /// The entry points that an administrator has mapped, by lowercase name.
@@ -61,8 +64,9 @@ impl Context {
 
     /// Encodes everything but the ports, which routers of all releases receive separately.
     pub fn encode(&self) -> BTreeMap<String, String> {
-        let Self { ports: _, owner, entry_points, middlewares, services } = self;
+        let Self { ports: _, https, owner, entry_points, middlewares, services } = self;
         let mut pairs = BTreeMap::new();
+        pairs.extend(https.encode());
         pairs.extend(owner.stack.clone().map(|stack| ("stack".to_owned(), stack)));
         pairs.extend(owner.confined.then(|| ("confined".to_owned(), String::new())));
         for (name, entry_point) in entry_points {
@@ -87,6 +91,7 @@ impl Context {
         };
         Self {
             ports: ports.to_vec(),
+            https: HttpsSettings::decode(pairs),
             owner: Owner {
                 stack: pairs.get("stack").cloned(),
                 confined: pairs.contains_key("confined"),
@@ -143,6 +148,11 @@ mod tests {
         let entry_point = |name: &str, text: &str| (name.to_owned(), text.parse().unwrap());
         let context = Context {
             ports: vec![80, 8080],
+            https: HttpsSettings {
+                certificate: Some(crate::DefaultCertificate::Secret),
+                redirect: true,
+                wildcards: true,
+            },
             owner: Owner { stack: Some("shop".into()), confined: true },
             entry_points: [
                 entry_point("public", "http"),

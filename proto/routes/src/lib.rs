@@ -24,6 +24,7 @@ mod forward_auth;
 mod host_match;
 mod host_ownership;
 mod host_routes;
+mod https;
 mod labels;
 mod lookup;
 pub mod normalize;
@@ -37,14 +38,18 @@ mod step;
 mod substitution;
 mod table;
 
-pub use acme::{acme_hosts, acme_secret_name};
 pub use condition::Condition;
+pub use acme::{
+    ACME_SECRET_PREFIX, acme_hosts, acme_orders, acme_secret_name, certificate_name,
+    covering_names, key_secret_name,
+};
 pub use conflicts::{Conflict, conflict};
 pub use context::{Context, EntryPoint, EntryPointError, Owner};
 pub use explain::{Explanation, Reason, Target, explain};
 pub use expression::Expression;
 pub use forward_auth::{AuthAddress, ForwardAuth, Forwarded, SignInPage};
 pub use host_ownership::foreign_host;
+pub use https::{DEFAULT_SECRET_NAME, DefaultCertificate, HttpsSettings};
 pub use labels::{
     Problem, Reading, check_middlewares, is_route_label, label_with_extended_units,
     label_with_new_guards, ports, read, secrets,

@@ -241,8 +241,8 @@ impl Route {
     }
 
     /// Checks whether the route provides a certificate for its host names.
-    pub(crate) fn has_certificate(&self) -> bool {
+    pub fn has_certificate(&self) -> bool {
         let certificate = self.tls.as_ref().map(|tls| &tls.certificate);
-        matches!(certificate, Some(Certificate::Secret { .. } | Certificate::Automatic))
+        certificate.is_some_and(|certificate| *certificate != Certificate::OfHost)
     }
 }

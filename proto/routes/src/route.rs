@@ -4,6 +4,7 @@ use crate::condition::Condition;
 use crate::context::Owner;
 use crate::rank::Rank;
 use crate::step::Step;
+use crate::https::DefaultCertificate;
 use ipnet::IpNet;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -176,7 +177,11 @@ pub enum Certificate {
     },
     /// Obtained by the cluster through ACME.
     Automatic,
-    /// The certificate of another route with the same host name.
+    /// Like `Automatic`, with one certificate for each of these sets of names (`tls.domains`).
+    Domains(Vec<BTreeSet<String>>),
+    /// The cluster's default, which yields to the certificate of another route of the host.
+    Default(DefaultCertificate),
+    /// The certificate of another route that fits the host name.
     OfHost,
 }
 

@@ -154,6 +154,7 @@ pub(super) fn settings() -> impl Strategy<Value = ClusterSettings> {
                 subnet_prefix,
                 ingress_pool: Ipv4Net::new(Ipv4Addr::from_bits(bits), prefix).unwrap().trunc(),
                 certificate_ttl,
+                certificates: certificate_settings(ingress_encrypted),
                 key_rotation,
                 ingress_encrypted,
                 strict_data: !ingress_encrypted,
@@ -471,6 +472,16 @@ pub(super) fn secret_or_config() -> impl Strategy<Value = SecretOrConfig> {
         .boxed()
 }
 
+fn certificate_settings(set: bool) -> crate::object::CertificateSettings {
+    let settings = crate::object::CertificateSettings {
+        default: crate::object::DefaultCertificate::parse("wildcard"),
+        https_only: true,
+        dns_provider: "rfc2136:ns1.test".parse().ok(),
+        dns_resolvers: vec!["192.0.2.1:53".parse().unwrap()],
+    };
+    Some(settings).filter(|_| set).unwrap_or_default()
+}
+
 pub(super) fn acme_challenge() -> AcmeChallenge {
     AcmeChallenge {
         host: "shop.example.com".to_owned(),
@@ -490,14 +501,26 @@ fn acme_record() -> impl Strategy<Value = AcmeRecord> {
             tried_at,
             retry_at,
             error,
+            renew_at: valid.map(|_| crate::time::Timestamp::from_millis(7)),
+            held_until: tried_at,
+            requested: attempts % 2 == 0,
         },
     );
     let account = text().prop_map(|directory| AcmeAccount {
         directory,
         email: "ops@example.com".to_owned(),
         challenges: vec![acme_challenge()],
+        orders: vec![crate::object::AcmeOrder {
+            at: crate::time::Timestamp::from_millis(7),
+            stack: Some("shop".to_owned()),
+            new_certificate: true,
+        }],
+    });
+    let dns = (text(), text(), at()).prop_map(|(name, value, created_at)| {
+        vec![crate::object::AcmeDnsRecord { name, value, created_at }]
     });
     prop_oneof![
+        dns.prop_map(AcmeRecord::Dns),
         certificate.prop_map(AcmeRecord::Certificate),
         account.prop_map(AcmeRecord::Account),
     ]

@@ -12,6 +12,7 @@ mod audit;
 mod batch;
 mod capability;
 mod certificate;
+mod certificate_settings;
 mod cluster;
 mod command;
 mod container;

@@ -11,6 +11,31 @@ pub enum AcmeRecord {
     /// A certificate. The secret's data holds its chain and private key in PEM; it has no version
     /// until the first certificate is issued.
     Certificate(AcmeCertificate),
+    /// The DNS provider, with the records that it may still have to delete. The secret's data holds
+    /// its credentials, if it needs any.
+    Dns(Vec<AcmeDnsRecord>),
+}
+
+/// The TXT record of a DNS-01 challenge.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AcmeDnsRecord {
+    /// Its name, with a trailing dot.
+    pub name: String,
+    /// Its text.
+    pub value: String,
+    /// When the provider was asked to create it.
+    pub created_at: Timestamp,
+}
+
+/// An order that counts toward rate limits.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AcmeOrder {
+    /// When it was placed.
+    pub at: Timestamp,
+    /// The stack whose allowance it counts toward, if only that stack's users asked for it.
+    pub stack: Option<String>,
+    /// A certificate was issued for a set of names that had none.
+    pub new_certificate: bool,
 }
 
 /// An account with an ACME CA.
@@ -22,6 +47,8 @@ pub struct AcmeAccount {
     pub email: String,
     /// Challenges that routers respond to while an order is in progress.
     pub challenges: Vec<AcmeChallenge>,
+    /// Recent orders, oldest first.
+    pub orders: Vec<AcmeOrder>,
 }
 
 /// An HTTP-01 challenge, which proves that a host name points to the cluster.
@@ -52,4 +79,10 @@ pub struct AcmeCertificate {
     pub retry_at: Timestamp,
     /// Why the last attempt failed; empty if it did not.
     pub error: String,
+    /// When the CA suggests renewing it (RFC 9773).
+    pub renew_at: Option<Timestamp>,
+    /// The CA asked for no attempt before this time (`Retry-After`).
+    pub held_until: Timestamp,
+    /// A user asked for an attempt, which has not ended.
+    pub requested: bool,
 }

@@ -2,7 +2,7 @@
 
 use crate::defaults::{HTTP_PORT, HTTPS_PORT, VXLAN_PORT, WIREGUARD_PORT};
 use crate::id::ClusterId;
-use crate::object::{Meta, PreviousRoot, RootRotation};
+use crate::object::{CertificateSettings, Meta, PreviousRoot, RootRotation};
 use crate::secret_text::SecretText;
 use crate::spec::Constraint;
 use ipnet::{IpNet, Ipv4Net};
@@ -75,6 +75,9 @@ pub struct ClusterSettings {
     /// not reach each other.
     #[serde(default)]
     pub data_ports: DataPorts,
+    /// Certificates of HTTP routes.
+    #[serde(default, skip_serializing_if = "CertificateSettings::is_default")]
+    pub certificates: CertificateSettings,
     /// HTTP routing.
     #[serde(default)]
     pub http: HttpSettings,

@@ -3,6 +3,7 @@
 
 mod acme;
 mod certificate;
+mod certificate_settings;
 mod cluster;
 mod data;
 mod hostname_template;
@@ -18,9 +19,13 @@ mod task;
 mod user;
 mod volume;
 
-pub use acme::{AcmeAccount, AcmeCertificate, AcmeChallenge, AcmeRecord};
+pub use acme::{AcmeAccount, AcmeCertificate, AcmeChallenge, AcmeDnsRecord, AcmeOrder, AcmeRecord};
 pub use certificate::{
     Fingerprint, NodeCertificate, ParseFingerprintError, PreviousRoot, RootRotation, RotationStage,
+};
+pub use certificate_settings::{
+    CertificateSettings, DNS_PORT, DefaultCertificate, DnsProvider, DnsProviderError,
+    name_server_address,
 };
 pub use cluster::{Cluster, ClusterSettings, DataPorts, HttpSettings};
 pub use data::{Content, DataChoice, DataCopy, DataEpoch, DataMount, DataReport, Replica};

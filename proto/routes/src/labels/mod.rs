@@ -1,6 +1,7 @@
 //! Parses routes from labels, in the dialects of several proxies.
 
 mod address;
+mod cluster_https;
 mod docker_flow;
 mod extended_units;
 mod interlock;
@@ -10,6 +11,7 @@ mod overlaps;
 mod refusals;
 mod route_builder;
 mod routing_mesh;
+mod tls_domains;
 mod traefik;
 mod values;
 mod weft;
@@ -80,6 +82,8 @@ pub fn read(labels: &BTreeMap<String, String>, context: &Context) -> Reading {
     for route in &mut reading.routes {
         route.owner.clone_from(&context.owner);
     }
+    tls_domains::apply(labels, context, &mut reading);
+    cluster_https::apply(labels, context.https, &mut reading.routes);
     reading
 }
 

@@ -104,7 +104,7 @@ fn definitions<'a>(
         services: BTreeMap::new(),
         middlewares: BTreeMap::new(),
         per_service: false,
-        default_tls: false,
+        default_tls: context.https.certificate.is_some(),
         misspelled: BTreeMap::new(),
         context,
         patterns: Expressions::default(),

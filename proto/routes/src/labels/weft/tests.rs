@@ -268,7 +268,7 @@ fn unsupported_labels_are_rejected_with_a_fix() {
         (&[HOST, ("weft.http.from", "lan")], "from", "expected networks"),
         (&[HOST, ("weft.http.cookie", "canary")], "cookie", "canary=1"),
         (&[HOST, ("weft.http.tls", "a,b,c")], "tls", "expected auto, off, SECRET"),
-        (&[("weft.http.host", "*.a.example"), ("weft.http.tls", "auto")], "tls", "full host name"),
+        (&[("weft.http.host", "shop.*"), ("weft.http.tls", "auto")], "tls", "full host name"),
         (&[HOST, ("weft.http.tls", "off"), ("weft.http.https-only", "1")], "https-only", "tls=off"),
         (&[HOST, ("weft.http.https-only", "200")], "https-only", "as in 301"),
         (

@@ -19,11 +19,11 @@ pub(crate) fn read(keys: &Keys<'_>, matches: &Matches) -> Option<Tls> {
     if redirect.is_some() && certificate.is_none() {
         keys.reject("https-only", "conflicts with tls=off: set tls=auto, or the name of a secret");
     }
-    let named = |host: &HostPattern| matches!(host, HostPattern::Exact(_));
+    let named = |host: &HostPattern| !matches!(host, HostPattern::Prefix(_));
     let all_named = !matches.hosts.is_empty() && matches.hosts.iter().all(named);
     if certificate == Some(Certificate::Automatic) && !all_named {
-        let text = "an automatic certificate requires a full host name: name a secret that holds a \
-             certificate instead";
+        let text = "an automatic certificate requires a full host name or a wildcard like \
+             *.example.com: name a secret that holds a certificate instead";
         keys.reject("tls", text);
     }
     certificate.map(|certificate| Tls { certificate, redirect })

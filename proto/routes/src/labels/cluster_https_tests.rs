@@ -1,0 +1,124 @@
+use super::*;
+use crate::context::Context;
+use crate::table::{Entry, Request, Table};
+use http::HeaderMap;
+
+const SECRET: HttpsSettings = HttpsSettings {
+    certificate: Some(DefaultCertificate::Secret),
+    redirect: false,
+    wildcards: false,
+};
+const AUTO: HttpsSettings =
+    HttpsSettings { certificate: Some(DefaultCertificate::Automatic), ..SECRET };
+const OPEN: &str = "R.open.rule=Host(`a.test`)";
+const ADMIN: &str = "R.admin.rule=Host(`a.test`) && PathPrefix(`/admin`)
+    M.auth.basicauth.users=u:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=
+    M.tls.redirectscheme.scheme=https";
+
+fn read_in(context: &Context, text: &str) -> Vec<Route> {
+    let text = text
+        .replace("R.", "traefik.http.routers.")
+        .replace("M.", "traefik.http.middlewares.")
+        .replace("W.", "weft.http.");
+    let labels = text.lines().filter_map(|line| line.trim().split_once('='));
+    let labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+    let reading = crate::read(&labels, context);
+    assert_eq!(reading.problems, []);
+    reading.routes
+}
+
+fn read(https: HttpsSettings, text: &str) -> Vec<Route> {
+    read_in(&Context { https, ..Context::with_ports(&[80]) }, text)
+}
+
+/// Describes what happens to a request for a.test.
+fn outcome(routes: &[Route], scheme: Scheme, path: &str) -> &'static str {
+    let table = Table::new(routes.iter().map(|route| Entry::new(route.clone(), ())));
+    let (headers, client) = (HeaderMap::new(), [192, 0, 2, 1].into());
+    let request =
+        Request { scheme, host: "a.test", path, method: "GET", headers: &headers, client };
+    let Some(Entry { route, .. }) = table.find(&request).first() else {
+        return "no route";
+    };
+    let redirects = route.tls.as_ref().is_some_and(|tls| tls.redirect.is_some());
+    match &route.action {
+        _ if redirects && scheme == Scheme::Http => "redirect",
+        Action::Redirect(_) => "redirect",
+        Action::Forward(forward) if forward.users.is_some() => "password",
+        Action::Forward(_) | Action::Passthrough(_) => "open",
+        Action::Deny(_) => "denied",
+    }
+}
+
+#[test]
+fn routes_that_name_no_certificate_get_the_default_and_the_redirect() {
+    for labels in [
+        "W.host=a.test".to_owned(),
+        "com.docker.lb.hosts=a.test\ncom.docker.lb.port=80".to_owned(),
+        OPEN.to_owned(),
+        format!("{OPEN}\nR.open.entrypoints=websecure"),
+        format!("{OPEN}\nR.open.tls=true"),
+        format!("{OPEN}\nR.open.tls=true\nR.plain.rule=Host(`a.test`)\nR.plain.entrypoints=web"),
+    ] {
+        let routes = read(HttpsSettings { redirect: true, ..AUTO }, &labels);
+        let orders: Vec<_> = routes.iter().flat_map(|route| acme_orders(route, false)).collect();
+        assert_eq!(orders, [["a.test".to_owned()].into()], "{labels}");
+        assert_eq!(outcome(&routes, Scheme::Https, "/"), "open", "{labels}");
+        assert_eq!(outcome(&routes, Scheme::Http, "/"), "redirect", "{labels}");
+    }
+}
+
+#[test]
+fn routes_can_opt_out_and_those_that_can_get_no_certificate_are_not_redirected() {
+    let settings = HttpsSettings { redirect: true, ..AUTO };
+    for labels in [
+        "W.host=a.test\nW.tls=off",
+        "W.host=a.test\nW.https-only=false",
+        "W.host=*.test",
+        "W.host=*",
+        "R.open.rule=Host(`a.test`)\nR.open.entrypoints=web",
+    ] {
+        assert_eq!(outcome(&read(settings, labels), Scheme::Http, "/"), "open", "{labels}");
+    }
+    assert!(!read(settings, "W.host=localhost,192.0.2.1")[0].has_certificate());
+    let own = read(settings, "W.host=a.test\nW.tls=shop").remove(0).tls.unwrap();
+    assert!(matches!(own.certificate, Certificate::Secret { .. }) && own.redirect.is_some());
+}
+
+#[test]
+fn the_default_opens_no_guarded_path_by_https() {
+    let admin = |rest: &str| format!("{ADMIN}\n{rest}");
+    let users = "W.host=a.test\nW.path=/admin\nW.users=staff";
+    for (guarded, expected) in [
+        (admin("R.admin.middlewares=auth"), "password"),
+        (admin("R.admin.middlewares=tls,auth"), "password"),
+        (admin("R.admin.middlewares=auth\nR.admin.entrypoints=web"), "denied"),
+        (admin("R.admin.middlewares=lan\nM.lan.ipallowlist.sourcerange=10.0.0.0/8"), "denied"),
+        (users.to_owned(), "password"),
+        (format!("{users}\nW.tls=off"), "denied"),
+    ] {
+        for open in [OPEN, "W.host=a.test"] {
+            let routes = [read(SECRET, open), read(SECRET, &guarded)].concat();
+            assert_eq!(outcome(&routes, Scheme::Https, "/"), "open", "{guarded}");
+            assert_eq!(outcome(&routes, Scheme::Https, "/admin"), expected, "{guarded}");
+        }
+    }
+}
+
+#[test]
+fn tls_domains_name_the_certificates_as_far_as_the_cluster_and_the_owner_may_order_them() {
+    let labels = "R.r.rule=Host(`a.x.test`) || Host(`b.test`)
+        R.r.tls.certresolver=le
+        R.r.tls.domains[0].main=x.test
+        R.r.tls.domains[0].sans=*.x.test,www.x.test";
+    let orders = |wildcards, confined| {
+        let mut context = Context::with_ports(&[80]);
+        (context.https.wildcards, context.owner.confined) = (wildcards, confined);
+        let routes = read_in(&context, labels);
+        let orders = routes.iter().flat_map(|route| acme_orders(route, wildcards));
+        orders.flatten().collect::<std::collections::BTreeSet<_>>().into_iter().collect::<Vec<_>>()
+    };
+    assert_eq!(orders(true, false), ["*.x.test", "b.test", "x.test"]);
+    assert_eq!(orders(true, true), ["*.x.test", "b.test"]);
+    assert_eq!(orders(false, false), ["a.x.test", "b.test"]);
+}
