@@ -181,7 +181,7 @@ impl Services {
     /// Lists the ports that routes need.
     pub(crate) fn ports(&self) -> BTreeMap<Scheme, u16> {
         let tls = |route: &Route| {
-            has_certificate(route) || matches!(route.action, Action::Passthrough(_))
+            route.has_certificate() || matches!(route.action, Action::Passthrough(_))
         };
         let with_tls = self.routes().any(tls);
         let settings = self.settings.iter();
@@ -209,7 +209,7 @@ impl Services {
             let missing = served
                 .routes
                 .iter()
-                .flat_map(|route| acme_hosts(route))
+                .flat_map(|route| hosts_without_secret(route))
                 .filter(|scope| !certificates.covers(scope))
                 .map(|scope| format!("there is no certificate for {}", format_scope(&scope)));
             served
@@ -293,17 +293,11 @@ fn challenges(settings: Option<&HttpRouterRecord>) -> &[AcmeChallenge] {
     settings.map_or(&[], |settings| settings.challenges.as_slice())
 }
 
-/// Returns true if a route has its own certificate, or is going to get one.
-fn has_certificate(route: &Route) -> bool {
+/// Lists the hosts of a route that need a certificate which no secret is named for.
+fn hosts_without_secret(route: &Route) -> impl Iterator<Item = Scope> {
     let certificate = route.tls.as_ref().map(|tls| &tls.certificate);
-    certificate.is_some_and(|certificate| *certificate != Certificate::OfHost)
-}
-
-/// Lists the hosts of a route whose certificates are obtained through ACME.
-fn acme_hosts(route: &Route) -> impl Iterator<Item = Scope> {
-    let certificate = route.tls.as_ref().map(|tls| &tls.certificate);
-    let acme = certificate == Some(&Certificate::Automatic);
-    acme.then_some(&route.matches.hosts).into_iter().flatten().cloned().map(Some)
+    let needs = route.expects_https() && !matches!(certificate, Some(Certificate::Secret { .. }));
+    needs.then_some(&route.matches.hosts).into_iter().flatten().cloned().map(Some)
 }
 
 /// Returns the existing backend for a task, to preserve its request count, or creates one.

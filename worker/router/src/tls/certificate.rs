@@ -8,7 +8,7 @@ use rustls::server::ParsedCertificate;
 use rustls::sign::CertifiedKey;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
-use weft_routes::HostPattern;
+use weft_routes::{HostPattern, certificate_name, covering_names};
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::FromDer;
@@ -20,8 +20,8 @@ pub(crate) struct Certificate {
     pub(super) key: Arc<CertifiedKey>,
     /// The first and last second of its validity, as Unix time.
     valid: (i64, i64),
-    /// Its DNS names, for messages.
-    names: Vec<String>,
+    /// Its DNS names, in lowercase.
+    pub(super) names: Vec<String>,
 }
 
 /// Why a certificate cannot be used at all.
@@ -89,6 +89,18 @@ impl Certificate {
     /// Returns the expiry as Unix time.
     pub(crate) fn expires(&self) -> i64 {
         self.valid.1
+    }
+
+    /// Whether clients that trust its issuer accept it for these hosts.
+    pub(crate) fn is_sound(&self, hosts: &Option<HostPattern>, now: SystemTime) -> bool {
+        self.check_validity_period(now).is_none() && self.check_name(hosts.as_ref()).is_none()
+    }
+
+    /// Whether it was issued for this host. Unlike [`Self::check_name`], false for hosts that are
+    /// not known in advance.
+    pub(crate) fn names_host(&self, host: &Option<HostPattern>) -> bool {
+        let name = host.as_ref().and_then(certificate_name);
+        name.is_some_and(|name| covering_names(&name).any(|name| self.names.contains(&name)))
     }
 
     /// Checks the validity period.
@@ -169,7 +181,7 @@ fn names(certificate: &X509Certificate<'_>) -> Vec<String> {
     let mut found = Vec::new();
     for name in names {
         if let GeneralName::DNSName(name) = name {
-            found.push((*name).to_owned());
+            found.push(name.to_ascii_lowercase());
         }
     }
     found

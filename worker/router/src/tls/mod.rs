@@ -8,6 +8,7 @@ mod client_hello;
 pub(crate) mod fixture;
 mod resolver;
 mod secrets;
+mod selection;
 mod sni_map;
 
 pub(crate) use acme_challenge::challenge_certificates;

@@ -2,6 +2,7 @@
 
 use super::certificate::Certificate;
 use crate::tls::active_certificates::ActiveCertificates;
+use crate::tls::selection::select;
 use crate::tls::sni_map::{Scope, SniMap, format_scope};
 use arc_swap::ArcSwap;
 use rustls::ServerConfig;
@@ -11,7 +12,6 @@ use rustls::sign::CertifiedKey;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::SystemTime;
-use weft_routes::HostPattern;
 
 /// The ALPN protocol of TLS-ALPN-01 challenges (RFC 8737).
 pub(crate) const ACME_TLS: &[u8] = b"acme-tls/1";
@@ -27,20 +27,16 @@ pub(crate) struct Certificates {
 }
 
 impl Certificates {
-    /// Merges the certificates of all services. If two cover the same name, the one that stays
-    /// valid longer wins.
+    /// Merges the certificates of all services.
     pub(crate) fn new<'a>(
         services: impl Iterator<Item = &'a ActiveCertificates>,
         challenge_certificates: HashMap<String, Arc<CertifiedKey>>,
         now: SystemTime,
     ) -> Self {
         let mut all = Self { challenge_certificates, ..Self::default() };
-        let rank = |one: &Certificate| (one.check_validity_period(now).is_none(), one.expires());
-        for (scope, certificate) in services.flat_map(|used| &used.certificates) {
-            let expires = all.expiry.entry(format_scope(scope)).or_insert(i64::MIN);
-            *expires = certificate.expires().max(*expires);
-            let new = rank(certificate);
-            all.names.insert(scope.clone(), Arc::clone(certificate), |old| rank(old) >= new);
+        for (scope, certificate) in select(&services.collect::<Vec<_>>(), now) {
+            all.expiry.insert(format_scope(scope), certificate.expires());
+            all.names.insert(scope.clone(), Arc::clone(certificate), |_| false);
         }
         all
     }
@@ -53,12 +49,7 @@ impl Certificates {
 
     /// Returns true if there is a certificate for the names in this scope.
     pub(crate) fn covers(&self, scope: &Scope) -> bool {
-        let name = scope.as_ref().map(|host| match host {
-            HostPattern::Exact(name) => name.clone(),
-            HostPattern::Suffix(suffix) => format!("www{suffix}"),
-            HostPattern::Prefix(prefix) => format!("{prefix}test"),
-        });
-        self.names.find(name.as_deref()).is_some()
+        self.names.find_scope(scope).is_some()
     }
 
     /// Returns the expiry of each certificate as Unix time, by host pattern.

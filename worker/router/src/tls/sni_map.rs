@@ -55,6 +55,22 @@ impl<T> SniMap<T> {
         }
     }
 
+    /// Returns the value of exactly this scope.
+    pub(crate) fn get(&self, scope: &Scope) -> Option<&T> {
+        match scope {
+            Some(HostPattern::Exact(name)) => self.exact.get(name),
+            Some(HostPattern::Suffix(name)) => self.suffixes.get(name),
+            Some(HostPattern::Prefix(name)) => self.prefixes.get(name),
+            None => self.rest.as_ref(),
+        }
+    }
+
+    /// Returns the value for a typical name in this scope.
+    pub(crate) fn find_scope(&self, scope: &Scope) -> Option<&T> {
+        let name = scope.is_some().then(|| format_scope(scope));
+        self.find(name.as_deref())
+    }
+
     /// Returns the exact match, or else the longest wildcard match, or else the default. `name` is
     /// `None` if the client sent no SNI.
     pub(crate) fn find(&self, name: Option<&str>) -> Option<&T> {
