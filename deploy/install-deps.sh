@@ -49,6 +49,7 @@ docker-registry docker-registry
 nghttpd       nghttp2-server
 nghttp        nghttp2-client
 pebble        pebble
+knotd         knot
 /usr/lib/python3/dist-packages/h2 python3-h2
 /usr/lib/python3/dist-packages/grpc python3-grpcio
 /usr/lib/python3/dist-packages/websockets python3-websockets
@@ -120,6 +121,7 @@ Run it as root, or: apt-get install $missing"
             haproxy) systemctl disable -q haproxy ;;
             redis-server) systemctl disable -q redis-server ;;
             etcd-server) systemctl disable -q etcd ;;
+            knot) systemctl disable -q knot ;;
             unbound) systemctl disable -q unbound ;;
             docker.io) systemctl disable -q docker.service docker.socket containerd ;;
             postgresql) systemctl disable -q postgresql ;;

@@ -20,7 +20,7 @@ pub use crate::vault::{Vault, key_file};
 pub use weft_raft::KeyFileError;
 
 use crate::access::{AccessBroker, ClusterAccess};
-use crate::acme::HttpsClients;
+use crate::acme::AuthorityClients;
 use crate::api::{ControlService, ImageRegistries, Replica};
 use crate::authz::{AuthorizeLayer, Directory};
 use crate::ca::{CaService, CertifyError, certify, certify_host};
@@ -104,6 +104,8 @@ pub struct ManagerConfig {
     pub entropy: Arc<dyn Entropy>,
     /// Resolves image digests; with `None`, images are run by tag.
     pub images: Option<Arc<dyn ImageRegistries>>,
+    /// Connects to the CA of HTTP routes, and to the API of the DNS provider.
+    pub authorities: Arc<dyn AuthorityClients>,
     /// The parts of the daemon that have metrics.
     pub metrics: Registry,
 }
@@ -348,7 +350,7 @@ impl Manager {
             store,
             liveness,
             machines: Arc::new(TcpProbe { port: CONTROL_PORT }),
-            authorities: Arc::new(HttpsClients),
+            authorities: config.authorities,
             clock: config.clock,
             entropy: config.entropy,
             counts: loop_counts,

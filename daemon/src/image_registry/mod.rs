@@ -7,6 +7,8 @@ pub(crate) mod resolver;
 mod session;
 mod transport;
 
+pub(crate) use proxy::connect;
+
 use crate::http_client::BufferedResponse;
 use crate::image_registry::session::Session;
 use chrono::DateTime;

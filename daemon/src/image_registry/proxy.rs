@@ -1,12 +1,15 @@
-//! Reaches registries through the proxy that `HTTPS_PROXY` and `NO_PROXY` select.
+//! Reaches registries and ACME servers through the proxy that `HTTPS_PROXY` and `NO_PROXY` select.
 
 use crate::image_registry::challenge;
 use anyhow::{Context, ensure};
 use http::Uri;
 use ipnet::IpNet;
-use std::net::IpAddr;
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::pin::Pin;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use weft_cli::environment;
 
 /// Maximum size of the head of a proxy's response in bytes.
 const HEAD_MAX: usize = 16 << 10;
@@ -34,6 +37,23 @@ pub(super) fn select(
             || (!domain.is_empty() && host.ends_with(&format!(".{domain}")))
     };
     either("HTTPS_PROXY").filter(|_| !exempt.split(',').any(exempts))
+}
+
+/// Connects to a server, through the proxy unless it is exempt or on this machine.
+pub(crate) fn connect(
+    host: String,
+    port: u16,
+) -> Pin<Box<dyn Future<Output = io::Result<TcpStream>> + Send>> {
+    Box::pin(async move {
+        let address = host.parse::<IpAddr>().ok();
+        let local = host == "localhost" || address.is_some_and(|ip| ip.is_loopback());
+        let Some(proxy) = select(&host, port, environment::variable).filter(|_| !local) else {
+            return TcpStream::connect((host, port)).await;
+        };
+        let server = address
+            .map_or_else(|| format!("{host}:{port}"), |ip| SocketAddr::new(ip, port).to_string());
+        tunnel(&proxy, &server).await.map_err(|error| io::Error::other(format!("{error:#}")))
+    })
 }
 
 /// Opens a tunnel to `server`, which is `HOST:PORT`.

@@ -173,6 +173,7 @@ impl NodeHandle {
             clock: self.clock.clone(),
             entropy: Arc::new(rand::random::<u128>),
             images: Some(self.images.clone()),
+            authorities: Arc::new(weft_manager::acme::HttpsClients(crate::image_registry::connect)),
             metrics: self.metrics.clone(),
         })
         .await

@@ -11,7 +11,7 @@ const BACKOFF_MINUTES: [u64; 5] = [1, 10, 30, 120, 360];
 pub(super) const RATE_LIMIT_BACKOFF: Duration = Duration::from_secs(3600);
 
 /// The backoff is capped at the lifetime divided by this, for certificates that last only minutes.
-const PART_OF_LIFETIME: u32 = 10;
+pub(super) const PART_OF_LIFETIME: u32 = 10;
 
 /// Returns the delay before the next attempt.
 pub(super) fn retry_delay(certificate: &AcmeCertificate) -> Duration {

@@ -14,6 +14,12 @@ pub enum OrderError {
     /// The CA rejected the order; holds the message for users.
     #[error("{0}")]
     Refused(String),
+    /// Some host names were not validated; holds the reasons.
+    #[error("{0}")]
+    NotValidated(String),
+    /// The CA does not accept some of the host names.
+    #[error("the certificate authority does not issue certificates for these host names: {0}")]
+    RejectedNames(String),
     /// The CA's rate limit was reached.
     #[error("the certificate authority's rate limit was reached: {0}")]
     Limited(String),
@@ -41,16 +47,22 @@ pub enum Challenge {
     Http,
     /// A TLS handshake (TLS-ALPN-01, RFC 8737).
     Tls,
+    /// A TXT record (DNS-01).
+    Dns,
 }
 
 impl Challenge {
-    /// Returns the challenge for an attempt, counted from 1. Attempts alternate, since only one of
-    /// the ports may be open.
-    pub fn of_attempt(number: u32) -> Self {
-        match number % 2 {
-            0 => Self::Tls,
-            _ => Self::Http,
-        }
+    /// Lists the challenges of a cluster with or without a DNS provider, best first.
+    pub fn all(dns: bool) -> &'static [Self] {
+        if dns { &[Self::Dns, Self::Http, Self::Tls] } else { &[Self::Http, Self::Tls] }
+    }
+
+    /// Returns the challenge for an attempt, counted from 1. Attempts take turns, since only one
+    /// may work.
+    pub fn of_attempt(number: u32, dns: bool) -> Self {
+        let mut turns = Self::all(dns).iter().copied().cycle();
+        // Six attempts are a whole number of rounds of two or of three.
+        turns.nth(usize::try_from(number.saturating_sub(1) % 6).unwrap_or(0)).unwrap_or(Self::Http)
     }
 
     /// Returns the ACME challenge type.
@@ -58,35 +70,33 @@ impl Challenge {
         match self {
             Self::Http => ChallengeType::Http01,
             Self::Tls => ChallengeType::TlsAlpn01,
-        }
-    }
-
-    /// Returns the port that the CA connects to.
-    fn port(self) -> u16 {
-        match self {
-            Self::Http => 80,
-            Self::Tls => 443,
+            Self::Dns => ChallengeType::Dns01,
         }
     }
 }
 
 /// Explains why a host name failed validation.
-pub(super) fn validation_failed(proof: Challenge, host: &str, problem: &Problem) -> OrderError {
-    let (port, detail) = (proof.port(), detail(problem));
-    OrderError::Refused(match kind(problem) {
-        "dns" => format!(
-            "the certificate authority cannot resolve {host} in DNS ({detail}): create an A or AAAA \
-             record that points to this cluster"
-        ),
+pub(super) fn validation_failed(proof: Challenge, host: &str, problem: &Problem) -> String {
+    let detail = detail(problem);
+    let port = if proof == Challenge::Tls { 443 } else { 80 };
+    match kind(problem) {
         "caa" => format!(
             "a CAA record in the DNS forbids certificates of this authority for {host} ({detail}): change it, \
              or choose the authority that it names with \"weft cluster update --acme-directory URL\""
+        ),
+        _ if proof == Challenge::Dns => format!(
+            "the certificate authority does not find the DNS challenge of {host} ({detail}): check \
+             that the DNS provider manages the public zone"
+        ),
+        "dns" => format!(
+            "the certificate authority cannot resolve {host} in DNS ({detail}): create an A or AAAA \
+             record that points to this cluster"
         ),
         _ => format!(
             "port {port} of {host} does not lead to this cluster ({detail}): check the DNS record, and \
              firewalls and load balancers in front"
         ),
-    })
+    }
 }
 
 impl From<Error> for OrderError {
@@ -98,9 +108,11 @@ impl From<Error> for OrderError {
         match kind(problem) {
             "rateLimited" => Self::Limited(detail),
             "accountDoesNotExist" => Self::UnknownAccount,
-            "rejectedIdentifier" => Self::Refused(format!(
-                "the certificate authority does not issue certificates for these host names: \
-                 {detail}"
+            "rejectedIdentifier" | "unsupportedIdentifier" | "caa" => Self::RejectedNames(detail),
+            "malformed" if detail.contains("identifier") => Self::RejectedNames(detail),
+            "invalidContact" => Self::Refused(format!(
+                "the certificate authority rejected the e-mail address ({detail}): set your own with \
+                 \"weft cluster update --acme-email\""
             )),
             _ => Self::Refused(format!("the certificate authority rejected the request: {detail}")),
         }
@@ -121,6 +133,11 @@ fn detail(problem: &Problem) -> String {
         .map(String::as_str)
         .collect();
     let text = if details.is_empty() { kind(problem).to_owned() } else { details.join("; ") };
+    printable(&text)
+}
+
+/// Makes another server's text fit for display.
+pub(super) fn printable(text: &str) -> String {
     text.chars().filter(|c| !c.is_control()).take(MAX_DETAIL_CHARS).collect()
 }
 
@@ -152,7 +169,7 @@ mod tests {
     fn failed_validation_names_the_port() {
         let detail = |proof, kind| {
             let problem = problem(kind, "connection refused");
-            validation_failed(proof, "shop.example.com", &problem).to_string()
+            validation_failed(proof, "shop.example.com", &problem)
         };
         let http = detail(Challenge::Http, "connection");
         let expected =
@@ -173,7 +190,8 @@ mod tests {
 
     #[test]
     fn attempts_alternate_between_the_ports() {
-        let proofs = [1, 2, 3].map(Challenge::of_attempt);
-        assert_eq!(proofs, [Challenge::Http, Challenge::Tls, Challenge::Http]);
+        let proofs = |dns| [1, 2, 3].map(|number| Challenge::of_attempt(number, dns));
+        assert_eq!(proofs(false), [Challenge::Http, Challenge::Tls, Challenge::Http]);
+        assert_eq!(proofs(true), [Challenge::Dns, Challenge::Http, Challenge::Tls]);
     }
 }

@@ -1,17 +1,21 @@
-//! Sends ACME requests, over HTTPS only.
+//! Sends requests to ACME servers, over HTTPS only, and to the APIs of DNS providers.
 
 use crate::acme::error::OrderError;
 use bytes::Bytes;
-use http::header::HOST;
+use futures::future::BoxFuture;
+use http::header::{CONTENT_TYPE, HOST, USER_AGENT};
 use http::{HeaderValue, Request, Uri};
 use http_body_util::{BodyExt, Limited};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use instant_acme::{BodyWrapper, BytesResponse, Error, HttpClient};
-use std::fmt;
+use serde_json::Value;
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
+use std::{fmt, io};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
@@ -36,14 +40,35 @@ pub trait AuthorityClients: fmt::Debug + Send + Sync {
     /// # Errors
     /// There is no trusted root.
     fn client(&self, root: Option<&str>) -> Result<Box<dyn HttpClient>, OrderError>;
+
+    /// Creates a client for the API of a DNS provider. Blocks on disk I/O.
+    ///
+    /// # Errors
+    /// There is no trusted root.
+    fn api_client(&self) -> Result<Box<dyn HttpClient>, OrderError> {
+        self.client(None)
+    }
 }
 
-/// Connects to real CAs.
+/// Opens a connection to a host and port: directly, or through the machine's proxy.
+pub type Connector = fn(String, u16) -> BoxFuture<'static, io::Result<TcpStream>>;
+
+/// Connects to real servers.
 #[derive(Clone, Copy, Debug)]
-pub struct HttpsClients;
+pub struct HttpsClients(pub Connector);
 
 impl AuthorityClients for HttpsClients {
     fn client(&self, root: Option<&str>) -> Result<Box<dyn HttpClient>, OrderError> {
+        Ok(Box::new(self.trusting(root)?))
+    }
+
+    fn api_client(&self) -> Result<Box<dyn HttpClient>, OrderError> {
+        Ok(Box::new(HttpsClient { plain_on_loopback: true, ..self.trusting(None)? }))
+    }
+}
+
+impl HttpsClients {
+    fn trusting(self, root: Option<&str>) -> Result<HttpsClient, OrderError> {
         let certificates: Vec<CertificateDer<'static>> = match root {
             Some(pem) => {
                 let found = CertificateDer::pem_slice_iter(pem.as_bytes());
@@ -62,7 +87,8 @@ impl AuthorityClients for HttpsClients {
             .map_err(|error| OrderError::Unreachable(error.to_string()))?
             .with_root_certificates(roots)
             .with_no_client_auth();
-        Ok(Box::new(HttpsClient(TlsConnector::from(Arc::new(config)))))
+        let tls = TlsConnector::from(Arc::new(config));
+        Ok(HttpsClient { tls, connect: self.0, plain_on_loopback: false })
     }
 }
 
@@ -77,17 +103,22 @@ impl AuthorityClients for NoAuthorities {
 }
 
 /// Opens a connection per request. An order takes about a dozen, every two months.
-struct HttpsClient(TlsConnector);
+#[derive(Clone)]
+struct HttpsClient {
+    tls: TlsConnector,
+    connect: Connector,
+    plain_on_loopback: bool,
+}
 
 impl HttpClient for HttpsClient {
     fn request(
         &self,
         request: Request<BodyWrapper<Bytes>>,
     ) -> Pin<Box<dyn Future<Output = Result<BytesResponse, Error>> + Send>> {
-        let tls = self.0.clone();
+        let client = self.clone();
         Box::pin(async move {
             let requested = request.uri().clone();
-            timeout(REQUEST_TIMEOUT, send(tls, request))
+            timeout(REQUEST_TIMEOUT, send(client, request))
                 .await
                 .unwrap_or_else(|_| Err("request timed out".into()))
                 .map_err(|error| Error::Other(format!("{requested}: {error}").into()))
@@ -96,25 +127,57 @@ impl HttpClient for HttpsClient {
 }
 
 async fn send(
-    tls: TlsConnector,
+    client: HttpsClient,
     mut request: Request<BodyWrapper<Bytes>>,
 ) -> Result<BytesResponse, Failure> {
     let uri = request.uri().clone();
-    let (Some("https"), Some(authority)) = (uri.scheme_str(), uri.authority()) else {
-        return Err("the URL does not start with https://".into());
-    };
+    let authority = uri.authority().ok_or("the URL has no host")?;
     let host = authority.host().trim_matches(['[', ']']);
-    let port = authority.port_u16().unwrap_or(443);
-    let name = ServerName::try_from(host.to_owned())?;
-    let stream = TcpStream::connect((host, port)).await?;
-    let stream = tls.connect(name, stream).await?;
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-    let _connection = AbortOnDropHandle::new(tokio::spawn(connection));
     let headers = request.headers_mut();
     headers.insert(HOST, HeaderValue::try_from(authority.as_str())?);
-    let path = uri.path_and_query().map_or("/", |path| path.as_str());
-    *request.uri_mut() = Uri::try_from(path)?;
+    headers.entry(USER_AGENT).or_insert(HeaderValue::from_static("weft"));
+    *request.uri_mut() = Uri::try_from(uri.path_and_query().map_or("/", |path| path.as_str()))?;
+    let loopback = host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+    match uri.scheme_str() {
+        Some("https") => {
+            let name = ServerName::try_from(host.to_owned())?;
+            let stream =
+                (client.connect)(host.to_owned(), authority.port_u16().unwrap_or(443)).await?;
+            exchange(client.tls.connect(name, stream).await?, request).await
+        }
+        Some("http") if client.plain_on_loopback && loopback => {
+            let stream = TcpStream::connect((host, authority.port_u16().unwrap_or(80))).await?;
+            exchange(stream, request).await
+        }
+        Some(_) | None => Err("the URL does not start with https://".into()),
+    }
+}
+
+async fn exchange(
+    stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+    request: Request<BodyWrapper<Bytes>>,
+) -> Result<BytesResponse, Failure> {
+    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
+    let _connection = AbortOnDropHandle::new(tokio::spawn(connection));
     let (parts, body) = sender.send_request(request).await?.into_parts();
     let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await?.to_bytes();
     Ok(BytesResponse { parts, body: Box::new(body) })
+}
+
+/// Sends a request, and returns the JSON of the response: null if it has none.
+pub(super) async fn request_json(
+    client: &dyn HttpClient,
+    request: http::request::Builder,
+    body: Option<Value>,
+) -> Result<(http::response::Parts, Value), String> {
+    let request = match body {
+        Some(body) => request
+            .header(CONTENT_TYPE, "application/json")
+            .body(body.to_string().into_bytes().into()),
+        None => request.body(BodyWrapper::default()),
+    };
+    let request = request.map_err(|error| error.to_string())?;
+    let mut response = client.request(request).await.map_err(|error| error.to_string())?;
+    let body = response.body.into_bytes().await.map_err(|error| error.to_string())?;
+    Ok((response.parts, serde_json::from_slice(&body).unwrap_or_default()))
 }

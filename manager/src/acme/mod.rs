@@ -2,19 +2,38 @@
 //!
 //! `plan` decides what to order and when, and `record` stores the outcome; both are pure. The
 //! leader executes the orders one at a time.
+//!
+//! Each record stands for one set of names. If some of them fail, the same attempt orders the rest,
+//! whose certificate gets a record of its own. The whole set is retried until it succeeds.
 
+mod allowance;
 mod backoff;
+pub mod dns;
 mod error;
+mod failure;
 mod http_client;
 mod plan;
 mod protocol;
 mod record;
+mod renewal_info;
+mod retry_after;
+mod schedule;
 
+#[cfg(test)]
+mod renewal_tests;
 #[cfg(test)]
 mod tests;
 
+pub use allowance::count_order;
 pub use error::{Challenge, OrderError};
-pub use http_client::{AuthorityClients, HttpsClients, NoAuthorities};
+pub use failure::Failure;
+pub use http_client::{AuthorityClients, Connector, HttpsClients, NoAuthorities};
 pub use plan::{Plan, awaited, plan};
 pub use protocol::{AcmeClient, Issued, Order};
-pub use record::{account_change, begin, directory, end};
+pub use record::{
+    account_change, begin, certificate_record, directory, end, internal_secret, only_version,
+    part_change, request_attempt,
+};
+pub use renewal_info::{Advice, CHECK_PERIOD, advice};
+pub use retry_after::RetryAfter;
+pub use schedule::Schedule;

@@ -1,13 +1,16 @@
 //! Implements the client side of the ACME protocol.
 
 use crate::acme::error::{Challenge, OrderError, validation_failed};
+use crate::acme::failure::Failure;
+use crate::acme::renewal_info::identifier;
 use instant_acme::{
     Account, AuthorizationStatus, Error, HttpClient, Identifier, NewAccount, NewOrder, OrderStatus,
     RetryPolicy,
 };
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
+use tokio::time::{Instant, sleep};
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use weft_proto::object::{AcmeChallenge, Data};
@@ -20,6 +23,10 @@ use zeroize::Zeroizing;
 /// Polling policy while the CA validates challenges and issues the certificate. The CA sets the
 /// retry interval.
 const POLL_POLICY: RetryPolicy = RetryPolicy::new().timeout(Duration::from_secs(90));
+
+/// How long the other names of an order get to be validated after one has failed, and the poll period.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
+const SETTLE_POLL: Duration = Duration::from_secs(1);
 
 /// The cluster's ACME account.
 pub struct AcmeClient(Account);
@@ -71,18 +78,24 @@ impl AcmeClient {
         Ok(self.0.update_contacts(&[&contact(email)]).await?)
     }
 
-    /// Orders a certificate.
+    /// Orders a certificate. `replaces` is the one that the CA advised to renew: naming it exempts
+    /// the order from rate limits.
     ///
     /// # Errors
     /// The CA rejects the request or is unreachable.
     pub async fn order(
         &self,
         hosts: &BTreeSet<String>,
-        proof: Challenge,
-    ) -> Result<Order, OrderError> {
-        let hosts: Vec<Identifier> = hosts.iter().cloned().map(Identifier::Dns).collect();
-        let order = self.0.new_order(&NewOrder::new(&hosts)).await?;
-        Ok(Order { order, proof })
+        replaces: Option<&Data>,
+    ) -> Result<Order, Failure> {
+        let names: Vec<Identifier> = hosts.iter().cloned().map(Identifier::Dns).collect();
+        let mut new = NewOrder::new(&names);
+        if let Some(old) = replaces.and_then(identifier) {
+            new = new.replaces(old);
+        }
+        let order =
+            self.0.new_order(&new).await.map_err(|error| Failure::of_request(error, hosts))?;
+        Ok(Order { order, hosts: hosts.clone() })
     }
 }
 
@@ -93,7 +106,7 @@ fn contact(email: &str) -> String {
 /// An order that the CA accepted.
 pub struct Order {
     order: instant_acme::Order,
-    proof: Challenge,
+    hosts: BTreeSet<String>,
 }
 
 impl fmt::Debug for Order {
@@ -103,21 +116,25 @@ impl fmt::Debug for Order {
 }
 
 impl Order {
-    /// Returns the challenges that routers must serve before the CA validates them. Recently
-    /// validated host names have none.
+    /// Returns the challenges of one type for the `chosen` host names. Recently validated host names
+    /// have none.
     ///
     /// # Errors
     /// The CA does not offer this challenge type, or is unreachable.
-    pub async fn challenges(&mut self) -> Result<Vec<AcmeChallenge>, OrderError> {
+    pub async fn challenges(
+        &mut self,
+        proof: Challenge,
+        chosen: &(dyn Fn(&str) -> bool + Sync),
+    ) -> Result<Vec<AcmeChallenge>, OrderError> {
         let mut challenges = Vec::new();
         let mut authorizations = self.order.authorizations();
         while let Some(authorization) = authorizations.next().await {
             let mut authorization = authorization?;
-            if authorization.status != AuthorizationStatus::Pending {
+            let host = authorization.identifier().to_string();
+            if authorization.status != AuthorizationStatus::Pending || !chosen(&host) {
                 continue;
             }
-            let host = authorization.identifier().to_string();
-            let Some(challenge) = authorization.challenge(self.proof.kind()) else {
+            let Some(challenge) = authorization.challenge(proof.kind()) else {
                 let text = format!(
                     "the certificate authority does not offer this challenge type for {host}"
                 );
@@ -132,52 +149,84 @@ impl Order {
         Ok(challenges)
     }
 
-    /// Requests validation of the challenges and waits for the result.
+    /// Requests validation of each host name by its challenge, and waits for the result. Returns the
+    /// names that failed, with the reasons.
     ///
     /// # Errors
-    /// A host name does not point to this cluster, or the CA is unreachable.
-    pub async fn validate(&mut self) -> Result<(), OrderError> {
+    /// The CA is unreachable, or rejects the order as a whole.
+    pub async fn validate(
+        &mut self,
+        proof: &(dyn Fn(&str) -> Challenge + Sync),
+    ) -> Result<BTreeMap<String, String>, Failure> {
+        let mut rejection = None;
         let mut authorizations = self.order.authorizations();
         while let Some(authorization) = authorizations.next().await {
-            let mut authorization = authorization?;
+            let mut authorization = authorization.map_err(OrderError::from)?;
+            let kind = proof(&authorization.identifier().to_string()).kind();
             if authorization.status == AuthorizationStatus::Pending
-                && let Some(mut challenge) = authorization.challenge(self.proof.kind())
+                && let Some(mut challenge) = authorization.challenge(kind)
             {
-                challenge.set_ready().await?;
+                match challenge.set_ready().await {
+                    Ok(()) => {}
+                    Err(error @ Error::Api(_)) => rejection = Some(error),
+                    Err(error) => return Err(OrderError::from(error).into()),
+                }
             }
         }
-        match self.order.poll_ready(&POLL_POLICY).await {
-            Ok(OrderStatus::Ready) => Ok(()),
-            Ok(_) | Err(Error::Api(_)) => Err(self.refusal().await),
-            Err(error) => Err(error.into()),
+        if rejection.is_none() {
+            match self.order.poll_ready(&POLL_POLICY).await {
+                Ok(OrderStatus::Ready) => return Ok(BTreeMap::new()),
+                Ok(_) => {}
+                Err(error) => rejection = Some(error),
+            }
+        }
+        let refused = self.refusals(proof).await;
+        match rejection {
+            _ if !refused.is_empty() => Ok(refused),
+            Some(error) => Err(Failure::of_request(error, &self.hosts)),
+            None => {
+                let text = "the certificate authority rejected the order without a reason";
+                Err(OrderError::Refused(text.to_owned()).into())
+            }
         }
     }
 
-    /// Finds the host name that failed validation.
-    async fn refusal(&mut self) -> OrderError {
+    /// Finds the host names that failed validation. An order fails with its first one, while others
+    /// may still be in progress.
+    async fn refusals(
+        &mut self,
+        proof: &(dyn Fn(&str) -> Challenge + Sync),
+    ) -> BTreeMap<String, String> {
+        let (mut refused, deadline) = (BTreeMap::new(), Instant::now() + SETTLE_TIMEOUT);
         let mut authorizations = self.order.authorizations();
         while let Some(Ok(mut authorization)) = authorizations.next().await {
-            if authorization.refresh().await.is_err() {
-                continue;
+            loop {
+                let Ok(state) = authorization.refresh().await else {
+                    return refused;
+                };
+                if state.status != AuthorizationStatus::Pending || Instant::now() >= deadline {
+                    break;
+                }
+                sleep(SETTLE_POLL).await;
             }
             let mut challenges = authorization.challenges.iter();
             if let Some(problem) = challenges.find_map(|challenge| challenge.error.as_ref()) {
                 let host = authorization.identifier().to_string();
-                return validation_failed(self.proof, &host, problem);
+                let reason = validation_failed(proof(&host), &host, problem);
+                refused.insert(host, reason);
             }
         }
-        OrderError::Refused(
-            "the certificate authority rejected the order without a reason".to_owned(),
-        )
+        refused
     }
 
     /// Fetches the certificate, with a new private key.
     ///
     /// # Errors
     /// The CA rejects the request or is unreachable.
-    pub async fn finish(mut self) -> Result<Issued, OrderError> {
-        let key = Zeroizing::new(self.order.finalize().await?);
-        let chain = self.order.poll_certificate(&POLL_POLICY).await?;
+    pub async fn finish(mut self) -> Result<Issued, Failure> {
+        let failed = |error| Failure::of_request(error, &self.hosts);
+        let key = Zeroizing::new(self.order.finalize().await.map_err(failed)?);
+        let chain = self.order.poll_certificate(&POLL_POLICY).await.map_err(failed)?;
         let valid = validity(&chain).ok_or_else(|| {
             OrderError::Refused("the certificate authority sent a malformed certificate".to_owned())
         })?;

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::fixture::*;
-use crate::http_routing::certificate_secret;
+use crate::http_routing::{certificate_secret, wanted};
 use crate::store::State;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -133,7 +133,7 @@ fn new_leader_backs_off_after_an_interrupted_order() {
     assert!(!started(&known, 69) && started(&known, 70));
 
     // Each failure increases the backoff: the CA counts them.
-    let failed = Err(OrderError::Refused("port 80 is closed".to_owned()));
+    let failed = Err(OrderError::Refused("port 80 is closed".to_owned()).into());
     let mut pauses = Vec::new();
     for _ in 0..6 {
         end(&mut known, &failed, at(20));
@@ -144,7 +144,7 @@ fn new_leader_backs_off_after_an_interrupted_order() {
         known.acme = Some(AcmeRecord::Certificate(next));
     }
     assert_eq!(pauses, [10, 30, 120, 360, 360, 360]);
-    end(&mut known, &Err(OrderError::Limited(String::new())), at(DAY));
+    end(&mut known, &Err(OrderError::Limited(String::new()).into()), at(DAY));
     assert_eq!(of(&known).retry_at, at(DAY + HOUR));
 }
 
@@ -211,4 +211,104 @@ fn an_order_waits_for_every_router_that_is_up() {
     assert_eq!(behind(&[(1, 7)]).as_deref(), Some("n2"), "not heard yet");
     assert_eq!(behind(&[(1, 6), (2, 7)]).as_deref(), Some("n1"));
     assert_eq!(behind(&[(1, 7), (2, 9)]), None);
+}
+
+/// A certificate of `CA` that was issued at time 0, for 90 days.
+fn issued(n: u8, hosts: &[&str], change: impl Fn(&mut AcmeCertificate)) -> SecretOrConfig {
+    let known = certificate(n, hosts, |known| {
+        known.valid = Some((at(0), at(90 * DAY)));
+        change(known);
+    });
+    SecretOrConfig { versions: secret(n, 1).versions, ..known }
+}
+
+fn due(hosts: &str, certificates: &[&SecretOrConfig], seconds: u64) -> Option<Timestamp> {
+    let stored = certificates.iter().map(|it| SecretOrConfig::clone(it).into());
+    plan_at(&world([routed(1, hosts)].into_iter().chain(stored).collect()), seconds).wake_at
+}
+
+#[test]
+fn a_failed_attempt_at_another_ca_is_retried_though_the_old_certificate_is_not_due() {
+    let mut known = issued(1, &["a.test"], |known| {
+        known.directory = "https://trial.example.com/dir".to_owned();
+        begin(known, CA, at(DAY));
+    });
+    end(&mut known, &Err(OrderError::Slow.into()), at(DAY));
+    assert_eq!(due("a.test", &[&known], DAY), Some(at(DAY + 60)));
+}
+
+#[test]
+fn the_wait_that_the_ca_asks_for_replaces_the_guess_and_a_request_skips_the_backoff() {
+    let after = |retry_after: u64| {
+        let mut known = certificate(1, &["a.test"], |known| begin(known, CA, at(0)));
+        let retry_after = Some(Duration::from_secs(retry_after));
+        let failure = Failure { retry_after, ..OrderError::Limited(String::new()).into() };
+        end(&mut known, &Err(failure), at(0));
+        due("a.test", &[&known], 0)
+    };
+    assert_eq!([5, 120, 2 * DAY].map(after), [60, 120, 2 * DAY].map(|it| Some(at(it))));
+    let requested = issued(1, &["a.test"], |known| {
+        (known.attempts, known.retry_at) = (5, at(DAY));
+        request_attempt(known);
+    });
+    assert_eq!(due("a.test", &[&requested], HOUR), Some(at(0)));
+}
+
+#[test]
+fn the_advice_of_the_ca_moves_a_renewal_within_bounds() {
+    for (advised, expected) in [(DAY, DAY), (70 * DAY, 70 * DAY), (1, HOUR), (99 * DAY, 81 * DAY)] {
+        let known = issued(1, &["a.test"], |known| known.renew_at = Some(at(advised)));
+        assert_eq!(due("a.test", &[&known], 0), Some(at(expected)));
+    }
+}
+
+#[test]
+fn the_good_names_of_a_failing_set_are_renewed_on_time_and_not_before() {
+    let failing = certificate(1, &["a.test", "bad.test"], |known| {
+        (known.attempts, known.tried_at, known.retry_at) = (9, at(DAY), at(61 * DAY));
+    });
+    let part = issued(2, &["a.test"], |_| {});
+    assert_eq!(due("a.test,bad.test", &[&failing, &part], DAY), Some(at(60 * DAY)));
+    let state = world(vec![failing.into(), part.into()]);
+    let needs =
+        |seconds| ["a.test", "bad.test"].map(|it| Schedule::new(&state, at(seconds)).needs(it));
+    assert_eq!([needs(DAY), needs(60 * DAY)], [[false, true], [true, true]]);
+}
+
+#[test]
+fn large_sets_are_split_and_an_issued_wildcard_spares_other_orders() {
+    let hosts: Vec<String> = (0..250).map(|n| format!("h{n}.test")).collect();
+    let sizes = wanted(&world(vec![routed(1, &hosts.join(","))])).into_keys().map(|it| it.len());
+    assert_eq!(sizes.collect::<Vec<_>>(), [100, 100, 50]);
+
+    let sets = |wildcard: SecretOrConfig| {
+        let mut cluster = cluster();
+        cluster.settings.certificates.dns_provider = "exec:/dns".parse().ok();
+        let routes =
+            [routed(1, "*.x.test,a.x.test"), routed(2, "b.x.test"), routed(3, "c.b.x.test")];
+        let state = state([cluster.into(), wildcard.into()].into_iter().chain(routes).collect());
+        wanted(&state).into_keys().flatten().collect::<Vec<_>>()
+    };
+    assert_eq!(sets(certificate(1, &["*.x.test"], |_| {})), ["*.x.test", "b.x.test", "c.b.x.test"]);
+    assert_eq!(sets(issued(1, &["*.x.test"], |_| {})), ["*.x.test", "c.b.x.test"]);
+}
+
+#[test]
+fn stacks_use_up_their_own_allowance_and_leave_room_for_the_cluster() {
+    let mut orders = Vec::new();
+    let place = |orders: &mut Vec<AcmeOrder>, stack: Option<&str>, now, new| {
+        let before = orders.len();
+        while allowance::allowed_at(orders, &[], stack, new, at(now)) <= at(now) {
+            count_order(orders, stack, at(now));
+            orders.last_mut().unwrap().new_certificate = new;
+        }
+        orders.len() - before
+    };
+    let stacks = [Some("a"), Some("b"), Some("c"), Some("d"), Some("e"), None];
+    assert_eq!(stacks.map(|stack| place(&mut orders, stack, 1, false)), [30, 30, 30, 10, 0, 100]);
+
+    let mut orders = Vec::new();
+    assert_eq!(place(&mut orders, Some("a"), 1, true), 20);
+    assert_eq!(place(&mut orders, Some("a"), DAY, true), 0);
+    assert_eq!(place(&mut orders, Some("a"), DAY, false), 30, "renewals go on");
 }

@@ -1,7 +1,7 @@
 //! Updates the cluster's settings, such as the certificate lifetime and HTTP routing.
 
 use crate::api::error::ApiError;
-use crate::api::{cluster, feature_gate, http_routes};
+use crate::api::{certificate_settings, cluster, feature_gate, http_routes};
 use crate::propose::retry::Decision;
 use crate::store::State;
 use ipnet::IpNet;
@@ -54,7 +54,12 @@ pub(super) fn update(
     if let Some(http) = &request.http {
         cluster.settings.http = http_routes::read_settings(state, &old.settings.http, http)?;
     }
-    Ok(cluster::replace(&old, cluster))
+    let certificates = request.certificates.as_ref();
+    let dns = certificates.map(|it| certificate_settings::update(state, &mut cluster.settings, it));
+    let dns = dns.transpose()?.flatten();
+    let mut decision = cluster::replace(&old, cluster);
+    decision.changes.extend(dns);
+    Ok(decision)
 }
 
 fn changes_metrics_clients(request: &wire::UpdateClusterRequest) -> bool {
@@ -87,6 +92,8 @@ pub(super) fn summary(request: &wire::UpdateClusterRequest) -> String {
         changes_metrics_clients(request).then(|| "changed who may read metrics".to_owned());
     let parts: Vec<_> =
         life.into_iter().chain(metrics).chain(mesh).chain(routes).chain(data).collect();
+    let parts =
+        [parts, request.certificates.iter().map(certificate_settings::summary).collect()].concat();
     if parts.is_empty() {
         return "changed nothing".to_owned();
     }

@@ -1,6 +1,7 @@
 //! Defines the errors of the API and maps them to gRPC status codes.
 
 use crate::allocator::AllocateError;
+use crate::api::certificates::CertificateError;
 use crate::api::data_choice::ChoiceError;
 use crate::api::http_routes::{RouteError, SettingsError};
 use crate::api::lookup::TargetError;
@@ -214,6 +215,8 @@ pub(super) enum ApiError {
     #[error(transparent)]
     HttpSettings(#[from] SettingsError),
     #[error(transparent)]
+    Certificates(#[from] CertificateError),
+    #[error(transparent)]
     Enroll(#[from] CaError),
     #[error(
         "there are {0} join tokens already: remove some first (weft cluster join-token ls, weft cluster \
@@ -306,6 +309,7 @@ impl From<ApiError> for Status {
             ApiError::CreatedButRemoved(_) | ApiError::ForeignVolume { .. } => {
                 Status::not_found(text)
             }
+            ApiError::Certificates(error) => error.into(),
             ApiError::Behind { .. } | ApiError::ProgressUnknown => Status::unavailable(text),
             ApiError::Root(_)
             | ApiError::Token(_)

@@ -16,6 +16,8 @@ mod autolock;
 mod backup;
 mod blocking;
 mod ca_rotation;
+mod certificate_settings;
+mod certificates;
 mod cluster;
 mod cluster_settings;
 mod control_service;

@@ -335,6 +335,10 @@ pub(super) fn remove(
     target: &str,
 ) -> Result<Decision<SecretOrConfigId>, ApiError> {
     let secret_or_config = lookup::secret_or_config(state, scope, kind, target)?;
+    if crate::http_routing::default_secret(state).is_some_and(|it| it.id == secret_or_config.id) {
+        let name = secret_or_config.spec.name.to_string();
+        return Err(crate::api::certificates::CertificateError::IsDefault(name).into());
+    }
     if let Some((users, remedy)) = used(state, scope, secret_or_config.id) {
         return Err(SecretOrConfigError::Used {
             kind,

@@ -3,8 +3,8 @@
 use crate::access::Frames;
 use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::handlers::{
-    audit, autolock, ca, cluster, keys, network, node, registry_login, secret_or_config, service,
-    task, token, user, volume, watch,
+    audit, autolock, ca, certificates, cluster, keys, network, node, registry_login,
+    secret_or_config, service, task, token, user, volume, watch,
 };
 use crate::api::{access, explain};
 use futures::stream::BoxStream;
@@ -225,6 +225,20 @@ impl Control for ControlService {
         request: Request<wire::UpdateClusterRequest>,
     ) -> RpcResult<wire::UpdateClusterResponse> {
         cluster::update(self, request).await
+    }
+
+    async fn list_certificates(
+        &self,
+        request: Request<wire::ListCertificatesRequest>,
+    ) -> RpcResult<wire::ListCertificatesResponse> {
+        certificates::list(self, request).await
+    }
+
+    async fn renew_certificates(
+        &self,
+        request: Request<wire::RenewCertificatesRequest>,
+    ) -> RpcResult<wire::RenewCertificatesResponse> {
+        certificates::renew(self, request).await
     }
 
     async fn get_ca(&self, request: Request<wire::GetCaRequest>) -> RpcResult<wire::GetCaResponse> {

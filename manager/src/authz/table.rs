@@ -103,6 +103,8 @@ pub(super) const TABLE: &[Rpc] = &[
     rpc("/weft.v1.Control/SetAutolock", LOCAL).cli("cluster update --autolock"),
     rpc("/weft.v1.Control/GetUnlockKey", LOCAL).cli("cluster unlock-key"),
     rpc("/weft.v1.Control/UpdateCluster", ADMINS).cli("cluster update"),
+    rpc("/weft.v1.Control/ListCertificates", VIEWERS).in_stack().cli("route certificates"),
+    rpc("/weft.v1.Control/RenewCertificates", OPERATORS).in_stack().cli("route renew"),
     rpc("/weft.v1.Control/GetCa", VIEWERS).cli("cluster ca"),
     rpc("/weft.v1.Control/RotateCa", ADMINS).cli("cluster ca --rotate"),
     rpc("/weft.v1.Control/CreateSecret", OPERATORS).in_stack().cli("secret create"),

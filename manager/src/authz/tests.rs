@@ -77,6 +77,8 @@ const CONTROL: &[(&str, For)] = &[
     // Names users and their addresses.
     ("ListAudit", For::Root),
     ("UpdateCluster", For::Admins),
+    ("ListCertificates", For::Viewers),
+    ("RenewCertificates", For::Operators),
     ("GetCa", For::Viewers),
     ("RotateCa", For::Admins),
     ("CreateUser", For::Root),

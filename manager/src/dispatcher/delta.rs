@@ -161,6 +161,7 @@ impl DeltaBuilder<'_> {
                 self.services.extend(users);
                 return;
             }
+            Some(AcmeRecord::Dns(_)) => return,
             None => {}
         }
         let name = known.spec.name.as_str();

@@ -5,8 +5,7 @@
 use crate::dispatcher::assignment::{Version, backend};
 use crate::dispatcher::delta::AssignmentChange;
 use crate::http_routing::{
-    ServiceCluster, challenges, cluster_of_router, clusters_of, find_certificate, find_secret,
-    named_secrets,
+    ServiceCluster, challenges, cluster_of_router, clusters_of, find_secret, named_secrets, offered,
 };
 use crate::store::{ServiceRoutes, State};
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,7 +15,6 @@ use weft_proto::assignment::{
 };
 use weft_proto::object::{Service, Task};
 use weft_proto::{NodeId, ServiceId};
-use weft_routes::{acme_hosts, acme_secret_name};
 
 /// Returns the settings of a node's router; `None` if the node does not route.
 pub(super) fn router(view: &State, node: NodeId) -> Option<Assignment> {
@@ -65,15 +63,9 @@ fn secrets_of(
         let secret = find_secret(view, &service.spec.labels, name)?;
         Some(HttpSecret { name: name.to_owned(), id: secret.id, version: secret.current() })
     });
-    let ordered: BTreeSet<_> = here.map(acme_hosts).collect();
-    let issued = ordered.iter().filter_map(|hosts| {
-        let (secret, _) = find_certificate(view, hosts)?;
-        (!secret.versions.is_empty()).then(|| HttpSecret {
-            name: acme_secret_name(hosts),
-            id: secret.id,
-            version: secret.current(),
-        })
-    });
+    let issued = offered(view, service, &here.collect::<Vec<_>>())
+        .into_iter()
+        .map(|(name, secret)| HttpSecret { name, id: secret.id, version: secret.current() });
     found.chain(issued).collect()
 }
 

@@ -4,15 +4,19 @@
 //! draining and the API must agree on which nodes serve them.
 
 mod acme;
+mod offered;
 mod router_nodes;
 mod secrets;
+mod wanted;
 
 #[cfg(test)]
 mod tests;
 
 pub use acme::{
-    INTERNAL_SECRET_PREFIX, account_secret, certificate_secret, challenges, find_account,
-    find_certificate, ordered_by, users_of_certificate,
+    INTERNAL_SECRET_PREFIX, account_secret, certificate_secret, challenges, dns_secret,
+    find_account, find_certificate, find_dns, issued, ordered_by, users_of_certificate,
 };
+pub use offered::{certified_names, is_ordered, offered, replaced_secrets};
 pub use router_nodes::{NODE_LABEL, ServiceCluster, cluster_of_router, clusters_of, router_nodes};
-pub use secrets::{find_secret, named_secrets, users_of_secret};
+pub use secrets::{certified_by, default_secret, find_secret, named_secrets, users_of_secret};
+pub use wanted::{Wanted, has_default, wanted};

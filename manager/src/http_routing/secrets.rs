@@ -2,10 +2,16 @@
 
 use crate::store::{Claim, ServiceRoutes, State};
 use std::sync::Arc;
+use tokio_rustls::rustls::pki_types::CertificateDer;
+use tokio_rustls::rustls::pki_types::pem::PemObject;
 use weft_proto::ServiceId;
-use weft_proto::object::{ObjectKey, SecretOrConfig};
+use weft_proto::object::{DefaultCertificate, ObjectKey, SecretOrConfig, Service};
 use weft_proto::spec::{Labels, SecretOrConfigKind, stack_of};
+use weft_proto::time::Timestamp;
 use weft_routes::{Action, Certificate, Route};
+use x509_parser::certificate::X509Certificate;
+use x509_parser::extensions::GeneralName;
+use x509_parser::prelude::FromDer;
 
 /// Returns the secret names of a route, as written in its labels.
 pub fn named_secrets(route: &Route) -> impl Iterator<Item = &str> {
@@ -13,7 +19,13 @@ pub fn named_secrets(route: &Route) -> impl Iterator<Item = &str> {
         Some(Certificate::Secret { certificate, key }) => {
             [Some(certificate.as_str()), key.as_deref()]
         }
-        Some(Certificate::Automatic | Certificate::OfHost) | None => [None; 2],
+        Some(
+            Certificate::Automatic
+            | Certificate::Domains(_)
+            | Certificate::Default(_)
+            | Certificate::OfHost,
+        )
+        | None => [None; 2],
     };
     let users = match &route.action {
         Action::Forward(forward) => forward.users.as_ref(),
@@ -50,6 +62,34 @@ fn secret_named<'a>(state: &'a State, name: &str) -> Option<&'a Arc<SecretOrConf
     found.filter(|found| !found.is_internal())
 }
 
+/// Returns the secret with the cluster's default certificate.
+pub fn default_secret(state: &State) -> Option<&Arc<SecretOrConfig>> {
+    match state.cluster()?.settings.certificates.default.as_ref()? {
+        DefaultCertificate::Secret(name) => secret_named(state, name),
+        DefaultCertificate::Automatic => None,
+    }
+}
+
+/// Returns the host names and the expiry of the certificate in a user's secret.
+pub fn certified_by(secret: &SecretOrConfig) -> Option<(Vec<String>, Timestamp)> {
+    CertificateDer::pem_slice_iter(secret.data()?.bytes()).flatten().find_map(|der| {
+        let (_, certificate) = X509Certificate::from_der(&der).ok()?;
+        let listed = &certificate.subject_alternative_name().ok()??.value.general_names;
+        let names: Vec<String> = listed
+            .iter()
+            .filter_map(|name| {
+                if let GeneralName::DNSName(name) = name {
+                    Some(name.to_ascii_lowercase())
+                } else {
+                    None
+                }
+            })
+            .collect();
+        let end = certificate.validity().not_after.timestamp().saturating_mul(1000);
+        (!names.is_empty()).then(|| (names, Timestamp::from_millis(end)))
+    })
+}
+
 /// Returns the services whose routes may refer to the secret of this name.
 pub fn users_of_secret<'a>(
     state: &'a State,
@@ -64,8 +104,18 @@ pub fn users_of_secret<'a>(
         let mut names = routes.read().routes.iter().flat_map(named_secrets);
         names.any(|written| means(labels, written))
     };
+    let is_default = default_secret(state).is_some_and(|it| it.spec.name.as_str() == name);
+    // A replaced certificate stays in use until the next one is issued.
+    let used = move |service: &Service| {
+        let labels = service.previous.iter().flat_map(|previous| previous.labels.values());
+        labels
+            .flat_map(|value| value.split(','))
+            .any(|written| means(&service.spec.labels, written.trim()))
+    };
     let routed = state.routed_services();
     routed
-        .filter(move |(service, routes)| uses(&service.spec.labels, routes))
+        .filter(move |(service, routes)| {
+            is_default || uses(&service.spec.labels, routes) || used(service)
+        })
         .map(|(service, _)| service.id)
 }

@@ -5,7 +5,9 @@
 //! carry the versions of what they read (optimistic concurrency), so a newer leader's changes make
 //! them fail.
 
+mod acme_challenges;
 mod acme_orders;
+mod acme_renewal_info;
 mod batch;
 mod control_loops;
 mod drain_loop;

@@ -65,6 +65,7 @@ async fn founded(dir: &Path) -> World {
         clock: Arc::new(SystemClock),
         entropy: Arc::new(ids()),
         images: None,
+        authorities: Arc::new(crate::acme::NoAuthorities),
         metrics: Registry::default(),
     })
     .await
@@ -141,6 +142,7 @@ async fn settings(dir: &Path, credentials: &Credentials) -> ManagerConfig {
         clock: Arc::new(SystemClock),
         entropy: Arc::new(ids()),
         images: None,
+        authorities: Arc::new(crate::acme::NoAuthorities),
         metrics: Registry::default(),
     }
 }

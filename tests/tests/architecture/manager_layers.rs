@@ -61,6 +61,8 @@ pub(crate) const MANAGER: &[Layer] = &[
             "scheduler",
             "trace",
             "access",
+            // When certificates are ordered, and what a DNS provider needs.
+            "acme",
             // Validates the routes of a service.
             "http_routing",
         ],

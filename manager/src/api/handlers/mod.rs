@@ -4,6 +4,7 @@
 pub(super) mod audit;
 pub(super) mod autolock;
 pub(super) mod ca;
+pub(super) mod certificates;
 pub(super) mod cluster;
 pub(super) mod keys;
 pub(super) mod network;

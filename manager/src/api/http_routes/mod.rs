@@ -40,7 +40,7 @@ pub(super) enum RouteError {
     NoSecret { route: String, secret: String },
     #[error(
         "the route {0} needs an automatic certificate, but ACME is not enabled: enable it with \
-         \"weft cluster update --acme-email YOU@example.com\", or specify a secret that contains \
+         \"weft cluster update --acme-email YOUR_EMAIL\", or specify a secret that contains \
          a certificate"
     )]
     NoOrders(String),
@@ -124,6 +124,13 @@ fn check_secrets(
     for route in routes {
         if route.dialect.is_strict() && waits_for_certificate(state, route) {
             return Err(RouteError::NoOrders(route.address()));
+        }
+        if route.dialect.is_strict() && super::certificates::lacks_dns_provider(state, route) {
+            return Err(RouteError::Labels(format!(
+                "label weft.http.tls: an automatic certificate for {} requires a full host name, or \
+                 a DNS provider: set one with \"weft cluster update --acme-dns\"",
+                route.address()
+            )));
         }
         for name in named_secrets(route) {
             let found = find_secret(state, &spec.labels, name);

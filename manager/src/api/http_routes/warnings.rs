@@ -89,7 +89,7 @@ fn of_routes(
         if waits_for_certificate(state, route) {
             warnings.push(format!(
                 "the route {address} needs an automatic certificate, but ACME is not enabled: \
-                 enable it with \"weft cluster update --acme-email YOU@example.com\""
+                 enable it with \"weft cluster update --acme-email YOUR_EMAIL\""
             ));
         }
     }

@@ -2,6 +2,7 @@
 
 mod access;
 mod ca;
+mod certificates;
 mod cluster;
 mod data_choice;
 mod equivalent_specs;

@@ -31,6 +31,7 @@ const READS: &[&str] = &[
     "Control/StateHash",
     "Control/Backup",
     "Control/ListAudit",
+    "Control/ListCertificates",
     "Control/GetCa",
     "Control/GetKeys",
     "Control/GetProgrammed",
@@ -64,7 +65,11 @@ const CHANGES: &[(&str, &str)] = &[
     ("Control/RemoveVolume", "removed volume data"),
     ("Control/RemoveNode", "removed node n2"),
     ("Control/UpdateKeys", "keys of encrypted networks: rotate now, rotate every 60s"),
-    ("Control/UpdateCluster", "set the certificate lifetime to 3600 s"),
+    (
+        "Control/UpdateCluster",
+        "set the certificate lifetime to 3600 s, changed the settings of HTTP routing",
+    ),
+    ("Control/RenewCertificates", "requested a certificate for a.test"),
     ("Control/RotateCa", "started a root CA rotation"),
     ("Control/CreateJoinToken", "created join-token spare"),
     ("Control/RemoveJoinToken", "removed join-token spare"),
@@ -136,6 +141,19 @@ fn with_volume(mut spec: wire::ServiceSpec) -> wire::ServiceSpec {
     spec
 }
 
+fn with_certificate(mut spec: wire::ServiceSpec) -> wire::ServiceSpec {
+    let labels = [
+        ("routers.a.rule", "Host(`a.test`)"),
+        ("routers.a.tls.certresolver", "ca"),
+        ("services.a.loadbalancer.server.port", "80"),
+    ];
+    spec.labels.extend(labels.map(|(key, value)| wire::Label {
+        key: format!("traefik.http.{key}"),
+        value: value.to_owned(),
+    }));
+    spec
+}
+
 async fn change_everything(world: &World) {
     let mut socket = world.socket();
     let mut node = world.worker().await;
@@ -201,7 +219,7 @@ async fn change_everything(world: &World) {
     };
     socket.start_service(start).await.unwrap();
     let stopped = wire::CreateServiceRequest {
-        spec: service("A=1").map(with_volume),
+        spec: service("A=1").map(with_volume).map(with_certificate),
         ..wire::CreateServiceRequest::default()
     };
     let service = wire::RemoveServiceRequest { target, request_id: String::new() };
@@ -255,9 +273,15 @@ async fn change_cluster(socket: &mut Socket) {
     lock_managers(socket).await;
     let cluster = wire::UpdateClusterRequest {
         certificate_ttl_ms: Some(3_600_000),
+        http: Some(wire::HttpSettings {
+            acme_email: "ops@a.test".to_owned(),
+            ..Default::default()
+        }),
         ..wire::UpdateClusterRequest::default()
     };
     socket.update_cluster(cluster).await.unwrap();
+    let renew = wire::RenewCertificatesRequest { host: "a.test".to_owned(), ..Default::default() };
+    socket.renew_certificates(renew).await.unwrap();
     let root = wire::RotateCaRequest {
         at_ms: SystemClock.timestamp().as_millis(),
         ..wire::RotateCaRequest::default()

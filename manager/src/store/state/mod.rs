@@ -3,6 +3,7 @@
 
 mod change;
 mod data_sources;
+mod https_settings;
 mod required_features;
 mod service_routes;
 mod snapshot;

@@ -64,7 +64,9 @@ impl State {
             Feature::ScopedLogins => {
                 self.secrets_and_configs().any(|secret| secret.is_scoped_login())
             }
-            Feature::ClusterCertificates => false,
+            Feature::ClusterCertificates => {
+                self.cluster().is_some_and(|cluster| !cluster.settings.certificates.is_default())
+            }
             // Nodes repeat their reports, but nobody repeats a choice.
             Feature::DataIdentity => self.nodes().any(|node| !node.data_choices.is_empty()),
             // An older agent would start such a task at once.

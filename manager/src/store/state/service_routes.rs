@@ -56,6 +56,7 @@ impl State {
 
     fn route_context(&self, spec: &ServiceSpec) -> Context {
         Context {
+            https: self.https_settings(),
             ports: spec.published_targets(),
             owner: Owner { stack: stack_of(&spec.labels).map(str::to_owned), confined: false },
             ..Context::default()

@@ -1,0 +1,67 @@
+//! Runs the administrator's program as `PROGRAM present|cleanup FQDN VALUE`, as lego does.
+
+use super::credentials::Credentials;
+use super::{DnsError, Operation};
+use rustix::process::{Pid, Signal, kill_process_group};
+use std::process::Stdio;
+use std::time::Duration;
+use tokio::process::{Child, Command};
+use tokio::time::timeout;
+use weft_proto::object::AcmeDnsRecord;
+
+/// Time after which the program is killed.
+pub(super) const TIME_LIMIT: Duration = Duration::from_secs(120);
+
+pub(super) struct Program {
+    path: String,
+    environment: Credentials,
+}
+
+impl Program {
+    pub(super) fn new(path: &str, environment: Credentials) -> Self {
+        Self { path: path.to_owned(), environment }
+    }
+
+    pub(super) async fn run(
+        &self,
+        operation: Operation,
+        record: &AcmeDnsRecord,
+        limit: Duration,
+    ) -> Result<(), DnsError> {
+        let verb = match operation {
+            Operation::Present => "present",
+            Operation::Cleanup => "cleanup",
+        };
+        let failed = |what: String| DnsError(format!("\"{} {verb}\" {what}", self.path));
+        // Its errors may contain credentials, so they go to the daemon's log and not to the state.
+        let child = Command::new(&self.path)
+            .args([verb, &record.name, &record.value])
+            .envs(self.environment.iter())
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(Stdio::inherit())
+            .process_group(0)
+            .spawn()
+            .map_err(|error| {
+                failed(format!("cannot start ({error}): install it on all managers"))
+            })?;
+        let mut group = Group(child);
+        match timeout(limit, group.0.wait()).await {
+            Ok(Ok(status)) if status.success() => Ok(()),
+            Ok(Ok(status)) => Err(failed(format!("failed ({status}): see the leader's log"))),
+            Ok(Err(error)) => Err(failed(format!("was lost: {error}"))),
+            Err(_) => Err(failed(format!("was killed after {} s", limit.as_secs()))),
+        }
+    }
+}
+
+/// Kills a program that is still running, with its children: also when leadership is lost.
+struct Group(Child);
+
+impl Drop for Group {
+    fn drop(&mut self) {
+        if let Some(pid) = self.0.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?)) {
+            _ = kill_process_group(pid, Signal::KILL);
+        }
+    }
+}
