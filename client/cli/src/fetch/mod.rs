@@ -1,5 +1,6 @@
 //! Fetches objects from the cluster, for all commands that need them.
 
+mod certificate;
 mod cluster;
 mod network;
 mod node;
@@ -7,6 +8,7 @@ mod secret_or_config;
 mod service;
 mod volume;
 
+pub(crate) use certificate::{certificates, required_certificates};
 pub(crate) use cluster::http_settings;
 pub(crate) use network::networks;
 pub(crate) use node::{Nodes, find_node, nodes};

@@ -1,5 +1,6 @@
 //! Formats information about the cluster and this node.
 
+use crate::render::host_certificate::CertificateSettingsRow;
 use crate::render::node::{Managers, QuorumRow};
 use crate::render::{table, time};
 use serde::Serialize;
@@ -49,6 +50,8 @@ pub(crate) struct ClusterState {
     pub(crate) autolock: bool,
     /// Data in bind mounts and in volumes that images declare keeps tasks on their nodes.
     pub(crate) strict_data: bool,
+    /// Settings for the certificates of HTTP routes.
+    pub(crate) https: CertificateSettingsRow,
     /// Validity period of node certificates.
     pub(crate) certificate_ttl: String,
     /// Networks that may read the metrics under strict access, besides the nodes.
@@ -179,6 +182,7 @@ pub(crate) fn info(
                 ingress_pool: settings.ingress_pool,
                 vxlan_port: ports.vxlan,
                 wireguard_port: ports.wireguard,
+                https: settings.certificates.unwrap_or_default().into(),
                 autolock: cluster.autolock,
                 strict_data: settings.strict_data,
                 certificate_ttl: time::span(Duration::from_millis(settings.certificate_ttl_ms)),
@@ -244,7 +248,7 @@ pub(crate) fn text(info: &ClusterInfo) -> String {
         if !cluster.metrics_clients.is_empty() {
             rows.push(("Metrics clients", cluster.metrics_clients.join(", ")));
         }
-        rows.extend(cluster.http.lines());
+        rows.extend(cluster.http.lines().into_iter().chain(cluster.https.lines()));
         rows.push(("Revision", cluster.revision.to_string()));
         rows.extend(cluster.managers.map(|margin| ("Quorum", margin.to_string())));
     }

@@ -9,6 +9,7 @@ pub(crate) mod explain;
 pub mod finding;
 #[cfg(test)]
 mod golden_tests;
+pub(crate) mod host_certificate;
 pub(crate) mod join_token;
 pub(crate) mod json;
 pub(crate) mod keys;

@@ -21,10 +21,10 @@ pub(crate) struct RouteRow {
     pub(crate) service_cluster: Option<String>,
     /// Target port; null if the router responds itself.
     pub(crate) port: Option<u16>,
-    /// Secret with the certificate, `auto`, or `passthrough`; null if the route has no certificate of its
-    /// own.
+    /// Secret with the certificate, `auto`, `default` or `passthrough`; null if the route has no
+    /// certificate of its own.
     pub(crate) tls: Option<String>,
-    /// Status of the route's ACME certificate; null if it has none.
+    /// Status of the route's certificate, if that is automatic or missing.
     pub(crate) certificate: Option<String>,
     /// Additional match conditions and request handling.
     pub(crate) details: String,
@@ -38,6 +38,9 @@ pub(crate) struct RouteRow {
     /// Hostnames of the route's ACME certificate.
     #[serde(skip)]
     pub(crate) ordered: BTreeSet<String>,
+    /// Host names that need a certificate.
+    #[serde(skip)]
+    pub(crate) https_names: BTreeSet<String>,
     /// Labels of the service.
     #[serde(skip)]
     pub(crate) labels: Labels,
@@ -155,6 +158,7 @@ fn row(service: &Service, route: &Route, ready: usize, problem: Option<String>) 
         status,
         hosts: place.split('/').next().unwrap_or_default().to_owned(),
         ordered: weft_routes::acme_hosts(route),
+        https_names: route.https_names(),
         labels: service.spec.labels.clone(),
     }
 }
@@ -165,7 +169,8 @@ fn tls(route: &Route) -> Option<String> {
     }
     match &route.tls.as_ref()?.certificate {
         Certificate::Secret { certificate, .. } => Some(certificate.clone()),
-        Certificate::Automatic => Some("auto".to_owned()),
+        Certificate::Automatic | Certificate::Domains(_) => Some("auto".to_owned()),
+        Certificate::Default(_) => Some("default".to_owned()),
         Certificate::OfHost => None,
     }
 }
@@ -185,6 +190,7 @@ fn unserved(service: &Service, problem: String) -> RouteRow {
         status: format!("not served: {problem}"),
         hosts: String::new(),
         ordered: BTreeSet::new(),
+        https_names: BTreeSet::new(),
         labels: service.spec.labels.clone(),
     }
 }

@@ -1,4 +1,5 @@
-//! Formats the status of the ACME certificates of HTTP routes.
+//! Formats the status of the ACME certificates of HTTP routes, as managers of release 0.2.0 report
+//! it.
 
 use crate::render::route::RouteRow;
 use crate::render::time::rfc3339;
@@ -32,7 +33,7 @@ fn state(certificate: Option<&AcmeCertificate>) -> String {
 }
 
 /// Formats a time to the minute, in UTC.
-fn minute(at: Timestamp) -> String {
+pub(crate) fn minute(at: Timestamp) -> String {
     let text = rfc3339(at).replace('T', " ");
     let minute: String = text.chars().take("2026-11-20 15:04".len()).collect();
     format!("{minute} UTC")

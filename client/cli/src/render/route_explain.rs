@@ -13,6 +13,8 @@ const SHOWN: usize = 10;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct RouteExplained {
     pub(crate) url: String,
+    /// Set if the TLS handshake fails for lack of a certificate: why, and what to do.
+    pub(crate) certificate: Option<String>,
     /// Matching routes; more than one if services share the traffic.
     pub(crate) takes: Vec<MatchingRoute>,
     /// Set if the request is rejected because some servers would interpret its path as this one,
@@ -79,6 +81,7 @@ pub(crate) fn explained(
     };
     RouteExplained {
         url,
+        certificate: None,
         takes: found.takes.iter().map(taking).collect(),
         ambiguous: found.ambiguous.clone(),
         others: found.others.iter().map(other).collect(),
@@ -121,6 +124,7 @@ pub(crate) fn text(of: &RouteExplained) -> String {
         }
         parts.push(text);
     }
+    parts.extend(of.certificate.iter().map(|why| format!("The TLS handshake fails, {why}")));
     let near: Vec<&OtherRoute> = of.others.iter().filter(|other| !other.far).collect();
     if !near.is_empty() {
         let shown =

@@ -4,6 +4,7 @@ mod address;
 mod autolock;
 mod backup_restore;
 mod ca;
+mod certificate_settings;
 mod import;
 mod info;
 pub(super) mod init;

@@ -2,6 +2,7 @@
 
 use crate::cli_context::CliContext;
 use crate::command::cluster::autolock::AutolockArgs;
+use crate::command::cluster::certificate_settings::{CertificateArgs, check_support};
 use crate::conflict_retry::retry_on_conflict;
 use crate::output;
 use anyhow::{Context as _, ensure};
@@ -39,6 +40,8 @@ pub(crate) struct UpdateArgs {
     /// Remove an address or subnet added with --metrics-client-add (repeatable)
     #[arg(long, value_name = "CIDR", value_parser = network)]
     metrics_client_rm: Vec<IpNet>,
+    #[command(flatten)]
+    certificates: CertificateArgs,
     #[command(flatten)]
     http: HttpArgs,
     #[command(flatten)]
@@ -206,7 +209,8 @@ async fn update_http(context: &CliContext, client: &Client, args: &HttpArgs) -> 
 
 pub(super) async fn run(context: &CliContext, args: &UpdateArgs) -> anyhow::Result<()> {
     let request = request(args);
-    if request.is_some() || args.http.is_given() {
+    let certificates = args.certificates.update()?;
+    if request.is_some() || args.http.is_given() || certificates.is_some() {
         let client = context.connect().await?;
         if let Some(request) = request {
             update(context, &client, request).await?;
@@ -216,6 +220,11 @@ pub(super) async fn run(context: &CliContext, args: &UpdateArgs) -> anyhow::Resu
         }
         if args.http.is_given() {
             update_http(context, &client, &args.http).await?;
+        }
+        if certificates.is_some() {
+            check_support(&client).await?;
+            let request = wire::UpdateClusterRequest { certificates, ..Default::default() };
+            update(context, &client, request).await?;
         }
         output::text("The cluster was updated.")?;
     }

@@ -86,7 +86,14 @@ pub(super) async fn run(context: &CliContext, args: &ExplainArgs) -> anyhow::Res
     let method = args.method.to_ascii_uppercase();
     let request = target.request(&method, &headers, args.from);
     let found = weft_routes::explain(&entries, &request);
-    let explained = route_explain::explained(args.url.clone(), &found, &tasks, &nodes);
+    let mut explained = route_explain::explained(args.url.clone(), &found, &tasks, &nodes);
+    if request.scheme == weft_routes::Scheme::Https
+        && let Some(listed) = fetch::certificates(&client).await?
+    {
+        let routes = entries.iter().map(|entry| &*entry.route);
+        explained.certificate =
+            crate::render::host_certificate::missing(request.host, &listed, routes);
+    }
     match args.format {
         Format::Json => output::json(&explained)?,
         Format::Table => output::text(&route_explain::text(&explained))?,

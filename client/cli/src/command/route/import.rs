@@ -48,6 +48,7 @@ pub(super) fn run(args: &ImportArgs) -> anyhow::Result<()> {
     for path in &args.files {
         check(path, &mut rows, &mut known)?;
     }
+    output::warnings(&crate::render::host_certificate::warnings(&known));
     match args.format {
         Format::Json => output::json(&rows)?,
         Format::Table => output::text(&text(&rows))?,

@@ -6,7 +6,7 @@ use crate::output::filter::{Attribute, FilterKey};
 use crate::output::row_format::DisplayFields;
 use crate::output::{ListArgs, Row};
 use crate::render::route::RouteRow;
-use crate::render::{route, route_certificate};
+use crate::render::{host_certificate, route, route_certificate};
 use weft_proto::object::Service;
 
 impl Row for RouteRow {
@@ -37,7 +37,10 @@ pub(super) async fn run(context: &CliContext, list: ListArgs) -> anyhow::Result<
     let services: Vec<Service> = services.into_iter().map(|(service, _)| service).collect();
     let (tasks, nodes, _) = fetch::tasks_and_nodes(&client, "").await?;
     let mut rows = route::rows(&services, &tasks, &nodes);
-    route_certificate::describe(&mut rows, &certificates);
+    match fetch::certificates(&client).await? {
+        Some(listed) => host_certificate::describe(&mut rows, &listed),
+        None => route_certificate::describe(&mut rows, &certificates),
+    }
     if let Some(settings) = fetch::http_settings(&client).await?
         && !rows.is_empty()
     {

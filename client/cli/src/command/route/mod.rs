@@ -1,5 +1,6 @@
 //! `weft route`.
 
+mod certificates;
 mod create_rm;
 mod explain;
 mod import;
@@ -9,6 +10,7 @@ pub(in crate::command) use explain::explain_url;
 
 use crate::cli_context::CliContext;
 use crate::output::{ListArgs, with_filter_keys};
+use crate::render::host_certificate::CertificateRow;
 use crate::render::route::RouteRow;
 use clap::Subcommand;
 use std::process::ExitCode;
@@ -29,6 +31,12 @@ pub(crate) enum RouteCommand {
     /// Remove a route from a service without restarting its tasks
     #[command(visible_alias = "remove")]
     Rm(create_rm::RmArgs),
+    /// List host names with their certificates, the last error and the next attempt
+    #[command(visible_alias = "certs")]
+    #[command(mut_arg("filter", with_filter_keys::<CertificateRow>))]
+    Certificates(ListArgs),
+    /// Order automatic certificates now, and wait for the result
+    Renew(certificates::RenewArgs),
 }
 
 pub(super) async fn run(context: &CliContext, command: RouteCommand) -> anyhow::Result<ExitCode> {
@@ -38,6 +46,8 @@ pub(super) async fn run(context: &CliContext, command: RouteCommand) -> anyhow::
         RouteCommand::Import(args) => import::run(&args)?,
         RouteCommand::Create(args) => create_rm::create(context, &args).await?,
         RouteCommand::Rm(args) => create_rm::remove(context, &args).await?,
+        RouteCommand::Certificates(list) => certificates::list(context, list).await?,
+        RouteCommand::Renew(args) => certificates::renew(context, args).await?,
     }
     Ok(ExitCode::SUCCESS)
 }
