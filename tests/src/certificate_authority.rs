@@ -37,6 +37,20 @@ impl CertificateAuthority {
         http_port: u16,
         names: &NameServer,
     ) -> anyhow::Result<CertificateAuthority> {
+        Self::start_with(rig, host, (port, http_port), &names.addr(), LIFETIME)
+    }
+
+    /// Like [`Self::start`], with any resolver, and a lifetime of certificates in seconds.
+    ///
+    /// # Errors
+    /// It is not installed, or does not start.
+    pub fn start_with(
+        rig: &Rig,
+        host: &Host,
+        (port, http_port): (u16, u16),
+        resolver: &str,
+        lifetime: u32,
+    ) -> anyhow::Result<CertificateAuthority> {
         let dir = host.dir().join(format!("authority-{port}"));
         fs::create_dir_all(&dir)?;
         create_certificate(&dir, host.addr())?;
@@ -48,7 +62,7 @@ impl CertificateAuthority {
             "privateKey": dir.join("key.pem"),
             "httpPort": http_port,
             "tlsPort": 443,
-            "certificateValidityPeriod": LIFETIME,
+            "certificateValidityPeriod": lifetime,
         }});
         let path = dir.join("config.json");
         fs::write(&path, config.to_string())?;
@@ -58,7 +72,7 @@ impl CertificateAuthority {
             .env("PEBBLE_VA_NOSLEEP", "1")
             .env("PEBBLE_WFE_NONCEREJECT", "0")
             .env("PEBBLE_AUTHZREUSE", "0")
-            .args(["-dnsserver", &names.addr(), "-config"])
+            .args(["-dnsserver", resolver, "-config"])
             .arg(path);
         let authority = CertificateAuthority {
             daemon: spawn(host, &dir, command)?,
@@ -148,15 +162,28 @@ impl NameServer {
     /// # Errors
     /// The server does not respond.
     pub fn set_address(&self, name: &str, addr: Ipv4Addr) -> anyhow::Result<()> {
-        let record = serde_json::json!({ "host": name, "addresses": [addr] }).to_string();
-        let url = format!("http://{}:{DNS_MANAGEMENT_PORT}/add-a", self.host.addr());
+        self.change("add-a", &serde_json::json!({ "host": name, "addresses": [addr] }))
+    }
+
+    /// Reverts [`Self::set_address`].
+    ///
+    /// # Errors
+    /// The server does not respond.
+    pub fn remove_address(&self, name: &str) -> anyhow::Result<()> {
+        self.change("clear-a", &serde_json::json!({ "host": name }))
+    }
+
+    fn change(&self, page: &str, record: &serde_json::Value) -> anyhow::Result<()> {
+        let record = record.to_string();
+        let url = format!("http://{}:{DNS_MANAGEMENT_PORT}/{page}", self.host.addr());
         let args = ["curl", "-sS", "--fail", "--max-time", "5", "-d", &record, &url];
         let output = self.host.sh(&args)?;
         ensure!(output.success(), "{url}: {}", output.stderr);
         Ok(())
     }
 
-    fn addr(&self) -> String {
+    /// Its address and port.
+    pub fn addr(&self) -> String {
         format!("{}:{DNS_PORT}", self.host.addr())
     }
 }

@@ -2,6 +2,7 @@
 //! driven through the CLI.
 #![forbid(unsafe_code)]
 
+mod authoritative_server;
 mod busy_registry;
 mod certificate_authority;
 mod cluster;
@@ -24,6 +25,7 @@ mod websocket;
 mod whoami;
 mod workstation;
 
+pub use authoritative_server::AuthoritativeServer;
 pub use busy_registry::BusyRegistry;
 pub use certificate_authority::{CertificateAuthority, NameServer};
 pub use cluster::{Cluster, GUEST_TIMEOUT, Machines, TIMEOUT, distinct, get_from, weft_binary};

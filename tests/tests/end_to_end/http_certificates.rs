@@ -1,9 +1,13 @@
 //! The cluster orders certificates for its routes by ACME. These tests only use their own CA.
 
 use anyhow::{Context, ensure};
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use weft_rig::{Host, contract};
-use weft_tests::{CertificateAuthority, Cluster, NameServer, http_request};
+use weft_tests::{AuthoritativeServer, CertificateAuthority, Cluster, NameServer, http_request};
 
+/// Lifetime in seconds of certificates that are not renewed within a test.
+const LONG: u32 = 90 * 24 * 3600;
 const URLS: [&str; 2] = ["https://shop.example.com/", "https://www.example.com/"];
 
 /// Configures the cluster to order from this CA, so that it never contacts another one.
@@ -127,5 +131,115 @@ fn certificates_are_ordered_and_renewed_and_failures_report_the_reason() -> anyh
     }
     let secrets = cluster.first_manager().weft_ok(&["secret", "ls"])?;
     ensure!(!secrets.contains("acme"), "{secrets}");
+    cluster.down()
+}
+
+/// Creates a service without tasks, which is enough for a handshake.
+fn create_empty(cluster: &Cluster, name: &str, labels: &[&str]) -> anyhow::Result<()> {
+    let mut args = vec!["service", "create", "--name", name, "--replicas", "0"];
+    args.extend(labels.iter().flat_map(|label| ["--label", label]));
+    cluster.first_manager().weft_ok(&[&args[..], &["--", "weft", "whoami"]].concat())?;
+    Ok(())
+}
+
+/// Whether a client that trusts only `root` accepts the certificate of a host.
+fn is_trusted(cluster: &Cluster, host: &str, root: &str) -> bool {
+    let url = format!("https://{host}/");
+    http_request(&cluster.client, cluster.first_manager(), &url, &["--cacert", root]).is_ok()
+}
+
+fn wait_trusted(cluster: &Cluster, host: &str, root: &str) -> anyhow::Result<()> {
+    cluster
+        .wait(&format!("a certificate for {host}"), || {
+            is_trusted(cluster, host, root).then_some(())
+        })
+        .with_context(|| {
+            cluster.first_manager().weft_ok(&["route", "certificates"]).unwrap_or_default()
+        })
+}
+
+#[test]
+fn a_bad_name_takes_https_from_no_other_and_is_retried_on_request() -> anyhow::Result<()> {
+    let cluster = Cluster::start("acme-names", 1, 0)?;
+    let (client, node) = (&cluster.client, cluster.first_manager());
+    let names = NameServer::start(&cluster.rig, client, node.addr())?;
+    let authority =
+        CertificateAuthority::start_with(&cluster.rig, client, (14000, 80), &names.addr(), LONG)?;
+    let root = authority.issuing_root()?;
+    order_from(&cluster, &authority)?;
+    names.set_address("www.example.com", client.addr())?;
+    let hosts = "weft.http.host=shop.example.com,www.example.com,no_host.example.com";
+    create_empty(&cluster, "shop", &[hosts, "weft.http.port=80", "weft.http.tls=auto"])?;
+    wait_trusted(&cluster, "shop.example.com", &root)?;
+    let first = serial(&cluster, node).context("no serial number")?;
+
+    let hosts = "weft.http.host=shop.example.com,www.example.com";
+    node.weft_ok(&["service", "update", "shop", "--label-add", hosts])?;
+    ensure!(is_trusted(&cluster, "shop.example.com", &root));
+    let failed = node.weft(&["route", "renew"])?;
+    let reason = "of www.example.com does not lead to this cluster";
+    ensure!(!failed.success() && failed.stdout.contains(reason), "{failed:?}");
+    ensure!(serial(&cluster, node) == Some(first), "a valid certificate was ordered again");
+    let explained = node.weft_ok(&["route", "explain", "https://www.example.com/"])?;
+    ensure!(explained.contains("no certificate"), "{explained}");
+
+    names.remove_address("www.example.com")?;
+    let renewed = node.weft_ok(&["route", "renew", "www.example.com"])?;
+    ensure!(renewed.starts_with("www.example.com: certificate valid until"), "{renewed}");
+    wait_trusted(&cluster, "www.example.com", &root)?;
+    cluster.down()
+}
+
+#[test]
+fn a_dns_provider_gets_wildcards_and_private_names_and_leaves_no_records() -> anyhow::Result<()> {
+    let cluster = Cluster::start("acme-dns", 1, 0)?;
+    let (client, node) = (&cluster.client, cluster.first_manager());
+    let dns = AuthoritativeServer::start(&cluster.rig, client)?;
+    let authority =
+        CertificateAuthority::start_with(&cluster.rig, client, (14000, 80), &dns.addr(), LONG)?;
+    let root = authority.issuing_root()?;
+    order_from(&cluster, &authority)?;
+    let update = |args: &[&str]| node.weft_ok(&[&["cluster", "update"], args].concat());
+    let provider = format!("rfc2136:{}", dns.addr());
+    update(&[
+        "--acme-dns",
+        &provider,
+        "--acme-dns-credentials",
+        &dns.credentials(),
+        "--acme-dns-resolvers",
+        &dns.addr(),
+    ])?;
+    update(&["--http-tls", "auto", "--https-only", "true"])?;
+    let labels = [
+        "traefik.http.services.s.loadbalancer.server.port=80",
+        "traefik.http.routers.a.rule=Host(`a.example.com`)",
+        "traefik.http.routers.a.tls.certresolver=ca",
+        "traefik.http.routers.a.tls.domains[0].main=example.com",
+        "traefik.http.routers.a.tls.domains[0].sans=*.example.com",
+        "traefik.http.routers.b.rule=Host(`b.example.com`)",
+        "traefik.http.routers.c.rule=Host(`c.lan.example.com`)",
+    ];
+    create_empty(&cluster, "web", &labels)?;
+    for host in ["a.example.com", "b.example.com", "c.lan.example.com"] {
+        wait_trusted(&cluster, host, &root)?;
+        let plain = http_request(client, node, &format!("http://{host}/"), &[])?;
+        ensure!(plain.header("location") == Some(&format!("https://{host}/")), "{}", plain.text);
+    }
+    ensure!(authority.log().matches("Issued certificate").count() == 2, "{}", authority.log());
+    for name in ["_acme-challenge.example.com", "_acme-challenge.c.lan.example.com"] {
+        ensure!(dns.query(name, "TXT")?.is_empty(), "{name} is left");
+    }
+
+    // The leader ends while the program creates a record.
+    let (program, calls) = (node.dir().join("dns"), node.dir().join("dns.calls"));
+    fs::write(&program, "#!/bin/sh\necho \"$*\" >>\"$0.calls\"\n[ $1 = cleanup ] || sleep 600\n")?;
+    fs::set_permissions(&program, fs::Permissions::from_mode(0o755))?;
+    update(&["--acme-dns", &format!("exec:{}", program.display())])?;
+    node.weft_ok(&["route", "renew", "--detach", "c.lan.example.com"])?;
+    let calls = || fs::read_to_string(&calls).ok();
+    let present = cluster.wait("a record", || calls().filter(|text| text.ends_with('\n')))?;
+    cluster.restart(node)?;
+    let cleanup = present.replacen("present", "cleanup", 1);
+    cluster.wait("its deletion", || calls().filter(|text| text.contains(&cleanup)))?;
     cluster.down()
 }

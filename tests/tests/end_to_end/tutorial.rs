@@ -137,8 +137,10 @@ fn substitutions(
         ("192.0.2.1", n1.to_string()),
         // Pebble instead of Let's Encrypt.
         (
-            "--acme-email",
-            format!("--acme-directory {directory} --acme-root {server_root} --acme-email"),
+            "--acme-email YOUR_EMAIL",
+            format!(
+                "--acme-directory {directory} --acme-root {server_root} --acme-email ops@a.test"
+            ),
         ),
         // Pebble's root instead of the public ones, and the DNS records.
         ("curl ", format!("curl --cacert {root} --resolve {dns} ")),
