@@ -301,6 +301,8 @@ pub struct HttpServiceRecord {
     pub labels: Labels,
     /// Target ports of its published ports, the default for routes that specify none.
     pub ports: Vec<u16>,
+    /// Ports of its tasks that the forward authentication of routes calls.
+    pub called_ports: Vec<u16>,
     /// What else the meaning of the labels depends on: an encoded `weft_routes::Context`.
     pub context: Labels,
     /// Tasks that get new requests.

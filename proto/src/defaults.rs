@@ -1,6 +1,6 @@
 //! Defines every default that a user can see, each with its reason.
 
-use crate::object::{ClusterSettings, DataPorts, HttpSettings};
+use crate::object::{ClusterSettings, DataPorts, HttpSettings, RouteSettings};
 use crate::spec::{
     FailureAction, Ratio, Resources, RestartCondition, RestartPolicy, UpdateConfig, UpdateOrder,
 };
@@ -125,5 +125,6 @@ pub fn settings() -> ClusterSettings {
         metrics_clients: Vec::new(),
         data_ports: DataPorts::default(),
         http: HttpSettings::default(),
+        routes: RouteSettings::default(),
     }
 }

@@ -217,6 +217,7 @@ pub fn task(n: u128, service: &Service) -> Task {
             message: String::new(),
             error: String::new(),
             exit_code: None,
+            image_port: None,
         },
         desired: DesiredState::Running,
         addresses: BTreeMap::new(),

@@ -250,10 +250,12 @@ impl Desired {
     }
 }
 
-/// Lists the ports of a service's tasks that its HTTP routes lead to.
+/// Lists the ports of a service's tasks that its HTTP routes lead to, or that the forward
+/// authentication of any route calls.
 fn routed_ports(service: &HttpServiceRecord) -> Vec<u16> {
     let context = weft_routes::Context::decode(&service.ports, &service.context);
-    weft_routes::ports(&weft_routes::read(&service.labels, &context)).into_iter().collect()
+    let routed = weft_routes::ports(&weft_routes::read(&service.labels, &context));
+    routed.into_iter().chain(service.called_ports.iter().copied()).collect()
 }
 
 /// Adds what changed between two maps to `delta`.
@@ -356,6 +358,10 @@ mod tests {
     fn a_task_is_ready_when_it_listens_where_routes_lead() {
         let mut state = routed(1, "a.test");
         assert_eq!(state.targets(&task(1)), [(Protocol::Tcp, 8000)].into());
+        for service in state.http_services.values_mut() {
+            Arc::make_mut(service).called_ports = vec![9091];
+        }
+        assert_eq!(state.targets(&task(1)), [(Protocol::Tcp, 8000), (Protocol::Tcp, 9091)].into());
         state.http_services.clear();
         assert_eq!(state.targets(&task(1)), [].into());
     }

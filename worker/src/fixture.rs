@@ -42,6 +42,7 @@ pub(crate) fn status(state: TaskState) -> TaskStatus {
         message: String::new(),
         error: String::new(),
         exit_code: None,
+        image_port: None,
     }
 }
 
@@ -71,6 +72,7 @@ pub(crate) fn routed(revision: u64, host: &str) -> Desired {
         name: task(1).service_name,
         labels: labels.into(),
         ports: Vec::new(),
+        called_ports: Vec::new(),
         context: Default::default(),
         backends: Vec::new(),
         secrets: Vec::new(),

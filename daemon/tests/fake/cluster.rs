@@ -30,7 +30,7 @@ pub(super) fn register(fake: FakeCluster, state: &Shared) -> FakeCluster {
         .handles("SetAutolock", state.control(set_autolock))
         .handles("GetUnlockKey", state.control(get_unlock_key))
         .handles("DecideNode", state.control(decide_node))
-        .returns("UpdateCluster", &wire::UpdateClusterResponse {})
+        .returns("UpdateCluster", &wire::UpdateClusterResponse::default())
         .returns("ListUsers", &wire::ListUsersResponse::default())
         .returns("GetKeys", &wire::GetKeysResponse::default())
         .returns("GetProgrammed", &wire::GetProgrammedResponse::default())

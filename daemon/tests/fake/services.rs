@@ -112,7 +112,7 @@ fn remove_service(
 ) -> Result<wire::RemoveServiceResponse, Status> {
     let target = request.target;
     state.services.retain(|service| !is_named(service, &target));
-    Ok(wire::RemoveServiceResponse { service_id: target })
+    Ok(wire::RemoveServiceResponse { service_id: target, warnings: Vec::new() })
 }
 
 fn stop_service(

@@ -51,6 +51,10 @@ pub(super) fn update(
             return Err(ConvertError::at("metrics_clients", problem).into());
         }
     }
+    if let Some(change) = &request.routes {
+        cluster.settings.routes =
+            http_routes::route_settings::change(state, &old.settings.routes, change)?;
+    }
     if let Some(http) = &request.http {
         cluster.settings.http = http_routes::read_settings(state, &old.settings.http, http)?;
     }
@@ -85,6 +89,8 @@ pub(super) fn summary(request: &wire::UpdateClusterRequest) -> String {
         format!("turned encryption of the routing mesh {how}")
     });
     let routes = request.http.as_ref().map(|_| "changed the settings of HTTP routing".to_owned());
+    let named = request.routes.as_ref().map(|_| "changed entry points or middlewares".to_owned());
+    let routes = routes.into_iter().chain(named);
     let data = request
         .strict_data
         .map(|strict| format!("turned strict data {}", if strict { "on" } else { "off" }));

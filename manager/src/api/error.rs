@@ -3,6 +3,7 @@
 use crate::allocator::AllocateError;
 use crate::api::certificates::CertificateError;
 use crate::api::data_choice::ChoiceError;
+use crate::api::http_routes::route_settings::RouteSettingsError;
 use crate::api::http_routes::{RouteError, SettingsError};
 use crate::api::lookup::TargetError;
 use crate::api::secret_or_config::SecretOrConfigError;
@@ -217,6 +218,8 @@ pub(super) enum ApiError {
     #[error(transparent)]
     Certificates(#[from] CertificateError),
     #[error(transparent)]
+    RouteSettings(#[from] RouteSettingsError),
+    #[error(transparent)]
     Enroll(#[from] CaError),
     #[error(
         "there are {0} join tokens already: remove some first (weft cluster join-token ls, weft cluster \
@@ -256,6 +259,7 @@ impl From<ApiError> for Status {
             | ApiError::SubnetQuarantined { .. }
             | ApiError::Infeasible(_)
             | ApiError::HttpSettings(_)
+            | ApiError::RouteSettings(_)
             | ApiError::PortReserved { .. }
             | ApiError::SshPort
             | ApiError::PortInBothModes { .. }

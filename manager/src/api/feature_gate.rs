@@ -94,6 +94,11 @@ pub(super) fn check_http_settings(state: &State) -> Result<(), ApiError> {
     check_managers(state, Feature::HttpRouting)
 }
 
+/// Rejects changes to entry points and middlewares while a manager would drop them.
+pub(super) fn check_route_settings(state: &State) -> Result<(), ApiError> {
+    check_managers(state, Feature::RouteGuards)
+}
+
 /// Returns a manager that does not support HTTP routing.
 pub(super) fn manager_without_routing(state: &State) -> Option<&Arc<Node>> {
     state.manager_without(Feature::HttpRouting)

@@ -1,5 +1,6 @@
 //! Converts stored objects to API messages, without secrets.
 
+use crate::api::http_routes::contexts;
 use crate::store::Item;
 use weft_proto::object::{Cluster, IssuedToken, KeyRing, SecretOrConfig};
 use weft_proto::spec::SecretOrConfigKind;
@@ -36,6 +37,7 @@ pub(super) fn object_to_api(item: &Item) -> wire::Object {
 /// Converts the cluster and wipes its keys and tokens.
 fn cluster_to_api(cluster: &Cluster) -> wire::Cluster {
     let mut shown = wire::Cluster::from(cluster);
+    shown.settings = Some(contexts::settings_without_secrets(&cluster.settings));
     shown.root_key_pem.zeroize();
     shown.worker_token.zeroize();
     shown.manager_token.zeroize();

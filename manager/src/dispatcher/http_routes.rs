@@ -5,7 +5,7 @@
 use crate::dispatcher::assignment::{Version, backend};
 use crate::dispatcher::delta::AssignmentChange;
 use crate::http_routing::{
-    ServiceCluster, challenges, cluster_of_router, clusters_of, find_secret, named_secrets, offered,
+    ServiceCluster, called_by, challenges, cluster_of_router, clusters_of, find_secret, named_secrets, offered,
 };
 use crate::store::{ServiceRoutes, State};
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,23 +30,32 @@ pub(super) fn router(view: &State, node: NodeId) -> Option<Assignment> {
     }))
 }
 
-/// Returns a service as the nodes of a service cluster get it; `None` if it has no routes there.
+/// Returns a service as the nodes of a service cluster get it; `None` if they send it no requests.
 fn service(view: &State, id: ServiceId, cluster: &ServiceCluster) -> Option<Assignment> {
-    let (service, routes) = (view.service(id)?, view.service_routes(id)?);
-    let mut all = routes.read().routes.iter();
-    all.find(|route| route.service_cluster == *cluster)?;
+    let (service, routes) = (view.service(id)?, view.service_routes(id));
+    clusters_of(view, id).get(cluster)?;
     let to_backend = |task: &Arc<Task>| {
         Some(HttpBackend { task: task.id, name: task.name(), addr: backend(view, task)? })
     };
     Some(Assignment::HttpService(HttpServiceRecord {
         service: id,
         name: service.spec.name.clone(),
-        labels: routes.labels().clone(),
-        ports: routes.context().ports.clone(),
-        context: routes.context().encode(),
+        labels: routes.map(|routes| routes.labels().clone()).unwrap_or_default(),
+        ports: routes.map(|routes| routes.context().ports.clone()).unwrap_or_default(),
+        called_ports: called_ports(view, id),
+        context: routes.map(|routes| routes.context().encode()).unwrap_or_default(),
         backends: view.tasks_of_service(id).filter_map(to_backend).collect(),
-        secrets: secrets_of(view, service, routes, cluster),
+        secrets: routes
+            .map(|routes| secrets_of(view, service, routes, cluster))
+            .unwrap_or_default(),
     }))
+}
+
+/// Returns the ports of a service that forward authentication calls.
+fn called_ports(view: &State, id: ServiceId) -> Vec<u16> {
+    let callers = view.callers_of(id).filter_map(|caller| view.service_routes(caller));
+    let calls = callers.flat_map(|routes| routes.calls()).filter(|(called, _)| *called == id);
+    calls.map(|(_, port)| port).collect::<BTreeSet<_>>().into_iter().collect()
 }
 
 /// Returns the secrets of a service's routes in a service cluster, at their current versions: a renewed
@@ -69,13 +78,14 @@ fn secrets_of(
     found.chain(issued).collect()
 }
 
-/// Returns all services with routes in a service cluster.
+/// Returns all services with routes in a service cluster, and those that these routes call.
 pub(super) fn services<'a>(
     view: &'a State,
     cluster: &'a ServiceCluster,
 ) -> impl Iterator<Item = Assignment> + 'a {
-    let routed = view.routed_services();
-    routed.filter_map(move |(found, _)| service(view, found.id, cluster))
+    let routed = view.routed_services().map(|(found, _)| found.id);
+    let all: BTreeSet<_> = routed.flat_map(|id| called_by(view, id).chain([id])).collect();
+    all.into_iter().filter_map(move |id| service(view, id, cluster))
 }
 
 /// Returns the secrets of those services.
@@ -132,7 +142,11 @@ pub(super) fn changes(
     services: &BTreeSet<ServiceId>,
 ) -> BTreeMap<ServiceCluster, RoutesDelta> {
     let mut changes: BTreeMap<ServiceCluster, RoutesDelta> = BTreeMap::new();
-    for id in services {
+    // A context also changes with other objects, and with it what a called service is sent for.
+    let rerouted = new
+        .changed_routes(old)
+        .flat_map(|id| called_by(old, id).chain(called_by(new, id)).chain([id]));
+    for id in &rerouted.chain(services.iter().copied()).collect::<BTreeSet<_>>() {
         let clusters = [old, new].map(|state| clusters_of(state, *id));
         for cluster in clusters.into_iter().flatten().collect::<BTreeSet<_>>() {
             let (was, is) = (service(old, *id, &cluster), service(new, *id, &cluster));

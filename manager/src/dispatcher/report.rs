@@ -4,7 +4,7 @@ use crate::dispatcher::node_hello::shorten;
 use crate::store::State;
 use std::collections::BTreeMap;
 use weft_proto::command::Change;
-use weft_proto::object::{Task, TaskStatus};
+use weft_proto::object::{Feature, Task, TaskStatus};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, TaskId, wire};
@@ -59,6 +59,7 @@ pub(super) struct Plan {
 /// Sorts reports by a state. Drops those that change nothing.
 pub(super) fn plan(view: &State, reports: &BTreeMap<ReportKey, Report>) -> Plan {
     let mut plan = Plan::default();
+    let keeps_ports = view.manager_without(Feature::RouteGuards).is_none();
     for (key @ (node, task), report) in reports {
         let Some((task, on)) = view.task(*task).and_then(|task| Some((task, task.node?))) else {
             plan.unknown.push(*key);
@@ -68,7 +69,9 @@ pub(super) fn plan(view: &State, reports: &BTreeMap<ReportKey, Report>) -> Plan 
             plan.foreign.push(*key);
         } else if let Some(status) = updated_status(&task.status, &report.status) {
             let mut task = Task::clone(task);
-            task.status = status;
+            // A restarted agent no longer knows the port, and an older manager would drop it.
+            let image_port = task.status.image_port.or(status.image_port.filter(|_| keeps_ports));
+            task.status = TaskStatus { image_port, ..status };
             plan.changes.insert(*key, Change::update(task));
         }
     }

@@ -33,8 +33,15 @@ pub fn router_nodes<'a>(
         .filter(move |node| cluster_of_router(state, *node).as_ref() == Some(cluster))
 }
 
-/// Returns the service clusters that a service has routes in; none if it has no routes.
+/// Returns the service clusters whose routers send requests to a service: for its own routes, or for
+/// the forward authentication of others.
 pub fn clusters_of(state: &State, service: ServiceId) -> BTreeSet<ServiceCluster> {
-    let routes = state.service_routes(service).into_iter().flat_map(|routes| &routes.read().routes);
-    routes.map(|route| route.service_cluster.clone()).collect()
+    let services = [service].into_iter().chain(state.callers_of(service));
+    let routes = services.filter_map(|id| state.service_routes(id));
+    routes.flat_map(|all| &all.read().routes).map(|route| route.service_cluster.clone()).collect()
+}
+
+/// Returns the services that the forward authentication of a service calls.
+pub fn called_by(state: &State, service: ServiceId) -> impl Iterator<Item = ServiceId> + '_ {
+    state.service_routes(service).into_iter().flat_map(|routes| routes.calls()).map(|(id, _)| id)
 }

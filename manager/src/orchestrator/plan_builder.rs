@@ -125,7 +125,8 @@ impl<'a> PlanBuilder<'a> {
             task.status.state == TaskState::Running
                 && !(task.addresses.is_empty()
                     && service.ports.is_empty()
-                    && self.state.service_routes(service.id).is_none())
+                    && self.state.service_routes(service.id).is_none()
+                    && self.state.callers_of(service.id).next().is_none())
         })
     }
 
@@ -186,6 +187,7 @@ pub(super) fn new_task(
             message: NEW_TASK_MESSAGE.to_owned(),
             error: String::new(),
             exit_code: None,
+            image_port: None,
         },
         desired: DesiredState::Running,
         addresses: BTreeMap::new(),

@@ -7,6 +7,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
+/// Stands for the port of an image that no node has reported yet, in routes that are only checked.
+pub const PLACEHOLDER_PORT: u16 = u16::MAX;
+
 /// What a service's labels may refer to. Managers compute it and send it along with the labels, so
 /// that a router parses each service on its own.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

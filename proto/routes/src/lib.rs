@@ -36,6 +36,7 @@ mod readings;
 mod route;
 mod step;
 mod substitution;
+pub mod shared;
 mod table;
 
 pub use condition::Condition;
@@ -44,7 +45,7 @@ pub use acme::{
     covering_names, key_secret_name,
 };
 pub use conflicts::{Conflict, conflict};
-pub use context::{Context, EntryPoint, EntryPointError, Owner};
+pub use context::{Context, EntryPoint, EntryPointError, Owner, PLACEHOLDER_PORT};
 pub use explain::{Explanation, Reason, Target, explain};
 pub use expression::Expression;
 pub use forward_auth::{AuthAddress, ForwardAuth, Forwarded, SignInPage};

@@ -161,6 +161,10 @@ pub(super) fn settings() -> impl Strategy<Value = ClusterSettings> {
                 strict_access: subnet_prefix % 2 == 0,
                 data_ports,
                 http: http_settings(),
+                routes: crate::object::RouteSettings {
+                    entry_points: [("lan".to_owned(), "https:10.0.0.0/8".to_owned())].into(),
+                    middlewares: [("zip.compress".to_owned(), "true".to_owned())].into(),
+                },
             }
         },
     )

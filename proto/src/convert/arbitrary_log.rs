@@ -34,6 +34,7 @@ pub(super) fn task_status() -> impl Strategy<Value = TaskStatus> {
             message,
             error,
             exit_code,
+            image_port: exit_code.map(|_| 8080),
         },
     )
 }
@@ -333,6 +334,7 @@ fn http_service_record() -> impl Strategy<Value = HttpServiceRecord> {
         |(service, name, labels, ports, (backends, secrets))| HttpServiceRecord {
             service,
             name,
+            called_ports: vec![9091],
             context: labels.values().cloned().zip(labels.keys().cloned()).collect(),
             labels,
             ports,

@@ -83,6 +83,7 @@ impl From<&ClusterSettings> for wire::ClusterSettings {
             metrics_clients: field::texts(&settings.metrics_clients),
             data_ports: Some(settings.data_ports.into()),
             http: Some((&settings.http).into()),
+            routes: (!settings.routes.is_empty()).then(|| (&settings.routes).into()),
         }
     }
 }
@@ -126,6 +127,7 @@ fn read_settings(wire: wire::ClusterSettings) -> Result<ClusterSettings, Convert
         })?,
         data_ports: DataPorts::try_from(wire.data_ports.unwrap_or_default())?,
         http: HttpSettings::try_from(wire.http.unwrap_or_default())?,
+        routes: wire.routes.unwrap_or_default().into(),
     })
 }
 

@@ -3,7 +3,7 @@
 
 use crate::assignment::{HttpBackend, HttpRouterRecord, HttpSecret, HttpServiceRecord};
 use crate::convert::{ConvertError, acme, field, try_from_wire};
-use crate::object::HttpSettings;
+use crate::object::{HttpSettings, RouteSettings};
 use crate::wire;
 
 impl From<&HttpRouterRecord> for wire::HttpRouterRecord {
@@ -39,6 +39,7 @@ impl From<&HttpServiceRecord> for wire::HttpServiceRecord {
             name: record.name.to_string(),
             labels: field::wire_labels(&record.labels),
             ports: record.ports.iter().map(|port| (*port).into()).collect(),
+            called_ports: record.called_ports.iter().map(|port| (*port).into()).collect(),
             context: field::wire_labels(&record.context),
             backends: record.backends.iter().map(Into::into).collect(),
             secrets: record.secrets.iter().map(Into::into).collect(),
@@ -54,6 +55,7 @@ pub(super) fn read_service(
         name: field::parse("name", &wire.name)?,
         labels: wire.labels.into_iter().map(|label| (label.key, label.value)).collect(),
         ports: field::list("ports", wire.ports, |port| field::port("", port))?,
+        called_ports: field::list("called_ports", wire.called_ports, |port| field::port("", port))?,
         context: wire.context.into_iter().map(|label| (label.key, label.value)).collect(),
         backends: field::list("backends", wire.backends, read_backend)?,
         secrets: field::list("secrets", wire.secrets, read_secret)?,
@@ -90,6 +92,25 @@ impl From<&HttpSecret> for wire::HttpSecret {
 
 fn read_secret(wire: wire::HttpSecret) -> Result<HttpSecret, ConvertError> {
     Ok(HttpSecret { name: wire.name, id: field::parse("id", &wire.id)?, version: wire.version })
+}
+
+impl From<&RouteSettings> for wire::RouteSettings {
+    fn from(settings: &RouteSettings) -> Self {
+        wire::RouteSettings {
+            entry_points: field::wire_labels(&settings.entry_points),
+            middlewares: field::wire_labels(&settings.middlewares),
+        }
+    }
+}
+
+impl From<wire::RouteSettings> for RouteSettings {
+    fn from(wire: wire::RouteSettings) -> Self {
+        let pair = |label: wire::Label| (label.key, label.value);
+        RouteSettings {
+            entry_points: wire.entry_points.into_iter().map(pair).collect(),
+            middlewares: wire.middlewares.into_iter().map(pair).collect(),
+        }
+    }
 }
 
 impl From<&HttpSettings> for wire::HttpSettings {

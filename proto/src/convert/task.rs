@@ -78,6 +78,7 @@ impl From<&TaskStatus> for wire::TaskStatus {
             message: status.message.clone(),
             error: status.error.clone(),
             exit_code: status.exit_code,
+            image_port: status.image_port.map_or(0, u32::from),
         }
     }
 }
@@ -91,6 +92,7 @@ fn read_status(wire: wire::TaskStatus) -> Result<TaskStatus, ConvertError> {
         message: wire.message,
         error: wire.error,
         exit_code: wire.exit_code,
+        image_port: u16::try_from(wire.image_port).ok().filter(|port| *port > 0),
     })
 }
 

@@ -81,6 +81,9 @@ pub struct ClusterSettings {
     /// HTTP routing.
     #[serde(default)]
     pub http: HttpSettings,
+    /// Entry points and middlewares that the labels of HTTP routes can refer to.
+    #[serde(default, skip_serializing_if = "RouteSettings::is_empty")]
+    pub routes: RouteSettings,
     /// Data in bind mounts, and in volumes that images declare, keeps a task on its node as a named
     /// volume does. Off in clusters that were created before this setting existed.
     #[serde(default)]
@@ -129,6 +132,24 @@ impl Default for HttpSettings {
             acme_root: None,
             access_log: true,
         }
+    }
+}
+
+/// What the labels of HTTP routes can refer to by name. Stored as text, like the labels, so that
+/// every release keeps what it cannot parse.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RouteSettings {
+    /// Entry points by lowercase name, such as `lan` for `https:10.0.0.0/8`.
+    pub entry_points: crate::spec::Labels,
+    /// Options of middlewares by lowercase `NAME.KEY`, such as `auth.basicauth.users`.
+    pub middlewares: crate::spec::Labels,
+}
+
+impl RouteSettings {
+    /// Checks whether nothing is set.
+    pub fn is_empty(&self) -> bool {
+        self.entry_points.is_empty() && self.middlewares.is_empty()
     }
 }
 

@@ -27,7 +27,7 @@ pub use certificate_settings::{
     CertificateSettings, DNS_PORT, DefaultCertificate, DnsProvider, DnsProviderError,
     name_server_address,
 };
-pub use cluster::{Cluster, ClusterSettings, DataPorts, HttpSettings};
+pub use cluster::{Cluster, ClusterSettings, DataPorts, HttpSettings, RouteSettings};
 pub use data::{Content, DataChoice, DataCopy, DataEpoch, DataMount, DataReport, Replica};
 pub use hostname_template::HOSTNAME_MAX;
 pub use join_token::{IssuedToken, PendingNode};

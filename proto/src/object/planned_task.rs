@@ -25,6 +25,7 @@ impl Task {
                 message: String::new(),
                 error: String::new(),
                 exit_code: None,
+                image_port: None,
             },
             desired: DesiredState::Running,
             addresses: BTreeMap::new(),

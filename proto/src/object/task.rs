@@ -85,4 +85,7 @@ pub struct TaskStatus {
     pub error: String,
     /// Exit code of its command.
     pub exit_code: Option<i32>,
+    /// The lowest TCP port that its image exposes, once its node has the image.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image_port: Option<u16>,
 }

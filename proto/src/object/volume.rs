@@ -167,6 +167,7 @@ mod tests {
                 message: String::new(),
                 error: String::new(),
                 exit_code: None,
+                image_port: None,
             },
             desired: DesiredState::Running,
             addresses: BTreeMap::new(),

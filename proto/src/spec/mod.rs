@@ -48,7 +48,9 @@ pub use secret_or_config::{
     SecretOrConfigSpec,
 };
 pub use service::{EndpointMode, HostPort, Port, Protocol, ServiceSpec, VipScheduler, bracketed};
-pub use stack::{DOCKER_STACK_LABEL, STACK_LABEL, is_only_of_stack, stack_of};
+pub use stack::{
+    CONTAINER_NAME_LABEL, DOCKER_STACK_LABEL, STACK_LABEL, is_only_of_stack, stack_of,
+};
 pub use task::{
     GenericResources, NetworkRef, Resources, RestartCondition, RestartPolicy, Runtime, TaskSpec,
 };

@@ -6,6 +6,8 @@ use crate::spec::Labels;
 pub const STACK_LABEL: &str = "weft.stack";
 /// Docker's equivalent of [`STACK_LABEL`].
 pub const DOCKER_STACK_LABEL: &str = "com.docker.stack.namespace";
+/// Label with the `container_name` of a service in its stack file, by which routes may call it.
+pub const CONTAINER_NAME_LABEL: &str = "weft.container-name";
 
 /// Name of the stack that an object belongs to; `None` if it has neither label.
 pub fn stack_of(labels: &Labels) -> Option<&str> {

@@ -33,6 +33,7 @@ pub(crate) fn service(number: u128, labels: &[(&str, &str)], tasks: &[u128]) -> 
         name: format!("s{number}").parse().unwrap(),
         labels: labels.collect(),
         ports: vec![80],
+        called_ports: Vec::new(),
         context: Default::default(),
         backends: tasks.iter().map(task).collect(),
         secrets: Vec::new(),

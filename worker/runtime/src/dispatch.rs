@@ -96,6 +96,10 @@ impl Runtime for Runtimes {
         self.containers.progress(task)
     }
 
+    fn image_port(&self, task: TaskId) -> Option<u16> {
+        self.containers.image_port(task)
+    }
+
     fn image_health(&self, task: TaskId) -> Option<HealthCheck> {
         self.containers.image_health(task)
     }

@@ -85,6 +85,11 @@ pub trait Runtime: fmt::Debug + Send + Sync {
         None
     }
 
+    /// Returns the lowest TCP port that the image of a task exposes, if this runtime prepared it.
+    fn image_port(&self, _task: TaskId) -> Option<u16> {
+        None
+    }
+
     /// Lists the ports on which a running task accepts traffic from other machines; empty if it
     /// does not run.
     fn open_ports(&self, task: TaskId) -> BTreeSet<Port>;

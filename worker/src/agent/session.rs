@@ -460,7 +460,10 @@ impl<'a> Session<'a> {
             .filter(|(task, status)| self.sent.get(*task) != Some(*status))
             .map(|(task, status)| wire::TaskReport {
                 task_id: task.to_string(),
-                status: Some(status.into()),
+                status: Some(wire::TaskStatus {
+                    image_port: self.agent.runtime.image_port(*task).map_or(0, u32::from),
+                    ..status.into()
+                }),
             })
             .collect();
         for some in tasks.chunks(REPORTS_PER_MESSAGE) {

@@ -544,6 +544,7 @@ fn waits(reported: TaskState, message: String, clock: &dyn Clock) -> TaskStatus 
         message,
         error: String::new(),
         exit_code: None,
+        image_port: None,
     }
 }
 

@@ -21,6 +21,7 @@ pub(super) fn ended(exit: &Exit, limits: &Resources) -> TaskStatus {
             message: "finished".to_owned(),
             error: String::new(),
             exit_code: Some(0),
+            image_port: None,
         };
     }
     let own = reason(&exit.reason);
@@ -52,6 +53,7 @@ pub(super) fn shut_down(exit: &Exit) -> TaskStatus {
         message: format!("stopped: {}", reason(&exit.reason)),
         error: String::new(),
         exit_code: exit.shell_code(),
+        image_port: None,
     }
 }
 
@@ -63,6 +65,7 @@ pub(super) fn never_started(now: Timestamp) -> TaskStatus {
         message: "stopped before it was started".to_owned(),
         error: String::new(),
         exit_code: None,
+        image_port: None,
     }
 }
 
@@ -115,6 +118,7 @@ fn failed(error: String, at: Timestamp) -> TaskStatus {
         message: "failed".to_owned(),
         error,
         exit_code: None,
+        image_port: None,
     }
 }
 

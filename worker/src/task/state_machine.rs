@@ -224,7 +224,14 @@ fn report(view: &TaskView<'_>, state: TaskState, message: &str) -> TaskStep {
 }
 
 fn status(state: TaskState, message: &str, at: Timestamp) -> TaskStatus {
-    TaskStatus { state, at, message: message.to_owned(), error: String::new(), exit_code: None }
+    TaskStatus {
+        state,
+        at,
+        message: message.to_owned(),
+        error: String::new(),
+        exit_code: None,
+        image_port: None,
+    }
 }
 
 #[cfg(test)]

@@ -190,6 +190,7 @@ impl World {
             name: "web".parse().unwrap(),
             labels: BTreeMap::new(),
             ports: Vec::new(),
+            called_ports: Vec::new(),
             context: Default::default(),
             backends: Vec::new(),
             secrets: Vec::new(),

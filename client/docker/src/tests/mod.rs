@@ -140,6 +140,6 @@ fn two_nodes() -> FakeCluster {
         .returns("GetCluster", &cluster)
         .returns("GetCa", &wire::GetCaResponse::default())
         .returns("GetJoinToken", &token)
-        .returns("UpdateCluster", &wire::UpdateClusterResponse {})
+        .returns("UpdateCluster", &wire::UpdateClusterResponse::default())
         .returns("UpdateNode", &wire::UpdateNodeResponse::default())
 }

@@ -1,10 +1,12 @@
 //! Handles the RPCs for the cluster as a whole: settings, state hash and backup.
 
 use crate::api::control_service::{ControlService, RpcResult};
+use crate::api::http_routes::{contexts, dependents};
 use crate::api::idempotency::RequestId;
 use crate::api::{backup, cluster, cluster_settings};
 use crate::propose::retry::Consistency;
 use crate::request_context;
+use crate::request_context::Scope;
 use crate::store::State;
 use futures::stream::BoxStream;
 use futures::{StreamExt, stream};
@@ -21,7 +23,7 @@ pub(in crate::api) async fn get(
     Ok(Response::new(wire::GetClusterResponse {
         id: cluster.id.to_string(),
         root_digest: cluster::root(&cluster)?.digest().to_string(),
-        settings: Some((&cluster.settings).into()),
+        settings: Some(contexts::settings_for_caller(&cluster.settings)),
         leader_node_id: api.leader(),
         revision: view.revision(),
         members: api.members.members(),
@@ -39,10 +41,14 @@ pub(in crate::api) async fn update(
     let request = request.into_inner();
     let id = RequestId::read(&request.request_id)?.command("update cluster");
     request_context::set_summary(cluster_settings::summary(&request));
-    let decide = |state: &State| cluster_settings::update(state, &request);
-    api.transact_idempotent(id, Consistency::Linearizable, decide).await?;
+    let mut before = None;
+    let decide = |state: &State| cluster_settings::update(before.insert(state.clone()), &request);
+    let (_, view) = api.transact_idempotent(id, Consistency::Linearizable, decide).await?.parts();
     tracing::info!(ttl_ms = request.certificate_ttl_ms, "cluster updated");
-    Ok(Response::new(wire::UpdateClusterResponse {}))
+    Ok(Response::new(wire::UpdateClusterResponse {
+        routes_applied: request.routes.is_some(),
+        warnings: dependents::warnings(before.as_ref(), view.as_deref(), &Scope::current(), None),
+    }))
 }
 
 pub(in crate::api) async fn state_hash(

@@ -3,12 +3,13 @@
 use crate::api::blocking::block_in_place_if_large;
 use crate::api::control_service::{ControlService, RpcResult, removed_id};
 use crate::api::error::ApiError;
+use crate::api::http_routes::{contexts, dependents};
 use crate::api::idempotency::RequestId;
 use crate::api::{
     applied_endpoints, dns_conflicts, http_routes, image_volumes, lookup, mount_changes,
     registry_login, service, update_order,
 };
-use crate::propose::retry::Consistency;
+use crate::propose::retry::{Consistency, Idempotent};
 use crate::request_context;
 use crate::request_context::Scope;
 use crate::store::State;
@@ -46,7 +47,9 @@ async fn create_as(
     let unavailable = api.pin_image(&mut spec, None, false, login.as_ref()).await;
     let call = "create service";
     let id = ServiceId::from_entropy(name.object(call, || api.bits()));
+    let mut before = None;
     let create = |state: &State| {
+        before = Some(state.clone());
         let created = if stopped {
             service::create_stopped(state, &scope, id, &spec)?
         } else {
@@ -66,10 +69,11 @@ async fn create_as(
         .and_then(|view| view.service(id).cloned())
         .or(decided.map(Arc::new))
         .ok_or(ApiError::CreatedButRemoved("service"))?;
+    let lost = dependents::warnings(before.as_ref(), view.as_deref(), &scope, Some(id));
     let warnings = view.map(|view| warnings(&view, &scope, &service, login.is_some()));
     Ok(Response::new(wire::CreateServiceResponse {
         service: Some((&*service).into()),
-        warnings: warnings.into_iter().flatten().chain(unavailable).collect(),
+        warnings: warnings.into_iter().flatten().chain(lost).chain(unavailable).collect(),
     }))
 }
 
@@ -90,6 +94,8 @@ pub(in crate::api) async fn list(
         _ => Vec::new(),
     };
     Ok(Response::new(wire::ListServicesResponse {
+        route_contexts: contexts::of_services(&view, &services),
+        cluster_route_context: request.target.is_empty().then(|| contexts::of_cluster(&view)),
         services,
         certificates,
         shown: api.shown(&view),
@@ -113,7 +119,9 @@ pub(in crate::api) async fn update(
     let unavailable = api.pin_image(&mut spec, Some(target), again, login.as_ref()).await;
     let consistency = api.consistency_for(target);
     let mut kept_files = Vec::new();
+    let mut before = None;
     let update = |state: &State| {
+        before = Some(state.clone());
         let updated = service::update(state, &scope, target, version, &spec)?;
         kept_files = image_volumes::warnings(state, &updated.outcome);
         kept_files.extend(mount_changes::hidden_image_volumes(state, &updated.outcome));
@@ -132,8 +140,10 @@ pub(in crate::api) async fn update(
         (None, Some(view)) => lookup::service(view, &scope, target)?,
         (None, None) => return Err(ApiError::CreatedButRemoved("change").into()),
     };
+    let lost = dependents::warnings(before.as_ref(), view.as_deref(), &scope, Some(service.id));
     let mut warnings =
         view.map(|view| warnings(&view, &scope, &service, login.is_some())).unwrap_or_default();
+    warnings.extend(lost);
     warnings.extend(unavailable);
     warnings.extend(kept_files);
     warnings.extend(service::stopped_warning(&service));
@@ -205,12 +215,25 @@ pub(in crate::api) async fn rollback(
     let consistency = api.consistency_for(target);
     let scope = Scope::current();
     let mut warnings = Vec::new();
+    let mut before = None;
     let rollback = |state: &State| {
+        before = Some(state.clone());
         let decision = service::rollback(state, &scope, target, version)?;
         warnings = image_volumes::warnings(state, &decision.outcome);
         Ok(decision)
     };
     let (decided, view) = api.transact_idempotent(id, consistency, rollback).await?.parts();
+    if let Some((service, view)) = decided.as_ref().zip(view.as_deref()) {
+        if http_routes::may_have_changed(service) {
+            warnings.extend(http_routes::warnings(view, &scope, service));
+        }
+        warnings.extend(dependents::warnings(
+            before.as_ref(),
+            Some(view),
+            &scope,
+            Some(service.id),
+        ));
+    }
     let service = match (decided, view) {
         (Some(service), view) => {
             tracing::info!(id = %service.id, name = %service.spec.name, "service rolled back");
@@ -273,9 +296,15 @@ pub(in crate::api) async fn remove(
     let wire::RemoveServiceRequest { target, request_id } = request.into_inner();
     let id = RequestId::read(&request_id)?.command("remove service");
     let scope = Scope::current();
-    let remove = |state: &State| service::remove(state, &scope, &target);
+    let mut before = None;
+    let remove = |state: &State| service::remove(before.insert(state.clone()), &scope, &target);
     let removed = api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
+    let after = match &removed {
+        Idempotent::Applied(committed) => committed.view.as_deref(),
+        Idempotent::Duplicate(_) => None,
+    };
     Ok(Response::new(wire::RemoveServiceResponse {
+        warnings: dependents::warnings(before.as_ref(), after, &scope, None),
         service_id: removed_id(removed, "service", &target),
     }))
 }

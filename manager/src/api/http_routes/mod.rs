@@ -1,6 +1,10 @@
 //! Validates the HTTP routes of a service: its labels, the secrets that they refer to, and
 //! conflicts with other services.
 
+pub(super) mod contexts;
+pub(super) mod dependents;
+mod older_routers;
+pub(super) mod route_settings;
 mod settings;
 mod warnings;
 
@@ -67,16 +71,16 @@ pub(super) fn check(
     old: Option<&Service>,
     spec: &ServiceSpec,
 ) -> Result<Option<RoutesChange>, RouteError> {
-    let Some(new) = state.routes_of(spec) else {
+    let Some(new) = state.expected_routes_of(spec) else {
         return Ok(None);
     };
-    let current = old.and_then(|old| state.routes_of(&old.spec));
+    let current = old.and_then(|old| state.expected_routes_of(&old.spec));
     if let (Some(old), Some(current)) = (old, &current)
         && current.same_routes(&new)
     {
         return Ok(old.routes);
     }
-    let previous = old.and_then(|old| state.routes_of(old.previous.as_deref()?));
+    let previous = old.and_then(|old| state.expected_routes_of(old.previous.as_deref()?));
     let stored = current.iter().chain(&previous).map(ServiceRoutes::read);
     check_labels(new.read(), &stored.collect::<Vec<_>>())?;
     let served = current.as_ref().map(|current| &current.read().routes);

@@ -1,7 +1,7 @@
 //! Warns about HTTP routes that are not served, or not as intended.
 
 use crate::api::feature_gate;
-use crate::api::http_routes::{conflict, waits_for_certificate};
+use crate::api::http_routes::{conflict, older_routers, waits_for_certificate};
 use crate::http_routing;
 use crate::http_routing::{NODE_LABEL, find_secret, named_secrets};
 use crate::request_context::Scope;
@@ -9,6 +9,7 @@ use crate::store::{Claim, ServiceRoutes, State};
 use std::sync::Arc;
 use weft_proto::object::{ObjectKey, Service};
 use weft_proto::spec::{Protocol, ServiceSpec};
+use weft_routes::PLACEHOLDER_PORT;
 
 /// Maximum number of warnings about one service.
 const MAX_LISTED: usize = 5;
@@ -29,7 +30,10 @@ pub(in crate::api) fn may_have_changed(service: &Service) -> bool {
 pub(in crate::api) fn warnings(state: &State, scope: &Scope, service: &Service) -> Vec<String> {
     let cluster = state.cluster();
     let settings = cluster.map(|cluster| cluster.settings.http.clone()).unwrap_or_default();
-    let routes = state.service_routes(service.id);
+    let routes = state.expected_routes_of(&service.spec);
+    let routes =
+        if scope.only().is_some() { routes.map(ServiceRoutes::without_secrets) } else { routes };
+    let routes = routes.as_ref();
     let mut warnings = match routes {
         Some(routes) => of_routes(state, scope, service, routes),
         None => Vec::new(),
@@ -62,6 +66,8 @@ pub(in crate::api) fn warnings(state: &State, scope: &Scope, service: &Service) 
     if more > 0 {
         warnings.push(format!("{more} more warnings about HTTP routes"));
     }
+    // Never cut off: a guard depends on these.
+    warnings.extend(routes.into_iter().flat_map(|all| older_routers::warnings(state, scope, all)));
     warnings
 }
 
@@ -77,6 +83,15 @@ fn of_routes(
         .iter()
         .map(|problem| format!("{problem}; the affected routes are not served"))
         .collect();
+    if labels.context().ports == [PLACEHOLDER_PORT]
+        && weft_routes::ports(reading).contains(&PLACEHOLDER_PORT)
+    {
+        warnings.push(
+            "a route names no port, so it uses the lowest that the image exposes, and is not served \
+             if there is none: check with \"weft route ls\""
+                .to_owned(),
+        );
+    }
     let taken = conflict(state, scope, service.id, &reading.routes);
     warnings.extend(taken.map(|(_, text)| text));
     for route in &reading.routes {

@@ -18,6 +18,7 @@ mod reads;
 mod registry_login;
 mod secret_or_config;
 mod service;
+mod shared_routes;
 mod stopped;
 mod task;
 mod token;

@@ -21,6 +21,7 @@ fn status(state: TaskState) -> TaskStatus {
         message: "seen".to_owned(),
         error: String::new(),
         exit_code: None,
+        image_port: None,
     }
 }
 
@@ -55,6 +56,23 @@ async fn until_running(fake: &Fake, n: u128) {
         })
         .await
         .unwrap();
+}
+
+#[test]
+fn the_port_of_an_image_outlives_a_report_without_it() {
+    let known = task(1, &service(1, 1)).on(&node(1)).state(TaskState::Assigned);
+    let reported = |known: Task, status: TaskStatus| {
+        let view = state(vec![node(1).into(), known.into()]);
+        let key = (node_id(1), task_id(1));
+        let change =
+            plan(&view, &[(key, Report { session: 1, status })].into()).changes.remove(&key);
+        let Some(Change::Put { object: Object::Task(task), .. }) = change else {
+            panic!("{change:?}");
+        };
+        Task::clone(&task)
+    };
+    let ready = reported(known, TaskStatus { image_port: Some(80), ..status(TaskState::Starting) });
+    assert_eq!(reported(ready, status(TaskState::Running)).status.image_port, Some(80));
 }
 
 #[test]

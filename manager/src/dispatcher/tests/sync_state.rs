@@ -6,7 +6,7 @@ use crate::dispatcher::delta_log::DeltaEntry;
 use crate::dispatcher::sync_state::AgentSyncState;
 use crate::fixture::*;
 use crate::http_routing::NODE_LABEL;
-use crate::store::{Store, View};
+use crate::store::{State, Store, View};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -14,7 +14,9 @@ use std::sync::Arc;
 use weft_proto::assignment::{Assignment, AssignmentKey, Assignments};
 use weft_proto::command::{Change, Command};
 use weft_proto::object::*;
-use weft_proto::spec::{Labels, NetworkRef, Port, Protocol};
+use weft_proto::spec::{
+    CONTAINER_NAME_LABEL, Image, Labels, NetworkRef, Port, Protocol, STACK_LABEL,
+};
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 use weft_proto::{CommandId, NodeId};
@@ -244,6 +246,7 @@ enum Event {
     Service(u8, u8),
     Keys(u8),
     Routes(u8, u8),
+    References(u8, u8),
     Step,
     Look(u8),
 }
@@ -260,6 +263,7 @@ fn event() -> impl Strategy<Value = Event> {
         2 => any::<(u8, u8)>().prop_map(|(n, what)| Event::Service(n, what)),
         2 => any::<u8>().prop_map(Event::Keys),
         4 => any::<(u8, u8)>().prop_map(|(n, what)| Event::Routes(n, what)),
+        8 => any::<(u8, u8)>().prop_map(|(n, what)| Event::References(n, what)),
         4 => Just(Event::Step),
         3 => any::<u8>().prop_map(Event::Look),
     ]
@@ -330,6 +334,47 @@ fn change_of_routes(view: &View, n: u8, what: u8) -> Option<Change> {
     }
 }
 
+/// Changes which services define and use the middleware `auth`, and what it calls. Service 4 comes
+/// and goes.
+fn change_of_references(view: &View, n: u8, what: u8) -> Option<Change> {
+    let address = format!("http://svc{}:909{}/", what / 8 % 4 + 1, what / 32 % 2);
+    if n % 5 == 4 {
+        let mut cluster = Cluster::clone(view.cluster()?);
+        let (key, value) = match what % 3 {
+            0 => ("auth.forwardauth.address", address),
+            1 => ("auth.chain.middlewares", "auth@swarm".to_owned()),
+            _ => ("zip.compress", "true".to_owned()),
+        };
+        cluster.settings.routes.middlewares = [(key.to_owned(), value)].into();
+        return Some(Change::update(cluster));
+    }
+    let Some(found) = view.service(service_id(u128::from(n % 5 + 1))) else {
+        return Some(Change::create(service(4, 1)));
+    };
+    let mut service = Service::clone(found);
+    let rule = format!("Host(`{}.example.com`)", service.spec.name);
+    let uses = |name| {
+        vec![
+            ("traefik.http.routers.open.rule", rule.as_str()),
+            ("traefik.http.routers.r.rule", "Path(`/admin`)"),
+            ("traefik.http.routers.r.middlewares", name),
+        ]
+    };
+    let mut labels = match what % 8 {
+        0 if n % 5 == 3 => return Some(Change::remove(service)),
+        0 | 1 => Vec::new(),
+        2 | 3 => vec![("traefik.http.middlewares.auth.forwardauth.address", address.as_str())],
+        4 => uses("auth@file"),
+        _ => uses("auth"),
+    };
+    labels.extend((what & 64 != 0).then_some((STACK_LABEL, "shop")));
+    labels.extend((what & 128 != 0).then_some((CONTAINER_NAME_LABEL, "svc4")));
+    service.spec.labels =
+        labels.into_iter().map(|(key, value)| (key.into(), value.into())).collect();
+    service.spec.task.image = Some(Image::of("app:1".parse().unwrap()));
+    Some(Change::update(service))
+}
+
 /// Returns the changes for an event; empty if it does not apply.
 fn changes(view: &View, event: &Event, next: &mut u8) -> Vec<Change> {
     let a_task = |n: u8| {
@@ -361,6 +406,7 @@ fn changes(view: &View, event: &Event, next: &mut u8) -> Vec<Change> {
         }
         Event::Move(n, to) => a_task(*n).filter(|task| task.status.state < *to).map(|mut task| {
             task.status.state = *to;
+            task.status.image_port = Some(8000 + u16::from(n % 2));
             Change::update(task)
         }),
         Event::Leave(n) => a_task(*n).filter(Task::is_wanted).map(|mut task| {
@@ -390,6 +436,7 @@ fn changes(view: &View, event: &Event, next: &mut u8) -> Vec<Change> {
         }
         Event::Service(n, what) => change_of_service(view, *n, *what),
         Event::Routes(n, what) => change_of_routes(view, *n, *what),
+        Event::References(n, what) => change_of_references(view, *n, *what),
         Event::Keys(what) => Some(match view.key_ring() {
             _ if what % 4 == 0 => {
                 let network = view.network(network_id(1)).unwrap();
@@ -453,6 +500,13 @@ proptest! {
                         apply(known, told);
                     }
                     prop_assert_eq!(&*known, &assignments_for(&world.seen, *node));
+                    // The indexes must not depend on the order in which objects came.
+                    let mut snapshot = world.seen.to_snapshot();
+                    if n & 4 != 0 {
+                        snapshot.objects.reverse();
+                    }
+                    let restored = State::from_snapshot(snapshot);
+                    prop_assert_eq!(&*known, &assignments_for(&restored, *node));
                 }
                 Event::Create(..)
                 | Event::Move(..)
@@ -461,6 +515,7 @@ proptest! {
                 | Event::Node(..)
                 | Event::Service(..)
                 | Event::Routes(..)
+                | Event::References(..)
                 | Event::Keys(_) => {
                     let changes = changes(&world.store.view(), &event, &mut next);
                     if !changes.is_empty() {

@@ -67,7 +67,12 @@ impl State {
         } else if old.is_some_and(|old| is_leaving(old)) {
             self.leaving.remove_mut(&task.id);
         }
+        let port = old.and_then(|old| old.status.image_port);
+        let port_changed = (port != task.status.image_port).then_some(task.service);
         self.tasks.insert_mut(task.id, task);
+        if let Some(service) = port_changed {
+            self.index_image_port(service);
+        }
     }
 
     /// Deletes and returns an object.
@@ -78,11 +83,7 @@ impl State {
             Item::Cluster(_) => self.cluster = None,
             Item::Node(node) => _ = self.nodes.remove_mut(&node.id),
             Item::Network(network) => _ = self.networks.remove_mut(&network.id),
-            Item::Service(service) => {
-                self.service_routes.remove_mut(&service.id);
-                self.data_sources.remove(service.id);
-                self.services.remove_mut(&service.id);
-            }
+            Item::Service(service) => self.remove_service(service),
             Item::Task(task) => {
                 self.tasks_by_service.remove_mut(&(task.service, task.id));
                 if let Some(node) = task.node {
@@ -90,6 +91,9 @@ impl State {
                 }
                 self.leaving.remove_mut(&task.id);
                 self.tasks.remove_mut(&task.id);
+                if task.status.image_port.is_some() {
+                    self.index_image_port(task.service);
+                }
             }
             Item::User(user) => _ = self.users.remove_mut(&user.id),
             Item::JoinToken(token) => _ = self.join_tokens.remove_mut(&token.id),

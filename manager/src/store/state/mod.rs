@@ -4,7 +4,9 @@
 mod change;
 mod data_sources;
 mod https_settings;
+mod image_ports;
 mod required_features;
+mod route_references;
 mod service_routes;
 mod snapshot;
 mod tombstones;
@@ -42,6 +44,7 @@ pub struct State {
     networks: Table<NetworkId, Network>,
     services: Table<ServiceId, Service>,
     service_routes: Table<ServiceId, ServiceRoutes>,
+    route_references: route_references::ReferenceIndex,
     data_sources: DataSources,
     tasks: Table<TaskId, Task>,
     users: Table<UserId, User>,

@@ -59,7 +59,9 @@ impl State {
                     || nodes.any(|node| !node.volume_removals.is_empty())
             }
             Feature::Access => false,
-            Feature::RouteGuards => false,
+            Feature::RouteGuards => {
+                self.cluster().is_some_and(|cluster| !cluster.settings.routes.is_empty())
+            }
             // An older agent would pull without them, and an older manager would not send them.
             Feature::ScopedLogins => {
                 self.secrets_and_configs().any(|secret| secret.is_scoped_login())

@@ -1,11 +1,13 @@
 //! Parses the HTTP routes of services, once per version of their labels.
 
 use super::State;
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use weft_proto::ServiceId;
 use weft_proto::object::{Cluster, Service};
 use weft_proto::spec::{Labels, ServiceSpec, stack_of};
-use weft_routes::{Context, Owner, Reading};
+use weft_routes::shared::{Lookup, References, defined_middlewares};
+use weft_routes::{Context, Owner, PLACEHOLDER_PORT, Problem, Reading};
 
 /// The labels of a service that describe HTTP routes. They are parsed lazily rather than when
 /// stored, where a parser bug would crash every manager.
@@ -13,6 +15,10 @@ use weft_routes::{Context, Owner, Reading};
 pub struct ServiceRoutes {
     labels: Labels,
     context: Context,
+    /// The services that its forward authentication calls, with their ports.
+    calls: BTreeSet<(ServiceId, u16)>,
+    unresolved: Vec<Problem>,
+    lookups: BTreeSet<Lookup>,
     reading: OnceLock<Reading>,
 }
 
@@ -29,12 +35,47 @@ impl ServiceRoutes {
 
     /// Returns the parsed labels.
     pub fn read(&self) -> &Reading {
-        self.reading.get_or_init(|| weft_routes::read(&self.labels, &self.context))
+        self.reading.get_or_init(|| {
+            let mut reading = weft_routes::read(&self.labels, &self.context);
+            reading.problems.splice(..0, self.unresolved.iter().cloned());
+            reading
+        })
+    }
+
+    /// Explains why something that the labels refer to is not in the context.
+    pub fn unresolved(&self) -> &[Problem] {
+        &self.unresolved
+    }
+
+    /// Returns the services that its forward authentication calls, with their ports.
+    pub fn calls(&self) -> impl Iterator<Item = (ServiceId, u16)> + '_ {
+        self.calls.iter().copied()
+    }
+
+    /// Checks whether one of Traefik's routers is on the entry point of this name.
+    pub fn names_entry_point(&self, name: &str) -> bool {
+        self.labels
+            .iter()
+            .filter(|(key, _)| key.to_ascii_lowercase().ends_with(".entrypoints"))
+            .any(|(_, list)| list.split(',').any(|one| one.trim().eq_ignore_ascii_case(name)))
+    }
+
+    /// Replaces the secrets in borrowed middlewares, which a message about them might quote.
+    #[must_use]
+    pub fn without_secrets(mut self) -> Self {
+        weft_routes::shared::hide_secrets(&mut self.context.middlewares);
+        Self { reading: OnceLock::new(), ..self }
     }
 
     /// Checks whether two services have the same routes.
     pub fn same_routes(&self, other: &Self) -> bool {
         (&self.labels, &self.context) == (&other.labels, &other.context)
+    }
+
+    fn is_same(&self, other: &Self) -> bool {
+        self.same_routes(other)
+            && (&self.calls, &self.unresolved, &self.lookups)
+                == (&other.calls, &other.unresolved, &other.lookups)
     }
 }
 
@@ -47,20 +88,68 @@ impl State {
             .filter(|(key, _)| weft_routes::is_route_label(key))
             .map(|(key, value)| (key.clone(), value.clone()))
             .collect();
-        (!labels.is_empty()).then(|| ServiceRoutes {
-            context: self.route_context(spec),
+        if labels.is_empty() {
+            return None;
+        }
+        let References { middlewares, services, calls, problems, lookups } =
+            self.references_of(spec);
+        let calls = calls.into_iter().filter_map(|(id, port)| Some((id.parse().ok()?, port)));
+        Some(ServiceRoutes {
+            context: Context { middlewares, services, ..self.route_context(spec) },
             labels,
+            calls: calls.collect(),
+            unresolved: problems,
+            lookups,
             reading: OnceLock::new(),
         })
     }
 
+    /// Like [`State::routes_of`], with a placeholder for a port that the image has yet to supply.
+    /// These are the routes to check, since nothing is checked when the port arrives.
+    pub fn expected_routes_of(&self, spec: &ServiceSpec) -> Option<ServiceRoutes> {
+        let mut routes = self.routes_of(spec)?;
+        if self.awaits_image_port(spec) {
+            routes.context.ports = vec![PLACEHOLDER_PORT];
+        }
+        Some(routes)
+    }
+
     fn route_context(&self, spec: &ServiceSpec) -> Context {
         Context {
+            ports: self.default_ports(spec),
+            owner: self.route_owner(spec),
+            ..self.cluster_route_context()
+        }
+    }
+
+    /// Returns the part of the context that is the same for all services.
+    pub fn cluster_route_context(&self) -> Context {
+        let mapped = self.cluster().into_iter().flat_map(|one| &one.settings.routes.entry_points);
+        // One that only a later release can parse must not fall back to its usual meaning.
+        let parse = |text: &str| text.parse().unwrap_or(weft_routes::EntryPoint::Off);
+        Context {
             https: self.https_settings(),
-            ports: spec.published_targets(),
-            owner: Owner { stack: stack_of(&spec.labels).map(str::to_owned), confined: false },
+            entry_points: mapped.map(|(name, text)| (name.clone(), parse(text))).collect(),
             ..Context::default()
         }
+    }
+
+    /// Returns whose service a spec describes.
+    pub(super) fn route_owner(&self, spec: &ServiceSpec) -> Owner {
+        Owner { stack: stack_of(&spec.labels).map(str::to_owned), confined: false }
+    }
+
+    /// Returns the services whose labels or context are not those that they had in `old`.
+    pub fn changed_routes<'a>(&'a self, old: &'a State) -> impl Iterator<Item = ServiceId> + 'a {
+        let (was, is) = (&old.service_routes, &self.service_routes);
+        let compared = (!was.ptr_eq(is)).then(|| {
+            let differs = |(id, routes): &(&ServiceId, &Arc<ServiceRoutes>)| {
+                was.get(*id).is_none_or(|before| !Arc::ptr_eq(before, routes))
+            };
+            let gone = was.keys().filter(|id| !is.contains_key(*id));
+            is.iter().filter(differs).map(|(id, _)| id).chain(gone)
+        });
+        compared.into_iter().flatten().copied()
     }
 
     /// Returns the HTTP routes of a service; `None` if no label of it describes one.
@@ -75,9 +164,41 @@ impl State {
 
     /// Writes a service. Its parsed routes are kept if its labels are unchanged.
     pub(super) fn put_service(&mut self, service: Arc<Service>) {
-        self.index_routes(&service);
+        let old = self.services.get(&service.id).cloned();
         self.data_sources.put(&service);
-        self.services.insert_mut(service.id, service);
+        self.services.insert_mut(service.id, Arc::clone(&service));
+        self.index_service(service.id, old.as_ref().map(|old| &old.spec), Some(&service.spec));
+    }
+
+    pub(super) fn remove_service(&mut self, service: &Service) {
+        self.data_sources.remove(service.id);
+        self.services.remove_mut(&service.id);
+        self.index_service(service.id, Some(&service.spec), None);
+    }
+
+    /// Updates the routes of a service that has changed, and of those that refer to it.
+    fn index_service(
+        &mut self,
+        id: ServiceId,
+        old: Option<&ServiceSpec>,
+        new: Option<&ServiceSpec>,
+    ) {
+        let [was, is] = [old, new]
+            .map(|spec| spec.map(|spec| defined_middlewares(&spec.labels)).unwrap_or_default());
+        self.route_references.definers.replace(id, &was, &is);
+        self.index_routes(id);
+        for dependent in self.dependents_of(old, new) {
+            self.index_routes(dependent);
+        }
+    }
+
+    /// Updates the routes of a service after the ports that its tasks report have changed.
+    pub(super) fn index_image_port(&mut self, id: ServiceId) {
+        let known = self.service(id).zip(self.service_routes(id));
+        if known.is_some_and(|(one, routes)| routes.context.ports != self.default_ports(&one.spec))
+        {
+            self.index_routes(id);
+        }
     }
 
     /// Writes the cluster object, whose settings are part of the context of all routes.
@@ -89,20 +210,28 @@ impl State {
     }
 
     fn index_all_routes(&mut self) {
-        let routed: Vec<_> = self.routed_services().map(|(service, _)| service.clone()).collect();
-        for service in routed {
-            self.index_routes(&service);
+        for id in self.service_routes.clone().keys() {
+            self.index_routes(*id);
         }
     }
 
-    fn index_routes(&mut self, service: &Service) {
-        let new = self.routes_of(&service.spec);
-        let known = self.service_routes.get(&service.id).zip(new.as_ref());
-        let same = known.is_some_and(|(known, new)| known.same_routes(new));
+    fn index_routes(&mut self, id: ServiceId) {
+        let old = self.service_routes.get(&id).cloned();
+        let new = self.service(id).and_then(|service| self.routes_of(&service.spec));
+        let both = [old.as_deref(), new.as_ref()];
+        match both {
+            [None, None] => return,
+            [Some(old), Some(new)] if old.is_same(new) => return,
+            _ => {}
+        }
+        let [was, is] = both.map(|one| one.map(|one| one.lookups.clone()).unwrap_or_default());
+        self.route_references.dependents.replace(id, &was, &is);
+        let [was, is] = both
+            .map(|one| one.into_iter().flat_map(ServiceRoutes::calls).map(|(id, _)| id).collect());
+        self.route_references.callers.replace(id, &was, &is);
         match new {
-            Some(_) if same => {}
-            Some(new) => self.service_routes.insert_mut(service.id, Arc::new(new)),
-            None => _ = self.service_routes.remove_mut(&service.id),
+            Some(new) => self.service_routes.insert_mut(id, Arc::new(new)),
+            None => _ = self.service_routes.remove_mut(&id),
         }
     }
 }

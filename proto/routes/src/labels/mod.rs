@@ -21,6 +21,7 @@ pub use extended_units::label_with_extended_units;
 pub use traefik::check_middlewares;
 
 pub use weft::new_guards::label_with_new_guards;
+pub(crate) use values::flag;
 
 use crate::context::Context;
 use crate::route::{Action, Certificate, Route};

@@ -107,6 +107,7 @@ fn assignments(
             name: format!("s{number}").parse()?,
             labels: labels.into_iter().collect(),
             ports: Vec::new(),
+            called_ports: Vec::new(),
             context: Default::default(),
             backends: vec![HttpBackend {
                 task: TaskId::from_entropy(id),

@@ -82,6 +82,7 @@ impl Shared {
             container: created,
             launch: Some(Arc::new(launch.without_files())),
             health: Some(facts.health),
+            image_port: facts.port,
             observation: TaskObservation::Prepared,
             outcome: None,
         }))

@@ -41,6 +41,8 @@ pub(super) struct ImageDetails {
     pub(super) volumes: Vec<String>,
     /// Its health check.
     pub(super) health: Option<HealthCheck>,
+    /// The lowest TCP port that it exposes.
+    pub(super) port: Option<u16>,
     /// Its ID.
     pub(super) id: String,
     /// True if it was not on this node before.
@@ -301,15 +303,29 @@ fn facts(name: String, found: ImageInspect, pulled: bool) -> Result<ImageDetails
         name,
         volumes,
         health: config.healthcheck.as_ref().and_then(health_check),
+        port: lowest_tcp_port(&config.exposed_ports.unwrap_or_default()),
         id: found.id.unwrap_or_default(),
         pulled,
     })
+}
+
+/// Finds the port among those of `EXPOSE`, such as `80/tcp`, that Traefik would send requests to.
+fn lowest_tcp_port(exposed: &[String]) -> Option<u16> {
+    let numbers = exposed.iter().map(|port| port.strip_suffix("/tcp").unwrap_or(port));
+    numbers.filter_map(|number| number.parse().ok()).filter(|port| *port > 0).min()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use bollard::models::ProgressDetail;
+
+    #[test]
+    fn the_port_of_an_image_is_its_lowest_for_tcp() {
+        let exposed = ["53/udp", "9000/tcp", "10000/tcp", "9091"].map(str::to_owned);
+        assert_eq!(lowest_tcp_port(&exposed), Some(9000));
+        assert_eq!(lowest_tcp_port(&exposed[..1]), None);
+    }
 
     #[test]
     fn progress_counts_the_bytes_of_all_layers() {

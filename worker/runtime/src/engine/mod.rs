@@ -267,6 +267,7 @@ impl Shared {
                 container,
                 launch: Some(Arc::new(launch)),
                 health: None,
+                image_port: None,
                 observation,
                 outcome: None,
             };
@@ -441,6 +442,10 @@ impl Runtime for EngineRuntime {
     fn progress(&self, task: TaskId) -> Option<String> {
         let preparing = self.shared.preparing.lock();
         preparing.get(&task).map(|preparation| preparation.message.clone())
+    }
+
+    fn image_port(&self, task: TaskId) -> Option<u16> {
+        self.shared.tasks.get(task).ok()?.image_port
     }
 
     fn image_health(&self, task: TaskId) -> Option<HealthCheck> {

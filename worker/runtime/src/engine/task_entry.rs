@@ -17,6 +17,8 @@ pub(super) struct Entry {
     pub(super) launch: Option<Arc<TaskLaunch>>,
     /// The image's health check; `None` until the image has been inspected.
     pub(super) health: Option<Option<HealthCheck>>,
+    /// The lowest TCP port that the image exposes; `None` also if an earlier daemon created it.
+    pub(super) image_port: Option<u16>,
     /// Last known state.
     pub(super) observation: TaskObservation,
     /// Set while the runtime stops the container of its own accord: the exit to report then.

@@ -256,6 +256,7 @@ async fn update(
             container: id,
             launch,
             health: Some(image_health(engine, found.image.as_deref()).await?),
+            image_port: None,
             observation,
             outcome: None,
         };

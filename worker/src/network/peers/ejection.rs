@@ -136,6 +136,7 @@ mod tests {
                 name: format!("s{service}").parse().unwrap(),
                 labels: BTreeMap::new(),
                 ports: Vec::new(),
+                called_ports: Vec::new(),
                 context: Default::default(),
                 backends: routed.collect(),
                 secrets: Vec::new(),
