@@ -10,7 +10,7 @@ use crate::{
     unsupported,
 };
 use std::collections::BTreeSet;
-use weft_proto::spec::SecretOrConfigKind;
+use weft_proto::spec::{CONTAINER_NAME_LABEL, SecretOrConfigKind};
 use weft_proto::wire;
 
 /// Label that holds the image as written in the file. Docker compares it on the next deployment.
@@ -62,6 +62,17 @@ pub enum Condition {
     Completed,
 }
 
+/// Returns a label for a `container_name`, since addresses of forward authentication often use it.
+fn container_name(
+    fields: &mut Fields<'_>,
+    own: &str,
+    spec: &wire::ServiceSpec,
+) -> Option<wire::Label> {
+    let name = fields.get("container_name")?.node.text().filter(|name| *name != own)?;
+    let is_set = spec.labels.iter().any(|label| label.key == CONTAINER_NAME_LABEL);
+    (!is_set).then(|| label(CONTAINER_NAME_LABEL, name))
+}
+
 /// Reads a service; `None` if its profiles are inactive or it has no image.
 pub(crate) fn read(entry: Field<'_>, scope: &Scope<'_>) -> Option<Service> {
     let mut fields = entry.fields();
@@ -107,6 +118,7 @@ pub(crate) fn read(entry: Field<'_>, scope: &Scope<'_>) -> Option<Service> {
     publish(&mut fields, &mut spec);
     spec.labels = labels::of_stack(std::mem::take(&mut spec.labels), scope.stack);
     spec.labels.push(label(IMAGE_LABEL, image.unwrap_or_default()));
+    spec.labels.extend(container_name(&mut fields, entry.name, &spec));
     let after = fields.get("depends_on").map(|field| dependencies(field, scope));
     unsupported::read(&mut fields);
     fields.finish();

@@ -1,5 +1,6 @@
 //! Fetches services and tasks from a manager.
 
+use crate::render::route_contexts::RouteContexts;
 use crate::render::service::Counts;
 use crate::render::task;
 use crate::render::task::{NodeNames, TaskRow};
@@ -14,13 +15,14 @@ pub(crate) async fn services(
     client: &Client,
     target: &str,
 ) -> anyhow::Result<Vec<(Service, Counts)>> {
-    Ok(services_and_certificates(client, target).await?.0)
+    Ok(services_and_routes(client, target).await?.0)
 }
 
-type ListedServices = (Vec<(Service, Counts)>, Vec<AcmeCertificate>);
+type ListedServices = (Vec<(Service, Counts)>, Vec<AcmeCertificate>, RouteContexts);
 
-/// Like [`services`]. With an empty target, also returns the ACME certificates of the routes.
-pub(crate) async fn services_and_certificates(
+/// Like [`services`], with the contexts of their route labels. With an empty target, also returns the
+/// ACME certificates of the routes.
+pub(crate) async fn services_and_routes(
     client: &Client,
     target: &str,
 ) -> anyhow::Result<ListedServices> {
@@ -29,6 +31,7 @@ pub(crate) async fn services_and_certificates(
     let response =
         client.control().list_services(request).await.map_err(RequestError::from)?.into_inner();
     client.report_revision(response.shown.as_ref());
+    let contexts = RouteContexts::of(&response);
     let listings = response.services;
     let mut services = Vec::with_capacity(listings.len());
     for listing in listings {
@@ -42,7 +45,7 @@ pub(crate) async fn services_and_certificates(
     }
     let certificates: Result<Vec<_>, _> =
         response.certificates.into_iter().map(AcmeCertificate::try_from).collect();
-    Ok((services, certificates?))
+    Ok((services, certificates?, contexts))
 }
 
 /// Fetches a single service.

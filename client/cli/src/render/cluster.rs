@@ -4,9 +4,10 @@ use crate::render::host_certificate::CertificateSettingsRow;
 use crate::render::node::{Managers, QuorumRow};
 use crate::render::{table, time};
 use serde::Serialize;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use weft_proto::defaults::{HTTP_PORT, HTTPS_PORT};
-use weft_proto::object::DataPorts;
+use weft_proto::object::{DataPorts, RouteSettings};
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
 
@@ -58,6 +59,8 @@ pub(crate) struct ClusterState {
     pub(crate) metrics_clients: Vec<String>,
     /// Settings of HTTP routing.
     pub(crate) http: HttpRow,
+    /// Entry points and middlewares. Only admins see passwords and header values.
+    pub(crate) routes: RouteSettings,
     /// Members of the Raft group.
     pub(crate) members: Vec<MemberRow>,
     /// Quorum of the managers.
@@ -117,6 +120,21 @@ impl HttpRow {
         }
         lines
     }
+}
+
+/// Formats each entry point, and each middleware with its kind. Their options are in the JSON only:
+/// this text gets pasted into bug reports.
+fn route_lines(routes: &RouteSettings) -> Vec<(&'static str, String)> {
+    let mut kinds: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    for mut parts in routes.middlewares.keys().map(|key| key.split('.')) {
+        kinds.entry(parts.next().unwrap_or_default()).or_default().extend(parts.next());
+    }
+    let entry_points =
+        routes.entry_points.iter().map(|(name, port)| ("Entry point", format!("{name}={port}")));
+    let middlewares = kinds.into_iter().map(|(name, kinds)| {
+        ("Middleware", format!("{name}@file ({})", Vec::from_iter(kinds).join(", ")))
+    });
+    entry_points.chain(middlewares).collect()
 }
 
 /// Member of the Raft group.
@@ -188,6 +206,7 @@ pub(crate) fn info(
                 certificate_ttl: time::span(Duration::from_millis(settings.certificate_ttl_ms)),
                 metrics_clients: settings.metrics_clients,
                 http: settings.http.unwrap_or_default().into(),
+                routes: settings.routes.unwrap_or_default().into(),
                 managers: Managers {
                     leader: cluster.leader_node_id,
                     members: cluster.members.clone(),
@@ -249,6 +268,7 @@ pub(crate) fn text(info: &ClusterInfo) -> String {
             rows.push(("Metrics clients", cluster.metrics_clients.join(", ")));
         }
         rows.extend(cluster.http.lines().into_iter().chain(cluster.https.lines()));
+        rows.extend(route_lines(&cluster.routes));
         rows.push(("Revision", cluster.revision.to_string()));
         rows.extend(cluster.managers.map(|margin| ("Quorum", margin.to_string())));
     }

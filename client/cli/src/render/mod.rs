@@ -17,6 +17,7 @@ pub(crate) mod network;
 pub mod node;
 pub(crate) mod route;
 pub(crate) mod route_certificate;
+pub(crate) mod route_contexts;
 pub(crate) mod route_explain;
 pub(crate) mod secret_or_config;
 pub(crate) mod service;

@@ -1,5 +1,6 @@
 //! Formats HTTP routes.
 
+use crate::render::route_contexts::RouteContexts;
 use crate::render::table;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -54,19 +55,18 @@ pub(crate) fn is_ready(task: &Task, nodes: &[Node]) -> bool {
     runs && task.desired == DesiredState::Running && !down
 }
 
-/// Reads the routes of a service.
-pub(crate) fn read(service: &Service) -> Reading {
-    let context = weft_routes::Context::with_ports(&service.spec.published_targets());
-    weft_routes::read(&service.spec.labels, &context)
-}
-
 /// Lists the routes of services by host and path, followed by unsupported labels.
-pub(crate) fn rows(services: &[Service], tasks: &[Task], nodes: &[Node]) -> Vec<RouteRow> {
+pub(crate) fn rows(
+    services: &[Service],
+    contexts: &RouteContexts,
+    tasks: &[Task],
+    nodes: &[Node],
+) -> Vec<RouteRow> {
     let mut ready: BTreeMap<ServiceId, usize> = BTreeMap::new();
     for task in tasks.iter().filter(|task| is_ready(task, nodes)) {
         *ready.entry(task.service).or_default() += 1;
     }
-    let readings: Vec<Reading> = services.iter().map(read).collect();
+    let readings: Vec<Reading> = services.iter().map(|service| contexts.read(service)).collect();
     let neighbours = HostIndex::of(&readings);
     let mut rows = Vec::new();
     for (at, (service, reading)) in services.iter().zip(&readings).enumerate() {

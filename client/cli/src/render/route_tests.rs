@@ -76,7 +76,7 @@ fn world() -> (Vec<Service>, Vec<Task>, Vec<Node>) {
 #[test]
 fn the_route_list_shows_targets_and_problems() {
     let (services, tasks, nodes) = world();
-    let rows = rows(&services, &tasks, &nodes);
+    let rows = rows(&services, &RouteContexts::default(), &tasks, &nodes);
     let table = table(&rows);
     let lines: Vec<&str> = table.lines().collect();
     let expected = [
@@ -99,7 +99,7 @@ fn the_route_list_shows_targets_and_problems() {
 fn two_services_with_the_same_route_are_distinguished() {
     let same = [("weft.http.host", "a.example.com")];
     let services = [service(1, "one", &same), service(2, "two", &same)];
-    let rows = rows(&services, &[], &[]);
+    let rows = rows(&services, &RouteContexts::default(), &[], &[]);
     assert!(rows[0].status.contains("belongs to service two"), "{rows:?}");
     assert!(rows[1].status.contains("belongs to service one"), "{rows:?}");
 }
@@ -132,7 +132,11 @@ fn a_request_is_explained_with_its_candidate_tasks() {
     let entries: Vec<Entry<&Service>> = services
         .iter()
         .flat_map(|service| {
-            read(service).routes.into_iter().map(move |route| Entry::new(route, service))
+            RouteContexts::default()
+                .read(service)
+                .routes
+                .into_iter()
+                .map(move |route| Entry::new(route, service))
         })
         .collect();
     let explain = |url: &str| {

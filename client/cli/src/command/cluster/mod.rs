@@ -12,6 +12,7 @@ pub(super) mod join;
 mod join_token;
 mod keys;
 pub(super) mod leave;
+mod route_settings;
 mod update;
 mod update_addr;
 

@@ -3,6 +3,8 @@
 use crate::cli_context::CliContext;
 use crate::command::cluster::autolock::AutolockArgs;
 use crate::command::cluster::certificate_settings::{CertificateArgs, check_support};
+use crate::command::cluster::route_settings;
+use crate::command::cluster::route_settings::RouteSettingsArgs;
 use crate::conflict_retry::retry_on_conflict;
 use crate::output;
 use anyhow::{Context as _, ensure};
@@ -44,6 +46,8 @@ pub(crate) struct UpdateArgs {
     certificates: CertificateArgs,
     #[command(flatten)]
     http: HttpArgs,
+    #[command(flatten)]
+    routes: RouteSettingsArgs,
     #[command(flatten)]
     autolock: AutolockArgs,
 }
@@ -210,8 +214,12 @@ async fn update_http(context: &CliContext, client: &Client, args: &HttpArgs) -> 
 pub(super) async fn run(context: &CliContext, args: &UpdateArgs) -> anyhow::Result<()> {
     let request = request(args);
     let certificates = args.certificates.update()?;
-    if request.is_some() || args.http.is_given() || certificates.is_some() {
+    let routes = args.routes.change()?;
+    if request.is_some() || args.http.is_given() || certificates.is_some() || routes.is_some() {
         let client = context.connect().await?;
+        if let Some(change) = routes {
+            route_settings::apply(context, &client, change).await?;
+        }
         if let Some(request) = request {
             update(context, &client, request).await?;
         }

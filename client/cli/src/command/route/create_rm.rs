@@ -8,11 +8,11 @@ use crate::value::label::Label;
 use crate::{fetch, output};
 use anyhow::anyhow;
 use clap::Args;
-use weft_client::Control;
+use weft_client::{Client, Control};
 use weft_proto::object::Service;
 use weft_proto::spec::Labels;
 use weft_proto::wire;
-use weft_routes::Dialect;
+use weft_routes::{Dialect, Reading};
 
 /// Options of `weft route create`.
 #[derive(Debug, Args)]
@@ -142,8 +142,8 @@ fn removed(labels: &Labels, name: Option<&str>, names: &[String]) -> Result<Labe
 }
 
 /// Returns the names of the routes defined by the service's `weft.http` labels.
-fn names(service: &Service) -> Vec<String> {
-    let mut names: Vec<String> = crate::render::route::read(service)
+fn names(reading: Reading) -> Vec<String> {
+    let mut names: Vec<String> = reading
         .routes
         .into_iter()
         .filter(|route| route.dialect == Dialect::Weft && !route.name.is_empty())
@@ -154,10 +154,10 @@ fn names(service: &Service) -> Vec<String> {
 }
 
 pub(super) async fn create(context: &CliContext, args: &CreateArgs) -> anyhow::Result<()> {
-    let change = |service: &Service| added(&service.spec.labels, args, &names(service));
-    let service = relabel(context, &args.service, &args.wait, change).await?;
+    let change = |labels: &Labels, names: &[String]| added(labels, args, names);
+    let (service, reading) = relabel(context, &args.service, &args.wait, change).await?;
     let prefix = prefix(args.name.as_deref());
-    let routes = crate::render::route::read(&service).routes.into_iter();
+    let routes = reading.routes.into_iter();
     let name = args.name.as_deref().unwrap_or_default();
     let lines: Vec<String> = routes
         .filter(|route| route.dialect == Dialect::Weft && route.name == name)
@@ -171,26 +171,24 @@ pub(super) async fn create(context: &CliContext, args: &CreateArgs) -> anyhow::R
 }
 
 pub(super) async fn remove(context: &CliContext, args: &RmArgs) -> anyhow::Result<()> {
-    let change = |service: &Service| {
-        let (labels, names) = (&service.spec.labels, names(service));
-        removed(labels, args.name.as_deref(), &names)
-    };
-    let service = relabel(context, &args.service, &args.wait, change).await?;
+    let change = |labels: &Labels, names: &[String]| removed(labels, args.name.as_deref(), names);
+    let (service, _) = relabel(context, &args.service, &args.wait, change).await?;
     output::text(service.spec.name.as_str())
 }
 
-/// Changes the labels of a service, and waits until the routing nodes have applied them.
+/// Changes the labels of a service, and waits until the routing nodes have applied them. `change`
+/// also gets the names of its routes.
 async fn relabel(
     context: &CliContext,
     target: &str,
     wait: &WaitArgs,
-    change: impl Fn(&Service) -> Result<Labels, String>,
-) -> anyhow::Result<Service> {
+    change: impl Fn(&Labels, &[String]) -> Result<Labels, String>,
+) -> anyhow::Result<(Service, Reading)> {
     let client = context.connect().await?;
     let response = retry_on_conflict(async || {
-        let (old, _) = fetch::service(&client, target).await?;
-        let labels =
-            change(&old).map_err(|reason| anyhow!("service {}: {reason}", old.spec.name))?;
+        let (old, reading) = with_routes(&client, target).await?;
+        let labels = change(&old.spec.labels, &names(reading))
+            .map_err(|reason| anyhow!("service {}: {reason}", old.spec.name))?;
         let label = |(key, value): (String, String)| wire::Label { key, value };
         let spec = wire::ServiceSpec {
             labels: labels.into_iter().map(label).collect(),
@@ -213,7 +211,16 @@ async fn relabel(
     output::warnings(&response.warnings);
     let service = Service::try_from(response.service.unwrap_or_default())?;
     wait::converge(context, &client, wait, &service).await?;
-    Ok(service)
+    with_routes(&client, service.id.as_str()).await
+}
+
+async fn with_routes(client: &Client, target: &str) -> anyhow::Result<(Service, Reading)> {
+    let (services, _, contexts) = fetch::services_and_routes(client, target).await?;
+    let (service, _) = services.into_iter().next().ok_or_else(|| {
+        anyhow!("there is no service {target:?}: list them with \"weft service ls\"")
+    })?;
+    let reading = contexts.read(&service);
+    Ok((service, reading))
 }
 
 #[cfg(test)]

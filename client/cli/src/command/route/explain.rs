@@ -2,7 +2,8 @@
 
 use crate::cli_context::CliContext;
 use crate::output::Format;
-use crate::render::{route, route_explain};
+use crate::render::route_contexts::RouteContexts;
+use crate::render::route_explain;
 use crate::{fetch, output};
 use anyhow::anyhow;
 use clap::Args;
@@ -77,10 +78,10 @@ pub(super) async fn run(context: &CliContext, args: &ExplainArgs) -> anyhow::Res
     let target = Target::parse(&args.url)
         .map_err(|reason| anyhow!("invalid address {:?}: {reason}", args.url))?;
     let client = context.connect().await?;
-    let services: Vec<Service> =
-        fetch::services(&client, "").await?.into_iter().map(|(service, _)| service).collect();
+    let (services, _, contexts) = fetch::services_and_routes(&client, "").await?;
+    let services: Vec<Service> = services.into_iter().map(|(service, _)| service).collect();
     let (tasks, nodes, _) = fetch::tasks_and_nodes(&client, "").await?;
-    let entries = entries(&services, args.service_cluster.as_deref());
+    let entries = entries(&services, &contexts, args.service_cluster.as_deref());
     let headers: HeaderMap =
         args.header.iter().map(|Header(name, value)| (name.clone(), value.clone())).collect();
     let method = args.method.to_ascii_uppercase();
@@ -103,10 +104,15 @@ pub(super) async fn run(context: &CliContext, args: &ExplainArgs) -> anyhow::Res
 }
 
 /// Returns the routes of a service cluster, with their services.
-fn entries<'a>(services: &'a [Service], cluster: Option<&str>) -> Vec<Entry<&'a Service>> {
+fn entries<'a>(
+    services: &'a [Service],
+    contexts: &RouteContexts,
+    cluster: Option<&str>,
+) -> Vec<Entry<&'a Service>> {
     let mut entries = Vec::new();
     for service in services {
-        let here = route::read(service)
+        let here = contexts
+            .read(service)
             .routes
             .into_iter()
             .filter(|route| route.service_cluster.as_deref() == cluster);

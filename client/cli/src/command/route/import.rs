@@ -1,5 +1,7 @@
 //! `weft route import`: checks the routes in stack files.
 
+use crate::cli_context::CliContext;
+use crate::command::route::planned::{Member, Planned};
 use crate::command::stack::files;
 use crate::command::stack::files::FileArgs;
 use crate::output;
@@ -8,10 +10,13 @@ use crate::render::table;
 use anyhow::{Context as _, bail};
 use clap::Args;
 use serde::Serialize;
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
+use std::time::Duration;
 use weft_proto::wire;
-use weft_routes::Route;
+use weft_routes::{PLACEHOLDER_PORT, Reading, Route};
+
+/// How long to wait for a cluster before the files are checked without it.
+const CLUSTER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Options of `weft route import`.
 #[derive(Debug, Args)]
@@ -22,6 +27,9 @@ pub(crate) struct ImportArgs {
     /// Stack files; each is checked as a separate stack
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
+    /// Ignore the entry points, middlewares and services of the cluster, as if none were reachable
+    #[arg(long)]
+    offline: bool,
     /// Output format
     #[arg(long, value_enum, default_value_t = Format::Table)]
     format: Format,
@@ -43,10 +51,13 @@ type ServiceRoutes = (String, Vec<Route>);
 ///
 /// # Errors
 /// There are problems.
-pub(super) fn run(args: &ImportArgs) -> anyhow::Result<()> {
-    let (mut rows, mut known) = (Vec::new(), Vec::new());
-    for path in &args.files {
-        check(path, &mut rows, &mut known)?;
+pub(super) async fn run(context: &CliContext, args: &ImportArgs) -> anyhow::Result<()> {
+    let services = read(&args.files)?;
+    let cluster = if args.offline { Ok(Planned::default()) } else { cluster(context).await };
+    let missed = cluster.as_ref().err().map(|error| format!("{error:#}"));
+    let rows = check(&services, cluster.unwrap_or_default());
+    if let Some(why) = missed.filter(|_| rows.iter().any(|row| row.problem.is_some())) {
+        eprintln!("weft: checked without the entry points and middlewares of a cluster: {why}");
     }
     output::warnings(&crate::render::host_certificate::warnings(&known));
     match args.format {
@@ -60,52 +71,71 @@ pub(super) fn run(args: &ImportArgs) -> anyhow::Result<()> {
     }
 }
 
-/// Checks one file. `known` collects the services of all files checked so far.
-fn check(
-    path: &Path,
+async fn cluster(context: &CliContext) -> anyhow::Result<Planned> {
+    let fetch = async { Planned::in_cluster(&context.connect().await?).await };
+    tokio::time::timeout(CLUSTER_TIMEOUT, fetch).await.context("it did not respond")?
+}
+
+/// Returns the services in files, each with the name of its file.
+fn read(paths: &[PathBuf]) -> anyhow::Result<Vec<(String, weft_stack::Service)>> {
+    let mut services = Vec::new();
+    for path in paths {
+        let file = path.display().to_string();
+        let project = FileArgs::of(path).read(false)?;
+        let every = ["*".to_owned()];
+        let stack = project
+            .stack(files::ANY_STACK, &every, files::SOURCES)
+            .with_context(|| format!("{file} cannot be deployed"))?;
+        services.extend(stack.services.into_iter().map(|service| (file.clone(), service)));
+    }
+    Ok(services)
+}
+
+/// Checks services as if all of them were added to a cluster.
+fn check(services: &[(String, weft_stack::Service)], mut planned: Planned) -> Vec<CheckedRoute> {
+    planned.in_files = services
+        .iter()
+        .map(|(file, service)| Member::in_file(file, service, published_targets(&service.spec)))
+        .collect();
+    let (mut rows, mut known) = (Vec::new(), Vec::new());
+    for ((file, service), member) in services.iter().zip(&planned.in_files) {
+        check_service(file, service, planned.read(member), &mut rows, &mut known);
+    }
+    rows
+}
+
+/// Checks one service. `known` collects all services checked so far.
+fn check_service(
+    file: &str,
+    service: &weft_stack::Service,
+    reading: Reading,
     rows: &mut Vec<CheckedRoute>,
     known: &mut Vec<ServiceRoutes>,
-) -> anyhow::Result<()> {
-    let file = path.display().to_string();
-    let project = FileArgs::of(path).read(false)?;
-    let every = ["*".to_owned()];
-    let stack = project
-        .stack(files::ANY_STACK, &every, files::SOURCES)
-        .with_context(|| format!("{file} cannot be deployed"))?;
-    for service in &stack.services {
-        let labels = service
-            .spec
-            .labels
-            .iter()
-            .map(|label| (label.key.clone(), label.value.clone()))
-            .collect::<BTreeMap<_, _>>();
-        let context = weft_routes::Context::with_ports(&published_targets(&service.spec));
-        let reading = weft_routes::read(&labels, &context);
-        let row = |route: Option<&Route>, problem| CheckedRoute {
-            file: file.clone(),
-            service: service.name.clone(),
-            route: route.map(|route| route.line(&service.name)),
-            problem,
-        };
-        // The problems below stand for the refusals.
-        for route in reading.routes.iter().filter(|route| !route.refuses()) {
-            let others = known.iter().map(|(name, routes)| (name.as_str(), routes.as_slice()));
-            let conflict = weft_routes::conflict(std::slice::from_ref(route), others);
-            rows.push(row(Some(route), conflict.map(|conflict| conflict.to_string())));
-        }
-        let problems = reading.problems.iter();
-        rows.extend(problems.map(|problem| row(None, Some(problem.to_string()))));
-        if reading.routes.is_empty()
-            && reading.problems.is_empty()
-            && let Some(label) = misplaced_label(&service.spec)
-        {
-            let message =
-                format!("label {label} is on the containers only: move it to deploy.labels");
-            rows.push(row(None, Some(message)));
-        }
-        known.push((service.name.clone(), reading.routes));
+) {
+    let name = &service.name;
+    let (unknown, exposed) = (format!("{name}:{PLACEHOLDER_PORT}"), format!("{name}:EXPOSE"));
+    let row = |route: Option<&Route>, problem| CheckedRoute {
+        file: file.to_owned(),
+        service: name.clone(),
+        route: route.map(|route| route.line(name).replace(&unknown, &exposed)),
+        problem,
+    };
+    // The problems below stand for the refusals.
+    for route in reading.routes.iter().filter(|route| !route.refuses()) {
+        let others = known.iter().map(|(name, routes)| (name.as_str(), routes.as_slice()));
+        let conflict = weft_routes::conflict(std::slice::from_ref(route), others);
+        rows.push(row(Some(route), conflict.map(|conflict| conflict.to_string())));
     }
-    Ok(())
+    let problems = reading.problems.iter();
+    rows.extend(problems.map(|problem| row(None, Some(problem.to_string()))));
+    if reading.routes.is_empty()
+        && reading.problems.is_empty()
+        && let Some(label) = misplaced_label(&service.spec)
+    {
+        let message = format!("label {label} is on the containers only: move it to deploy.labels");
+        rows.push(row(None, Some(message)));
+    }
+    known.push((service.name.clone(), reading.routes));
 }
 
 /// Returns a routing label that is set on the containers instead of the service. That is where
@@ -159,9 +189,32 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("stack.yml");
         std::fs::write(&path, text).unwrap();
-        let mut rows = Vec::new();
-        check(&path, &mut rows, &mut Vec::new()).unwrap();
-        rows
+        check(&read(&[path]).unwrap(), Planned::default())
+    }
+
+    #[test]
+    fn the_services_of_a_file_see_each_other_and_the_port_may_come_from_the_image() {
+        let rows = checked(
+            "services:
+  a:
+    image: a
+    container_name: login
+  b:
+    image: b
+    networks: {default: {aliases: [login]}}
+  web:
+    image: nginx
+    deploy:
+      labels:
+        traefik.http.routers.open.rule: Host(`a.test`)
+        traefik.http.routers.r.rule: Host(`b.test`)
+        traefik.http.routers.r.middlewares: sso
+        traefik.http.middlewares.sso.forwardauth.address: http://login/
+",
+        );
+        let text = text(&rows);
+        assert!(text.contains("http://a.test -> web:EXPOSE"), "{text}");
+        assert!(text.contains("stack.yml_b have the name login"), "{text}");
     }
 
     #[test]

@@ -33,10 +33,10 @@ impl Row for RouteRow {
 
 pub(super) async fn run(context: &CliContext, list: ListArgs) -> anyhow::Result<()> {
     let client = context.connect().await?.with_read_options(list.read);
-    let (services, certificates) = fetch::services_and_certificates(&client, "").await?;
+    let (services, certificates, contexts) = fetch::services_and_routes(&client, "").await?;
     let services: Vec<Service> = services.into_iter().map(|(service, _)| service).collect();
     let (tasks, nodes, _) = fetch::tasks_and_nodes(&client, "").await?;
-    let mut rows = route::rows(&services, &tasks, &nodes);
+    let mut rows = route::rows(&services, &contexts, &tasks, &nodes);
     match fetch::certificates(&client).await? {
         Some(listed) => host_certificate::describe(&mut rows, &listed),
         None => route_certificate::describe(&mut rows, &certificates),

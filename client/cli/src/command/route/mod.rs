@@ -5,6 +5,7 @@ mod create_rm;
 mod explain;
 mod import;
 mod ls;
+mod planned;
 
 pub(in crate::command) use explain::explain_url;
 
@@ -43,7 +44,7 @@ pub(super) async fn run(context: &CliContext, command: RouteCommand) -> anyhow::
     match command {
         RouteCommand::Ls(list) => ls::run(context, list).await?,
         RouteCommand::Explain(args) => return explain::run(context, &args).await,
-        RouteCommand::Import(args) => import::run(&args)?,
+        RouteCommand::Import(args) => import::run(context, &args).await?,
         RouteCommand::Create(args) => create_rm::create(context, &args).await?,
         RouteCommand::Rm(args) => create_rm::remove(context, &args).await?,
         RouteCommand::Certificates(list) => certificates::list(context, list).await?,

@@ -35,7 +35,7 @@ pub(super) async fn run(context: &CliContext, args: &RmArgs) -> anyhow::Result<(
             let request = request.clone();
             async move { control.remove_service(request).await }
         };
-        client.retry(remove).await?;
+        output::warnings(&client.retry(remove).await?.warnings);
         output::text(target)?;
         removed.push((service, nodes));
         Ok(())

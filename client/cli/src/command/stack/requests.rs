@@ -142,7 +142,8 @@ impl Requests<'_> {
         Ok(Service::try_from(self.client.retry(start).await?.service.unwrap_or_default())?)
     }
 
-    pub(super) async fn remove_service(&self, service: &Service) -> anyhow::Result<()> {
+    /// Removes a service, and returns warnings about the services that needed it.
+    pub(super) async fn remove_service(&self, service: &Service) -> anyhow::Result<Vec<String>> {
         let request = wire::RemoveServiceRequest {
             target: service.id.to_string(),
             request_id: self.context.request_id(),
@@ -151,8 +152,7 @@ impl Requests<'_> {
             let request = request.clone();
             async move { control.remove_service(request).await }
         };
-        self.client.retry(remove).await?;
-        Ok(())
+        Ok(self.client.retry(remove).await?.warnings)
     }
 
     /// Removes a volume with its data, and returns the manager's notes about the data.

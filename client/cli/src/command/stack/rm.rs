@@ -96,10 +96,14 @@ async fn remove(
     wait: &WaitArgs,
 ) -> anyhow::Result<()> {
     let mut stopping = Vec::new();
+    let leaving: Vec<String> =
+        members.services.iter().map(|service| format!("service {} ", service.spec.name)).collect();
     for service in members.services {
         let (tasks, _) = fetch::tasks(requests.client, service.id.as_str()).await?;
         let nodes: BTreeSet<NodeId> = tasks.iter().filter_map(|task| task.node).collect();
-        requests.remove_service(&service).await?;
+        let mut warnings = requests.remove_service(&service).await?;
+        warnings.retain(|warning| !leaving.iter().any(|start| warning.starts_with(start)));
+        output::warnings(&warnings);
         output::text(&format!("remove service {}", service.spec.name))?;
         stopping.push((service, nodes));
     }

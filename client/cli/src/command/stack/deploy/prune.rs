@@ -4,7 +4,7 @@
 use crate::command::stack::deploy::deployment::Deployment;
 use crate::command::stack::diff::Predecessor;
 use crate::convergence::wait;
-use crate::fetch;
+use crate::{fetch, output};
 use anyhow::Context as _;
 use std::collections::BTreeSet;
 use weft_proto::NodeId;
@@ -25,7 +25,7 @@ impl Deployment<'_> {
                     self.hand_over(predecessor, exists).await?;
                 }
                 None if self.args.prune && self.announce("remove", "service", name)? => {
-                    self.requests.remove_service(service).await?;
+                    output::warnings(&self.requests.remove_service(service).await?);
                 }
                 None => {}
             }
@@ -84,7 +84,7 @@ impl Deployment<'_> {
         let (requests, args) = (self.requests, &self.args.wait);
         let (tasks, _) = fetch::tasks(requests.client, service.id.as_str()).await?;
         let nodes: BTreeSet<NodeId> = tasks.iter().filter_map(|task| task.node).collect();
-        requests.remove_service(service).await?;
+        output::warnings(&requests.remove_service(service).await?);
         wait::removed_everywhere(requests.context, requests.client, args, service, &nodes).await
     }
 }
