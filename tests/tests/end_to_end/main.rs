@@ -27,6 +27,7 @@ mod http_certificates;
 mod http_clients;
 mod http_load;
 mod http_routing;
+mod http_shared;
 mod invalid_input;
 mod keys;
 mod membership;
