@@ -19,6 +19,7 @@ use axum::extract::{Path, Query, State};
 use axum::routing::{get, post};
 use serde::Deserialize;
 use std::collections::BTreeMap;
+use tonic::Code;
 use weft_proto::wire;
 
 const FILTERS: [&str; 6] = ["id", "label", "membership", "name", "node.label", "role"];
@@ -59,7 +60,18 @@ async fn list(
 
 async fn nodes(cluster: &Cluster) -> Result<Vec<DockerNode>> {
     let mut control = cluster.control();
-    let response = control.list_nodes(wire::ListNodesRequest { read: None }).await?.into_inner();
+    let response = match control.list_nodes(wire::ListNodesRequest { read: None }).await {
+        Ok(response) => response.into_inner(),
+        // Docker's CLI lists the nodes while it waits for a service. Users who are limited to a
+        // stack get those of their tasks.
+        Err(status) if status.code() == Code::PermissionDenied => {
+            let nodes =
+                control.list_tasks(wire::ListTasksRequest::default()).await?.into_inner().nodes;
+            let response = wire::ListNodesResponse { nodes, ..wire::ListNodesResponse::default() };
+            return Ok(convert::nodes(response, &wire::GetCaResponse::default()));
+        }
+        Err(status) => return Err(status.into()),
+    };
     let ca = control.get_ca(wire::GetCaRequest {}).await?.into_inner();
     Ok(convert::nodes(response, &ca))
 }

@@ -233,3 +233,16 @@ async fn a_remote_cluster_is_served_without_node_local_calls() {
     let info = call(&cluster, "GET", "/info", "").await.json();
     assert_eq!(info["Swarm"]["Error"], "");
 }
+
+#[tokio::test]
+async fn a_user_of_one_stack_gets_the_nodes_of_its_tasks() {
+    let nodes = vec![super::node(&"b".repeat(25), "n2")];
+    let fake =
+        two_nodes().returns("ListTasks", &wire::ListTasksResponse { nodes, ..Default::default() });
+    for call in ["ListNodes", "GetCa"] {
+        fake.set_error(call, tonic::Status::permission_denied("you are limited to shop"));
+    }
+    let listed = call(&fake.connect(), "GET", "/nodes", "").await.json();
+    assert_eq!(listed.as_array().unwrap().len(), 1, "{listed}");
+    assert_eq!(listed[0]["Description"]["Hostname"], "n2");
+}
