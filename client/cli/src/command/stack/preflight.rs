@@ -3,7 +3,7 @@
 
 use crate::command::stack::diff::Cluster;
 use weft_proto::object::Service;
-use weft_proto::spec::{DOCKER_STACK_LABEL, stack_of};
+use weft_proto::spec::{DOCKER_STACK_LABEL, MountSource, stack_of};
 use weft_stack::{Place, Problem, Stack, Volume};
 
 impl Cluster {
@@ -11,7 +11,39 @@ impl Cluster {
     pub(super) fn problems(&self, stack: &Stack) -> Vec<Problem> {
         let mut problems = self.missing(stack);
         problems.extend(self.name_conflicts(stack));
+        problems.extend(self.adoptions(stack));
         problems
+    }
+
+    /// Finds networks and volumes that the stack would create, but that another stack has, whose
+    /// users would reach this one's tasks and data. Those that it shares already are no news.
+    fn adoptions(&self, stack: &Stack) -> Vec<Problem> {
+        let tasks = || {
+            let specs = self.services.iter().map(|(service, _)| &service.spec);
+            specs.filter(|spec| stack_of(&spec.labels) == Some(&stack.name)).map(|spec| &spec.task)
+        };
+        let networks = stack.networks.iter().filter(|one| !one.external).filter_map(|wanted| {
+            let found = self.network(&wanted.spec.name)?;
+            let used = tasks().flat_map(|task| &task.networks).any(|one| one.id == found.id);
+            (!used).then_some(("network", &wanted.spec.name, &wanted.place, &found.spec.labels))
+        });
+        let volumes = stack.volumes.iter().filter(|one| !one.external).filter_map(|wanted| {
+            let name = &wanted.spec.name;
+            let found = self.volumes.iter().find(|other| other.spec.name == *name)?;
+            let used = tasks().flat_map(|task| &task.mounts).any(|mount| {
+                matches!(&mount.source, MountSource::Volume(one) if one.name.as_ref() == Some(name))
+            });
+            (!used).then_some(("volume", name, &wanted.place, &found.spec.labels))
+        });
+        let problems = networks.chain(volumes).filter_map(|(kind, name, place, labels)| {
+            let owner = stack_of(labels).filter(|owner| *owner != stack.name)?;
+            let text = format!(
+                "{kind} {name} belongs to stack {owner}: declare it with external: true to use it, \
+                 or use a different name"
+            );
+            Some(Problem { place: place.clone(), text })
+        });
+        problems.collect()
     }
 
     /// Finds objects that the stack would create, but that already exist with another owner.

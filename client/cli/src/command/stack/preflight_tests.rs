@@ -1,6 +1,6 @@
 use super::*;
 use crate::command::stack::diff_tests::cluster;
-use weft_proto::spec::STACK_LABEL;
+use weft_proto::spec::{Labels, STACK_LABEL, VolumeSpec};
 
 /// Parses a file as stack `shop`.
 fn stack(text: &str) -> Stack {
@@ -108,4 +108,33 @@ fn volumes_that_differ_from_the_file_get_a_hint() {
     let differs = messages(&cluster);
     assert_eq!(differs.len(), 1, "{differs:?}");
     assert!(differs[0].contains("exists with another driver"), "{differs:?}");
+}
+
+#[test]
+fn a_network_or_volume_of_another_stack_is_used_only_if_it_is_declared_external() {
+    let (mut cluster, _) = cluster();
+    let labels = Labels::from([(STACK_LABEL.to_owned(), "bank".to_owned())]);
+    cluster.networks[0].spec.labels = labels.clone();
+    cluster.volumes.push(weft_proto::object::Volume {
+        meta: Default::default(),
+        id: weft_proto::VolumeId::FIRST,
+        spec: VolumeSpec { name: "data".to_owned(), labels, ..VolumeSpec::default() },
+        slot: None,
+        copies: Default::default(),
+    });
+    let file = |external: bool| {
+        format!(
+            "services: {{a: {{image: a, networks: [front], volumes: ['data:/d']}}}}\n\
+             networks: {{front: {{name: front, external: {external}}}}}\n\
+             volumes: {{data: {{name: data, external: {external}}}}}"
+        )
+    };
+    let problems = messages(&cluster, &file(false));
+    assert_eq!(problems.len(), 2, "{problems:?}");
+    assert!(problems[0].contains("network front belongs to stack bank"), "{problems:?}");
+    assert!(problems[1].contains("volume data belongs to stack bank"), "{problems:?}");
+    assert_eq!(messages(&cluster, &file(true)), [] as [&str; 0]);
+    // A stack that was deployed on the network before can be deployed again.
+    cluster.services[0].0.spec.labels.insert(STACK_LABEL.to_owned(), "shop".to_owned());
+    assert_eq!(messages(&cluster, &file(false)).len(), 1);
 }
