@@ -4,6 +4,7 @@
 
 pub mod access;
 pub mod acme;
+pub mod admission;
 pub mod allocator;
 pub mod api;
 pub mod authz;

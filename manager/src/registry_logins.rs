@@ -3,9 +3,9 @@
 use crate::store::{Claim, State};
 use std::sync::Arc;
 use weft_proto::ServiceId;
-use weft_proto::login::{Login, LoginScope, logins_for, secrets_for, service_secret};
+use weft_proto::login::{Login, LoginOwner, LoginScope, logins_for, secrets_for, service_secret};
 use weft_proto::object::{ObjectKey, SecretOrConfig, Service};
-use weft_proto::spec::{ImageRef, SecretOrConfigKind, SecretOrConfigName};
+use weft_proto::spec::{Image, ImageRef, SecretOrConfigKind, SecretOrConfigName};
 
 /// Returns the secret of this name.
 pub(crate) fn secret<'a>(
@@ -32,9 +32,13 @@ pub(crate) fn of_service<'a>(
 pub(crate) fn secrets<'a>(
     state: &'a State,
     service: ServiceId,
-    image: &ImageRef,
+    image: &Image,
 ) -> Vec<&'a Arc<SecretOrConfig>> {
-    secrets_for(Some(service), image).iter().filter_map(|(_, name)| secret(state, name)).collect()
+    secrets_for(Some(service), &image.reference)
+        .iter()
+        .filter(|(owner, _)| !image.confined || *owner == LoginOwner::Service)
+        .filter_map(|(_, name)| secret(state, name))
+        .collect()
 }
 
 /// Returns the logins for an image that are not those of a service.

@@ -94,6 +94,7 @@ pub fn cluster() -> Cluster {
         // the way.
         settings: ClusterSettings { ingress_encrypted: false, ..defaults::settings() },
         keys_wanted: 0,
+        former_stacks: Default::default(),
     }
 }
 

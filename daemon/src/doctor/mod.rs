@@ -13,6 +13,7 @@ mod managers;
 mod path_mtu;
 mod ports;
 mod quorum;
+mod strict_access;
 mod strict_data;
 
 use crate::node::{NodeFile, Paths};
@@ -91,6 +92,7 @@ pub(crate) async fn run_checks(facts: &NodeFacts) -> Findings {
         if let Ok(client) = &facts.daemon {
             found.extend(quorum::observe(client).await.map(quorum::evaluate));
             found.extend(strict_data::observe(client).await.and_then(strict_data::evaluate));
+            found.extend(strict_access::observe(client).await.and_then(strict_access::evaluate));
             others.extend(path_mtu::nodes(client).await);
         }
         others.remove(&file.data_addr);

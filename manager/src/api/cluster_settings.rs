@@ -55,6 +55,10 @@ pub(super) fn update(
         cluster.settings.routes =
             http_routes::route_settings::change(state, &old.settings.routes, change)?;
     }
+    if let Some(strict) = request.strict_access {
+        feature_gate::check_strict_access(state)?;
+        cluster.settings.strict_access = strict;
+    }
     if let Some(http) = &request.http {
         cluster.settings.http = http_routes::read_settings(state, &old.settings.http, http)?;
     }
@@ -96,10 +100,12 @@ pub(super) fn summary(request: &wire::UpdateClusterRequest) -> String {
         .map(|strict| format!("turned strict data {}", if strict { "on" } else { "off" }));
     let metrics =
         changes_metrics_clients(request).then(|| "changed who may read metrics".to_owned());
-    let parts: Vec<_> =
-        life.into_iter().chain(metrics).chain(mesh).chain(routes).chain(data).collect();
-    let parts =
-        [parts, request.certificates.iter().map(certificate_settings::summary).collect()].concat();
+    let access = request
+        .strict_access
+        .map(|strict| format!("turned strict access {}", if strict { "on" } else { "off" }));
+    let certificates = request.certificates.as_ref().map(certificate_settings::summary);
+    let parts = [life, mesh, routes, data, access, metrics, certificates];
+    let parts: Vec<_> = parts.into_iter().flatten().collect();
     if parts.is_empty() {
         return "changed nothing".to_owned();
     }

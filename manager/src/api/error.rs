@@ -1,5 +1,6 @@
 //! Defines the errors of the API and maps them to gRPC status codes.
 
+use crate::admission::Refusal;
 use crate::allocator::AllocateError;
 use crate::api::certificates::CertificateError;
 use crate::api::data_choice::ChoiceError;
@@ -115,11 +116,8 @@ pub(super) enum ApiError {
          create another service"
     )]
     ModeChange { name: Name, from: String, to: String },
-    #[error(
-        "you are limited to stack {stack}, and this {kind} is not part of it: add the label \
-         (--label {label}={stack})"
-    )]
-    OtherStack { kind: &'static str, stack: Name, label: &'static str },
+    #[error(transparent)]
+    Refused(#[from] Refusal),
     #[error(
         "you are limited to stack {stack}, and {what} would reach beyond it: ask a user without \
          this limit"
@@ -282,7 +280,11 @@ impl From<ApiError> for Status {
             ApiError::Allocate(error) => error.into(),
             ApiError::Propose(error) => error.into(),
             ApiError::Enroll(error) => error.into(),
-            ApiError::NameTaken { .. } | ApiError::VolumeTaken(_) => Status::already_exists(text),
+            ApiError::NameTaken { .. }
+            | ApiError::VolumeTaken(_)
+            | ApiError::Refused(Refusal::ForeignHost(_) | Refusal::VolumeTaken { .. }) => {
+                Status::already_exists(text)
+            }
             ApiError::NetworkUsed { .. }
             | ApiError::NameTooNew { .. }
             | ApiError::ConstraintTooNew { .. }
@@ -306,9 +308,9 @@ impl From<ApiError> for Status {
             | ApiError::TooManyTokens(_)
             | ApiError::NotAutolocked
             | ApiError::QuorumLoss(_) => Status::failed_precondition(text),
-            ApiError::OtherStack { .. }
-            | ApiError::RootOnNode { .. }
-            | ApiError::RoleChangeNeedsAdmin => Status::permission_denied(text),
+            ApiError::Refused(_) | ApiError::RootOnNode { .. } | ApiError::RoleChangeNeedsAdmin => {
+                Status::permission_denied(text)
+            }
             ApiError::Outdated { .. } | ApiError::ChangedMeanwhile { .. } => Status::aborted(text),
             ApiError::CreatedButRemoved(_) | ApiError::ForeignVolume { .. } => {
                 Status::not_found(text)

@@ -79,6 +79,11 @@ pub(super) fn check_data_identity(state: &State) -> Result<(), ApiError> {
     check_managers(state, Feature::DataIdentity)
 }
 
+/// Rejects the setting `strict_access` while a manager would not enforce it.
+pub(super) fn check_strict_access(state: &State) -> Result<(), ApiError> {
+    check_managers(state, Feature::StrictAccess)
+}
+
 /// Checks whether a node reports on its data, and applies choices between copies.
 pub(super) fn reports_data(node: &Node) -> bool {
     node.description.features.contains(&Feature::DataIdentity)

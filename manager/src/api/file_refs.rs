@@ -9,34 +9,50 @@ use std::collections::BTreeSet;
 use weft_proto::command::{Change, Precondition};
 use weft_proto::convert::ConvertError;
 use weft_proto::object::{ObjectKey, SecretOrConfig, Service};
-use weft_proto::spec::{FileRef, SecretOrConfigKind, ServiceSpec};
+use weft_proto::spec::{FileRef, SecretOrConfigKind, ServiceSpec, TaskSpec};
 use weft_proto::template::{Field, Template, TemplateContext};
 use weft_proto::{defaults, wire};
 
 /// Replaces names by IDs, version 0 by the current version, and relative paths by absolute ones.
-/// Objects outside `scope` are treated as absent, since a task could read them.
+/// Objects outside `scope` are treated as absent, since a task could read them, unless the service's
+/// current task spec `held` has them.
 pub(super) fn resolve(
     state: &State,
     scope: &Scope,
+    held: Option<&TaskSpec>,
     spec: &mut wire::ServiceSpec,
 ) -> Result<(), ApiError> {
     let files = spec.task.iter_mut().flat_map(|task| &mut task.files);
     for (index, file) in files.enumerate() {
         let place = format!("service.task.files[{index}]");
-        resolve_one(state, scope, file, &place)?;
+        resolve_one(state, scope, held, file, &place)?;
     }
     Ok(())
+}
+
+/// Checks whether [`resolve`] would find a file.
+pub(super) fn exists(
+    state: &State,
+    scope: &Scope,
+    held: Option<&TaskSpec>,
+    file: &wire::FileReference,
+) -> bool {
+    resolve_one(state, scope, held, &mut file.clone(), "").is_ok()
 }
 
 fn resolve_one(
     state: &State,
     scope: &Scope,
+    held: Option<&TaskSpec>,
     file: &mut wire::FileReference,
     place: &str,
 ) -> Result<(), ApiError> {
     let kind = wire::MaterialKind::try_from(file.kind).unwrap_or_default();
     let kind = SecretOrConfigKind::try_from(kind)
         .map_err(|error: ConvertError| error.within("kind").within(place))?;
+    let mut mounted = held.into_iter().flat_map(|task| &task.files);
+    let is_held = mounted.any(|one| one.secret_or_config.as_str() == file.material_id);
+    let scope = if is_held { &Scope::default() } else { scope };
     let secret_or_config = lookup::secret_or_config(state, scope, kind, &file.material_id)?;
     file.material_id = secret_or_config.id.to_string();
     file.name = secret_or_config.spec.name.to_string();

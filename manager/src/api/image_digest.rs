@@ -3,8 +3,8 @@
 
 use crate::api::control_service::ControlService;
 use crate::api::registry_login;
-use crate::registry_logins;
 use crate::request_context::Scope;
+use crate::{admission, registry_logins};
 use std::fmt;
 use weft_proto::login::{Credentials, Login, LoginOwner, LoginScope};
 use weft_proto::object::Data;
@@ -96,7 +96,8 @@ impl ControlService {
         let images = self.images.as_ref()?;
         let (_, reference) = unresolved(spec)?;
         let view = self.view().await.ok()?;
-        let old = registry_login::predecessor(&view, &Scope::current(), target, spec);
+        let scope = Scope::current();
+        let old = registry_login::predecessor(&view, &scope, target, spec);
         let force_update = spec.task.as_ref().map_or(0, |task| task.force_update);
         let keeps_image = old.as_ref().filter(|_| target.is_some() && !again).is_some_and(|old| {
             let (task, image) = (&old.spec.task, old.spec.task.image.as_ref());
@@ -107,10 +108,15 @@ impl ControlService {
         if keeps_image {
             return None;
         }
-        let own = sent.cloned().or_else(|| registry_login::kept(&view, old.as_ref()?, &reference));
+        let own = sent
+            .cloned()
+            .or_else(|| registry_login::kept(&view, &scope, old.as_ref()?, &reference));
         let own = own.map(|data| Login { owner: LoginOwner::Service, data });
-        let logins: Vec<_> =
-            own.into_iter().chain(registry_logins::shared(&view, &reference)).collect();
+        let mut logins = Vec::from_iter(own);
+        let may_share = admission::may_use_shared_logins(&view, &scope, old.as_deref(), &reference);
+        if may_share {
+            logins.extend(registry_logins::shared(&view, &reference));
+        }
         let response = images.find(&reference, &logins);
         match self.registry_timeouts.wait(reference.registry(), response).await? {
             Ok(found) => {
@@ -119,6 +125,12 @@ impl ControlService {
                 image.processors = found.processors;
                 None
             }
+            Err(RegistryError::Rejected(why)) if !may_share => Some(format!(
+                "{why}; an image that the user of a stack chooses is pulled with no login but the \
+                 service's own: add --with-registry-auth, or ask an admin for \"weft user update \
+                 USER --allow image={}\"",
+                LoginScope::of_image(&reference)
+            )),
             Err(RegistryError::Rejected(why)) => {
                 Some(format!("{why}; until then, tasks start only on nodes that have the image"))
             }

@@ -1,5 +1,6 @@
 //! Finds the object that a user refers to by name, ID, or a unique prefix of the ID.
 
+use crate::admission::Refusal;
 use crate::api::error::ApiError;
 use crate::request_context::Scope;
 use crate::store::{Claim, State};
@@ -7,7 +8,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 use tonic::Status;
 use weft_proto::object::{Network, Node, ObjectKey, SecretOrConfig, Service, Volume};
-use weft_proto::spec::{Labels, STACK_LABEL, SecretOrConfigKind};
+use weft_proto::spec::{Labels, SecretOrConfigKind};
 
 /// Maximum number of candidates that an error lists.
 const MAX_LISTED: usize = 5;
@@ -48,7 +49,7 @@ pub(super) fn check_stack(
 ) -> Result<(), ApiError> {
     match scope.only() {
         Some(stack) if !scope.has(labels) => {
-            Err(ApiError::OtherStack { kind, stack: stack.clone(), label: STACK_LABEL })
+            Err(Refusal::OtherStack { kind, stack: stack.clone() }.into())
         }
         Some(_) | None => Ok(()),
     }

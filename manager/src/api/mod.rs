@@ -52,7 +52,6 @@ mod secret_or_config;
 mod server;
 mod service;
 mod size_limit;
-mod stack_user_limits;
 mod task;
 mod unrunnable_specs;
 mod update_order;

@@ -1,8 +1,8 @@
 //! Creates, lists and removes networks.
 
+use crate::admission;
 use crate::allocator::{choose_subnet, choose_subnet6, choose_vni};
 use crate::api::error::ApiError;
-use crate::api::lookup::check_stack;
 use crate::api::{feature_gate, lookup};
 use crate::orchestrator::lost_with;
 use crate::propose::retry::Decision;
@@ -23,7 +23,7 @@ pub(super) fn create(
     id: NetworkId,
     spec: &NetworkSpec,
 ) -> Result<Decision<Network>, ApiError> {
-    check_stack(scope, "network", &spec.labels)?;
+    admission::check_network(state, scope, spec)?;
     if let Some(created) = state.network(id) {
         return Ok(Decision { changes: Vec::new(), outcome: Network::clone(created) });
     }

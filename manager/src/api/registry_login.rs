@@ -64,11 +64,18 @@ pub(super) fn predecessor(
 }
 
 /// Returns the login that a service has for an image. As in Swarm mode, it keeps its login when it
-/// changes to another repository, but that is never sent to another registry.
-pub(super) fn kept(state: &State, service: &Service, image: &ImageRef) -> Option<Data> {
+/// changes to another repository, but that is never sent to another registry. The user of a
+/// stack cannot take it along, since an admin may have sent it.
+pub(super) fn kept(
+    state: &State,
+    scope: &Scope,
+    service: &Service,
+    image: &ImageRef,
+) -> Option<Data> {
     let registry = |image: &ImageRef| LoginScope::of_image(image).registry();
     let before = service.spec.task.image.as_ref().map(|before| &before.reference);
-    let before = before.filter(|before| registry(before) == registry(image));
+    let before =
+        before.filter(|before| registry(before) == registry(image) && scope.only().is_none());
     let mut images = [image].into_iter().chain(before);
     images.find_map(|image| registry_logins::of_service(state, service.id, image)?.data().cloned())
 }
@@ -77,6 +84,7 @@ pub(super) fn kept(state: &State, service: &Service, image: &ImageRef) -> Option
 /// else that of its predecessor.
 pub(super) fn with_login(
     state: &State,
+    scope: &Scope,
     mut decision: Decision<Service>,
     predecessor: Option<&Service>,
     sent: Option<&Data>,
@@ -87,7 +95,7 @@ pub(super) fn with_login(
         return Ok(decision);
     };
     let sent = sent.filter(|_| older_node(state).is_none()).cloned();
-    if let Some(data) = sent.or_else(|| kept(state, predecessor?, image)) {
+    if let Some(data) = sent.or_else(|| kept(state, scope, predecessor?, image)) {
         let repository = LoginScope::of_image(image);
         let labels = Labels::from([
             (LOGIN_LABEL.to_owned(), repository.to_string()),

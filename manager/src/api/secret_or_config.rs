@@ -1,14 +1,13 @@
 //! Creates, updates, lists and removes secrets and configs.
 
 use crate::api::error::ApiError;
-use crate::api::lookup::check_stack;
 use crate::api::{file_refs, lookup};
 use crate::http_routing::{INTERNAL_SECRET_PREFIX, find_secret, named_secrets};
 use crate::orchestrator::lost_with;
 use crate::propose::retry::Decision;
 use crate::request_context::Scope;
 use crate::store::State;
-use crate::{orchestrator, secret_or_config};
+use crate::{admission, orchestrator, secret_or_config};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tonic::Status;
@@ -103,7 +102,7 @@ pub(super) fn create(
     spec: &SecretOrConfigSpec,
     data: &Data,
 ) -> Result<Decision<SecretOrConfig>, ApiError> {
-    check_stack(scope, noun(kind), &spec.labels)?;
+    admission::check_name(state, scope, noun(kind), spec.name.as_str(), &spec.labels)?;
     check_login(scope, kind, spec)?;
     if kind == SecretOrConfigKind::Secret && spec.name.as_str().starts_with(INTERNAL_SECRET_PREFIX)
     {
@@ -251,7 +250,7 @@ pub(super) fn replace_data(
         if scope.has(&service.spec.labels) {
             services.push(service.spec.name.to_string());
         }
-        changes.push(Change::update(moved(state, service, &secret_or_config)?));
+        changes.push(Change::update(moved(state, scope, service, &secret_or_config)?));
     }
     changes.push(Change::update(kept));
     Ok(Decision { changes, outcome: Updated { secret_or_config, services } })
@@ -260,6 +259,7 @@ pub(super) fn replace_data(
 /// Returns a service with the new version.
 fn moved(
     state: &State,
+    scope: &Scope,
     service: &Service,
     secret_or_config: &SecretOrConfig,
 ) -> Result<Service, ApiError> {
@@ -269,7 +269,7 @@ fn moved(
         file.version = secret_or_config.current();
     }
     file_refs::resolve_placeholders(state, &mut spec, Some(secret_or_config))?;
-    Ok(orchestrator::refreshed(state, service, spec))
+    Ok(orchestrator::refreshed(state, service, admission::new_version(state, scope, spec)?))
 }
 
 /// Lists one, or all of them by name when `target` is empty, each with the services that use it.

@@ -127,6 +127,13 @@ impl Control for ControlService {
         service::resolve_image(self, request).await
     }
 
+    async fn check_service(
+        &self,
+        request: Request<wire::CheckServiceRequest>,
+    ) -> RpcResult<wire::CheckServiceResponse> {
+        service::check(self, request).await
+    }
+
     async fn rollback_service(
         &self,
         request: Request<wire::RollbackServiceRequest>,

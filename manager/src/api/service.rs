@@ -2,24 +2,23 @@
 
 use crate::allocator::{GivenPorts, Vips, check_host_ports, choose_ports, choose_vips};
 use crate::api::error::ApiError;
-use crate::api::lookup::check_stack;
 use crate::api::{
     feature_gate, file_refs, http_routes, image_digest, lookup, mode_validation, port_validation,
-    size_limit, stack_user_limits, unrunnable_specs,
+    registry_login, size_limit, unrunnable_specs,
 };
 use crate::orchestrator::Count;
 use crate::propose::chunk::chunks;
 use crate::propose::retry::Decision;
 use crate::request_context::Scope;
 use crate::store::{Claim, State};
-use crate::{orchestrator, scheduler};
+use crate::{admission, orchestrator, scheduler};
 use std::sync::Arc;
 use weft_proto::command::{Change, Precondition};
 use weft_proto::convert::resolve_networks;
-use weft_proto::object::{Meta, ObjectKey, Service, Task};
-use weft_proto::spec::{HOST_NETWORK, NetworkRef, STACK_LABEL, ServiceSpec};
+use weft_proto::object::{ObjectKey, Service, Task};
+use weft_proto::spec::{HOST_NETWORK, NetworkRef, STACK_LABEL, ServiceSpec, TaskSpec};
 use weft_proto::time::Timestamp;
-use weft_proto::{ServiceId, wire};
+use weft_proto::{NetworkId, ServiceId, wire};
 
 /// Creates a service with its virtual IPs and published ports. A service that has this ID already
 /// was created by the same request.
@@ -53,30 +52,25 @@ fn create_as(
     if let Some(created) = state.service(id).filter(|created| scope.has(&created.spec.labels)) {
         return Ok(Decision { changes: Vec::new(), outcome: Service::clone(created) });
     }
-    let mut spec = read(state, scope, spec)?;
-    stack_user_limits::check(state, scope, &spec.task, None)?;
+    let copied = registry_login::predecessor(state, scope, None, spec);
+    let mut spec = read(state, scope, spec, None)?;
     own_networks_first(state, &mut spec);
+    let admitted = admission::create(state, scope, id, spec, copied.as_deref())?;
+    let mut service = Service { stopped, ..orchestrator::created(id, admitted) };
+    let spec = &service.spec;
     let taken = state.holder(&Claim::ServiceName(spec.name.folded()));
     if let Some(ObjectKey::Service(other)) = taken {
         // Report the existing service's spelling, which may differ in case.
         let other = state.service(other).map(|other| other.spec.name.clone());
-        return Err(ApiError::NameTaken { kind: "service", name: other.unwrap_or(spec.name) });
+        let name = other.unwrap_or_else(|| spec.name.clone());
+        return Err(ApiError::NameTaken { kind: "service", name });
     }
-    unrunnable_specs::check(state, None, &spec)?;
+    unrunnable_specs::check(state, None, spec)?;
     check_host_ports(state, id, &spec.task.host_ports)?;
-    let mut changes = guards(state, &spec);
-    let service = Service {
-        meta: Meta::default(),
-        id,
-        vips: choose_vips(state, &spec, &Vips::new())?,
-        ports: choose_ports(state, id, &spec.ports, &[], &GivenPorts::new())?,
-        run: orchestrator::first_run(&spec),
-        routes: http_routes::check(state, scope, id, None, &spec)?,
-        spec,
-        previous: None,
-        update: None,
-        stopped,
-    };
+    let mut changes = guards(state, spec);
+    service.vips = choose_vips(state, spec, &Vips::new())?;
+    service.ports = choose_ports(state, id, &spec.ports, &[], &GivenPorts::new())?;
+    service.routes = http_routes::check(state, scope, id, None, spec)?;
     changes.push(Change::create(service.clone()));
     Ok(Decision { changes, outcome: service })
 }
@@ -92,15 +86,42 @@ pub(super) fn update(
     spec: &wire::ServiceSpec,
 ) -> Result<Decision<Service>, ApiError> {
     let old = find_at_version(state, scope, target, version)?;
-    let mut spec = read(state, scope, spec)?;
+    let mut spec = read(state, scope, spec, Some(&old.spec.task))?;
     image_digest::keep_digest(&mut spec, &old.spec);
-    stack_user_limits::check(state, scope, &spec.task, Some(&old.spec.task))?;
     if spec.name != old.spec.name {
         return Err(ApiError::Rename(old.spec.name.clone()));
     }
     mode_validation::same_mode(&old, &spec)?;
     unrunnable_specs::check(state, Some(&old.spec), &spec)?;
-    write(state, scope, &old, orchestrator::updated(state, &old, spec))
+    let admitted = admission::update(state, scope, &old, spec)?;
+    write(state, scope, &old, orchestrator::updated(state, &old, admitted))
+}
+
+/// Tells why the caller may not create a service, or update `target`, for a dry run. Other errors are
+/// left out, since they may be gone once the steps before this one are taken.
+pub(super) fn check(
+    state: &State,
+    scope: &Scope,
+    target: &str,
+    mut spec: wire::ServiceSpec,
+) -> Option<admission::Refusal> {
+    let old = lookup::service(state, scope, target).ok();
+    if let Some(task) = &mut spec.task {
+        let held = old.as_ref().map(|old| &*old.spec.task);
+        task.files.retain(|file| file_refs::exists(state, scope, held, file));
+        task.networks.retain(|network| {
+            let target = &network.network_id;
+            target == HOST_NETWORK || find_network(state, scope, held, target).is_ok()
+        });
+    }
+    let decision = match old {
+        Some(_) => update(state, scope, target, 0, &spec),
+        None => create(state, scope, ServiceId::FIRST, &spec),
+    };
+    match decision {
+        Err(ApiError::Refused(refusal)) => Some(refusal),
+        Ok(_) | Err(_) => None,
+    }
 }
 
 /// Finds running tasks that the scheduler would place elsewhere today, in chunks that fit one
@@ -132,10 +153,11 @@ pub(super) fn rollback(
     version: u64,
 ) -> Result<Decision<Service>, ApiError> {
     let old = find_at_version(state, scope, target, version)?;
-    let service = orchestrator::rolled_back(state, &old)
+    let target = orchestrator::rollback_target(&old)
         .map_err(|none| ApiError::NoPrevious { name: old.spec.name.clone(), why: none.0 })?;
-    check_stack(scope, "service", &service.spec.labels)?;
-    stack_user_limits::check(state, scope, &service.spec.task, Some(&old.spec.task))?;
+    feature_gate::check_task_options(state, &target.task)?;
+    let admitted = admission::rollback(state, scope, &old, target)?;
+    let service = orchestrator::rolled_back(state, &old, admitted);
     let networks = &service.spec.task.networks;
     if let Some(gone) = networks.iter().find(|n| !orchestrator::is_there(state, n.id)) {
         return Err(ApiError::RollbackImpossible { name: old.spec.name.clone(), network: gone.id });
@@ -255,24 +277,40 @@ pub(super) fn listings(
     Ok(services.iter().map(listing).collect())
 }
 
-/// Validates a spec for this cluster and caller, with names resolved to IDs.
-fn read(state: &State, scope: &Scope, spec: &wire::ServiceSpec) -> Result<ServiceSpec, ApiError> {
+/// Validates a spec for this cluster, with names resolved to IDs. The caller can name the objects
+/// in `scope`, and those that the service's current task spec `held` has.
+fn read(
+    state: &State,
+    scope: &Scope,
+    spec: &wire::ServiceSpec,
+    held: Option<&TaskSpec>,
+) -> Result<ServiceSpec, ApiError> {
     let mut spec = spec.clone();
     mode_validation::set_defaults(&mut spec);
-    file_refs::resolve(state, scope, &mut spec)?;
-    let lookup = |target: &str| lookup::network(state, scope, target);
+    file_refs::resolve(state, scope, held, &mut spec)?;
+    let lookup = |target: &str| find_network(state, scope, held, target);
     host_network(&mut spec, |name| lookup(name).is_ok());
-    let mut spec = resolve_networks(spec, |target| {
-        let network = lookup(target).map_err(ApiError::from);
-        network.map(|network| network.id)
-    })?;
-    check_stack(scope, "service", &spec.labels)?;
+    let mut spec = resolve_networks(spec, lookup)?;
+    feature_gate::check_task_options(state, &spec.task)?;
     feature_gate::check_service(state, &spec)?;
     port_validation::check(state, &spec.ports, &spec.task.host_ports)?;
     mode_validation::check(&spec)?;
     file_refs::resolve_placeholders(state, &mut spec, None)?;
     size_limit::service(&spec)?;
     Ok(spec)
+}
+
+fn find_network(
+    state: &State,
+    scope: &Scope,
+    held: Option<&TaskSpec>,
+    target: &str,
+) -> Result<NetworkId, ApiError> {
+    let mut attached = held.into_iter().flat_map(|task| &task.networks).map(|network| network.id);
+    match attached.find(|id| id.as_str() == target && orchestrator::is_there(state, *id)) {
+        Some(id) => Ok(id),
+        None => Ok(lookup::network(state, scope, target)?.id),
+    }
 }
 
 /// Translates the network `host` into the host network, as in Docker, unless there `is` a network

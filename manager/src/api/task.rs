@@ -6,10 +6,10 @@ use crate::store::State;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use weft_proto::object::{Node, Task};
+use weft_proto::object::{DataReport, Node, Task};
 use weft_proto::task_state::DesiredState;
 use weft_proto::time::Timestamp;
-use weft_proto::{NodeId, ServiceId, TaskId};
+use weft_proto::{NodeId, ServiceId, TaskId, wire};
 
 /// Lists the tasks of a service, of a node, of a service on a node, or all, by service and slot,
 /// the newest of a slot first. Tasks of removed services are only listed with a node's tasks, where
@@ -92,6 +92,20 @@ pub(super) fn in_scope(state: &State, scope: &Scope, task: &Task) -> bool {
         Some(service) => scope.has(&service.spec.labels),
         None => scope.only().is_none(),
     }
+}
+
+/// Returns a node as the caller may see it. Its data has the names of all stacks' volumes and
+/// services.
+pub(super) fn shown_node(scope: &Scope, node: &Node) -> wire::Node {
+    if scope.only().is_none() {
+        return node.into();
+    }
+    let mut node = node.clone();
+    node.description.volumes.clear();
+    node.description.data = DataReport::default();
+    node.volume_removals.clear();
+    node.data_choices.clear();
+    (&node).into()
 }
 
 /// Returns the nodes of these tasks, as far as they still exist.

@@ -2,12 +2,11 @@
 
 use crate::api::data_copies::Copies;
 use crate::api::error::ApiError;
-use crate::api::lookup::check_stack;
 use crate::api::{data_copies, feature_gate, lookup};
 use crate::propose::retry::Decision;
 use crate::request_context::Scope;
 use crate::store::State;
-use crate::volumes;
+use crate::{admission, volumes};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use weft_proto::command::Change;
@@ -23,8 +22,7 @@ pub(super) fn create(
     id: VolumeId,
     spec: &VolumeSpec,
 ) -> Result<Decision<Volume>, ApiError> {
-    check_stack(scope, "volume", &spec.labels)?;
-    check_stack_isolation(scope, spec)?;
+    admission::check_volume(state, scope, spec)?;
     feature_gate::check_volumes(state)?;
     let same = |known: &VolumeSpec| {
         (known.driver(), &known.options) == (spec.driver(), &spec.options)
@@ -47,24 +45,6 @@ pub(super) fn create(
             Ok(Decision { changes: vec![Change::create(volume.clone())], outcome: volume })
         }
     }
-}
-
-/// Rejects volumes that would give stack users access to the data of others: options may name any
-/// directory or device.
-fn check_stack_isolation(scope: &Scope, spec: &VolumeSpec) -> Result<(), ApiError> {
-    let Some(stack) = scope.only() else {
-        return Ok(());
-    };
-    let own = spec.name.strip_prefix(stack.as_str());
-    let what = if spec.driver.is_some() || !spec.options.is_empty() {
-        "options of a volume".to_owned()
-    } else if !own.is_some_and(|rest| rest.starts_with('_')) {
-        format!("volume {}, whose name does not start with {stack}_", spec.name)
-    } else {
-        return Ok(());
-    };
-    let stack = stack.clone();
-    Err(ApiError::RootOnNode { what, stack })
 }
 
 /// Lists one volume, or all of them by name when `target` is empty, with their copies and users.

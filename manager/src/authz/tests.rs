@@ -42,6 +42,7 @@ const CONTROL: &[(&str, For)] = &[
     ("RemoveVolume", For::Operators),
     ("UseVolume", For::Operators),
     ("ResolveServiceImage", For::Operators),
+    ("CheckService", For::Operators),
     ("CreateService", For::Operators),
     ("CreateStoppedService", For::Operators),
     ("UpdateService", For::Operators),

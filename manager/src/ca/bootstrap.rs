@@ -117,6 +117,7 @@ pub fn bootstrap(params: BootstrapParams) -> Result<BootstrappedCluster, Bootstr
         rotation: None,
         previous_root: None,
         keys_wanted: 0,
+        former_stacks: Default::default(),
     };
     let manager = ManagerStatus { raft_id: FIRST_RAFT_ID, addr: params.advertise_addr };
     let node = new_node(

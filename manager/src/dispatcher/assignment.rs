@@ -103,7 +103,7 @@ pub(super) fn versions_of(view: &State, task: &Task) -> Vec<Version> {
 fn logins<'a>(view: &'a State, task: &'a Task) -> impl Iterator<Item = Version> {
     let images = task.spec.image.iter();
     images
-        .flat_map(|image| registry_logins::secrets(view, task.service, &image.reference))
+        .flat_map(|image| registry_logins::secrets(view, task.service, image))
         .map(|secret| (secret.id, secret.current()))
 }
 

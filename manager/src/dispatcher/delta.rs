@@ -79,9 +79,11 @@ impl AssignmentDelta {
                 }
                 ObjectKey::Service(id) => builder.service(*id),
                 ObjectKey::Cluster => builder.cluster(),
-                // Nodes do not know users.
-                ObjectKey::User(_) => {}
-                // Nor join tokens.
+                // Nodes do not know users, but which stacks have some is part of the context of routes.
+                ObjectKey::User(_) => {
+                    builder.services.extend(new.routed_services().map(|(service, _)| service.id));
+                }
+                // Nodes do not know join tokens.
                 ObjectKey::JoinToken(_) => {}
                 // Their options travel with the tasks that mount them.
                 ObjectKey::Volume(_) => {}

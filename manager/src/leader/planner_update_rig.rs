@@ -156,7 +156,9 @@ impl UpdateRig {
     }
 
     pub(super) fn roll_back(&mut self) {
-        let service = orchestrator::rolled_back(&self.store.view(), &self.service());
+        let (state, old) = (self.store.view(), self.service());
+        let target = orchestrator::rollback_target(&old);
+        let service = target.map(|spec| orchestrator::rolled_back(&state, &old, spec.into()));
         self.write(service.into_iter().map(Change::update).collect());
     }
 

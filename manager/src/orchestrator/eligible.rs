@@ -56,6 +56,9 @@ pub(super) fn spec_mismatch(node: &Node, spec: &TaskSpec) -> Option<String> {
     if spec.needs_task_options() && !node.description.features.contains(&Feature::TaskOptions) {
         return Some("its node runs an older release".to_owned());
     }
+    if !node.description.features.contains(&Feature::StrictAccess) && spec.has_confined_image() {
+        return Some("its node runs an older release".to_owned());
+    }
     if let Some(constraint) = spec.constraints.iter().find(|c| !node.meets(c)) {
         return Some(format!("its node does not meet {constraint}"));
     }

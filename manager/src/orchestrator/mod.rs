@@ -53,7 +53,9 @@ pub use pending_reason::{PendingReason, pending_reasons};
 pub use replacement_order::exclusive_data_of_service;
 pub use replica_count::{Count, count};
 pub use rollback::{is_there, restored};
-pub use spec_change::{NoPrevious, first_run, refreshed, rolled_back, updated};
+pub use spec_change::{
+    NoPrevious, created, first_run, refreshed, rollback_target, rolled_back, updated,
+};
 pub use stopped::{started, stopped};
 pub use work_queue::{Dirty, RequeueTimers, affected};
 

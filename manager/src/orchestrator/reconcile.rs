@@ -283,7 +283,7 @@ impl SlotReconciler<'_, '_> {
             return Restart::Now;
         }
         // The replacement for a paused update never ran, and the slot returns to the old spec.
-        let spec = slot.spec(self.service, self.progress.paused);
+        let spec = slot.spec(self.builder.state, self.service, self.progress.paused);
         if !may_have_run(ended) && ended.spec != spec.task {
             return Restart::Now;
         }
@@ -361,7 +361,7 @@ impl SlotReconciler<'_, '_> {
         let (state, service) = (self.builder.state, self.service);
         let can_prepare =
             *self.can_prepare.get_or_init(|| replacement_order::supports_preparing(state));
-        let spec = slot.spec(service, self.progress.paused);
+        let spec = slot.spec(state, service, self.progress.paused);
         let requested = self.progress.config.order;
         match replacement_order::choose(state, service, spec, outdated, requested, can_prepare) {
             FirstStep::Start => self.create(slot, None),
@@ -372,7 +372,7 @@ impl SlotReconciler<'_, '_> {
 
     fn create(&mut self, slot: &Slot, replaces: Option<TaskId>) {
         self.dismiss_ended(slot);
-        let spec = slot.spec(self.service, self.progress.paused);
+        let spec = slot.spec(self.builder.state, self.service, self.progress.paused);
         self.builder.create_replacing(self.service, spec, slot.key, replaces);
     }
 

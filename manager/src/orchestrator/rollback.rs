@@ -1,5 +1,6 @@
 //! Rolls a service back to its previous spec.
 
+use crate::admission;
 use crate::store::State;
 use weft_proto::NetworkId;
 use weft_proto::object::{Service, UpdateState, UpdateStatus};
@@ -35,7 +36,13 @@ pub(super) fn automatic(
     now: Timestamp,
 ) -> Result<Service, String> {
     let previous = service.previous.as_deref().ok_or("there is no previous spec")?;
-    let spec = restored(&service.spec, previous);
+    let spec = admission::automatic_rollback(state, service, restored(&service.spec, previous))
+        .map_err(|refusal| {
+            let what = refusal.subject();
+            let what = what.trim_end_matches(',');
+            format!("the previous spec has {what}, which only an admin can give back to its stack")
+        })?
+        .into_spec();
     if let Some(gone) = spec.task.networks.iter().find(|attachment| !is_there(state, attachment.id))
     {
         return Err(format!("network {} of the previous spec is gone", gone.id));

@@ -1,5 +1,6 @@
 //! Classifies the tasks of one slot as current, outdated or surplus.
 
+use crate::admission;
 use crate::orchestrator::eligible::{Eviction, eviction};
 use crate::orchestrator::plan_builder::SlotKey;
 use crate::orchestrator::slot_history::{SlotHistory, is_current, may_have_run};
@@ -62,7 +63,8 @@ impl Slot {
         let mut tasks = SlotTasks::default();
         for task in self.history.wanted() {
             let serves = task.status.state == TaskState::Running;
-            if paused && !may_have_run(task) && task.spec != self.spec(service, paused).task {
+            if paused && !may_have_run(task) && task.spec != self.spec(state, service, paused).task
+            {
                 tasks.surplus.push((task.clone(), "the update was paused".to_owned()));
                 continue;
             }
@@ -105,9 +107,17 @@ impl Slot {
 
     /// Returns the spec of the slot's next task. A paused update starts no more tasks of its
     /// failing spec in slots that it has not reached.
-    pub(super) fn spec<'a>(&self, service: &'a Service, paused: bool) -> &'a ServiceSpec {
+    pub(super) fn spec<'a>(
+        &self,
+        state: &State,
+        service: &'a Service,
+        paused: bool,
+    ) -> &'a ServiceSpec {
         let reached = || self.history.holder().is_some_and(|task| is_current(task, service));
-        service.previous.as_deref().filter(|_| paused && !reached()).unwrap_or(&service.spec)
+        let previous = service.previous.as_deref().filter(|_| paused && !reached());
+        previous
+            .filter(|previous| admission::may_fall_back(state, service, previous))
+            .unwrap_or(&service.spec)
     }
 
     /// Returns the last task that exited on its own, for the restart policy. Tasks with an old spec

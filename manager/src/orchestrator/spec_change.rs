@@ -1,9 +1,12 @@
 //! Applies a new spec to a service, and starts the rolling update, rollback or job run that follows
 //! from it. The leader fills in the times.
 
+use crate::admission::Admitted;
 use crate::orchestrator::{job, restored};
 use crate::store::State;
-use weft_proto::object::{JobRun, Service, UpdateState, UpdateStatus};
+use std::collections::BTreeMap;
+use weft_proto::ServiceId;
+use weft_proto::object::{JobRun, Meta, Service, UpdateState, UpdateStatus};
 use weft_proto::spec::ServiceSpec;
 use weft_proto::time::Timestamp;
 
@@ -11,6 +14,23 @@ use weft_proto::time::Timestamp;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("there is no previous spec: {0}")]
 pub struct NoPrevious(pub &'static str);
+
+/// Returns a new service, without addresses and ports yet.
+pub fn created(id: ServiceId, spec: Admitted) -> Service {
+    let spec = spec.into_spec();
+    Service {
+        meta: Meta::default(),
+        id,
+        vips: BTreeMap::new(),
+        ports: Vec::new(),
+        run: first_run(&spec),
+        routes: None,
+        spec,
+        previous: None,
+        update: None,
+        stopped: false,
+    }
+}
 
 /// Returns the first run, if it is a job.
 pub fn first_run(spec: &ServiceSpec) -> Option<JobRun> {
@@ -48,7 +68,11 @@ fn begun(state: UpdateState, message: &str) -> Option<UpdateStatus> {
 
 /// Returns the service with a new spec, with an update started if its tasks change, and with the
 /// spec that a rollback returns to. An equivalent spec changes nothing.
-pub fn updated(state: &State, old: &Service, spec: ServiceSpec) -> Service {
+pub fn updated(state: &State, old: &Service, spec: impl Into<Admitted>) -> Service {
+    with_spec(state, old, spec.into().into_spec())
+}
+
+fn with_spec(state: &State, old: &Service, spec: ServiceSpec) -> Service {
     let spec = spec.written_like(&old.spec);
     let mut service = old.clone();
     if spec.mode.is_job() {
@@ -94,15 +118,16 @@ pub fn updated(state: &State, old: &Service, spec: ServiceSpec) -> Service {
 
 /// Returns the service with new versions of the secrets and configs it uses, which starts a rolling
 /// update. A job continues its run, and new tasks get the new versions.
-pub fn refreshed(state: &State, old: &Service, spec: ServiceSpec) -> Service {
-    if spec.mode.is_job() { Service { spec, ..old.clone() } } else { updated(state, old, spec) }
+pub fn refreshed(state: &State, old: &Service, spec: impl Into<Admitted>) -> Service {
+    let spec = spec.into().into_spec();
+    if spec.mode.is_job() { Service { spec, ..old.clone() } } else { with_spec(state, old, spec) }
 }
 
-/// Returns the service with a rollback started.
+/// Returns the spec that a rollback returns to.
 ///
 /// # Errors
 /// If it has no previous spec.
-pub fn rolled_back(state: &State, old: &Service) -> Result<Service, NoPrevious> {
+pub fn rollback_target(old: &Service) -> Result<ServiceSpec, NoPrevious> {
     let update = old.update.as_ref().map(|status| status.state);
     let Some(previous) = old.previous.as_deref() else {
         let reason = match update {
@@ -111,8 +136,13 @@ pub fn rolled_back(state: &State, old: &Service) -> Result<Service, NoPrevious> 
         };
         return Err(NoPrevious(reason));
     };
-    let mut service = old.clone();
-    service.spec = restored(&old.spec, previous);
+    Ok(restored(&old.spec, previous))
+}
+
+/// Returns the service with a rollback to its [`rollback_target`] started.
+pub fn rolled_back(state: &State, old: &Service, target: Admitted) -> Service {
+    let update = old.update.as_ref().map(|status| status.state);
+    let mut service = Service { spec: target.into_spec(), ..old.clone() };
     // Toggles between two specs whose updates completed; forgets one that did not.
     let succeeded = match update {
         None | Some(UpdateState::Completed | UpdateState::RollbackCompleted) => true,
@@ -129,5 +159,5 @@ pub fn rolled_back(state: &State, old: &Service) -> Result<Service, NoPrevious> 
     } else {
         service.update = begun(UpdateState::RollingBack, "asked for");
     }
-    Ok(service)
+    service
 }

@@ -39,22 +39,32 @@ impl Grant {
 /// handlers of RPCs that are open to users limited to a stack check each object with it; the
 /// permission table denies them all other RPCs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Scope(Option<Name>);
+pub struct Scope {
+    stack: Option<Name>,
+    /// `None` for root on a manager.
+    role: Option<UserRole>,
+}
 
 impl Scope {
     /// Returns the scope of the current request; outside of requests it is everything.
     pub fn current() -> Self {
-        Scope(request_context::grant().and_then(|grant| grant.stack))
+        let grant = request_context::grant();
+        grant.map(|grant| Scope { stack: grant.stack, role: Some(grant.role) }).unwrap_or_default()
     }
 
     /// Creates a scope of one stack.
     pub fn stack(name: Name) -> Self {
-        Scope(Some(name))
+        Scope { stack: Some(name), role: Some(UserRole::Operator) }
+    }
+
+    /// Checks whether the caller has an admin's permissions.
+    pub fn is_admin(&self) -> bool {
+        self.role.is_none_or(|role| role == UserRole::Admin)
     }
 
     /// Checks whether an object with these labels is in the scope.
     pub fn has(&self, labels: &Labels) -> bool {
-        match &self.0 {
+        match &self.stack {
             None => true,
             Some(stack) => is_only_of_stack(labels, stack.as_str()),
         }
@@ -62,7 +72,7 @@ impl Scope {
 
     /// Returns the stack, if the scope is limited to one.
     pub fn only(&self) -> Option<&Name> {
-        self.0.as_ref()
+        self.stack.as_ref()
     }
 }
 

@@ -79,6 +79,9 @@ pub(super) fn filter_node(
     if spec.needs_task_options() && !node.description.features.contains(&Feature::TaskOptions) {
         return Some(FilterFailure::Release);
     }
+    if !node.description.features.contains(&Feature::StrictAccess) && spec.has_confined_image() {
+        return Some(FilterFailure::Release);
+    }
     if encrypted && !node.description.encrypts {
         return Some(FilterFailure::Encryption);
     }

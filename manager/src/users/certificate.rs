@@ -41,6 +41,7 @@ pub(super) fn create(
         key: key_of(&chain)?,
         expires: expires(&chain),
         issuer: Some(issuer(state)?),
+        allow: wanted.allow.clone(),
     };
     Ok((user, chain))
 }

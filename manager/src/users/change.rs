@@ -4,14 +4,19 @@ use crate::propose::retry::Decision;
 use crate::store::{Claim, State};
 use crate::users::error::UserError;
 use crate::users::{Certified, DEFAULT_TTL, MAX_USERS, TTLS};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use weft_pki::CertificateChain;
 use weft_proto::command::Change;
 use weft_proto::convert::ConvertError;
 use weft_proto::name::PlainName;
-use weft_proto::object::{Feature, ObjectKey, User, UserRole};
+use weft_proto::object::{Allowance, Cluster, Feature, ObjectKey, User, UserRole};
+use weft_proto::spec::stack_of;
 use weft_proto::{Name, UserId, wire};
+
+/// Maximum number of allowances of a user: each write of the stack searches them.
+const MAX_ALLOWANCES: usize = 100;
 
 /// Holds a requested user.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,6 +25,7 @@ pub(super) struct NewUser {
     pub(super) role: UserRole,
     pub(super) stack: Option<Name>,
     pub(super) ttl: Duration,
+    pub(super) allow: BTreeSet<Allowance>,
 }
 
 impl NewUser {
@@ -35,6 +41,7 @@ impl NewUser {
                 0 => DEFAULT_TTL,
                 millis => read_ttl(millis)?,
             },
+            allow: read_allowances(&request.allow)?,
         })
     }
 }
@@ -46,6 +53,7 @@ pub(super) struct UserUpdate {
     /// The inner `None` removes the limit to a stack.
     stack: Option<Option<Name>>,
     ttl: Option<Duration>,
+    allow: Option<BTreeSet<Allowance>>,
 }
 
 impl UserUpdate {
@@ -55,6 +63,7 @@ impl UserUpdate {
             role: request.role.map(read_role).transpose()?,
             stack: stack.map(read_stack).transpose()?,
             ttl: request.ttl_ms.map(read_ttl).transpose()?,
+            allow: request.allow.as_ref().map(|list| read_allowances(&list.words)).transpose()?,
         })
     }
 }
@@ -95,6 +104,43 @@ fn read_ttl(millis: u64) -> Result<Duration, UserError> {
     )))
 }
 
+fn read_allowances(texts: &[String]) -> Result<BTreeSet<Allowance>, UserError> {
+    let invalid = |problem: String| UserError::Field(ConvertError::at("allow", problem));
+    if texts.len() > MAX_ALLOWANCES {
+        return Err(invalid(format!(
+            "has more than {MAX_ALLOWANCES} entries: use ranges or wildcards"
+        )));
+    }
+    texts
+        .iter()
+        .map(|text| text.parse::<Allowance>().map_err(|error| invalid(error.to_string())))
+        .collect()
+}
+
+/// Rejects allowances that would have no effect, and limits that an older manager would ignore.
+fn check_allowances(state: &State, user: &User) -> Result<(), UserError> {
+    let allows = !user.allow.is_empty();
+    if allows && user.operated_stack().is_none() {
+        return Err(UserError::NothingToAllow);
+    }
+    let is_limited = allows || (state.strict_access() && user.role == UserRole::Operator);
+    let older = state.manager_without(Feature::StrictAccess).filter(|_| is_limited);
+    older.map_or(Ok(()), |node| Err(UserError::AllowTooNew(node.description.hostname.clone())))
+}
+
+/// Records the stack that a user leaves, since the services that the user wrote stay. Forgets
+/// stacks that have no service any more.
+fn remember_stack(state: &State, leaving: &User) -> Option<Change> {
+    let stack = leaving.operated_stack()?;
+    let old = state.cluster().filter(|_| state.manager_without(Feature::StrictAccess).is_none())?;
+    let in_use: BTreeSet<&str> =
+        state.services().filter_map(|service| stack_of(&service.spec.labels)).collect();
+    let mut cluster = Cluster::clone(old);
+    cluster.former_stacks.insert(stack.clone());
+    cluster.former_stacks.retain(|stack| in_use.contains(stack.as_str()));
+    (cluster.former_stacks != old.former_stacks).then(|| Change::update(cluster))
+}
+
 /// Rejects admins limited to a stack: they may do everything, so the limit could not be enforced.
 fn check_limit(role: UserRole, stack: Option<&Name>) -> Result<(), UserError> {
     match (role, stack) {
@@ -129,6 +175,7 @@ pub(super) fn create(
         return Err(UserError::TooMany);
     }
     check_stack_is_known(state, user.stack.as_ref())?;
+    check_allowances(state, &user)?;
     Ok(Decision { changes: vec![Change::create(user.clone())], outcome: (user, chain) })
 }
 
@@ -150,7 +197,7 @@ fn find_by_name(state: &State, name: &Name) -> Option<Arc<User>> {
     state.user(id).cloned()
 }
 
-/// Changes role, stack or certificate lifetime. `rekeyed` gives the changed user another key, if
+/// Changes role, stack, allowances or certificate lifetime. `rekeyed` gives the changed user another key, if
 /// requested.
 pub(super) fn update(
     state: &State,
@@ -165,18 +212,29 @@ pub(super) fn update(
     if let Some(stack) = &change.stack {
         new.stack.clone_from(stack);
     }
+    // Allowances were made for one stack, and do not move to another.
+    let leaves = new.operated_stack() != old.operated_stack();
+    if let Some(allow) = change.allow.clone().or_else(|| leaves.then(BTreeSet::new)) {
+        new.allow = allow;
+    }
     check_limit(new.role, new.stack.as_ref())?;
+    check_allowances(state, &new)?;
     check_stack_is_known(state, new.stack.as_ref())?;
     let (new, chain) = match rekeyed(&new)? {
         Some((user, chain)) => (user, Some(chain)),
         None => (new, None),
     };
-    let changes = if new == *old { Vec::new() } else { vec![Change::update(new.clone())] };
+    let mut changes = if new == *old { Vec::new() } else { vec![Change::update(new.clone())] };
+    if leaves {
+        changes.extend(remember_stack(state, &old));
+    }
     Ok(Decision { changes, outcome: (new, chain) })
 }
 
 /// Removes a user.
 pub(super) fn remove(state: &State, target: &str) -> Result<Decision<User>, UserError> {
     let user = User::clone(&*find(state, target)?);
-    Ok(Decision { changes: vec![Change::remove(user.clone())], outcome: user })
+    let mut changes = vec![Change::remove(user.clone())];
+    changes.extend(remember_stack(state, &user));
+    Ok(Decision { changes, outcome: user })
 }

@@ -32,6 +32,14 @@ pub(super) enum UserError {
     )]
     AdminOfAStack,
     #[error(
+        "--allow makes exceptions for operators who are limited to a stack: add --stack, or omit it"
+    )]
+    NothingToAllow,
+    #[error(
+        "{0} runs an older release, which supports neither --allow nor strict access: upgrade it first"
+    )]
+    AllowTooNew(String),
+    #[error(
         "the request is for another key than that of user {0}: renew with the key in the bundle, \
          or have an admin create another bundle (weft user renew {0})"
     )]
@@ -54,13 +62,14 @@ impl From<UserError> for Status {
     fn from(error: UserError) -> Status {
         let text = error.to_string();
         match error {
-            UserError::Field(_) | UserError::AdminOfAStack | UserError::OtherKey(_) => {
-                Status::invalid_argument(text)
-            }
+            UserError::Field(_)
+            | UserError::AdminOfAStack
+            | UserError::NothingToAllow
+            | UserError::OtherKey(_) => Status::invalid_argument(text),
             UserError::NameTaken(_) => Status::already_exists(text),
             UserError::NotFound(_) | UserError::MadeAndGone => Status::not_found(text),
             UserError::TooMany => Status::resource_exhausted(text),
-            UserError::NoCluster | UserError::StackTooNew { .. } => {
+            UserError::NoCluster | UserError::StackTooNew { .. } | UserError::AllowTooNew(_) => {
                 Status::failed_precondition(text)
             }
             UserError::Issue(

@@ -194,8 +194,44 @@ async fn users_are_bounded() {
         key: KeyDigest::from_bytes([1; 32]),
         expires: Stopped.timestamp(),
         issuer: None,
+        allow: Default::default(),
     };
     fake.write((0..MAX_USERS).map(|n| Change::create(user(n))).collect());
     let one_more = request("alice", wire::UserRole::Viewer, &key());
     refused(users.create(&one_more, None).await, Code::ResourceExhausted, &["1000 users"]);
+}
+
+#[tokio::test]
+async fn routes_stay_confined_after_the_user_of_their_stack_is_gone() {
+    let (fake, users) = harness();
+    let mut service = crate::fixture::service(1, 1);
+    let labels = [("weft.stack", "shop"), ("weft.http.host", "*.test"), ("weft.http.port", "80")];
+    service.spec.labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+    fake.write(vec![Change::create(service.clone())]);
+    let confined = || fake.view().service_routes(service.id).unwrap().context().owner.confined;
+    assert!(!confined());
+    let mut wanted = request("carol", wire::UserRole::Operator, &key());
+    wanted.stack = "shop".to_owned();
+    users.create(&wanted, None).await.unwrap();
+    assert!(confined());
+    users.remove("carol").await.unwrap();
+    assert!(confined());
+}
+
+#[tokio::test]
+async fn allowances_need_a_stack_and_do_not_move_to_another() {
+    let (_, users) = harness();
+    let mut wanted = request("carol", wire::UserRole::Operator, &key());
+    wanted.allow = vec!["port=443".to_owned()];
+    refused(users.create(&wanted, None).await, Code::InvalidArgument, &["--stack"]);
+    wanted.stack = "shop".to_owned();
+    assert_eq!(users.create(&wanted, None).await.unwrap().user.unwrap().allow, ["port=443"]);
+    let mut update = wire::UpdateUserRequest {
+        target: "carol".to_owned(),
+        allow: Some(wire::Words { words: vec!["everything".to_owned()] }),
+        ..wire::UpdateUserRequest::default()
+    };
+    refused(users.update(&update, None).await, Code::InvalidArgument, &["expected no-image"]);
+    (update.allow, update.stack) = (None, Some("blog".to_owned()));
+    assert!(users.update(&update, None).await.unwrap().user.unwrap().allow.is_empty());
 }

@@ -49,7 +49,7 @@ pub use context::{Context, EntryPoint, EntryPointError, Owner, PLACEHOLDER_PORT}
 pub use explain::{Explanation, Reason, Target, explain};
 pub use expression::Expression;
 pub use forward_auth::{AuthAddress, ForwardAuth, Forwarded, SignInPage};
-pub use host_ownership::foreign_host;
+pub use host_ownership::{HostOverlap, RoutedHost, host_overlaps, host_patterns};
 pub use https::{DEFAULT_SECRET_NAME, DefaultCertificate, HttpsSettings};
 pub use labels::{
     Problem, Reading, check_middlewares, is_route_label, label_with_extended_units,

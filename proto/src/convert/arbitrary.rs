@@ -208,6 +208,7 @@ pub(super) fn cluster() -> impl Strategy<Value = Cluster> {
             rotation,
             previous_root: previous.map(|(certificate, cross)| PreviousRoot { certificate, cross }),
             keys_wanted,
+            former_stacks: "shop".parse().into_iter().filter(|_| keys_wanted % 2 == 0).collect(),
         },
     )
 }

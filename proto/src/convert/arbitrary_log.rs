@@ -87,6 +87,7 @@ pub(super) fn user() -> impl Strategy<Value = User> {
             key: KeyDigest::from_bytes(key),
             expires,
             issuer: issuer.map(Fingerprint::from_bytes),
+            allow: issuer.iter().map(|_| crate::object::Allowance::Ports(80, 443)).collect(),
         },
     )
 }

@@ -24,6 +24,7 @@ impl From<&Cluster> for wire::Cluster {
             rotation: cluster.rotation.as_ref().map(Into::into),
             previous_root: cluster.previous_root.as_ref().map(Into::into),
             keys_wanted: cluster.keys_wanted,
+            former_stacks: cluster.former_stacks.iter().map(ToString::to_string).collect(),
             unlock_key: cluster.unlock_key.as_ref().map_or_else(Vec::new, |key| key.to_vec()),
         }
     }
@@ -49,6 +50,11 @@ pub(super) fn read(mut wire: wire::Cluster) -> Result<Cluster, ConvertError> {
             .map_err(|e| e.within("rotation"))?,
         previous_root: wire.previous_root.take().map(Into::into),
         keys_wanted: wire.keys_wanted,
+        former_stacks: wire
+            .former_stacks
+            .iter()
+            .map(|stack| field::parse("former_stacks", stack))
+            .collect::<Result<_, _>>()?,
         unlock_key: read_unlock_key(take(&mut wire.unlock_key))?,
     })
 }

@@ -19,6 +19,7 @@ impl From<&User> for wire::User {
             key_sha256: user.key.as_bytes().to_vec(),
             expires_ms: user.expires.as_millis(),
             issuer_sha256: user.issuer.map_or_else(Vec::new, |issuer| issuer.as_bytes().to_vec()),
+            allow: user.allow.iter().map(ToString::to_string).collect(),
         }
     }
 }
@@ -47,6 +48,9 @@ pub(super) fn read(wire: wire::User) -> Result<User, ConvertError> {
         key: KeyDigest::from_bytes(key),
         expires: Timestamp::from_millis(wire.expires_ms),
         issuer,
+        allow: field::list("allow", wire.allow, |text| field::parse("", &text))?
+            .into_iter()
+            .collect(),
     })
 }
 

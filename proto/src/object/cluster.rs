@@ -3,10 +3,12 @@
 use crate::defaults::{HTTP_PORT, HTTPS_PORT, VXLAN_PORT, WIREGUARD_PORT};
 use crate::id::ClusterId;
 use crate::object::{CertificateSettings, Meta, PreviousRoot, RootRotation};
+use crate::name::Name;
 use crate::secret_text::SecretText;
 use crate::spec::Constraint;
 use ipnet::{IpNet, Ipv4Net};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 use zeroize::Zeroizing;
@@ -39,6 +41,8 @@ pub struct Cluster {
     pub previous_root: Option<PreviousRoot>,
     /// Minimum epoch requested by a manual rotation of the data-plane keys; 0: none.
     pub keys_wanted: u64,
+    /// Stacks that an operator used to be limited to, and whose services that user may have written.
+    pub former_stacks: BTreeSet<Name>,
 }
 
 impl fmt::Debug for Cluster {

@@ -2,6 +2,7 @@
 //! secrets, configs, users.
 
 mod acme;
+mod allowance;
 mod certificate;
 mod certificate_settings;
 mod cluster;
@@ -20,6 +21,7 @@ mod user;
 mod volume;
 
 pub use acme::{AcmeAccount, AcmeCertificate, AcmeChallenge, AcmeDnsRecord, AcmeOrder, AcmeRecord};
+pub use allowance::{Allowance, ParseAllowanceError};
 pub use certificate::{
     Fingerprint, NodeCertificate, ParseFingerprintError, PreviousRoot, RootRotation, RotationStage,
 };

@@ -3,9 +3,10 @@
 use crate::hex::Hex;
 use crate::id::UserId;
 use crate::name::Name;
-use crate::object::{Fingerprint, Meta};
+use crate::object::{Allowance, Fingerprint, Meta};
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
@@ -108,4 +109,14 @@ pub struct User {
     pub expires: Timestamp,
     /// Root CA that issued it; `None` if that was not recorded.
     pub issuer: Option<Fingerprint>,
+    /// Exceptions for the user's stack. They hold for all its operators, who share its services.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub allow: BTreeSet<Allowance>,
+}
+
+impl User {
+    /// Returns the stack that the user is limited to, if the user may change it.
+    pub fn operated_stack(&self) -> Option<&Name> {
+        self.stack.as_ref().filter(|_| self.role == UserRole::Operator)
+    }
 }

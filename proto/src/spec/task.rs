@@ -196,6 +196,11 @@ impl TaskSpec {
         }
     }
 
+    /// Whether its image is [confined](Image::confined), which nodes of release 0.2.0 would ignore.
+    pub fn has_confined_image(&self) -> bool {
+        self.image.as_ref().is_some_and(|image| image.confined)
+    }
+
     /// Whether it uses fields that the first release lacks, or generic resource names that it
     /// rejects.
     pub fn needs_task_options(&self) -> bool {

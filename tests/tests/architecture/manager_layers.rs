@@ -65,6 +65,7 @@ pub(crate) const MANAGER: &[Layer] = &[
             "acme",
             // Validates the routes of a service.
             "http_routing",
+            "admission",
         ],
         NO_ENGINE,
     ),
@@ -138,6 +139,8 @@ pub(crate) const MANAGER: &[Layer] = &[
     layer("secret_or_config", &["store", "registry_logins"], PURE),
     // Which secrets an image is pulled with.
     layer("registry_logins", &["store"], PURE),
+    // What a caller may write.
+    layer("admission", &["request_context", "store", "registry_logins"], PURE),
     // Where tasks have their data.
     layer("volumes", &["store"], PURE),
     layer("status", &["allocator", "propose"], NO_ENGINE),
@@ -145,7 +148,7 @@ pub(crate) const MANAGER: &[Layer] = &[
     // The keys that encrypt the disk.
     layer("vault", &[], NO_ENGINE),
     // These three never import each other.
-    layer("orchestrator", &["store", "volumes"], PURE),
+    layer("orchestrator", &["store", "volumes", "admission"], PURE),
     layer("scheduler", &["store", "volumes"], PURE),
     layer("allocator", &["store"], PURE),
     // Turns the Raft crate into a `Proposer`: log entries in, store changes out.

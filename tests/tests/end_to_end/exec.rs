@@ -310,7 +310,7 @@ fn permissions_are_enforced_and_audited(
     cluster: &Cluster,
     workstation: &Workstation,
 ) -> anyhow::Result<()> {
-    let shop = ["--role", "operator", "--stack", "shop"];
+    let shop = ["--role", "operator", "--stack", "shop", "--allow", "no-image"];
     let other = ["--role", "operator", "--stack", "other"];
     workstation.add_user(cluster, "carol", &shop)?;
     workstation.add_user(cluster, "dave", &other)?;

@@ -169,7 +169,8 @@ fn a_remote_user_can_do_what_their_role_allows() -> anyhow::Result<()> {
     docker_works_with_the_certificate_of_a_user(&cluster, &workstation)?;
     add_user(&cluster, &workstation, "otto", &["--role", "operator"])?;
     add_user(&cluster, &workstation, "ada", &["--role", "admin", "--ttl", "1h"])?;
-    add_user(&cluster, &workstation, "carol", &["--role", "operator", "--stack", "shop"])?;
+    let of_shop = ["--role", "operator", "--stack", "shop", "--allow", "no-image"];
+    add_user(&cluster, &workstation, "carol", &of_shop)?;
 
     roles_are_enforced(&workstation)?;
 
@@ -206,6 +207,42 @@ fn a_remote_user_can_do_what_their_role_allows() -> anyhow::Result<()> {
     ] {
         assert!(reported(text), "{text:?} is not in {audit}");
     }
+    cluster.down()
+}
+
+#[test]
+fn the_user_of_a_stack_deploys_what_is_allowed_and_nothing_else() -> anyhow::Result<()> {
+    let cluster = Cluster::start("stack-user", 1, 0)?;
+    let workstation = Workstation { host: &cluster.client, config: tempfile::tempdir()? };
+    add_user(&cluster, &workstation, "bob", &["--role", "operator", "--stack", "shop"])?;
+    workstation.ok(&["context", "use", "bob"])?;
+    let words = |line: &'static str| line.split_whitespace().collect::<Vec<_>>();
+    let admin = |line| cluster.first_manager().weft_ok(&words(line));
+    let create = |options| {
+        let name = "service create --name shop_web --label weft.stack=shop --update-monitor 1ms";
+        [words(name), words(options), words("-- sleep 1000")].concat()
+    };
+    workstation.rejected(&create(""), &["--allow no-image"])?;
+    admin("user update bob --allow no-image,port=25")?;
+    ensure!(admin("user inspect bob")?.contains("port=25"));
+    admin("volume create --label weft.stack=shop_eu shop_eu_data")?;
+    workstation.rejected(&create("--mount source=shop_eu_data,target=/d"), &["shop_eu_data"])?;
+    workstation.rejected(&create("-p 80:80"), &["weft.http.host"])?;
+    workstation.ok(&create("-p 25:25"))?;
+
+    // Docker's CLI lists the nodes while it waits.
+    workstation.ok(&words("docker service update -q --env-add A=1 shop_web"))?;
+
+    let file = workstation.config.path().join("compose.yml");
+    std::fs::write(&file, "services: {proxy: {image: 'localhost:1/a', ports: ['443:443']}}")?;
+    let file = file.to_str().context("a path")?;
+    workstation.rejected(&["stack", "deploy", "--dry-run", "-c", file, "shop"], &["port 443"])?;
+
+    admin("user update bob --allow=")?;
+    let exec = words("exec shop_web -- true");
+    workstation.rejected(&exec, &["cannot run commands"])?;
+    admin("cluster update --strict-access=false")?;
+    workstation.ok(&exec)?;
     cluster.down()
 }
 

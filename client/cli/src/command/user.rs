@@ -6,14 +6,14 @@ use crate::output;
 use crate::output::row_format::DisplayFields;
 use crate::output::{DetailArgs, FormatArgs};
 use crate::render::user as render;
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, bail, ensure};
 use clap::{Args, Subcommand};
 use std::path::{Path, PathBuf};
 use weft_client::contexts::Bundle;
 use weft_client::{Client, Control, RequestError, contexts};
 use weft_pki::{CertificateChain, PrivateKey, RootCert, certificate_request};
 use weft_proto::name::PlainName;
-use weft_proto::object::{User, UserRole};
+use weft_proto::object::{Allowance, User, UserRole};
 use weft_proto::time::Timestamp;
 use weft_proto::{Name, wire};
 
@@ -50,6 +50,10 @@ pub(crate) struct CreateArgs {
     /// com.docker.stack.namespace=STACK or weft.stack=STACK
     #[arg(long, value_name = "STACK")]
     stack: Option<Name>,
+    /// Exceptions for the stack, separated by commas: no-image, port=443, port=8000-8099,
+    /// host=*.example.com, image=registry.example/team
+    #[arg(long, value_name = "LIST", value_delimiter = ',', requires = "stack")]
+    allow: Vec<Allowance>,
     /// Validity period of the user's certificates [default: 30d]
     #[arg(long, value_name = "DURATION", value_parser = weft_units::millis, default_value_t = 0, hide_default_value = true)]
     ttl: u64,
@@ -94,6 +98,10 @@ pub(crate) struct UpdateArgs {
     /// Restrict the user to this stack (empty to remove the restriction)
     #[arg(long, value_name = "STACK")]
     stack: Option<String>,
+    /// Replace the exceptions for the stack (empty to remove them), as in
+    /// no-image,port=443,host=*.example.com,image=registry.example/team
+    #[arg(long, value_name = "LIST", value_delimiter = ',')]
+    allow: Option<Vec<String>>,
     /// Validity period of the user's future certificates
     #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
     ttl: Option<u64>,
@@ -151,6 +159,7 @@ async fn create(context: &CliContext, args: CreateArgs) -> anyhow::Result<()> {
         name: args.name.to_string(),
         role: wire::UserRole::from(args.role).into(),
         stack: args.stack.map(|stack| stack.to_string()).unwrap_or_default(),
+        allow: args.allow.iter().map(ToString::to_string).collect(),
         ttl_ms: args.ttl,
         csr_der: certificate_request(&key)?,
         request_id: context.request_id(),
@@ -162,7 +171,20 @@ async fn create(context: &CliContext, args: CreateArgs) -> anyhow::Result<()> {
     };
     let created = client.retry(create).await?;
     let bundle = bundle(key, created.certificate.unwrap_or_default())?;
-    write_bundle(context, &args.name, &path, &bundle)
+    write_bundle(context, &args.name, &path, &bundle)?;
+    confirm_allowances(&request.allow, &created.user.unwrap_or_default())
+}
+
+/// An older manager ignores allowances, and reports success.
+fn confirm_allowances(requested: &[String], user: &wire::User) -> anyhow::Result<()> {
+    ensure!(
+        requested.is_empty() || !user.allow.is_empty(),
+        "this manager runs an older release, which ignored --allow: upgrade it, and run \"weft \
+         user update {} --allow {}\"",
+        user.name,
+        requested.join(",")
+    );
+    Ok(())
 }
 
 /// Replaces a user's key and writes the new bundle.
@@ -262,13 +284,16 @@ async fn inspect(context: &CliContext, args: &InspectArgs) -> anyhow::Result<()>
 }
 
 async fn update(context: &CliContext, args: UpdateArgs) -> anyhow::Result<()> {
-    if args.role.is_none() && args.stack.is_none() && args.ttl.is_none() {
-        bail!("nothing to update: specify --role, --stack or --ttl");
+    if args.role.is_none() && args.stack.is_none() && args.ttl.is_none() && args.allow.is_none() {
+        bail!("nothing to update: specify --role, --stack or --ttl, or --allow");
     }
+    let allow: Vec<String> =
+        args.allow.iter().flatten().filter(|one| !one.is_empty()).cloned().collect();
     let request = wire::UpdateUserRequest {
         target: args.target,
         role: args.role.map(|role| wire::UserRole::from(role).into()),
         stack: args.stack,
+        allow: args.allow.map(|_| wire::Words { words: allow.clone() }),
         ttl_ms: args.ttl,
         request_id: context.request_id(),
         ..wire::UpdateUserRequest::default()
@@ -279,6 +304,7 @@ async fn update(context: &CliContext, args: UpdateArgs) -> anyhow::Result<()> {
         async move { control.update_user(request).await }
     };
     let user = client.retry(update).await?.user.unwrap_or_default();
+    confirm_allowances(&allow, &user)?;
     output::text(&user.name)
 }
 

@@ -53,6 +53,8 @@ pub(crate) struct ClusterState {
     pub(crate) strict_data: bool,
     /// Settings for the certificates of HTTP routes.
     pub(crate) https: CertificateSettingsRow,
+    /// Users of a stack cannot reach the nodes, and operators cannot mount Weft's own state.
+    pub(crate) strict_access: bool,
     /// Validity period of node certificates.
     pub(crate) certificate_ttl: String,
     /// Networks that may read the metrics under strict access, besides the nodes.
@@ -203,6 +205,7 @@ pub(crate) fn info(
                 https: settings.certificates.unwrap_or_default().into(),
                 autolock: cluster.autolock,
                 strict_data: settings.strict_data,
+                strict_access: settings.strict_access,
                 certificate_ttl: time::span(Duration::from_millis(settings.certificate_ttl_ms)),
                 metrics_clients: settings.metrics_clients,
                 http: settings.http.unwrap_or_default().into(),
@@ -263,6 +266,7 @@ pub(crate) fn text(info: &ClusterInfo) -> String {
         let autolock = if cluster.autolock { "on" } else { "off" };
         rows.push(("Autolock", autolock.to_owned()));
         rows.push(("Strict data", if cluster.strict_data { "on" } else { "off" }.to_owned()));
+        rows.push(("Strict access", if cluster.strict_access { "on" } else { "off" }.to_owned()));
         rows.push(("Certificate lifetime", cluster.certificate_ttl.clone()));
         if !cluster.metrics_clients.is_empty() {
             rows.push(("Metrics clients", cluster.metrics_clients.join(", ")));

@@ -57,7 +57,7 @@ fn ends(expires: Timestamp, now: Timestamp) -> String {
 
 /// Formats all details of a user.
 pub(crate) fn inspect(user: &User) -> String {
-    table::pairs(&[
+    let mut rows = vec![
         ("ID", user.id.to_string()),
         ("Name", user.name.to_string()),
         ("Created", time::rfc3339(user.meta.created_at)),
@@ -66,7 +66,12 @@ pub(crate) fn inspect(user: &User) -> String {
         ("Certificate lifetime", time::span(user.certificate_ttl)),
         ("Newest certificate expires", time::rfc3339(user.expires)),
         ("Key (SHA-256)", user.key.to_string()),
-    ])
+    ];
+    if !user.allow.is_empty() {
+        let allowed: Vec<String> = user.allow.iter().map(ToString::to_string).collect();
+        rows.push(("Allowed", allowed.join(",")));
+    }
+    table::pairs(&rows)
 }
 
 /// Context in a list. The keys of its JSON are stable.
@@ -112,6 +117,7 @@ mod tests {
             key: KeyDigest::from_bytes([7; 32]),
             expires: Timestamp::from_millis(1_795_187_045_678),
             issuer: None,
+            allow: Default::default(),
         }
     }
 

@@ -6,6 +6,7 @@ mod revocation;
 mod target;
 
 use crate::access::{AgentLink, Frames, NoAccess, relay};
+use crate::admission;
 use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::error::ApiError;
 use crate::request_context::Scope;
@@ -73,6 +74,8 @@ impl ControlService {
             | AccessOperation::WriteFiles { .. } => {
                 let view = self.view().await?;
                 let (task, node) = find(&view, &target)?;
+                admission::check_access(&view, &Scope::current(), &task.spec)
+                    .map_err(ApiError::Refused)?;
                 let link = self.link(&view, &task, node).await?;
                 let record = AccessRecord::begin(self, &task, &order).await?;
                 let unlimited = CancellationToken::new();

@@ -57,7 +57,7 @@ async fn create_as(
         };
         let copied = registry_login::predecessor(state, &scope, None, &spec);
         let (copied, login) = (copied.as_deref(), login.as_ref());
-        registry_login::with_login(state, created, copied, login, &|| api.bits())
+        registry_login::with_login(state, &scope, created, copied, login, &|| api.bits())
     };
     let done = api.transact_idempotent(name.command(call), Consistency::Local, create).await?;
     let (decided, view) = done.parts();
@@ -126,7 +126,7 @@ pub(in crate::api) async fn update(
         kept_files = image_volumes::warnings(state, &updated.outcome);
         kept_files.extend(mount_changes::hidden_image_volumes(state, &updated.outcome));
         let old = state.service(updated.outcome.id).map(|old| &**old);
-        registry_login::with_login(state, updated, old, login.as_ref(), &|| api.bits())
+        registry_login::with_login(state, &scope, updated, old, login.as_ref(), &|| api.bits())
     };
     let (decided, view) = api.transact_idempotent(id, consistency, update).await?.parts();
     let service = match (decided, &view) {
@@ -202,6 +202,20 @@ pub(in crate::api) async fn resolve_image(
     let image = spec.task.and_then(|task| task.image);
     let digest = image.map(|image| image.digest).unwrap_or_default();
     Ok(Response::new(wire::ResolveServiceImageResponse { digest }))
+}
+
+/// Checks that the caller may write a spec, and changes nothing.
+pub(in crate::api) async fn check(
+    api: &ControlService,
+    request: Request<wire::CheckServiceRequest>,
+) -> RpcResult<wire::CheckServiceResponse> {
+    let wire::CheckServiceRequest { target, spec } = request.into_inner();
+    let mut spec = spec.ok_or(ApiError::Incomplete("service spec"))?;
+    let scope = Scope::current();
+    registry_login::take_sent(&mut spec, &scope)?;
+    let refusal = service::check(&*api.view().await?, &scope, &target, spec);
+    let refusal = refusal.map(|refusal| refusal.to_string()).unwrap_or_default();
+    Ok(Response::new(wire::CheckServiceResponse { refusal }))
 }
 
 /// Rolls a service back to the spec before its last update.

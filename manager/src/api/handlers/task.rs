@@ -39,7 +39,7 @@ pub(in crate::api) async fn list(
         wire::ListTasksResponse {
             tasks: tasks.iter().map(|task| (&**task).into()).collect(),
             waits: waits.into_iter().map(|(task, until)| task_wait(task, until)).collect(),
-            nodes: nodes.iter().map(|node| (&**node).into()).collect(),
+            nodes: nodes.iter().map(|node| task::shown_node(&scope, node)).collect(),
             shown,
         }
     });

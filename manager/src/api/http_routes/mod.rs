@@ -33,11 +33,6 @@ pub(super) enum RouteError {
     #[error("{0}")]
     Taken(String),
     #[error(
-        "the host {0} belongs to another service, outside of your stack: choose another host, or \
-         ask a user who is not limited to a stack to create this service"
-    )]
-    ForeignHost(String),
-    #[error(
         "the route {route} needs secret {secret}, which does not exist: create it first, with \"weft \
          secret create {secret} FILE\""
     )]
@@ -55,7 +50,7 @@ impl From<RouteError> for Status {
         let text = error.to_string();
         match error {
             RouteError::Labels(_) | RouteError::NoOrders(_) => Status::invalid_argument(text),
-            RouteError::Taken(_) | RouteError::ForeignHost(_) => Status::already_exists(text),
+            RouteError::Taken(_) => Status::already_exists(text),
             RouteError::NoSecret { .. } => Status::not_found(text),
         }
     }
@@ -87,7 +82,6 @@ pub(super) fn check(
     let is_new = |route: &&Route| served.is_none_or(|served| !served.contains(route));
     let routes: Vec<Route> = new.read().routes.iter().filter(is_new).cloned().collect();
     check_secrets(state, scope, spec, &routes)?;
-    check_hosts(state, scope, &routes)?;
     if let Some((conflict, text)) = conflict(state, scope, id, &routes)
         && conflict.fatal
     {
@@ -139,7 +133,8 @@ fn check_secrets(
         for name in named_secrets(route) {
             let found = find_secret(state, &spec.labels, name);
             let missing = match found {
-                None => route.dialect.is_strict(),
+                // Another stack could create it later.
+                None => route.dialect.is_strict() || scope.only().is_some(),
                 Some(secret) => !scope.has(&secret.spec.labels),
             };
             if missing {
@@ -151,19 +146,6 @@ fn check_secrets(
         }
     }
     Ok(())
-}
-
-/// Rejects hosts of services outside `scope`. Otherwise a longer path or a higher priority could
-/// capture their traffic, with the cookies and passwords that browsers send to that host.
-fn check_hosts(state: &State, scope: &Scope, routes: &[Route]) -> Result<(), RouteError> {
-    let theirs = state
-        .routed_services()
-        .filter(|(other, _)| !scope.has(&other.spec.labels))
-        .flat_map(|(_, routes)| &routes.read().routes);
-    match weft_routes::foreign_host(routes, theirs) {
-        Some(host) => Err(RouteError::ForeignHost(host)),
-        None => Ok(()),
-    }
 }
 
 /// Checks whether a route needs an ACME certificate while the cluster has no ACME account.

@@ -1,7 +1,7 @@
 //! Tests errors and warnings for the HTTP routes of services.
 
 use crate::api::tests::{Harness, harness, refused, spec};
-use crate::fixture::{node, secret, service};
+use crate::fixture::{node, secret, service, stack_user};
 use crate::request_context;
 use crate::request_context::{Grant, Origin, RequestContext};
 use tonic::{Code, Request, Status};
@@ -123,7 +123,8 @@ async fn labels_stored_by_an_earlier_release_are_accepted_again() {
 #[tokio::test]
 async fn stack_user_learns_nothing_about_other_stacks() {
     let theirs = stored(1, &[HOST, PORT]);
-    let harness = harness(vec![node(1).into(), theirs.into(), secret(1, 1).into()]);
+    let user = stack_user(1, "shop", &["no-image"]);
+    let harness = harness(vec![node(1).into(), theirs.into(), secret(1, 1).into(), user.into()]);
     let grant = Grant {
         user: UserId::from_entropy(1),
         version: 1,

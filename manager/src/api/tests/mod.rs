@@ -19,6 +19,7 @@ mod registry_login;
 mod secret_or_config;
 mod service;
 mod shared_routes;
+mod stack_users;
 mod stopped;
 mod task;
 mod token;

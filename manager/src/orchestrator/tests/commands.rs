@@ -33,8 +33,12 @@ impl World {
                 let new = orchestrator::updated(&self.state, &old, service.spec);
                 self.commit(vec![Change::update(new)]);
             }
-            "rollback" => match orchestrator::rolled_back(&self.state, &self.service(rest[0])) {
-                Ok(new) => self.commit(vec![Change::update(new)]),
+            "rollback" => match orchestrator::rollback_target(&self.service(rest[0])) {
+                Ok(spec) => {
+                    let old = self.service(rest[0]);
+                    let new = orchestrator::rolled_back(&self.state, &old, spec.into());
+                    self.commit(vec![Change::update(new)]);
+                }
                 Err(error) => self.log_line(&format!("refused: {error}")),
             },
             "stop" => {

@@ -25,6 +25,7 @@ const READS: &[&str] = &[
     "Control/ListVolumes",
     "Control/ListServices",
     "Control/ResolveServiceImage",
+    "Control/CheckService",
     "Control/ListTasks",
     "Control/ServiceLogs",
     "Control/Watch",

@@ -30,6 +30,10 @@ impl World {
             name: name.to_owned(),
             role: role.into(),
             stack: stack.to_owned(),
+            // The services of these tests have no image.
+            allow: Vec::from_iter(
+                (role == UserRole::Operator && !stack.is_empty()).then(|| "no-image".to_owned()),
+            ),
             csr_der: certificate_request(&key).unwrap(),
             ..wire::CreateUserRequest::default()
         };

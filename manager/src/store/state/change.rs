@@ -35,7 +35,7 @@ impl State {
             Item::Network(network) => self.networks.insert_mut(network.id, network),
             Item::Service(service) => self.put_service(service),
             Item::Task(task) => self.put_task(task),
-            Item::User(user) => self.users.insert_mut(user.id, user),
+            Item::User(user) => self.put_user(user),
             Item::JoinToken(token) => self.join_tokens.insert_mut(token.id, token),
             Item::SecretOrConfig(secret_or_config) => {
                 self.secrets_and_configs.insert_mut(secret_or_config.id, secret_or_config)
@@ -95,7 +95,7 @@ impl State {
                     self.index_image_port(task.service);
                 }
             }
-            Item::User(user) => _ = self.users.remove_mut(&user.id),
+            Item::User(user) => self.remove_user(user),
             Item::JoinToken(token) => _ = self.join_tokens.remove_mut(&token.id),
             Item::SecretOrConfig(secret_or_config) => {
                 _ = self.secrets_and_configs.remove_mut(&secret_or_config.id)

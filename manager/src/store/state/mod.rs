@@ -2,6 +2,7 @@
 //! versions.
 
 mod change;
+mod confined_stacks;
 mod data_sources;
 mod https_settings;
 mod image_ports;

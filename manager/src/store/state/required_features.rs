@@ -3,9 +3,10 @@
 
 use crate::store::state::State;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use weft_proto::Role;
 use weft_proto::name::PlainName;
-use weft_proto::object::{Feature, HttpSettings};
+use weft_proto::object::{Feature, HttpSettings, User, UserRole};
 use weft_proto::spec::{Constraint, NODE_IP, NetworkSpec, ServiceSpec, TaskSpec};
 use weft_routes::label_with_extended_units;
 
@@ -84,7 +85,14 @@ impl State {
                     // An older manager would treat them as user secrets and expose them.
                     || self.secrets_and_configs().any(|secret| secret.acme.is_some())
             }
-            Feature::StrictAccess => false,
+            // An older manager would drop these, and refuse nothing.
+            Feature::StrictAccess => {
+                let is_operator = |user: &Arc<User>| user.role == UserRole::Operator;
+                (self.strict_access() && self.users().any(is_operator))
+                    || self.cluster().is_some_and(|cluster| !cluster.former_stacks.is_empty())
+                    || self.users().any(|user| !user.allow.is_empty())
+                    || services().any(|spec| spec.task.has_confined_image())
+            }
             // A manager that drops this would start them.
             Feature::StoppedServices => self.services().any(|service| service.stopped),
             Feature::LabelUnits => {

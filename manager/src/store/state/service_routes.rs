@@ -204,12 +204,14 @@ impl State {
     /// Writes the cluster object, whose settings are part of the context of all routes.
     pub(super) fn put_cluster(&mut self, cluster: Arc<Cluster>) {
         let old = self.cluster.replace(Arc::clone(&cluster));
-        if old.is_none_or(|old| old.settings != cluster.settings) {
+        if old.is_none_or(|old| {
+            old.settings != cluster.settings || old.former_stacks != cluster.former_stacks
+        }) {
             self.index_all_routes();
         }
     }
 
-    fn index_all_routes(&mut self) {
+    pub(super) fn index_all_routes(&mut self) {
         for id in self.service_routes.clone().keys() {
             self.index_routes(*id);
         }

@@ -133,6 +133,8 @@ fn a_stack_user_deploys_their_stack(cluster: &Cluster) -> anyhow::Result<()> {
     cluster.first_manager().weft_ok(&[
         "user", "create", "carol", "--role", "operator", "--stack", "carol", "--out", &bundle,
     ])?;
+    // Only the nodes have the stand-in for the image.
+    cluster.first_manager().weft_ok(&["user", "update", "carol", "--allow", "image=*"])?;
     let weft = |args: &[&str]| {
         let mut command = Command::new(weft_binary()?);
         command

@@ -44,6 +44,10 @@ pub(crate) struct UpdateArgs {
     metrics_client_rm: Vec<IpNet>,
     #[command(flatten)]
     certificates: CertificateArgs,
+    /// Keep the users of a stack from the nodes' files, ports and images, and operators from
+    /// mounting Weft's own state (on in a new cluster)
+    #[arg(long, value_name = "true|false")]
+    strict_access: Option<bool>,
     #[command(flatten)]
     http: HttpArgs,
     #[command(flatten)]
@@ -142,9 +146,11 @@ fn change<T: Clone + PartialEq>(list: &mut Vec<T>, add: &[T], remove: &[T]) {
 
 /// Builds the request, or returns `None` if no option needs it. Autolock uses a separate RPC.
 fn request(args: &UpdateArgs) -> Option<wire::UpdateClusterRequest> {
-    let asked =
-        args.cert_ttl.is_some() || args.ingress_encrypted.is_some() || args.strict_data.is_some();
-    let asked = asked || args.metrics_client_add.len() + args.metrics_client_rm.len() > 0;
+    let asked = args.cert_ttl.is_some()
+        || args.ingress_encrypted.is_some()
+        || args.strict_data.is_some()
+        || args.strict_access.is_some()
+        || args.metrics_client_add.len() + args.metrics_client_rm.len() > 0;
     let texts = |networks: &[IpNet]| networks.iter().map(IpNet::to_string).collect();
     asked.then(|| wire::UpdateClusterRequest {
         metrics_clients_add: texts(&args.metrics_client_add),
@@ -153,6 +159,7 @@ fn request(args: &UpdateArgs) -> Option<wire::UpdateClusterRequest> {
         development: args.development,
         ingress_encrypted: args.ingress_encrypted,
         strict_data: args.strict_data,
+        strict_access: args.strict_access,
         ..wire::UpdateClusterRequest::default()
     })
 }
@@ -171,14 +178,18 @@ async fn update(
     Ok(())
 }
 
-/// Checks that the setting is on: an older manager ignores it, and reports success.
-async fn confirm_strict_data(client: &Client) -> anyhow::Result<()> {
+/// Checks that a setting is on: an older manager ignores it, and reports success.
+async fn confirm(
+    client: &Client,
+    flag: &str,
+    is_on: fn(wire::ClusterSettings) -> bool,
+) -> anyhow::Result<()> {
     let get = |mut control: Control| async move {
         control.get_cluster(wire::GetClusterRequest::default()).await
     };
     ensure!(
-        client.retry(get).await?.settings.is_some_and(|settings| settings.strict_data),
-        "this manager runs an older release, which does not support --strict-data: upgrade it first"
+        client.retry(get).await?.settings.is_some_and(is_on),
+        "this manager runs an older release, which does not support {flag}: upgrade it first"
     );
     Ok(())
 }
@@ -224,7 +235,10 @@ pub(super) async fn run(context: &CliContext, args: &UpdateArgs) -> anyhow::Resu
             update(context, &client, request).await?;
         }
         if args.strict_data == Some(true) {
-            confirm_strict_data(&client).await?;
+            confirm(&client, "--strict-data", |settings| settings.strict_data).await?;
+        }
+        if args.strict_access == Some(true) {
+            confirm(&client, "--strict-access", |settings| settings.strict_access).await?;
         }
         if args.http.is_given() {
             update_http(context, &client, &args.http).await?;

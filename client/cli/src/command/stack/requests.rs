@@ -29,6 +29,23 @@ impl Requests<'_> {
         Ok(())
     }
 
+    /// Asks whether the user may create a service, or update `old`. An older manager cannot tell.
+    pub(super) async fn check_service(
+        &self,
+        old: Option<&Service>,
+        spec: &wire::ServiceSpec,
+    ) -> anyhow::Result<()> {
+        let target = old.map(|old| old.id.to_string()).unwrap_or_default();
+        let request = wire::CheckServiceRequest { target, spec: Some(spec.clone()) };
+        match self.client.control().check_service(request).await.map_err(RequestError::from) {
+            Ok(response) if response.get_ref().refusal.is_empty() => Ok(()),
+            Ok(response) => Err(anyhow::Error::msg(response.into_inner().refusal)),
+            // Viewers may make dry runs, but not this call. Older managers deny unknown ones.
+            Err(error) if error.is_denied() || error.is_unimplemented() => Ok(()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
     pub(super) async fn create_file(&self, file: &File, data: &[u8]) -> anyhow::Result<()> {
         let request_id = self.context.request_id();
         let create = |mut control: Control| {

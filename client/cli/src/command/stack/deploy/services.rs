@@ -38,6 +38,7 @@ impl Deployment<'_> {
             let name = &service.spec.name;
             let follows_tag = self.follows_tag(&service.spec);
             let cannot_update = || format!("{}: cannot update {name}", service.place);
+            let cannot_create = || format!("{}: cannot create {name}", service.place);
             let unstarted = self.unstarted.contains_key(name);
             let change =
                 if unstarted { ServiceChange::Create } else { cluster.service(&service.spec) };
@@ -81,6 +82,8 @@ impl Deployment<'_> {
                     let keys = update.keys.iter().map(|key| format!("\n  {key}"));
                     let what = name.to_owned() + &keys.collect::<String>();
                     if !self.announce("update", "service", &what)? {
+                        let checked = self.requests.check_service(Some(old), &update.spec).await;
+                        checked.with_context(cannot_update)?;
                         continue;
                     }
                     let mut new = self
@@ -97,6 +100,8 @@ impl Deployment<'_> {
                 }
                 ServiceChange::Create => {
                     if !self.announce("create", "service", name)? {
+                        let checked = self.requests.check_service(None, &service.spec).await;
+                        checked.with_context(cannot_create)?;
                         continue;
                     }
                     self.await_dependencies(service, &mut rollout).await?;
@@ -104,7 +109,7 @@ impl Deployment<'_> {
                         Some(stopped) => self.requests.start_service(&stopped).await,
                         None => self.requests.create_service(&service.spec, false).await,
                     };
-                    created.with_context(|| format!("{}: cannot create {name}", service.place))?
+                    created.with_context(cannot_create)?
                 }
             };
             rollout.present.insert(service.name.clone(), created);

@@ -1,0 +1,153 @@
+//! Tests that the calls of the API pass the admission, for users of a stack and for operators.
+
+use crate::api::tests::{Harness, harness, refused};
+use crate::fixture::{TaskFixture, file, network, node, secret, service, stack_user, task};
+use crate::registry_logins;
+use crate::request_context::{self, Grant, Origin, RequestContext};
+use tonic::{Code, Request};
+use weft_proto::login::Credentials;
+use weft_proto::object::{Object, Service, User};
+use weft_proto::spec::{BindSource, Image, Mount, MountSource, NetworkRef, STACK_LABEL, TaskSpec};
+use weft_proto::wire;
+use weft_proto::wire::control_server::Control;
+
+/// A cluster with user 1 of stack `shop`, and operator 2 without a limit.
+fn cluster(mut objects: Vec<Object>) -> Harness {
+    let operator = User { stack: None, ..stack_user(2, "any", &[]) };
+    objects.extend([stack_user(1, "shop", &[]).into(), operator.into()]);
+    harness(objects)
+}
+
+async fn as_user<T>(harness: &Harness, n: u128, call: impl Future<Output = T>) -> T {
+    let grant = Grant::of(harness.fake.view().user(weft_proto::UserId::from_entropy(n)).unwrap());
+    let context = RequestContext::new("user".to_owned(), Origin::Socket, "/weft.v1.Control/Any");
+    request_context::serve(Some(context.granted(grant)), call).await
+}
+
+fn of_shop(n: u8, image: &str) -> Service {
+    let mut service = service(n, 1);
+    service.spec.labels.insert(STACK_LABEL.to_owned(), "shop".to_owned());
+    service.spec.task = TaskSpec::of_image(Image::of(image.parse().unwrap())).into();
+    service
+}
+
+#[tokio::test]
+async fn a_rollback_does_not_give_back_what_an_admin_took_away() {
+    type Give = fn(&mut TaskSpec);
+    let gifts: [(&str, Give); 2] = [
+        ("secret pw1", |task| task.files.push(file(&secret(1, 1), 1))),
+        ("network net1", |task| {
+            task.networks.push(NetworkRef { id: network(1).id, aliases: vec![], address: None });
+        }),
+    ];
+    for (what, give) in gifts {
+        let harness = cluster(vec![secret(1, 1).into(), network(1).into()]);
+        let mut given = of_shop(1, "nginx").spec;
+        give(&mut given.task);
+        let mut spec = harness.create((&given).into()).await.unwrap().spec.unwrap();
+        spec.replicated.as_mut().unwrap().replicas = 3;
+        as_user(&harness, 1, harness.update("svc1", 0, spec.clone())).await.unwrap();
+        spec.task.as_mut().unwrap().command = vec!["cat".to_owned()];
+        let changed = as_user(&harness, 1, harness.update("svc1", 0, spec)).await;
+        refused(changed, Code::PermissionDenied, &[what, "only scale"]);
+
+        harness.update("svc1", 0, (&of_shop(1, "nginx").spec).into()).await.unwrap();
+        let rollback = || {
+            let target = "svc1".to_owned();
+            let request = wire::RollbackServiceRequest { target, ..Default::default() };
+            harness.control.rollback_service(Request::new(request))
+        };
+        refused(as_user(&harness, 1, rollback()).await, Code::PermissionDenied, &[what]);
+        rollback().await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_dry_run_is_told_of_a_refusal_and_changes_nothing() {
+    let harness = cluster(vec![]);
+    let check = async |spec: &Service| {
+        let mut spec = wire::ServiceSpec::from(&spec.spec);
+        let planned =
+            wire::NetworkAttachment { network_id: "new".to_owned(), ..Default::default() };
+        spec.task.as_mut().unwrap().networks.push(planned);
+        let request = wire::CheckServiceRequest { target: String::new(), spec: Some(spec) };
+        let response = as_user(&harness, 1, harness.control.check_service(Request::new(request)));
+        response.await.unwrap().into_inner().refusal
+    };
+    let mut service = of_shop(1, "nginx");
+    assert_eq!(check(&service).await, "");
+    service.spec.task.options.privileged = true;
+    assert!(check(&service).await.contains("privileged mode"));
+    assert_eq!(harness.fake.view().services().count(), 0);
+}
+
+#[tokio::test]
+async fn the_user_of_a_stack_pulls_with_no_login_that_another_user_stored() {
+    let harness = cluster(vec![]);
+    let login = || Some(Credentials::basic("me", "secret").into());
+    let request = wire::LoginRegistryRequest {
+        registry: "r.test".to_owned(),
+        credentials: login(),
+        ..Default::default()
+    };
+    harness.control.login_registry(Request::new(request)).await.unwrap();
+    let mut spec = wire::ServiceSpec::from(&of_shop(1, "r.test/shop/app:1").spec);
+    spec.task.as_mut().unwrap().image.as_mut().unwrap().login = login();
+    let logins = |service: wire::Service| {
+        let service = Service::try_from(service).unwrap();
+        let image = service.spec.task.image.as_ref().unwrap();
+        registry_logins::secrets(&harness.fake.view(), service.id, image).len()
+    };
+    assert_eq!(logins(harness.create(spec).await.unwrap()), 2);
+    let theirs = (&of_shop(1, "r.test/blog/app:1").spec).into();
+    assert_eq!(logins(as_user(&harness, 1, harness.update("svc1", 0, theirs)).await.unwrap()), 0);
+}
+
+#[tokio::test]
+async fn only_admins_mount_the_state_and_the_sockets_of_weft() {
+    let harness = cluster(vec![]);
+    let binding = |n, path: &str| {
+        let mut spec = of_shop(n, "nginx").spec;
+        let source = MountSource::Bind(BindSource { path: path.to_owned(), ..Default::default() });
+        spec.task.mounts.push(Mount { target: "/w".to_owned(), read_only: true, source });
+        spec.labels.insert("x".to_owned(), "../var/lib".to_owned());
+        spec.task.env.push("X={{index .Service.Labels \"x\"}}".to_owned());
+        harness.create((&spec).into())
+    };
+    let paths =
+        "/ /var/lib /var/lib/weft/raft //run/./weft/ /var/run /var/run/weft/weft.sock /dev/sda";
+    for path in paths.split(' ').chain(["/srv/{{index .Service.Labels \"x\"}}"]) {
+        refused(as_user(&harness, 2, binding(1, path)).await, Code::PermissionDenied, &["admins"]);
+    }
+    as_user(&harness, 2, binding(1, "/var/lib/weft-backups")).await.unwrap();
+    binding(2, "/var/lib/weft").await.unwrap();
+
+    let volume = |key: &str, value: &str| {
+        let options = vec![wire::Label { key: key.to_owned(), value: value.to_owned() }];
+        let spec =
+            Some(wire::VolumeSpec { name: "data".to_owned(), options, ..Default::default() });
+        let request = wire::CreateVolumeRequest { spec, ..Default::default() };
+        as_user(&harness, 2, harness.control.create_volume(Request::new(request)))
+    };
+    for (key, value) in [("device", "var/lib/weft"), ("o", "ro,lowerdir=/srv:/run/weft")] {
+        refused(volume(key, value).await, Code::PermissionDenied, &["admins"]);
+    }
+    volume("device", ":/").await.unwrap();
+
+    let off = wire::UpdateClusterRequest { strict_access: Some(false), ..Default::default() };
+    harness.control.update_cluster(Request::new(off)).await.unwrap();
+    as_user(&harness, 2, binding(3, "/var/lib/weft")).await.unwrap();
+}
+
+#[tokio::test]
+async fn the_nodes_of_its_tasks_tell_a_stack_no_names_of_other_stacks() {
+    let (mut node, service) = (node(1), of_shop(1, "nginx"));
+    node.description.volumes.insert("blog_db".to_owned());
+    let task = task(1, &service).on(&node);
+    let harness = cluster(vec![node.into(), service.into(), task.into()]);
+    for (user, sees) in [(1, false), (2, true)] {
+        let list = harness.control.list_tasks(Request::new(wire::ListTasksRequest::default()));
+        let nodes = as_user(&harness, user, list).await.unwrap().into_inner().nodes;
+        assert_eq!((nodes.len(), format!("{nodes:?}").contains("blog_db")), (1, sees));
+    }
+}

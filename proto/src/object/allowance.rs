@@ -1,0 +1,136 @@
+//! Defines the exceptions that an admin can make for the users of a stack.
+
+use crate::login::LoginScope;
+use crate::name::DnsName;
+use crate::spec::ImageRef;
+use serde::Serialize;
+use std::fmt;
+use std::str::FromStr;
+
+/// Something that users who are limited to a stack may do only if an admin allows it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(into = "String")]
+pub enum Allowance {
+    /// Tasks without an image, which see the node's files.
+    NoImage,
+    /// Publishing the ports from the first to the last, in either mode.
+    Ports(u16, u16),
+    /// Routes for a host name, for those below `*.NAME`, or for all (`*`); in lowercase.
+    Host(String),
+    /// The images at and below a path, with the cluster's logins or from a node; `None`: all.
+    Images(Option<LoginScope>),
+}
+
+impl Allowance {
+    /// Checks whether it allows publishing a port.
+    pub fn covers_port(&self, port: u16) -> bool {
+        matches!(self, Self::Ports(first, last) if (*first..=*last).contains(&port))
+    }
+
+    /// Checks whether it allows a host name, or all names of a pattern such as `*.example.com`.
+    pub fn covers_host(&self, host: &str) -> bool {
+        let Self::Host(allowed) = self else {
+            return false;
+        };
+        allowed.strip_prefix('*').map_or(host == allowed, |suffix| host.ends_with(suffix))
+    }
+
+    /// Checks whether it allows an image.
+    pub fn covers_image(&self, image: &ImageRef) -> bool {
+        let Self::Images(allowed) = self else {
+            return false;
+        };
+        allowed.as_ref().is_none_or(|path| {
+            let repository = LoginScope::of_image(image);
+            let rest = repository.as_str().strip_prefix(path.as_str());
+            rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+        })
+    }
+}
+
+/// Error of parsing an [`Allowance`].
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "invalid allowance {0:?}: expected no-image, port=443, port=8000-8099, host=shop.example.com, \
+     host=*.example.com or image=registry.example/team"
+)]
+pub struct ParseAllowanceError(String);
+
+impl FromStr for Allowance {
+    type Err = ParseAllowanceError;
+
+    fn from_str(text: &str) -> Result<Self, ParseAllowanceError> {
+        let parsed = match text.split_once('=') {
+            None if text == "no-image" => Some(Self::NoImage),
+            Some(("port", range)) => ports(range),
+            Some(("host", pattern)) => {
+                let name = pattern.strip_prefix("*.").unwrap_or(pattern);
+                let valid = pattern == "*" || name.parse::<DnsName>().is_ok();
+                valid.then(|| Self::Host(pattern.to_ascii_lowercase()))
+            }
+            Some(("image", "*")) => Some(Self::Images(None)),
+            Some(("image", path)) => {
+                path.strip_suffix("/*").unwrap_or(path).parse().ok().map(Some).map(Self::Images)
+            }
+            Some(_) | None => None,
+        };
+        parsed.ok_or_else(|| ParseAllowanceError(text.chars().take(80).collect()))
+    }
+}
+
+fn ports(range: &str) -> Option<Allowance> {
+    let (first, last) = range.split_once('-').unwrap_or((range, range));
+    let (first, last) = (first.parse().ok()?, last.parse().ok()?);
+    (1..=last).contains(&first).then_some(Allowance::Ports(first, last))
+}
+
+impl fmt::Display for Allowance {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NoImage => f.write_str("no-image"),
+            Self::Ports(first, last) if first == last => write!(f, "port={first}"),
+            Self::Ports(first, last) => write!(f, "port={first}-{last}"),
+            Self::Host(pattern) => write!(f, "host={pattern}"),
+            Self::Images(None) => f.write_str("image=*"),
+            Self::Images(Some(path)) => write!(f, "image={path}"),
+        }
+    }
+}
+
+impl From<Allowance> for String {
+    fn from(allowance: Allowance) -> String {
+        allowance.to_string()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn allowance(text: &str) -> Allowance {
+        text.parse().unwrap()
+    }
+
+    #[test]
+    fn an_allowance_is_stored_as_it_is_written() {
+        let all = "no-image port=443 port=80-90 host=* host=*.a.test image=* image=r.test:5000/a";
+        for text in all.split(' ') {
+            assert_eq!(allowance(text).to_string(), text);
+        }
+        for text in ["", "image", "port=0", "port=9-8", "port=65536", "host=", "host=*a.test"] {
+            assert!(text.parse::<Allowance>().is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn an_allowance_does_not_cover_names_that_only_look_alike() {
+        let hosts = allowance("host=*.Shop.test");
+        assert!(hosts.covers_host("a.shop.test") && hosts.covers_host("*.a.shop.test"));
+        for other in ["myshop.test", "shop.test", "*.test", "*"] {
+            assert!(!hosts.covers_host(other), "{other}");
+        }
+        let images = allowance("image=r.test/team/*");
+        assert!(images.covers_image(&"r.test/team/app:1".parse().unwrap()));
+        assert!(!images.covers_image(&"r.test/team2/app:1".parse().unwrap()));
+    }
+}
