@@ -53,7 +53,8 @@ impl Folder {
 }
 
 #[test]
-fn systemd_gives_up_on_a_daemon_that_can_never_start() -> anyhow::Result<()> {
+fn systemd_keeps_restarting_a_daemon_that_exits_with_an_error_but_ends_a_loop_of_crashes()
+-> anyhow::Result<()> {
     let unit = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/weft.service");
     let unit = fs::read_to_string(unit)?;
     let number = |before: &str, after: &str| -> anyhow::Result<f64> {
@@ -64,11 +65,13 @@ fn systemd_gives_up_on_a_daemon_that_can_never_start() -> anyhow::Result<()> {
             .0
             .parse()?)
     };
-    let pause = number("RestartSec=", "ms")? / 1000.0 + number("|| sleep ", "'")?;
+    let after_crash = number("RestartSec=", "ms")? / 1000.0;
+    let after_error = after_crash + number("|| sleep ", "'")?;
     let attempts = number("StartLimitBurst=", "\n")?;
     // systemd resets its count after the interval. Each attempt also takes some time.
     let interval = 60.0 * number("StartLimitIntervalSec=", "min")?;
-    assert!(attempts * pause < interval / 2.0, "{attempts} attempts, {pause} s apart");
+    assert!(attempts * after_crash < interval / 2.0, "{attempts} attempts, {after_crash} s apart");
+    assert!(attempts * after_error > interval * 2.0, "{attempts} attempts, {after_error} s apart");
     Ok(())
 }
 
