@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
 
 mod guest;
+mod host_routes;
 mod ipv6;
 mod isolation;
 mod lifecycle;

@@ -40,16 +40,15 @@ async fn sync_routes(
 ) -> Result<(), NetlinkError> {
     let found = by_destination(netlink.routes(of).await?);
     let diff = diff(wanted, &found);
-    for key in diff.removed {
-        if let Some(route) = found.get(&key) {
-            netlink.delete_route(route).await?;
-        }
-    }
     let mut set: Vec<_> = diff.changed.into_iter().map(|(_, route)| route).collect();
     // Directly connected routes first: gateways of the others may be reached through them.
     set.sort_by_key(|route| route.gateway.is_some());
     for route in set {
         netlink.replace_route(&route).await?;
+    }
+    // Last, since an old route may cover the destinations of the new ones.
+    for route in diff.removed.iter().filter_map(|key| found.get(key)) {
+        netlink.delete_route(route).await?;
     }
     Ok(())
 }

@@ -169,22 +169,22 @@ fn to_http_router(rules: &mut Ruleset, mesh: &Mesh) -> Vec<Vec<Expr>> {
 }
 
 fn masquerades(mesh: &Mesh) -> Vec<Vec<Expr>> {
-    let (pool, slice) = (mesh.pool, mesh.slice.net());
+    let slice = mesh.slice.net();
     let loopback4 = Ipv4Net::new_assert(Ipv4Addr::LOCALHOST, 8);
     let loopback6 = Ipv6Net::new_assert(Ipv6Addr::LOCALHOST, 128);
-    let by_ipv4 = [loopback4, pool, slice].map(IpNet::V4);
-    let by_ipv6 = [loopback6, net_in_mesh(pool), net_in_mesh(slice)].map(IpNet::V6);
+    let by_ipv4 = [loopback4, slice].map(IpNet::V4);
+    let by_ipv6 = [loopback6, net_in_mesh(slice)].map(IpNet::V6);
     [masquerades_of(Field::Ip4Source, by_ipv4), masquerades_of(Field::Ip6Source, by_ipv6)].concat()
 }
 
-fn masquerades_of(source: Field, [loopback, pool, slice]: [IpNet; 3]) -> [Vec<Expr>; 3] {
+fn masquerades_of(source: Field, [loopback, slice]: [IpNet; 2]) -> [Vec<Expr>; 3] {
     let from = |net: IpNet| Expr::in_network(source, net.network(), net.prefix_len());
     [
         // Only loopback clients are masqueraded, since their address is meaningless elsewhere.
         vec![from(loopback), Expr::oifname(WEFT0), Expr::Masquerade],
         // A task that calls a published port of its own node: without masquerading the reply would
         // not return through this node.
-        vec![Expr::was_redirected(), Expr::oifname(WEFT0), from(pool), Expr::Masquerade],
+        vec![Expr::was_redirected(), Expr::oifname(WEFT0), from(slice), Expr::Masquerade],
         // Egress of tasks.
         vec![from(slice), Expr::oifname_not(WEFT0), Expr::Masquerade],
     ]

@@ -23,6 +23,8 @@ pub(super) struct Mesh {
     pub(super) pool: Ipv4Net,
     /// This node's slice.
     pub(super) slice: IngressSlice,
+    /// The slices of all nodes: the only part of the pool that the mesh takes from the host.
+    pub(super) slices: BTreeSet<Ipv4Net>,
     /// The other nodes.
     pub(super) peers: BTreeMap<NodeNumber, Peer>,
     /// Published ports and their backends.
@@ -100,9 +102,12 @@ impl Mesh {
                 .chain(ipv6.copied().map(IpAddr::V6))
                 .chain(ipv4.copied().map(IpAddr::V4))
         });
+        let slice_of = |peer: &PeerRecord| IngressSlice::of(pool, peer.number);
+        let slices: BTreeSet<_> =
+            desired.peers.values().filter_map(slice_of).map(IngressSlice::net).collect();
         // Ports are never published on mesh addresses, including this node's own.
         let in_mesh = |addr: &IpAddr| match addr {
-            IpAddr::V4(addr) => pool.contains(addr),
+            IpAddr::V4(addr) => slices.contains(&Ipv4Net::new_assert(*addr, 24).trunc()),
             IpAddr::V6(addr) => MESH.contains(addr),
         };
         let nodes = addresses.chain(own.iter().copied()).filter(|node| !in_mesh(node));
@@ -110,7 +115,6 @@ impl Mesh {
             IpAddr::V4(_) => None,
             IpAddr::V6(addr) => Some(addr),
         });
-        let slice_of = |peer: &PeerRecord| IngressSlice::of(pool, peer.number);
         let with_ipv6 = desired.peers.values().filter(|peer| peer.ipv6);
         // The cluster's own ports on every node: publishing them would cut the node off.
         let mut reserved = BTreeSet::from([
@@ -148,6 +152,7 @@ impl Mesh {
             reached_by_ipv6: global
                 .any(|addr| !addr.is_unicast_link_local() && !MESH.contains(addr)),
             vxlan_port: this.data_ports.vxlan,
+            slices,
         };
         let problems = mesh.add_tasks(desired, active);
         Ok((mesh, problems))
@@ -156,6 +161,11 @@ impl Mesh {
     /// Returns the mesh as it is without published ports.
     pub(super) fn without_ports(&self) -> Mesh {
         Mesh { ports: BTreeMap::new(), restricted: BTreeMap::new(), ..self.clone() }
+    }
+
+    /// Returns the fewest networks that cover exactly the slices of all nodes.
+    pub(super) fn routed(&self) -> Vec<Ipv4Net> {
+        Ipv4Net::aggregate(&self.slices.iter().copied().collect())
     }
 
     /// Returns true if this node's mesh is dual-stack.
@@ -353,6 +363,22 @@ mod tests {
         let theirs = ["198.51.100.1", "198.51.100.2", "198.51.100.3"];
         assert_eq!(nodes[..3], ["192.0.2.1", "192.0.2.2", "192.0.2.3"]);
         assert_eq!(nodes[3..], theirs);
+    }
+
+    #[test]
+    fn the_host_routes_only_the_slices_of_nodes_and_needs_few_routes_for_them() {
+        let routed = |numbers: &[u16]| -> Vec<String> {
+            let routed = mesh(&desired(numbers), &[]).unwrap().routed();
+            routed.iter().map(ToString::to_string).collect()
+        };
+        assert_eq!(routed(&[1, 2, 3, 7]), ["10.255.1.0/24", "10.255.2.0/23", "10.255.7.0/24"]);
+        assert_eq!(routed(&(1..=255).collect::<Vec<_>>()).len(), 8);
+    }
+
+    #[test]
+    fn an_address_in_an_unused_part_of_the_pool_is_protected_like_any_other() {
+        let mesh = mesh(&desired(&[1]), &["10.255.77.1"]).unwrap();
+        assert!(mesh.nodes.contains(&IpAddr::from([10, 255, 77, 1])));
     }
 
     #[test]

@@ -166,7 +166,8 @@ fn egress(rules: &mut Ruleset, mesh: &Mesh) {
         ],
     );
     let to_nodes = NODES.map(|(name, to, _)| Expr::in_set([to], name));
-    let pools = [IpNet::V4(mesh.pool), IpNet::V6(MESH)];
+    // Packets for the slices of other nodes do not get here: they are not routed to the host.
+    let pools = [IpNet::V4(mesh.slice.net()), IpNet::V6(MESH)];
     let to_mesh = NODES
         .iter()
         .zip(pools)

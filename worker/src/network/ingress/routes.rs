@@ -21,17 +21,15 @@ pub(super) fn by_destination(routes: impl IntoIterator<Item = Route>) -> Routes 
     routes.into_iter().map(|route| ((route.table, route.destination), route)).collect()
 }
 
-/// Returns the host's routes: the whole pool is behind the ingress namespace.
+/// Returns the host's routes: the slices of the nodes are behind the ingress namespace. The rest of
+/// the pool is left to the machine.
 pub(super) fn host_routes(mesh: &Mesh, weft0: LinkIndex) -> Routes {
-    let router = IpAddr::V4(mesh.slice.router());
+    let (router, host) = (IpAddr::V4(mesh.slice.router()), IpAddr::V4(mesh.slice.host()));
     let to = |net: IpNet| Route { link: Some(weft0), ..Route::to(net) };
-    let mut routes = dual_stack(
-        mesh,
-        [
-            to(IpNet::from(router)),
-            to(IpNet::V4(mesh.pool)).via(router).source(IpAddr::V4(mesh.slice.host())),
-        ],
-    );
+    // With the default metric it would replace a route of the machine to the same network.
+    let to_slices = |net| to(IpNet::V4(net)).via(router).source(host).metric(LOW_PRIORITY_METRIC);
+    let slices = mesh.routed().into_iter().map(to_slices);
+    let mut routes = dual_stack(mesh, slices.chain([to(IpNet::from(router))]));
     if mesh.has_ipv6() {
         // Replies to clients on ::1 arrive through weft0, and the kernel looks for a loopback
         // address on that link alone.
