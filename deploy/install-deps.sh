@@ -50,6 +50,7 @@ nghttpd       nghttp2-server
 nghttp        nghttp2-client
 pebble        pebble
 knotd         knot
+ufw           ufw
 /usr/lib/python3/dist-packages/h2 python3-h2
 /usr/lib/python3/dist-packages/grpc python3-grpcio
 /usr/lib/python3/dist-packages/websockets python3-websockets
@@ -124,6 +125,7 @@ Run it as root, or: apt-get install $missing"
             knot) systemctl disable -q knot ;;
             unbound) systemctl disable -q unbound ;;
             docker.io) systemctl disable -q docker.service docker.socket containerd ;;
+            ufw) systemctl disable -q ufw ;;
             postgresql) systemctl disable -q postgresql ;;
             podman) systemctl disable -q podman.socket podman.service podman-restart podman-auto-update.timer ;;
             docker-registry) systemctl disable -q docker-registry ;;

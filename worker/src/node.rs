@@ -8,7 +8,7 @@ use crate::http_router;
 use crate::network::dataplane::{DataPlane, DataPlaneConfig};
 use crate::network::dns::NamesOfTasks;
 use crate::network::ingress::{Ingress, IngressConfig};
-use crate::network::{dataplane, dns_standby, ingress};
+use crate::network::{dataplane, dns_standby, firewall, ingress};
 use crate::run::{RunError, WorkerConfig, clear, run};
 use async_recursion::async_recursion as boxed;
 use std::path::Path;
@@ -82,13 +82,14 @@ pub async fn run_node(
 ) -> Result<(), RunError> {
     let end = shutdown.child_token();
     let standby = dns_standby::keep(plane.dns_standby, plane.names, end.clone());
+    let firewall = firewall::keep_mesh_open(config.rules_missing.clone(), end.clone());
     let worker = async {
         let router = Some(plane.http_router);
         let outcome = run(config, runtime, plane.kernel, router, shutdown).await;
         end.cancel();
         outcome
     };
-    tokio::join!(worker, standby).0
+    tokio::join!(worker, standby, firewall).0
 }
 
 /// Removes a worker's tasks, networks and saved assignments as [`clear`] does.
@@ -101,5 +102,6 @@ pub async fn clear_node(
     let mut problems = http_router::clear(plane.http_router.clone()).await;
     problems.extend(dns_standby::clear(&plane.dns_standby.dir).await);
     problems.extend(clear(state_dir, runtime, &mut plane.kernel).await);
+    problems.extend(firewall::remove_mesh_rules().await);
     problems
 }

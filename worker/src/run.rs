@@ -77,6 +77,8 @@ pub struct WorkerConfig {
     pub local_key: Option<LocalKey>,
     /// Number of repairs of network configuration that other programs deleted.
     pub repairs: watch::Receiver<u64>,
+    /// Receives whether firewall rules that published ports need are missing.
+    pub rules_missing: watch::Sender<bool>,
     /// True when the MTU between nodes is too small for IPv6 on overlay networks.
     pub ipv4_only: watch::Receiver<bool>,
     /// Whether this node runs container images.
@@ -255,7 +257,11 @@ fn serve_health(
     let page = MetricsPage::new(config.metrics.clone());
     let page = health::Metrics { page, desired: desired.clone() };
     for (addr, metrics) in health::listeners(config.health_addr, config.metrics_addr) {
-        let health = Health { applied: applied.clone(), membership: config.membership.subscribe() };
+        let health = Health {
+            applied: applied.clone(),
+            membership: config.membership.subscribe(),
+            rules_missing: config.rules_missing.subscribe(),
+        };
         let page = metrics.then(|| page.clone());
         let served = health::serve(addr, health, page, end.clone());
         spawn(components, "health server", served);

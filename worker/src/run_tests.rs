@@ -56,6 +56,7 @@ fn config(dir: &Path, root: &Root, managers: Vec<SocketAddr>) -> WorkerConfig {
         metrics: Registry::default(),
         peers: watch::channel(PeerHealth::new()).1,
         repairs: watch::channel(0).1,
+        rules_missing: watch::Sender::default(),
         ipv4_only: watch::channel(false).1,
         containers: watch::channel(ImageSupport::default()).1,
         images: ImageLink::default(),

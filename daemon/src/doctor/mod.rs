@@ -8,6 +8,7 @@ mod certificate;
 mod daemon;
 mod disk;
 mod firewall;
+mod ingress_pool;
 mod kernel;
 mod managers;
 mod path_mtu;
@@ -21,9 +22,11 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use weft_client::{Client, Unreachable};
-use weft_proto::finding::Findings;
+use weft_proto::error_chain::error_chain;
+use weft_proto::finding::{Finding, Findings};
 use weft_proto::time::Timestamp;
 use weft_proto::{defaults, wire};
+use weft_worker::network::host_network::HostNetwork;
 
 /// Facts about a node that all checks start from.
 #[derive(Debug)]
@@ -98,12 +101,37 @@ pub(crate) async fn run_checks(facts: &NodeFacts) -> Findings {
         others.remove(&file.data_addr);
         found.extend(path_mtu::evaluate(&path_mtu::observe(file.data_addr, &others).await));
     }
-    found.push(firewall::evaluate(&firewall::observe()));
+    found.extend(check_host_network(info, file.as_ref()).await);
     // The daemon monitors the engine and reports its status. Older daemons do not.
     let containers = info.and_then(|info| info.containers.clone());
     found.extend(containers.and_then(|found| found.try_into().ok()));
     found.extend(weft_worker::http_router::finding(&paths.run_dir));
     Findings(found)
+}
+
+/// Checks the machine's firewall and routes against what the node needs.
+async fn check_host_network(
+    info: Option<&wire::InfoResponse>,
+    file: Option<&NodeFile>,
+) -> Vec<Finding> {
+    let host = match HostNetwork::read().await {
+        Ok(host) => host,
+        Err(error) => {
+            let says = format!("cannot read the routes: {}", error_chain(&error));
+            return vec![Finding::warning("firewall", says, "")];
+        }
+    };
+    let network = info.and_then(|info| info.network.as_ref());
+    // A machine without a cluster may become a manager.
+    let control_port = file.map_or(Some(defaults::CONTROL_PORT), |file| {
+        file.raft_id.map(|_| file.advertise_addr.port())
+    });
+    let managers = info.map(|info| addresses(&info.manager_addrs)).unwrap_or_default();
+    let managers = managers.iter().map(SocketAddr::ip).collect();
+    let needs = firewall::Needs::of(control_port, managers, ports::data(info), network);
+    let mut found = firewall::check(&host, &needs).await;
+    found.extend(network.and_then(|network| ingress_pool::evaluate(&host, network)));
+    found
 }
 
 async fn info(client: &Client) -> Result<wire::InfoResponse, String> {

@@ -88,6 +88,7 @@ impl NodeHandle {
             role: wire::NodeRole::from(identity.role).into(),
             again: true,
             waits: false,
+            warnings: Vec::new(),
         })
     }
 

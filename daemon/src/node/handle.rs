@@ -7,7 +7,9 @@ use crate::node::agent_key::AgentKey;
 use crate::node::autolock::LockedNode;
 use crate::node::join::PendingJoin;
 use crate::node::node_file::NodeFile;
+use crate::node::node_network::node_network;
 use crate::node::paths::remove_dir;
+use crate::node::update_addr::missing_address;
 use crate::node::worker::Worker;
 use crate::node::{DaemonConfig, force_new_cluster};
 use crate::router_metrics::RouterMetrics;
@@ -249,14 +251,8 @@ impl NodeHandle {
                 file.store(&self.config.paths.node_file())?;
             }
         }
-        if let Err(why) = AdvertiseAddr::parse_own(&file.advertise_addr.to_string()) {
-            let note = format!(
-                "this node advertises {}, but {why:#}: set its new address with \"weft cluster \
-                 update-addr --advertise-addr ADDR\"",
-                file.advertise_addr
-            );
+        if let Some(note) = missing_address(file) {
             tracing::warn!(note);
-            self.note(note);
         }
         Ok(())
     }
@@ -326,6 +322,9 @@ impl NodeHandle {
             info.state = "none".to_owned();
             return info;
         };
+        if info.note.is_empty() {
+            info.note = missing_address(&running.file).unwrap_or_default();
+        }
         if let Some(expired) = self.expired_note(running) {
             info.note = expired;
         }
@@ -337,7 +336,10 @@ impl NodeHandle {
         info.cluster_id = running.identity.cluster.to_string();
         info.manager_addrs = running.worker.managers().iter().map(ToString::to_string).collect();
         info.containers = running.worker.container_finding().map(|found| (&found).into());
-        info.data_ports = running.worker.data_ports().map(Into::into);
+        if let Some(desired) = running.worker.assignments() {
+            info.data_ports = desired.peers.values().next().map(|peer| peer.data_ports.into());
+            info.network = node_network(&desired, running.identity.node, self.config.health_addr);
+        }
         if let Some(leader) = running.manager.as_ref().and_then(Manager::leader) {
             info.leader_node_id = leader.node_id.to_string();
         }

@@ -2,6 +2,7 @@
 
 use crate::node::advertise_addr::AdvertiseAddr;
 use crate::node::handle::NodeHandle;
+use crate::node::ingress_pool;
 use crate::node::node_file::NodeFile;
 use anyhow::{Context, bail};
 use ipnet::IpNet;
@@ -10,6 +11,7 @@ use weft_manager::ca::{BootstrapParams, bootstrap};
 use weft_pki::{LiveCredentials, UnlockKey};
 use weft_proto::object::ClusterSettings;
 use weft_proto::{defaults, wire};
+use weft_worker::network::host_network::HostNetwork;
 
 impl NodeHandle {
     /// Creates a cluster with this node as its only manager.
@@ -27,7 +29,13 @@ impl NodeHandle {
             given => AdvertiseAddr::parse_own(given)?,
         };
         let data_addr = data_addr(&request.data_path_addr, advertise)?;
-        let settings = settings(&request)?;
+        let host = HostNetwork::read().await.context("cannot read the routes of this machine")?;
+        let mut settings = settings(&request)?;
+        if request.ingress_pool.is_empty() {
+            settings.ingress_pool = ingress_pool::choose(&host, &settings.address_pools)?;
+        }
+        let given = !request.ingress_pool.is_empty();
+        let warnings = ingress_pool::check_created(&host, settings.ingress_pool, given);
         self.config
             .paths
             .forget(&self.vault)
@@ -75,6 +83,7 @@ impl NodeHandle {
             worker_token: founding.worker_token.expose().to_owned(),
             addr: advertise.0.to_string(),
             unlock_key: unlock_key.map_or_else(String::new, |key| key.reveal().as_str().to_owned()),
+            warnings: warnings.into_iter().collect(),
             ..wire::InitResponse::default()
         })
     }

@@ -2,6 +2,7 @@
 
 use crate::node::advertise_addr::AdvertiseAddr;
 use crate::node::handle::NodeHandle;
+use crate::node::ingress_pool;
 use crate::node::init::data_addr;
 use crate::node::node_file::NodeFile;
 use anyhow::{Context, anyhow, bail};
@@ -125,6 +126,7 @@ impl NodeHandle {
             role: wire::NodeRole::from(identity.role).into(),
             waits: false,
             again: false,
+            warnings: ingress_pool::check_joined(&issued.ingress_pool).await,
         })
     }
 
@@ -140,6 +142,7 @@ impl NodeHandle {
             role: wire::NodeRole::from(pending.role).into(),
             waits: true,
             again: false,
+            warnings: Vec::new(),
         };
         *self.pending_join.lock().await = Some(pending);
         response

@@ -22,6 +22,17 @@ impl NodeFile {
     }
 }
 
+/// Describes the problem if the machine lacks the advertised address right now. That of a VPN may
+/// appear after the daemon has started.
+pub(super) fn missing_address(file: &NodeFile) -> Option<String> {
+    let why = AdvertiseAddr::parse_own(&file.advertise_addr.to_string()).err()?;
+    Some(format!(
+        "this node advertises {}, but {why:#}: set its new address with \"weft cluster \
+         update-addr --advertise-addr ADDR\"",
+        file.advertise_addr
+    ))
+}
+
 impl NodeHandle {
     /// Restarts this node's manager and worker with other addresses. Its tasks keep running.
     pub(super) async fn update_address(

@@ -12,14 +12,15 @@ use tokio_util::sync::CancellationToken;
 use weft_kernel::netns::Netns;
 use weft_pki::{LiveCredentials, NodeIdentity};
 use weft_proto::finding::Finding;
-use weft_proto::object::{DataPorts, NodeDescription};
+use weft_proto::object::NodeDescription;
 use weft_proto::time::{Clock, SystemClock};
 use weft_runtime::engine::{
-    DiskSpace, EngineChoice, EngineConfig, EngineRuntime, IPTABLES, ImageLink, ImageSupport,
+    DiskSpace, EngineChoice, EngineConfig, EngineRuntime, ImageLink, ImageSupport,
 };
 use weft_runtime::{ProcessRuntime, ProcessRuntimeConfig, Runtime, Runtimes};
 use weft_worker::db::Db;
 use weft_worker::describe::describe;
+use weft_worker::desired::Desired;
 use weft_worker::keys::own_key;
 use weft_worker::network::dataplane::{CHECK_EVERY, DataPlaneConfig};
 use weft_worker::network::dns::NodeResolvers;
@@ -150,6 +151,7 @@ impl NodeHandle {
             keystore: self.keystore.clone(),
             local_key,
             repairs: repairs.subscribe(),
+            rules_missing: watch::Sender::default(),
             ipv4_only: ipv4_only.subscribe(),
             containers: support(engine.as_ref()),
             images: engine.as_ref().map_or_else(ImageLink::default, |engine| engine.image_link()),
@@ -200,7 +202,6 @@ impl NodeHandle {
             images: paths.state_dir.join("pulled-images.json"),
             image_limits: self.config.image_limits,
             registries: image_registry::config(),
-            iptables: IPTABLES,
             disk_space: DiskSpace::of,
             node: identity.node.to_string(),
             // If the binary was replaced while running, the new one is at the same path.
@@ -225,10 +226,9 @@ impl Worker {
         self.engine.as_ref().map(|engine| engine.finding())
     }
 
-    /// Ports for data path traffic in the cluster, once known.
-    pub(crate) fn data_ports(&self) -> Option<DataPorts> {
-        let saved = self.db.load().ok().flatten()?;
-        saved.peers.values().next().map(|peer| peer.data_ports)
+    /// The last assignments that were saved, if any.
+    pub(crate) fn assignments(&self) -> Option<Desired> {
+        self.db.load().ok().flatten()
     }
 
     /// Waits until the worker fails, and returns the reason.

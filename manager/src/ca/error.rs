@@ -44,7 +44,7 @@ pub enum AddressError {
     /// The address is in the ingress pool.
     #[error(
         "address {addr} is in the ingress pool {pool}: tasks could not reach this node; use \
-         another address, or another --ingress-pool when creating the cluster"
+         another address, or another --ingress-addr-pool when creating the cluster"
     )]
     InIngress {
         /// The node's address.

@@ -290,6 +290,10 @@ fn response(outcome: Outcome, view: Option<&State>) -> wire::IssueResponse {
         waits,
         unlock_key: given.0,
         certificates: given.1,
+        ingress_pool: view
+            .and_then(State::cluster)
+            .map(|cluster| cluster.settings.ingress_pool.to_string())
+            .unwrap_or_default(),
     }
 }
 

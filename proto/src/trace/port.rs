@@ -23,9 +23,9 @@ pub struct PortTrace {
     pub applied: u64,
     /// The load balancing rules of the port are complete.
     pub intact: bool,
-    /// Backends that get new connections.
+    /// Backends that get new connections. For a port of HTTP routes: where the router listens.
     pub to: Vec<SocketAddr>,
-    /// Firewall table of another program that drops forwarded packets.
+    /// Chain of another program's firewall that drops packets for the port.
     pub dropped_by: Option<String>,
     /// Network paths to the tasks behind the port.
     pub ways: Vec<NetworkPath>,

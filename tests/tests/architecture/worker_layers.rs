@@ -34,6 +34,8 @@ pub(crate) const WORKER: &[Layer] = &[
         NO_CLUSTER_OR_RUNTIME,
     ),
     layer("network::drift", &["network::rules"], NO_CLUSTER_OR_RUNTIME),
+    layer("network::firewall", &["network::host_network"], NO_CLUSTER_OR_RUNTIME),
+    layer("network::host_network", &[], NO_CLUSTER_OR_RUNTIME),
     layer("network::peers", &["desired"], NO_CLUSTER_OR_RUNTIME),
     // Its process runs alongside the task supervisors, so it needs the runtime.
     layer("network::encryption", &["desired", "keys", "network", "network::rules"], NO_CLUSTER),
@@ -68,6 +70,8 @@ pub(crate) const WORKER: &[Layer] = &[
             "network",
             "network::dns",
             "network::encryption",
+            "network::firewall",
+            "network::host_network",
             "network::ingress",
         ],
         NO_CLUSTER,

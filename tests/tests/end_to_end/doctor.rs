@@ -69,12 +69,12 @@ fn injected_faults_are_found_and_a_healthy_cluster_has_no_problem() -> anyhow::R
     }
     wait_for_grade(&cluster, manager, "quorum", "ok", "3/3 managers reachable")?;
 
-    // Rules like Docker's.
-    let rules = "add table ip filter; \
-                 add chain ip filter FORWARD { type filter hook forward priority 0; policy drop; }";
+    // Handwritten rules, which the daemon does not change.
+    let rules = "add table inet filter; \
+                 add chain inet filter forward { type filter hook forward priority 0; policy drop; }";
     worker.sh(&["nft", rules])?;
-    wait_for_grade(&cluster, worker, "firewall", "problem", "chain FORWARD of table ip filter")?;
-    worker.sh(&["nft", "delete table ip filter"])?;
+    wait_for_grade(&cluster, worker, "firewall", "problem", "chain forward of table inet filter")?;
+    worker.sh(&["nft", "delete table inet filter"])?;
     wait_for_grade(&cluster, worker, "firewall", "ok", "")?;
 
     // A path MTU black hole, like a tunnel whose routers send no ICMP errors.

@@ -216,12 +216,12 @@ fn each_fault_on_the_path_to_a_published_port_is_reported_at_the_hop_that_it_bre
     broken("n1:8100", "port", "does not listen on port 81")?;
     broken("n1:9100/udp", "port", "does not listen on port 91")?;
 
-    // A firewall like Docker's on the node that the client connects to.
-    let drop = "add table ip filter; \
-                add chain ip filter FORWARD { type filter hook forward priority 0; policy drop; }";
+    // A handwritten firewall on the node that the client connects to.
+    let drop = "add table inet filter; \
+                add chain inet filter forward { type filter hook forward priority 0; policy drop; }";
     manager.sh(&["nft", drop])?;
-    broken("n1:8000", "firewall", "chain FORWARD of table ip filter")?;
-    manager.sh(&["nft", "delete table ip filter"])?;
+    broken("n1:8000", "firewall", "chain forward of table inet filter")?;
+    manager.sh(&["nft", "delete table inet filter"])?;
 
     // The daemon's devices, on the node that the client connects to and on the task's node.
     let far = cluster.node("n2")?;

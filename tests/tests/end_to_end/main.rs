@@ -21,6 +21,7 @@ mod encryption_at_rest;
 mod exec;
 mod explain;
 mod faults;
+mod firewalls;
 mod floods;
 mod guests;
 mod http_certificates;

@@ -29,6 +29,8 @@ pub struct Health {
     pub applied: watch::Receiver<u64>,
     /// The node's membership, as managers report it.
     pub membership: watch::Receiver<Membership>,
+    /// True while firewall rules that published ports need are missing.
+    pub rules_missing: watch::Receiver<bool>,
 }
 
 /// Returns the addresses to listen on, and whether each serves metrics. Metrics share the health
@@ -50,6 +52,9 @@ pub enum NotReady {
     /// The data plane is not programmed yet.
     #[error("its networks are not programmed yet")]
     Starting,
+    /// Another program has removed firewall rules.
+    #[error("firewall rules that it needs are missing")]
+    RulesMissing,
     /// A user has drained the node.
     #[error("it is drained")]
     Drained,
@@ -71,6 +76,9 @@ impl Health {
         }
         if *self.applied.borrow() == 0 {
             return Err(NotReady::Starting);
+        }
+        if *self.rules_missing.borrow() {
+            return Err(NotReady::RulesMissing);
         }
         Ok(())
     }

@@ -16,7 +16,11 @@ fn member(drained: bool) -> Membership {
 }
 
 fn health(applied: u64, membership: Membership) -> Health {
-    Health { applied: watch::channel(applied).1, membership: watch::channel(membership).1 }
+    Health {
+        applied: watch::channel(applied).1,
+        membership: watch::channel(membership).1,
+        rules_missing: watch::channel(false).1,
+    }
 }
 
 async fn get(path: &str, pages: &Pages) -> (StatusCode, String) {
@@ -43,6 +47,12 @@ fn a_node_is_ready_when_its_networks_are_programmed_and_it_is_not_drained() {
     assert_eq!(ready(7, member(true)), Err(NotReady::Drained));
     let removed = Membership::Removed("gone".to_owned());
     assert_eq!(ready(7, removed), Err(NotReady::Removed));
+}
+
+#[test]
+fn a_node_is_not_ready_while_its_firewall_rules_are_missing() {
+    let health = Health { rules_missing: watch::channel(true).1, ..health(7, member(false)) };
+    assert_eq!(health.ready(), Err(NotReady::RulesMissing));
 }
 
 #[tokio::test]

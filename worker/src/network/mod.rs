@@ -15,10 +15,12 @@
 //! - [`dns_standby`]: the process that serves them while the daemon is down.
 //! - [`peers`]: probes other nodes, and ejects unresponsive ones from load balancing.
 //! - [`drift`]: detects configuration that other programs deleted, and triggers its repair.
+//! - [`firewall`]: reads the firewalls of other programs, and lets the routing mesh through them.
 //!
 //! Shared building blocks:
 //!
 //! - [`rules`]: synchronizes nftables tables, and assigns load balancing slots.
+//! - [`host_network`]: reads the machine's own addresses and routes.
 //! - [`diff`]: computes the difference between installed and desired entries.
 
 pub mod dataplane;
@@ -30,8 +32,10 @@ pub mod drift;
 pub mod encryption;
 mod error;
 mod etc_files;
+pub mod firewall;
 #[cfg(test)]
 pub(crate) mod fixture;
+pub mod host_network;
 pub mod ingress;
 mod mac;
 mod netns_paths;

@@ -6,6 +6,7 @@
 //! have the same origin as the real one, and only to tasks.
 
 mod connect;
+mod firewall;
 mod port;
 mod resolve;
 mod targets;

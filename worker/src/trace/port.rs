@@ -1,6 +1,7 @@
 //! Traces connections from outside to a published port: where this node sends them, and the path to
 //! each task behind the port.
 
+use super::firewall::trace_firewall;
 use super::targets::Location;
 use super::{CONCURRENT_TARGETS, KernelTracer, connect};
 use crate::agent::NodeSnapshot;
@@ -50,13 +51,16 @@ impl KernelTracer {
             Ok(lead) => {
                 trace.intact = lead.intact;
                 trace.to = lead.backends.into_iter().map(SocketAddr::V4).collect();
-                trace.dropped_by = lead.dropped_by;
             }
             Err(error) => {
                 warn!(error = error_chain(&error), "cannot read the backends of published ports")
             }
         }
         let port_targets = port_targets(&known.desired, self.me, order);
+        if order.called {
+            let target = port_targets.first().map(|task| task.to);
+            trace_firewall(&mut trace, &known.desired, order, target).await;
+        }
         let peers = self.peers(port_targets.iter().map(|task| &task.location)).await;
         let ways = port_targets
             .into_iter()

@@ -192,7 +192,7 @@ async fn addresses_that_no_node_can_have_are_refused() {
         refused(issue("192.0.2.2", advertise).await, bad, &["--advertise-addr"]);
     }
     refused(issue("10.0.1.9", good).await, bad, &["network net1"]);
-    refused(issue("10.255.1.9", good).await, bad, &["ingress pool"]);
+    refused(issue("10.255.1.9", good).await, bad, &["ingress pool", "--ingress-addr-pool"]);
     assert!(issue("127.0.0.2", "127.0.0.2:2377").await.is_ok());
 }
 

@@ -21,37 +21,7 @@ pub struct ForwardChain {
     pub policy: Policy,
 }
 
-/// The table of firewalld, which drops with rules instead of a chain policy.
-const FIREWALLD: &str = "firewalld";
-
-impl ForwardChain {
-    /// Returns true if packets that match no rule are dropped.
-    #[must_use]
-    pub fn drops_by_default(&self) -> bool {
-        self.policy == Policy::Drop || self.table.name == FIREWALLD
-    }
-}
-
 impl Nft {
-    /// Returns a chain of another program that drops packets forwarded through `link`: one that
-    /// drops by default and whose table does not mention the link. Tables called `own` are ours.
-    ///
-    /// # Errors
-    /// Fails if the kernel cannot be read.
-    pub fn foreign_dropping_chain(
-        &mut self,
-        own: &str,
-        link: &str,
-    ) -> Result<Option<ForwardChain>, NftError> {
-        for chain in self.forward_chains()? {
-            let foreign = chain.table.name != own && chain.drops_by_default();
-            if foreign && !self.mentions_interface(&chain.table, link)? {
-                return Ok(Some(chain));
-            }
-        }
-        Ok(None)
-    }
-
     /// Lists all chains at the forward hook, of any program.
     ///
     /// # Errors

@@ -126,7 +126,6 @@ impl FakeEngine {
                 helpers: CredentialHelpers::default(),
                 retry_after: |_, _| Box::pin(async { Some(Duration::from_secs(3600)) }),
             },
-            iptables: &[],
             disk_space: |dir| {
                 let free = std::fs::read_to_string(dir.join("free")).ok()?.parse().ok()?;
                 Some(DiskSpace { used: 0, free })

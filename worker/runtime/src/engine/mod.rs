@@ -22,7 +22,6 @@ mod disk_space;
 mod docker_setup;
 #[cfg(test)]
 mod fake_engine;
-mod firewall;
 mod health_check;
 mod image_files;
 mod image_gc;
@@ -50,7 +49,6 @@ mod watch;
 
 pub use client::{Engine, EngineChoice, EngineError, EngineKind};
 pub use disk_space::DiskSpace;
-pub use firewall::IPTABLES;
 pub use image_gc::ImageLimits;
 pub use image_link::{ImageAnswer, ImageLink, ImageQuestion};
 pub use launch::ImageLaunch;
@@ -123,8 +121,6 @@ pub struct EngineConfig {
     pub now: Clock,
     /// Provides the space on the file system that contains a directory.
     pub disk_space: fn(&Path) -> Option<DiskSpace>,
-    /// Programs that change Docker's firewall: [`IPTABLES`].
-    pub iptables: &'static [&'static str],
 }
 
 /// Runs tasks in containers. Dropping it leaves them running; opening it again adopts them.
@@ -237,7 +233,6 @@ impl EngineRuntime {
     /// # Errors
     /// The configuration cannot be changed.
     pub async fn undo_setup(&self) -> Result<(), EngineError> {
-        firewall::remove_mesh_rules(self.shared.config.iptables).await;
         docker_setup::undo(&self.shared.record).await
     }
 

@@ -11,7 +11,7 @@ use crate::engine::container_files::RunningRecord;
 use crate::engine::docker_setup::Setup;
 use crate::engine::state::{RESTARTED, health_check, is_second_run};
 use crate::engine::task_entry::Entry;
-use crate::engine::{Shared, docker_setup, firewall, socket_mounts};
+use crate::engine::{Shared, docker_setup, socket_mounts};
 use crate::log::parse_time;
 use crate::{Exit, ExitReason, TaskObservation};
 use bollard::errors::Error;
@@ -95,12 +95,9 @@ async fn find(shared: &Shared, last_seen: Instant) -> Result<(Engine, Setup), En
         return Err(EngineError::NotReady(why.to_owned()));
     }
     let setup = docker_setup::ensure(&engine, &shared.config.program, &shared.record).await?;
-    if engine.kind == EngineKind::Docker {
-        firewall::accept_mesh(shared.config.iptables).await;
-        if engine.info.runtime.is_none() {
-            // The setup has just added it.
-            engine = connect(&engine.socket).await?;
-        }
+    if engine.kind == EngineKind::Docker && engine.info.runtime.is_none() {
+        // The setup has just added it.
+        engine = connect(&engine.socket).await?;
     }
     Ok((engine, setup))
 }

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddrV4;
-use std::os::fd::AsFd;
 
 use weft_kernel::netns::Netns;
-use weft_kernel::nft::{Nft, NftError, Value};
+use weft_kernel::nft::{NftError, Value};
 use weft_proto::NodeId;
 use weft_proto::spec::Protocol;
 
@@ -15,7 +14,6 @@ use crate::network::rules::{Contents, installed};
 use super::host_rules;
 use super::host_rules::service_key;
 use super::mesh::Mesh;
-use super::names::{TABLE, WEFT0};
 
 /// Status of a published port.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -24,8 +22,6 @@ pub struct PortStatus {
     pub intact: bool,
     /// Backends that get new connections.
     pub backends: BTreeSet<SocketAddrV4>,
-    /// Chain of another program's firewall that drops forwarded packets.
-    pub dropped_by: Option<String>,
 }
 
 /// Reads the port's status in the host's namespace. Empty until this node is part of the mesh.
@@ -46,7 +42,6 @@ pub async fn port_status(
     Ok(PortStatus {
         intact: found.is_some(),
         backends: found.map(|found| backends(&found, port)).unwrap_or_default(),
-        dropped_by: foreign_drop(host.clone()).await?,
     })
 }
 
@@ -63,13 +58,6 @@ fn backends(found: &Contents, port: (Protocol, u16)) -> BTreeSet<SocketAddrV4> {
             _ => None,
         })
         .collect()
-}
-
-async fn foreign_drop(host: Netns) -> Result<Option<String>, NftError> {
-    let work = move || Nft::open_in(host.as_fd())?.foreign_dropping_chain(TABLE, WEFT0);
-    let found =
-        tokio::task::spawn_blocking(work).await.map_err(|source| NftError::Lost { source })??;
-    Ok(found.map(|chain| format!("chain {} of table {}", chain.chain, chain.table)))
 }
 
 #[cfg(test)]

@@ -19,7 +19,8 @@ pub(crate) struct InitArgs {
     /// cluster-specific IPv6 prefix]
     #[arg(long, value_name = "CIDR")]
     default_addr_pool: Vec<IpNet>,
-    /// Address pool for ingress traffic, with a /24 per node [default: 10.255.0.0/16]
+    /// Address pool for ingress traffic, with a /24 per node [default: 10.255.0.0/16, or another
+    /// /16 if this machine uses that one]
     #[arg(long, value_name = "CIDR")]
     ingress_addr_pool: Option<IpNet>,
     /// UDP port for unencrypted networks (VXLAN) on every node; must differ from the VXLAN port of
@@ -73,6 +74,9 @@ pub(crate) async fn run(context: &CliContext, args: InitArgs) -> anyhow::Result<
         .await
         .map_err(RequestError::from)?
         .into_inner();
+    for warning in &created.warnings {
+        eprintln!("Warning: {warning}");
+    }
     if recovered {
         return output::text(&render::cluster::recovered(&created.fenced, &created.addr));
     }

@@ -87,6 +87,9 @@ pub(crate) async fn run(context: &CliContext, args: JoinArgs) -> anyhow::Result<
         }
         sleep(POLL_INTERVAL).await;
     };
+    for warning in &joined.warnings {
+        eprintln!("Warning: {warning}");
+    }
     let role = match joined.role() {
         wire::NodeRole::Manager => "manager",
         wire::NodeRole::Worker | wire::NodeRole::Unspecified => "worker",

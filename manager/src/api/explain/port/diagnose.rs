@@ -1,6 +1,6 @@
 //! Diagnoses a connection from outside to a published port, hop by hop.
 
-use super::{NodeTraces, Published};
+use super::{NodeTraces, Published, router};
 use crate::api::explain::backends::Backend;
 use crate::api::explain::diagnose::{check_backends, is_problem, row, stale_warning};
 use crate::api::explain::kernel::{
@@ -38,17 +38,17 @@ pub(super) struct Facts<'a> {
 }
 
 impl Facts<'_> {
-    fn host(&self) -> &str {
+    pub(super) fn host(&self) -> &str {
         &self.node.description.hostname
     }
 
     /// Formats the port, such as `8000/tcp`.
-    fn port(&self) -> String {
+    pub(super) fn port(&self) -> String {
         format!("{}/{}", self.query.port, self.query.protocol)
     }
 
     /// Returns the findings of the node that the client connects to.
-    fn entry_trace(&self) -> Option<&PortTrace> {
+    pub(super) fn entry_trace(&self) -> Option<&PortTrace> {
         self.seen.get(&self.node.id)?.as_ref().ok()
     }
 }
@@ -59,6 +59,13 @@ pub(super) fn diagnose(facts: &Facts<'_>) -> (Vec<Finding>, Vec<Row>) {
     let paths = facts.entry_trace().map_or([].as_slice(), |front| &front.ways);
     let rows = facts.backends.iter().map(|backend| row(backend, paths)).collect();
     let mut found: Vec<Finding> = stale_warning(facts.leaderless).into_iter().collect();
+    if let Some(of_router) = router::diagnose(facts) {
+        found.extend(check_node(facts));
+        if !found.iter().any(is_problem) {
+            found.extend(of_router);
+        }
+        return (found, rows);
+    }
     for hop in [check_node, check_published, check_firewall, check_tasks, check_balancer] {
         let finding = hop(facts);
         let stops = finding.as_ref().is_some_and(is_problem);

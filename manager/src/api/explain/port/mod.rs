@@ -3,6 +3,7 @@
 
 mod diagnose;
 mod published;
+mod router;
 #[cfg(test)]
 mod tests;
 

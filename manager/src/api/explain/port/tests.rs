@@ -86,7 +86,7 @@ impl World {
     }
 
     fn state(&self) -> State {
-        let mut objects: Vec<Object> = vec![self.web.clone().into()];
+        let mut objects: Vec<Object> = vec![fixture::cluster().into(), self.web.clone().into()];
         objects.extend(self.nodes.iter().cloned().map(Into::into));
         objects.extend(self.tasks.iter().cloned().map(Into::into));
         fixture::state(objects)
@@ -208,6 +208,21 @@ fn a_firewall_of_another_program_is_named() {
     let mut world = World::new();
     world.on(1).dropped_by = Some("chain FORWARD of table ip filter".to_owned());
     world.names("firewall", &["chain FORWARD", "on n1", "weft doctor"]);
+}
+
+#[test]
+fn a_port_of_the_http_router_is_checked_against_the_input_rules() {
+    let mut world = World::new();
+    world.query.port = 80;
+    world.names("published", &["no service publishes 80/tcp"]);
+    let labels = [("weft.http.host", "example.com"), ("weft.http.port", "80")];
+    world.web.spec.labels.extend(labels.map(|(key, value)| (key.to_owned(), value.to_owned())));
+    assert_eq!(world.judged().0.broken(), None);
+    world.on(1).dropped_by = Some("chain INPUT of table ip filter".to_owned());
+    world.names("firewall", &["chain INPUT", "80/tcp", "weft doctor"]);
+    // A node of 0.2.0 reports the forward hook.
+    world.on(1).to.clear();
+    assert_eq!(world.judged().0.broken(), None);
 }
 
 #[test]

@@ -1,0 +1,214 @@
+//! Checks the machine's firewalls: ports that Weft needs must be open, the routing mesh must be
+//! forwarded, and a published port should not answer where the input rules deny it.
+
+mod needs;
+mod remedy;
+#[cfg(test)]
+mod tests;
+
+pub(super) use needs::Needs;
+
+use ipnet::IpNet;
+use needs::{Callers, Listener, Published};
+use remedy::{BootFiles, Remedy};
+use std::net::{IpAddr, Ipv4Addr};
+use weft_kernel::netlink::Family;
+use weft_proto::error_chain::error_chain;
+use weft_proto::finding::{Finding, Grade};
+use weft_proto::spec::Protocol;
+use weft_worker::network::firewall::{Block, Firewall, Flow, stranger};
+use weft_worker::network::host_network::HostNetwork;
+
+const ABOUT: &str = "firewall";
+/// Maximum number of published ports that get a finding of their own.
+const PUBLISHED_MAX: usize = 10;
+/// Stands for any published port, and for the port of its tasks.
+const ANY_PORT: u16 = 9;
+
+pub(super) async fn check(host: &HostNetwork, needs: &Needs) -> Vec<Finding> {
+    match Firewall::read().await {
+        Ok(firewall) => {
+            Check { firewall: &firewall, host, needs, files: &BootFiles::observe() }.evaluate()
+        }
+        Err(error) => {
+            let says = format!("cannot read the firewall rules: {}", error_chain(&error));
+            vec![Finding::warning(ABOUT, says, "install the packages nftables and iptables")]
+        }
+    }
+}
+
+struct Check<'a> {
+    firewall: &'a Firewall,
+    host: &'a HostNetwork,
+    needs: &'a Needs,
+    files: &'a BootFiles,
+}
+
+impl Check<'_> {
+    /// Grades the firewall. Pure.
+    fn evaluate(&self) -> Vec<Finding> {
+        let mut found: Vec<_> =
+            self.needs.task.and_then(|task| self.mesh(task)).into_iter().collect();
+        found.extend(self.needs.listeners.iter().filter_map(|listener| self.listener(listener)));
+        found.sort_by_key(|finding| std::cmp::Reverse(finding.grade));
+        let (mut bypassing, mut closed) = (Vec::new(), Vec::new());
+        for (published, task) in self.needs.published.iter().zip(self.needs.task.iter().cycle()) {
+            let (bypass, is_closed) = self.published(published, *task);
+            bypassing.extend(bypass.map(|finding| (published.port, finding)));
+            closed.extend(is_closed.then(|| published.port.to_string()));
+        }
+        let more: Vec<_> =
+            bypassing.iter().skip(PUBLISHED_MAX).map(|(port, _)| port.to_string()).collect();
+        found.extend(bypassing.into_iter().take(PUBLISHED_MAX).map(|(_, finding)| finding));
+        if !more.is_empty() {
+            let says = format!("the same holds for the published ports {}", more.join(", "));
+            found.push(Finding::warning(ABOUT, says, ""));
+        }
+        if found.is_empty() {
+            found.push(Finding::ok(ABOUT, "no firewall closes a port that this node needs"));
+        }
+        if !closed.is_empty() {
+            let says = format!("rules close or limit the published ports {}", closed.join(", "));
+            found.push(Finding::ok(ABOUT, says));
+        }
+        found
+    }
+
+    /// The families in which the machine has an address.
+    fn families(&self) -> impl Iterator<Item = Family> {
+        let all = [Family::V4, Family::V6].into_iter();
+        all.filter(|family| self.host.facing(stranger(*family)).is_some())
+    }
+
+    /// Checks that no default drops what is forwarded to and from tasks.
+    fn mesh(&self, task: Ipv4Addr) -> Option<Finding> {
+        let inbound = Flow::Published(Protocol::Tcp, ANY_PORT, (task, ANY_PORT));
+        let (mut blocks, mut effects) = (Vec::new(), Vec::new());
+        for (flow, effect) in [
+            (inbound, "published ports are not reachable from outside"),
+            (Flow::Outbound(task), "tasks have no outbound connectivity"),
+        ] {
+            let mut families = Vec::new();
+            for family in self.families() {
+                let mut access = self.firewall.access(self.host, family, flow);
+                access.blocks.retain(|block| !block.deliberate && access.allowed.is_empty());
+                families.extend((!access.blocks.is_empty()).then_some(family));
+                blocks.extend(access.blocks);
+            }
+            effects
+                .extend((!families.is_empty()).then(|| format!("{effect}{}", self.by(&families))));
+        }
+        let mut remedy = Remedy::new(self.files);
+        blocks.iter().for_each(|block| remedy.allow_mesh(block));
+        let says =
+            format!("{} drops forwarded packets: {}", blocks.first()?, effects.join(", and "));
+        Some(graded(true, &blocks, says, remedy))
+    }
+
+    /// Checks that a port of Weft's is open to those who need it.
+    fn listener(&self, listener: &Listener) -> Option<Finding> {
+        let Needs { peers, managers, .. } = self.needs;
+        match listener.callers {
+            Callers::Clients | Callers::Neighbours => self.open_to_unknown(listener),
+            // Nodes may join later.
+            Callers::Nodes if peers.is_empty() => self.open_to_unknown(listener),
+            Callers::Nodes | Callers::NodesOnly => self.open_to_nodes(listener, peers),
+            Callers::Managers => self.open_to_nodes(listener, managers),
+        }
+    }
+
+    fn open_to_nodes(&self, listener: &Listener, nodes: &[IpAddr]) -> Option<Finding> {
+        let Listener { port, purpose, callers, required } = *listener;
+        let (mut blocks, mut remedy) = (Vec::new(), Remedy::new(self.files));
+        let mut shut_out = Vec::new();
+        for node in nodes {
+            let of_node = self.firewall.between(self.host, *node, Flow::Local(port.0, port.1));
+            let from = (callers == Callers::NodesOnly).then(|| IpNet::from(*node));
+            of_node.iter().for_each(|block| remedy.open(block, port, from));
+            shut_out.extend((!of_node.is_empty()).then(|| node.to_string()));
+            blocks.extend(of_node);
+        }
+        let (block, nodes) = (blocks.first()?, shut_out.join(", "));
+        let says = format!("{port}, for {purpose}, is closed to the nodes at {nodes} in {block}");
+        Some(graded(required, &blocks, says, remedy))
+    }
+
+    fn open_to_unknown(&self, listener: &Listener) -> Option<Finding> {
+        let Listener { port, purpose, callers, required } = *listener;
+        let (mut blocks, mut remedy) = (Vec::new(), Remedy::new(self.files));
+        let (mut families, mut allowed) = (Vec::new(), Vec::new());
+        for family in self.families() {
+            let access = self.firewall.access(self.host, family, Flow::Local(port.0, port.1));
+            let local = callers == Callers::Neighbours;
+            let denied = local && access.blocks.iter().any(|block| block.deliberate);
+            let trusted = callers != Callers::Clients && !access.allowed.is_empty();
+            // The administrator has decided who gets in.
+            if access.limited || trusted || denied {
+                return None;
+            }
+            let own = self.host.facing(stranger(family)).filter(|_| local);
+            for block in &access.blocks {
+                remedy.open(block, port, own.map(|own| own.net.trunc()));
+            }
+            families.extend((!access.blocks.is_empty()).then_some(family));
+            allowed.extend(access.allowed.iter().map(ToString::to_string));
+            blocks.extend(access.blocks);
+        }
+        let except = (!allowed.is_empty()).then(|| format!(" to all but {}", allowed.join(", ")));
+        let (block, by, except) = (blocks.first()?, self.by(&families), except.unwrap_or_default());
+        let says = format!("{port}, for {purpose}, is closed{by}{except} in {block}");
+        Some(graded(required && allowed.is_empty(), &blocks, says, remedy))
+    }
+
+    /// Returns a warning if the port answers clients that the input rules deny, and whether a rule
+    /// for forwarded packets closes it.
+    fn published(&self, published: &Published, task: Ipv4Addr) -> (Option<Finding>, bool) {
+        let Published { port, target, address } = *published;
+        let forwarded = Flow::Published(port.0, port.1, (task, target));
+        let (mut remedy, mut first, mut families) = (Remedy::new(self.files), None, Vec::new());
+        let mut closed = false;
+        for family in self.families() {
+            let own = self.host.facing(stranger(family)).map(|own| own.net.addr());
+            if address.zip(own).is_some_and(|(served, own)| !served.contains(&own)) {
+                continue;
+            }
+            let blocks = self.firewall.between(self.host, stranger(family), forwarded);
+            closed |= blocks.iter().any(|block| block.deliberate);
+            let input = self.firewall.access(self.host, family, Flow::Local(port.0, port.1));
+            let denied = input.blocks.into_iter().find(|block| !block.unsure);
+            if let Some(block) = denied.filter(|_| blocks.is_empty()) {
+                remedy.close(&block, family, port, &input.allowed);
+                families.push(family);
+                first.get_or_insert(block);
+            }
+        }
+        let warning = first.map(|block| {
+            let says = format!(
+                "the published port {port} answers everyone{} although {block} denies it, since it \
+                 is forwarded. Allow it there if that is intended, or close it",
+                self.by(&families)
+            );
+            Finding::warning(ABOUT, says, remedy.line())
+        });
+        (warning, closed)
+    }
+
+    /// Names the family if only one of two is affected.
+    fn by(&self, families: &[Family]) -> &'static str {
+        match families {
+            [Family::V4] if self.families().count() > 1 => " by IPv4",
+            [Family::V6] => " by IPv6",
+            _ => "",
+        }
+    }
+}
+
+/// A closed port is a problem only if it is required, and closed for certain.
+fn graded(required: bool, blocks: &[Block<'_>], mut says: String, remedy: Remedy<'_>) -> Finding {
+    let sure = blocks.iter().any(|block| !block.unsure);
+    if !sure {
+        says.push_str(", unless a rule that this check cannot evaluate allows it");
+    }
+    let grade = if required && sure { Grade::Problem } else { Grade::Warning };
+    Finding { grade, ..Finding::warning(ABOUT, says, remedy.line()) }
+}
