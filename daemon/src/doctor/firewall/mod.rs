@@ -68,7 +68,8 @@ impl Check<'_> {
             found.push(Finding::ok(ABOUT, "no firewall closes a port that this node needs"));
         }
         if !closed.is_empty() {
-            let says = format!("rules close or limit the published ports {}", closed.join(", "));
+            let says =
+                format!("the firewall closes or limits the published ports {}", closed.join(", "));
             found.push(Finding::ok(ABOUT, says));
         }
         found
@@ -82,7 +83,14 @@ impl Check<'_> {
 
     /// Checks that no default drops what is forwarded to and from tasks.
     fn mesh(&self, task: Ipv4Addr) -> Option<Finding> {
-        let inbound = Flow::Published(Protocol::Tcp, ANY_PORT, (task, ANY_PORT));
+        let mut published = self.needs.published.iter().map(|one| one.flow(task));
+        // An administrator may allow published ports one by one.
+        let passes = |flow: &Flow| {
+            self.families()
+                .any(|one| self.firewall.between(self.host, stranger(one), *flow).is_empty())
+        };
+        let any = Flow::Published(Protocol::Tcp, ANY_PORT, (task, ANY_PORT));
+        let inbound = published.find(passes).unwrap_or(any);
         let (mut blocks, mut effects) = (Vec::new(), Vec::new());
         for (flow, effect) in [
             (inbound, "published ports are not reachable from outside"),
@@ -163,8 +171,8 @@ impl Check<'_> {
     /// Returns a warning if the port answers clients that the input rules deny, and whether a rule
     /// for forwarded packets closes it.
     fn published(&self, published: &Published, task: Ipv4Addr) -> (Option<Finding>, bool) {
-        let Published { port, target, address } = *published;
-        let forwarded = Flow::Published(port.0, port.1, (task, target));
+        let Published { port, address, .. } = *published;
+        let forwarded = published.flow(task);
         let (mut remedy, mut first, mut families) = (Remedy::new(self.files), None, Vec::new());
         let mut closed = false;
         for family in self.families() {
@@ -173,7 +181,7 @@ impl Check<'_> {
                 continue;
             }
             let blocks = self.firewall.between(self.host, stranger(family), forwarded);
-            closed |= blocks.iter().any(|block| block.deliberate);
+            closed |= !blocks.is_empty();
             let input = self.firewall.access(self.host, family, Flow::Local(port.0, port.1));
             let denied = input.blocks.into_iter().find(|block| !block.unsure);
             if let Some(block) = denied.filter(|_| blocks.is_empty()) {

@@ -7,6 +7,7 @@ use weft_proto::addr::IngressSlice;
 use weft_proto::object::DataPorts;
 use weft_proto::spec::Protocol;
 use weft_proto::{defaults, wire};
+use weft_worker::network::firewall::Flow;
 
 /// A port with its protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,6 +48,13 @@ pub(super) struct Published {
     pub(super) target: u16,
     /// The node's addresses that serve it; `None`: all.
     pub(super) address: Option<IpNet>,
+}
+
+impl Published {
+    /// Returns a connection through this port to a task.
+    pub(super) fn flow(&self, task: Ipv4Addr) -> Flow {
+        Flow::Published(self.port.0, self.port.1, (task, self.target))
+    }
 }
 
 /// What a node needs from its firewall.

@@ -101,3 +101,14 @@ fn a_rule_for_nftables_is_saved_only_in_a_file_that_has_its_table() {
     );
     assert!(!remedy("table inet mine2 {\n}").contains(">>"));
 }
+
+#[test]
+fn a_default_that_drops_forwarded_packets_is_fine_where_published_ports_are_allowed_one_by_one() {
+    let drops = |rules: &str| {
+        let found = iptables("iptables", &format!("{rules}-A FORWARD -j DROP\n"));
+        found.iter().any(|finding| finding.says.contains("drops forwarded packets"))
+    };
+    let outbound = "-A FORWARD -i weft0 -j ACCEPT\n";
+    assert!(drops(outbound));
+    assert!(!drops(&format!("{outbound}-A FORWARD -o weft0 -p tcp --dport 80 -j ACCEPT\n")));
+}
