@@ -13,10 +13,10 @@ pub(super) fn check(
     old: Option<&ServiceSpec>,
     spec: &ServiceSpec,
 ) -> Result<(), Refusal> {
-    let Some(new) = team.state.routes_of(spec) else {
+    let Some(new) = team.state.expected_routes_of(spec) else {
         return Ok(());
     };
-    let current = old.and_then(|old| team.state.routes_of(old));
+    let current = old.and_then(|old| team.state.expected_routes_of(old));
     if current.as_ref().is_some_and(|current| current.same_routes(&new)) {
         return Ok(());
     }

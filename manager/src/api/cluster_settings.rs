@@ -94,7 +94,6 @@ pub(super) fn summary(request: &wire::UpdateClusterRequest) -> String {
     });
     let routes = request.http.as_ref().map(|_| "changed the settings of HTTP routing".to_owned());
     let named = request.routes.as_ref().map(|_| "changed entry points or middlewares".to_owned());
-    let routes = routes.into_iter().chain(named);
     let data = request
         .strict_data
         .map(|strict| format!("turned strict data {}", if strict { "on" } else { "off" }));
@@ -104,7 +103,7 @@ pub(super) fn summary(request: &wire::UpdateClusterRequest) -> String {
         .strict_access
         .map(|strict| format!("turned strict access {}", if strict { "on" } else { "off" }));
     let certificates = request.certificates.as_ref().map(certificate_settings::summary);
-    let parts = [life, mesh, routes, data, access, metrics, certificates];
+    let parts = [life, mesh, routes, named, data, access, metrics, certificates];
     let parts: Vec<_> = parts.into_iter().flatten().collect();
     if parts.is_empty() {
         return "changed nothing".to_owned();

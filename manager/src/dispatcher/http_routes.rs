@@ -5,7 +5,8 @@
 use crate::dispatcher::assignment::{Version, backend};
 use crate::dispatcher::delta::AssignmentChange;
 use crate::http_routing::{
-    ServiceCluster, called_by, challenges, cluster_of_router, clusters_of, find_secret, named_secrets, offered,
+    ServiceCluster, called_by, challenges, cluster_of_router, clusters_of, find_secret,
+    named_secrets, offered,
 };
 use crate::store::{ServiceRoutes, State};
 use std::collections::{BTreeMap, BTreeSet};

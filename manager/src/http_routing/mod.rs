@@ -17,8 +17,8 @@ pub use acme::{
     find_account, find_certificate, find_dns, issued, ordered_by, users_of_certificate,
 };
 pub use offered::{certified_names, is_ordered, offered, replaced_secrets};
-pub use secrets::{certified_by, default_secret, find_secret, named_secrets, users_of_secret};
-pub use wanted::{Wanted, has_default, wanted};
 pub use router_nodes::{
     NODE_LABEL, ServiceCluster, called_by, cluster_of_router, clusters_of, router_nodes,
 };
+pub use secrets::{certified_by, default_secret, find_secret, named_secrets, users_of_secret};
+pub use wanted::{Wanted, has_default, wanted};

@@ -35,8 +35,8 @@ pub struct Context {
 pub struct Owner {
     /// The stack of its service.
     pub stack: Option<String>,
-    /// A user who is limited to that stack wrote it. Such a route never takes a request for a host
-    /// name that a route of another stack names.
+    /// Users who are limited to that stack can write it. Its patterns never take a request for a
+    /// host name that a route of another stack names.
     pub confined: bool,
 }
 

@@ -65,10 +65,14 @@ impl<T: Clone> HostRoutes<T> {
         // A stack's user could otherwise silence another stack with a typo.
         let naming = || routes().filter(|route| !(route.owner.confined && route.refuses()));
         let stacks: BTreeSet<_> = naming().map(|route| route.owner.stack.clone()).collect();
+        // Only an administrator can give two stacks the same full name.
+        let is_shared = matches!(host, HostRule::Exact(_));
         let members: Vec<Member<'_>> = routes()
             .enumerate()
             .filter(|(_, route)| {
-                !route.owner.confined || stacks.iter().all(|stack| *stack == route.owner.stack)
+                is_shared
+                    || !route.owner.confined
+                    || stacks.iter().all(|stack| *stack == route.owner.stack)
             })
             .map(|(at, route)| Member { at, route, rules: Rule::at(route, host) })
             .collect();

@@ -2,7 +2,8 @@
 
 use crate::acme::certificate_name;
 use crate::context::Owner;
-use crate::route::{Action, Forward, Route, Scheme};
+use crate::rank::Guard;
+use crate::route::{Action, Route, Scheme};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The name of the cluster's default certificate among a service's secrets. No user's secret has a
@@ -78,32 +79,6 @@ impl Route {
     /// Whether it keeps some clients out, but sees only plain HTTP. The same request by HTTPS would
     /// go to another route.
     pub fn guards_plain_http_only(&self) -> bool {
-        let guards = match &self.action {
-            Action::Deny(_) => true,
-            Action::Forward(forward) => !admits_everyone(forward),
-            Action::Redirect(_) | Action::Passthrough(_) => false,
-        };
-        guards && !self.serves(Scheme::Https)
+        self.guard() >= Guard::Guarded && !self.takes_connections() && !self.serves(Scheme::Https)
     }
-}
-
-/// Lists the settings that keep nobody out, so that any other one counts as a guard.
-fn admits_everyone(forward: &Forward) -> bool {
-    let forward = forward.clone();
-    forward.clone()
-        == Forward {
-            protocol: forward.protocol,
-            balance: forward.balance,
-            weight: forward.weight,
-            per_service: forward.per_service,
-            upgrades: forward.upgrades,
-            rewrites: forward.rewrites,
-            host: forward.host,
-            request_headers: forward.request_headers,
-            response_headers: forward.response_headers,
-            compress: forward.compress,
-            timeouts: forward.timeouts,
-            proxy_protocol: forward.proxy_protocol,
-            ..Forward::to(forward.port)
-        }
 }

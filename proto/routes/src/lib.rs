@@ -34,16 +34,16 @@ mod proxied;
 mod rank;
 mod readings;
 mod route;
+pub mod shared;
 mod step;
 mod substitution;
-pub mod shared;
 mod table;
 
-pub use condition::Condition;
 pub use acme::{
     ACME_SECRET_PREFIX, acme_hosts, acme_orders, acme_secret_name, certificate_name,
     covering_names, key_secret_name,
 };
+pub use condition::Condition;
 pub use conflicts::{Conflict, conflict};
 pub use context::{Context, EntryPoint, EntryPointError, Owner, PLACEHOLDER_PORT};
 pub use explain::{Explanation, Reason, Target, explain};

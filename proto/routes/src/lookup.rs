@@ -71,9 +71,11 @@ impl<'t, T> Lookup<'t, '_, T> {
         let Some(own) = confined(found) else {
             return Some(found);
         };
-        // Routes of other stacks are less specific here. A confined route may come before them for
-        // naming the host, but not for its priority, and not to refuse.
-        let foreign = |route: &Route| eligible(route) && route.owner.stack != own.owner.stack;
+        // A confined route may come before the patterns of other stacks for naming the host, but not
+        // for its priority, and not to refuse.
+        let foreign = |route: &Route| {
+            eligible(route) && route.owner.stack != own.owner.stack && !self.is_named_by(route)
+        };
         let other = if own.refuses() {
             self.first(request, foreign)
         } else if own.matches.rank.is_some() {
@@ -123,13 +125,17 @@ impl<'t, T> Lookup<'t, '_, T> {
         confined(group).is_none_or(|route| !self.is_claimed(level, route))
     }
 
+    fn is_named_by(&self, route: &Route) -> bool {
+        route.matches.hosts.iter().any(|host| host.text() == self.host)
+    }
+
     /// Checks whether another stack names the host at least as specifically as a route, whose
-    /// pattern has this level.
+    /// pattern has this level. Stacks with the same full name share it.
     fn is_claimed(&self, level: usize, route: &Route) -> bool {
         let stack = &route.owner.stack;
-        let is_exact = route.matches.hosts.iter().any(|host| host.text() == self.host);
+        let is_exact = self.is_named_by(route);
         self.patterns().any(|(other, routes)| {
-            (other <= level && routes.has_other_stack(stack))
+            (!is_exact && other <= level && routes.has_other_stack(stack))
                 || routes.other_expressions(stack).any(|regex| {
                     // An expression with a repetition is a wildcard.
                     let is_wildcard = regex.text().contains(['*', '+', '{']);

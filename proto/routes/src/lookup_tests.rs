@@ -105,17 +105,13 @@ fn a_guard_without_entry_points_and_tls_is_not_lost_on_https() {
 }
 
 #[test]
-fn a_confined_route_takes_nothing_for_a_host_of_another_stack() {
+fn a_confined_pattern_takes_nothing_for_a_host_of_another_stack() {
     let theirs = "weft.http.host=a.test\nweft.http.path=/app\nweft.http.weight=1";
     for labels in [
-        "weft.http.host=a.test\nweft.http.priority=9",
         "weft.http.host=*.test\nweft.http.priority=9",
         "weft.http.default=true",
         "weft.http.host=*.test\nweft.http.passthrough=true",
-        "weft.http.host=a.test\nweft.http.passthrough=true",
         "R.r.rule=HostRegexp(`.+`)\nR.r.priority=9999",
-        "R.r.rule=Host(`a.test`) && PathPrefix(`/app/x`)\nR.r.middlewares=gone",
-        theirs,
     ] {
         let cluster = Cluster::of(&[theirs]).with_confined("red", labels);
         for scheme in ["http", "https"] {
@@ -146,5 +142,14 @@ fn a_confined_route_has_its_own_hosts_but_no_priority_over_other_stacks() {
     let stack = Cluster::default().with_confined("red", ALL).with_confined("red", ADMIN);
     stack.check(&[("a.test/admin", "1 password")]);
     let broken = format!("{ALL}\nR.all.middlewares=gone");
-    stack.with_confined("blue", &broken).check(&[("a.test", "0 open")]);
+    stack.with_confined("blue", &broken).check(&[("a.test/admin", "1 password")]);
+}
+
+#[test]
+fn stacks_that_an_administrator_gave_one_host_keep_their_paths_and_guards() {
+    let theirs = "R.r.rule=Host(`a.test`) && PathPrefix(`/`)";
+    let shared = |own: &str| Cluster::of(&[theirs]).with_confined("red", own);
+    shared(ADMIN).check(&[("a.test/admin", "1 password"), ("a.test", "0 open")]);
+    let broken = ADMIN.replace("=auth", "=gone");
+    shared(&broken).check(&[("a.test/admin", "1 refused"), ("a.test", "0 open")]);
 }

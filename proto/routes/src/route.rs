@@ -2,9 +2,9 @@
 
 use crate::condition::Condition;
 use crate::context::Owner;
+use crate::https::DefaultCertificate;
 use crate::rank::Rank;
 use crate::step::Step;
-use crate::https::DefaultCertificate;
 use ipnet::IpNet;
 use std::collections::BTreeSet;
 use std::time::Duration;

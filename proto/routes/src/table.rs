@@ -56,8 +56,8 @@ impl<T> Entry<T> {
 /// next pattern is tried. If the first route in this order is one of Traefik's routers, the one with
 /// the highest [`crate::Rank`] among all of those takes the request.
 ///
-/// A confined route ([`crate::Owner`]) takes nothing for a host that another stack names as
-/// specifically.
+/// A confined route ([`crate::Owner`]) takes nothing by a pattern for a host that another stack
+/// names as specifically.
 #[derive(Clone, Debug)]
 pub struct Table<T>(Arc<Hosts<HostRoutes<T>>>);
 

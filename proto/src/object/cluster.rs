@@ -2,8 +2,8 @@
 
 use crate::defaults::{HTTP_PORT, HTTPS_PORT, VXLAN_PORT, WIREGUARD_PORT};
 use crate::id::ClusterId;
-use crate::object::{CertificateSettings, Meta, PreviousRoot, RootRotation};
 use crate::name::Name;
+use crate::object::{CertificateSettings, Meta, PreviousRoot, RootRotation};
 use crate::secret_text::SecretText;
 use crate::spec::Constraint;
 use ipnet::{IpNet, Ipv4Net};

@@ -18,7 +18,7 @@ const MAX_BYTES: usize = 128 << 10;
 /// Maximum length of a name.
 const MAX_NAME: usize = 63;
 
-/// Why a change is rejected. No message repeats the value of a middleware, which may be a secret.
+/// Why a change is rejected. Only administrators see these messages.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(in crate::api) enum RouteSettingsError {
     #[error(
@@ -29,6 +29,8 @@ pub(in crate::api) enum RouteSettingsError {
     EntryPoint(String, EntryPointError),
     #[error("invalid middleware option {0:?}: expected NAME.KEY=VALUE, as in zip.compress=true")]
     Key(String),
+    #[error("invalid middleware option {key}: {why}")]
+    Middleware { key: String, why: String },
     #[error("the cluster has no {0} {1}: list them with \"weft cluster info\"")]
     Unknown(&'static str, String),
     #[error("a cluster can have {MAX_ENTRY_POINTS} entry points with {MAX_CLIENTS} networks each")]
@@ -96,7 +98,12 @@ fn check_middlewares(all: &Labels) -> Result<(), RouteSettingsError> {
     if all.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>() > MAX_BYTES {
         return Err(RouteSettingsError::TooLarge);
     }
-    Ok(())
+    let mut middlewares = all.clone();
+    middlewares.retain(|key, _| !key.ends_with(".serverstransport.insecureskipverify"));
+    let problems = weft_routes::check_middlewares(&middlewares);
+    problems.into_iter().next().map_or(Ok(()), |problem| {
+        Err(RouteSettingsError::Middleware { key: problem.label, why: problem.message })
+    })
 }
 
 fn options(given: &[wire::Label]) -> Result<Labels, RouteSettingsError> {

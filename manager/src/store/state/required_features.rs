@@ -8,7 +8,7 @@ use weft_proto::Role;
 use weft_proto::name::PlainName;
 use weft_proto::object::{Feature, HttpSettings, User, UserRole};
 use weft_proto::spec::{Constraint, NODE_IP, NetworkSpec, ServiceSpec, TaskSpec};
-use weft_routes::label_with_extended_units;
+use weft_routes::{label_with_extended_units, label_with_new_guards};
 
 impl State {
     /// Returns a feature that is in use, is required for this role, and is not among the `known`
@@ -17,12 +17,13 @@ impl State {
         Feature::ALL
             .into_iter()
             .filter(|feature| match feature {
+                // An older router would serve such a route without its guard.
+                Feature::RouteGuards => role == Role::Manager || self.uses_new_guards(),
                 Feature::TaskOptions
                 | Feature::Volumes
                 | Feature::HttpRouting
                 | Feature::StoppedServices
                 | Feature::DataIdentity
-                | Feature::RouteGuards
                 | Feature::ClusterCertificates
                 | Feature::StrictAccess => role == Role::Manager,
                 // Nothing of it is stored.
@@ -35,6 +36,11 @@ impl State {
             })
             .filter(|feature| !known.contains(feature))
             .find(|feature| self.uses(*feature))
+    }
+
+    fn uses_new_guards(&self) -> bool {
+        let mut specs = self.services().flat_map(|service| service_specs(service));
+        specs.any(|spec| label_with_new_guards(&spec.labels).is_some())
     }
 
     /// Checks whether an object needs a feature.
@@ -62,6 +68,7 @@ impl State {
             Feature::Access => false,
             Feature::RouteGuards => {
                 self.cluster().is_some_and(|cluster| !cluster.settings.routes.is_empty())
+                    || self.uses_new_guards()
             }
             // An older agent would pull without them, and an older manager would not send them.
             Feature::ScopedLogins => {

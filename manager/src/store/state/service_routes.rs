@@ -136,7 +136,9 @@ impl State {
 
     /// Returns whose service a spec describes.
     pub(super) fn route_owner(&self, spec: &ServiceSpec) -> Owner {
-        Owner { stack: stack_of(&spec.labels).map(str::to_owned), confined: false }
+        let stack = stack_of(&spec.labels);
+        let confined = stack.is_some_and(|stack| self.is_confined(stack));
+        Owner { stack: stack.map(str::to_owned), confined }
     }
 
     /// Returns the services whose labels or context are not those that they had in `old`.

@@ -29,7 +29,7 @@ pub(super) fn apply(labels: &Labels, settings: HttpsSettings, routes: &mut Vec<R
 }
 
 fn is_passed(route: &Route) -> bool {
-    matches!(route.action, Action::Passthrough(_))
+    matches!(route.action, Action::Passthrough(_)) && route.tls.is_none()
 }
 
 /// Checks whether a key of `weft.http.*` turns something off for a route. The unnamed keys also
@@ -47,10 +47,7 @@ fn is_off(labels: &Labels, route: &Route, key: &str) -> bool {
 }
 
 fn give_certificate(route: &mut Route, default: DefaultCertificate, wildcards: bool) {
-    let names_none = match &route.tls {
-        Some(tls) => tls.certificate == Certificate::OfHost,
-        None => is_on_all_entry_points(route) && !redirects_to_https(route),
-    };
+    let names_none = route.tls.as_ref().is_some_and(|tls| tls.certificate == Certificate::OfHost);
     if !names_none || route.matches.scheme == Some(Scheme::Http) {
         return;
     }
@@ -61,26 +58,10 @@ fn give_certificate(route: &mut Route, default: DefaultCertificate, wildcards: b
     }
 }
 
-/// Such a router of Traefik has TLS wherever its entry point has.
-fn is_on_all_entry_points(route: &Route) -> bool {
-    route.dialect == Dialect::Traefik && route.matches.scheme.is_none() && !is_passed(route)
-}
-
-fn redirects_to_https(route: &Route) -> bool {
-    matches!(
-        route.action,
-        Action::Redirect(Redirect { scheme: Some(Scheme::Https), host: None, .. })
-    )
-}
-
 /// Refuses by HTTPS what a route guards by plain HTTP only. Otherwise a wider route of the host,
 /// which has just got a certificate, would serve it to everyone.
 fn refuse_unguarded_https(routes: &mut Vec<Route>) {
-    // What followed the redirect among such a router's middlewares is no longer known here.
-    let may_guard = |route: &Route| {
-        route.tls.is_none() && is_on_all_entry_points(route) && redirects_to_https(route)
-    };
-    let plain = routes.iter().filter(|route| route.guards_plain_http_only() || may_guard(route));
+    let plain = routes.iter().filter(|route| route.guards_plain_http_only());
     let refusals: Vec<Route> = plain
         .map(|route| Route {
             matches: only(route, Scheme::Https),
@@ -130,9 +111,11 @@ fn only(route: &Route, scheme: Scheme) -> Matches {
 
 /// Whether `route` has the conditions of `other`, which serves only this scheme.
 fn replaces(route: &Route, other: &Route, scheme: Scheme) -> bool {
+    // Twins for the two ports differ in their guards, and so in their ranks.
+    let matches = Matches { rank: other.matches.rank, ..only(route, scheme) };
     route.serves(scheme)
         && route.service_cluster == other.service_cluster
-        && only(route, scheme) == other.matches
+        && matches == other.matches
 }
 
 #[cfg(test)]

@@ -35,8 +35,15 @@ fn read(https: HttpsSettings, text: &str) -> Vec<Route> {
 fn outcome(routes: &[Route], scheme: Scheme, path: &str) -> &'static str {
     let table = Table::new(routes.iter().map(|route| Entry::new(route.clone(), ())));
     let (headers, client) = (HeaderMap::new(), [192, 0, 2, 1].into());
-    let request =
-        Request { scheme, host: "a.test", path, method: "GET", headers: &headers, client };
+    let request = Request {
+        scheme,
+        host: "a.test",
+        path,
+        query: "",
+        method: "GET",
+        headers: &headers,
+        client,
+    };
     let Some(Entry { route, .. }) = table.find(&request).first() else {
         return "no route";
     };

@@ -20,8 +20,8 @@ pub(crate) use address::Address;
 pub use extended_units::label_with_extended_units;
 pub use traefik::check_middlewares;
 
-pub use weft::new_guards::label_with_new_guards;
 pub(crate) use values::flag;
+pub use weft::new_guards::label_with_new_guards;
 
 use crate::context::Context;
 use crate::route::{Action, Certificate, Route};

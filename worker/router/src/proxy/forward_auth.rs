@@ -207,8 +207,8 @@ fn matches(pattern: &Expression, name: &HeaderName) -> bool {
         name.bytes().zip(before).map(case).collect()
     };
     let name = name.as_str();
-    pattern.is_match(&capitalized(name))
-        || name.contains('_') && pattern.is_match(&capitalized(&name.replace('_', "-")))
+    pattern.is_match(capitalized(name))
+        || name.contains('_') && pattern.is_match(capitalized(&name.replace('_', "-")))
 }
 
 /// Resolves a relative `Location` against the server's address; `None` if it is absolute.

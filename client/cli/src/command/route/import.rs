@@ -55,7 +55,7 @@ pub(super) async fn run(context: &CliContext, args: &ImportArgs) -> anyhow::Resu
     let services = read(&args.files)?;
     let cluster = if args.offline { Ok(Planned::default()) } else { cluster(context).await };
     let missed = cluster.as_ref().err().map(|error| format!("{error:#}"));
-    let rows = check(&services, cluster.unwrap_or_default());
+    let (rows, known) = check(&services, cluster.unwrap_or_default());
     if let Some(why) = missed.filter(|_| rows.iter().any(|row| row.problem.is_some())) {
         eprintln!("weft: checked without the entry points and middlewares of a cluster: {why}");
     }
@@ -92,7 +92,10 @@ fn read(paths: &[PathBuf]) -> anyhow::Result<Vec<(String, weft_stack::Service)>>
 }
 
 /// Checks services as if all of them were added to a cluster.
-fn check(services: &[(String, weft_stack::Service)], mut planned: Planned) -> Vec<CheckedRoute> {
+fn check(
+    services: &[(String, weft_stack::Service)],
+    mut planned: Planned,
+) -> (Vec<CheckedRoute>, Vec<ServiceRoutes>) {
     planned.in_files = services
         .iter()
         .map(|(file, service)| Member::in_file(file, service, published_targets(&service.spec)))
@@ -101,7 +104,7 @@ fn check(services: &[(String, weft_stack::Service)], mut planned: Planned) -> Ve
     for ((file, service), member) in services.iter().zip(&planned.in_files) {
         check_service(file, service, planned.read(member), &mut rows, &mut known);
     }
-    rows
+    (rows, known)
 }
 
 /// Checks one service. `known` collects all services checked so far.
@@ -189,7 +192,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("stack.yml");
         std::fs::write(&path, text).unwrap();
-        check(&read(&[path]).unwrap(), Planned::default())
+        check(&read(&[path]).unwrap(), Planned::default()).0
     }
 
     #[test]
