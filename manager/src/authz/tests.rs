@@ -205,6 +205,7 @@ fn stack_users_may_call_only_stack_aware_rpcs() {
             "Explain",
             "Access",
             "GetProgrammed",
+            "Certificates",
             "Watch",
             "RenewUser",
         ];

@@ -293,10 +293,10 @@ fn challenges(settings: Option<&HttpRouterRecord>) -> &[AcmeChallenge] {
     settings.map_or(&[], |settings| settings.challenges.as_slice())
 }
 
-/// Lists the hosts of a route that need a certificate which no secret is named for.
+/// Lists the hosts of a route whose certificate is automatic, or the cluster's default.
 fn hosts_without_secret(route: &Route) -> impl Iterator<Item = Scope> {
     let certificate = route.tls.as_ref().map(|tls| &tls.certificate);
-    let needs = route.expects_https() && !matches!(certificate, Some(Certificate::Secret { .. }));
+    let needs = route.has_certificate() && !matches!(certificate, Some(Certificate::Secret { .. }));
     needs.then_some(&route.matches.hosts).into_iter().flatten().cloned().map(Some)
 }
 

@@ -49,7 +49,7 @@ impl Harness {
         listed.unwrap().into_inner().certificates
     }
 
-    async fn order_now(&self, host: &str) -> Result<Vec<String>, Status> {
+    async fn request_attempt(&self, host: &str) -> Result<Vec<String>, Status> {
         let request =
             wire::RenewCertificatesRequest { host: host.to_owned(), ..Default::default() };
         Ok(self.control.renew_certificates(Request::new(request)).await?.into_inner().hosts)
@@ -134,20 +134,20 @@ async fn an_attempt_is_requested_for_the_callers_own_names_only() {
         routed(1, "a.test", ("weft.http.tls", "auto")),
         routed(2, "shop.test", (STACK_LABEL, "shop")),
     ]);
-    refused(harness.order_now("").await, Code::FailedPrecondition, &["--acme-email"]);
+    refused(harness.request_attempt("").await, Code::FailedPrecondition, &["--acme-email"]);
     harness.enable_acme().await;
-    refused(harness.order_now("shop.test").await, Code::NotFound, &["shop.test"]);
-    assert_eq!(harness.order_now("A.test.").await.unwrap(), ["a.test"]);
+    refused(harness.request_attempt("shop.test").await, Code::NotFound, &["shop.test"]);
+    assert_eq!(harness.request_attempt("A.test.").await.unwrap(), ["a.test"]);
     assert!(harness.certificates().await[0].requested);
     harness.set_certificates(default("auto")).await.unwrap();
-    assert_eq!(harness.order_now("").await.unwrap(), ["a.test", "shop.test"]);
+    assert_eq!(harness.request_attempt("").await.unwrap(), ["a.test", "shop.test"]);
 
     let stack = Some("shop".parse().unwrap());
     let grant =
         Grant { user: UserId::from_entropy(1), version: 1, role: UserRole::Operator, stack };
     let context = RequestContext::new("user/ada".to_owned(), Origin::Socket, "").granted(grant);
     request_context::serve(Some(context), async {
-        refused(harness.order_now("a.test").await, Code::NotFound, &["a.test"]);
+        refused(harness.request_attempt("a.test").await, Code::NotFound, &["a.test"]);
         let hosts: Vec<String> =
             harness.certificates().await.into_iter().map(|it| it.host).collect();
         assert_eq!(hosts, ["shop.test"]);
