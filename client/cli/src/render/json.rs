@@ -10,7 +10,7 @@ use std::io::Write;
 use weft_proto::time::Timestamp;
 
 /// Names of the fields that are times.
-const TIMES: [&str; 24] = [
+const TIMES: [&str; 27] = [
     "asked",
     "at",
     "born",
@@ -21,9 +21,12 @@ const TIMES: [&str; 24] = [
     "ended",
     "expires",
     "expires_ms",
+    "held_until",
     "modified",
+    "next_attempt_ms",
     "next_run",
     "not_after",
+    "renew_at",
     "retry_at",
     "scheduled",
     "since",
