@@ -51,9 +51,15 @@ fn outcome(routes: &[Route], scheme: Scheme, path: &str) -> &'static str {
     match &route.action {
         _ if redirects && scheme == Scheme::Http => "redirect",
         Action::Redirect(_) => "redirect",
-        Action::Forward(forward) if forward.users.is_some() => "password",
+        Action::Forward(forward)
+            if scheme == Scheme::Http
+                && matches!(forward.steps.first(), Some(crate::Step::Redirect(_))) =>
+        {
+            "redirect"
+        }
+        Action::Forward(_) if route.guard() == crate::Guard::Guarded => "password",
         Action::Forward(_) | Action::Passthrough(_) => "open",
-        Action::Deny(_) => "denied",
+        Action::Deny(_) | Action::Refuse(_) => "denied",
     }
 }
 

@@ -51,7 +51,7 @@ pub(crate) enum ClusterCommand {
     /// Restore a cluster from a backup, with this node as its only manager
     Restore(RestoreArgs),
     /// Update the cluster's settings
-    Update(UpdateArgs),
+    Update(Box<UpdateArgs>),
     /// Unlock this manager after a restart
     Unlock(UnlockArgs),
     /// Display and rotate the unlock key
