@@ -119,9 +119,13 @@ pub(crate) fn deploy_and_remove(cluster: &Cluster, docker: &Docker) -> anyhow::R
             ensure!(!own, "{kind} {name} is left");
         }
     }
-    let containers = docker.run(&["ps", "-a", "--format", "{{.Names}}"])?;
-    ensure!(!containers.contains("own_"), "{containers}");
-    Ok(())
+    // The command waits until they have stopped; the node removes them afterward.
+    let running = docker.run(&["ps", "--format", "{{.Names}}"])?;
+    ensure!(!running.contains("own_"), "{running}");
+    cluster.wait("the removal of the stack's containers", || {
+        let all = docker.run(&["ps", "-a", "--format", "{{.Names}}"]).ok()?;
+        (!all.contains("own_")).then_some(())
+    })
 }
 
 fn a_stack_user_deploys_their_stack(cluster: &Cluster) -> anyhow::Result<()> {
