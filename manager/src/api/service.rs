@@ -16,7 +16,7 @@ use std::sync::Arc;
 use weft_proto::command::{Change, Precondition};
 use weft_proto::convert::resolve_networks;
 use weft_proto::object::{ObjectKey, Service, Task};
-use weft_proto::spec::{HOST_NETWORK, NetworkRef, STACK_LABEL, ServiceSpec, TaskSpec};
+use weft_proto::spec::{HOST_NETWORK, NetworkRef, ServiceSpec, TaskSpec, stack_of};
 use weft_proto::time::Timestamp;
 use weft_proto::{NetworkId, ServiceId, wire};
 
@@ -329,12 +329,12 @@ fn host_network(spec: &mut wire::ServiceSpec, is: impl Fn(&str) -> bool) {
 /// Puts the networks of the service's own stack before shared ones, since DNS resolves a name on
 /// the first network that has it.
 fn own_networks_first(state: &State, spec: &mut ServiceSpec) {
-    let Some(stack) = spec.labels.get(STACK_LABEL).cloned() else {
+    let Some(stack) = stack_of(&spec.labels).map(str::to_owned) else {
         return;
     };
     let is_shared = |network: &NetworkRef| {
         let network = state.network(network.id);
-        network.is_none_or(|network| network.spec.labels.get(STACK_LABEL) != Some(&stack))
+        network.is_none_or(|network| stack_of(&network.spec.labels) != Some(&stack))
     };
     if !spec.task.networks.is_sorted_by_key(is_shared) {
         spec.task.networks.sort_by_key(is_shared);

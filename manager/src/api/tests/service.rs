@@ -4,6 +4,7 @@ use crate::propose::ProposeError;
 use tonic::{Code, Request};
 use weft_proto::command::Change;
 use weft_proto::object::{ManagerStatus, Service};
+use weft_proto::spec::{DOCKER_STACK_LABEL, STACK_LABEL};
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::wire;
 use weft_proto::wire::control_server::Control;
@@ -31,6 +32,20 @@ async fn a_service_gets_an_address_on_each_network_and_its_ports() {
     assert!(created.meta.unwrap().version > 0, "as it is stored");
     let stored = created.spec.unwrap().task.unwrap().networks;
     assert_eq!(stored[0].network_id, network(1).id.to_string());
+}
+
+#[tokio::test]
+async fn the_networks_of_its_own_stack_come_first_whichever_label_names_it() {
+    for key in [STACK_LABEL, DOCKER_STACK_LABEL] {
+        let mut own = network(2);
+        own.spec.labels.insert(key.to_owned(), "shop".to_owned());
+        let harness = harness(vec![network(1).into(), own.into()]);
+        let mut requested = spec(1, &["net1", "net2"], &[]);
+        requested.labels.push(wire::Label { key: key.to_owned(), value: "shop".to_owned() });
+        let created = harness.create(requested).await.unwrap();
+        let stored = created.spec.unwrap().task.unwrap().networks;
+        assert_eq!(stored[0].network_id, network(2).id.to_string(), "{key}");
+    }
 }
 
 #[tokio::test]
