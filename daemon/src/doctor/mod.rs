@@ -105,7 +105,7 @@ pub(crate) async fn run_checks(facts: &NodeFacts) -> Findings {
     // The daemon monitors the engine and reports its status. Older daemons do not.
     let containers = info.and_then(|info| info.containers.clone());
     found.extend(containers.and_then(|found| found.try_into().ok()));
-    found.extend(weft_worker::http_router::finding(&paths.run_dir));
+    found.extend(weft_worker::http_router::findings(&paths.run_dir));
     Findings(found)
 }
 

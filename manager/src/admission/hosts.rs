@@ -38,7 +38,13 @@ pub(super) fn check(
             HostOverlap::Below => team.strict && !held.contains(&own),
         };
         if takes && !is_allowed(own.host()) {
-            return Err(Refusal::ForeignHost(own.host().to_owned()));
+            let hostless = changed.iter().find(|route| route.matches.hosts.is_empty());
+            return Err(
+                match hostless.filter(|route| own.host() == "*" && !route.name.is_empty()) {
+                    Some(route) => Refusal::AnyHost(route.name.clone()),
+                    None => Refusal::ForeignHost(own.host().to_owned()),
+                },
+            );
         }
     }
     // A wildcard would keep all other stacks from the names below it.

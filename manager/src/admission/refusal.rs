@@ -77,6 +77,12 @@ pub enum Refusal {
          does: choose another host, or ask an admin for \"weft user update USER --allow host={0}\""
     )]
     ForeignHost(String),
+    /// A route names no host, and so overlaps those of other stacks.
+    #[error(
+        "the route {0} matches every host name, also those of other stacks: give it full names, in \
+         each alternative of its rule"
+    )]
+    AnyHost(String),
     /// It would give an operator Weft's own files.
     #[error(
         "{0} gives access to Weft's state or sockets, which only admins may have: choose a \
@@ -105,6 +111,7 @@ impl Refusal {
             | Self::Frozen { what, .. }
             | Self::NoAccess(what)
             | Self::AdminOnly(what) => what.clone(),
+            Self::AnyHost(route) => format!("the route {route}"),
             Self::ForeignHost(host) => format!("the host {host}"),
             Self::VolumeTaken { volume, .. } => format!("volume {volume}"),
         }

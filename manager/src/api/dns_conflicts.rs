@@ -87,7 +87,8 @@ fn on_network(
         let whose = service_names(state, scope, &others);
         warnings.push(if names.get(&alias).is_some_and(|all| all.contains(&service.id)) {
             format!(
-                "alias {alias} belongs to {whose} on network {on} as well: it leads to all of them"
+                "alias {alias} belongs to {whose} on network {on} as well: it leads to all of them; \
+                 {own} leads to this service alone"
             )
         } else {
             format!("alias {alias} has no effect on network {on}: it is the name of {whose}")
@@ -190,7 +191,8 @@ mod tests {
         for (aliases, reported) in [
             (
                 "DB",
-                "alias db belongs to service svc1 on network net1 as well: it leads to all of them",
+                "alias db belongs to service svc1 on network net1 as well: it leads to all of them; \
+                 svc2 leads to this service alone",
             ),
             ("svc1", "alias svc1 has no effect on network net1: it is the name of service svc1"),
         ] {

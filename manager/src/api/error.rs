@@ -282,9 +282,9 @@ impl From<ApiError> for Status {
             ApiError::Enroll(error) => error.into(),
             ApiError::NameTaken { .. }
             | ApiError::VolumeTaken(_)
-            | ApiError::Refused(Refusal::ForeignHost(_) | Refusal::VolumeTaken { .. }) => {
-                Status::already_exists(text)
-            }
+            | ApiError::Refused(
+                Refusal::ForeignHost(_) | Refusal::AnyHost(_) | Refusal::VolumeTaken { .. },
+            ) => Status::already_exists(text),
             ApiError::NetworkUsed { .. }
             | ApiError::NameTooNew { .. }
             | ApiError::ConstraintTooNew { .. }

@@ -52,7 +52,7 @@ impl Allowance {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "invalid allowance {0:?}: expected no-image, port=443, port=8000-8099, host=shop.example.com, \
-     host=*.example.com or image=registry.example/team"
+     host=*.example.com or an image with its registry, as in image=docker.io/library/nginx"
 )]
 pub struct ParseAllowanceError(String);
 
@@ -70,7 +70,11 @@ impl FromStr for Allowance {
             }
             Some(("image", "*")) => Some(Self::Images(None)),
             Some(("image", path)) => {
-                path.strip_suffix("/*").unwrap_or(path).parse().ok().map(Some).map(Self::Images)
+                let path = path.strip_suffix("/*").unwrap_or(path);
+                // Otherwise `nginx` would be taken for a registry, and allow nothing.
+                let registry = path.split('/').next().unwrap_or_default();
+                let is_registry = registry.contains(['.', ':']) || registry == "localhost";
+                path.parse().ok().filter(|_| is_registry).map(Some).map(Self::Images)
             }
             Some(_) | None => None,
         };
@@ -117,7 +121,17 @@ mod tests {
         for text in all.split(' ') {
             assert_eq!(allowance(text).to_string(), text);
         }
-        for text in ["", "image", "port=0", "port=9-8", "port=65536", "host=", "host=*a.test"] {
+        for text in [
+            "",
+            "image",
+            "image=nginx",
+            "image=team/app",
+            "port=0",
+            "port=9-8",
+            "port=65536",
+            "host=",
+            "host=*a.test",
+        ] {
             assert!(text.parse::<Allowance>().is_err(), "{text}");
         }
     }

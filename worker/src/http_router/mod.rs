@@ -21,7 +21,7 @@ mod session;
 mod tests;
 
 pub use error::RouterError;
-pub use problems::finding;
+pub use problems::findings;
 pub use process::{ENVIRONMENT, clear};
 
 use crate::desired::Desired;

@@ -56,6 +56,9 @@ impl Problems {
     }
 }
 
+/// Start of the problems that concern one service rather than a port.
+const OF_SERVICE: &str = "HTTP routes of service ";
+
 /// Lists the problems that prevent routes from being served on this node.
 fn problems(report: &wire::RouterReport, desired: &Desired) -> BTreeSet<String> {
     let ports = report.ports.iter().filter_map(|state| {
@@ -73,19 +76,23 @@ fn problems(report: &wire::RouterReport, desired: &Desired) -> BTreeSet<String> 
         let id = &problem.service_id;
         let service = id.parse().ok().and_then(|id| desired.http_services.get(&id));
         let service = service.map_or(id.as_str(), |service| service.name.as_str());
-        format!("HTTP routes of service {service}: {}", problem.message)
+        format!("{OF_SERVICE}{service}: {}", problem.message)
     });
     ports.chain(routes).collect()
 }
 
-/// Returns a finding if this node cannot serve all HTTP routes.
-pub fn finding(run_dir: &Path) -> Option<Finding> {
-    let file = dir_below(run_dir).join(FILE);
-    let known = fs::read_to_string(file).ok()?;
-    let known: Vec<_> = known.lines().collect();
-    let remedy = "free the port, or choose others with weft cluster update --http-port and --https-port; \
-                  replace certificates that do not fit";
-    (!known.is_empty()).then(|| Finding::problem("http", known.join("; "), remedy))
+/// Returns a finding for each reason why this node cannot serve all HTTP routes.
+pub fn findings(run_dir: &Path) -> Vec<Finding> {
+    let known = fs::read_to_string(dir_below(run_dir).join(FILE)).unwrap_or_default();
+    let finding = |problem: &str| {
+        let remedy = if problem.starts_with(OF_SERVICE) {
+            "see \"weft route ls\" and \"weft route certificates\""
+        } else {
+            "free the port, or choose others with weft cluster update --http-port and --https-port"
+        };
+        Finding::problem("http", problem, remedy)
+    };
+    known.lines().map(finding).collect()
 }
 
 #[cfg(test)]
@@ -109,13 +116,13 @@ mod tests {
         let mut problems = Problems::new(&dir);
         let desired = desired(1, []);
         problems.update(&report(80, "port 80 is in use"), &desired);
-        let found = finding(run_dir.path()).unwrap();
+        let found = findings(run_dir.path()).remove(0);
         assert_eq!(found.says, "HTTP routes are not all served here: port 80 is in use");
         problems.update(&report(80, ""), &desired);
-        assert_eq!(finding(run_dir.path()), None);
+        assert_eq!(findings(run_dir.path()), []);
         problems.update(&report(80, "again"), &desired);
         problems.forget();
-        assert_eq!(finding(run_dir.path()), None);
+        assert_eq!(findings(run_dir.path()), []);
     }
 
     #[test]

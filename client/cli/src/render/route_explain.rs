@@ -13,7 +13,7 @@ const SHOWN: usize = 10;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct RouteExplained {
     pub(crate) url: String,
-    /// Set if the TLS handshake fails for lack of a certificate: why, and what to do.
+    /// Set if no certificate fits the host: why, and what to do.
     pub(crate) certificate: Option<String>,
     /// Matching routes; more than one if services share the traffic.
     pub(crate) takes: Vec<MatchingRoute>,
@@ -124,7 +124,8 @@ pub(crate) fn text(of: &RouteExplained) -> String {
         }
         parts.push(text);
     }
-    parts.extend(of.certificate.iter().map(|why| format!("The TLS handshake fails, {why}")));
+    parts
+        .extend(of.certificate.iter().map(|why| format!("Clients cannot connect securely, {why}")));
     let near: Vec<&OtherRoute> = of.others.iter().filter(|other| !other.far).collect();
     if !near.is_empty() {
         let shown =

@@ -141,8 +141,8 @@ impl Cluster {
             .map(|network| {
                 let name = &network.spec.name;
                 let text = format!(
-                    "external network {name} does not exist: create it with \"weft network create \
-                     {name}\""
+                    "external network {name} does not exist, or you may not use it: create it with \"weft \
+                     network create {name}\", or ask an admin"
                 );
                 (&network.place, text)
             });
@@ -153,8 +153,8 @@ impl Cluster {
             .map(|file| {
                 let (kind, name) = (file.kind, &file.spec.name);
                 let text = format!(
-                    "external {kind} {name} does not exist: create it with \"weft {kind} create \
-                 {name} FILE\""
+                    "external {kind} {name} does not exist, or you may not use it: create it with \"weft \
+                     {kind} create {name} FILE\", or ask an admin"
                 );
                 (&file.place, text)
             });

@@ -190,7 +190,10 @@ fn check_firewall(facts: &Facts<'_>) -> Option<Finding> {
         Some(by) => Finding::problem(
             "firewall",
             format!("{by} on {host} drops packets from outside for tasks"),
-            format!("\"weft doctor\" on {host} shows how to allow the traffic"),
+            format!(
+                "if that is not intended, remove the rule that drops them, which may be in a chain that this \
+                 one calls, such as DOCKER-USER; if only its default policy does, \"weft doctor\" on {host} shows how to allow the traffic"
+            ),
         ),
         None => Finding::ok(
             "firewall",
