@@ -78,7 +78,9 @@ impl<T: Clone> HostRoutes<T> {
             .collect();
         let mut groups = Groups::default();
         let specific = BySchemes::new(members.iter(), &mut groups, by_specificity);
-        let routers = members.iter().filter(|member| member.route.matches.rank.is_some());
+        let is_router =
+            |route: &Route| route.matches.rank.is_some_and(|rank| !rank.yields_to_routers);
+        let routers = members.iter().filter(|member| is_router(member.route));
         let routers = BySchemes::new(routers, &mut groups, by_priority);
         let connections = connections(&members, &mut groups);
         let unindexed = naming().filter(|route| route.matches.hosts.is_empty());

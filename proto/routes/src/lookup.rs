@@ -26,18 +26,44 @@ impl<'t, T> Lookup<'t, '_, T> {
             return Some(found);
         }
         // Traefik chose one of these two, depending on its entry point. Neither guard may be lost.
-        let Some(certain) = self.among(request, |route| !route.assumes_tls()) else {
+        let certain = self.among(request, |route| !route.assumes_tls());
+        let one = &*found.first()?.route;
+        if !one.is_guarded() {
+            // It matches because the cluster has a default certificate, which opens nothing that is
+            // guarded by plain HTTP either.
+            let plain = self.among(&Request { scheme: Scheme::Http, ..*request }, |_| true);
+            let priority = |group| order(group).map(|(priority, _)| priority);
+            let yields = certain.is_some_and(|certain| priority(certain) >= priority(found))
+                || certain.into_iter().chain(plain).any(|other| any(other, Route::is_guarded));
+            return if yields { certain } else { Some(found) };
+        }
+        let Some(certain) = certain else {
             return Some(found);
         };
-        let (one, other) = (&*found.first()?.route, &*certain.first()?.route);
+        let other = &*certain.first()?.route;
         let admits = |route: &Route| matches!(route.action, Action::Forward(_));
-        if one.guard() < Guard::Guarded {
-            Some(certain)
-        } else if !admits(one) || other.guard() < Guard::Guarded || one.action == other.action {
+        if !admits(one) || !other.is_guarded() || one.action == other.action {
             Some(found)
         } else {
             (!admits(other)).then_some(certain)
         }
+    }
+
+    /// Checks whether a route matches a request, whichever routes come before it.
+    pub(crate) fn matches(&self, route: &Route, request: &Request<'_>) -> bool {
+        self.first(request, |one| std::ptr::eq(one, route)).is_some()
+    }
+
+    /// Checks whether Traefik could choose another router than `found` if the host name ends with a
+    /// dot: `Host` ignores that dot, but `HostRegexp` sees it.
+    pub(crate) fn depends_on_trailing_dot(&self, found: &Route, scheme: Scheme) -> bool {
+        let competes = |route: &Route| {
+            route.matches.rank.is_some_and(|rank| rank.has_host_expression)
+                && route.serves(scheme)
+                && (route.order() >= found.order() || route.assumes_tls() != found.assumes_tls())
+                && (!route.owner.confined || route.owner.stack == found.owner.stack)
+        };
+        found.order().is_some() && self.patterns().any(|(_, routes)| any(routes.all(), competes))
     }
 
     /// Returns the routes that take a TLS connection; none if the router terminates it.

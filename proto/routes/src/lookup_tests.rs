@@ -91,6 +91,39 @@ fn routers_with_and_without_tls_are_apart() {
 }
 
 #[test]
+fn with_a_default_certificate_a_router_without_entry_points_keeps_its_priority_on_https() {
+    let mut cluster = Cluster::default();
+    cluster.context.https.certificate = Some(crate::DefaultCertificate::Secret);
+    let path = |path| format!("R.r.rule=Host(`a.test`) && PathPrefix(`{path}`)");
+    let guard = |start, key| format!("{}\nR.r.middlewares=auth\nR.r.{key}", path(start));
+    let cluster = cluster
+        .with(&format!("{ALL}\nR.all.tls=true"))
+        .with(&format!("{}\nR.r.priority=100", path("/a")))
+        .with(&guard("/a/secure", "tls=true"))
+        .with(&format!("{}\nR.r.priority=200", guard("/a/plain", "entrypoints=web")));
+    cluster.check(&[("https://a.test/a", "1 open"), ("https://a.test/b", "0 open")]);
+    // Neither guard is lost if Traefik's entry point had no TLS.
+    cluster
+        .check(&[("https://a.test/a/secure", "2 password"), ("https://a.test/a/plain", "0 open")]);
+}
+
+#[test]
+fn a_trailing_dot_matters_only_if_an_expression_could_take_the_request() {
+    let matters = |cluster: Cluster| {
+        let (table, target) =
+            (crate::Table::new(cluster.entries), crate::Target::parse("a.test").unwrap());
+        let request = target.request("GET", &cluster.headers, [10, 0, 0, 1].into());
+        table.depends_on_trailing_dot(&request, table.find(&request))
+    };
+    let others = r"R.r.rule=!HostRegexp(`^a\.test$`)";
+    assert!(matters(Cluster::of(&[r"R.r.rule=HostRegexp(`^a\.test$`)"])));
+    assert!(matters(Cluster::of(&[ALL, others])));
+    assert!(!matters(Cluster::of(&[ALL, &format!("{others}\nR.r.priority=1")])));
+    assert!(!matters(Cluster::of(&[ALL, "R.r.rule=HostRegexp(`.+`)"])));
+    assert!(!matters(Cluster::of(&[ALL]).with_confined("other", others)));
+}
+
+#[test]
 fn a_guard_without_entry_points_and_tls_is_not_lost_on_https() {
     let secure = format!("{ALL}\nR.all.entrypoints=websecure");
     Cluster::of(&[&secure, ADMIN]).check(&[("https://a.test/admin", "1 password")]);

@@ -15,6 +15,10 @@ pub struct Rank {
     /// The router names neither entry points nor TLS. Whether Traefik gave it HTTPS requests
     /// depends on the settings of the entry point, which labels do not show.
     pub assumes_tls: bool,
+    /// Its rule has an expression for host names that does not match all of them.
+    pub has_host_expression: bool,
+    /// The route only keeps other kinds of routes from a port that its router is not on.
+    pub yields_to_routers: bool,
 }
 
 /// How strongly a route protects its requests, weakest first.
@@ -40,6 +44,11 @@ impl Route {
             Action::Forward(_) | Action::Redirect(_) | Action::Passthrough(_) => Guard::Open,
         };
         self.matches.rank.map_or(own, |rank| own.max(rank.guard))
+    }
+
+    /// Checks whether it keeps some clients out, or all.
+    pub(crate) fn is_guarded(&self) -> bool {
+        self.guard() >= Guard::Guarded
     }
 
     /// Checks whether it stands in for a route that cannot be served.

@@ -124,6 +124,13 @@ impl<T> Table<T> {
         if ambiguous { &[] } else { found }
     }
 
+    /// Checks whether the routes that were `found` take a request only if its host name was sent
+    /// without a trailing dot, since one of Traefik's routers could tell the difference.
+    pub fn depends_on_trailing_dot(&self, request: &Request<'_>, found: &[Entry<T>]) -> bool {
+        let lookup = self.lookup(request.host);
+        found.iter().any(|entry| lookup.depends_on_trailing_dot(&entry.route, request.scheme))
+    }
+
     /// Returns the passthrough routes of a host name; none if the router terminates TLS.
     pub fn find_passthrough(&self, server_name: &str) -> &[Entry<T>] {
         self.lookup(server_name).connection().unwrap_or_default()

@@ -71,7 +71,10 @@ fn refuse_unguarded_https(routes: &mut Vec<Route>) {
         })
         .filter(|refusal| !routes.iter().any(|route| replaces(route, refusal, Scheme::Https)))
         .collect();
-    routes.extend(refusals);
+    routes.extend(refusals.into_iter().map(|mut refusal| {
+        refusal.matches.rank.iter_mut().for_each(|rank| rank.yields_to_routers = true);
+        refusal
+    }));
 }
 
 fn redirect(labels: &Labels, routes: &mut Vec<Route>) {

@@ -105,7 +105,7 @@ fn the_default_opens_no_guarded_path_by_https() {
     for (guarded, expected) in [
         (admin("R.admin.middlewares=auth"), "password"),
         (admin("R.admin.middlewares=tls,auth"), "password"),
-        (admin("R.admin.middlewares=auth\nR.admin.entrypoints=web"), "denied"),
+        (admin("R.admin.middlewares=auth\nR.admin.entrypoints=web"), "no route"),
         (admin("R.admin.middlewares=lan\nM.lan.ipallowlist.sourcerange=10.0.0.0/8"), "denied"),
         (users.to_owned(), "password"),
         (format!("{users}\nW.tls=off"), "denied"),

@@ -78,7 +78,14 @@ impl Route {
 
     /// Returns a refusal for all requests to the hosts that are set later.
     pub(super) fn blank_refusal(dialect: Dialect, reason: &str, connections: bool) -> Self {
-        let rank = Rank { priority: 0, explicit: false, guard: Guard::Open, assumes_tls: false };
+        let rank = Rank {
+            priority: 0,
+            explicit: false,
+            guard: Guard::Open,
+            assumes_tls: false,
+            has_host_expression: false,
+            yields_to_routers: false,
+        };
         Self {
             name: String::new(),
             dialect,

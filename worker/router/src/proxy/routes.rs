@@ -83,7 +83,13 @@ impl Routes {
         let table = &self.state.table;
         let port = if context.client.tls() { Scheme::Https } else { Scheme::Http };
         request.scheme = table.scheme_to_match(&request, port).ok_or(ProxyError::NoRoute)?;
+        let peer = context.client.addr;
+        request.client = table.client_to_match(&request, peer).ok_or(ProxyError::NoRoute)?;
         let entries = table.find(&request);
+        let has_trailing_dot = context.host().as_bytes().get(host.len()) == Some(&b'.');
+        if has_trailing_dot && table.depends_on_trailing_dot(&request, entries) {
+            return Err(ProxyError::Malformed("Leave out the dot at the end of the host name."));
+        }
         let group = self.group(entries, worker).ok_or(ProxyError::NoRoute)?;
         let (backend, target) = group.choose(context, attempts)?;
         let path = match (&path, backend.upstream()) {

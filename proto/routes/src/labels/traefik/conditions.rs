@@ -18,17 +18,20 @@ pub(crate) struct Alternatives {
     pub(crate) matches: Vec<Matches>,
     /// What is wrong with the rule.
     pub(crate) error: Option<String>,
+    /// See [`crate::Rank::has_host_expression`].
+    pub(crate) has_host_expression: bool,
 }
 
 /// Parses a rule that has no errors.
 pub(crate) fn read(text: &str) -> Parsed<Vec<Matches>> {
-    let Alternatives { matches, error } = Alternatives::of(grammar::parse(text), Syntax::Either);
+    let Alternatives { matches, error, .. } =
+        Alternatives::of(grammar::parse(text), Syntax::Either);
     error.map_or(Ok(matches), Err)
 }
 
 impl Alternatives {
     pub(crate) fn of(rule: Parsed<Rule>, syntax: Syntax) -> Self {
-        let mut reader = Reader { syntax, error: None, expressions: 0 };
+        let mut reader = Reader { syntax, error: None, expressions: 0, has_host_expression: false };
         let condition = match rule {
             Ok(rule) => reader.condition(&rule, false),
             Err(error) => reader.unreadable(error),
@@ -37,7 +40,7 @@ impl Alternatives {
             let hosts = hosts_of(&condition).unwrap_or_default();
             vec![Matches { hosts, conditions: vec![condition], ..Matches::default() }]
         });
-        Self { matches, error: reader.error }
+        Self { matches, error: reader.error, has_host_expression: reader.has_host_expression }
     }
 }
 
@@ -45,6 +48,7 @@ struct Reader {
     syntax: Syntax,
     error: Option<String>,
     expressions: usize,
+    has_host_expression: bool,
 }
 
 impl Reader {
@@ -81,7 +85,9 @@ impl Reader {
                 limits::MAX_EXPRESSIONS
             ));
         }
-        matchers::read(name, values, self.syntax)
+        let condition = matchers::read(name, values, self.syntax)?;
+        self.has_host_expression |= name == "hostregexp" && condition != Condition::All(Vec::new());
+        Ok(condition)
     }
 
     fn unreadable(&mut self, error: String) -> Condition {

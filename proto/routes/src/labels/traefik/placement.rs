@@ -33,6 +33,8 @@ pub(crate) fn rank(keys: &Keys<'_>, prefix: &str) -> Rank {
         explicit: given.is_some(),
         guard: Guard::Open,
         assumes_tls: false,
+        has_host_expression: false,
+        yields_to_routers: false,
     }
 }
 

@@ -61,7 +61,8 @@ fn router(
     }
     let syntax = keys.read("rulesyntax", Syntax::parse).unwrap_or(Syntax::Either);
     let rule = grammar::parse(keys.get("rule").map_or("", |label| label.value));
-    let Alternatives { matches: alternatives, error } = Alternatives::of(rule, syntax);
+    let Alternatives { matches: alternatives, error, has_host_expression } =
+        Alternatives::of(rule, syntax);
     keys.read("rule", |_| error.map_or(Ok(()), Err));
     let first = alternatives.first().cloned().unwrap_or_default();
     let nowhere = keys.get("service").is_some_and(|label| label.value == "noop@internal");
@@ -77,7 +78,8 @@ fn router(
         middlewares::apply(list, definitions, &mut builder, report);
     }
     check_options(keys);
-    let placement = place(name, keys, definitions, placement::guard(&builder), report);
+    let mut placement = place(name, keys, definitions, placement::guard(&builder), report);
+    placement.rank.has_host_expression = has_host_expression;
     let routes = placement.routes(&alternatives, &builder, report, |matches| tls(keys, matches));
     if nowhere && report.is_clean() && !builder.redirects() {
         keys.reject("service", "noop@internal serves nothing: add a middleware that redirects");
@@ -115,9 +117,11 @@ fn place<'a>(
         }
         None if !has_tls => {
             let is_guarded = guard >= Guard::Guarded || !report.is_clean();
+            // In Traefik it also takes HTTPS requests if the entry point has TLS.
             rank.assumes_tls = on.is_none()
                 && service != "noop@internal"
-                && may_take_https(keys, definitions, is_guarded);
+                && (is_guarded || definitions.default_tls)
+                && !has_secure_twin(keys, definitions);
             schemes = if rank.assumes_tls { BOTH } else { &[Scheme::Http] };
         }
         Some(_) | None => {}
@@ -130,10 +134,9 @@ fn is_internal(service: &str) -> bool {
     service.ends_with("@internal") && service != "noop@internal"
 }
 
-/// Decides whether a router without entry points and TLS also takes HTTPS requests, as it does in
-/// Traefik if the entry point has TLS. A guard does, unless it has a twin with TLS. An open router
-/// was meant for plain HTTP if other routers of its service have TLS labels.
-fn may_take_https(keys: &Keys<'_>, definitions: &Definitions<'_>, is_guarded: bool) -> bool {
+/// Checks whether the service has a TLS router with the same rule and priority. A router without
+/// entry points and TLS is then meant for plain HTTP.
+fn has_secure_twin(keys: &Keys<'_>, definitions: &Definitions<'_>) -> bool {
     let has_tls = |part: &&Part<'_>| part.iter().any(|(key, _)| super::first(key) == "tls");
     let is_twin = |part: &Part<'_>| {
         ["rule", "priority"].into_iter().all(|wanted| {
@@ -141,12 +144,7 @@ fn may_take_https(keys: &Keys<'_>, definitions: &Definitions<'_>, is_guarded: bo
             theirs.map(|(_, label)| label.value) == keys.get(wanted).map(|label| label.value)
         })
     };
-    let mut secure = definitions.routers.values().filter(has_tls);
-    if is_guarded {
-        !secure.any(is_twin)
-    } else {
-        definitions.default_tls && secure.next().is_none()
-    }
+    definitions.routers.values().filter(has_tls).any(is_twin)
 }
 
 /// Accepts only the default TLS options, which a router without the label has too.

@@ -171,7 +171,7 @@ fn segment(
     }
     let parsed = rule(keys.get("frontend.rule").map_or("", |label| label.value));
     let rewrites = parsed.as_ref().map(|(_, rewrites)| rewrites.clone()).unwrap_or_default();
-    let Alternatives { matches: alternatives, error } =
+    let Alternatives { matches: alternatives, error, .. } =
         Alternatives::of(parsed.map(|(rule, _)| rule), Syntax::V2);
     keys.read("frontend.rule", |_| error.map_or(Ok(()), Err));
     let mut builder = builder(keys, context, &alternatives.first().cloned().unwrap_or_default());
