@@ -16,7 +16,7 @@ pub use acme::{
     INTERNAL_SECRET_PREFIX, account_secret, certificate_secret, challenges, dns_secret,
     find_account, find_certificate, find_dns, issued, ordered_by, users_of_certificate,
 };
-pub use offered::{certified_names, is_ordered, offered, replaced_secrets};
+pub use offered::{certified_names, interim_secrets, is_ordered, offered};
 pub use router_nodes::{
     NODE_LABEL, ServiceCluster, called_by, cluster_of_router, clusters_of, router_nodes,
 };

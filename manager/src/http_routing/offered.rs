@@ -36,8 +36,8 @@ pub fn offered<'a>(
             .into_iter()
             .filter(|name| newest(&ordered, name).is_none())
             .collect();
-    let replaced = replaced_secrets(state, service, &waiting);
-    let all = ordered.iter().map(|(secret, _)| (*secret, None)).chain(replaced);
+    let interim = interim_secrets(state, service, &waiting);
+    let all = ordered.iter().map(|(secret, _)| (*secret, None)).chain(interim);
     for (rank, (certificate, key)) in all.enumerate() {
         let name = format!("{ACME_SECRET_PREFIX}#{rank:04}");
         offered.extend(key.map(|key| (key_secret_name(&name), key)));
@@ -87,9 +87,21 @@ fn best_for_all<'a>(
     ordered.get(at).map(|(secret, _)| *secret)
 }
 
+/// Returns the secrets with the certificates and keys that may serve these names until theirs are
+/// issued, the best first.
+pub fn interim_secrets<'a>(
+    state: &'a State,
+    service: &Service,
+    names: &BTreeSet<String>,
+) -> Vec<(Secret<'a>, Option<Secret<'a>>)> {
+    let mut secrets = replaced_secrets(state, service, names);
+    secrets.extend(default_secret(state).filter(|_| !names.is_empty()).map(|it| (it, None)));
+    secrets
+}
+
 /// Returns the secrets with the certificates and keys that these names had before the last update of
 /// the service.
-pub fn replaced_secrets<'a>(
+fn replaced_secrets<'a>(
     state: &'a State,
     service: &Service,
     names: &BTreeSet<String>,

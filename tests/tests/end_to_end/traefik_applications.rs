@@ -7,7 +7,7 @@
 mod checks;
 
 use anyhow::{Context, ensure};
-use checks::{Check, HTTPS_ONLY, REFUSED, WORKING};
+use checks::{ALONE, Check, HTTPS_ONLY, REFUSED, WORKING};
 use std::collections::BTreeMap;
 use std::{fs, thread};
 use weft_tests::{Cluster, Docker, http_request, self_signed_certificate};
@@ -26,6 +26,10 @@ fn the_labels_that_applications_recommend_work_or_are_refused_by_name() -> anyho
     let (root, bundle) = self_signed_certificate(manager, "example")?;
     manager.weft_ok(&["secret", "create", "example.pem", &bundle])?;
     manager.weft_ok(&SETTINGS.split_whitespace().collect::<Vec<_>>())?;
+
+    // Alone, a route that asks for a certificate resolver cannot borrow from another route.
+    deploy(&cluster, "gotify")?;
+    ALONE.run(&cluster, &root)?;
 
     let outputs = deploy_all(&cluster)?;
     assert_eq!(outputs.len(), WORKING.len() + REFUSED.len(), "a file has no checks");
@@ -72,18 +76,18 @@ fn deploy_all(cluster: &Cluster) -> anyhow::Result<BTreeMap<String, String>> {
         let file = entry?.file_name();
         names.extend(file.to_string_lossy().strip_suffix(".yaml").map(str::to_owned));
     }
-    let manager = cluster.first_manager();
-    let deploy = |name: String| {
-        let file = format!("{FILES}/{name}.yaml");
-        let args = ["stack", "deploy", "-c", &file, &name];
-        let output = manager.weft(&args)?;
-        ensure!(output.success(), "{name}: {}", output.combined());
-        Ok((name, output.combined()))
-    };
+    let one = |name: String| Ok((name.clone(), deploy(cluster, &name)?));
     thread::scope(|scope| {
-        let running: Vec<_> = names.into_iter().map(|name| scope.spawn(|| deploy(name))).collect();
+        let running: Vec<_> = names.into_iter().map(|name| scope.spawn(|| one(name))).collect();
         running.into_iter().map(|one| one.join().ok().context("a thread panicked")?).collect()
     })
+}
+
+fn deploy(cluster: &Cluster, name: &str) -> anyhow::Result<String> {
+    let file = format!("{FILES}/{name}.yaml");
+    let output = cluster.first_manager().weft(&["stack", "deploy", "-c", &file, name])?;
+    ensure!(output.success(), "{name}: {}", output.combined());
+    Ok(output.combined())
 }
 
 impl Check {

@@ -3,7 +3,7 @@
 use crate::acme::Schedule;
 use crate::http_routing::{
     certified_by, certified_names, default_secret, find_certificate, find_secret, has_default,
-    is_ordered, replaced_secrets, wanted,
+    interim_secrets, is_ordered, wanted,
 };
 use crate::request_context::Scope;
 use crate::store::State;
@@ -70,9 +70,9 @@ impl<'a> Index<'a> {
             for route in &routes.read().routes {
                 let mut waiting = certified_names([route].into_iter().filter(|it| is_ordered(it)));
                 waiting.retain(|name| schedule.served(name).is_none());
-                let replaced = replaced_secrets(state, service, &waiting).into_iter();
+                let interim = interim_secrets(state, service, &waiting).into_iter();
                 let own = secret_of(state, service, route).map(|it| (it, !has_default(route)));
-                for (secret, named) in own.into_iter().chain(replaced.map(|it| (it.0, false))) {
+                for (secret, named) in own.into_iter().chain(interim.map(|it| (it.0, false))) {
                     let found = parsed.entry(secret.id).or_insert_with(|| certified_by(secret));
                     let Some((names, valid_until)) = found.as_ref().filter(|it| it.1 > now) else {
                         continue;

@@ -33,6 +33,9 @@ const fn not_found(url: &'static str) -> Check {
     Check { status: &[404], ..served(url, &[]) }
 }
 
+/// For the application that is deployed before all others.
+pub(super) const ALONE: Check = served("https://gotify/", &["gotify_gotify:8080"]);
+
 /// The applications that work, by the name of their file and stack.
 pub(super) const WORKING: &[(&str, &[Check])] = &[
     (
