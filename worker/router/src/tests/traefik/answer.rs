@@ -86,6 +86,9 @@ impl Answer {
     }
 }
 
+/// Precedes the second answer of a line, which is left out if it equals the first.
+const OTHERWISE: &str = " | ";
+
 /// Traefik's answers to the cases of a seed.
 pub(super) struct Recording {
     pub(super) version: String,
@@ -93,19 +96,25 @@ pub(super) struct Recording {
     pub(super) deployments: Vec<Deployment>,
     /// In the order of the deployments and their requests.
     pub(super) answers: Vec<Answer>,
+    /// The same for each [`Deployment::otherwise`].
+    pub(super) otherwise: Vec<Answer>,
 }
 
 impl Recording {
     pub(super) fn encode(&self) -> String {
-        let Self { version, seed, deployments, answers } = self;
+        let Self { version, seed, deployments, answers, otherwise } = self;
         let (cases, hash) = (answers.len(), cases::hash(deployments));
         let mut text = format!(
             "# Written by `make traefik-judge`: one line for each case, see answer.rs.\n\
              traefik {version}\nseed {seed}\ncases {cases}\nsha256 {hash}\n"
         );
         let requests = deployments.iter().flat_map(|deployment| &deployment.requests);
-        for (answer, request) in answers.iter().zip(requests) {
-            writeln!(text, "{}", answer.encode(request)).unwrap();
+        for ((answer, other), request) in answers.iter().zip(otherwise).zip(requests) {
+            text.push_str(&answer.encode(request));
+            if other != answer {
+                write!(text, "{OTHERWISE}{}", other.encode(request)).unwrap();
+            }
+            text.push('\n');
         }
         text
     }
@@ -120,9 +129,12 @@ impl Recording {
         let same = value("sha256 ") == cases::hash(&deployments);
         assert!(same, "the generator has changed: run `make traefik-judge`");
         let requests = deployments.iter().flat_map(|deployment| &deployment.requests);
-        let answers: Vec<_> =
-            lines.zip(requests).map(|(line, request)| Answer::decode(line, request)).collect();
+        let decode = |(line, request): (&str, &Request)| {
+            let (first, second) = line.split_once(OTHERWISE).unwrap_or((line, line));
+            (Answer::decode(first, request), Answer::decode(second, request))
+        };
+        let (answers, otherwise): (Vec<_>, _) = lines.zip(requests).map(decode).unzip();
         assert_eq!(answers.len(), cases, "the recording is incomplete");
-        Self { version, seed, deployments, answers }
+        Self { version, seed, deployments, answers, otherwise }
     }
 }

@@ -16,6 +16,7 @@ mod verdict;
 mod weft;
 
 use answer::Recording;
+use cases::Deployment;
 use nix::sched::{CloneFlags, unshare};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -31,7 +32,7 @@ const CASES: usize = 12_000;
 
 /// The shares of all cases, in percent, that must have these verdicts. Otherwise a router that
 /// refuses everything would pass, and so would a generator whose requests miss all rules.
-const FLOORS: [(Verdict, usize); 2] = [(Verdict::BothServe, 25), (Verdict::BothGuard, 10)];
+const FLOORS: [(Verdict, usize); 2] = [(Verdict::BothServe, 32), (Verdict::BothGuard, 16)];
 /// How many cases of each kind of failure are printed.
 const EXAMPLES: usize = 3;
 
@@ -50,10 +51,12 @@ fn traefik_is_asked_anew() {
     let (seed, count) = (variable("SEED"), variable("CASES"));
     in_network_namespace(async || {
         let deployments = cases::generate(seed.unwrap_or(SEED), count.unwrap_or(CASES));
+        let others: Vec<_> = deployments.iter().map(Deployment::otherwise).collect();
         let recording = Recording {
             version: real_traefik::version(&program).await,
             seed: seed.unwrap_or(SEED),
             answers: real_traefik::ask(&program, &deployments).await,
+            otherwise: real_traefik::ask(&program, &others).await,
             deployments,
         };
         if seed.is_none() && count.is_none() {
@@ -87,15 +90,16 @@ fn in_network_namespace(test: impl AsyncFnOnce() + Send) {
 /// Sends all requests to Weft, prints how its answers compare, and fails for wrong ones.
 async fn judge(recording: &Recording) {
     let mut router = Weft::start().await;
-    let mut answers = recording.answers.iter();
+    let mut answers = recording.answers.iter().zip(&recording.otherwise);
     let mut counts = BTreeMap::<Verdict, usize>::new();
     for deployment in &recording.deployments {
         let problems = router.deploy(deployment).await;
         let mut shown = false;
-        for (request, traefik) in deployment.requests.iter().zip(&mut answers) {
+        for (request, (traefik, otherwise)) in deployment.requests.iter().zip(&mut answers) {
             let weft = &router.ask(request).await;
+            let warned = !problems.is_empty();
             let verdict =
-                Verdict::of(&Case { request, traefik, weft, warned: !problems.is_empty() });
+                Verdict::of(&Case { deployment, request, traefik, otherwise, weft, warned });
             let count = counts.entry(verdict.clone()).or_default();
             *count += 1;
             if verdict.is_failure() && *count <= EXAMPLES {
@@ -104,7 +108,8 @@ async fn judge(recording: &Recording) {
                     problems.iter().for_each(|problem| println!("  warning: {problem}"));
                 }
                 let (traefik, weft) = (traefik.encode(request), weft.encode(request));
-                println!("{verdict:?}\n  {request}\n  Traefik: {traefik}\n  Weft:    {weft}");
+                println!("{verdict:?}\n  {request}\n  Traefik:   {traefik}");
+                println!("  otherwise: {}\n  Weft:      {weft}", otherwise.encode(request));
             }
         }
     }

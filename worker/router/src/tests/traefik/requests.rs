@@ -132,6 +132,12 @@ impl Request {
         Self { client, tls: tls.then_some(name), method, host, target: target(random), headers }
     }
 
+    /// Returns a header that a trusted proxy has sent.
+    pub(super) fn reported(&self, header: &str) -> Option<&str> {
+        let found = self.headers.iter().find(|(name, _)| *name == header);
+        found.filter(|_| self.client == TRUSTED_PROXY).map(|(_, value)| *value)
+    }
+
     pub(super) fn path(&self) -> &str {
         self.target.split('?').next().unwrap()
     }

@@ -4,15 +4,16 @@ use super::answer::Answer;
 use super::cases::Deployment;
 use super::client::Client;
 use super::labels::{Labels, PRIVATE_ENTRY_POINTS};
-use super::middlewares::OF_CLUSTER;
+use super::middlewares::{Middleware, OF_CLUSTER};
 use super::requests::{Request, TRUSTED_PROXY};
 use super::servers::{AUTH, task_address};
 use crate::fixture::{named, secret, service};
 use crate::tests::fixture::TestRouter;
 use ipnet::IpNet;
 use std::net::IpAddr;
-use weft_proto::assignment::{Assignment, HttpServiceRecord};
-use weft_routes::{Context, Problem};
+use weft_proto::assignment::{Assignment, HttpSecret, HttpServiceRecord};
+use weft_routes::shared::{Directory, Peer, References, defined_middlewares, resolve};
+use weft_routes::{Context, DEFAULT_SECRET_NAME, DefaultCertificate, Owner, Problem};
 
 pub(super) struct Weft {
     router: TestRouter,
@@ -31,23 +32,37 @@ impl Weft {
 
     /// Replaces all services. Returns the warnings that their user gets.
     pub(super) async fn deploy(&mut self, deployment: &Deployment) -> Vec<Problem> {
-        let mut auth = service(10, &[], &[10]);
-        auth.backends[0].addr = AUTH;
-        let mut problems = Vec::new();
-        let mut assignments = self.certificate();
+        let mut records = Vec::new();
         for (number, labels) in deployment.services.iter().enumerate() {
-            let context = context(deployment, labels, &auth);
-            problems.extend(weft_routes::read(labels, &context).problems);
             let mut record = service(number as u128, &[], &[number as u128]);
             record.backends[0].addr = task_address(number);
-            assignments.push(Assignment::HttpService(HttpServiceRecord {
-                labels: labels.clone(),
-                ports: Vec::new(),
-                context: context.encode(),
-                ..record
-            }));
+            record.secrets.extend(
+                deployment.default_tls.then(|| HttpSecret {
+                    name: DEFAULT_SECRET_NAME.to_owned(),
+                    ..named("tls", 1)
+                }),
+            );
+            records.push(HttpServiceRecord { labels: labels.clone(), ports: Vec::new(), ..record });
         }
-        assignments.push(Assignment::HttpService(auth));
+        let mut auth = service(10, &[], &[10]);
+        (auth.name, auth.backends[0].addr) = ("auth".parse().unwrap(), AUTH);
+        records.push(auth);
+        let ids: Vec<_> = records.iter().map(|record| record.service.to_string()).collect();
+        let cluster = Cluster::new(records.iter().zip(&ids).map(|(record, id)| Peer {
+            id,
+            name: record.name.as_str(),
+            owner: Owner::default(),
+            labels: &record.labels,
+            networks: Vec::new(),
+        }));
+        let mut problems = Vec::new();
+        let mut assignments = self.certificate();
+        for (record, peer) in records.iter().zip(&cluster.services) {
+            let context = cluster.context(peer, deployment.default_tls);
+            problems.extend(weft_routes::read(&record.labels, &context).problems);
+            let record = HttpServiceRecord { context: context.encode(), ..record.clone() };
+            assignments.push(Assignment::HttpService(record));
+        }
         let report = self.router.reset(assignments).await;
         assert!(report.ports.iter().all(|port| port.error.is_empty()), "{report:?}");
         problems
@@ -75,23 +90,50 @@ impl Weft {
     }
 }
 
-fn context(deployment: &Deployment, own: &Labels, auth: &HttpServiceRecord) -> Context {
-    let mut context = Context::default();
-    for (name, mapped) in PRIVATE_ENTRY_POINTS {
-        context.entry_points.extend(mapped.map(|text| (name.to_owned(), text.parse().unwrap())));
-    }
-    for (name, labels) in OF_CLUSTER {
-        for (key, value) in *labels {
-            let key = format!("{name}@file.{key}").to_lowercase();
-            context.middlewares.insert(key, (*value).to_owned());
+/// What labels can refer to.
+struct Cluster<'a> {
+    services: Vec<Peer<'a>>,
+    middlewares: Labels,
+}
+
+impl<'a> Cluster<'a> {
+    fn new(services: impl Iterator<Item = Peer<'a>>) -> Self {
+        let options = |(name, labels): &'static (&str, Middleware)| {
+            labels.iter().map(move |(key, value)| {
+                (format!("{name}.{key}").to_lowercase(), (*value).to_owned())
+            })
+        };
+        Self {
+            services: services.collect(),
+            middlewares: OF_CLUSTER.iter().flat_map(options).collect(),
         }
     }
-    for (key, value) in deployment.services.iter().filter(|other| *other != own).flatten() {
-        if let Some(rest) = key.strip_prefix("traefik.http.middlewares.") {
-            let key = rest.replacen('.', "@swarm.", 1).to_lowercase();
-            context.middlewares.insert(key, value.clone());
+
+    fn context(&self, service: &Peer<'_>, default_tls: bool) -> Context {
+        let References { middlewares, services, problems, .. } = resolve(service, self);
+        assert_eq!(problems, []);
+        let mut context = Context { middlewares, services, ..Context::default() };
+        context.https.certificate = default_tls.then_some(DefaultCertificate::Secret);
+        for (name, mapped) in PRIVATE_ENTRY_POINTS {
+            context
+                .entry_points
+                .extend(mapped.map(|text| (name.to_owned(), text.parse().unwrap())));
         }
+        context
     }
-    context.services.insert("auth".to_owned(), auth.service.to_string());
-    context
+}
+
+impl Directory for Cluster<'_> {
+    fn cluster_middlewares(&self) -> &Labels {
+        &self.middlewares
+    }
+
+    fn definers(&self, middleware: &str) -> Vec<Peer<'_>> {
+        let defines = |peer: &&Peer<'_>| defined_middlewares(peer.labels).contains(middleware);
+        self.services.iter().filter(defines).cloned().collect()
+    }
+
+    fn services_named(&self, name: &str) -> Vec<Peer<'_>> {
+        self.services.iter().filter(|peer| peer.name == name).cloned().collect()
+    }
 }
