@@ -18,7 +18,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::rc::Rc;
 use weft_routes::{
     AllowList, BasicAuth, ClientAddress, Compression, Cors, PathChange, RateLimit, Scheme, Source,
-    Step, UrlRedirect, normalize,
+    Step, UrlChange, UrlRedirect, normalize,
 };
 
 /// The response, if a step answers the request instead of passing it on.
@@ -209,7 +209,12 @@ fn cross_origin(
 fn redirect_url(redirect: &UrlRedirect, context: &RequestContext, passage: &Passage) -> Verdict {
     let (host, target) = (passage.host(), passage.target(context));
     let port = if context.client.tls() { Scheme::Https } else { Scheme::Http };
-    let url = filter::changed_url(&redirect.change, passage.scheme(context), port, host, &target)
+    // As in Traefik, only `redirectscheme` believes an `X-Forwarded-Proto` that a step has set.
+    let scheme = match redirect.change {
+        UrlChange::Scheme(..) => passage.scheme(context),
+        UrlChange::Substitute(_) => context.origin.scheme,
+    };
+    let url = filter::changed_url(&redirect.change, scheme, port, host, &target)
         .map_err(|_| ProxyError::Malformed("The redirect location is too long."))?;
     let status = if method(context) == Method::GET { redirect.get_status } else { redirect.status };
     url.map(|url| redirect_response(context, status, &url)).transpose()

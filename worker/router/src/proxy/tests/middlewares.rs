@@ -160,6 +160,7 @@ fn redirects_follow_expressions_and_do_not_loop_behind_a_proxy_that_ends_tls() {
             ("dav.redirectregex.permanent", "true"),
             ("up.redirectregex.regex", "^http://(.*?)(/old)?$"),
             ("up.redirectregex.replacement", "https://$1"),
+            ("claim.headers.customrequestheaders.X-Forwarded-Proto", "https"),
         ];
         for (used, method, proto, path, status, location) in [
             ("tls", "GET", "http", "/a?b", 302, Some("https://a.io/a?b")),
@@ -184,6 +185,8 @@ fn redirects_follow_expressions_and_do_not_loop_behind_a_proxy_that_ends_tls() {
             ),
             ("dav", "GET", "https", "/other", 200, None),
             ("up", "GET", "http", "/a", 302, Some("https://a.io/a")),
+            ("claim,up", "GET", "http", "/a", 302, Some("https://a.io/a")),
+            ("claim,dav", "GET", "http", "/.well-known/caldav", 200, None),
             ("up", "GET", "https", "/a", 200, None),
             ("up", "GET", "https", "/a/old", 302, Some("https://a.io/a")),
         ] {
