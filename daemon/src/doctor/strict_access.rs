@@ -10,8 +10,10 @@ pub(super) fn evaluate(strict: bool) -> Option<Finding> {
         Finding::warning(
             "access",
             "strict access is off: users of one stack can read the nodes' files and use the \
-             cluster's registry logins, and operators can mount Weft's own state",
-            "weft cluster update --strict-access=true",
+             cluster's registry logins, operators can mount Weft's own state, and anybody can read \
+             the names in the metrics",
+            "weft cluster update --strict-access=true, with --metrics-client-add ADDRESS if \
+             Prometheus does not run on a node",
         )
     })
 }
