@@ -6,7 +6,7 @@ set -eu
 
 release=bookworm
 packages=systemd,systemd-sysv,udev,dbus,iproute2,nftables,procps,docker.io,podman,crun,redis-server
-megabytes=1024
+megabytes=1536
 cache=${XDG_CACHE_HOME:-/var/cache}/weft/debian-guest
 . "$(dirname "$0")/cache.sh"
 
