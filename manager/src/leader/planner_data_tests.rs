@@ -344,6 +344,7 @@ proptest! {
                 .nodes()
                 .filter_map(|node| Some((node.id, node.description.data.copies.get(&source)?.content)))
                 .collect();
+            let is_ready = |n| view.node(id(n)).is_some_and(|node| node.status.state == NodeState::Ready);
             match event {
                 Event::Down(n) => rig.power(id(n), NodeState::Down),
                 Event::Back(n) => rig.power(id(n), NodeState::Ready),
@@ -363,7 +364,8 @@ proptest! {
                     newest = newest.filter(|node| *node != id(n));
                     rig.put(n, "db", Content::Missing);
                 }
-                Event::Choose(n) if rig.place().is_err() => {
+                // The API rejects a choice of the data on a node that is down.
+                Event::Choose(n) if rig.place().is_err() && is_ready(n) => {
                     newest = Some(id(n));
                     rig.choose("db", n);
                     // A choice of no data leaves the node open.

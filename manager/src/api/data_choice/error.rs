@@ -45,6 +45,12 @@ pub(in crate::api) enum ChoiceError {
     )]
     NoData { data: DataSource, node: String, state: &'static str, copies: String },
     #[error(
+        "{node} is not responding, so it is unknown whether it still has the data in {}: choose \
+         its copy when it is back",
+        data.describe()
+    )]
+    Down { data: DataSource, node: String },
+    #[error(
         "{replica} is running on {node}, and may still write to {} there: stop the service first \
          (weft service stop {service}), choose the copy, and start the service again",
         data.describe()
@@ -64,6 +70,7 @@ impl From<ChoiceError> for Status {
             ChoiceError::OlderNode { .. }
             | ChoiceError::Unused { .. }
             | ChoiceError::NoData { .. }
+            | ChoiceError::Down { .. }
             | ChoiceError::Running { .. } => Status::failed_precondition(text),
         }
     }

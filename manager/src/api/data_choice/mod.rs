@@ -83,6 +83,10 @@ fn check_scope(state: &State, scope: &Scope, source: &DataSource) -> Result<(), 
 fn check_content(chosen: Chosen<'_>, empty: bool) -> Result<Option<String>, ChoiceError> {
     let Chosen { source, node, copies, .. } = chosen;
     let host = &node.description.hostname;
+    // A choice accepts whatever the node finds when it is back, and the data may be gone by then.
+    if is_down(node) && !empty {
+        return Err(ChoiceError::Down { data: source.clone(), node: host.clone() });
+    }
     // What the node has yet to delete is no longer listed.
     let report = copies.on(node.id).and(node.description.data.copies.get(source));
     match (report.map(|copy| copy.content), empty) {

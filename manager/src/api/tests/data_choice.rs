@@ -180,6 +180,14 @@ async fn a_replica_that_writes_to_another_copy_must_stop_first() {
 }
 
 #[tokio::test]
+async fn the_data_of_a_node_that_is_down_cannot_be_chosen() {
+    let harness =
+        harness(vec![down(has(1, Content::Data, &[])).into(), mounting(1, 1, "db").into()]);
+    refused(harness.choose("db n1").await, Code::FailedPrecondition, &["when it is back"]);
+    harness.choose("db n1 --empty").await.unwrap();
+}
+
+#[tokio::test]
 async fn choices_and_strict_data_wait_for_older_nodes() {
     let mut older = has(2, Content::Data, &[]);
     older.description.features.remove(&Feature::DataIdentity);

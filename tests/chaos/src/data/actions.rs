@@ -75,9 +75,13 @@ pub(super) fn take(cluster: &DockerCluster, change: &Change) -> anyhow::Result<(
             let line =
                 format!("volume use {source} {node} {} {empty}", replica.unwrap_or_default());
             cluster.cluster.wait(&format!("{node} to report the data in {source}"), || {
-                // Nodes take a while to notice a copy that was made by hand.
+                // Nodes take a while to come back, and to notice a copy that was made by hand.
                 let result = weft(line.clone());
-                let unnoticed = result.as_ref().is_err_and(|it| it.to_string().contains("no data"));
+                let unnoticed = result.as_ref().is_err_and(|error| {
+                    ["no data", "when it is back"]
+                        .iter()
+                        .any(|text| error.to_string().contains(text))
+                });
                 (!unnoticed).then_some(result)
             })?
         }
