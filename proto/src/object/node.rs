@@ -133,11 +133,19 @@ pub enum Feature {
     ClusterCertificates,
     /// The setting `strict_access`, and what administrators allow single stacks.
     StrictAccess,
+    /// Directories that a stack sends to the nodes.
+    FileTrees,
+    /// Tasks that may connect to the addresses of nodes, and `host-gateway`.
+    NodeAccess,
+    /// Standalone containers on attachable networks.
+    Attachments,
+    /// Templates with conditions, and the other options that Compose files need.
+    ComposeOptions,
 }
 
 impl Feature {
     /// All features, which this release supports.
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 18] = [
         Self::TaskOptions,
         Self::Names,
         Self::AddressConstraints,
@@ -152,6 +160,10 @@ impl Feature {
         Self::RouteGuards,
         Self::ClusterCertificates,
         Self::StrictAccess,
+        Self::FileTrees,
+        Self::NodeAccess,
+        Self::Attachments,
+        Self::ComposeOptions,
     ];
 
     /// Its name.
@@ -171,6 +183,10 @@ impl Feature {
             Self::RouteGuards => "route-guards",
             Self::ClusterCertificates => "cluster-certificates",
             Self::StrictAccess => "strict-access",
+            Self::FileTrees => "file-trees",
+            Self::NodeAccess => "node-access",
+            Self::Attachments => "attachments",
+            Self::ComposeOptions => "compose-options",
         }
     }
 
@@ -193,6 +209,10 @@ impl Feature {
             }
             Self::ClusterCertificates => "default certificates and DNS challenges",
             Self::StrictAccess => "strict access",
+            Self::FileTrees => "directories that are deployed with a stack",
+            Self::NodeAccess => "access to the nodes' addresses and host-gateway",
+            Self::Attachments => "standalone containers on overlay networks",
+            Self::ComposeOptions => "templates with conditions and newer Compose options",
         }
     }
 }

@@ -25,7 +25,11 @@ impl State {
                 | Feature::StoppedServices
                 | Feature::DataIdentity
                 | Feature::ClusterCertificates
-                | Feature::StrictAccess => role == Role::Manager,
+                | Feature::StrictAccess
+                | Feature::FileTrees
+                | Feature::NodeAccess
+                | Feature::Attachments
+                | Feature::ComposeOptions => role == Role::Manager,
                 // Nothing of it is stored.
                 Feature::Access => false,
                 Feature::Names
@@ -60,6 +64,7 @@ impl State {
                     || self.networks().any(|network| new_name_of_network(&network.spec).is_some())
                     || stacks.any(|stack| is_new(stack.as_str()))
             }
+            Feature::FileTrees => false,
             Feature::Volumes => {
                 let mut nodes = self.nodes();
                 self.volumes().next().is_some()
@@ -74,6 +79,7 @@ impl State {
             Feature::ScopedLogins => {
                 self.secrets_and_configs().any(|secret| secret.is_scoped_login())
             }
+            Feature::NodeAccess => false,
             Feature::ClusterCertificates => {
                 self.cluster().is_some_and(|cluster| !cluster.settings.certificates.is_default())
             }
@@ -100,11 +106,13 @@ impl State {
                     || self.users().any(|user| !user.allow.is_empty())
                     || services().any(|spec| spec.task.has_confined_image())
             }
+            Feature::Attachments => false,
             // A manager that drops this would start them.
             Feature::StoppedServices => self.services().any(|service| service.stopped),
             Feature::LabelUnits => {
                 services().any(|spec| label_with_extended_units(&spec.labels).is_some())
             }
+            Feature::ComposeOptions => false,
             Feature::AddressConstraints => {
                 services().any(|spec| address_constraint(&spec.task).is_some())
                     || self.tasks().any(|task| address_constraint(&task.spec).is_some())
