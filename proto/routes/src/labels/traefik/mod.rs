@@ -57,12 +57,17 @@ pub(crate) fn read(labels: &Labels, context: &Context, reading: &mut Reading) {
         .iter()
         .filter_map(|(name, value)| Some((name.strip_prefix(PREFIX)?, Label { name, value })))
         .collect();
-    let enabled = own
-        .iter()
-        .find(|(key, _)| key.eq_ignore_ascii_case("enable"))
-        .map(|(_, label)| values::flag(label.value.trim()));
-    // Traefik also treats any other value as false.
-    if own.is_empty() || enabled.is_some_and(|enabled| enabled != Ok(true)) {
+    let enabled =
+        own.iter().find(|(key, _)| key.eq_ignore_ascii_case("enable")).is_none_or(|(_, label)| {
+            // Traefik also treats any other value as false.
+            values::flag(label.value.trim()).unwrap_or_else(|expected| {
+                let message = format!("{expected}; the service's other Traefik labels are ignored");
+                let label = label.name.to_owned();
+                reading.problems.push(crate::labels::Problem { label, message, fatal: false });
+                false
+            })
+        });
+    if own.is_empty() || !enabled {
         return;
     }
     // Labels of version 1 often stay beside newer ones, which replace them.
