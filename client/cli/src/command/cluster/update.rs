@@ -240,6 +240,10 @@ pub(super) async fn run(context: &CliContext, args: &UpdateArgs) -> anyhow::Resu
         if args.strict_access == Some(true) {
             confirm(&client, "--strict-access", |settings| settings.strict_access).await?;
         }
+        if !args.metrics_client_add.is_empty() && args.metrics_client_rm.is_empty() {
+            let is_on = |settings: wire::ClusterSettings| !settings.metrics_clients.is_empty();
+            confirm(&client, "--metrics-client-add", is_on).await?;
+        }
         if args.http.is_given() {
             update_http(context, &client, &args.http).await?;
         }
