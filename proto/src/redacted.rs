@@ -20,7 +20,7 @@ redacted! {
     MaterialVersion { number, at_ms }
     MaterialRecord { kind, id, version, name, template }
     CreateMaterialRequest { spec, request_id }
-    UpdateMaterialRequest { target, labels, request_id }
+    UpdateMaterialRequest { target, labels, request_id, deferred_services }
 }
 
 impl fmt::Debug for wire::ExecStart {

@@ -38,7 +38,7 @@ pub(crate) fn sort(mut services: Vec<Service>, report: &Report) -> Vec<Service> 
 mod tests {
     use super::*;
     use crate::report::Place;
-    use crate::service::{Condition, Dependency};
+    use crate::{Condition, Dependency};
     use weft_proto::wire;
 
     fn sorted(services: &[(&str, &[&str])]) -> (Vec<String>, usize) {
@@ -50,8 +50,10 @@ mod tests {
                 .map(|name| Dependency {
                     service: (*name).to_owned(),
                     condition: Condition::Started,
+                    required: true,
                 })
                 .collect(),
+            awaited: false,
             place: Place { file: "f".into(), line: 1, column: 1 },
         };
         let report = Report::default();

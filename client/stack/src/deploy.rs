@@ -12,7 +12,8 @@ const CRON_LABEL: &str = "swarm.cronjob.schedule";
 /// Reads the deployment keys into `spec`.
 pub(crate) fn read(fields: &mut Fields<'_>, spec: &mut wire::ServiceSpec) {
     let scale = scale(fields);
-    let old_restart = fields.get("restart").and_then(restart);
+    let old_restart =
+        fields.get("restart").filter(|field| field.node.text() != Some("")).and_then(restart);
     let old = legacy_resources(fields);
     let Some(field) = fields.get("deploy") else {
         mode(None, scale, None, spec);
@@ -51,7 +52,10 @@ pub(crate) fn read(fields: &mut Fields<'_>, spec: &mut wire::ServiceSpec) {
     let task = spec.task.get_or_insert_default();
     task.restart = match fields.get("restart_policy") {
         Some(field) => Some(restart_policy(field, job)),
-        None if job => Some((&defaults::JOB_RESTART).into()),
+        None if job => {
+            let ends = old_restart.filter(|old| old.condition() != wire::RestartCondition::Any);
+            ends.or(Some((&defaults::JOB_RESTART).into()))
+        }
         None => old_restart,
     };
     (task.limits, task.reservations) = old;
@@ -97,8 +101,8 @@ fn restart(field: Field<'_>) -> Option<wire::RestartPolicy> {
     let (condition, attempts) = field.parse(|text| {
         let (name, attempts) = text.split_once(':').unwrap_or((text, "0"));
         let condition = match name {
-            "no" | "false" => wire::RestartCondition::None,
-            "always" | "unless-stopped" => wire::RestartCondition::Any,
+            "no" | "none" | "false" => wire::RestartCondition::None,
+            "always" | "unless-stopped" | "any" => wire::RestartCondition::Any,
             "on-failure" => wire::RestartCondition::OnFailure,
             _ => return Err("expected no, always, on-failure or unless-stopped"),
         };
@@ -117,9 +121,10 @@ fn restart_policy(field: Field<'_>, job: bool) -> wire::RestartPolicy {
         if job { (&defaults::JOB_RESTART).into() } else { (&defaults::RESTART).into() };
     let condition = fields.get("condition").and_then(|field| {
         field.parse(|text| match text {
-            "none" => Ok(wire::RestartCondition::None),
+            // Compose passes the names of `restart` on to the engine.
+            "none" | "no" => Ok(wire::RestartCondition::None),
             "on-failure" => Ok(wire::RestartCondition::OnFailure),
-            "any" => Ok(wire::RestartCondition::Any),
+            "any" | "always" | "unless-stopped" => Ok(wire::RestartCondition::Any),
             _ => Err("expected none, on-failure or any"),
         })
     });

@@ -9,6 +9,7 @@
 mod changes;
 mod container;
 mod dependency_order;
+mod depends_on;
 mod deploy;
 mod encoding;
 mod environment;
@@ -41,12 +42,13 @@ mod volumes;
 mod yaml;
 
 pub use changes::changes;
+pub use depends_on::{Condition, Dependency};
 pub use networks::Network;
 pub use preserve::preserve_unmanaged_fields;
 pub use project::{Project, SourceFile, Sources};
 pub use report::{Place, Problem, Problems};
 pub use secrets_and_configs::File;
-pub use service::{Condition, Dependency, Service};
+pub use service::Service;
 pub use stack::Stack;
 pub use traefik_file::TraefikFile;
 pub use variables::Lookup;

@@ -17,6 +17,8 @@ pub(crate) struct Scope<'a> {
     pub(crate) profiles: &'a [String],
     /// Names of all services, including those of inactive profiles.
     pub(crate) services: BTreeSet<&'a str>,
+    /// Names of the services that others await with `service_completed_successfully`.
+    pub(crate) awaited: BTreeSet<&'a str>,
     pub(crate) networks: Networks,
     pub(crate) volumes: Volumes,
     pub(crate) secrets: Files,

@@ -1,15 +1,14 @@
 //! Reads a service and translates it to Weft's spec.
 
+use crate::depends_on::{self, Dependency};
 use crate::field::{Field, Fields, amount};
 use crate::labels::label;
 use crate::report::Place;
 use crate::scope::Scope;
-use crate::yaml::Content;
 use crate::{
     container, deploy, labels, mounts, network_attachments, ports, process, secrets_and_configs,
     unsupported,
 };
-use std::collections::BTreeSet;
 use weft_proto::spec::{CONTAINER_NAME_LABEL, SecretOrConfigKind};
 use weft_proto::wire;
 
@@ -26,6 +25,8 @@ pub struct Service {
     pub spec: wire::ServiceSpec,
     /// Services that must be started first.
     pub after: Vec<Dependency>,
+    /// Another service waits for it to complete.
+    pub awaited: bool,
     /// Where it is declared.
     pub place: Place,
 }
@@ -40,26 +41,6 @@ impl Service {
             .map(String::as_str)
             .any(|text| text.starts_with("node.hostname==") || text.starts_with("node.id=="))
     }
-}
-
-/// A service that another one depends on.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Dependency {
-    /// Name in the file.
-    pub service: String,
-    /// What to wait for.
-    pub condition: Condition,
-}
-
-/// State of a service that another one waits for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Condition {
-    /// The service has been created.
-    Started,
-    /// The service's tasks are running and healthy.
-    Healthy,
-    /// The service's tasks have exited successfully.
-    Completed,
 }
 
 /// Returns a label for a `container_name`, since addresses of forward authentication often use it.
@@ -119,7 +100,11 @@ pub(crate) fn read(entry: Field<'_>, scope: &Scope<'_>) -> Option<Service> {
     spec.labels = labels::of_stack(std::mem::take(&mut spec.labels), scope.stack);
     spec.labels.push(label(IMAGE_LABEL, image.unwrap_or_default()));
     spec.labels.extend(container_name(&mut fields, entry.name, &spec));
-    let after = fields.get("depends_on").map(|field| dependencies(field, scope));
+    let after = fields.get("depends_on").map(|field| depends_on::read(field, scope));
+    let awaited = scope.awaited.contains(entry.name);
+    if awaited {
+        depends_on::make_job(entry, &mut spec);
+    }
     unsupported::read(&mut fields);
     fields.finish();
     image?;
@@ -127,6 +112,7 @@ pub(crate) fn read(entry: Field<'_>, scope: &Scope<'_>) -> Option<Service> {
         name: entry.name.to_owned(),
         spec,
         after: after.unwrap_or_default(),
+        awaited,
         place: entry.node.place.clone(),
     })
 }
@@ -195,49 +181,6 @@ fn publish(fields: &mut Fields<'_>, spec: &mut wire::ServiceSpec) {
             "a service with endpoint_mode dnsrr has no virtual IP for ingress ports: publish them \
              with mode: host, or remove endpoint_mode",
         );
-    }
-}
-
-/// Reads `depends_on`. Mistakes are only hints: Docker ignores the key in stacks, so it may be
-/// outdated.
-fn dependencies(field: Field<'_>, scope: &Scope<'_>) -> Vec<Dependency> {
-    let entries = match &field.node.content {
-        Content::Map(_) => field.named_fields(),
-        Content::Null | Content::Text { .. } | Content::List(_) => field.one_or_more(),
-    };
-    let mut dependencies = Vec::new();
-    let mut seen = BTreeSet::new();
-    for entry in entries {
-        let map = matches!(entry.node.content, Content::Map(_) | Content::Null);
-        let name = if map { Some(entry.name) } else { entry.text() };
-        let Some(name) = name.filter(|name| seen.insert(*name)) else {
-            continue;
-        };
-        if !scope.services.contains(name) {
-            entry.hint(format!("there is no service {name} to depend on"));
-            continue;
-        }
-        let mut condition = None;
-        if map {
-            let mut fields = entry.fields();
-            condition = fields.get("condition").and_then(|field| field.parse(self::condition));
-            fields.skip(&["required", "restart"]);
-            fields.finish();
-        }
-        dependencies.push(Dependency {
-            service: name.to_owned(),
-            condition: condition.unwrap_or(Condition::Started),
-        });
-    }
-    dependencies
-}
-
-fn condition(text: &str) -> Result<Condition, &'static str> {
-    match text {
-        "service_started" => Ok(Condition::Started),
-        "service_healthy" => Ok(Condition::Healthy),
-        "service_completed_successfully" => Ok(Condition::Completed),
-        _ => Err("expected service_started, service_healthy or service_completed_successfully"),
     }
 }
 

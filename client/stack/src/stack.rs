@@ -10,7 +10,9 @@ use crate::service::Service;
 use crate::validate::check;
 use crate::values::Values;
 use crate::volumes::Volume;
-use crate::{Project, Sources, dependency_order, networks, secrets_and_configs, service, volumes};
+use crate::{
+    Project, Sources, dependency_order, depends_on, networks, secrets_and_configs, service, volumes,
+};
 use std::collections::BTreeSet;
 use weft_proto::spec::SecretOrConfigKind;
 use weft_proto::wire;
@@ -87,6 +89,7 @@ impl Project {
             report: &report,
             profiles,
             services: entries.iter().map(|entry| entry.name).collect(),
+            awaited: depends_on::awaited(&entries),
             networks: networks.unwrap_or_default(),
             volumes: volumes.unwrap_or_default(),
             secrets,
@@ -96,7 +99,11 @@ impl Project {
         let default = || networks::default(&self.tree, name, &report);
         scope.networks.entry(DEFAULT.to_owned()).or_insert_with(default);
         let services = entries.into_iter().filter_map(|entry| service::read(entry, &scope));
-        let services = dependency_order::sort(services.collect(), &report);
+        let services: Vec<Service> = services.collect();
+        if report.is_clean() {
+            depends_on::check_profiles(&services, &report);
+        }
+        let services = dependency_order::sort(services, &report);
         if report.is_clean() {
             // Otherwise validation would repeat known problems.
             services.iter().for_each(|service| check(service, &report));

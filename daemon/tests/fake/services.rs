@@ -9,6 +9,7 @@ use weft_proto::{NetworkId, ServiceId, wire};
 pub(super) fn register(fake: FakeCluster, state: &Shared) -> FakeCluster {
     fake.handles("CreateService", state.control(create_service))
         .handles("CreateStoppedService", state.control(create_stopped_service))
+        .returns("CheckDeployment", &wire::CheckDeploymentResponse::default())
         .handles("UpdateService", state.control(update_service))
         .handles("RemoveService", state.control(remove_service))
         .handles("StopService", state.control(stop_service))

@@ -3,7 +3,7 @@
 use crate::allocator::ipam::room;
 use crate::store::State;
 use weft_proto::Name;
-use weft_proto::object::NodeState;
+use weft_proto::object::{Network, NodeState};
 use weft_proto::spec::{EndpointMode, Mode, ServiceSpec};
 
 /// Address demand and capacity on one network.
@@ -29,6 +29,23 @@ pub fn address_need<'a>(
             needed: needed(state, spec),
         }
     })
+}
+
+/// Returns what all services on a network need at least. Jobs and stopped services count with their
+/// virtual IPs only, since tasks that have ended hold no address.
+pub fn network_demand(state: &State, network: &Network) -> AddressNeed {
+    let needed = state
+        .services()
+        .filter(|service| service.spec.task.networks.iter().any(|net| net.id == network.id))
+        .map(|service| {
+            if service.stopped || service.spec.mode.is_job() {
+                u128::from(service.spec.endpoint_mode == EndpointMode::Vip)
+            } else {
+                needed(state, &service.spec)
+            }
+        })
+        .sum();
+    AddressNeed { network: network.spec.name.clone(), room: room(network), needed }
 }
 
 fn needed(state: &State, spec: &ServiceSpec) -> u128 {

@@ -15,7 +15,7 @@ mod vip;
 #[cfg(test)]
 mod tests;
 
-pub use address_need::{AddressNeed, address_need};
+pub use address_need::{AddressNeed, address_need, network_demand};
 pub use ipam::{check_address, choose_address, choose_subnet, choose_subnet6};
 pub use number::{choose_node_number, choose_vni};
 pub use plan::{Allocator, plan, plan_services};

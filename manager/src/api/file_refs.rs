@@ -30,16 +30,6 @@ pub(super) fn resolve(
     Ok(())
 }
 
-/// Checks whether [`resolve`] would find a file.
-pub(super) fn exists(
-    state: &State,
-    scope: &Scope,
-    held: Option<&TaskSpec>,
-    file: &wire::FileReference,
-) -> bool {
-    resolve_one(state, scope, held, &mut file.clone(), "").is_ok()
-}
-
 fn resolve_one(
     state: &State,
     scope: &Scope,

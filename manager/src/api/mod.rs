@@ -24,6 +24,7 @@ mod control_service;
 mod data_choice;
 mod data_copies;
 mod dns_conflicts;
+mod dry_run;
 mod error;
 mod explain;
 mod feature_gate;

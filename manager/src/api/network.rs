@@ -8,12 +8,23 @@ use crate::orchestrator::lost_with;
 use crate::propose::retry::Decision;
 use crate::request_context::Scope;
 use crate::store::{Claim, State};
+use ipnet::IpNet;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use weft_proto::NetworkId;
 use weft_proto::command::Change;
 use weft_proto::object::{Meta, Network, ObjectKey};
 use weft_proto::spec::NetworkSpec;
+use weft_proto::{NetworkId, wire};
+
+/// Validates a spec. Older clients send an IPv6 subnet in the field for IPv4.
+pub(super) fn read(spec: wire::NetworkSpec) -> Result<NetworkSpec, ApiError> {
+    let mut spec = NetworkSpec::try_from(spec).map_err(ApiError::Field)?;
+    if let (Some(IpNet::V6(subnet)), None) = (spec.subnet, spec.subnet6) {
+        spec.subnet = None;
+        spec.subnet6 = Some(subnet);
+    }
+    Ok(spec)
+}
 
 /// Creates a network and allocates its subnet and VXLAN identifier. A network that has this ID
 /// already was created by the same request.

@@ -178,6 +178,6 @@ fn put(
         })]);
     };
     let all = Scope::default();
-    let updated = secret_or_config::replace_data(state, &all, old, data)?;
+    let updated = secret_or_config::replace_data(state, &all, old, data, &[])?;
     Ok(relabel::with_labels(&all, old.kind, updated, &labels)?.changes)
 }

@@ -207,16 +207,18 @@ pub(super) struct Updated {
 }
 
 /// Replaces the data. The services that use it get the new version in the same transaction, and a
-/// rolling update by their own policies. Identical data changes nothing.
+/// rolling update by their own policies, except for the `deferred` ones. Identical data changes
+/// nothing.
 pub(super) fn update(
     state: &State,
     scope: &Scope,
     kind: SecretOrConfigKind,
     target: &str,
     data: &Data,
+    deferred: &[String],
 ) -> Result<Decision<Updated>, ApiError> {
     let old = lookup::secret_or_config(state, scope, kind, target)?;
-    replace_data(state, scope, &old, data)
+    replace_data(state, scope, &old, data, deferred)
 }
 
 /// As [`update`], for one that was found already.
@@ -225,6 +227,7 @@ pub(super) fn replace_data(
     scope: &Scope,
     old: &SecretOrConfig,
     data: &Data,
+    deferred: &[String],
 ) -> Result<Decision<Updated>, ApiError> {
     let kind = old.kind;
     check(kind, &old.spec, data)?;
@@ -248,6 +251,11 @@ pub(super) fn replace_data(
     let mut changes = Vec::new();
     for service in secret_or_config::users(state, old.id) {
         if scope.has(&service.spec.labels) {
+            if deferred.iter().any(|name| name == service.spec.name.as_str()) {
+                // Whoever updates it later gives it this version.
+                admission::check_access(state, scope, &service.spec.task)?;
+                continue;
+            }
             services.push(service.spec.name.to_string());
         }
         changes.push(Change::update(moved(state, scope, service, &secret_or_config)?));

@@ -3,7 +3,7 @@
 use crate::access::Frames;
 use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::handlers::{
-    audit, autolock, ca, certificates, cluster, keys, network, node, registry_login,
+    audit, autolock, ca, certificates, cluster, dry_run, keys, network, node, registry_login,
     secret_or_config, service, task, token, user, volume, watch,
 };
 use crate::api::{access, explain};
@@ -127,11 +127,11 @@ impl Control for ControlService {
         service::resolve_image(self, request).await
     }
 
-    async fn check_service(
+    async fn check_deployment(
         &self,
-        request: Request<wire::CheckServiceRequest>,
-    ) -> RpcResult<wire::CheckServiceResponse> {
-        service::check(self, request).await
+        request: Request<Streaming<wire::DeploymentRequest>>,
+    ) -> RpcResult<wire::CheckDeploymentResponse> {
+        dry_run::check_deployment(self, request).await
     }
 
     async fn rollback_service(

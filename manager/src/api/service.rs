@@ -97,33 +97,6 @@ pub(super) fn update(
     write(state, scope, &old, orchestrator::updated(state, &old, admitted))
 }
 
-/// Tells why the caller may not create a service, or update `target`, for a dry run. Other errors are
-/// left out, since they may be gone once the steps before this one are taken.
-pub(super) fn check(
-    state: &State,
-    scope: &Scope,
-    target: &str,
-    mut spec: wire::ServiceSpec,
-) -> Option<admission::Refusal> {
-    let old = lookup::service(state, scope, target).ok();
-    if let Some(task) = &mut spec.task {
-        let held = old.as_ref().map(|old| &*old.spec.task);
-        task.files.retain(|file| file_refs::exists(state, scope, held, file));
-        task.networks.retain(|network| {
-            let target = &network.network_id;
-            target == HOST_NETWORK || find_network(state, scope, held, target).is_ok()
-        });
-    }
-    let decision = match old {
-        Some(_) => update(state, scope, target, 0, &spec),
-        None => create(state, scope, ServiceId::FIRST, &spec),
-    };
-    match decision {
-        Err(ApiError::Refused(refusal)) => Some(refusal),
-        Ok(_) | Err(_) => None,
-    }
-}
-
 /// Finds running tasks that the scheduler would place elsewhere today, in chunks that fit one
 /// transaction.
 pub(super) fn misplaced(state: &State, id: ServiceId, now: Timestamp) -> Vec<Vec<Arc<Task>>> {

@@ -80,7 +80,7 @@ pub(super) const TABLE: &[Rpc] = &[
     rpc("/weft.v1.Control/UpdateService", OPERATORS).in_stack().cli("service update"),
     // The manager contacts a registry with the cluster's credentials.
     rpc("/weft.v1.Control/ResolveServiceImage", OPERATORS).in_stack().cli("stack deploy"),
-    rpc("/weft.v1.Control/CheckService", OPERATORS).in_stack().cli("stack deploy"),
+    rpc("/weft.v1.Control/CheckDeployment", OPERATORS).in_stack().cli("stack deploy"),
     rpc("/weft.v1.Control/RollbackService", OPERATORS).in_stack().cli("service rollback"),
     rpc("/weft.v1.Control/RemoveService", OPERATORS).in_stack().cli("service rm"),
     rpc("/weft.v1.Control/StopService", OPERATORS).in_stack().cli("service stop"),

@@ -15,7 +15,7 @@ pub struct Count {
     pub running: u32,
     /// Desired tasks; of a job, completions desired in the current run; of a stopped service, none.
     pub wanted: u32,
-    /// Of a job: slots completed in the current run.
+    /// Slots whose task has succeeded and is not restarted; of a job, in the current run.
     pub completed: u32,
 }
 
@@ -23,11 +23,9 @@ pub struct Count {
 pub fn count(state: &State, service: &Service) -> Count {
     let mut running = 0;
     let mut done = BTreeSet::new();
-    let run = service.run.map(|run| run.iteration);
     for task in state.tasks_of_service(service.id) {
         running += usize::from(is_running(state, task));
-        let complete = task.status.state == TaskState::Complete;
-        if complete && Some(task.iteration) == run {
+        if service.is_completed_by(task) {
             done.insert(task.slot);
         }
     }
@@ -44,7 +42,7 @@ pub fn count(state: &State, service: &Service) -> Count {
         }
         Mode::GlobalJob => job::participants(state, service),
     };
-    let completed = if service.spec.mode.is_job() { done.len().min(wanted) } else { 0 };
+    let completed = done.len().min(wanted);
     Count { running: number(running), wanted: number(wanted), completed: number(completed) }
 }
 

@@ -2,8 +2,9 @@
 //! rolling update.
 
 use crate::id::{NetworkId, ServiceId};
-use crate::object::Meta;
-use crate::spec::{Port, ServiceSpec};
+use crate::object::{Meta, Task};
+use crate::spec::{Port, RestartCondition, ServiceSpec};
+use crate::task_state::{DesiredState, TaskState};
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -36,6 +37,22 @@ pub struct Service {
     /// Last change of its HTTP routes; `None`: none since managers started to track this.
     #[serde(skip)]
     pub routes: Option<RoutesChange>,
+}
+
+impl Service {
+    /// Checks whether a task has succeeded, and its slot needs no other: in the current run of a job,
+    /// or with the current spec of a service that is not restarted after success.
+    pub fn is_completed_by(&self, task: &Task) -> bool {
+        let spec = &self.spec.task;
+        task.status.state == TaskState::Complete
+            && if self.spec.mode.is_job() {
+                self.run.map_or(0, |run| run.iteration) == task.iteration
+            } else {
+                task.desired == DesiredState::Running
+                    && spec.restart.condition != RestartCondition::Any
+                    && spec.keeps_tasks_of(&task.spec)
+            }
+    }
 }
 
 /// A change of a service's HTTP routes. Routes are labels and must not conflict with other

@@ -209,8 +209,8 @@ async fn update(
         let request = wire::UpdateMaterialRequest {
             target: args.target.clone(),
             data: data.bytes().to_vec(),
-            labels: None,
             request_id: request_id.clone(),
+            ..wire::UpdateMaterialRequest::default()
         };
         async move {
             match kind {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use weft_proto::TaskId;
 use weft_proto::object::{Service, Task, UpdateState};
 use weft_proto::spec::{Mode, RestartCondition};
-use weft_proto::task_state::TaskState;
+use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 
 /// Number of failures in one slot after which the service is reported as failing.
@@ -23,6 +23,8 @@ pub(crate) struct Goal {
     pub(crate) since: Timestamp,
     /// State of the rolling update or rollback that the change started.
     pub(crate) update: Option<UpdateState>,
+    /// Wait for as long as the restart policy tries again, however often tasks fail.
+    pub(crate) patient: bool,
 }
 
 impl Goal {
@@ -33,6 +35,7 @@ impl Goal {
             wanted: slots(changed).unwrap_or_default(),
             since: changed.meta.updated_at,
             update: update.filter(|state| !state.has_ended()),
+            patient: false,
         }
     }
 }
@@ -156,7 +159,7 @@ pub(crate) fn evaluate(service: &Service, tasks: &[Task], goal: &Goal) -> Progre
     for tasks in slots.values_mut() {
         tasks.sort_by_key(|task| std::cmp::Reverse((task.is_wanted(), task.meta.created_at)));
         if progress.is_job {
-            evaluate_job_slot(service, tasks, &mut progress);
+            evaluate_job_slot(service, tasks, goal, &mut progress);
         } else {
             evaluate_slot(service, tasks, goal, &mut progress);
         }
@@ -207,7 +210,7 @@ fn evaluate_update(service: &Service, towards: UpdateState, progress: &mut Progr
 }
 
 /// Evaluates one slot of a job; `tasks` newest first.
-fn evaluate_job_slot(service: &Service, tasks: &[&Task], progress: &mut Progress) {
+fn evaluate_job_slot(service: &Service, tasks: &[&Task], goal: &Goal, progress: &mut Progress) {
     let run = service.run.map_or(0, |run| run.iteration);
     let (present, past): (Vec<&Task>, Vec<&Task>) =
         tasks.iter().partition(|task| task.iteration == run);
@@ -223,7 +226,7 @@ fn evaluate_job_slot(service: &Service, tasks: &[&Task], progress: &mut Progress
     {
         progress.reasons.push(reason(newest));
     }
-    progress.failure = progress.failure.take().or(failure(service, &present));
+    progress.failure = progress.failure.take().or(failure(service, &present, goal.patient));
 }
 
 /// Evaluates one slot of a service; `tasks` newest first.
@@ -250,20 +253,28 @@ fn evaluate_slot(service: &Service, tasks: &[&Task], goal: &Goal, progress: &mut
         }
     }
     let Some(newest) = tasks.first().filter(|task| !task.is_wanted()) else {
-        progress.failure = progress.failure.take().or(failure(service, &recent));
+        progress.failure = progress.failure.take().or(failure(service, &recent, goal.patient));
         return;
     };
-    if !current(newest) || newest.meta.created_at < goal.since {
+    if service.is_completed_by(newest) {
+        progress.done.insert(newest.id);
         return;
     }
-    let condition = service.spec.task.restart.condition;
-    if newest.status.state == TaskState::Complete && condition != RestartCondition::Any {
-        // It succeeded, and the restart policy does not restart it.
-        progress.done.insert(newest.id);
-    } else if newest.status.state >= TaskState::Failed {
-        progress.reasons.push(reason(newest));
+    if !current(newest) {
+        return;
     }
-    progress.failure = progress.failure.take().or(failure(service, &recent));
+    let failure = if newest.meta.created_at >= goal.since {
+        if newest.status.state >= TaskState::Failed {
+            progress.reasons.push(reason(newest));
+        }
+        failure(service, &recent, goal.patient)
+    } else if newest.desired == DesiredState::Running && goal.update.is_none() {
+        // An earlier failure counts only if nothing will start another task.
+        failure(service, tasks, true)
+    } else {
+        None
+    };
+    progress.failure = progress.failure.take().or(failure);
 }
 
 /// Reports whether tasks count as running only once they are ready to serve.
@@ -272,8 +283,9 @@ fn shows_readiness(service: &Service) -> bool {
     task.health.is_some() || !service.spec.ports.is_empty() || !task.host_ports.is_empty()
 }
 
-/// Returns why a slot cannot converge: its tasks fail repeatedly, or are not restarted.
-fn failure(service: &Service, tasks: &[&Task]) -> Option<String> {
+/// Returns why a slot cannot converge: its tasks fail repeatedly, or are not restarted. If
+/// `patient`, only the latter.
+fn failure(service: &Service, tasks: &[&Task], patient: bool) -> Option<String> {
     let restart = &service.spec.task.restart;
     let ended = |task: &&&Task| match task.status.state {
         TaskState::Failed | TaskState::Rejected => true,
@@ -289,11 +301,12 @@ fn failure(service: &Service, tasks: &[&Task]) -> Option<String> {
         | TaskState::Orphaned => false,
     };
     let attempts = usize::try_from(restart.max_attempts).unwrap_or(usize::MAX);
+    let limit = if patient { usize::MAX } else { FAILURE_LIMIT };
     let enough = match (restart.condition, attempts) {
         (RestartCondition::None, _) => 1,
-        (RestartCondition::OnFailure | RestartCondition::Any, 0) => FAILURE_LIMIT,
+        (RestartCondition::OnFailure | RestartCondition::Any, 0) => limit,
         (RestartCondition::OnFailure | RestartCondition::Any, attempts) => {
-            FAILURE_LIMIT.min(attempts.saturating_add(1))
+            limit.min(attempts.saturating_add(1))
         }
     };
     let ended: Vec<&&Task> =
@@ -303,7 +316,12 @@ fn failure(service: &Service, tasks: &[&Task]) -> Option<String> {
         1 => "once".to_owned(),
         count => format!("{count} times"),
     };
-    Some(format!("{} ended {times}: {}", last.name(), why(last)))
+    let advice = if last.status.state == TaskState::Complete {
+        " (if it is meant to run once, set its restart condition to on-failure)"
+    } else {
+        ""
+    };
+    Some(format!("{} ended {times}: {}{advice}", last.name(), why(last)))
 }
 
 fn reason(task: &Task) -> String {

@@ -328,3 +328,25 @@ fn a_global_job_is_not_complete_before_its_run_has_started() {
     job.run = run(1);
     assert!(evaluate(&job, &[]).is_complete(), "no node takes part");
 }
+
+#[test]
+fn a_task_that_ended_before_the_wait_and_is_not_restarted_ends_the_wait() {
+    let mut service = service(1);
+    service.spec.task.restart.condition = RestartCondition::None;
+    let succeeded = task(&service, 1, 1, TaskState::Complete);
+    let crashed = failed(&service, 1, "no database");
+    service.meta.updated_at = Timestamp::from_millis(i64::MAX);
+    assert!(evaluate(&service, &[succeeded]).is_complete());
+    assert!(evaluate(&service, &[crashed]).failure.unwrap().contains("no database"));
+}
+
+#[test]
+fn a_patient_wait_lasts_until_the_restart_policy_gives_up() {
+    let mut service = service(1);
+    service.spec.task.restart.condition = RestartCondition::OnFailure;
+    service.spec.task.restart.max_attempts = 4;
+    let goal = Goal { patient: true, ..Goal::of(&service) };
+    let tasks: Vec<Task> = (1..=5).map(|number| failed(&service, number, "no database")).collect();
+    assert_eq!(super::evaluate(&service, &tasks[..4], &goal).failure, None);
+    assert!(super::evaluate(&service, &tasks, &goal).failure.is_some());
+}

@@ -83,10 +83,35 @@ pub(crate) async fn converge(
     if args.detach {
         return Ok(());
     }
+    reach(context, client, args, service, Goal::of(service)).await
+}
+
+/// Waits until a service that others depend on has converged, even if the user has detached. A job
+/// gets all the attempts of its restart policy, since it may be waiting for a database that way.
+///
+/// # Errors
+/// As with [`converge`].
+pub(crate) async fn dependency(
+    context: &CliContext,
+    client: &Client,
+    args: &WaitArgs,
+    service: &Service,
+) -> anyhow::Result<()> {
+    let goal = Goal { patient: service.spec.mode.is_job(), ..Goal::of(service) };
+    reach(context, client, args, service, goal).await
+}
+
+async fn reach(
+    context: &CliContext,
+    client: &Client,
+    args: &WaitArgs,
+    service: &Service,
+    goal: Goal,
+) -> anyhow::Result<()> {
     let name = &service.spec.name;
     let mut progress_reporter = args.progress_reporter(context, name.as_str());
     let mut last = Progress::default();
-    let watch = watch(client, service, &mut progress_reporter, &mut last);
+    let watch = watch(client, service, goal, &mut progress_reporter, &mut last);
     let background_note = format!(
         "the cluster keeps working on service {name}; check it with \"weft service ps {name}\""
     );
@@ -109,12 +134,12 @@ pub(crate) async fn converge(
 async fn watch(
     client: &Client,
     service: &Service,
+    mut goal: Goal,
     progress_reporter: &mut ProgressReporter,
     last: &mut Progress,
 ) -> anyhow::Result<()> {
     let name = &service.spec.name;
     let mut seen = false;
-    let mut goal = Goal::of(service);
     let begun = Instant::now();
     // Local start times of the monitored tasks: the start of the wait, plus the time from the
     // change to the task's start as measured by the managers' clocks.

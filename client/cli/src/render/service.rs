@@ -7,8 +7,9 @@ use std::net::Ipv6Addr;
 use std::time::Duration;
 use weft_proto::object::{Network, Service, UpdateState};
 use weft_proto::spec::{
-    EndpointMode, FailureAction, HealthCheck, HostPort, ImageRef, Labels, Port, Ratio, Resources,
-    RestartCondition, Schedule, TaskSpec, UpdateConfig, UpdateOrder, VipScheduler, bracketed,
+    EndpointMode, FailureAction, HealthCheck, HostPort, ImageRef, Labels, Mode, Port, Ratio,
+    Resources, RestartCondition, Schedule, TaskSpec, UpdateConfig, UpdateOrder, VipScheduler,
+    bracketed,
 };
 use weft_proto::time::Timestamp;
 use weft_proto::{Name, NetworkId, ServiceId};
@@ -20,8 +21,16 @@ pub(crate) struct Counts {
     pub(crate) running: u32,
     /// Tasks that should run; for a job, that must complete.
     pub(crate) wanted: u32,
-    /// For a job: completed tasks in the current run.
+    /// Tasks that have succeeded and are not restarted; for a job, in the current run.
     pub(crate) completed: u32,
+}
+
+impl Counts {
+    /// Checks whether a service in this mode has as many running or completed tasks as it needs.
+    pub(crate) fn is_ready(self, mode: Mode) -> bool {
+        let running = if mode.is_job() { 0 } else { self.running };
+        running + self.completed >= self.wanted
+    }
 }
 
 /// Service in a list. The keys of its JSON are stable.
@@ -75,7 +84,8 @@ fn row((service, counts): &(Service, Counts)) -> ServiceRow {
         mode: spec.mode.to_string(),
         running: counts.running,
         replicas: counts.wanted,
-        completed: spec.mode.is_job().then_some(counts.completed),
+        completed: (spec.mode.is_job() || counts.completed > 0 && counts.running == 0)
+            .then_some(counts.completed),
         update: service.update.as_ref().map(|status| status.state),
         runtime: spec.task.runtime.name(),
         update_message: service

@@ -29,8 +29,7 @@ pub(crate) fn rows(services: &[(Service, Counts)]) -> Vec<StackRow> {
             ready: 0,
         });
         row.services += 1;
-        let done = if service.spec.mode.is_job() { counts.completed } else { counts.running };
-        row.ready += usize::from(done >= counts.wanted);
+        row.ready += usize::from(counts.is_ready(service.spec.mode));
     }
     stacks.into_values().collect()
 }

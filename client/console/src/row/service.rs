@@ -116,7 +116,8 @@ impl ServiceRow {
             mode,
             running: listing.running,
             wanted: listing.wanted,
-            completed: is_job.then_some(listing.completed),
+            completed: (is_job || listing.completed > 0 && listing.running == 0)
+                .then_some(listing.completed),
             runs: match &task.image {
                 Some(image) => image.reference.clone(),
                 None => task.command.join(" "),

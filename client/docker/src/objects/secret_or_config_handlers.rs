@@ -187,7 +187,7 @@ async fn change(
         target: id.to_owned(),
         data: data.to_vec(),
         labels,
-        request_id: String::new(),
+        ..wire::UpdateMaterialRequest::default()
     };
     let mut control = cluster.control();
     match kind {

@@ -6,6 +6,7 @@ pub(super) mod autolock;
 pub(super) mod ca;
 pub(super) mod certificates;
 pub(super) mod cluster;
+pub(super) mod dry_run;
 pub(super) mod keys;
 pub(super) mod network;
 pub(super) mod node;

@@ -7,10 +7,8 @@ use crate::api::network;
 use crate::propose::retry::{Consistency, Idempotent};
 use crate::request_context::Scope;
 use crate::store::State;
-use ipnet::IpNet;
 use std::sync::Arc;
 use tonic::{Request, Response};
-use weft_proto::spec::NetworkSpec;
 use weft_proto::{NetworkId, wire};
 
 /// Creates a network.
@@ -21,8 +19,7 @@ pub(in crate::api) async fn create(
     let request = request.into_inner();
     let name = RequestId::read(&request.request_id)?;
     let spec = request.spec.ok_or(ApiError::Incomplete("network spec"))?;
-    let spec = NetworkSpec::try_from(spec).map_err(ApiError::Field)?;
-    let spec = by_family(spec);
+    let spec = network::read(spec)?;
     let call = "create network";
     let id = NetworkId::from_entropy(name.object(call, || api.bits()));
     let scope = Scope::current();
@@ -79,13 +76,4 @@ pub(in crate::api) async fn remove(
     Ok(Response::new(wire::RemoveNetworkResponse {
         network_id: removed_id(removed, "network", &target),
     }))
-}
-
-/// Moves an IPv6 subnet sent as the only one, as older clients do, to the field for IPv6.
-fn by_family(mut spec: NetworkSpec) -> NetworkSpec {
-    if let (Some(IpNet::V6(subnet)), None) = (spec.subnet, spec.subnet6) {
-        spec.subnet = None;
-        spec.subnet6 = Some(subnet);
-    }
-    spec
 }

@@ -88,7 +88,8 @@ async fn update_data(
     let target = &*request.target;
     let scope = Scope::current();
     let update = |state: &State| {
-        let done = secret_or_config::update(state, &scope, kind, target, &data)?;
+        let deferred = &request.deferred_services;
+        let done = secret_or_config::update(state, &scope, kind, target, &data, deferred)?;
         match labels {
             Some(labels) => relabel::with_labels(&scope, kind, done, labels),
             None => Ok(done),

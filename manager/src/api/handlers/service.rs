@@ -204,20 +204,6 @@ pub(in crate::api) async fn resolve_image(
     Ok(Response::new(wire::ResolveServiceImageResponse { digest }))
 }
 
-/// Checks that the caller may write a spec, and changes nothing.
-pub(in crate::api) async fn check(
-    api: &ControlService,
-    request: Request<wire::CheckServiceRequest>,
-) -> RpcResult<wire::CheckServiceResponse> {
-    let wire::CheckServiceRequest { target, spec } = request.into_inner();
-    let mut spec = spec.ok_or(ApiError::Incomplete("service spec"))?;
-    let scope = Scope::current();
-    registry_login::take_sent(&mut spec, &scope)?;
-    let refusal = service::check(&*api.view().await?, &scope, &target, spec);
-    let refusal = refusal.map(|refusal| refusal.to_string()).unwrap_or_default();
-    Ok(Response::new(wire::CheckServiceResponse { refusal }))
-}
-
 /// Rolls a service back to the spec before its last update.
 pub(in crate::api) async fn rollback(
     api: &ControlService,

@@ -49,8 +49,7 @@ impl Harness {
         let request = Request::new(wire::UpdateMaterialRequest {
             target: target.to_owned(),
             data: data.as_bytes().to_vec(),
-            labels: None,
-            request_id: String::new(),
+            ..Default::default()
         });
         Ok(self.control.update_secret(request).await?.into_inner())
     }
@@ -356,7 +355,7 @@ fn stack_users_see_only_the_secrets_of_their_stack() {
     );
 
     // A service of another stack uses it: it gets the new version, but is not named.
-    let update = |target| secret_or_config::update(&state, &shop, kind, target, &data);
+    let update = |target| secret_or_config::update(&state, &shop, kind, target, &data, &[]);
     let updated = update("pw1").unwrap();
     assert_eq!((updated.changes.len(), updated.outcome.services.len()), (2, 0));
     let listed = secret_or_config::list(&state, &shop, kind, "").unwrap();
@@ -386,7 +385,7 @@ async fn labels_and_data_change_together_or_not_at_all() {
             target: "pw1".to_owned(),
             data: data.to_vec(),
             labels: Some(wire::MaterialLabels { labels: vec![label] }),
-            request_id: String::new(),
+            ..Default::default()
         };
         let response = Control::update_secret(&harness.control, Request::new(request)).await;
         response.map(|response| response.into_inner().material.unwrap())

@@ -63,25 +63,6 @@ async fn a_rollback_does_not_give_back_what_an_admin_took_away() {
 }
 
 #[tokio::test]
-async fn a_dry_run_is_told_of_a_refusal_and_changes_nothing() {
-    let harness = cluster(vec![]);
-    let check = async |spec: &Service| {
-        let mut spec = wire::ServiceSpec::from(&spec.spec);
-        let planned =
-            wire::NetworkAttachment { network_id: "new".to_owned(), ..Default::default() };
-        spec.task.as_mut().unwrap().networks.push(planned);
-        let request = wire::CheckServiceRequest { target: String::new(), spec: Some(spec) };
-        let response = as_user(&harness, 1, harness.control.check_service(Request::new(request)));
-        response.await.unwrap().into_inner().refusal
-    };
-    let mut service = of_shop(1, "nginx");
-    assert_eq!(check(&service).await, "");
-    service.spec.task.options.privileged = true;
-    assert!(check(&service).await.contains("privileged mode"));
-    assert_eq!(harness.fake.view().services().count(), 0);
-}
-
-#[tokio::test]
 async fn the_user_of_a_stack_pulls_with_no_login_that_another_user_stored() {
     let harness = cluster(vec![]);
     let login = || Some(Credentials::basic("me", "secret").into());

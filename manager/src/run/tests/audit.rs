@@ -25,7 +25,7 @@ const READS: &[&str] = &[
     "Control/ListVolumes",
     "Control/ListServices",
     "Control/ResolveServiceImage",
-    "Control/CheckService",
+    "Control/CheckDeployment",
     "Control/ListTasks",
     "Control/ServiceLogs",
     "Control/Watch",

@@ -26,9 +26,11 @@ pub(super) struct Cluster {
 pub(super) enum ServiceChange<'a> {
     Create,
     Update(&'a Service, Box<ServiceUpdate>),
+    /// The service becomes a job, or stops being one, which no update can do.
+    Replace(&'a Service),
     /// The spec is the same, but the update or rollback to it is paused.
     Resume(&'a Service),
-    /// No change; the flag is true if all of its tasks are running.
+    /// No change; the flag is true if all of its tasks are running or have completed.
     Keep(&'a Service, bool),
 }
 
@@ -60,7 +62,27 @@ impl Cluster {
         }
     }
 
-    /// Compares a service of the stack with the existing one.
+    /// Returns the existing service with this name in the cluster.
+    pub(super) fn existing(&self, name: &str) -> Option<&Service> {
+        self.services.iter().map(|(old, _)| old).find(|old| old.spec.name.as_str() == name)
+    }
+
+    /// Decides what happens to a service of the stack.
+    pub(super) fn change(&self, service: &weft_stack::Service) -> ServiceChange<'_> {
+        let is_job = service.spec.replicated_job.is_some() || service.spec.global_job.is_some();
+        // Nothing is interrupted by replacing what only ever runs to completion.
+        let changes_mode = |old: &&Service| match (old.spec.mode.is_job(), is_job) {
+            (false, true) => service.awaited,
+            (true, false) => old.spec.schedule.is_none(),
+            (true, true) | (false, false) => false,
+        };
+        match self.existing(&service.spec.name).filter(changes_mode) {
+            Some(old) => ServiceChange::Replace(old),
+            None => self.service(&service.spec),
+        }
+    }
+
+    /// Compares a spec with that of the existing service.
     pub(super) fn service(&self, spec: &wire::ServiceSpec) -> ServiceChange<'_> {
         let mut services = self.services.iter();
         let same = |(old, _): &&(Service, Counts)| old.spec.name.as_str() == spec.name;
@@ -72,8 +94,7 @@ impl Cluster {
             Some(new) if new == old.spec && is_paused(old) => ServiceChange::Resume(old),
             Some(new) if new == old.spec => {
                 let updating = old.update.as_ref().is_some_and(|update| !update.state.has_ended());
-                let done = if old.spec.mode.is_job() { counts.completed } else { counts.running };
-                ServiceChange::Keep(old, !updating && done >= counts.wanted)
+                ServiceChange::Keep(old, !updating && counts.is_ready(old.spec.mode))
             }
             other => {
                 let keys = other.map(|other| changes(&old.spec, &other)).unwrap_or_default();
@@ -153,20 +174,19 @@ impl Cluster {
     /// Returns the services that are no longer in the files, but write to data that a service of the
     /// files is about to start writing to. Usually the latter is the same service under a new name.
     pub(super) fn predecessors<'a>(&'a self, stack: &'a Stack) -> Vec<Predecessor<'a>> {
-        let mut claimed: BTreeMap<DataSource, &weft_stack::Service> = BTreeMap::new();
-        for service in &stack.services {
-            let mut services = self.services.iter().map(|(old, _)| &old.spec);
-            let old = services.find(|old| old.name.as_str() == service.spec.name);
-            let before = old.map(written_data).unwrap_or_default();
-            let after = read(&service.spec).as_ref().map(written_data).unwrap_or_default();
-            claimed.extend(after.difference(&before).map(|data| (data.clone(), service)));
+        let running = self.leftovers(stack).filter(|service| !service.stopped);
+        let writers: Vec<_> = running.map(|old| (old, written_data(&old.spec))).collect();
+        let mut predecessors = Vec::new();
+        for successor in stack.services.iter().filter(|_| !writers.is_empty()) {
+            let old = self.existing(&successor.spec.name);
+            let before = old.map(|old| written_data(&old.spec)).unwrap_or_default();
+            let after = read(&successor.spec).as_ref().map(written_data).unwrap_or_default();
+            predecessors.extend(writers.iter().filter_map(|(service, written)| {
+                let data = after.difference(&before).find(|data| written.contains(data))?;
+                Some(Predecessor { service, successor, data: data.clone() })
+            }));
         }
-        let predecessor = |service: &'a Service| {
-            let data =
-                written_data(&service.spec).into_iter().find(|data| claimed.contains_key(data))?;
-            Some(Predecessor { service, successor: claimed.get(&data)?, data })
-        };
-        self.leftovers(stack).filter(|service| !service.stopped).filter_map(predecessor).collect()
+        predecessors
     }
 
     /// Returns the stack's services that are not in any file.

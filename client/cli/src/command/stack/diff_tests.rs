@@ -31,6 +31,16 @@ fn secret(newest: u64) -> SecretOrConfig {
     }
 }
 
+/// Parses a file as stack `shop`.
+pub(super) fn stack(text: &str) -> Stack {
+    let file = SourceFile { name: "f.yml".to_owned(), bytes: text.as_bytes().to_vec() };
+    let sources =
+        Sources { environment: &|_| None, read: &|_| Err(std::io::ErrorKind::NotFound.into()) };
+    let dir = Path::new("/");
+    let project = Project::read(&[file], dir, sources, false).unwrap();
+    project.stack("shop", &[], sources).unwrap()
+}
+
 /// Returns a cluster with service `web`, and the spec from its stack file.
 pub(super) fn cluster() -> (Cluster, wire::ServiceSpec) {
     let mut old = test_objects::service(2);

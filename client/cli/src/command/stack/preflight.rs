@@ -12,7 +12,23 @@ impl Cluster {
         let mut problems = self.missing(stack);
         problems.extend(self.name_conflicts(stack));
         problems.extend(self.adoptions(stack));
+        problems.extend(self.changed_templates(stack));
         problems
+    }
+
+    /// Finds secrets and configs that would become templates, or stop being ones.
+    fn changed_templates(&self, stack: &Stack) -> Vec<Problem> {
+        let own = stack.files.iter().filter(|file| file.data.is_some());
+        own.filter_map(|file| {
+            let (kind, name) = (file.kind, &file.spec.name);
+            self.file(kind, name).filter(|old| old.spec.template != file.spec.template)?;
+            let text = format!(
+                "{kind} {name} exists with another template_driver, which cannot be changed: use \
+                 a different name"
+            );
+            Some(Problem { place: file.place.clone(), text })
+        })
+        .collect()
     }
 
     /// Finds networks and volumes that the stack would create, but that another stack has, whose

@@ -1,18 +1,6 @@
 use super::*;
-use crate::command::stack::diff_tests::cluster;
+use crate::command::stack::diff_tests::{cluster, stack};
 use weft_proto::spec::{Labels, STACK_LABEL, VolumeSpec};
-
-/// Parses a file as stack `shop`.
-fn stack(text: &str) -> Stack {
-    let file = weft_stack::SourceFile { name: "f.yml".to_owned(), bytes: text.as_bytes().to_vec() };
-    let sources = weft_stack::Sources {
-        environment: &|_| None,
-        read: &|_| Err(std::io::ErrorKind::NotFound.into()),
-    };
-    let dir = std::path::Path::new("/");
-    let project = weft_stack::Project::read(&[file], dir, sources, false).unwrap();
-    project.stack("shop", &[], sources).unwrap()
-}
 
 fn messages(cluster: &Cluster, text: &str) -> Vec<String> {
     let problems = cluster.problems(&stack(text));

@@ -29,21 +29,16 @@ impl Requests<'_> {
         Ok(())
     }
 
-    /// Asks whether the user may create a service, or update `old`. An older manager cannot tell.
-    pub(super) async fn check_service(
+    /// Returns why each of the requests would be refused, or an empty text.
+    pub(super) async fn check_deployment(
         &self,
-        old: Option<&Service>,
-        spec: &wire::ServiceSpec,
-    ) -> anyhow::Result<()> {
-        let target = old.map(|old| old.id.to_string()).unwrap_or_default();
-        let request = wire::CheckServiceRequest { target, spec: Some(spec.clone()) };
-        match self.client.control().check_service(request).await.map_err(RequestError::from) {
-            Ok(response) if response.get_ref().refusal.is_empty() => Ok(()),
-            Ok(response) => Err(anyhow::Error::msg(response.into_inner().refusal)),
-            // Viewers may make dry runs, but not this call. Older managers deny unknown ones.
-            Err(error) if error.is_denied() || error.is_unimplemented() => Ok(()),
-            Err(error) => Err(error.into()),
-        }
+        requests: &[wire::DeploymentRequest],
+    ) -> Result<Vec<String>, RequestError> {
+        let check = |mut control: Control| {
+            let requests = futures::stream::iter(requests.to_vec());
+            async move { control.check_deployment(requests).await }
+        };
+        Ok(self.client.retry(check).await?.refusals)
     }
 
     pub(super) async fn create_file(&self, file: &File, data: &[u8]) -> anyhow::Result<()> {
@@ -65,14 +60,21 @@ impl Requests<'_> {
         Ok(())
     }
 
-    /// Stores a new version if the data differs, and returns the latest version number.
-    pub(super) async fn update_file(&self, file: &File, data: &[u8]) -> anyhow::Result<u64> {
+    /// Stores a new version if the data differs, and returns the latest version number. The
+    /// `deferred` services keep theirs.
+    pub(super) async fn update_file(
+        &self,
+        file: &File,
+        data: &[u8],
+        deferred: &[String],
+    ) -> anyhow::Result<u64> {
         let request_id = self.context.request_id();
         let update = |mut control: Control| {
             let request = wire::UpdateMaterialRequest {
                 target: file.spec.name.clone(),
                 data: data.to_vec(),
                 labels: None,
+                deferred_services: deferred.to_vec(),
                 request_id: request_id.clone(),
             };
             async move {
@@ -145,18 +147,6 @@ impl Requests<'_> {
             async move { control.stop_service(request).await }
         };
         Ok(Service::try_from(self.client.retry(stop).await?.service.unwrap_or_default())?)
-    }
-
-    pub(super) async fn start_service(&self, service: &Service) -> anyhow::Result<Service> {
-        let request = wire::StartServiceRequest {
-            target: service.id.to_string(),
-            request_id: self.context.request_id(),
-        };
-        let start = |mut control: Control| {
-            let request = request.clone();
-            async move { control.start_service(request).await }
-        };
-        Ok(Service::try_from(self.client.retry(start).await?.service.unwrap_or_default())?)
     }
 
     /// Removes a service, and returns warnings about the services that needed it.

@@ -13,7 +13,7 @@ Examples:
   # Add an override file, and remove services that are no longer in the files
   weft stack deploy -c compose.yaml -c production.yaml --prune shop
 
-  # Preview the changes
+  # Preview the changes, and check that managers would accept them
   weft stack deploy -c compose.yaml --dry-run shop
 
   # Also update services whose image tag, such as latest, has moved

@@ -5,10 +5,9 @@ use crate::command::stack::diff::Cluster;
 use crate::command::stack::members;
 use crate::command::stack::requests::Requests;
 use crate::{fetch, output};
-use anyhow::{Context as _, bail};
-use std::collections::{BTreeMap, BTreeSet};
+use anyhow::Context as _;
+use std::collections::BTreeSet;
 use weft_client::Client;
-use weft_proto::object::Service;
 use weft_proto::spec::{SecretOrConfigKind, stack_of};
 use weft_stack::{File, Network, Problems, Stack};
 
@@ -39,8 +38,8 @@ pub(super) struct Deployment<'a> {
     pub(super) args: &'a DeployArgs,
     /// Changes that have been printed.
     pub(super) announced: BTreeSet<String>,
-    /// Services that were created stopped, until their predecessors have stopped; by name.
-    pub(super) unstarted: BTreeMap<String, Service>,
+    /// Services whose turn has come, by their names in the file. A retry does not run them again.
+    pub(super) visited: BTreeSet<&'a str>,
     /// Tasks can run on more than one node.
     pub(super) several_nodes: bool,
 }
@@ -112,19 +111,14 @@ impl Deployment<'_> {
 
     pub(super) async fn files(&mut self) -> anyhow::Result<()> {
         let mut updated = false;
+        // Each gets all of its changes in one update, when its turn comes.
+        let services = self.stack.services.iter();
+        let deferred: Vec<String> = services.map(|service| service.spec.name.clone()).collect();
         for file in &self.stack.files {
             let Some(data) = &file.data else { continue };
             let (kind, name) = (file.kind, file.spec.name.as_str());
             let existing = self.cluster.file(kind, name);
-            let template = existing.map(|existing| existing.spec.template);
             let version = existing.map(|existing| existing.current());
-            if template.is_some_and(|template| template != file.spec.template) {
-                bail!(
-                    "{}: {kind} {name} exists with another template_driver, which cannot be \
-                     changed: use a different name",
-                    file.place
-                );
-            }
             let Some(version) = version else {
                 if self.announce("create", &kind.to_string(), name)? {
                     self.requests
@@ -147,7 +141,7 @@ impl Deployment<'_> {
             // A no-op if the data is unchanged.
             let newest = self
                 .requests
-                .update_file(file, data.bytes())
+                .update_file(file, data.bytes(), &deferred)
                 .await
                 .with_context(|| format!("{}: cannot update the {kind}", file.place))?;
             if newest > version {
@@ -156,7 +150,7 @@ impl Deployment<'_> {
             }
         }
         if updated {
-            // Services that use them have changed, too.
+            // The specs of the services that use them differ now.
             self.cluster = Cluster::fetch(self.requests.client, self.stack).await?;
         }
         Ok(())

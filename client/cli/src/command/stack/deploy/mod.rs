@@ -1,21 +1,24 @@
 //! `weft stack deploy`.
 
 mod args;
+mod check;
 mod deployment;
 mod logins;
 mod moved_tags;
+mod order;
 mod prune;
+mod rollout;
 mod services;
 
 pub(super) use args::DeployArgs;
 
 use crate::cli_context::CliContext;
 use crate::command::stack::deploy::deployment::Deployment;
-use crate::command::stack::deploy::services::Rollout;
+use crate::command::stack::deploy::rollout::Rollout;
 use crate::command::stack::diff::Cluster;
 use crate::command::stack::files;
 use crate::command::stack::requests::Requests;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use weft_client::{Client, RequestError};
 use weft_proto::object::{Node, NodeState};
 use weft_proto::wire;
@@ -44,10 +47,11 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
         stack: &stack,
         args: &args,
         announced: BTreeSet::new(),
-        unstarted: BTreeMap::new(),
+        visited: BTreeSet::new(),
         several_nodes: several_nodes(&client).await?,
     };
     deployment.check()?;
+    deployment.check_with_managers().await?;
     for hint in deployment.cluster.volume_hints(&stack) {
         eprintln!("weft: {hint}");
     }
@@ -65,7 +69,7 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
         }
     };
     let moved = deployment.moved_tags(&rollout.pinned).await;
-    if deployment.announced.is_empty() && !moved {
+    if deployment.announced.is_empty() && !moved && !rollout.has_failed() {
         eprintln!("weft: stack {} is up to date", stack.name);
     }
     deployment.converge(rollout).await
@@ -77,7 +81,7 @@ async fn apply(deployment: &mut Deployment<'_>) -> anyhow::Result<Rollout> {
     deployment.files().await?;
     deployment.renew_logins().await?;
     // First, because new services may need the same ports and data.
-    deployment.retire_leftovers().await?;
+    deployment.prune().await?;
     deployment.services().await
 }
 

@@ -1,121 +1,140 @@
-//! Creates and updates the services of a stack, and waits until they run.
+//! Creates or updates one service of a stack.
 
 use crate::command::stack::deploy::deployment::Deployment;
 use crate::command::stack::deploy::moved_tags::has_tag;
-use crate::command::stack::diff::{ServiceChange, is_paused};
-use crate::convergence::wait;
-use crate::error::Interrupted;
-use anyhow::{Context as _, bail};
-use futures::{StreamExt, stream};
-use std::collections::{BTreeMap, BTreeSet};
-use weft_proto::object::{Service, UpdateState};
-use weft_proto::{ServiceId, wire};
-use weft_stack::Condition;
+use crate::command::stack::deploy::rollout::Rollout;
+use crate::command::stack::diff::{Cluster, ServiceChange, ServiceUpdate, is_paused};
+use crate::fetch;
+use anyhow::Context as _;
+use weft_proto::object::{Service, Task, UpdateState};
+use weft_proto::spec::RestartCondition;
+use weft_proto::wire;
 
-/// Maximum number of services to wait for concurrently; each wait polls a manager up to 20 times a
-/// second.
-const MAX_CONCURRENT_WAITS: usize = 8;
-
-/// The outcome of deploying the services of a stack.
-#[derive(Debug, Default)]
-pub(super) struct Rollout {
-    /// Deployed services, by their names in the file.
-    present: BTreeMap<String, Service>,
-    /// Services that are running or known to have failed.
-    settled: BTreeSet<ServiceId>,
-    /// Errors of the failed services.
-    failures: Vec<String>,
-    /// Services that keep the digest of their image, wherever its tag points now.
-    pub(super) pinned: Vec<Service>,
-}
-
-impl Deployment<'_> {
-    /// Creates and updates services, in the order of their dependencies.
-    pub(super) async fn services(&mut self) -> anyhow::Result<Rollout> {
-        let mut rollout = Rollout::default();
-        let cluster = std::mem::take(&mut self.cluster);
-        for service in &self.stack.services {
-            let name = &service.spec.name;
-            let follows_tag = self.follows_tag(&service.spec);
-            let cannot_update = || format!("{}: cannot update {name}", service.place);
-            let cannot_create = || format!("{}: cannot create {name}", service.place);
-            let unstarted = self.unstarted.contains_key(name);
-            let change =
-                if unstarted { ServiceChange::Create } else { cluster.service(&service.spec) };
-            let created = match change {
-                ServiceChange::Keep(old, runs) => {
-                    let renewed = if follows_tag {
-                        self.refresh_digest(old).await.with_context(cannot_update)?
-                    } else {
-                        rollout.pinned.push(old.clone());
-                        None
-                    };
-                    if old.stopped {
-                        eprintln!(
-                            "weft: service {name} stays stopped: start it with \"weft service start \
-                             {name}\""
-                        );
-                    }
-                    if runs && renewed.is_none() {
-                        rollout.settled.insert(old.id);
-                    }
-                    renewed.unwrap_or_else(|| old.clone())
+impl<'a> Deployment<'a> {
+    /// Brings a service to what the files say, and returns it; `None` if a dry run leaves it behind.
+    pub(super) async fn service(
+        &mut self,
+        cluster: &Cluster,
+        service: &'a weft_stack::Service,
+        rollout: &mut Rollout,
+    ) -> anyhow::Result<Option<Service>> {
+        let name = &service.spec.name;
+        let follows_tag = self.follows_tag(&service.spec);
+        let cannot_update = || format!("{}: cannot update {name}", service.place);
+        let cannot_create = || format!("{}: cannot create {name}", service.place);
+        let first_visit = self.visited.insert(&service.name);
+        match cluster.change(service) {
+            ServiceChange::Keep(old, false)
+                if first_visit && self.has_failed(service, old).await? =>
+            {
+                let what = format!("{name}\n  it has failed, and is not restarted by itself");
+                if !self.announce("restart", "service", &what)? {
+                    return Ok(None);
                 }
-                ServiceChange::Resume(old) => {
-                    if !self.announce("resume", "the paused update of service", name)? {
-                        continue;
-                    }
-                    // The fix for a broken image is often pushed under the same tag.
-                    let resolve = follows_tag || rolls_out_image(old);
-                    if !resolve {
-                        rollout.pinned.push(old.clone());
-                    }
-                    self.update(old, (&old.spec).into(), resolve)
-                        .await
-                        .with_context(cannot_update)?
+                let mut spec = (&old.spec).into();
+                force(&mut spec);
+                // A job must not get ahead of the services that keep the image they share with it.
+                let resolve = follows_tag || has_new_image(old);
+                self.update(old, spec, resolve).await.map(Some).with_context(cannot_update)
+            }
+            ServiceChange::Keep(old, runs) => {
+                let renewed = if follows_tag {
+                    self.refresh_digest(old).await.with_context(cannot_update)?
+                } else {
+                    rollout.pinned.push(old.clone());
+                    None
+                };
+                if old.stopped {
+                    eprintln!(
+                        "weft: service {name} stays stopped: start it with \"weft service start \
+                         {name}\""
+                    );
                 }
-                ServiceChange::Update(old, update) => {
-                    let image = update.spec.task.as_ref().and_then(|task| task.image.as_ref());
-                    if !follows_tag && image.is_some_and(|image| !image.digest.is_empty()) {
-                        rollout.pinned.push(old.clone());
-                    }
-                    let keys = update.keys.iter().map(|key| format!("\n  {key}"));
-                    let what = name.to_owned() + &keys.collect::<String>();
-                    if !self.announce("update", "service", &what)? {
-                        let checked = self.requests.check_service(Some(old), &update.spec).await;
-                        checked.with_context(cannot_update)?;
-                        continue;
-                    }
-                    let mut new = self
-                        .update(old, update.spec, follows_tag)
-                        .await
-                        .with_context(cannot_update)?;
-                    // Managers take a change of the replicas alone for scaling, which resumes nothing.
-                    if is_paused(&new) && is_paused(old) {
-                        self.announce("resume", "the paused update of service", name)?;
-                        let spec = (&new.spec).into();
-                        new = self.update(&new, spec, false).await.with_context(cannot_update)?;
-                    }
-                    new
+                if runs && renewed.is_none() {
+                    rollout.settled.insert(old.id);
                 }
-                ServiceChange::Create => {
-                    if !self.announce("create", "service", name)? {
-                        let checked = self.requests.check_service(None, &service.spec).await;
-                        checked.with_context(cannot_create)?;
-                        continue;
-                    }
-                    self.await_dependencies(service, &mut rollout).await?;
-                    let created = match self.unstarted.remove(name) {
-                        Some(stopped) => self.requests.start_service(&stopped).await,
-                        None => self.requests.create_service(&service.spec, false).await,
-                    };
-                    created.with_context(cannot_create)?
+                Ok(Some(renewed.unwrap_or_else(|| old.clone())))
+            }
+            ServiceChange::Resume(old) => {
+                if !self.announce("resume", "the paused update of service", name)? {
+                    return Ok(None);
                 }
-            };
-            rollout.present.insert(service.name.clone(), created);
+                // The fix for a broken image is often pushed under the same tag.
+                let resolve = follows_tag || rolls_out_image(old);
+                if !resolve {
+                    rollout.pinned.push(old.clone());
+                }
+                let spec = (&old.spec).into();
+                self.update(old, spec, resolve).await.map(Some).with_context(cannot_update)
+            }
+            ServiceChange::Update(old, mut update) => {
+                let image = update.spec.task.as_ref().and_then(|task| task.image.as_ref());
+                if !follows_tag && image.is_some_and(|image| !image.digest.is_empty()) {
+                    rollout.pinned.push(old.clone());
+                }
+                // A change of its labels alone would not run it again.
+                if self.has_failed(service, old).await? {
+                    force(&mut update.spec);
+                }
+                self.change(old, *update, follows_tag).await.with_context(cannot_update)
+            }
+            ServiceChange::Replace(old) => {
+                let becomes =
+                    if old.spec.mode.is_job() { "is no longer a job" } else { "becomes a job" };
+                if !self.announce("replace", "service", &format!("{name}\n  it {becomes}"))? {
+                    return Ok(None);
+                }
+                self.remove_and_wait(old).await.with_context(cannot_update)?;
+                let created = self.requests.create_service(&service.spec, old.stopped).await;
+                created.map(Some).with_context(cannot_create)
+            }
+            ServiceChange::Create => {
+                if !self.announce("create", "service", name)? {
+                    return Ok(None);
+                }
+                let created = self.requests.create_service(&service.spec, false).await;
+                created.map(Some).with_context(cannot_create)
+            }
         }
-        self.cluster = cluster;
-        Ok(rollout)
+    }
+
+    /// Applies a spec that differs.
+    async fn change(
+        &mut self,
+        old: &Service,
+        update: ServiceUpdate,
+        resolve: bool,
+    ) -> anyhow::Result<Option<Service>> {
+        let name = old.spec.name.as_str();
+        let keys = update.keys.iter().map(|key| format!("\n  {key}"));
+        if !self.announce("update", "service", &(name.to_owned() + &keys.collect::<String>()))? {
+            return Ok(None);
+        }
+        let mut new = self.update(old, update.spec, resolve).await?;
+        // Managers take a change of the replicas alone for scaling, which resumes nothing.
+        if is_paused(&new) && is_paused(old) {
+            self.announce("resume", "the paused update of service", name)?;
+            new = self.update(&new, (&new.spec).into(), false).await?;
+        }
+        Ok(Some(new))
+    }
+
+    /// Checks whether a service has failed and stays so, unless the deployment runs it again as
+    /// `docker compose up` would. Other jobs may be unsafe to repeat.
+    async fn has_failed(
+        &self,
+        service: &weft_stack::Service,
+        old: &Service,
+    ) -> anyhow::Result<bool> {
+        let restart = old.spec.task.restart;
+        let gives_up = restart.condition == RestartCondition::None || restart.max_attempts > 0;
+        let repeats = if old.spec.mode.is_job() { service.awaited } else { gives_up };
+        if !repeats || old.stopped || old.spec.schedule.is_some() {
+            return Ok(false);
+        }
+        // The counts do not tell a task that is starting from one that has failed.
+        let (tasks, _) = fetch::tasks(self.requests.client, old.id.as_str()).await?;
+        Ok(ended_in_failure(old, &tasks))
     }
 
     /// Replaces the spec of a service. With `resolve`, the manager resolves its image again.
@@ -151,56 +170,30 @@ impl Deployment<'_> {
         self.announce("update", "service", &what)?;
         Ok(Some(updated))
     }
+}
 
-    /// Waits for the dependencies of a new service. The service is created even if they fail:
-    /// Docker ignores dependencies in stacks, and the service may work without them.
-    async fn await_dependencies(
-        &self,
-        service: &weft_stack::Service,
-        rollout: &mut Rollout,
-    ) -> anyhow::Result<()> {
-        for dependency in &service.after {
-            let Some(before) = rollout.present.get(&dependency.service) else {
-                continue;
-            };
-            if dependency.condition == Condition::Started || !rollout.settled.insert(before.id) {
-                continue;
-            }
-            let (requests, args) = (self.requests, &self.args.wait);
-            match wait::converge(requests.context, requests.client, args, before).await {
-                Ok(()) => {}
-                Err(error) if error.is::<Interrupted>() => return Err(error),
-                Err(error) => rollout.failures.push(format!("{error:#}")),
-            }
-        }
-        Ok(())
-    }
+/// Checks whether no task of a service is alive, and a slot has ended without success.
+fn ended_in_failure(service: &Service, tasks: &[Task]) -> bool {
+    let run = service.run.map_or(0, |run| run.iteration);
+    let succeeded =
+        |slot| tasks.iter().any(|task| task.slot == slot && service.is_completed_by(task));
+    let failed = |task: &Task| {
+        task.iteration == run
+            && service.spec.task.keeps_tasks_of(&task.spec)
+            && !succeeded(task.slot)
+    };
+    tasks.iter().all(|task| task.status.state.is_terminal()) && tasks.iter().any(failed)
+}
 
-    /// Waits until every service is running, and reports all that are not.
-    pub(super) async fn converge(&self, rollout: Rollout) -> anyhow::Result<()> {
-        if self.args.dry_run {
-            return Ok(());
-        }
-        let Rollout { present, settled, mut failures, .. } = rollout;
-        let left = present.into_values().filter(|service| !settled.contains(&service.id));
-        let (requests, args) = (self.requests, &self.args.wait);
-        let wait = |service: Service| async move {
-            wait::converge(requests.context, requests.client, args, &service).await
-        };
-        let mut waits = stream::iter(left).map(wait).buffered(MAX_CONCURRENT_WAITS);
-        while let Some(ended) = waits.next().await {
-            match ended {
-                Ok(()) => {}
-                Err(error) if error.is::<Interrupted>() => return Err(error),
-                Err(error) => failures.push(format!("{error:#}")),
-            }
-        }
-        match failures.as_slice() {
-            [] => Ok(()),
-            [one] => bail!("{one}"),
-            all => bail!("{} services are not running:\n{}", all.len(), all.join("\n")),
-        }
-    }
+/// Makes an update replace the tasks.
+fn force(spec: &mut wire::ServiceSpec) {
+    let task = spec.task.get_or_insert_default();
+    task.force_update = task.force_update.saturating_add(1);
+}
+
+/// Checks whether the last change of a service gave it its image.
+fn has_new_image(service: &Service) -> bool {
+    service.previous.as_ref().is_none_or(|previous| previous.task.image != service.spec.task.image)
 }
 
 /// Checks whether the paused update of a service changes its image. A rollback keeps its digest,

@@ -1,0 +1,209 @@
+//! Has a manager decide all requests of a deployment on a copy of the state, so that a refusal
+//! comes before the first change.
+
+use crate::command::stack::deploy::ATTEMPTS;
+use crate::command::stack::deploy::deployment::Deployment;
+use crate::command::stack::deploy::order::Order;
+use crate::command::stack::diff::{Cluster, ServiceChange};
+use std::collections::BTreeSet;
+use weft_proto::object::Service;
+use weft_proto::spec::SecretOrConfigKind;
+use weft_proto::wire;
+use weft_proto::wire::deployment_request::Request;
+use weft_stack::{File, Place, Problem, Problems, Stack};
+
+/// A request that the deployment will send.
+#[derive(Clone, Debug, PartialEq)]
+struct Planned<'a> {
+    request: Request,
+    /// `create service`.
+    action: String,
+    /// Name of the object in the cluster.
+    name: String,
+    /// Where the object is declared; `None` if it no longer is.
+    place: Option<&'a Place>,
+}
+
+impl Deployment<'_> {
+    /// Rejects a deployment of which managers would refuse any part.
+    pub(super) async fn check_with_managers(&mut self) -> anyhow::Result<()> {
+        let mut planned = plan(self.stack, &self.cluster, self.args.prune);
+        let mut problems = self.refusals(&planned).await?;
+        for _ in 1..ATTEMPTS {
+            if problems.is_empty() {
+                return Ok(());
+            }
+            // A concurrent deployment may have created the same objects.
+            self.cluster = Cluster::fetch(self.requests.client, self.stack).await?;
+            self.check()?;
+            let again = plan(self.stack, &self.cluster, self.args.prune);
+            if again == planned {
+                break;
+            }
+            planned = again;
+            problems = self.refusals(&planned).await?;
+        }
+        if problems.is_empty() { Ok(()) } else { Err(Problems(problems).into()) }
+    }
+
+    async fn refusals(&self, planned: &[Planned<'_>]) -> anyhow::Result<Vec<Problem>> {
+        if planned.is_empty() {
+            return Ok(Vec::new());
+        }
+        let request =
+            |one: &Planned<'_>| wire::DeploymentRequest { request: Some(one.request.clone()) };
+        let requests: Vec<_> = planned.iter().map(request).collect();
+        match self.requests.check_deployment(&requests).await {
+            Ok(refusals) => {
+                let leftovers = self.cluster.leftovers(self.stack).filter(|_| !self.args.prune);
+                Ok(problems(self.stack, planned, &refusals, &leftovers.collect::<Vec<_>>()))
+            }
+            // Viewers may make dry runs, but not this call. Older managers deny unknown ones.
+            Err(error) if error.is_denied() || error.is_unimplemented() => {
+                eprintln!(
+                    "weft: the changes are not checked in advance: that needs the role operator, \
+                     and a manager of release 0.3.0 or later"
+                );
+                Ok(Vec::new())
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+}
+
+/// Returns the requests of a deployment, in its order.
+fn plan<'a>(stack: &'a Stack, cluster: &Cluster, prune: bool) -> Vec<Planned<'a>> {
+    let mut planned = Vec::new();
+    let missing = stack.networks.iter().filter(|one| cluster.network(&one.spec.name).is_none());
+    planned.extend(missing.map(|network| Planned {
+        request: Request::CreateNetwork(wire::CreateNetworkRequest {
+            spec: Some(network.spec.clone()),
+            ..Default::default()
+        }),
+        action: "create network".to_owned(),
+        name: network.spec.name.clone(),
+        place: Some(&network.place),
+    }));
+    let services = plan_services(stack, cluster, prune);
+    // Only managers know whether a secret differs, so they update the other services that use it.
+    let deferred: Vec<String> = services.iter().map(|one| one.name.clone()).collect();
+    planned.extend(stack.files.iter().filter_map(|file| plan_file(file, cluster, &deferred)));
+    planned.extend(services);
+    planned
+}
+
+fn plan_file<'a>(file: &'a File, cluster: &Cluster, deferred: &[String]) -> Option<Planned<'a>> {
+    let data = file.data.as_ref()?.bytes().to_vec();
+    let (kind, name) = (file.kind, file.spec.name.clone());
+    let is_secret = kind == SecretOrConfigKind::Secret;
+    let (verb, request) = if cluster.file(kind, &name).is_some() {
+        let request = wire::UpdateMaterialRequest {
+            target: name.clone(),
+            data,
+            deferred_services: deferred.to_vec(),
+            ..Default::default()
+        };
+        let wrap = if is_secret { Request::UpdateSecret } else { Request::UpdateConfig };
+        ("update", wrap(request))
+    } else {
+        let spec = Some(file.spec.clone());
+        let wrap = if is_secret { Request::CreateSecret } else { Request::CreateConfig };
+        ("create", wrap(wire::CreateMaterialRequest { spec, data, ..Default::default() }))
+    };
+    Some(Planned { request, action: format!("{verb} {kind}"), name, place: Some(&file.place) })
+}
+
+fn plan_services<'a>(stack: &'a Stack, cluster: &Cluster, prune: bool) -> Vec<Planned<'a>> {
+    let mut planned = Vec::new();
+    let mut add = |verb: &str, name: &str, place, request| {
+        let (action, name) = (format!("{verb} service"), name.to_owned());
+        planned.push(Planned { request, action, name, place });
+    };
+    let remove = |old: &Service| {
+        let target = old.id.to_string();
+        Request::RemoveService(wire::RemoveServiceRequest { target, ..Default::default() })
+    };
+    if prune {
+        for old in cluster.leftovers(stack) {
+            add("remove", old.spec.name.as_str(), None, remove(old));
+        }
+    } else {
+        for old in cluster.predecessors(stack).iter().map(|predecessor| predecessor.service) {
+            let request =
+                wire::StopServiceRequest { target: old.id.to_string(), ..Default::default() };
+            add("stop", old.spec.name.as_str(), None, Request::StopService(request));
+        }
+    }
+    for service in Order::new(stack, cluster).into_sequence() {
+        let (name, place) = (&service.spec.name, Some(&service.place));
+        let create = || {
+            let spec = Some(service.spec.clone());
+            Request::CreateService(wire::CreateServiceRequest { spec, ..Default::default() })
+        };
+        match cluster.change(service) {
+            ServiceChange::Create => add("create", name, place, create()),
+            ServiceChange::Replace(old) => {
+                add("remove", name, place, remove(old));
+                add("create", name, place, create());
+            }
+            ServiceChange::Update(old, mut update) => {
+                // The newest versions, which the requests before this one may create.
+                for file in update.spec.task.iter_mut().flat_map(|task| &mut task.files) {
+                    file.version = 0;
+                }
+                let (target, spec) = (old.id.to_string(), Some(update.spec));
+                let request = wire::UpdateServiceRequest { target, spec, ..Default::default() };
+                add("update", name, place, Request::UpdateService(request));
+            }
+            ServiceChange::Resume(_) | ServiceChange::Keep(..) => {}
+        }
+    }
+    planned
+}
+
+/// Puts each refusal at its place in the files. Those that follow from another are left out.
+fn problems(
+    stack: &Stack,
+    planned: &[Planned<'_>],
+    refusals: &[String],
+    leftovers: &[&Service],
+) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    let mut missing = BTreeSet::new();
+    for (one, refusal) in planned.iter().zip(refusals).filter(|(_, text)| !text.is_empty()) {
+        let service = stack
+            .services
+            .iter()
+            .find(|service| Some(&service.place) == one.place && service.spec.name == one.name);
+        match service {
+            Some(service) if references(&service.spec).any(|name| missing.contains(name)) => {
+                continue;
+            }
+            Some(_) => {}
+            None => drop(missing.insert(&one.name)),
+        }
+        let mut text = format!("cannot {} {}: {refusal}", one.action, one.name);
+        let is_named = |old: &&&Service| {
+            let mut words = refusal.split(|c: char| c.is_whitespace() || ",:;\"".contains(c));
+            words.any(|word| word == old.spec.name.as_str())
+        };
+        if let Some(old) = leftovers.iter().find(is_named) {
+            text.push_str(&format!(
+                "; {} is no longer in the files, and --prune removes it",
+                old.spec.name
+            ));
+        }
+        let place = one.place.or(stack.services.first().map(|service| &service.place));
+        problems.extend(place.map(|place| Problem { place: place.clone(), text }));
+    }
+    problems.sort();
+    problems
+}
+
+/// Returns the names of the networks, secrets and configs that a service uses.
+fn references(spec: &wire::ServiceSpec) -> impl Iterator<Item = &String> {
+    spec.task.iter().flat_map(|task| {
+        let networks = task.networks.iter().map(|network| &network.network_id);
+        networks.chain(task.files.iter().map(|file| &file.material_id))
+    })
+}
