@@ -184,6 +184,8 @@ pub struct PublishedRecord {
     pub target: Option<u16>,
     /// Nodes publish the port only on their addresses in this network; `None`: on all of them.
     pub address: Option<IpNet>,
+    /// Further networks on whose addresses they publish it.
+    pub more_addresses: Vec<IpNet>,
     /// Tasks that get new connections.
     pub backends: Vec<Backend>,
 }

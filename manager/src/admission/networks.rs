@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use weft_proto::NetworkId;
 use weft_proto::spec::{NetworkSpec, ServiceSpec};
+use weft_proto::template::{Field, Template, TemplateContext};
 
 /// Checks a network that a user creates.
 ///
@@ -66,6 +67,8 @@ pub(super) fn check_dns_names(
         // With a dot, it can be `tasks.SERVICE`, `SERVICE.NETWORK` or any name of the Internet.
         let takes = |name: &str| {
             theirs.contains(name)
+                // A template that could yield any name.
+                || name.contains("{{")
                 || name.contains('.')
                     && (team.strict || name.split('.').any(|label| theirs.contains(label)))
         };
@@ -92,10 +95,27 @@ fn names_of_neighbors(team: &Team<'_>, network: NetworkId) -> Option<BTreeSet<St
     (!reached.is_empty()).then(|| names.collect())
 }
 
-/// Lists the name and the aliases of a service on each of its networks, in lowercase.
+/// Lists the name, the aliases and the host name of a service on each of its networks, in lowercase.
 fn dns_names(spec: &ServiceSpec) -> impl Iterator<Item = (NetworkId, String)> {
-    spec.task.networks.iter().flat_map(|network| {
+    let hostname = chosen_hostname(spec);
+    spec.task.networks.iter().flat_map(move |network| {
         let names = network.aliases.iter().map(|alias| alias.as_str()).chain([spec.name.as_str()]);
+        let names = names.map(str::to_owned).chain(hostname.clone());
         names.map(|name| (network.id, name.to_ascii_lowercase()))
     })
+}
+
+/// Returns the host name of the tasks, unless it has a part that the cluster chooses. A template
+/// with conditions or functions is returned as written.
+fn chosen_hostname(spec: &ServiceSpec) -> Option<String> {
+    let text = spec.task.hostname.as_ref()?.as_str();
+    if Template::is_program(text, TemplateContext::Name) {
+        return Some(text.to_owned());
+    }
+    let label = |field: &Field| {
+        let Field::ServiceLabel(key) = field else { return None };
+        Some(spec.labels.get(key).cloned().unwrap_or_default().into_bytes())
+    };
+    let template = Template::parse(text, TemplateContext::Name).ok()?;
+    String::from_utf8(template.expand(&[], label).ok()?).ok()
 }

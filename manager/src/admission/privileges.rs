@@ -77,6 +77,8 @@ fn options(options: &ContainerOptions, strict: bool) -> Vec<String> {
         .filter(|limit| strict && limit.hard != 0 && PRIORITY_LIMITS.contains(&&*limit.name));
     let score = options.oom_score_adj.filter(|score| *score < 0);
     let mut found = Vec::new();
+    found.extend(options.host_pid.then(|| "the processes of the node".to_owned()));
+    found.extend(options.host_ipc.then(|| "the shared memory of the node".to_owned()));
     found.extend(options.privileged.then(|| "privileged mode".to_owned()));
     found.extend(options.host_network.then(|| "the network of the node".to_owned()));
     found.extend(options.devices.iter().map(|device| format!("device {}", device.source)));

@@ -11,6 +11,7 @@ use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use weft_proto::object::{Node, Service, Task};
 use weft_proto::spec::{MountSource, ServiceSpec, VolumeSpec, is_volume_name, stack_of};
+use weft_proto::template::{Field, Template, TemplateContext};
 use weft_proto::{NodeId, ServiceId};
 
 /// Slots whose volume names are checked; as many as a node reports. Later ones differ from these
@@ -41,7 +42,17 @@ pub fn check_volume(state: &State, scope: &Scope, spec: &VolumeSpec) -> Result<(
 /// Lists the volumes of a spec that are not the team's.
 pub(super) fn foreign(team: &Team<'_>, id: ServiceId, spec: &ServiceSpec) -> Vec<Reach> {
     let owners = Owners::new(team.state);
-    mounted(team.state, id, spec).keys().filter_map(|name| owners.foreign(team, name)).collect()
+    // Conditions can depend on the IDs of future tasks, so no list of the results is complete.
+    let computed = spec.task.mounts.iter().filter_map(|mount| {
+        let MountSource::Volume(volume) = &mount.source else { return None };
+        let name = volume.name.as_ref()?;
+        Template::is_program(name, TemplateContext::Spec).then(|| {
+            let what = format!("volume {name}, which could be any volume,");
+            Reach::with_remedy(what, "use placeholders without conditions or functions")
+        })
+    });
+    let names = mounted(team.state, id, spec);
+    computed.chain(names.keys().filter_map(|name| owners.foreign(team, name))).collect()
 }
 
 /// Keeps any caller from storing a stack's data under a name that the users of another stack took
@@ -81,15 +92,17 @@ fn mounted(state: &State, id: ServiceId, spec: &ServiceSpec) -> BTreeMap<String,
 
 fn expansions(state: &State, id: ServiceId, spec: &ServiceSpec, name: &str) -> BTreeSet<String> {
     let expand = |slot, node, hostname| Task::planned(id, spec, slot).expand(name, node, hostname);
-    let any = expand(1, NodeId::FIRST, "node");
-    let by_node = any != expand(1, NodeId::LAST, "other");
+    let template = Template::parse(name, TemplateContext::Spec).ok();
+    let reads =
+        |these: [Field; 2]| template.iter().flat_map(Template::fields).any(|f| these.contains(f));
+    let by_node = reads([Field::NodeId, Field::NodeHostname]);
     let nodes = state.nodes().filter(|_| by_node);
     let mut places: Vec<_> = nodes.map(|node| (node.id, &*node.description.hostname)).collect();
     if places.is_empty() {
         places.push((NodeId::FIRST, "node"));
     }
     let slots: Vec<u32> = match spec.mode.slots() {
-        _ if any == expand(2, NodeId::FIRST, "node") => Vec::new(),
+        _ if !reads([Field::TaskSlot, Field::TaskName]) => Vec::new(),
         Some(slots) => (2..=slots.min(MAX_SLOTS)).collect(),
         // Those of global services are the numbers of nodes.
         None => state.nodes().map(|node| node.number.get().into()).collect(),

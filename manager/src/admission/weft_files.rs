@@ -24,7 +24,11 @@ pub(super) fn in_task(state: &State, scope: &Scope, task: &TaskSpec) -> BTreeSet
         MountSource::Bind(bind) => leads_to_weft(&filled(&bind.path, task))
             .then(|| format!("directory {} of the node", bind.path)),
         MountSource::Volume(volume) => {
-            let name = filled(volume.name.as_ref().unwrap_or(&mount.target), task);
+            let written = volume.name.as_ref().unwrap_or(&mount.target);
+            if Template::is_program(written, TemplateContext::Spec) {
+                return Some(format!("volume {written}, which could be any volume,"));
+            }
+            let name = filled(written, task);
             let own = volume.driver_options.iter();
             let own = own.map(|(key, value)| (key.clone(), filled(value, task))).collect();
             let stored = state.volume_named(&name).map(|volume| &volume.spec.options);
@@ -47,17 +51,24 @@ fn applies(state: &State, scope: &Scope) -> bool {
     state.strict_access() && !scope.is_admin()
 }
 
-/// Fills in the labels. The other placeholders stand for names, which have no `/`.
+/// Fills in the labels. The other placeholders stand for names, which have no `/`. A template with
+/// conditions or functions could yield any path, so it counts as the root.
 fn filled(text: &str, task: &TaskSpec) -> String {
+    if Template::is_program(text, TemplateContext::Spec) {
+        return "/".to_owned();
+    }
     let value = |field: &Field| {
         let Field::ServiceLabel(key) = field else {
-            return Ok::<_, ()>(b"name".to_vec());
+            return Some(b"name".to_vec());
         };
-        Ok(task.template_labels.get(key).cloned().unwrap_or_default().into_bytes())
+        Some(task.template_labels.get(key).cloned().unwrap_or_default().into_bytes())
     };
     let template = Template::parse(text, TemplateContext::Spec).ok();
-    let bytes = template.and_then(|template| template.expand(value).ok());
-    bytes.and_then(|bytes| String::from_utf8(bytes).ok()).unwrap_or_else(|| text.to_owned())
+    match template.map(|template| template.expand(&[], value)) {
+        Some(Ok(bytes)) => String::from_utf8_lossy(&bytes).into_owned(),
+        Some(Err(_)) => "/".to_owned(),
+        None => text.to_owned(),
+    }
 }
 
 /// Finds such a path in `device=PATH`, or in mount options such as `o=lowerdir=PATH:PATH`. The
@@ -93,4 +104,16 @@ fn components(path: &str) -> Vec<&str> {
         }
     }
     parts
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_path_with_conditions_could_lead_anywhere() {
+        let leads = |path: &str| leads_to_weft(&filled(path, &TaskSpec::of(["true"])));
+        assert!(!leads("/srv/{{.Task.Slot}}"));
+        assert!(leads(r#"/{{if eq .Task.Slot "2"}}var/lib{{else}}srv{{end}}"#));
+    }
 }

@@ -53,6 +53,8 @@ pub(super) enum ApiError {
         "the name {name:?} has capitals, '_' or '.', which {node} cannot read yet: upgrade it first"
     )]
     NameTooNew { name: String, node: String },
+    #[error("{node} does not support {what} yet: upgrade it first")]
+    OptionTooNew { what: String, node: String },
     #[error("{node} cannot read constraint {constraint} yet: upgrade it first")]
     ConstraintTooNew { constraint: Constraint, node: String },
     #[error(
@@ -287,6 +289,7 @@ impl From<ApiError> for Status {
             ) => Status::already_exists(text),
             ApiError::NetworkUsed { .. }
             | ApiError::NameTooNew { .. }
+            | ApiError::OptionTooNew { .. }
             | ApiError::ConstraintTooNew { .. }
             | ApiError::LabelTooNew { .. }
             | ApiError::RouteLabelTooNew { .. }

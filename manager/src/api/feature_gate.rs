@@ -38,7 +38,21 @@ pub(super) fn check_service(state: &State, spec: &ServiceSpec) -> Result<(), Api
             node: node.description.hostname.clone(),
         });
     }
+    check_compose_option(state, || spec.compose_option())?;
     check_name(state, new_name_of_service(spec))
+}
+
+/// Rejects the option that `what` finds while a node would reject or ignore it.
+pub(super) fn check_compose_option(
+    state: &State,
+    what: impl FnOnce() -> Option<String>,
+) -> Result<(), ApiError> {
+    match state.node_without(Feature::ComposeOptions).and_then(|node| Some((node, what()?))) {
+        Some((node, what)) => {
+            Err(ApiError::OptionTooNew { what, node: node.description.hostname.clone() })
+        }
+        None => Ok(()),
+    }
 }
 
 /// Checks the names in the spec of a network.
@@ -189,6 +203,38 @@ mod tests {
         node.description.features.remove(&Feature::RouteGuards);
         let error = check_service(&fixture::state(vec![node.into()]), &spec).unwrap_err();
         assert!(error.to_string().starts_with("n1 would ignore label weft.http.users"), "{error}");
+    }
+
+    #[test]
+    fn newer_compose_options_wait_for_every_node_and_then_keep_older_ones_out() {
+        use weft_proto::spec::{Port, Protocol};
+        let changes: [fn(&mut ServiceSpec); 3] = [
+            |spec| spec.task.env = vec!["A={{if .Task.Slot}}a{{end}}".to_owned()],
+            |spec| spec.task.options.host_pid = true,
+            |spec| {
+                spec.ports = Vec::from(["10.0.0.1/32", "::1/128"].map(|address| Port {
+                    protocol: Protocol::Tcp,
+                    target: 80,
+                    published: Some(8080),
+                    address: address.parse().ok(),
+                }));
+            },
+        ];
+        let mut old = fixture::node(1);
+        old.description.features.remove(&Feature::ComposeOptions);
+        let mixed = fixture::state(vec![old.clone().into()]);
+        let mut plain = fixture::service(1, 1);
+        plain.spec.task.env = vec!["A={{.Task.Slot}}{{\"{{\"}}".to_owned()];
+        assert!(check_service(&mixed, &plain.spec).is_ok());
+        for change in changes {
+            let mut service = plain.clone();
+            change(&mut service.spec);
+            let error = check_service(&mixed, &service.spec).unwrap_err().to_string();
+            assert!(error.starts_with("n1 does not support"), "{error}");
+            let state = fixture::state(vec![service.into()]);
+            let missing = state.missing_feature(&old.description.features, Role::Worker);
+            assert_eq!(missing, Some(Feature::ComposeOptions));
+        }
     }
 
     #[test]

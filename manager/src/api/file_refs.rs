@@ -2,16 +2,16 @@
 
 use crate::api::error::ApiError;
 use crate::api::secret_or_config::SecretOrConfigError;
-use crate::api::{lookup, secret_or_config};
+use crate::api::{feature_gate, lookup, secret_or_config};
 use crate::request_context::Scope;
-use crate::store::State;
+use crate::store::{Claim, State, is_template_program};
 use std::collections::BTreeSet;
 use weft_proto::command::{Change, Precondition};
 use weft_proto::convert::ConvertError;
-use weft_proto::object::{ObjectKey, SecretOrConfig, Service};
-use weft_proto::spec::{FileRef, SecretOrConfigKind, ServiceSpec, TaskSpec};
+use weft_proto::object::{ObjectKey, SecretOrConfig, Service, Task};
+use weft_proto::spec::{FileRef, SecretOrConfigKind, ServiceSpec, TaskSpec, TemplatePlace};
 use weft_proto::template::{Field, Template, TemplateContext};
-use weft_proto::{defaults, wire};
+use weft_proto::{NodeId, ServiceId, defaults, wire};
 
 /// Replaces names by IDs, version 0 by the current version, and relative paths by absolute ones.
 /// Objects outside `scope` are treated as absent, since a task could read them, unless the service's
@@ -80,31 +80,23 @@ pub(super) fn resolve_placeholders(
     spec: &mut ServiceSpec,
     newer: Option<&SecretOrConfig>,
 ) -> Result<(), ApiError> {
-    let mut labels = BTreeSet::new();
-    let mut take = |template: &Template| {
-        labels.extend(template.fields().filter_map(|field| match field {
-            Field::ServiceLabel(key) => Some(key.clone()),
-            Field::ServiceId
-            | Field::ServiceName
-            | Field::NodeId
-            | Field::NodeHostname
-            | Field::TaskId
-            | Field::TaskName
-            | Field::TaskSlot
-            | Field::Secret(_)
-            | Field::Config(_)
-            | Field::Env(_) => None,
-        }));
-    };
+    let mut fields = BTreeSet::new();
     let task = &spec.task;
-    let env = task.env.iter().map(|entry| {
-        let name = entry.split_once('=').map_or("", |(name, _)| name);
-        (format!("environment variable {name}"), entry.as_str())
-    });
-    let hostname = task.hostname.iter().map(|name| ("host name".to_owned(), name.as_str()));
-    for (what, text) in env.chain(hostname).filter(|(_, text)| text.contains("{{")) {
+    let stored = stored_task(state, spec);
+    for (place, text) in task.templates() {
         let template = Template::parse(text, TemplateContext::Spec);
-        take(&template.map_err(|source| SecretOrConfigError::Template { what, source })?);
+        let template = match (place, template) {
+            (_, Ok(template)) => template,
+            // Any text is valid there.
+            (TemplatePlace::Mount(_) | TemplatePlace::Label(_), Err(_)) => continue,
+            (TemplatePlace::Variable(_) | TemplatePlace::Hostname, Err(source)) => {
+                return Err(
+                    SecretOrConfigError::Template { what: place.to_string(), source }.into()
+                );
+            }
+        };
+        let keeps_value = |field: &&Field| !stays_empty(stored, place, text, field);
+        fields.extend(template.fields().filter(keeps_value).cloned());
     }
     for file in &task.files {
         let newer = newer.filter(|newer| newer.id == file.secret_or_config);
@@ -118,17 +110,50 @@ pub(super) fn resolve_placeholders(
         };
         let template = secret_or_config::template(file.kind, &file.name, &version.data)?;
         check_placeholders(spec, file, &template)?;
-        take(&template);
+        if is_template_program(&version.data) {
+            let what = || Some(format!("the template in {} {}", file.kind, file.name));
+            feature_gate::check_compose_option(state, what)?;
+        }
+        fields.extend(template.fields().cloned());
     }
-    let known = &spec.labels;
-    let pinned = labels
-        .into_iter()
-        .filter_map(|key| Some((key.clone(), known.get(&key)?.clone())))
-        .collect();
+    let mut pinned = spec.labels.clone();
+    if !fields.contains(&Field::ServiceLabels) {
+        pinned.retain(|key, _| fields.contains(&Field::ServiceLabel(key.clone())));
+    }
     if spec.task.template_labels != pinned {
         spec.task.template_labels = pinned;
     }
-    Ok(())
+    try_templates(state, spec)
+}
+
+/// Returns the task spec that the service has now.
+fn stored_task<'a>(state: &'a State, spec: &ServiceSpec) -> Option<&'a TaskSpec> {
+    let ObjectKey::Service(id) = state.holder(&Claim::ServiceName(spec.name.folded()))? else {
+        return None;
+    };
+    Some(&state.service(id)?.spec.task)
+}
+
+/// Checks whether a label was left empty in this mount or container label, as releases up to 0.2.0
+/// did. Filling it in now would give the task another volume, or restart it.
+fn stays_empty(stored: Option<&TaskSpec>, place: TemplatePlace, text: &str, field: &Field) -> bool {
+    let (Some(stored), Field::ServiceLabel(key)) = (stored, field) else {
+        return false;
+    };
+    matches!(place, TemplatePlace::Mount(_) | TemplatePlace::Label(_))
+        && !stored.template_labels.contains_key(key)
+        && !Template::is_program(text, TemplateContext::Spec)
+        && stored.templates().iter().any(|(_, old)| *old == text)
+}
+
+/// Expands the templates of a spec for its first task, which finds most mistakes. Each node checks
+/// its own tasks again.
+fn try_templates(state: &State, spec: &ServiceSpec) -> Result<(), ApiError> {
+    let node = state.nodes().max_by_key(|node| node.description.hostname.len());
+    let (node, hostname) =
+        node.map_or((NodeId::FIRST, "node"), |n| (n.id, &n.description.hostname));
+    let task = Task::planned(ServiceId::FIRST, spec, 1);
+    Ok(task.check_templates(node, hostname).map_err(SecretOrConfigError::TemplateFails)?)
 }
 
 /// Checks that the service has everything that the placeholders of a file refer to.
@@ -145,13 +170,16 @@ fn check_placeholders(
     let has_env = |name: &str| {
         task.env.iter().any(|entry| entry.split_once('=').is_some_and(|(known, _)| known == name))
     };
-    let missing = template.fields().find(|field| match field {
+    let missing = template.required().into_iter().find(|field| match field {
         Field::Secret(target) => !has(SecretOrConfigKind::Secret, target),
         Field::Config(target) => !has(SecretOrConfigKind::Config, target),
         Field::Env(name) => !has_env(name),
         Field::ServiceLabel(key) => !spec.labels.contains_key(key),
         Field::ServiceId
         | Field::ServiceName
+        | Field::ServiceLabels
+        | Field::NodeOs
+        | Field::NodeArchitecture
         | Field::NodeId
         | Field::NodeHostname
         | Field::TaskId

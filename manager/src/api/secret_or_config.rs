@@ -49,6 +49,8 @@ pub(super) enum SecretOrConfigError {
         #[source]
         source: TemplateError,
     },
+    #[error("cannot expand the template in the {0}")]
+    TemplateFails(String),
     #[error("{kind} {name} cannot be removed: it is used by {users}; {remedy}")]
     Used { kind: SecretOrConfigKind, name: SecretOrConfigName, users: String, remedy: &'static str },
     #[error(
@@ -83,6 +85,7 @@ impl From<SecretOrConfigError> for Status {
             | SecretOrConfigError::Reserved { .. }
             | SecretOrConfigError::NoText { .. }
             | SecretOrConfigError::Template { .. }
+            | SecretOrConfigError::TemplateFails(_)
             | SecretOrConfigError::Unanswered { .. } => Status::invalid_argument(text),
             SecretOrConfigError::NameTaken { .. } => Status::already_exists(text),
             SecretOrConfigError::Used { .. }

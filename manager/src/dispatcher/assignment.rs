@@ -231,10 +231,11 @@ pub(super) fn published(view: &State, protocol: Protocol, number: u16) -> Option
         return None;
     };
     let service = view.service(id)?;
-    let port = service
+    let mut ports = service
         .ports
         .iter()
-        .find(|port| port.protocol == protocol && port.published == Some(number))?;
+        .filter(|port| port.protocol == protocol && port.published == Some(number));
+    let port = ports.next()?;
     let backend = |task: &Arc<Task>| {
         Some(Backend { task: task.id, addr: backend(view, task)?, port: port.target })
     };
@@ -244,6 +245,7 @@ pub(super) fn published(view: &State, protocol: Protocol, number: u16) -> Option
         service_name: service.spec.name.clone(),
         target: Some(port.target),
         address: port.address,
+        more_addresses: ports.filter_map(|port| port.address).collect(),
         backends: view.tasks_of_service(id).filter_map(backend).collect(),
     }))
 }

@@ -22,7 +22,8 @@ pub use audit::AUDIT_RECORDS;
 pub use history::{ChangeSet, Delta, Lagged};
 pub use item::Item;
 pub use state::{
-    DataSources, ServiceRoutes, State, address_constraint, new_name_of_network, new_name_of_service,
+    DataSources, ServiceRoutes, State, address_constraint, is_template_program,
+    new_name_of_network, new_name_of_service,
 };
 pub use unique_claims::Claim;
 pub use watch::Store;

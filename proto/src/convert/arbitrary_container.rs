@@ -98,6 +98,8 @@ fn some_options() -> impl Strategy<Value = ContainerOptions> {
             init,
             tty,
             open_stdin,
+            host_pid: tty && privileged,
+            host_ipc: tty && read_only,
             read_only,
             privileged,
             groups: rights.0,

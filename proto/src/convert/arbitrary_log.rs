@@ -267,6 +267,7 @@ fn published_record() -> impl Strategy<Value = PublishedRecord> {
     let ports = (1..=u16::MAX, option::of(1..=u16::MAX), address);
     (protocol(), ports, name(), vec(backend, 0..3)).prop_map(
         |(protocol, (port, target, address), service_name, backends)| PublishedRecord {
+            more_addresses: Vec::from_iter(address),
             protocol,
             port,
             service_name,

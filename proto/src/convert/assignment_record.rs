@@ -132,6 +132,7 @@ impl From<&PublishedRecord> for wire::PublishedRecord {
             service_name: record.service_name.to_string(),
             target: record.target.unwrap_or_default().into(),
             address: field::shown_or_empty(record.address),
+            more_addresses: field::texts(&record.more_addresses),
             backends: record.backends.iter().map(Into::into).collect(),
         }
     }
@@ -144,6 +145,9 @@ pub(super) fn read_published(wire: wire::PublishedRecord) -> Result<PublishedRec
         service_name: field::parse("service_name", &wire.service_name)?,
         target: (wire.target != 0).then(|| field::port("target", wire.target)).transpose()?,
         address: field::optional("address", &wire.address, field::cidr)?,
+        more_addresses: field::list("more_addresses", wire.more_addresses, |text| {
+            field::cidr("", &text)
+        })?,
         backends: field::list("backends", wire.backends, read_backend)?,
     })
 }

@@ -215,7 +215,7 @@ fn read_tmpfs(wire: &wire::Mount) -> Result<TmpfsSource, ConvertError> {
 }
 
 fn template(field: &str, text: &str) -> Result<(), ConvertError> {
-    Template::parse(text, TemplateContext::Spec)
+    Template::parse(text, TemplateContext::Name)
         .map(|_| ())
         .map_err(|error| ConvertError::at(field, error.to_string()))
 }

@@ -7,7 +7,8 @@ use crate::spec::{
     EndpointMode, FailureAction, HostPort, Port, Protocol, Schedule, ServiceSpec, VipScheduler,
 };
 use crate::{defaults, wire};
-use std::collections::BTreeSet;
+use ipnet::IpNet;
+use std::collections::{BTreeMap, BTreeSet};
 
 impl From<&Service> for wire::Service {
     fn from(service: &Service) -> Self {
@@ -174,14 +175,30 @@ fn read_port(wire: wire::Port) -> Result<Port, ConvertError> {
     })
 }
 
+/// The published ports of a service, each with its target and addresses.
+#[derive(Default)]
+struct Published(BTreeMap<(Protocol, u16), (u16, Addresses)>);
+
+/// `None` stands for all.
+type Addresses = BTreeSet<Option<IpNet>>;
+
+impl Published {
+    /// Returns false for a port that is there already, unless this is another address for it.
+    fn add(&mut self, port: (Protocol, u16), target: u16, address: Option<IpNet>) -> bool {
+        let (first, addresses) = self.0.entry(port).or_insert((target, BTreeSet::new()));
+        let is_new = *first == target && addresses.insert(address);
+        is_new && (addresses.len() == 1 || !addresses.contains(&None))
+    }
+}
+
 fn read_ports(wire: Vec<wire::Port>) -> Result<Vec<Port>, ConvertError> {
     let ports = field::list("ports", wire, read_port)?;
-    let mut seen = BTreeSet::new();
+    let mut seen = Published::default();
     for (index, port) in ports.iter().enumerate() {
         let Some(published) = port.published else {
             continue;
         };
-        if !seen.insert((port.protocol, published)) {
+        if !seen.add((port.protocol, published), port.target, port.address) {
             return Err(ConvertError::at(
                 &format!("ports[{index}].published"),
                 format!("{published}/{} is published twice", port.protocol),
@@ -222,9 +239,9 @@ fn read_host_port(wire: wire::Port) -> Result<HostPort, ConvertError> {
 
 pub(super) fn read_host_ports(wire: Vec<wire::Port>) -> Result<Vec<HostPort>, ConvertError> {
     let ports = field::list("host_ports", wire, read_host_port)?;
-    let mut seen = BTreeSet::new();
+    let mut seen = Published::default();
     for (index, port) in ports.iter().enumerate() {
-        if !seen.insert((port.protocol, port.published)) {
+        if !seen.add((port.protocol, port.published), port.target, port.address) {
             return Err(ConvertError::at(
                 &format!("host_ports[{index}].published"),
                 format!("{}/{} is published twice", port.published, port.protocol),

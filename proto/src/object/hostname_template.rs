@@ -3,7 +3,7 @@
 
 use crate::id::NodeId;
 use crate::object::Task;
-use crate::template::{Field, Template, TemplateContext};
+use crate::template::{ExpandError, Field, Template, TemplateContext};
 
 /// Longest host name in Linux, in bytes (`__NEW_UTS_LEN`).
 pub const HOSTNAME_MAX: usize = 64;
@@ -20,21 +20,37 @@ impl Task {
     }
 
     /// Expands a template of the task's spec. An invalid template is returned unchanged, because
-    /// older releases accepted any string.
+    /// older releases accepted any string. So is one that fails; see [`Task::check_templates`].
     pub fn expand(&self, text: &str, node: NodeId, node_hostname: &str) -> String {
+        self.try_expand(text, node, node_hostname).unwrap_or_else(|_| text.to_owned())
+    }
+
+    /// Checks that the templates of its spec can be expanded on a node.
+    ///
+    /// # Errors
+    /// Names the first one that fails, and the reason.
+    pub fn check_templates(&self, node: NodeId, node_hostname: &str) -> Result<(), String> {
+        self.spec.templates().into_iter().try_for_each(|(place, text)| {
+            let expanded = self.try_expand(text, node, node_hostname);
+            expanded.map(drop).map_err(|error| format!("{place}: {error}"))
+        })
+    }
+
+    fn try_expand(&self, text: &str, node: NodeId, hostname: &str) -> Result<String, ExpandError> {
         if !text.contains("{{") {
-            return text.to_owned();
+            return Ok(text.to_owned());
         }
         let Ok(template) = Template::parse(text, TemplateContext::Spec) else {
-            return text.to_owned();
+            return Ok(text.to_owned());
         };
-        template
-            .expand(|field| {
-                self.placeholder(field, node, node_hostname).map(String::into_bytes).ok_or(())
-            })
-            .ok()
-            .and_then(|bytes| String::from_utf8(bytes).ok())
-            .unwrap_or_else(|| text.to_owned())
+        let value = |field: &Field| self.placeholder(field, node, hostname).map(String::into_bytes);
+        let bytes = template.expand(&self.label_fields(), value)?;
+        Ok(String::from_utf8_lossy(&bytes).into_owned())
+    }
+
+    /// Lists the service's labels that its templates can read.
+    pub fn label_fields(&self) -> Vec<Field> {
+        self.spec.template_labels.keys().cloned().map(Field::ServiceLabel).collect()
     }
 
     /// Returns the value of a placeholder that needs no secret, config or environment variable.
@@ -47,10 +63,15 @@ impl Task {
             }
             Field::NodeId => node.to_string(),
             Field::NodeHostname => node_hostname.to_owned(),
+            Field::NodeOs => "linux".to_owned(),
+            // Only what the node itself expands can have it.
+            Field::NodeArchitecture => std::env::consts::ARCH.to_owned(),
             Field::TaskId => self.id.to_string(),
             Field::TaskName => self.name(),
             Field::TaskSlot => self.slot.to_string(),
-            Field::Secret(_) | Field::Config(_) | Field::Env(_) => return None,
+            Field::ServiceLabels | Field::Secret(_) | Field::Config(_) | Field::Env(_) => {
+                return None;
+            }
         })
     }
 }

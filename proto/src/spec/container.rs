@@ -24,6 +24,12 @@ pub struct ContainerOptions {
     /// Keeps its standard input open, for shells.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub open_stdin: bool,
+    /// Uses the node's PID namespace, and so sees and can signal the node's processes.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub host_pid: bool,
+    /// Uses the node's IPC namespace and shared memory.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub host_ipc: bool,
     /// Its root file system is read-only; mounts are not.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub read_only: bool,

@@ -65,7 +65,7 @@ impl TaskSpec {
             return false;
         }
         let links = |spec: &TaskSpec| spec.networks.iter().map(|net| net.id).collect::<Vec<_>>();
-        let taken_over = TaskSpec {
+        let mut taken_over = TaskSpec {
             constraints: self.constraints.clone(),
             preferences: self.preferences.clone(),
             max_per_node: self.max_per_node,
@@ -81,6 +81,7 @@ impl TaskSpec {
             },
             ..old.clone()
         };
+        taken_over.options.labels = self.relinked(&old.options.labels);
         *self == taken_over
     }
 }

@@ -30,7 +30,7 @@ impl FromStr for Hostname {
 
     fn from_str(text: &str) -> Result<Self, ParseHostnameError> {
         let problem = if text.contains("{{") {
-            Template::parse(text, TemplateContext::Spec).err().map(|error| error.to_string())
+            Template::parse(text, TemplateContext::Name).err().map(|error| error.to_string())
         } else if text.len() > HOSTNAME_MAX {
             Some(format!(
                 "invalid host name: expected at most {HOSTNAME_MAX} characters, found {}",

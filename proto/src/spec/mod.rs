@@ -2,6 +2,7 @@
 //! configs. Values of these types are already validated.
 
 mod architecture;
+mod compose_options;
 mod container;
 mod cron;
 mod data;
@@ -22,6 +23,7 @@ mod update;
 mod volume;
 
 pub use architecture::{WRONG_ARCHITECTURE, image_architecture, runs_images_for};
+pub use compose_options::{LINK_LABEL_PREFIX, TemplatePlace};
 pub use container::{
     ContainerOptions, Device, DnsOptions, ExtraHost, HOST_NETWORK, LogDriver, RUN_LABEL, Ulimit,
 };

@@ -134,6 +134,7 @@ mod tests {
             service_name: "traefik".parse().unwrap(),
             target: Some(80),
             address: None,
+            more_addresses: Vec::new(),
             backends: vec![],
         };
         desired.published.insert((Protocol::Tcp, 80), published);

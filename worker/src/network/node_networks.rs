@@ -288,13 +288,15 @@ fn task_net(
     // In the order of the spec: names are answered from the first network that has them.
     let ids: Vec<_> = links.iter().map(|link| link.network).collect();
     let mut known = ids.iter().filter_map(|id| networks.get(id));
-    TaskNet {
+    let mut net = TaskNet {
         id: task.id,
         resolves_external: ids.is_empty() || known.any(|network| !network.internal),
         services: views.of(ids),
         links,
         dns_servers: task.spec.options.dns.servers.clone(),
-    }
+    };
+    net.services.names = net.services.names.with_links(task.spec.links());
+    net
 }
 
 #[cfg(test)]

@@ -44,6 +44,8 @@ pub fn launch(
     lookup: FileLookup<'_>,
 ) -> Result<TaskLaunch, String> {
     let spec = &task.spec;
+    task.check_templates(node.id, &node.hostname)
+        .map_err(|problem| format!("cannot expand the template in the {problem}"))?;
     // As in Docker, so that monitoring agents report the machine's name.
     let hostname = if spec.options.host_network && spec.hostname.is_none() {
         node.hostname.clone()

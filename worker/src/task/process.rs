@@ -131,6 +131,7 @@ fn unsupported(options: &ContainerOptions) -> Option<&'static str> {
     let security = |option: &String| !option.starts_with("no-new-privileges");
     [
         (options.tty, "a terminal (--tty)"),
+        (options.host_pid || options.host_ipc, "the PID or IPC namespace of the node"),
         (options.open_stdin, "an open standard input (--interactive)"),
         (options.privileged, "--privileged"),
         (options.security_opt.iter().any(security), "--security-opt"),

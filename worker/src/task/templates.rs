@@ -9,11 +9,6 @@ use weft_proto::object::{Data, Task};
 use weft_proto::spec::{FileRef, SecretOrConfigKind};
 use weft_proto::template::{Field, Template, TemplateContext};
 use weft_runtime::TaskFile;
-use zeroize::Zeroizing;
-
-/// Maximum length of an expanded template in bytes, so that a short template cannot exhaust the
-/// node's memory.
-const MAX_EXPANDED_BYTES: usize = 1 << 20;
 
 /// Finds a version of a secret or config, if a manager has sent it.
 pub type FileLookup<'a> = &'a dyn Fn(&FileRef) -> Option<&'a SecretOrConfigRecord>;
@@ -76,34 +71,35 @@ fn expand_file(
         let file = task.spec.files.iter().find(|file| file.kind == kind && file.target == whole)?;
         Some(lookup(file)?.data.bytes().to_vec())
     };
-    let mut length = text.len();
-    let expanded = template.expand(|field| {
-        let value = match field {
-            Field::Secret(target) => other(SecretOrConfigKind::Secret, target),
-            Field::Config(target) => other(SecretOrConfigKind::Config, target),
-            Field::Env(name) => env.get(name).map(|value| value.clone().into_bytes()),
-            Field::ServiceId
-            | Field::ServiceName
-            | Field::ServiceLabel(_)
-            | Field::NodeId
-            | Field::NodeHostname
-            | Field::TaskId
-            | Field::TaskName
-            | Field::TaskSlot => {
-                task.placeholder(field, node.id, &node.hostname).map(String::into_bytes)
-            }
+    let files = task.spec.files.iter().flat_map(|file| {
+        let (field, dir): (fn(String) -> Field, _) = match file.kind {
+            SecretOrConfigKind::Secret => (Field::Secret, defaults::SECRETS_DIR),
+            SecretOrConfigKind::Config => (Field::Config, ""),
         };
-        let value = Zeroizing::new(value.ok_or_else(|| format!("the task has no {field}"))?);
-        length += value.len();
-        if length > MAX_EXPANDED_BYTES {
-            return Err(format!(
-                "has more than {} KiB with all placeholders filled in",
-                MAX_EXPANDED_BYTES >> 10
-            ));
+        let short = file.target.strip_prefix(dir).and_then(|rest| rest.strip_prefix('/'));
+        short.into_iter().chain([file.target.as_str()]).map(move |name| field(name.to_owned()))
+    });
+    let known: Vec<Field> =
+        files.chain(env.keys().cloned().map(Field::Env)).chain(task.label_fields()).collect();
+    let expanded = template.expand(&known, |field| match field {
+        Field::Secret(target) => other(SecretOrConfigKind::Secret, target),
+        Field::Config(target) => other(SecretOrConfigKind::Config, target),
+        Field::Env(name) => env.get(name).map(|value| value.clone().into_bytes()),
+        Field::ServiceId
+        | Field::ServiceName
+        | Field::ServiceLabel(_)
+        | Field::ServiceLabels
+        | Field::NodeId
+        | Field::NodeHostname
+        | Field::NodeOs
+        | Field::NodeArchitecture
+        | Field::TaskId
+        | Field::TaskName
+        | Field::TaskSlot => {
+            task.placeholder(field, node.id, &node.hostname).map(String::into_bytes)
         }
-        Ok(value.to_vec())
-    })?;
-    Ok(Data::new(expanded))
+    });
+    expanded.map(Data::new).map_err(|error| error.to_string())
 }
 
 #[cfg(test)]
@@ -161,6 +157,23 @@ mod tests {
         assert_eq!((pw.uid, pw.gid, pw.mode), (5, 6, 0o400));
         assert_eq!(pw.data.bytes(), b"hunter2");
         assert_eq!(pw.target, PathBuf::from("/run/secrets/pw"));
+    }
+
+    #[test]
+    fn a_config_with_conditions_finds_secrets_variables_and_labels() {
+        let files = found(
+            r#"{{if eq (env "LEVEL") "debug"}}{{secret (print "p" "w")}}{{end}}{{env "NONE"}}
+            {{- range .Service.Labels}} {{.}}{{end}} {{len (secret "/run/secrets/pw")}}"#,
+        );
+        assert_eq!(files.unwrap()[1].data.bytes(), b"hunter2 z1 7");
+    }
+
+    #[test]
+    fn a_task_whose_template_fails_is_not_started() {
+        let mut task = task(1);
+        task.spec.env = vec!["A={{slice .Node.Hostname 0 9}}".to_owned()];
+        let launch = crate::task::launch(&task, PathBuf::new(), &node_facts(), &|_| None);
+        assert!(launch.unwrap_err().contains("environment variable A"));
     }
 
     #[test]

@@ -204,6 +204,7 @@ mod tests {
             service_name: "web".parse().unwrap(),
             target: Some(80),
             address: None,
+            more_addresses: Vec::new(),
             backends: vec![backend(1, 1), backend(2, 2)],
         };
         desired.published.insert((Protocol::Tcp, 8080), port);

@@ -88,6 +88,10 @@ async fn a_restricted_port_is_served_in_its_network_and_free_elsewhere() {
         let record = world.desired.published.get_mut(&(Protocol::Tcp, port));
         record.unwrap().address = Some(network.parse().unwrap());
     }
+    world.publish(Protocol::Tcp, 8083, &[&b]);
+    let record = world.desired.published.get_mut(&(Protocol::Tcp, 8083)).unwrap();
+    record.address = "127.0.0.1/32".parse().ok();
+    record.more_addresses = vec!["fd00:50::/64".parse().unwrap()];
     world.settle().await;
     let node = &world.hosts[A];
     let loopback = IpAddr::from(Ipv4Addr::LOCALHOST);
@@ -98,6 +102,7 @@ async fn a_restricted_port_is_served_in_its_network_and_free_elsewhere() {
     assert_eq!(all(8080), [b(), None, None]);
     assert_eq!(all(8081), [None, b(), None]);
     assert_eq!(all(8082), [None, None, b()]);
+    assert_eq!(all(8083), [None, b(), b()]);
     assert_eq!(call(&world.client, to(node.ip, 8080)).unwrap().server, "b");
     assert!(call(&world.client, to(node.ip, 8081)).is_err());
 

@@ -170,6 +170,7 @@ impl World {
             service_name: "web".parse().unwrap(),
             target: Some(8000),
             address: None,
+            more_addresses: Vec::new(),
             backends: backends.collect(),
         };
         self.desired.published.insert((protocol, port), record);

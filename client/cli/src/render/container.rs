@@ -51,6 +51,8 @@ pub(crate) fn options(task: &TaskSpec) -> String {
         ("read-only", options.read_only),
         ("init", options.init == Some(true)),
         ("tty", options.tty),
+        ("pid host", options.host_pid),
+        ("ipc host", options.host_ipc),
         ("privileged", options.privileged),
         ("network host", options.host_network),
     ];

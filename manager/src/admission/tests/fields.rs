@@ -83,7 +83,10 @@ fn of_tasks() -> Vec<(&'static str, Decision)> {
             env: Own,
             working_dir: Own,
             user: Own,
-            hostname: Own,
+            hostname: Refused(|spec| {
+                attach(spec, 1, &[]);
+                spec.task.hostname = "db".parse().ok();
+            }),
             limits: Capacity,
             reservations: Capacity,
             restart: Own,
@@ -156,6 +159,8 @@ fn of_containers() -> Vec<(&'static str, Decision)> {
             init: Own,
             tty: Own,
             open_stdin: Own,
+            host_pid: Refused(|spec| spec.task.options.host_pid = true),
+            host_ipc: Refused(|spec| spec.task.options.host_ipc = true),
             read_only: Own,
             groups: Own,
             cap_add: Refused(|spec| spec.task.options.cap_add.push("CAP_SYS_ADMIN".into())),

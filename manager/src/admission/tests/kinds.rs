@@ -17,6 +17,7 @@ fn a_volume_is_of_the_stack_on_its_label_whatever_its_name_begins_with() {
     for (volume, expected) in [
         ("shop_db_data", ALWAYS),
         ("shop_{{.Task.Slot}}", ALWAYS),
+        ("shop_{{if eq .Task.Slot \"7\"}}eu_{{end}}data", NEVER),
         ("shop_old", IF_UPGRADED),
         ("shop_eu_data", NEVER),
         ("shop_eu_not_yet", NEVER),
@@ -79,6 +80,24 @@ fn an_alias_does_not_answer_for_the_names_that_other_stacks_look_up() {
         ("shop_eu_svc9", NEVER),
     ] {
         assert_eq!(admitted(|spec| attach(spec, 1, &[alias])), expected, "{alias}");
+    }
+}
+
+#[test]
+fn a_host_name_is_checked_like_an_alias() {
+    for (hostname, expected) in [
+        ("cache", ALWAYS),
+        ("{{.Node.Hostname}}.{{.Task.Slot}}", ALWAYS),
+        ("api.github.com", IF_UPGRADED),
+        ("DB", NEVER),
+        ("d{{\"b\"}}", NEVER),
+        ("db{{slice .Task.ID 0 0}}", NEVER),
+    ] {
+        let named = |spec: &mut ServiceSpec| {
+            attach(spec, 1, &[]);
+            spec.task.hostname = Some(hostname.parse().unwrap());
+        };
+        assert_eq!(admitted(named), expected, "{hostname}");
     }
 }
 

@@ -324,6 +324,42 @@ async fn placeholders_are_checked_where_they_are_written() {
     refused(harness.create(env).await, Code::InvalidArgument, &["secrets and configs only"]);
 }
 
+#[tokio::test]
+async fn a_go_template_is_tried_and_gets_the_labels_that_it_can_read() {
+    let harness = harness(vec![]);
+    let with = |n: u8, env: &str, volume: &str| {
+        let mut spec = spec(n, &[], &[]);
+        spec.labels = Vec::from(
+            ["peer1", "zone"].map(|key| wire::Label { key: key.to_owned(), value: "z".to_owned() }),
+        );
+        let task = spec.task.as_mut().unwrap();
+        task.env = vec![format!("A={env}")];
+        task.mounts = vec![wire::Mount {
+            kind: wire::mount::Kind::Volume.into(),
+            source: volume.to_owned(),
+            target: "/d".to_owned(),
+            ..wire::Mount::default()
+        }];
+        spec
+    };
+    let wrong = with(1, "{{if eq .Task.Slot 1}}a{{end}}", "data");
+    refused(harness.create(wrong).await, Code::InvalidArgument, &["environment variable A"]);
+    for (n, env, volume, pinned) in [
+        (1, r#"{{index .Service.Labels (print "peer" .Task.Slot)}}"#, "data", 2),
+        (2, "", "data-{{.Service.Labels.zone}}", 1),
+    ] {
+        harness.create(with(n, env, volume)).await.unwrap();
+        assert_eq!(harness.stored(n).spec.task.template_labels.len(), pinned, "{env} {volume}");
+    }
+    // As 0.2.0 stored it, with its data in the volume `data-`.
+    let mut old = Service::clone(&harness.stored(2));
+    old.spec.task.template_labels.clear();
+    let mut again = old.spec.clone();
+    crate::api::file_refs::resolve_placeholders(&state(vec![old.into()]), &mut again, None)
+        .unwrap();
+    assert!(again.task.template_labels.is_empty());
+}
+
 #[test]
 fn stack_users_see_only_the_secrets_of_their_stack() {
     let labelled = |stack: &str| [(STACK_LABEL.to_owned(), stack.to_owned())];

@@ -13,7 +13,9 @@ mod snapshot;
 mod tombstones;
 
 pub use data_sources::DataSources;
-pub use required_features::{address_constraint, new_name_of_network, new_name_of_service};
+pub use required_features::{
+    address_constraint, is_template_program, new_name_of_network, new_name_of_service,
+};
 pub use service_routes::ServiceRoutes;
 
 use crate::store::item::Item;

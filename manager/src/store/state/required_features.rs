@@ -6,8 +6,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use weft_proto::Role;
 use weft_proto::name::PlainName;
-use weft_proto::object::{Feature, HttpSettings, User, UserRole};
+use weft_proto::object::{Data, Feature, HttpSettings, User, UserRole};
 use weft_proto::spec::{Constraint, NODE_IP, NetworkSpec, ServiceSpec, TaskSpec};
+use weft_proto::template::{Template, TemplateContext};
 use weft_routes::{label_with_extended_units, label_with_new_guards};
 
 impl State {
@@ -28,14 +29,14 @@ impl State {
                 | Feature::StrictAccess
                 | Feature::FileTrees
                 | Feature::NodeAccess
-                | Feature::Attachments
-                | Feature::ComposeOptions => role == Role::Manager,
+                | Feature::Attachments => role == Role::Manager,
                 // Nothing of it is stored.
                 Feature::Access => false,
                 Feature::Names
                 | Feature::AddressConstraints
                 | Feature::LabelUnits
                 | Feature::PreparedTasks
+                | Feature::ComposeOptions
                 | Feature::ScopedLogins => true,
             })
             .filter(|feature| !known.contains(feature))
@@ -112,7 +113,13 @@ impl State {
             Feature::LabelUnits => {
                 services().any(|spec| label_with_extended_units(&spec.labels).is_some())
             }
-            Feature::ComposeOptions => false,
+            Feature::ComposeOptions => {
+                let templates = self.secrets_and_configs().filter(|file| file.spec.template);
+                let mut versions = templates.flat_map(|file| file.versions.values());
+                services().any(|spec| spec.compose_option().is_some())
+                    || self.tasks().any(|task| task.spec.compose_option().is_some())
+                    || versions.any(|version| is_template_program(&version.data))
+            }
             Feature::AddressConstraints => {
                 services().any(|spec| address_constraint(&spec.task).is_some())
                     || self.tasks().any(|task| address_constraint(&task.spec).is_some())
@@ -124,6 +131,11 @@ impl State {
 /// Returns the spec of a service, and the one that a rollback would bring back.
 fn service_specs(service: &weft_proto::object::Service) -> impl Iterator<Item = &ServiceSpec> {
     [&service.spec].into_iter().chain(service.previous.as_deref())
+}
+
+/// Checks whether the data of a secret or config is a template that older releases cannot expand.
+pub fn is_template_program(data: &Data) -> bool {
+    str::from_utf8(data.bytes()).is_ok_and(|text| Template::is_program(text, TemplateContext::Data))
 }
 
 /// Returns a constraint on the address of nodes.

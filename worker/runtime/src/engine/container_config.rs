@@ -146,6 +146,8 @@ fn host_config(
         nano_cpus: launch.limits.cpu.map(|cpu| signed(cpu.0)),
         pids_limit: (pids > 0).then(|| pids.into()),
         init: options.init,
+        pid_mode: options.host_pid.then(|| "host".to_owned()),
+        ipc_mode: options.host_ipc.then(|| "host".to_owned()),
         // A user namespace has no privileges over a network namespace that it did not create.
         userns_mode: (kind == EngineKind::Docker).then(|| "host".to_owned()),
         readonly_rootfs: Some(options.read_only),

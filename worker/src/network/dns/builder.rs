@@ -154,7 +154,7 @@ impl DnsTableBuilder {
     }
 }
 
-fn parse(name: &str) -> Result<Name, InvalidName> {
+pub(super) fn parse(name: &str) -> Result<Name, InvalidName> {
     let invalid = |source| InvalidName { name: name.to_owned(), source };
     // A backslash starts an escape sequence in the presentation format. Reject it instead of
     // serving a different name.

@@ -12,6 +12,7 @@
 mod answer;
 mod builder;
 mod forward;
+mod links;
 mod node_resolvers;
 mod resolv_conf;
 mod server;

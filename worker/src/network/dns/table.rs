@@ -55,7 +55,7 @@ impl NetworkNames {
 /// could connect to another's database.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DnsTable {
-    networks: Vec<Arc<NetworkNames>>,
+    pub(super) networks: Vec<Arc<NetworkNames>>,
 }
 
 /// Outcome of a lookup.
@@ -108,7 +108,7 @@ impl DnsTable {
 
     /// Finds a name on the first network that has it. A name qualified with a network is looked up
     /// on that network, unless it matches another name exactly.
-    fn find(&self, name: &LowerName) -> Option<(&NetworkNames, &Entry)> {
+    pub(super) fn find(&self, name: &LowerName) -> Option<(&NetworkNames, &Entry)> {
         let networks = || self.networks.iter().map(|of| &**of);
         networks()
             .find_map(|of| Some((of, of.names.get(name)?)))

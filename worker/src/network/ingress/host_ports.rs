@@ -82,8 +82,10 @@ impl Mesh {
                 let backend = addr.map(|addr| SocketAddrV4::new(addr, port.target));
                 let key = (port.protocol, port.published);
                 self.ports.insert(key, backend.into_iter().collect());
-                match port.address {
-                    Some(net) => _ = self.restricted.insert(key, net),
+                let same =
+                    task.spec.host_ports.iter().filter(|one| (one.protocol, one.published) == key);
+                match same.map(|one| one.address).collect() {
+                    Some(nets) => _ = self.restricted.insert(key, nets),
                     None => _ = self.restricted.remove(&key),
                 }
             }

@@ -29,8 +29,8 @@ pub(super) struct Mesh {
     pub(super) peers: BTreeMap<NodeNumber, Peer>,
     /// Published ports and their backends.
     pub(super) ports: BTreeMap<(Protocol, u16), Vec<SocketAddrV4>>,
-    /// Published ports that are restricted to the addresses in one network.
-    pub(super) restricted: BTreeMap<(Protocol, u16), IpNet>,
+    /// Published ports that are restricted to the addresses in some networks.
+    pub(super) restricted: BTreeMap<(Protocol, u16), Vec<IpNet>>,
     /// Ports of HTTP routes, if this node serves any.
     http: BTreeSet<u16>,
     /// This node's own addresses, without loopback.
@@ -130,8 +130,10 @@ impl Mesh {
                 .values()
                 .filter(|port| !reserved.contains(&(port.protocol, port.port)))
         };
-        let restricted =
-            published().filter_map(|port| Some(((port.protocol, port.port), port.address?)));
+        let restricted = published().filter_map(|port| {
+            let nets = [&[port.address?], port.more_addresses.as_slice()].concat();
+            Some(((port.protocol, port.port), nets))
+        });
         let ports = published().map(|port| {
             let backend = |to: &Backend| SocketAddrV4::new(to.addr, to.port);
             let backends = port.backends.iter().map(backend).collect();
@@ -193,9 +195,12 @@ impl Mesh {
 
     /// Returns the addresses at which this node serves restricted ports.
     pub(super) fn restricted_addresses(&self) -> impl Iterator<Item = ((Protocol, u16), IpAddr)> {
-        self.restricted
-            .iter()
-            .flat_map(|(port, net)| addresses_in(&self.own, *net).map(|addr| (*port, addr)))
+        self.restricted.iter().flat_map(|(port, nets)| {
+            // The networks may overlap.
+            let all: BTreeSet<_> =
+                nets.iter().flat_map(|net| addresses_in(&self.own, *net)).collect();
+            all.into_iter().map(|addr| (*port, addr))
+        })
     }
 
     /// Replaces the other nodes' addresses by those inside the encrypted tunnel, and drops nodes
@@ -330,6 +335,7 @@ mod tests {
             service_name: "web".parse().unwrap(),
             target: Some(80),
             address: Some("192.0.2.0/24".parse().unwrap()),
+            more_addresses: Vec::new(),
             backends: Vec::new(),
         };
         desired.published.insert((port.protocol, port.port), port);
@@ -394,6 +400,7 @@ mod tests {
                 service_name: "web".parse().unwrap(),
                 target: Some(80),
                 address: None,
+                more_addresses: Vec::new(),
                 backends: vec![Backend {
                     task: TaskId::from_entropy(1),
                     addr: Ipv4Addr::new(10, 255, 2, 10),

@@ -26,7 +26,12 @@ impl PortConflicts {
         self.known
             .difference(&before)
             .copied()
-            .filter(|port| port_in_use(host, &mesh.own, *port, mesh.restricted.get(port).copied()))
+            .filter(|port| match mesh.restricted.get(port) {
+                Some(nets) => {
+                    nets.iter().any(|net| port_in_use(host, &mesh.own, *port, Some(*net)))
+                }
+                None => port_in_use(host, &mesh.own, *port, None),
+            })
             .collect()
     }
 }

@@ -24,7 +24,7 @@ use super::mesh::{Mesh, addresses_in};
 pub(super) struct FlowTargets {
     pool: Ipv4Net,
     ports: BTreeMap<(Protocol, u16), Vec<SocketAddrV4>>,
-    restricted: BTreeMap<(Protocol, u16), IpNet>,
+    restricted: BTreeMap<(Protocol, u16), Vec<IpNet>>,
     own: BTreeSet<IpAddr>,
 }
 
@@ -83,7 +83,9 @@ impl FlowTargets {
     fn backends(&self, port: (Protocol, u16), addr: IpAddr) -> Option<&[SocketAddrV4]> {
         let answered = match self.restricted.get(&port) {
             None => addr.is_loopback() || self.own.contains(&addr),
-            Some(net) => addresses_in(&self.own, *net).any(|own| own == addr),
+            Some(nets) => {
+                nets.iter().any(|net| addresses_in(&self.own, *net).any(|own| own == addr))
+            }
         };
         self.ports.get(&port).filter(|_| answered).map(Vec::as_slice)
     }
@@ -152,7 +154,7 @@ mod tests {
         FlowTargets {
             pool: "10.255.0.0/16".parse().unwrap(),
             ports: [(port, backends.collect())].into(),
-            restricted: address.map(|net| (port, net.parse().unwrap())).into_iter().collect(),
+            restricted: address.map(|net| (port, vec![net.parse().unwrap()])).into_iter().collect(),
             own: ["192.0.2.1", "10.255.1.254", "fd00::1"].map(ip).into(),
         }
     }

@@ -148,6 +148,7 @@ mod tests {
                 service_name: format!("s{service}").parse().unwrap(),
                 target: Some(80),
                 address: None,
+                more_addresses: Vec::new(),
                 backends,
             };
             desired.published.insert((port.protocol, port.port), port);
