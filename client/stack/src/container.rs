@@ -28,7 +28,7 @@ pub(crate) fn read(fields: &mut Fields<'_>, scope: &Scope<'_>) -> wire::Containe
     let (read_only, privileged) = (flag("read_only"), flag("privileged"));
     let mut texts = |key| fields.get(key).map(Field::texts).unwrap_or_default();
     let (cap_add, cap_drop) = (texts("cap_add"), texts("cap_drop"));
-    let (groups, security_opt) = (texts("group_add"), texts("security_opt"));
+    let groups = texts("group_add");
     let dns = wire::DnsOptions {
         servers: texts("dns"),
         search: texts("dns_search"),
@@ -41,12 +41,17 @@ pub(crate) fn read(fields: &mut Fields<'_>, scope: &Scope<'_>) -> wire::Containe
         fields.finish();
         size
     });
+    let security = fields.get("security_opt").map(Field::one_or_more).unwrap_or_default();
+    let security_opt =
+        security.into_iter().filter_map(|item| security_option(item, scope)).collect();
     let devices = fields.get("devices").map(Field::items).unwrap_or_default();
     let sysctls = fields.get("sysctls").map(labels::read).unwrap_or_default();
     wire::ContainerOptions {
         init,
         tty,
         open_stdin,
+        host_pid: fields.get("pid").is_some_and(is_of_node),
+        host_ipc: fields.get("ipc").is_some_and(is_of_node),
         read_only,
         privileged,
         groups,
@@ -68,10 +73,40 @@ pub(crate) fn read(fields: &mut Fields<'_>, scope: &Scope<'_>) -> wire::Containe
     }
 }
 
-/// Reads `pids_limit`, where -1 means unlimited.
+/// Reads `pid` or `ipc`, and returns true for the node's namespace.
+fn is_of_node(field: Field<'_>) -> bool {
+    let mode = field.parse(|text| match text {
+        "host" => Ok(true),
+        "private" | "shareable" | "none" => Ok(false),
+        _ => Err("tasks cannot share a namespace, since they may run on different nodes: write \
+                  host in both services and pin them to one node, or remove it"),
+    });
+    mode.unwrap_or_default()
+}
+
+/// Replaces a relative path of a seccomp profile by its content, since the file is not on the nodes.
+fn security_option(item: Field<'_>, scope: &Scope<'_>) -> Option<String> {
+    let text = item.text()?;
+    let is_file = |value: &&str| {
+        !matches!(*value, "unconfined" | "builtin") && !value.starts_with(['{', '/'])
+    };
+    let value = text.strip_prefix("seccomp=").or_else(|| text.strip_prefix("seccomp:"));
+    let Some(path) = value.filter(is_file) else {
+        return Some(text.to_owned());
+    };
+    let beside = std::path::Path::new(&*item.node.place.file).with_file_name(path);
+    item.parse(|_| {
+        let bytes = scope.values.read(&beside.to_string_lossy());
+        let bytes = bytes.map_err(|error| format!("cannot read {path}: {error}"))?;
+        let profile = serde_json::from_slice::<serde_json::Value>(&bytes);
+        let profile = profile.map_err(|error| format!("{path} is not JSON: {error}"))?;
+        Ok::<_, String>(format!("seccomp={profile}"))
+    })
+}
+
 fn pids(fields: &mut Fields<'_>) -> u32 {
-    let field = fields.get("pids_limit").filter(|field| field.node.text() != Some("-1"));
-    field.and_then(|field| field.parse(amount::count)).unwrap_or_default()
+    let limit = fields.get("pids_limit").and_then(|f| f.parse(amount::limit(amount::count)));
+    limit.unwrap_or_default()
 }
 
 fn ulimits(field: Field<'_>) -> Vec<wire::Ulimit> {
@@ -140,6 +175,13 @@ fn extra_hosts(field: Field<'_>) -> Vec<wire::ExtraHost> {
             field.items().into_iter().map(|item| (item, item.text().and_then(pair))).collect()
         }
     };
+    // One name may have several addresses: `db=10.0.0.1,10.0.0.2`.
+    let pairs = pairs.into_iter().flat_map(|(item, pair)| match pair {
+        Some((name, all)) => {
+            all.split(',').map(|one| (item, Some((name.clone(), one.trim().to_owned())))).collect()
+        }
+        None => vec![(item, None)],
+    });
     let mut hosts = Vec::new();
     for (item, pair) in pairs {
         let Some((name, addr)) = pair else {

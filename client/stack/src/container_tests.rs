@@ -79,15 +79,13 @@ fn a_host_without_an_address_is_reported() {
 
 #[test]
 fn ignored_options_get_a_hint_and_unsupported_isolation_is_rejected() {
-    for key in
-        ["pid: host", "ipc: host", "cpu_shares: 5", "container_name: a", "logging: {driver: loki}"]
-    {
+    for key in ["uts: host", "domainname: a.b", "cpu_shares: 5", "logging: {driver: loki}"] {
         assert_eq!(service(key).unwrap().1.len(), 1, "{key}");
     }
     for key in [
         "expose: [80]",
         "logging: {driver: journald}",
-        "links: [a]",
+        "container_name: a",
         "network_mode: bridge",
         "network_mode: host",
         "runtime: runc",
@@ -97,7 +95,7 @@ fn ignored_options_get_a_hint_and_unsupported_isolation_is_rejected() {
     for key in [
         "userns_mode: x",
         "runtime: runsc",
-        "network_mode: none",
+        "pid: 'service:a'",
         "network_mode: 'service:a'",
         "extends: a",
     ] {

@@ -185,7 +185,7 @@ type LimitsAndReservations = (Option<wire::Resources>, Option<wire::Resources>);
 /// Reads `cpus`, `mem_limit` and `mem_reservation` of a service.
 fn legacy_resources(fields: &mut Fields<'_>) -> LimitsAndReservations {
     let cpus = fields.get("cpus").and_then(|field| field.parse(amount::nano_cpus));
-    let mut size = |key| fields.get(key).and_then(|field| field.parse(weft_units::bytes));
+    let mut size = |key| fields.get(key)?.parse(amount::limit(weft_units::bytes));
     let (limit, reservation) = (size("mem_limit"), size("mem_reservation"));
     let resources = |nano_cpus: Option<u64>, memory_bytes: Option<u64>| {
         (nano_cpus.is_some() || memory_bytes.is_some()).then(|| wire::Resources {
@@ -201,7 +201,8 @@ fn resources(field: Field<'_>, task: &mut wire::TaskSpec) {
     if let Some(limits) = fields.get("limits") {
         let mut fields = limits.fields();
         amounts(&mut fields, task.limits.get_or_insert_default());
-        if let Some(pids) = fields.get("pids").and_then(|field| field.parse(amount::count)) {
+        let pids = fields.get("pids").and_then(|field| field.parse(amount::limit(amount::count)));
+        if let Some(pids) = pids {
             task.options.get_or_insert_default().pids_limit = pids;
         }
         fields.finish();
@@ -221,7 +222,7 @@ fn resources(field: Field<'_>, task: &mut wire::TaskSpec) {
 fn amounts(fields: &mut Fields<'_>, resources: &mut wire::Resources) {
     let cpus = fields.get("cpus").and_then(|field| field.parse(amount::nano_cpus));
     resources.nano_cpus = cpus.unwrap_or(resources.nano_cpus);
-    let memory = fields.get("memory").and_then(|field| field.parse(weft_units::bytes));
+    let memory = fields.get("memory").and_then(|f| f.parse(amount::limit(weft_units::bytes)));
     resources.memory_bytes = memory.unwrap_or(resources.memory_bytes);
 }
 
@@ -242,7 +243,7 @@ fn device(item: Field<'_>) -> Option<wire::GenericResource> {
     let capabilities = fields.get("capabilities").map(Field::texts).unwrap_or_default();
     let count = fields
         .get("count")
-        .filter(|field| field.node.text() != Some("all"))
+        .filter(|field| !matches!(field.node.text(), Some("all" | "-1")))
         .and_then(|field| field.parse(amount::count));
     let ids = fields.get("device_ids").map(Field::texts).unwrap_or_default();
     fields.skip(&["driver", "options"]);

@@ -35,6 +35,7 @@ pub(crate) fn files(path: &Path) -> io::Result<Vec<u8>> {
         Some("/srv/chain.env") => b"HOST=db\nURL=http://$HOST/${TOKEN}\nHOME=here\nWHERE=$HOME\n",
         Some("/srv/last.env") => b"AGAIN=\"$URL\"\nRAW='$URL'\n",
         Some("/srv/pw.txt") => b"secret",
+        Some("seccomp.json") => b"{ \"defaultAction\": \"SCMP_ACT_LOG\" }",
         Some("/srv/empty") => b"",
         _ => return Err(io::ErrorKind::NotFound.into()),
     };

@@ -16,7 +16,9 @@ mod environment;
 mod field;
 #[cfg(test)]
 mod fixture;
+mod foreign_templates;
 mod labels;
+mod links;
 mod load;
 mod merge;
 mod mounts;
@@ -29,6 +31,8 @@ mod preserve;
 mod process;
 mod project;
 mod report;
+#[cfg(test)]
+mod schema_tests;
 mod scope;
 mod secrets_and_configs;
 mod service;

@@ -1,11 +1,11 @@
 //! Reads a service's network attachments and aliases.
 
 use crate::field::{Field, Fields, nearest};
-use crate::networks::{DEFAULT, Network};
+use crate::networks::{DEFAULT, Network, isolated_key};
 use crate::scope::Scope;
 use crate::yaml::Content;
 use std::net::IpAddr;
-use weft_proto::wire;
+use weft_proto::{DnsName, wire};
 
 /// Reads the networks of service `name` into its spec.
 pub(crate) fn read(
@@ -25,6 +25,14 @@ pub(crate) fn read(
         task.options.get_or_insert_default().host_network = true;
         return;
     }
+    if mode.is_some_and(|mode| mode.node.text() == Some("none")) {
+        if let Some(field) = field {
+            field.reject("network_mode: none and networks are mutually exclusive: remove one");
+        }
+        task.networks.extend(attachment(&isolated_key(name), &[], scope));
+        return;
+    }
+    let names = own_names(fields, name, scope);
     let entries: Vec<(&str, Field<'_>, bool)> = match field {
         Some(field) if matches!(field.node.content, Content::Map(_)) => {
             field.named_fields().into_iter().map(|entry| (entry.name, entry, true)).collect()
@@ -37,10 +45,10 @@ pub(crate) fn read(
     let mut attached: Vec<wire::NetworkAttachment> = Vec::new();
     let count = entries.len();
     if count == 0 {
-        attached.extend(attachment(DEFAULT, name, scope));
+        attached.extend(attachment(DEFAULT, &names, scope));
     }
     for (key, entry, long) in entries {
-        let Some(mut attachment) = attachment(key, name, scope) else {
+        let Some(mut attachment) = attachment(key, &names, scope) else {
             let remedy = match nearest(key, scope.networks.keys().map(String::as_str)) {
                 Some(near) => format!("did you mean {near}?"),
                 None => format!("add {key}: to networks at the top level"),
@@ -68,18 +76,42 @@ pub(crate) fn read(
     task.networks = attached;
 }
 
-fn attachment(key: &str, name: &str, scope: &Scope<'_>) -> Option<wire::NetworkAttachment> {
+/// Returns the names that a service has on all of its networks.
+fn own_names(fields: &mut Fields<'_>, name: &str, scope: &Scope<'_>) -> Vec<String> {
+    let mut names = Vec::from_iter(name.parse::<DnsName>().ok().map(String::from));
+    if let Some(field) = fields.get("container_name")
+        && let Some(other) = field.text().filter(|other| !other.eq_ignore_ascii_case(name))
+    {
+        if scope.services.iter().any(|service| service.eq_ignore_ascii_case(other)) {
+            field.hint(format!("{other} resolves to the service of that name, and not to {name}"));
+        } else {
+            names.extend(alias(field));
+        }
+    }
+    names
+}
+
+/// Compose takes any text, although only DNS names resolve.
+fn alias(field: Field<'_>) -> Option<String> {
+    let name = field.text()?.trim_end_matches('.').parse::<DnsName>();
+    name.inspect_err(|error| field.hint(format!("this name will not resolve: {error}")))
+        .ok()
+        .map(String::from)
+}
+
+fn attachment(key: &str, names: &[String], scope: &Scope<'_>) -> Option<wire::NetworkAttachment> {
     let network = scope.networks.get(key)?;
     Some(wire::NetworkAttachment {
         network_id: network.spec.name.clone(),
-        aliases: vec![name.to_owned()],
+        aliases: names.to_vec(),
         address: String::new(),
     })
 }
 
 fn options(entry: Field<'_>, dnsrr: bool, attachment: &mut wire::NetworkAttachment) {
     let mut fields = entry.fields();
-    for alias in fields.get("aliases").map(Field::texts).unwrap_or_default() {
+    let aliases = fields.get("aliases").map(Field::one_or_more).unwrap_or_default();
+    for alias in aliases.into_iter().filter_map(alias) {
         if !attachment.aliases.contains(&alias) {
             attachment.aliases.push(alias);
         }
@@ -112,11 +144,7 @@ fn options(entry: Field<'_>, dnsrr: bool, attachment: &mut wire::NetworkAttachme
 fn is_host(field: Field<'_>) -> bool {
     let mode = field.text().unwrap_or_default();
     match mode {
-        "bridge" | "default" | "" | "host" => {}
-        "none" => field.reject(
-            "a service without a network is not supported: remove network_mode, and attach it to \
-             a separate network with internal: true",
-        ),
+        "bridge" | "default" | "host" | "none" => {}
         other => field.reject(format!(
             "tasks cannot join the network of {other}: remove network_mode, attach both services \
              to a network, and connect to the other one by name"

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use weft_proto::object::Network as Existing;
 use weft_proto::spec::HOST_NETWORK;
-use weft_proto::{defaults, wire};
+use weft_proto::{Name, defaults, wire};
 
 /// The network of services that specify none.
 pub(crate) const DEFAULT: &str = "default";
@@ -53,11 +53,41 @@ impl Network {
 
 /// Reads `networks` at the top level.
 pub(crate) fn read(field: Field<'_>, stack: &str) -> Networks {
-    field
-        .named_fields()
-        .into_iter()
-        .map(|entry| (entry.name.to_owned(), network(entry, stack)))
-        .collect()
+    let mut written: BTreeMap<String, String> = BTreeMap::new();
+    let read = |entry: Field<'_>| {
+        let network = network(entry, stack);
+        // They would become one network, and no longer keep their services apart.
+        let own = named(&mut entry.fields(), stack, entry.name).text;
+        let name = &network.spec.name;
+        if let Some(other) = written.insert(name.clone(), own.clone()).filter(|other| *other != own)
+        {
+            entry.reject(format!("networks {other} and {own} would both be {name}: rename one"));
+        }
+        (entry.name.to_owned(), network)
+    };
+    field.named_fields().into_iter().map(read).collect()
+}
+
+/// Returns the key of the network that a service with `network_mode: none` has to itself. Files
+/// cannot use it, since Compose allows no space in keys.
+pub(crate) fn isolated_key(service: &str) -> String {
+    format!("none of {service}")
+}
+
+/// Declares an internal network for each service with `network_mode: none`. A task without any
+/// network could still reach the Internet.
+pub(crate) fn isolated(services: &[Field<'_>], stack: &str) -> Networks {
+    let is_isolated = |service: &&Field<'_>| {
+        service.node.get("network_mode").and_then(Node::text) == Some("none")
+    };
+    let declare = |service: &Field<'_>| {
+        let empty = Node::new(service.node.place.clone(), Content::Null);
+        let name = format!("{}-isolated", service.name);
+        let mut network = network(Field::new(&name, &empty, service.report), stack);
+        network.spec.internal = true;
+        (isolated_key(service.name), network)
+    };
+    services.iter().filter(is_isolated).map(declare).collect()
 }
 
 /// The network that services without networks share.
@@ -68,7 +98,7 @@ pub(crate) fn default(services: &Node, stack: &str, report: &Report) -> Network 
 
 fn network(entry: Field<'_>, stack: &str) -> Network {
     let mut fields = entry.fields();
-    let name = named(&mut fields, stack, entry.name);
+    let name = named(&mut fields, stack, entry.name).fitted::<Name>();
     let mut spec = wire::NetworkSpec {
         name: name.text,
         encrypted: defaults::NETWORK_ENCRYPTED,

@@ -1,14 +1,19 @@
 //! Reads published ports: `127.0.0.1:8080:80/udp`, ranges, and the long form.
 
 use crate::field::{Field, amount};
+use crate::object_name::stable_hash;
 use crate::report::Report;
 use crate::yaml::{Content, Node};
 use ipnet::IpNet;
 use std::net::IpAddr;
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 use weft_proto::wire;
 
 const EXPECTED_FORMAT: &str = "expected e.g. \"8080:80\", \"8080:80/udp\" or \"127.0.0.1:8080:80\"";
+
+/// Numbers for host-mode ports that have none: below the cluster's automatic ports and the kernel's
+/// ephemeral ones.
+const CHOSEN_HOST_PORTS: Range<u32> = 20_000..30_000;
 
 /// A published port.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,42 +30,73 @@ pub(crate) fn identity(node: &Node) -> Option<String> {
     report.finish(ports).ok().map(|(ports, _)| format!("{ports:?}"))
 }
 
-/// Reads the ports of a service.
-pub(crate) fn read(field: Field<'_>) -> Vec<Published> {
+/// Reads the ports of the service with this name in the cluster.
+pub(crate) fn read(field: Field<'_>, service: &str) -> Vec<Published> {
     let mut ports: Vec<Published> = Vec::new();
     for item in field.items() {
-        for port in read_item(item) {
-            let same = |other: &&Published| {
-                let (port, other) = (&port.port, &other.port);
-                port.published != 0
-                    && (port.published, port.protocol) == (other.published, other.protocol)
-            };
-            if ports.contains(&port) {
-                continue;
-            }
-            if let Some(other) = ports.iter().find(same) {
-                item.reject(format!(
-                    "port {} is published twice, for {} and {}: change one of them",
-                    port.port.published, other.port.target, port.port.target
+        for mut new in read_item(item) {
+            if new.host && new.port.published == 0 {
+                new.port.published = host_port(service, new.port.target);
+                item.hint(format!(
+                    "port {} is published as {} on the node of each task, so a node runs only one \
+                     task: add published: PORT to choose the number",
+                    new.port.target, new.port.published
                 ));
             }
-            ports.push(port);
+            add(&mut ports, new, item);
         }
     }
     ports
 }
 
+/// Derives a number from the service, so that it is the same at every deployment.
+fn host_port(service: &str, target: u32) -> u32 {
+    let Range { start, end } = CHOSEN_HOST_PORTS;
+    start + stable_hash(service).wrapping_add(target) % (end - start)
+}
+
+/// Adds a port, unless it is published at these addresses already.
+fn add(ports: &mut Vec<Published>, mut new: Published, item: Field<'_>) {
+    if ports.contains(&new) {
+        return;
+    }
+    let (number, protocol) = (new.port.published, new.port.protocol);
+    let same = |old: &Published| {
+        number != 0 && (old.port.published, old.port.protocol) == (number, protocol)
+    };
+    let differs = |old: &&Published| (old.port.target, old.host) != (new.port.target, new.host);
+    if let Some(other) = ports.iter().filter(|old| same(old)).find(differs) {
+        item.reject(format!(
+            "port {number} is published twice, for {} and {}: a port has one target and one mode \
+             on all addresses, so change one of them",
+            other.port.target, new.port.target
+        ));
+        return;
+    }
+    let is_family = |port: &Published| matches!(port.port.address.as_str(), "0.0.0.0/0" | "::/0");
+    if is_family(&new) && ports.iter().any(|old| same(old) && is_family(old)) {
+        // Both families.
+        new.port.address.clear();
+    }
+    if !ports.iter().any(|old| same(old) && covers(old, &new)) {
+        ports.retain(|old| !(same(old) && covers(&new, old)));
+        ports.push(new);
+    }
+}
+
+/// Checks whether the addresses of a port include those of another.
+fn covers(port: &Published, other: &Published) -> bool {
+    let [net, other] = [port, other].map(|one| one.port.address.parse::<IpNet>().ok());
+    net.is_none_or(|net| other.is_some_and(|other| net.contains(&other)))
+}
+
 fn read_item(item: Field<'_>) -> Vec<Published> {
-    let parsed = match &item.node.content {
+    match &item.node.content {
         Content::Map(_) => long(item),
         Content::Null | Content::Text { .. } | Content::List(_) => {
             item.parse(short).unwrap_or_default()
         }
-    };
-    if parsed.iter().any(|port| port.host && port.port.published == 0) {
-        item.reject("mode host needs a published port: add published: PORT");
     }
-    parsed
 }
 
 fn short(text: &str) -> Result<Vec<Published>, String> {
@@ -70,10 +106,11 @@ fn short(text: &str) -> Result<Vec<Published>, String> {
     let mut parts = numbers.rsplitn(3, ':');
     let target = range(parts.next().unwrap_or_default())?;
     let published = match parts.next() {
-        Some("") | None => None,
+        Some("" | "0") | None => None,
         Some(text) => Some(range(text)?),
     };
-    let address = parts.next().map_or(Ok(String::new()), address)?;
+    let address =
+        parts.next().filter(|text| !text.is_empty()).map_or(Ok(String::new()), address)?;
     pair(target, published, |port| Published {
         port: wire::Port { protocol, address: address.clone(), ..port },
         host: false,
@@ -87,12 +124,12 @@ fn long(item: Field<'_>) -> Vec<Published> {
     let target = fields.get("target").and_then(|field| field.parse(range));
     let published = fields
         .get("published")
-        .filter(|field| field.node.text() != Some(""))
+        .filter(|field| field.node.text() != Some("0"))
         .and_then(|field| field.parse(range));
     let protocol = fields.get("protocol").and_then(|field| field.parse(protocol));
     let address = fields.get("host_ip").and_then(|field| field.parse(address));
     let host = fields.get("mode").and_then(|field| {
-        field.parse(|text| match text {
+        field.parse(|text| match text.to_ascii_lowercase().as_str() {
             "host" => Ok(true),
             "ingress" => Ok(false),
             _ => Err("expected ingress or host"),
@@ -136,7 +173,8 @@ fn pair(
     let Some(published) = published else {
         return Ok(target.map(|target| port(target, 0)).collect());
     };
-    if target.len() != published.len() {
+    // Compose takes a free port of the range for each replica. Here one port serves them all.
+    if target.len() != published.len() && target.len() != 1 {
         return Err(format!(
             "{} published ports for {} targets: use ranges of equal length, or only the target to \
              get a free port",
@@ -163,7 +201,7 @@ fn range(text: &str) -> Result<RangeInclusive<u16>, String> {
 
 fn protocol(name: &str) -> Result<i32, String> {
     match name.to_ascii_lowercase().as_str() {
-        "tcp" => Ok(wire::Protocol::Tcp.into()),
+        "tcp" | "" => Ok(wire::Protocol::Tcp.into()),
         "udp" => Ok(wire::Protocol::Udp.into()),
         "sctp" => Ok(wire::Protocol::Sctp.into()),
         _ => Err(format!("unknown protocol {name:?}: expected tcp, udp or sctp")),
@@ -187,7 +225,7 @@ mod tests {
 
     fn ports(yaml: &str) -> Result<Vec<String>, String> {
         let report = Report::default();
-        let ports = read(Field::new("ports", &tree(yaml), &report));
+        let ports = read(Field::new("ports", &tree(yaml), &report), "shop_web");
         let shown = ports
             .iter()
             .map(|Published { port, host }| {
@@ -218,6 +256,15 @@ mod tests {
                 "[{target: 80, published: 80, mode: host, protocol: udp, host_ip: 10.0.0.1, name: x}]",
                 vec!["10.0.0.1/32 80:80/udp host"],
             ),
+            ("['0.0.0.0:80:80', '[::]:80:80']", vec![" 80:80/tcp"]),
+            ("['127.0.0.1:80:80', '80:80', '[::1]:80:80']", vec![" 80:80/tcp"]),
+            ("['10.0.0.1:80:80', '0.0.0.0:80:80']", vec!["0.0.0.0/0 80:80/tcp"]),
+            (
+                "['10.0.0.1:80:80', '[::1]:80:80']",
+                vec!["10.0.0.1/32 80:80/tcp", "::1/128 80:80/tcp"],
+            ),
+            ("[{target: 80, mode: host}]", vec![" 27620:80/tcp host"]),
+            ("['8000-8010:80']", vec![" 8000:80/tcp"]),
             ("[443:443/tcp, 443:443/udp, '443:443']", vec![" 443:443/tcp", " 443:443/udp"]),
         ] {
             let expected = expected.into_iter().map(str::to_owned).collect();
@@ -228,15 +275,15 @@ mod tests {
     #[test]
     fn an_invalid_port_is_rejected_with_its_location() {
         for (yaml, text) in [
-            ("['8000-8010:80']", "f:1:2: invalid ports \"8000-8010:80\": 11 published ports for 1"),
-            ("['0:80']", "not a port from 1 to 65535"),
+            ("['80-90:80-81']", "f:1:2: invalid ports \"80-90:80-81\": 11 published ports for 2"),
+            ("['80:0']", "not a port from 1 to 65535"),
             ("['80:70000']", "not a port from 1 to 65535"),
             ("['web:80']", "not a port"),
             ("['eth0:80:80']", "invalid address"),
             ("['90-80']", "swap the two ports"),
             ("['80/dccp']", "expected tcp, udp or sctp"),
             ("[{published: 80}]", "add target"),
-            ("[{target: 80, mode: host}]", "add published"),
+            ("['10.0.0.1:80:80', '10.0.0.2:80:81']", "published twice"),
             ("[{target: 80, mode: both}]", "expected ingress or host"),
             ("[{target: 80, publish: 80}]", "did you mean published?"),
             ("['80:80', '80:81']", "published twice"),

@@ -15,7 +15,9 @@ const NO_BREAK: char = '\u{a0}';
 pub(crate) fn read(fields: &mut Fields<'_>, scope: &Scope<'_>) -> wire::TaskSpec {
     let mut text = |key| fields.get(key).and_then(Field::text).unwrap_or_default().to_owned();
     let (working_dir, user) = (text("working_dir"), text("user"));
-    let hostname = fields.get("hostname").and_then(|field| field.parse(str::parse::<Hostname>));
+    // `mail.${DOMAIN}` without a domain ends in a dot, as a fully qualified name may.
+    let name = |text: &str| text.trim_end_matches('.').parse::<Hostname>();
+    let hostname = fields.get("hostname").and_then(|field| field.parse(name));
     let signal = fields.get("stop_signal").and_then(|field| {
         let known = |text: &str| signal_name(text).ok_or("expected a signal, e.g. SIGTERM");
         field.parse(known)
@@ -91,7 +93,9 @@ fn test(field: Field<'_>) -> Vec<String> {
         Some("NONE") => vec!["NONE".to_owned()],
         Some("CMD") => words.collect(),
         Some("CMD-SHELL") => shell(words.collect::<Vec<_>>().join(" ")),
-        Some(_) | None => {
+        // The image's own test.
+        None => Vec::new(),
+        Some(_) => {
             field.reject(
                 "expected CMD, CMD-SHELL or NONE as the first item of test, e.g. [CMD, curl, -f, \
                  URL]",

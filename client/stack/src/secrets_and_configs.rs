@@ -44,7 +44,8 @@ pub(crate) fn read(
 
 fn file(entry: Field<'_>, kind: SecretOrConfigKind, stack: &str, values: Values<'_>) -> File {
     let mut fields = entry.fields();
-    let name = named(&mut fields, stack, entry.name);
+    let name = named(&mut fields, stack, entry.name).fitted::<SecretOrConfigName>();
+    fields.skip(&["driver_opts"]);
     let template = fields.get("template_driver");
     if let Some(driver) = template
         && driver.text() != Some("golang")
@@ -162,7 +163,7 @@ fn reference(
             let mut number = |key| fields.get(key).and_then(|field| field.parse(amount::count));
             reference.uid = number("uid").unwrap_or_default();
             reference.gid = number("gid").unwrap_or_default();
-            reference.mode = fields.get("mode").and_then(|field| field.parse(amount::mode));
+            reference.mode = fields.get("mode").and_then(Field::mode);
             fields.finish();
             if source.is_none() {
                 item.reject(format!("a {kind} has no source: add source: NAME"));

@@ -59,6 +59,8 @@ pub(crate) fn read(entry: Field<'_>, scope: &Scope<'_>) -> Option<Service> {
     let mut fields = entry.fields();
     let profiles = fields.get("profiles").map(Field::texts).unwrap_or_default();
     let wanted = |profile: &String| scope.profiles.iter().any(|p| p == profile || p == "*");
+    // As in Compose, `profiles: ["${P:-}"]` is active without the variable.
+    let wanted = |profile: &String| profile.is_empty() || wanted(profile);
     if !profiles.is_empty() && !profiles.iter().any(wanted) {
         return None;
     }
@@ -90,7 +92,7 @@ pub(crate) fn read(entry: Field<'_>, scope: &Scope<'_>) -> Option<Service> {
         task.files.extend(references.unwrap_or_default());
     }
     let mut spec = wire::ServiceSpec {
-        name: format!("{}_{}", scope.stack, entry.name),
+        name: crate::object_name::of_service(scope.stack, entry.name),
         task: Some(task),
         ..wire::ServiceSpec::default()
     };
@@ -147,7 +149,7 @@ fn image<'a>(entry: Field<'a>, fields: &mut Fields<'a>) -> Option<&'a str> {
 
 fn pull_policy(field: Field<'_>) -> Option<wire::PullPolicy> {
     field.parse(|text| match text {
-        "always" | "daily" | "weekly" => Ok(wire::PullPolicy::Always),
+        "always" | "daily" | "weekly" | "refresh" => Ok(wire::PullPolicy::Always),
         "missing" | "if_not_present" | "build" => Ok(wire::PullPolicy::Missing),
         "never" => Ok(wire::PullPolicy::Never),
         text if text.starts_with("every_") => Ok(wire::PullPolicy::Always),
@@ -168,8 +170,12 @@ fn publish(fields: &mut Fields<'_>, spec: &mut wire::ServiceSpec) {
         );
         return;
     }
+    if fields.get("network_mode").is_some_and(|mode| mode.node.text() == Some("none")) {
+        field.hint("the service has no network, so this is ignored");
+        return;
+    }
     let dnsrr = spec.endpoint_mode == i32::from(wire::EndpointMode::Dnsrr);
-    for published in ports::read(field) {
+    for published in ports::read(field, &spec.name) {
         if published.host {
             task.host_ports.push(published.port)
         } else {

@@ -11,7 +11,8 @@ use crate::validate::check;
 use crate::values::Values;
 use crate::volumes::Volume;
 use crate::{
-    Project, Sources, dependency_order, depends_on, networks, secrets_and_configs, service, volumes,
+    Project, Sources, dependency_order, depends_on, foreign_templates, links, networks,
+    object_name, secrets_and_configs, service, volumes,
 };
 use std::collections::BTreeSet;
 use weft_proto::spec::SecretOrConfigKind;
@@ -95,10 +96,16 @@ impl Project {
             secrets,
             configs,
         };
-        let names = scope.services.iter().map(|service| format!("{name}_{service}")).collect();
+        let names = object_name::of_services(name, &entries);
         let default = || networks::default(&self.tree, name, &report);
         scope.networks.entry(DEFAULT.to_owned()).or_insert_with(default);
-        let services = entries.into_iter().filter_map(|entry| service::read(entry, &scope));
+        scope.networks.extend(networks::isolated(&entries, name));
+        let services = entries.into_iter().filter_map(|entry| {
+            let mut service = service::read(entry, &scope)?;
+            links::read(entry, &scope, &mut service);
+            foreign_templates::keep_as_text(entry, &mut service.spec);
+            Some(service)
+        });
         let services: Vec<Service> = services.collect();
         if report.is_clean() {
             depends_on::check_profiles(&services, &report);

@@ -1,10 +1,20 @@
 //! Handles unsupported service keys. They are ignored, ignored with a hint, or rejected if ignoring
 //! them would weaken isolation or break the service.
 
-use crate::field::Fields;
+use crate::field::{Field, Fields};
+use crate::yaml::Content;
 
 /// Keys that are only informational, or that are handled elsewhere.
-const IGNORED: &[&str] = &["annotations", "attach", "develop", "domainname", "expose", "links"];
+const IGNORED: &[&str] = &[
+    "annotations",
+    "attach",
+    "container_name",
+    "develop",
+    "expose",
+    "external_links",
+    "links",
+    "pull_refresh_after",
+];
 
 /// Keys that the service can run without, each with its hint.
 const HINTS: &[(&str, &str)] = &[
@@ -19,14 +29,12 @@ const HINTS: &[(&str, &str)] = &[
     ("cpu_rt_runtime", "use deploy.resources.limits.cpus"),
     ("cpu_shares", "use deploy.resources.reservations.cpus"),
     ("cpuset", "use deploy.resources.limits.cpus"),
-    ("external_links", "attach both services to a network, and connect by service name"),
-    ("ipc", "each container has its own shared memory"),
+    ("domainname", "write the fully qualified name in hostname"),
     ("mac_address", "the cluster assigns it"),
     ("mem_swappiness", "the node's setting applies"),
     ("memswap_limit", "use deploy.resources.limits.memory"),
     ("oom_kill_disable", "use deploy.resources.limits.memory"),
-    ("pid", "each container has its own PID namespace"),
-    ("uts", "use hostname"),
+    ("uts", "for the node's name, write hostname: \"{{.Node.Hostname}}\""),
 ];
 
 /// Keys that cannot be ignored safely, each with a suggested fix.
@@ -36,6 +44,7 @@ const REJECTED: &[(&str, &str)] = &[
     ("gpus", "list the devices under devices, e.g. nvidia.com/gpu=0"),
     ("models", "run the model as a service"),
     ("post_start", "put the command into the image's entrypoint"),
+    ("pre_start", "run it as a service, and wait for it with service_completed_successfully"),
     ("pre_stop", "handle the stop signal in the application instead"),
     ("provider", "run it as a service with an image"),
     ("use_api_socket", "mount the socket under volumes"),
@@ -44,36 +53,32 @@ const REJECTED: &[(&str, &str)] = &[
 ];
 
 /// Names of the default container runtime.
-const RUNTIMES: [&str; 4] = ["", "runc", "crun", "io.containerd.runc.v2"];
+const RUNTIMES: [&str; 3] = ["runc", "crun", "io.containerd.runc.v2"];
+
+/// Operating systems in `platform`, which may also be only an architecture.
+const OTHER_SYSTEMS: [&str; 4] = ["darwin", "freebsd", "wasi", "windows"];
 
 /// Reads the unsupported keys.
 pub(crate) fn read(fields: &mut Fields<'_>) {
     fields.skip(IGNORED);
-    if let Some(field) = fields.get("container_name") {
-        // Report it once, since many files set it in every service.
-        field.report.note(
-            "container_name has no effect in a stack: containers are named SERVICE.SLOT.ID, and \
-             are reached on networks by their service name"
-                .to_owned(),
-        );
-    }
     for (key, remedy) in HINTS {
-        if let Some(field) = fields.get(key) {
+        if let Some(field) = fields.get(key).filter(asks_for_something) {
             field.hint(format!("{key} has no effect in a stack: {remedy}"));
         }
     }
     for (key, remedy) in REJECTED {
-        if let Some(field) = fields.get(key) {
+        if let Some(field) = fields.get(key).filter(asks_for_something) {
             field.reject(format!("{key} is not supported in a stack: {remedy}"));
         }
     }
     if let Some(field) = fields.get("runtime")
-        && !RUNTIMES.contains(&field.text().unwrap_or_default())
+        && let Some(name) = field.text().filter(|name| !RUNTIMES.contains(name))
     {
-        field.reject(
-            "nodes use only the default container runtime, and this one isolates differently: \
-             remove it",
-        );
+        let remedy = match name {
+            "nvidia" => "list the GPUs under devices instead, e.g. nvidia.com/gpu=all",
+            _ => "remove it, if the service may run without its isolation",
+        };
+        field.reject(format!("runtime {name} is not supported, nodes use the default: {remedy}"));
     }
     if let Some(field) = fields.get("isolation")
         && field.text() != Some("default")
@@ -81,8 +86,23 @@ pub(crate) fn read(fields: &mut Fields<'_>) {
         field.reject("isolation is for Windows: remove it");
     }
     if let Some(field) = fields.get("platform")
-        && field.text().is_some_and(|platform| !platform.starts_with("linux"))
+        && field
+            .text()
+            .is_some_and(|platform| OTHER_SYSTEMS.iter().any(|os| platform.starts_with(os)))
     {
         field.reject("nodes run Linux: expected linux/ARCHITECTURE");
+    }
+}
+
+/// Returns false for a value that describes what tasks have anyway.
+fn asks_for_something(field: &Field<'_>) -> bool {
+    match &field.node.content {
+        Content::Null => false,
+        Content::List(items) => !items.is_empty(),
+        Content::Map(entries) => !entries.is_empty(),
+        Content::Text { text, .. } => !matches!(
+            (field.name, text.to_ascii_lowercase().as_str()),
+            (_, "false") | ("cgroup", "private") | ("userns_mode", "host")
+        ),
     }
 }

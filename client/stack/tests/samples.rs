@@ -77,7 +77,7 @@ fn all_errors_are_reported_together() {
     let lines: Vec<&str> = problems.lines().collect();
     for (line, remedy) in [
         ("broken.yml:4:5: ", "did you mean image?"),
-        ("broken.yml:6:22: ", "11 published ports for 1"),
+        ("broken.yml:6:22: ", "11 published ports for 2"),
         ("broken.yml:7:16: ", "did you mean back-end?"),
         ("broken.yml:8:15: ", "did you mean db_password?"),
         ("broken.yml:9:18: ", "userns_mode"),

@@ -1,5 +1,6 @@
 //! Container images as tasks, on a Docker daemon that the test starts.
 
+mod compose_keys;
 mod example_stacks;
 mod ordered_stack;
 mod routed_stack;
@@ -181,6 +182,7 @@ fn an_image_is_a_service_like_any_other_and_survives_crashes() -> anyhow::Result
     tasks_share_the_network_of_their_node(&cluster, worker)?;
     a_stack_file_deploys_unchanged(&cluster, &docker)?;
     ordered_stack::is_checked_first_and_waits_for_its_job(&cluster, &docker)?;
+    compose_keys::mean_what_they_do_in_compose(&cluster, &docker)?;
     example_stacks::deploy_and_remove(&cluster, &docker)?;
     routed_stack::is_served_under_its_host_name(&cluster, &docker)?;
 

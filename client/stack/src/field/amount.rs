@@ -10,10 +10,7 @@ const NANO: f64 = 1e9;
 /// The expected format.
 pub(crate) fn nano_cpus(text: &str) -> Result<u64, &'static str> {
     let wrong = "expected a number of CPUs, e.g. 2 or 0.5";
-    match number(text) {
-        Some((number, "")) => whole(number * NANO).ok_or(wrong),
-        Some(_) | None => Err(wrong),
-    }
+    text.parse().ok().and_then(|number: f64| whole(number * NANO)).ok_or(wrong)
 }
 
 /// Parses an integer.
@@ -22,6 +19,18 @@ pub(crate) fn nano_cpus(text: &str) -> Result<u64, &'static str> {
 /// The expected format.
 pub(crate) fn count<T: FromStr>(text: &str) -> Result<T, &'static str> {
     text.parse().map_err(|_| "expected a whole number")
+}
+
+/// Parses a limit with `parse`. A negative number means unlimited, which specs write as 0.
+///
+/// # Errors
+/// Those of `parse`.
+pub(crate) fn limit<T: Default, E>(
+    parse: impl FnOnce(&str) -> Result<T, E>,
+) -> impl FnOnce(&str) -> Result<T, E> {
+    |text| {
+        if text.parse::<i64>().is_ok_and(i64::is_negative) { Ok(T::default()) } else { parse(text) }
+    }
 }
 
 /// Parses octal permissions: `0440`, `"0440"` or `0o440`.
@@ -46,13 +55,6 @@ pub(crate) fn mode(text: &str) -> Result<u32, String> {
         0..=0o7777 => Ok(mode),
         _ => Err(wrong()),
     }
-}
-
-/// Splits a decimal number from its unit.
-fn number(text: &str) -> Option<(f64, &str)> {
-    let end = text.find(|c: char| !c.is_ascii_digit() && c != '.');
-    let (number, unit) = text.split_at(end.unwrap_or(text.len()));
-    Some((number.parse().ok()?, unit))
 }
 
 /// Rounds to an integer, within the range in which doubles are exact.

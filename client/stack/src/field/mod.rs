@@ -2,6 +2,7 @@
 //! location.
 
 pub(crate) mod amount;
+mod empty;
 
 use crate::report::Report;
 use crate::yaml::{Content, Entry, Node};
@@ -75,6 +76,19 @@ impl<'a> Field<'a> {
         self.parse(parse).unwrap_or_default()
     }
 
+    /// Reads permissions. In quotes they are octal even without a leading zero, as in Compose.
+    pub(crate) fn mode(self) -> Option<u32> {
+        let quoted = matches!(self.node.content, Content::Text { plain: false, .. });
+        self.parse(|text| match u32::from_str_radix(text, 8) {
+            Ok(mode @ 0..=0o7777) if quoted => Ok(mode),
+            Ok(_) | Err(_) => amount::mode(text),
+        })
+    }
+
+    fn is_omitted_item(self) -> bool {
+        self.node.text() == Some("") && empty::has_optional_items(self.name)
+    }
+
     /// Returns the non-empty items of a list.
     pub(crate) fn items(self) -> Vec<Field<'a>> {
         match &self.node.content {
@@ -82,6 +96,7 @@ impl<'a> Field<'a> {
                 .iter()
                 .filter(|item| item.content != Content::Null)
                 .map(|node| Field { node, ..self })
+                .filter(|item| !item.is_omitted_item())
                 .collect(),
             Content::Null => Vec::new(),
             Content::Text { .. } | Content::Map(_) => {
@@ -96,6 +111,7 @@ impl<'a> Field<'a> {
     /// Returns the items of a list, or a scalar as a single item.
     pub(crate) fn one_or_more(self) -> Vec<Field<'a>> {
         match &self.node.content {
+            Content::Text { .. } if self.is_omitted_item() => Vec::new(),
             Content::Text { .. } => vec![self],
             Content::Null | Content::List(_) | Content::Map(_) => self.items(),
         }
@@ -176,7 +192,8 @@ impl<'a> Fields<'a> {
         self.known.push(key);
         let node = self.map.node.get(key)?;
         let field = Field::new(key, node, self.map.report);
-        (node.content != Content::Null).then_some(field)
+        let omitted = node.text() == Some("") && empty::is_optional_key(self.map.name, key);
+        (node.content != Content::Null && !omitted).then_some(field)
     }
 
     /// Accepts and ignores these keys.

@@ -3,7 +3,7 @@ services:
   web:
     imgae: nginx
     image: nginx
-    ports: ["80:80", "8000-8010:80"]
+    ports: ["80:80", "8000-8010:80-81"]
     networks: [backend]
     secrets: [db-password]
     userns_mode: private
