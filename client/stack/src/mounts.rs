@@ -6,9 +6,6 @@ use crate::yaml::{Content, Node};
 use weft_proto::wire;
 use weft_proto::wire::mount::Kind;
 
-/// Paths of the node's Docker socket. Programs that discover services through it expect Swarm mode.
-const DOCKER_SOCKETS: [&str; 2] = ["/var/run/docker.sock", "/run/docker.sock"];
-
 /// The fix for a part of a mount that is empty. Taking it as omitted would mount other data.
 pub(crate) const IF_UNSET: &str = "if it comes from a variable, set that variable";
 
@@ -39,13 +36,6 @@ pub(crate) fn read(field: Field<'_>, volumes: &Volumes) -> Vec<wire::Mount> {
         if let Some(other) = mounts.iter().find(|other| other.target == mount.target) {
             let (target, other) = (&mount.target, &other.source);
             item.reject(format!("{target} is mounted twice, first from {other:?}: remove one"));
-        }
-        if DOCKER_SOCKETS.contains(&mount.source.as_str()) {
-            item.hint(format!(
-                "this socket belongs to the node's Docker, which does not know the cluster's \
-                 services: programs that discover services need /run/weft/docker.sock:{}",
-                mount.target
-            ));
         }
         mounts.push(mount);
     }

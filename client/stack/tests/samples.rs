@@ -46,8 +46,7 @@ fn a_typical_stack_becomes_services_in_order() {
     let stack = read(&[&own("shop.yml")]).unwrap();
     let services = stack.services.iter().map(|service| service.spec.name.as_str());
     assert_eq!(services.collect::<Vec<_>>(), ["demo_api", "demo_web", "demo_db", "demo_agent"]);
-    let [hint] = stack.hints.as_slice() else { panic!("{:?}", stack.hints) };
-    assert!(hint.contains("/run/weft/docker.sock:/var/run/docker.sock"), "{hint}");
+    assert!(stack.hints.is_empty(), "{:?}", stack.hints);
     let api = stack.services[0].spec.task.as_ref().unwrap();
     assert_eq!(api.command, ["serve", "--price", "$5"]);
     assert_eq!(api.networks[1].aliases, ["api", "backend"]);

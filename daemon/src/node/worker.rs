@@ -197,6 +197,7 @@ impl NodeHandle {
         let program = std::env::current_exe().context("cannot find the weft binary")?;
         let engine = EngineRuntime::open(EngineConfig {
             choice: choice.clone(),
+            api_socket: paths.docker_socket(),
             files_dir: paths.run_dir.join("containers"),
             record: paths.state_dir.join("container-engine.json"),
             images: paths.state_dir.join("pulled-images.json"),

@@ -130,7 +130,8 @@ fn a_task_with_the_engines_socket_is_replaced_after_a_restart(
     node: &mut Node,
 ) -> anyhow::Result<()> {
     let mount = format!("-v {}:/var/run/docker.sock", node.engine.socket().display());
-    node.create("proxy", &format!("--restart-delay 100ms {mount}"), "exec sleep 1000")?;
+    let plain = "--container-label weft.docker.socket=engine";
+    node.create("proxy", &format!("--restart-delay 100ms {plain} {mount}"), "exec sleep 1000")?;
     let (proxy, tty) = (node.container("proxy", "")?, node.container("tty", "")?);
     node.engine.kill()?;
     node.engine.start_again(&node.cluster.rig)?;

@@ -7,7 +7,7 @@ use crate::engine::image_files::ImageFiles;
 use crate::engine::image_pull::ImageDetails;
 use crate::engine::task_entry::Entry;
 use crate::engine::{
-    ImageLaunch, Preparation, Shared, client, container_config, image_pull, log_limits,
+    ImageLaunch, Preparation, Shared, api_mounts, client, container_config, image_pull, log_limits,
     new_volumes, preflight,
 };
 use crate::{RuntimeError, TaskLaunch, TaskObservation};
@@ -35,6 +35,9 @@ impl Shared {
     ) -> Result<Entry, RuntimeError> {
         let task = launch.id;
         let cannot_start = |why| RuntimeError::CannotStart { task, why };
+        let api = &self.config.api_socket;
+        let container = &api_mounts::redirect(container, engine.kind, &engine.socket, api)
+            .map_err(cannot_start)?;
         engine.info.check(container).map_err(cannot_start)?;
         preflight::check_node(container).map_err(cannot_start)?;
         for _ in 0..PULL_ATTEMPTS {

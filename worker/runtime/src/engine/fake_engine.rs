@@ -116,6 +116,7 @@ impl FakeEngine {
     pub(super) fn runtime(&self) -> EngineRuntime {
         let config = EngineConfig {
             choice: EngineChoice::Socket(self.socket()),
+            api_socket: self.dir.path().join("docker.sock"),
             files_dir: self.files(),
             record: self.record(),
             images: self.images(),

@@ -10,6 +10,7 @@
 //! ```
 
 mod access;
+mod api_mounts;
 mod attach;
 mod client;
 mod container;
@@ -103,6 +104,8 @@ const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct EngineConfig {
     /// Engine to use.
     pub choice: EngineChoice,
+    /// Weft's own Docker socket, which tasks get in place of the engine's.
+    pub api_socket: PathBuf,
     /// Directory for the files provided to containers. They include secrets, so it is on a tmpfs.
     pub files_dir: PathBuf,
     /// File that records the changes to the engine's configuration.
