@@ -91,6 +91,15 @@ pub(super) fn remove(text: &str, program: &Path, added: Missing) -> Result<Strin
     Ok(if same { shorter } else { format!("{wanted:#}\n") })
 }
 
+/// Turns `live-restore` off explicitly, in a text that does not mention it.
+///
+/// # Errors
+/// The text is not a JSON object.
+pub(super) fn without_live_restore(text: &str) -> Result<String, String> {
+    let top = object_at(text, None).ok_or("it is not a JSON object")?;
+    Ok(insert(text, top, &format!("\"{LIVE_RESTORE}\": false")))
+}
+
 fn runtime_entry(program: &Path) -> String {
     let value = json!({ "path": program, "runtimeArgs": [OCI_RUNTIME] });
     format!("\"{RUNTIME}\": {value}")

@@ -5,8 +5,8 @@
 //! machine. It rejects `live-restore`, and would fail to start again.
 
 use crate::engine::RUNTIME;
-use crate::engine::client::{Engine, EngineError, EngineKind, peer};
-use crate::engine::daemon_json::{Missing, merge, remove};
+use crate::engine::client::{Engine, EngineError, EngineKind, connect, peer};
+use crate::engine::daemon_json::{Missing, merge, remove, without_live_restore};
 use bollard::models::{LocalNodeState, SystemInfo};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -188,18 +188,46 @@ pub(super) async fn undo(record: &SetupRecord) -> Result<(), EngineError> {
     if let Some(path) = &changes.config {
         let failed = |why: String| EngineError::NotReady(format!("{}: {why}", path.display()));
         let text = read_or_empty(path).map_err(|error| failed(error.to_string()))?;
+        // If Docker is not running, there is nothing to reload.
+        let daemon = Dockerd::find(&changes.socket).ok();
+        let mut switched_off = Ok(());
         if !text.trim().is_empty() {
             let left = remove(&text, &changes.program, added).map_err(failed)?;
+            if let Some(daemon) = daemon.as_ref().filter(|_| added.live_restore) {
+                switched_off = end_live_restore(daemon, &changes.socket, path, &left).await;
+            }
             write(path, &left).map_err(|error| failed(error.to_string()))?;
         }
-        // If Docker is not running, there is nothing to reload.
-        if let Ok(daemon) = Dockerd::find(&changes.socket) {
+        if let Some(daemon) = daemon {
             daemon.reload().map_err(failed)?;
         }
+        switched_off.map_err(failed)?;
     }
     // A leftover record only indicates that this machine had an engine.
     let _ = fs::remove_file(&record.path);
     Ok(())
+}
+
+/// Turns `live-restore` off in a running Docker, which cannot join a swarm with it. A reload keeps
+/// the settings that the file does not mention, so the file has to say `false` for a moment.
+async fn end_live_restore(
+    daemon: &Dockerd,
+    socket: &Path,
+    path: &Path,
+    config: &str,
+) -> Result<(), String> {
+    write(path, &without_live_restore(config)?).map_err(|error| error.to_string())?;
+    daemon.reload()?;
+    let applied = async {
+        let engine = connect(socket).await.ok()?;
+        while engine.docker.info().await.ok()?.live_restore_enabled == Some(true) {
+            tokio::time::sleep(APPLY_POLL).await;
+        }
+        Some(())
+    };
+    tokio::time::timeout(APPLY_TIMEOUT, applied).await.ok().flatten().ok_or_else(|| {
+        "Docker still has live-restore on: run \"systemctl restart docker\"".to_owned()
+    })
 }
 
 /// Reads the names of the log options that Docker is configured with.
