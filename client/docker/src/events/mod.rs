@@ -27,6 +27,9 @@ use tonic::{Code, Streaming};
 use weft_proto::wire;
 use weft_proto::wire::ObjectKind;
 
+/// Interval at which an event stream looks for an engine that is not there.
+const ENGINE_POLL: Duration = Duration::from_secs(1);
+
 const KINDS: [ObjectKind; 5] = [
     ObjectKind::Node,
     ObjectKind::Network,
@@ -171,9 +174,15 @@ async fn engine_events(
 ) -> EventLines {
     let types = filters.values("type");
     let only_ours = !types.is_empty() && types.iter().all(|t| SWARM_TYPES.contains(&t.as_str()));
-    let socket = cluster.engine().socket().filter(|_| !only_ours);
-    let Some(socket) = socket else {
+    if only_ours {
         return stream::empty().boxed();
+    }
+    let without_engine = || match until {
+        Some(_) => stream::empty().boxed(),
+        None => stream::once(engine_is_back(cluster.clone())).boxed(),
+    };
+    let Some(socket) = cluster.engine().socket() else {
+        return without_engine();
     };
     let path = format!("/events?{}", query.unwrap_or_default());
     match engine::send_get(&socket, &path).await {
@@ -192,7 +201,20 @@ async fn engine_events(
         }
         Err(err) => {
             tracing::warn!(%err, "cannot stream the container engine's events");
-            stream::empty().boxed()
+            without_engine()
+        }
+    }
+}
+
+/// Fails once the engine responds. A client that reconnected while the engine was restarting then
+/// does so again, instead of never hearing of a container.
+async fn engine_is_back(cluster: Cluster) -> std::io::Result<Bytes> {
+    loop {
+        tokio::time::sleep(ENGINE_POLL).await;
+        if let Some(socket) = cluster.engine().socket()
+            && engine::send_get(&socket, "/_ping").await.is_ok()
+        {
+            return Err(std::io::Error::other("the container engine has started"));
         }
     }
 }
