@@ -5,7 +5,7 @@
 
 use crate::addr::{NodeNumber, Vni};
 use crate::key::{SecretKey, TunnelKey};
-use crate::object::*;
+use crate::object::{TaskNaming, *};
 use crate::spec::*;
 use crate::task_state::{DesiredState, TaskState};
 use crate::time::Timestamp;
@@ -219,6 +219,7 @@ pub fn task(n: u128, service: &Service) -> Task {
             error: String::new(),
             exit_code: None,
             image_port: None,
+            container: None,
         },
         desired: DesiredState::Running,
         addresses: BTreeMap::new(),
@@ -227,6 +228,7 @@ pub fn task(n: u128, service: &Service) -> Task {
         moving: false,
         replaces: None,
         data_epoch: None,
+        naming: TaskNaming::default(),
     }
 }
 

@@ -43,6 +43,7 @@ pub(crate) fn status(state: TaskState) -> TaskStatus {
         error: String::new(),
         exit_code: None,
         image_port: None,
+        container: None,
     }
 }
 

@@ -93,7 +93,7 @@ pub(super) fn tasks(service: &wire::Service) -> Vec<wire::Task> {
                     message: message.to_owned(),
                     error: error.to_owned(),
                     exit_code: job.map(|_| if error.is_empty() { 0 } else { 3 }),
-                    image_port: 0,
+                    ..wire::TaskStatus::default()
                 }),
                 desired_state: desired.number(),
                 ..wire::Task::default()

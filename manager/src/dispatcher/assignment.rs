@@ -132,9 +132,11 @@ pub(super) fn tasks(view: &State, node: NodeId) -> impl Iterator<Item = Assignme
     own.filter(|task| assigned_node(task).is_some()).map(move |one| task(view, one))
 }
 
-/// Returns a task as its node gets it: with the drivers of its volumes.
+/// Returns a task as its node gets it: with the drivers of its volumes, and how to name its container.
 pub(super) fn task(view: &State, task: &Task) -> Assignment {
-    Assignment::Task(Box::new(volumes::with_drivers(view, task)))
+    let mode = view.service(task.service).map(|service| service.spec.mode);
+    let naming = mode.map(Into::into).unwrap_or_default();
+    Assignment::Task(Box::new(Task { naming, ..volumes::with_drivers(view, task) }))
 }
 
 /// Returns a network with all its endpoints and services.

@@ -59,7 +59,7 @@ pub(super) struct Plan {
 /// Sorts reports by a state. Drops those that change nothing.
 pub(super) fn plan(view: &State, reports: &BTreeMap<ReportKey, Report>) -> Plan {
     let mut plan = Plan::default();
-    let keeps_ports = view.manager_without(Feature::RouteGuards).is_none();
+    let keeps_details = view.manager_without(Feature::RouteGuards).is_none();
     for (key @ (node, task), report) in reports {
         let Some((task, on)) = view.task(*task).and_then(|task| Some((task, task.node?))) else {
             plan.unknown.push(*key);
@@ -70,8 +70,11 @@ pub(super) fn plan(view: &State, reports: &BTreeMap<ReportKey, Report>) -> Plan 
         } else if let Some(status) = updated_status(&task.status, &report.status) {
             let mut task = Task::clone(task);
             // A restarted agent no longer knows the port, and an older manager would drop it.
-            let image_port = task.status.image_port.or(status.image_port.filter(|_| keeps_ports));
-            task.status = TaskStatus { image_port, ..status };
+            let image_port = task.status.image_port.or(status.image_port.filter(|_| keeps_details));
+            // The container may be gone by the time that the task's end is reported.
+            let container = status.container.clone().filter(|_| keeps_details);
+            let container = container.or(task.status.container.take());
+            task.status = TaskStatus { image_port, container, ..status };
             plan.changes.insert(*key, Change::update(task));
         }
     }

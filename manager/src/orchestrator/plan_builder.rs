@@ -5,7 +5,7 @@ use crate::store::State;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use weft_proto::command::Change;
-use weft_proto::object::{Meta, Service, Task, TaskStatus};
+use weft_proto::object::{Meta, Service, Task, TaskNaming, TaskStatus};
 use weft_proto::spec::ServiceSpec;
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
@@ -188,6 +188,7 @@ pub(super) fn new_task(
             error: String::new(),
             exit_code: None,
             image_port: None,
+            container: None,
         },
         desired: DesiredState::Running,
         addresses: BTreeMap::new(),
@@ -196,5 +197,6 @@ pub(super) fn new_task(
         moving: false,
         replaces: None,
         data_epoch: None,
+        naming: TaskNaming::default(),
     }
 }

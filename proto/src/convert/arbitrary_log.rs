@@ -14,7 +14,8 @@ use crate::convert::arbitrary::*;
 use crate::convert::arbitrary_service::*;
 use crate::id::UserId;
 use crate::object::{
-    Fingerprint, KeyDigest, Object, ObjectKey, RemovedNode, Task, TaskStatus, User, UserRole,
+    ContainerId, ContainerStatus, Fingerprint, KeyDigest, Object, ObjectKey, RemovedNode, Task,
+    TaskNaming, TaskStatus, User, UserRole,
 };
 use crate::spec::VipScheduler;
 use crate::task_state::{DesiredState, TASK_STATES};
@@ -35,6 +36,10 @@ pub(super) fn task_status() -> impl Strategy<Value = TaskStatus> {
             error,
             exit_code,
             image_port: exit_code.map(|_| 8080),
+            container: exit_code.and_then(|code| {
+                let pid = code.unsigned_abs();
+                Some(ContainerStatus { id: ContainerId::new(format!("{pid:064x}"))?, pid })
+            }),
         },
     )
 }
@@ -68,6 +73,7 @@ pub(super) fn task() -> impl Strategy<Value = Task> {
             moving: place.4.1,
             replaces: place.5.0,
             data_epoch: place.5.1,
+            naming: [TaskNaming::Slot, TaskNaming::Node, TaskNaming::JobSlot][who.4 as usize % 3],
         })
         .boxed()
 }

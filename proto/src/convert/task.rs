@@ -1,10 +1,11 @@
 //! Converts tasks.
 
 use crate::convert::{ConvertError, field, task_spec, try_from_wire};
-use crate::object::{DataEpoch, Task, TaskStatus};
+use crate::object::{ContainerId, ContainerStatus, DataEpoch, Task, TaskNaming, TaskStatus};
 use crate::task_state::{DesiredState, TaskState};
 use crate::time::Timestamp;
 use crate::wire;
+use crate::wire::task::Naming;
 
 impl From<&Task> for wire::Task {
     fn from(task: &Task) -> Self {
@@ -32,6 +33,12 @@ impl From<&Task> for wire::Task {
             moving: task.moving,
             replaces_task_id: task.replaces.map(|id| id.to_string()).unwrap_or_default(),
             data_epoch: task.data_epoch.map_or(0, |epoch| epoch.0),
+            naming: match task.naming {
+                TaskNaming::Slot => Naming::Slot,
+                TaskNaming::Node => Naming::Node,
+                TaskNaming::JobSlot => Naming::JobSlot,
+            }
+            .into(),
         }
     }
 }
@@ -65,6 +72,11 @@ pub(super) fn read(wire: wire::Task) -> Result<Task, ConvertError> {
         moving: wire.moving,
         replaces: field::optional("replaces_task_id", &wire.replaces_task_id, field::parse)?,
         data_epoch: (wire.data_epoch > 0).then_some(DataEpoch(wire.data_epoch)),
+        naming: match Naming::try_from(wire.naming).unwrap_or_default() {
+            Naming::Slot => TaskNaming::Slot,
+            Naming::Node => TaskNaming::Node,
+            Naming::JobSlot => TaskNaming::JobSlot,
+        },
     })
 }
 
@@ -72,6 +84,7 @@ try_from_wire!(Task => Task, read, "task");
 
 impl From<&TaskStatus> for wire::TaskStatus {
     fn from(status: &TaskStatus) -> Self {
+        let container = status.container.as_ref();
         wire::TaskStatus {
             state: status.state.number(),
             at_ms: status.at.as_millis(),
@@ -79,6 +92,8 @@ impl From<&TaskStatus> for wire::TaskStatus {
             error: status.error.clone(),
             exit_code: status.exit_code,
             image_port: status.image_port.map_or(0, u32::from),
+            container_id: container.map(|found| found.id.as_str().to_owned()).unwrap_or_default(),
+            container_pid: container.map_or(0, |found| found.pid),
         }
     }
 }
@@ -93,6 +108,8 @@ fn read_status(wire: wire::TaskStatus) -> Result<TaskStatus, ConvertError> {
         error: wire.error,
         exit_code: wire.exit_code,
         image_port: u16::try_from(wire.image_port).ok().filter(|port| *port > 0),
+        container: ContainerId::new(wire.container_id)
+            .map(|id| ContainerStatus { id, pid: wire.container_pid }),
     })
 }
 

@@ -17,6 +17,7 @@ mod removed_node;
 mod secret_or_config;
 mod service;
 mod task;
+mod task_container;
 mod user;
 mod volume;
 
@@ -43,6 +44,7 @@ pub use removed_node::RemovedNode;
 pub use secret_or_config::{Data, SecretOrConfig, SecretOrConfigVersion};
 pub use service::{JobRun, RoutesChange, Service, UpdateState, UpdateStatus};
 pub use task::{NOT_STARTED, Task, TaskStatus};
+pub use task_container::{ContainerId, ContainerStatus, TaskNaming};
 pub use user::{KeyDigest, ParseUserRoleError, User, UserRole};
 pub use volume::{Volume, VolumeCopy};
 

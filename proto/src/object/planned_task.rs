@@ -1,7 +1,7 @@
 //! Builds the task that a service would have in a slot, since the names of its data depend on it.
 
 use crate::id::{ServiceId, TaskId};
-use crate::object::{Meta, Task, TaskStatus};
+use crate::object::{Meta, Task, TaskNaming, TaskStatus};
 use crate::spec::ServiceSpec;
 use crate::task_state::{DesiredState, TaskState};
 use crate::time::Timestamp;
@@ -26,6 +26,7 @@ impl Task {
                 error: String::new(),
                 exit_code: None,
                 image_port: None,
+                container: None,
             },
             desired: DesiredState::Running,
             addresses: BTreeMap::new(),
@@ -34,6 +35,7 @@ impl Task {
             moving: false,
             replaces: None,
             data_epoch: None,
+            naming: TaskNaming::default(),
         }
     }
 

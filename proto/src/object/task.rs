@@ -2,7 +2,7 @@
 
 use crate::id::{NetworkId, NodeId, ServiceId, TaskId};
 use crate::name::Name;
-use crate::object::{DataEpoch, Meta};
+use crate::object::{ContainerStatus, DataEpoch, Meta, TaskNaming};
 use crate::shared::Shared;
 use crate::spec::TaskSpec;
 use crate::task_state::{DesiredState, TaskState};
@@ -54,6 +54,10 @@ pub struct Task {
     /// cannot change to another node's data: those of jobs and global services.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_epoch: Option<DataEpoch>,
+    /// How Docker's tools name it. Follows from the mode of its service, which nodes do not know, so
+    /// it is set only in the assignment to its node.
+    #[serde(default, skip_serializing_if = "TaskNaming::is_default")]
+    pub naming: TaskNaming,
 }
 
 impl Task {
@@ -88,4 +92,7 @@ pub struct TaskStatus {
     /// The lowest TCP port that its image exposes, once its node has the image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_port: Option<u16>,
+    /// Its container, once its node has created one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub container: Option<ContainerStatus>,
 }

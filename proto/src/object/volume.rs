@@ -168,6 +168,7 @@ mod tests {
                 error: String::new(),
                 exit_code: None,
                 image_port: None,
+                container: None,
             },
             desired: DesiredState::Running,
             addresses: BTreeMap::new(),
@@ -176,6 +177,7 @@ mod tests {
             moving: false,
             replaces: None,
             data_epoch: None,
+            naming: crate::object::TaskNaming::default(),
         }
     }
 

@@ -12,6 +12,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use weft_proto::TaskId;
+use weft_proto::object::ContainerStatus;
 use weft_proto::spec::HealthCheck;
 
 /// Runs each task with the runtime for its kind.
@@ -98,6 +99,10 @@ impl Runtime for Runtimes {
 
     fn image_port(&self, task: TaskId) -> Option<u16> {
         self.containers.image_port(task)
+    }
+
+    fn container(&self, task: TaskId) -> Option<ContainerStatus> {
+        self.containers.container(task)
     }
 
     fn image_health(&self, task: TaskId) -> Option<HealthCheck> {

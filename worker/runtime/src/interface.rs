@@ -11,6 +11,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 use tokio::sync::watch;
 use weft_proto::TaskId;
+use weft_proto::object::ContainerStatus;
 use weft_proto::spec::{HealthCheck, Protocol};
 
 /// A port that a program listens on.
@@ -87,6 +88,11 @@ pub trait Runtime: fmt::Debug + Send + Sync {
 
     /// Returns the lowest TCP port that the image of a task exposes, if this runtime prepared it.
     fn image_port(&self, _task: TaskId) -> Option<u16> {
+        None
+    }
+
+    /// Returns the container of a task, once its ID is known.
+    fn container(&self, _task: TaskId) -> Option<ContainerStatus> {
         None
     }
 

@@ -458,12 +458,13 @@ impl<'a> Session<'a> {
         let tasks: Vec<_> = now
             .iter()
             .filter(|(task, status)| self.sent.get(*task) != Some(*status))
-            .map(|(task, status)| wire::TaskReport {
-                task_id: task.to_string(),
-                status: Some(wire::TaskStatus {
-                    image_port: self.agent.runtime.image_port(*task).map_or(0, u32::from),
-                    ..status.into()
-                }),
+            .map(|(task, status)| {
+                // These go with a report that is due anyway, so they cost no write of their own.
+                let runtime = &self.agent.runtime;
+                let mut status = status.clone();
+                (status.image_port, status.container) =
+                    (runtime.image_port(*task), runtime.container(*task));
+                wire::TaskReport { task_id: task.to_string(), status: Some((&status).into()) }
             })
             .collect();
         for some in tasks.chunks(REPORTS_PER_MESSAGE) {

@@ -545,6 +545,7 @@ fn waits(reported: TaskState, message: String, clock: &dyn Clock) -> TaskStatus 
         error: String::new(),
         exit_code: None,
         image_port: None,
+        container: None,
     }
 }
 

@@ -17,10 +17,10 @@ pub(super) fn container(task: &Task, image: &Image, node: &NodeFacts) -> ImageLa
     for value in options.labels.values_mut() {
         *value = task.expand(value, node.id, &node.hostname);
     }
+    let name = task.container_name();
     ImageLaunch {
-        // As in Swarm mode: the slot for readability, and the task ID because a slot has many tasks
-        // over time.
-        name: format!("{}.{}", task.name(), task.id),
+        labels: labels(task, &name, node),
+        name,
         image: image.clone(),
         working_dir: spec.working_dir.clone(),
         stop_signal: spec.stop_signal.clone(),
@@ -30,11 +30,23 @@ pub(super) fn container(task: &Task, image: &Image, node: &NodeFacts) -> ImageLa
         options,
         logins: Vec::new(),
         service: Some(task.service),
-        labels: BTreeMap::from([
-            (SERVICE_LABEL.to_owned(), task.service_name.to_string()),
-            (SLOT_LABEL.to_owned(), task.name()),
-        ]),
     }
+}
+
+/// Returns Weft's labels and those of Swarm mode. A Swarm on the same engine goes by the IDs in them,
+/// which are never its own.
+fn labels(task: &Task, name: &str, node: &NodeFacts) -> BTreeMap<String, String> {
+    let labels = [
+        (SERVICE_LABEL, task.service_name.to_string()),
+        (SLOT_LABEL, task.name()),
+        ("com.docker.swarm.node.id", node.id.to_string()),
+        ("com.docker.swarm.service.id", task.service.to_string()),
+        ("com.docker.swarm.service.name", task.service_name.to_string()),
+        ("com.docker.swarm.task", String::new()),
+        ("com.docker.swarm.task.id", task.id.to_string()),
+        ("com.docker.swarm.task.name", name.to_owned()),
+    ];
+    labels.map(|(key, value)| (key.to_owned(), value)).into()
 }
 
 fn expand_mount(mount: &Mount, task: &Task, node: &NodeFacts) -> Mount {
@@ -56,7 +68,24 @@ fn expand_mount(mount: &Mount, task: &Task, node: &NodeFacts) -> Mount {
 mod tests {
     use super::*;
     use crate::fixture::{node_facts, task};
+    use weft_proto::object::TaskNaming;
     use weft_proto::spec::{TaskSpec, VolumeSource};
+
+    #[test]
+    fn a_container_is_named_and_labeled_as_docker_names_its_task() {
+        let (image, node) = (Image::of("web".parse().unwrap()), node_facts());
+        for (naming, slot, middle) in [
+            (TaskNaming::Slot, 2, "2".to_owned()),
+            (TaskNaming::Node, 2, node.id.to_string()),
+            (TaskNaming::JobSlot, 2, "1".to_owned()),
+            (TaskNaming::JobSlot, 1, node.id.to_string()),
+        ] {
+            let task = Task { naming, slot, node: Some(node.id), ..task(1) };
+            let container = container(&task, &image, &node);
+            assert_eq!(container.name, format!("web.{middle}.{}", task.id));
+            assert_eq!(container.labels["com.docker.swarm.task.name"], container.name);
+        }
+    }
 
     #[test]
     fn each_slot_may_have_a_volume_of_its_own() {

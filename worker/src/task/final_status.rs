@@ -22,6 +22,7 @@ pub(super) fn ended(exit: &Exit, limits: &Resources) -> TaskStatus {
             error: String::new(),
             exit_code: Some(0),
             image_port: None,
+            container: None,
         };
     }
     let own = reason(&exit.reason);
@@ -54,6 +55,7 @@ pub(super) fn shut_down(exit: &Exit) -> TaskStatus {
         error: String::new(),
         exit_code: exit.shell_code(),
         image_port: None,
+        container: None,
     }
 }
 
@@ -66,6 +68,7 @@ pub(super) fn never_started(now: Timestamp) -> TaskStatus {
         error: String::new(),
         exit_code: None,
         image_port: None,
+        container: None,
     }
 }
 
@@ -119,6 +122,7 @@ fn failed(error: String, at: Timestamp) -> TaskStatus {
         error,
         exit_code: None,
         image_port: None,
+        container: None,
     }
 }
 

@@ -231,6 +231,7 @@ fn status(state: TaskState, message: &str, at: Timestamp) -> TaskStatus {
         error: String::new(),
         exit_code: None,
         image_port: None,
+        container: None,
     }
 }
 

@@ -46,11 +46,11 @@ struct TaskStatus {
     port_status: PortStatus,
 }
 
-/// Has no container ID: clients would look for that container on this node.
-#[derive(Clone, Copy, Debug, Serialize)]
+/// The container on the task's node, which need not be this one.
+#[derive(Clone, Debug, Serialize)]
 struct ContainerStatus {
     #[serde(rename = "ContainerID")]
-    container_id: &'static str,
+    container_id: String,
     #[serde(rename = "PID")]
     pid: u32,
     #[serde(rename = "ExitCode")]
@@ -126,8 +126,8 @@ impl Task {
                 message: status.message,
                 err: status.error,
                 container_status: ContainerStatus {
-                    container_id: "",
-                    pid: 0,
+                    container_id: status.container_id,
+                    pid: if state.is_terminal() { 0 } else { status.container_pid },
                     exit_code: status.exit_code.unwrap_or_default(),
                 },
                 port_status: PortStatus { ports: ports.map(Port::of_host).collect() },
@@ -177,6 +177,8 @@ mod tests {
             desired_state: DesiredState::Running.number(),
             status: Some(wire::TaskStatus {
                 state: TaskState::Running.number(),
+                container_id: "c1".to_owned(),
+                container_pid: 42,
                 ..wire::TaskStatus::default()
             }),
             addresses: vec![wire::TaskAddress {
@@ -203,7 +205,8 @@ mod tests {
         let service = shown("{}");
         assert_eq!(service["DesiredState"], "running");
         assert_eq!(service["Status"]["State"], "running");
-        assert_eq!(service["Status"]["ContainerStatus"]["ContainerID"], "");
+        assert_eq!(service["Status"]["ContainerStatus"]["ContainerID"], "c1");
+        assert_eq!(service["Status"]["ContainerStatus"]["PID"], 42);
         let attachment = &service["NetworksAttachments"][0];
         assert_eq!(attachment["Network"]["ID"], "net");
         assert_eq!(attachment["Addresses"][0], "10.0.1.5/32");

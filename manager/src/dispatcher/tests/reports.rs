@@ -9,7 +9,7 @@ use crate::propose::ProposeError;
 use crate::sessions::SessionRegistry;
 use std::sync::Arc;
 use weft_proto::command::Change;
-use weft_proto::object::{Object, Task, TaskStatus};
+use weft_proto::object::{ContainerId, ContainerStatus, Object, Task, TaskStatus};
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
@@ -22,6 +22,7 @@ fn status(state: TaskState) -> TaskStatus {
         error: String::new(),
         exit_code: None,
         image_port: None,
+        container: None,
     }
 }
 
@@ -59,7 +60,7 @@ async fn until_running(fake: &Fake, n: u128) {
 }
 
 #[test]
-fn the_port_of_an_image_outlives_a_report_without_it() {
+fn the_port_of_an_image_and_the_container_outlive_a_report_without_them() {
     let known = task(1, &service(1, 1)).on(&node(1)).state(TaskState::Assigned);
     let reported = |known: Task, status: TaskStatus| {
         let view = state(vec![node(1).into(), known.into()]);
@@ -71,8 +72,14 @@ fn the_port_of_an_image_outlives_a_report_without_it() {
         };
         Task::clone(&task)
     };
-    let ready = reported(known, TaskStatus { image_port: Some(80), ..status(TaskState::Starting) });
-    assert_eq!(reported(ready, status(TaskState::Running)).status.image_port, Some(80));
+    let container = ContainerId::new("c".repeat(64)).map(|id| ContainerStatus { id, pid: 7 });
+    let first = TaskStatus {
+        image_port: Some(80),
+        container: container.clone(),
+        ..status(TaskState::Starting)
+    };
+    let last = reported(reported(known, first), status(TaskState::Running)).status;
+    assert_eq!((last.image_port, last.container), (Some(80), container));
 }
 
 #[test]

@@ -58,10 +58,11 @@ pub(super) fn create_body(
     let options = &container.options;
     let labels = [(TASK_LABEL, launch.id.to_string()), (NODE_LABEL, node.to_owned())];
     let labels = labels.map(|(key, value)| (key.to_owned(), value));
-    let all = container
+    // Later ones win, so a service cannot pass its containers off as another's.
+    let all = options
         .labels
         .iter()
-        .chain(&options.labels)
+        .chain(&container.labels)
         .map(|(key, value)| (key.clone(), value.clone()));
     ContainerCreateBody {
         hostname: Some(launch.hostname.clone()),

@@ -104,6 +104,14 @@ fn an_ignored_volume_of_the_image_is_new_for_each_task() {
 }
 
 #[test]
+fn a_service_cannot_override_the_labels_of_the_cluster() {
+    let mut container = container(Vec::new());
+    container.options.labels.insert("weft.service".to_owned(), "other".to_owned());
+    let labels = body(&launch(), &container, EngineKind::Docker).labels.unwrap();
+    assert_eq!(labels["weft.service"], "web");
+}
+
+#[test]
 fn the_images_defaults_apply_unless_the_service_overrides_them() {
     let body = body(&launch(), &container(Vec::new()), EngineKind::Docker);
     assert_eq!((&body.cmd, &body.entrypoint), (&None, &None));

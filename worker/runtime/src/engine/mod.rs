@@ -88,6 +88,7 @@ use tracing::warn;
 use weft_proto::TaskId;
 use weft_proto::finding::Finding;
 use weft_proto::login::Credentials;
+use weft_proto::object::{ContainerId, ContainerStatus};
 use weft_proto::spec::{Digest, HealthCheck, ImageRef};
 
 /// Name of the runtime in Docker's configuration.
@@ -444,6 +445,15 @@ impl Runtime for EngineRuntime {
 
     fn image_port(&self, task: TaskId) -> Option<u16> {
         self.shared.tasks.get(task).ok()?.image_port
+    }
+
+    fn container(&self, task: TaskId) -> Option<ContainerStatus> {
+        let entry = self.shared.tasks.get(task).ok()?;
+        let pid = match entry.observation {
+            TaskObservation::Running { pid, .. } => pid,
+            TaskObservation::Prepared | TaskObservation::Starting | TaskObservation::Exited(_) => 0,
+        };
+        Some(ContainerStatus { id: ContainerId::new(entry.container)?, pid })
     }
 
     fn image_health(&self, task: TaskId) -> Option<HealthCheck> {
