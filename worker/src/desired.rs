@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
+use tokio::sync::watch;
 use weft_proto::assignment::{
     Assignment, AssignmentKey, Assignments, EndpointRecord, HttpRouterRecord, HttpServiceRecord,
     NetworkRecord, PeerRecord, PublishedRecord, SecretOrConfigRecord, ServiceRecord,
@@ -40,6 +41,22 @@ pub struct Desired {
     pub http_services: BTreeMap<ServiceId, Arc<HttpServiceRecord>>,
     /// Addresses of the managers.
     pub managers: Vec<SocketAddr>,
+}
+
+/// Lets the rest of the daemon read the desired state of whichever worker is running.
+#[derive(Clone, Debug, Default)]
+pub struct DesiredView(watch::Sender<Option<watch::Receiver<Arc<Desired>>>>);
+
+impl DesiredView {
+    /// Returns the desired state; `None` while no worker runs.
+    pub fn current(&self) -> Option<Arc<Desired>> {
+        self.0.borrow().as_ref().map(|desired| desired.borrow().clone())
+    }
+
+    /// Shows a worker's state. `None` lets go of it, and so of its secrets.
+    pub(crate) fn show(&self, desired: Option<watch::Receiver<Arc<Desired>>>) {
+        self.0.send_replace(desired);
+    }
 }
 
 impl Desired {

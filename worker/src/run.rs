@@ -5,7 +5,7 @@ use crate::agent::{
     keep_outbox, persist_assignments,
 };
 use crate::db::Db;
-use crate::desired::Desired;
+use crate::desired::{Desired, DesiredView};
 use crate::health::{Health, MetricsPage};
 use crate::keys::KeyTable;
 use crate::metrics::{AgentMetrics, TaskMetrics, TrafficMetrics};
@@ -95,6 +95,8 @@ pub struct WorkerConfig {
     pub metrics_addr: Option<SocketAddr>,
     /// Registry of the daemon's metrics collectors.
     pub metrics: Registry,
+    /// Shows the node's assignments to the daemon.
+    pub assignments: DesiredView,
     /// Reachability of other nodes.
     pub peers: watch::Receiver<PeerHealth>,
     /// Receives the node's membership, as managers report it.
@@ -143,6 +145,7 @@ pub async fn run(
     let completed = CompletedTasks(config.state_dir.join(COMPLETED_TASKS));
     let unreported = completed.restore(&mut known);
     let (desired, desired_rx) = watch::channel(Arc::new(known));
+    config.assignments.show(Some(desired_rx.clone()));
     let (reports, reports_rx) = mpsc::channel(REPORTS);
     let (outbox, outbox_rx) = watch::channel(unreported);
     let (applied, applied_rx) = watch::channel(0);
@@ -225,6 +228,7 @@ pub async fn run(
     end.cancel();
     while components.join_next().await.is_some() {}
     drop(idle_channels);
+    config.assignments.show(None);
     if requested { Ok(()) } else { outcome }
 }
 

@@ -54,6 +54,7 @@ fn config(dir: &Path, root: &Root, managers: Vec<SocketAddr>) -> WorkerConfig {
         health_addr: None,
         metrics_addr: None,
         metrics: Registry::default(),
+        assignments: crate::desired::DesiredView::default(),
         peers: watch::channel(PeerHealth::new()).1,
         repairs: watch::channel(0).1,
         rules_missing: watch::Sender::default(),

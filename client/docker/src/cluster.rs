@@ -1,6 +1,6 @@
 //! The handlers' connection to the cluster and to the local container engine.
 
-use crate::engine::Engine;
+use crate::engine::{Engine, TaskContainers};
 use crate::error::{ApiError, Result};
 use std::sync::Arc;
 use tonic::Code;
@@ -17,18 +17,42 @@ pub struct Cluster {
     /// The peer is the local daemon, which also serves calls about its node.
     is_local: bool,
     engine: Engine,
+    tasks: TaskContainers,
     clock: Arc<dyn Clock>,
 }
 
 impl Cluster {
     /// Uses the local daemon and the node's container engine.
     pub fn local(channel: Channel, engine: Engine, clock: Arc<dyn Clock>) -> Self {
-        Cluster { client: Client::new(channel), is_local: true, engine, clock }
+        Cluster { is_local: true, engine, ..Self::remote(channel, clock) }
     }
 
     /// Uses a remote manager, with the permissions of the channel's certificate.
     pub fn remote(channel: Channel, clock: Arc<dyn Clock>) -> Self {
-        Cluster { client: Client::new(channel), is_local: false, engine: Engine::none(), clock }
+        Cluster {
+            client: Client::new(channel),
+            is_local: false,
+            engine: Engine::none(),
+            tasks: TaskContainers::default(),
+            clock,
+        }
+    }
+
+    /// Adds the containers of the node's tasks.
+    #[must_use]
+    pub fn with_task_containers(self, tasks: TaskContainers) -> Self {
+        Cluster { tasks, ..self }
+    }
+
+    /// Returns the same cluster and node, reached through another channel.
+    #[must_use]
+    pub fn through(&self, channel: Channel) -> Self {
+        Cluster { client: Client::new(channel), ..self.clone() }
+    }
+
+    /// Returns the containers of the node's tasks.
+    pub(crate) fn task_containers(&self) -> &TaskContainers {
+        &self.tasks
     }
 
     /// Returns a client for calls about the cluster.

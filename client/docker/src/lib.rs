@@ -27,7 +27,7 @@ mod time;
 mod tls_info;
 
 pub use cluster::Cluster;
-pub use engine::Engine;
+pub use engine::{Engine, TaskContainer, TaskContainers};
 pub use error::NOT_A_MANAGER;
 pub use objects::{ImportError, ImportOptions, Imported, Outcome, import_swarm};
-pub use server::{routes, serve, serve_connection};
+pub use server::{routes, serve, serve_connection, serve_each};

@@ -10,11 +10,13 @@ use axum::extract::{DefaultBodyLimit, Request};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Response};
+use axum::serve::IncomingStream;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper_util::rt::TokioIo;
+use std::convert::Infallible;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::UnixListener;
+use tokio::net::{UnixListener, UnixStream};
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 
@@ -32,6 +34,21 @@ pub async fn serve(
     stop: CancellationToken,
 ) -> std::io::Result<()> {
     axum::serve(listener, routes(cluster)).with_graceful_shutdown(stop.cancelled_owned()).await
+}
+
+/// Like [`serve`], with a connection to the cluster that depends on the client.
+///
+/// # Errors
+/// The socket broke.
+pub async fn serve_each(
+    listener: UnixListener,
+    cluster_for: impl Fn(&UnixStream) -> Cluster + Send + 'static,
+    stop: CancellationToken,
+) -> std::io::Result<()> {
+    let routes_for = tower::service_fn(move |client: IncomingStream<'_, UnixListener>| {
+        std::future::ready(Ok::<_, Infallible>(routes(cluster_for(client.io()))))
+    });
+    axum::serve(listener, routes_for).with_graceful_shutdown(stop.cancelled_owned()).await
 }
 
 /// Serves the API on one connection until it closes. Without a cluster, the client is
@@ -72,6 +89,7 @@ pub fn routes(cluster: Cluster) -> Router {
         .fallback(page_not_found)
         .method_not_allowed_fallback(page_not_found)
         .layer(from_fn_with_state(cluster.clone(), engine::with_local_networks))
+        .layer(from_fn_with_state(cluster.clone(), engine::with_tasks))
         .layer(DefaultBodyLimit::max(BODY_MAX))
         .with_state(cluster);
     // Wraps the router, since layers see a request only after it has been routed.

@@ -1,14 +1,21 @@
 //! Forwards requests about standalone containers, images, volumes and builds to the node's
 //! container engine, or responds that there is none.
 
+mod container_filters;
 mod forward;
 mod networks;
 mod no_engine;
 mod proxied_paths;
+mod task_container;
+mod task_networks;
+mod with_tasks;
 
 pub(crate) use forward::send_get;
 pub(crate) use networks::with_local_networks;
 pub(crate) use proxied_paths::routes;
+pub use task_container::TaskContainer;
+pub use with_tasks::TaskContainers;
+pub(crate) use with_tasks::with_tasks;
 
 use std::fmt;
 use std::path::PathBuf;

@@ -21,6 +21,7 @@ mod units;
 mod unknown_fields;
 
 pub use import::{ImportError, ImportOptions, Imported, Outcome, import_swarm};
+pub(crate) use network::Network;
 
 use crate::cluster::Cluster;
 use axum::Router;

@@ -21,7 +21,7 @@ const IGNORED_OPTION: &str = "com.docker.network.driver.mtu";
 
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
-pub(super) struct Network {
+pub(crate) struct Network {
     pub(super) name: String,
     id: String,
     created: String,

@@ -1,0 +1,177 @@
+//! Shows the containers of this node's tasks as Swarm does: with their networks and ports, and as
+//! members of those networks. To the engine they have no network.
+//!
+//! Everything comes from the node's own assignments, so it also works on workers.
+
+use crate::body::Json;
+use crate::cluster::Cluster;
+use crate::engine::container_filters::ContainerFilters;
+use crate::engine::forward::send_get;
+use crate::engine::task_container::TaskContainer;
+use crate::engine::task_networks;
+use crate::error::{ApiError, Result};
+use axum::body::{Body, to_bytes};
+use axum::extract::{Request, State};
+use axum::http::response::Parts;
+use axum::http::{Method, StatusCode, header};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+/// Maximum size of a response that is completed. A container takes about 2 KB in a list.
+const RESPONSE_MAX: usize = 64 << 20;
+
+/// Lists the containers of this node's tasks. By default there are none.
+#[derive(Clone)]
+pub struct TaskContainers(Arc<dyn Fn() -> Vec<TaskContainer> + Send + Sync>);
+
+impl TaskContainers {
+    /// Uses `list` for each request.
+    pub fn new(list: impl Fn() -> Vec<TaskContainer> + Send + Sync + 'static) -> Self {
+        Self(Arc::new(list))
+    }
+
+    /// Returns the current ones.
+    pub fn list(&self) -> Vec<TaskContainer> {
+        (self.0)()
+    }
+
+    /// Returns those whose network is the cluster's, by container ID. Labels could be anybody's.
+    fn networked(&self) -> BTreeMap<String, TaskContainer> {
+        let own = self.list().into_iter().filter(|found| !found.task.spec.options.host_network);
+        own.map(|found| (found.container.id.as_str().to_owned(), found)).collect()
+    }
+}
+
+impl Default for TaskContainers {
+    fn default() -> Self {
+        Self::new(Vec::new)
+    }
+}
+
+impl fmt::Debug for TaskContainers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TaskContainers").finish_non_exhaustive()
+    }
+}
+
+/// Middleware that completes the responses about containers and networks.
+pub(crate) async fn with_tasks(
+    State(cluster): State<Cluster>,
+    request: Request,
+    next: Next,
+) -> Result<Response> {
+    if request.method() != Method::GET {
+        return Ok(next.run(request).await);
+    }
+    let uri = request.uri().clone();
+    let path: Vec<&str> = uri.path().split('/').filter(|part| !part.is_empty()).collect();
+    let query = uri.query().unwrap_or_default();
+    let tasks = cluster.task_containers();
+    match path.as_slice() {
+        ["containers", "json"] => list(&cluster, query, request, next).await,
+        ["containers", _, "json"] => {
+            edit(next.run(request).await, |details| {
+                let tasks = tasks.networked();
+                let found = details["Id"].as_str().and_then(|id| tasks.get(id));
+                if let (Some(found), Some(details)) = (found, details.as_object_mut()) {
+                    found.complete_details(details);
+                }
+            })
+            .await
+        }
+        ["networks"] => {
+            edit(next.run(request).await, |list| {
+                task_networks::complete_list(list, query, &tasks.list());
+            })
+            .await
+        }
+        ["networks", name] => {
+            let response = next.run(request).await;
+            let tasks = tasks.list();
+            if response.status() == StatusCode::NOT_FOUND
+                && let Some(mut network) = task_networks::find(name, query, &tasks)
+            {
+                task_networks::add_members(&mut network, &tasks);
+                return Ok(Json(network).into_response());
+            }
+            edit(response, |network| task_networks::add_members(network, &tasks)).await
+        }
+        _ => Ok(next.run(request).await),
+    }
+}
+
+async fn list(
+    cluster: &Cluster,
+    query: &str,
+    mut request: Request,
+    next: Next,
+) -> Result<Response> {
+    let filters = ContainerFilters::split(query)?;
+    if let Some((_, rest)) = &filters {
+        let uri = format!("/containers/json?{rest}").parse();
+        *request.uri_mut() =
+            uri.map_err(|err| ApiError::invalid(format!("invalid query: {err}")))?;
+    }
+    let response = next.run(request).await;
+    if response.status() != StatusCode::OK {
+        return Ok(response);
+    }
+    let (head, mut json) = read(response).await?;
+    if let Some(list) = json.as_array_mut() {
+        complete_list(cluster, list).await;
+        if let Some((filters, _)) = &filters {
+            filters.apply(list);
+        }
+    }
+    Ok(Response::from_parts(head, Body::from(format!("{json}\n"))))
+}
+
+async fn complete_list(cluster: &Cluster, list: &mut [Value]) {
+    let tasks = cluster.task_containers().networked();
+    let mut images = BTreeMap::new();
+    for summary in list {
+        let image = summary["ImageID"].as_str().unwrap_or_default().to_owned();
+        let found = summary["Id"].as_str().and_then(|id| tasks.get(id));
+        let (Some(found), Some(summary)) = (found, summary.as_object_mut()) else {
+            continue;
+        };
+        if !images.contains_key(&image) {
+            let exposed = exposed_ports(cluster, &image).await;
+            images.insert(image.clone(), exposed.unwrap_or_default());
+        }
+        found.complete_summary(summary, &images[&image]);
+    }
+}
+
+/// Asks the engine for the `ExposedPorts` of an image, which may have been removed.
+async fn exposed_ports(cluster: &Cluster, image: &str) -> Option<Value> {
+    let socket = cluster.engine().socket()?;
+    let response = send_get(&socket, &format!("/images/{image}/json")).await.ok()?;
+    read(response).await.ok()?.1.pointer("/Config/ExposedPorts").cloned()
+}
+
+/// Changes the JSON of a successful response.
+async fn edit(response: Response, change: impl FnOnce(&mut Value)) -> Result<Response> {
+    if response.status() != StatusCode::OK {
+        return Ok(response);
+    }
+    let (head, mut json) = read(response).await?;
+    change(&mut json);
+    Ok(Response::from_parts(head, Body::from(format!("{json}\n"))))
+}
+
+/// Reads a response, and returns its head without the length of the old body.
+async fn read(response: Response) -> Result<(Parts, Value)> {
+    let unreadable = |err: String| {
+        ApiError::unavailable(format!("cannot read the response of the container engine: {err}"))
+    };
+    let (mut head, body) = response.into_parts();
+    head.headers.remove(header::CONTENT_LENGTH);
+    head.headers.remove(header::TRANSFER_ENCODING);
+    let text = to_bytes(body, RESPONSE_MAX).await.map_err(|err| unreadable(err.to_string()))?;
+    Ok((head, serde_json::from_slice(&text).map_err(|err| unreadable(err.to_string()))?))
+}
