@@ -102,7 +102,8 @@ pub(crate) fn listen(path: &Path) -> anyhow::Result<UnixListener> {
         }
         Ok(()) | Err(_) => {}
     }
-    // Only the owner can access the directory, so no client can connect before the mode is set.
+    // Only root and those who may act as root can access the directory, so nobody else can connect
+    // before the mode is set.
     let listener =
         UnixListener::bind(path).with_context(|| format!("cannot listen on {}", path.display()))?;
     fs::set_permissions(path, Permissions::from_mode(0o600))

@@ -25,6 +25,10 @@ pub const SOCKET_NAME: &str = "weft.sock";
 /// Name of the socket of Docker's API within the run directory.
 pub const DOCKER_SOCKET_NAME: &str = "docker.sock";
 
+/// Starts the user agent with which the daemon calls its own control socket for a client of the
+/// Docker socket. The rest of the word names that client in the audit log.
+pub const CALLER_PREFIX: &str = "weft-for/";
+
 /// Automatic published ports, as in Swarm mode: above common services, below Linux's ephemeral
 /// range (32768), so that outgoing connections never hold one.
 pub const AUTO_PORTS: RangeInclusive<u16> = 30000..=32767;

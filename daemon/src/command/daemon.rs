@@ -1,5 +1,6 @@
 //! `weft daemon`.
 
+use crate::docker_api::access::SocketGroup;
 use crate::docker_api::tls_port::DockerPort;
 use crate::node::{DaemonConfig, Paths};
 use crate::systemd::ServiceManager;
@@ -63,6 +64,10 @@ pub(crate) struct DaemonArgs {
     pub(crate) container_engine: EngineChoice,
     #[command(flatten)]
     images: ImageArgs,
+    /// Group that can open the Docker socket, and so become root: a name or ID, auto (whoever can
+    /// open the container engine's socket), or none
+    #[arg(long, value_name = "auto|GROUP|none", default_value = "auto")]
+    pub(crate) docker_group: SocketGroup,
     /// Address on which a manager serves the Docker API with TLS client authentication: IP:PORT,
     /// usually port 2376 [default: off]
     #[arg(long, value_name = "ADDR")]
@@ -181,6 +186,7 @@ pub(crate) async fn run(args: DaemonArgs) -> anyhow::Result<()> {
         service_manager: ServiceManager { socket: environment::notify_socket() },
         container_engine: args.container_engine,
         image_limits: args.images.limits()?,
+        docker_group: args.docker_group,
         docker_port: args.docker_addr.map(|addr| DockerPort { addr, names: args.docker_name }),
     })
     .await

@@ -29,6 +29,7 @@ use weft_proto::object::WireguardKind;
 use weft_proto::time::{Clock, Timestamp};
 use weft_proto::{Role, wire};
 use weft_worker::agent::Membership;
+use weft_worker::desired::DesiredView;
 
 /// Shutdown timeout, after which the process exits anyway.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -65,6 +66,8 @@ pub(crate) struct NodeHandle {
     pub(super) agent_key: AgentKey,
     /// Resolves image digests for the manager.
     pub(super) images: Arc<ImageResolver>,
+    /// The assignments of the running worker.
+    pub(super) assignments: DesiredView,
     /// The components of this daemon that export metrics.
     pub(super) metrics: Registry,
     _router_metrics: Registration,
@@ -118,6 +121,7 @@ impl NodeHandle {
             pending_join: Mutex::new(None),
             locked: Mutex::new(None),
             images: Arc::default(),
+            assignments: DesiredView::default(),
             metrics,
             _router_metrics: router_metrics,
         }

@@ -146,6 +146,7 @@ mod tests {
             service_manager: ServiceManager::default(),
             container_engine: EngineChoice::Off,
             image_limits: ImageLimits::default(),
+            docker_group: crate::docker_api::access::SocketGroup::None,
             docker_port: None,
         };
         let fatal = mpsc::channel(1).0;

@@ -19,17 +19,20 @@ mod paths;
 mod restore;
 mod role_change;
 mod role_reconciler;
+mod task_containers;
 mod update_addr;
 mod worker;
 
 pub(crate) use node_file::NodeFile;
 pub(crate) use paths::Paths;
 
+use crate::docker_api::access::SocketGroup;
+use crate::docker_api::socket::DockerSocket;
 use crate::docker_api::tls_port::DockerPort;
 use crate::node::handle::NodeHandle;
 use crate::node::local_api::LocalService;
 use crate::systemd::ServiceManager;
-use crate::{control_socket, docker_api, open_files};
+use crate::{control_socket, open_files};
 use anyhow::Context;
 use std::sync::Arc;
 use std::time::Duration;
@@ -69,6 +72,8 @@ pub(crate) struct DaemonConfig {
     pub(crate) container_engine: EngineChoice,
     /// Thresholds for removing unused images.
     pub(crate) image_limits: ImageLimits,
+    /// Who besides root can open the Docker socket.
+    pub(crate) docker_group: SocketGroup,
     /// TLS port of the Docker API; `None` if it is off.
     pub(crate) docker_port: Option<DockerPort>,
 }
@@ -109,22 +114,21 @@ pub(crate) async fn run(mut config: DaemonConfig) -> anyhow::Result<()> {
         vip_backend = %config.vip_backend,
         "starting the weft daemon"
     );
+    // Tasks mount the Docker socket, so it exists before any starts. Both sockets are served only
+    // after the node has resumed its state.
+    let engine = config.container_engine.clone();
+    let docker =
+        DockerSocket::open(config.paths.docker_socket(), engine, config.docker_group).await;
     node.resume().await.context("cannot resume this node's cluster membership")?;
-    // Create the sockets only after the node has resumed its state. The control socket comes last,
-    // so a client that finds it finds both.
-    let docker = docker_api::socket::serve(
-        config.paths.docker_socket(),
-        config.paths.socket(),
-        config.container_engine.clone(),
-        Arc::new(SystemClock),
-        stop.clone(),
-    );
     let socket = control_socket::serve(
         &config.paths.socket(),
         LocalService::new(node.clone()),
         node.control(),
         stop.clone(),
     )?;
+    let containers = node.task_containers();
+    let docker =
+        docker.serve(config.paths.socket(), containers, Arc::new(SystemClock), stop.clone());
     let roles = tokio::spawn(role_reconciler::follow(node.clone(), stop.clone()));
     let addresses = tokio::spawn(address_watcher::follow(node.clone(), stop.clone()));
     tracing::info!("ready");

@@ -160,6 +160,7 @@ impl NodeHandle {
             health_addr: self.config.health_addr,
             metrics_addr: self.config.metrics_addr,
             metrics: self.metrics.clone(),
+            assignments: self.assignments.clone(),
             peers: peers.subscribe(),
             membership: self.assigned_role.clone(),
             renew: self.renew.clone(),

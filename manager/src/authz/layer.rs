@@ -16,6 +16,7 @@ use tonic::transport::server::UdsConnectInfo;
 use tower::{Layer, Service};
 use weft_pki::{PeerIdentity, UserProof, peer_of, removed_status};
 use weft_proto::Role;
+use weft_proto::defaults::CALLER_PREFIX;
 
 /// Identifies the listener that calls come in on.
 #[derive(Clone)]
@@ -249,7 +250,8 @@ fn request_context<T>(request: &http::Request<T>, grant: Option<Grant>) -> Reque
     let Some(peer) = peer_of(request.extensions()) else {
         let socket = request.extensions().get::<UdsConnectInfo>();
         let uid = socket.and_then(|socket| Some(socket.peer_cred.as_ref()?.uid()));
-        let identity = uid.map_or_else(|| "local".to_owned(), |uid| format!("local/uid/{uid}"));
+        let own = uid.map_or_else(|| "local".to_owned(), |uid| format!("local/uid/{uid}"));
+        let identity = docker_client(request).filter(|_| uid == Some(0)).unwrap_or(own);
         return RequestContext::new(identity, Origin::Socket, path);
     };
     let identity = identity(&peer).unwrap_or_else(|| "anonymous".to_owned());
@@ -258,6 +260,12 @@ fn request_context<T>(request: &http::Request<T>, grant: Option<Grant>) -> Reque
         Some(grant) => context.granted(grant),
         None => context,
     }
+}
+
+/// Returns the client of the Docker socket for which the daemon makes a call.
+fn docker_client<T>(request: &http::Request<T>) -> Option<String> {
+    let agent = request.headers().get(http::header::USER_AGENT)?.to_str().ok()?;
+    agent.strip_prefix(CALLER_PREFIX)?.split(' ').next().map(str::to_owned)
 }
 
 impl From<Denied> for Status {

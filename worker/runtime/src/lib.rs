@@ -44,6 +44,7 @@ mod port_forward;
 mod process;
 mod session_helper;
 pub mod shim;
+pub mod stale_mounts;
 mod task_dir;
 mod task_file;
 mod task_table;

@@ -60,7 +60,7 @@ fn expects_docker(source: &Path, target: &Path, kind: EngineKind, engine: &Path)
         || (as_docker && leads_to(engine))
 }
 
-pub(super) fn is_same_file(one: &Path, other: &Path) -> bool {
+fn is_same_file(one: &Path, other: &Path) -> bool {
     let id = |path| fs::metadata(path).ok().map(|found| (found.dev(), found.ino()));
     id(one).is_some_and(|one| id(other) == Some(one))
 }

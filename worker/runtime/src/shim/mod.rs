@@ -40,6 +40,8 @@ pub(crate) use preflight::check as preflight;
 pub(crate) use proxy_protocol::local_header as proxy_protocol_header;
 pub(crate) use user_and_groups::resolve_account;
 
+pub(crate) use mounts::unescape;
+
 use crate::task_dir::TaskDir;
 use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;

@@ -214,7 +214,7 @@ fn restrict(target: &Path, wanted: bool) -> Result<(), SetupError> {
 }
 
 /// Decodes a path from `/proc/self/mountinfo`, where spaces and backslashes are octal escapes.
-fn unescape(path: &Path) -> PathBuf {
+pub(crate) fn unescape(path: &Path) -> PathBuf {
     let codes = [("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\")];
     let text = path.to_string_lossy().into_owned();
     let text = codes.iter().fold(text, |text, (code, character)| text.replace(code, character));
