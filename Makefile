@@ -133,6 +133,14 @@ traefik-judge: ## compare the HTTP router with Traefik, and record its answers [
 	traefik=$$(deploy/fetch-traefik.sh) && TRAEFIK=$$traefik SEED=$(SEED) CASES=$(CASES) \
 		$(CARGO) test --locked -p weft-router --lib traefik_is_asked_anew -- --ignored --nocapture
 
+.PHONY: discovery
+
+discovery: deps ## run real Traefik and Prometheus with Docker's socket through an upgrade of the daemon [FROM=COMMIT]
+	$(BUILD_WEFT)
+	traefik=$$(deploy/fetch-traefik.sh) && old=$(if $(FROM),$$(CARGO="$(CARGO)" deploy/build-commit.sh "$(FROM)")) && \
+		TRAEFIK=$$traefik PROMETHEUS=$$(command -v prometheus) WEFT_FROM=$$old \
+		$(CARGO) test --locked --workspace --test end_to_end docker_socket::real_tools -- --ignored
+
 fuzz: ## fuzz the parsers of HTTP routing for [MINUTES=10] each [TARGET=labels]
 	@command -v cargo-fuzz >/dev/null || $(CARGO) install --locked cargo-fuzz
 	for target in $(or $(TARGET),addresses client_hello headers labels responses); do \

@@ -14,6 +14,7 @@ mod demo;
 mod dispatch;
 mod docker_api;
 mod docker_objects;
+mod docker_socket;
 mod doctor;
 mod drift;
 mod encryption;
