@@ -29,7 +29,9 @@ fn with_images(name: &str, weft: &Path) -> anyhow::Result<World> {
     for (image, variable) in [("traefik:3", "TRAEFIK"), ("prometheus:2", "PROMETHEUS")] {
         let path = program(variable).with_context(|| format!("{variable} is not set"))?;
         let changes = [&*format!("ENTRYPOINT [\"{path}\"]")];
-        let parts = DebianImage { programs: &[&path], dirs: &[], files: &[], changes: &changes };
+        // Traefik needs the dynamic loader, which `ldd` lists only for programs with libraries.
+        let programs = [&*path, "/bin/true"];
+        let parts = DebianImage { programs: &programs, dirs: &[], files: &[], changes: &changes };
         world.engine.import_debian(image, &parts)?;
     }
     let changes = ["ENV PATH=/bin", "EXPOSE 80", "CMD [\"/www/run\"]"];

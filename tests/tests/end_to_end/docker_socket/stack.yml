@@ -10,8 +10,7 @@ services:
       - --providers.swarm.refreshseconds=1
       - --providers.docker.exposedbydefault=false
       - --global.checknewversion=false
-    ports:
-      - {target: 80, published: 80, mode: host}
+    ports: ["80:80"]
     volumes:
       - ${SOCKET}:/var/run/docker.sock:ro
     networks: [proxy]
