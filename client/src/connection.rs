@@ -102,7 +102,7 @@ impl Client {
     /// Prints the revision of a stale read to stderr.
     pub fn report_revision(&self, shown: Option<&wire::Shown>) {
         if let Some(note) = shown.and_then(|shown| self.stale_reads.note(shown)) {
-            eprintln!("{note}");
+            eprintln!("{}", crate::terminal_text::one_line(&note));
         }
     }
 

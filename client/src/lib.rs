@@ -12,7 +12,9 @@ pub mod registry_login;
 mod retry;
 mod stale_reads;
 pub mod task_stream;
+pub mod terminal_text;
 pub mod text_file;
+pub mod time_point;
 
 pub use connection::{Client, Control, default_socket};
 pub use error::{RequestError, Unreachable, is_denied};

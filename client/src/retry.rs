@@ -32,7 +32,8 @@ impl Client {
                 return Err(error.maybe_applied());
             }
             if !reported {
-                eprintln!("weft: {error}; retrying for {} s", RETRY_TIMEOUT.as_secs());
+                let reason = crate::terminal_text::one_line(&error.to_string());
+                eprintln!("weft: {reason}; retrying for {} s", RETRY_TIMEOUT.as_secs());
                 reported = true;
             }
             sleep(RETRY_DELAY).await;

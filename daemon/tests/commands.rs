@@ -4,6 +4,8 @@
 
 #[path = "commands/data.rs"]
 mod data;
+#[path = "commands/every_command.rs"]
+mod every_command;
 mod fake;
 
 use fake::Fake;

@@ -1,6 +1,10 @@
 //! The client commands of `weft`: their options, their calls to the API, and their output.
 #![forbid(unsafe_code)]
 
+// First, since macros apply only to the modules that follow.
+#[macro_use]
+mod print_macros;
+
 mod cli_context;
 mod command;
 mod conflict_retry;

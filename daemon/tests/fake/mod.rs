@@ -6,6 +6,9 @@
 mod cluster;
 mod objects;
 mod services;
+mod untrusted;
+
+pub(crate) use untrusted::{FORGED, UNTRUSTED};
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};

@@ -22,7 +22,7 @@ const CRATES: &[(&str, &[&str])] = &[
     ("worker/kernel", &[]),
     ("worker/wireguard", &["kernel", "tun"]),
     ("worker/tun", &[]),
-    ("client", &["proto", "pki"]),
+    ("client", &["proto", "pki", "units"]),
     (
         "client/cli",
         &["proto", "pki", "units", "routes", "archive", "client", "stack", "docker", "console"],

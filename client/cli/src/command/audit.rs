@@ -1,16 +1,14 @@
 //! `weft audit`.
 
 use crate::cli_context::CliContext;
-use crate::output;
-use crate::output::Format;
+use crate::output::row_format::ListFormat;
+use crate::render::audit as render;
 use crate::render::audit::AuditRow;
-use crate::render::{audit as render, json};
-use crate::value::time_point;
-use crate::value::time_point::TimePoint;
 use clap::Args;
 use std::time::Duration;
 use tokio::time::sleep;
-use weft_client::{Client, RequestError};
+use weft_client::time_point::TimePoint;
+use weft_client::{Client, RequestError, time_point};
 use weft_proto::wire;
 
 /// Polling interval of `--follow`. Audit records are rare and not urgent.
@@ -37,9 +35,10 @@ pub(crate) struct AuditArgs {
     /// Allow stale reads from the responding manager, even if there is no leader
     #[arg(long)]
     stale: bool,
-    /// Output format; with --follow, json prints one object per line
-    #[arg(long, value_enum, default_value_t = Format::Table)]
-    format: Format,
+    /// Format output: table, json (with --follow, one object per line), or a Go template for each
+    /// change (e.g. '{{.Time}} {{.Actor}}'); templates work as in Docker
+    #[arg(long, value_name = "FORMAT", default_value = "table")]
+    format: ListFormat,
 }
 
 pub(super) async fn run(context: &CliContext, args: &AuditArgs) -> anyhow::Result<()> {
@@ -53,18 +52,15 @@ pub(super) async fn run(context: &CliContext, args: &AuditArgs) -> anyhow::Resul
     let client = context.connect().await?;
     let rows = fetch(&client, &mut request).await?;
     if !args.follow {
-        return match args.format {
-            Format::Json => output::json(&rows),
-            Format::Table => output::text(&render::table(&rows)),
-        };
+        return args.format.print(&rows, |_| Vec::new(), render::table);
     }
-    lines(args.format, &rows)?;
+    args.format.print_lines(&rows, render::line)?;
     // When following, no record may be skipped.
     request.limit = 0;
     loop {
         sleep(POLL_INTERVAL).await;
         match fetch(&client, &mut request).await {
-            Ok(rows) => lines(args.format, &rows)?,
+            Ok(rows) => args.format.print_lines(&rows, render::line)?,
             // Retry during an election or a daemon restart.
             Err(error) if error.is_transient() || error.is_disconnected() => {}
             Err(error) => return Err(error.into()),
@@ -85,12 +81,4 @@ async fn fetch(
         .into_inner();
     request.after_revision = request.after_revision.max(response.revision);
     Ok(render::rows(response.records))
-}
-
-fn lines(format: Format, rows: &[AuditRow]) -> anyhow::Result<()> {
-    let lines: Vec<String> = match format {
-        Format::Table => rows.iter().map(render::line).collect(),
-        Format::Json => rows.iter().map(json::line).collect::<Result<_, _>>()?,
-    };
-    output::lines(&lines)
 }

@@ -1,17 +1,19 @@
 //! `weft events`.
 
+mod range;
 mod watch_state;
 
+use self::range::{Bound, Range};
 use self::watch_state::{WatchState, WatchUpdate};
 use crate::cli_context::CliContext;
-use crate::output;
-use crate::output::Format;
+use crate::output::row_format::ListFormat;
+use crate::render::event;
 use crate::render::event::EventRow;
-use crate::render::{event, json};
+use anyhow::Context as _;
 use clap::Args;
 use std::str::FromStr;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use weft_client::{Client, RequestError};
 use weft_proto::wire;
 
@@ -20,23 +22,25 @@ const RECONNECT_DELAY: Duration = Duration::from_millis(300);
 
 /// Options of `weft events`.
 #[derive(Debug, Args)]
-#[command(after_help = "Example: weft events --filter kind=service --filter kind=task")]
+#[command(after_help = "Example: weft events --since 10m --filter kind=service --filter kind=task")]
 pub(crate) struct EventsArgs {
-    /// Show events after this revision [default: new events only]
-    #[arg(long, value_name = "REVISION")]
-    since: Option<u64>,
-    /// Exit after this revision instead of following
-    #[arg(long, value_name = "REVISION")]
-    until: Option<u64>,
+    /// Show events since a timestamp (e.g. 2026-12-21T16:00:00Z, or Unix time in seconds) or a
+    /// relative time (e.g. 10m), or after a revision [default: new events only]
+    #[arg(long, value_name = "TIME|REVISION", allow_hyphen_values = true)]
+    since: Option<Bound>,
+    /// Exit at this time, or after this revision, instead of following
+    #[arg(long, value_name = "TIME|REVISION", allow_hyphen_values = true)]
+    until: Option<Bound>,
     /// Filter events by kind (cluster, node, network, volume, service, task, secret, config, user,
     /// join-token, keys), name or action (create, update, remove); multiple values for the same key
     /// match any of them. As in Docker, type is an alias for kind, event for action, and
     /// service=NAME, node=NAME, network=NAME, secret=NAME and config=NAME select one object
     #[arg(short, long, value_name = "KEY=VALUE")]
     filter: Vec<Filter>,
-    /// Output format; json prints one object per line
-    #[arg(long, value_enum, default_value_t = Format::Table)]
-    format: Format,
+    /// Format output: table, json (one object per line), or a Go template for each event (e.g.
+    /// '{{.Kind}} {{.Name}}'); templates work as in Docker
+    #[arg(long, value_name = "FORMAT", default_value = "table")]
+    format: ListFormat,
 }
 
 /// Parsed `--filter`.
@@ -120,22 +124,46 @@ fn matches_filters(filters: &[Filter], row: &EventRow) -> bool {
     })
 }
 
-/// Reports whether to show an event. With filters, the first event that the manager sends may
-/// already be past `--until`.
-fn is_wanted(args: &EventsArgs, row: &EventRow) -> bool {
-    args.until.is_none_or(|until| row.revision <= until) && matches_filters(&args.filter, row)
+/// Marks an error that a new connection would not help with.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot print an event")]
+struct CannotPrint;
+
+pub(super) async fn run(context: &CliContext, args: &EventsArgs) -> anyhow::Result<()> {
+    // Rejects an unsuitable format before the first event.
+    args.format.print_lines(&[], event::line)?;
+    // A failure of the first connection is reported, not retried.
+    let client = context.connect().await?;
+    let mut revision = 0;
+    if range::needs_revision(args.since, args.until) {
+        // Every user may list services.
+        let listed = client.control().list_services(wire::ListServicesRequest::default()).await;
+        let shown = listed.map_err(RequestError::from)?.into_inner().shown;
+        revision = shown.unwrap_or_default().revision;
+    }
+    let now = context.now();
+    let range = Range::new(args.since, args.until, now, revision)?;
+    let followed = follow(context, client, args, range);
+    match range.time_left(now) {
+        Some(left) => timeout(left, followed).await.unwrap_or(Ok(())),
+        None => followed.await,
+    }
 }
 
 /// Streams events, and reconnects when the stream breaks.
-pub(super) async fn run(context: &CliContext, args: &EventsArgs) -> anyhow::Result<()> {
-    let mut state = WatchState::new(args.since.unwrap_or(0));
-    // A failure of the first connection is reported, not retried.
-    let mut client = Some(context.connect().await?);
+async fn follow(
+    context: &CliContext,
+    client: Client,
+    args: &EventsArgs,
+    range: Range,
+) -> anyhow::Result<()> {
+    let mut state = WatchState::new(range.since_revision);
+    let mut client = Some(client);
     let mut troubled = false;
     loop {
         let seen_revision = state.seen_revision();
         let broken = match client.take() {
-            Some(client) => match stream(&client, args, &mut state).await {
+            Some(client) => match stream(&client, args, range, &mut state).await {
                 Ok(()) => return Ok(()),
                 Err(broken) => broken,
             },
@@ -151,7 +179,7 @@ pub(super) async fn run(context: &CliContext, args: &EventsArgs) -> anyhow::Resu
         if error.is_some_and(|error| !error.is_transient() && !error.is_disconnected()) {
             return Err(broken);
         }
-        if broken.downcast_ref::<std::io::Error>().is_some() {
+        if broken.is::<CannotPrint>() || broken.is::<std::io::Error>() {
             return Err(broken);
         }
         state.interrupted();
@@ -166,7 +194,12 @@ pub(super) async fn run(context: &CliContext, args: &EventsArgs) -> anyhow::Resu
 }
 
 /// Reads one stream until it breaks or reaches `--until`.
-async fn stream(client: &Client, args: &EventsArgs, state: &mut WatchState) -> anyhow::Result<()> {
+async fn stream(
+    client: &Client,
+    args: &EventsArgs,
+    range: Range,
+    state: &mut WatchState,
+) -> anyhow::Result<()> {
     let kinds = args.filter.iter().filter_map(|filter| match filter {
         Filter::Kind(kind) | Filter::Object(kind, _) => Some((*kind).into()),
         Filter::Name(_) | Filter::Action(_) => None,
@@ -174,36 +207,29 @@ async fn stream(client: &Client, args: &EventsArgs, state: &mut WatchState) -> a
     let request = wire::WatchRequest {
         since_revision: state.seen_revision(),
         kinds: kinds.collect(),
-        until_revision: args.until.unwrap_or_default(),
-        since_ms: 0,
+        until_revision: range.until_revision.unwrap_or_default(),
+        since_ms: range.since_ms.unwrap_or_default(),
     };
     let mut events =
         client.control().watch(request).await.map_err(RequestError::from)?.into_inner();
     loop {
-        if args.until.is_some_and(|until| state.seen_revision() >= until) {
+        if range.until_revision.is_some_and(|until| state.seen_revision() >= until) {
             return Ok(());
         }
         let Some(event) = events.message().await.map_err(RequestError::from)? else {
             anyhow::bail!("the manager closed the stream");
         };
         match state.take(event)? {
-            WatchUpdate::Rows(rows) => print(args, &rows)?,
+            WatchUpdate::Rows(mut rows) => {
+                rows.retain(|row| range.contains(row) && matches_filters(&args.filter, row));
+                args.format.print_lines(&rows, event::line).context(CannotPrint)?;
+            }
             WatchUpdate::Missed { since, reason } => eprintln!(
                 "weft: events after revision {since} were missed: {reason}; continuing with new \
                  events"
             ),
         }
     }
-}
-
-fn print(args: &EventsArgs, rows: &[EventRow]) -> anyhow::Result<()> {
-    for row in rows.iter().filter(|row| is_wanted(args, row)) {
-        match args.format {
-            Format::Table => output::text(&event::line(row))?,
-            Format::Json => output::text(&json::line(row)?)?,
-        }
-    }
-    Ok(())
 }
 
 #[cfg(test)]
@@ -248,19 +274,6 @@ mod tests {
         ] {
             assert_eq!(matches_filters(&filters(texts), &web), fitting, "{texts:?}");
         }
-    }
-
-    #[test]
-    fn events_past_until_are_not_shown() {
-        let args = |until| EventsArgs {
-            since: None,
-            until,
-            filter: filters(&["action=update"]),
-            format: Format::Table,
-        };
-        let web = row("web.1", Action::Update);
-        let shown = [None, Some(0), Some(1)].map(|until| is_wanted(&args(until), &web));
-        assert_eq!(shown, [true, false, true]);
     }
 
     #[test]

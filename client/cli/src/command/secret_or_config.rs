@@ -241,7 +241,7 @@ async fn inspect(
     })
     .await;
     let details: Vec<_> = found.iter().map(render::details).collect();
-    args.details.print(&details, render::inspect)?;
+    args.details.print_keeping(Some("data"), &details, render::inspect)?;
     missing
 }
 

@@ -10,6 +10,7 @@ use std::io::{IsTerminal, Write};
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
 use tokio::time::sleep;
+use weft_client::terminal_text::one_line;
 use weft_client::{Client, RequestError};
 use weft_console::{Lists, Overview};
 
@@ -66,9 +67,9 @@ async fn read(context: &CliContext, client: &Client) -> anyhow::Result<Overview>
 
 /// Draws over the previous frame without clearing it first, to avoid flicker.
 fn draw(frame: &str, error_line: &str) -> io::Result<()> {
-    let mut lines: Vec<&str> = frame.lines().collect();
+    let mut lines: Vec<String> = frame.lines().map(one_line).collect();
     if let (false, Some(first)) = (error_line.is_empty(), lines.first_mut()) {
-        *first = error_line;
+        *first = one_line(error_line);
     }
     let mut out = io::stdout().lock();
     write!(out, "\x1b[H{}\x1b[K\x1b[J", lines.join("\x1b[K\r\n"))?;
@@ -84,15 +85,15 @@ struct Screen {
 impl Screen {
     fn enter() -> anyhow::Result<Self> {
         let _raw = RawTerminal::enter().context("cannot control the terminal")?;
-        print!("\x1b[?1049h\x1b[?25l");
+        write!(io::stdout(), "\x1b[?1049h\x1b[?25l")?;
         Ok(Screen { _raw })
     }
 }
 
 impl Drop for Screen {
     fn drop(&mut self) {
-        print!("\x1b[?25h\x1b[?1049l");
+        let mut out = io::stdout();
         // The terminal may already be gone.
-        let _ = io::stdout().flush();
+        let _ = write!(out, "\x1b[?25h\x1b[?1049l").and_then(|()| out.flush());
     }
 }

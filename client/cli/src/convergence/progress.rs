@@ -2,6 +2,7 @@
 
 use crate::render::task as render;
 use std::collections::{BTreeMap, BTreeSet};
+use weft_client::terminal_text::one_line;
 use weft_proto::TaskId;
 use weft_proto::object::{Service, Task, UpdateState};
 use weft_proto::spec::{Mode, RestartCondition};
@@ -182,7 +183,7 @@ fn evaluate_update(service: &Service, towards: UpdateState, progress: &mut Progr
     };
     let because = match status.message.as_str() {
         "" => String::new(),
-        message => format!(": {message}"),
+        message => format!(": {}", one_line(message)),
     };
     let serving = match progress.outdated {
         0 => String::new(),
@@ -246,7 +247,7 @@ fn evaluate_slot(service: &Service, tasks: &[&Task], goal: &Goal, progress: &mut
                 progress.unproven.insert(task.id, task.status.at);
             }
             if let Some(odd) = render::warning(task.status.state, &task.status.message) {
-                progress.warnings.push(format!("{} runs, {odd}", task.name()));
+                progress.warnings.push(format!("{} runs, {}", task.name(), one_line(odd)));
             }
         } else {
             progress.reasons.push(reason(task));
@@ -333,8 +334,8 @@ fn why(task: &Task) -> String {
     match (status.error.as_str(), status.exit_code, status.message.as_str()) {
         ("", Some(code), _) => format!("exit code {code}"),
         ("", None, "") => status.state.to_string(),
-        ("", None, message) => message.to_owned(),
-        (error, _, _) => error.to_owned(),
+        ("", None, message) => one_line(message),
+        (error, _, _) => one_line(error),
     }
 }
 

@@ -3,6 +3,7 @@
 use crate::convergence::progress::Progress;
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use std::io::Write;
+use weft_client::terminal_text::one_line;
 
 /// The terminal area that shows one progress bar per service.
 #[derive(Clone, Debug, Default)]
@@ -49,10 +50,10 @@ impl ProgressReporter {
     }
 
     fn say(&mut self, text: &str) {
+        let text = one_line(text);
         match &mut self.output {
             Output::Silent => {}
             Output::Bar(bar) => {
-                let text = text.replace(char::is_control, " ");
                 // The bar would cut off the command that the user has to run.
                 if text.contains("`weft ") && text != self.printed {
                     bar.println(format!("{}: {text}", self.name));
@@ -61,9 +62,9 @@ impl ProgressReporter {
                 bar.set_message(text);
                 bar.tick();
             }
-            Output::Lines(last) if last == text => {}
+            Output::Lines(last) if *last == text => {}
             Output::Lines(last) => {
-                text.clone_into(last);
+                last.clone_from(&text);
                 // Progress output is optional: write errors are ignored.
                 let _ = writeln!(std::io::stderr().lock(), "{}: {text}", self.name);
             }

@@ -1,4 +1,5 @@
-//! Prints results as tables, as JSON or with templates.
+//! Prints results as tables, as JSON or with templates. On a terminal, control characters in them
+//! are made harmless; see [`terminal_text`].
 
 pub(crate) mod filter;
 mod read_args;
@@ -6,17 +7,19 @@ pub(crate) mod row_format;
 mod template;
 
 pub(crate) use read_args::ReadArgs;
+pub(crate) use template::Values;
 
 use crate::output::filter::{Attribute, Filter, FilterKey};
 use crate::output::row_format::{DisplayFields, ListFormat};
-use crate::output::template::{MissingField, Problem};
+use crate::output::template::{MissingField, Problem, Template};
 use crate::render::json as render;
 use anyhow::bail;
 use clap::{Arg, Args, ValueEnum};
 use serde::Serialize;
 use std::fmt::Display;
 use std::io;
-use std::io::Write;
+use std::io::{IsTerminal, Write};
+use weft_client::terminal_text;
 
 /// Output format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -74,25 +77,37 @@ impl DetailArgs {
         found: &[T],
         text_of: impl Fn(&T) -> String,
     ) -> anyhow::Result<()> {
+        self.print_keeping(None, found, text_of)
+    }
+
+    /// As [`Self::print`], for objects whose field `content` is a file, which is printed as it is.
+    /// `text_of` must then filter the other fields.
+    pub(crate) fn print_keeping<T: Serialize>(
+        &self,
+        content: Option<&'static str>,
+        found: &[T],
+        text_of: impl Fn(&T) -> String,
+    ) -> anyhow::Result<()> {
         match &self.format {
             _ if found.is_empty() => Ok(()),
             ListFormat::Json if !self.pretty => json(found),
             ListFormat::Json | ListFormat::Table => {
                 let texts: Vec<String> = found.iter().map(text_of).collect();
-                text(&texts.join("\n\n"))
+                let all = texts.join("\n\n");
+                if content.is_some() { write([all.trim_end_matches('\n')]) } else { text(&all) }
             }
             ListFormat::Template(template) => {
                 let formatter =
                     template.formatter(&[], MissingField::Shown).map_err(anyhow::Error::msg)?;
                 let formatted = found.iter().map(|one| {
-                    formatter.format(&template::object(&value(one)?)).map_err(|problem| {
+                    formatter.format(&value(one)?, template_values(content)).map_err(|problem| {
                         match problem {
                             Problem::NoField(key) => anyhow::anyhow!("there is no field {key}"),
                             Problem::Other(reason) => anyhow::anyhow!("{reason}"),
                         }
                     })
                 });
-                lines(&formatted.collect::<anyhow::Result<Vec<_>>>()?)
+                write(formatted.collect::<anyhow::Result<Vec<_>>>()?)
             }
             ListFormat::TableOf(_) => {
                 bail!("a table with columns is for lists: omit \"table\" before the template")
@@ -137,19 +152,57 @@ impl FormatArgs {
         shown: impl Fn(&T) -> DisplayFields,
         table: impl FnOnce(&[T]) -> String,
     ) -> anyhow::Result<()> {
-        let (template, columns) = match &self.format {
-            ListFormat::Json => return json(rows),
-            ListFormat::Table => return text(&table(rows)),
-            ListFormat::Template(template) => (template, false),
-            ListFormat::TableOf(template) => (template, true),
-        };
-        let rows = rows
-            .iter()
-            .map(|row| Ok((value(row)?, shown(row))))
-            .collect::<anyhow::Result<Vec<_>>>()?;
-        let formatted = row_format::lines(template, columns, &rows);
-        lines(&formatted.map_err(anyhow::Error::msg)?)
+        self.format.print(rows, shown, table)
     }
+}
+
+impl ListFormat {
+    /// See [`FormatArgs::print`].
+    pub(crate) fn print<T: Serialize>(
+        &self,
+        rows: &[T],
+        shown: impl Fn(&T) -> DisplayFields,
+        table: impl FnOnce(&[T]) -> String,
+    ) -> anyhow::Result<()> {
+        match self {
+            ListFormat::Json => json(rows),
+            ListFormat::Table => text(&table(rows)),
+            ListFormat::Template(template) => with_template(template, false, rows, shown),
+            ListFormat::TableOf(template) => with_template(template, true, rows, shown),
+        }
+    }
+
+    /// Prints the next rows of a stream, one per line, in JSON too.
+    pub(crate) fn print_lines<T: Serialize>(
+        &self,
+        rows: &[T],
+        line: impl Fn(&T) -> String,
+    ) -> anyhow::Result<()> {
+        match self {
+            ListFormat::Json => rows.iter().try_for_each(|row| text(&render::line(row)?)),
+            ListFormat::Table => lines(&rows.iter().map(line).collect::<Vec<_>>()),
+            ListFormat::Template(template) => with_template(template, false, rows, |_| Vec::new()),
+            ListFormat::TableOf(_) => {
+                bail!("a stream has no columns to align: omit \"table\" before the template")
+            }
+        }
+    }
+}
+
+fn with_template<T: Serialize>(
+    template: &Template,
+    columns: bool,
+    rows: &[T],
+    shown: impl Fn(&T) -> DisplayFields,
+) -> anyhow::Result<()> {
+    let rows =
+        rows.iter().map(|row| Ok((value(row)?, shown(row)))).collect::<anyhow::Result<Vec<_>>>()?;
+    let formatted = row_format::lines(template, columns, &rows, template_values(None));
+    write(formatted.map_err(anyhow::Error::msg)?)
+}
+
+fn template_values(except: Option<&'static str>) -> Values {
+    if io::stdout().is_terminal() { Values::Filtered { except } } else { Values::Exact }
 }
 
 impl ListArgs {
@@ -177,20 +230,26 @@ fn value(object: &impl Serialize) -> anyhow::Result<serde_json::Value> {
     Ok(serde_json::from_str(&render::line(object)?)?)
 }
 
-/// Prints a string with exactly one trailing newline.
+/// Prints a string with exactly one trailing newline. Other people's text in it needs
+/// [`terminal_text::one_line`], since only the caller knows which newlines are its own.
 pub fn text(text: &str) -> anyhow::Result<()> {
-    let mut out = io::stdout().lock();
-    out.write_all(text.trim_end_matches('\n').as_bytes())?;
-    out.write_all(b"\n")?;
-    out.flush()?;
-    Ok(())
+    let text = text.trim_end_matches('\n');
+    write([terminal_text::for_stdout(text)])
 }
 
 /// Writes one item per line.
 pub(crate) fn lines(items: &[impl Display]) -> anyhow::Result<()> {
+    if io::stdout().is_terminal() {
+        return write(items.iter().map(|item| terminal_text::one_line(&item.to_string())));
+    }
+    write(items)
+}
+
+/// Writes lines that have been filtered.
+fn write(lines: impl IntoIterator<Item: Display>) -> anyhow::Result<()> {
     let mut out = io::stdout().lock();
-    for item in items {
-        writeln!(out, "{item}")?;
+    for line in lines {
+        writeln!(out, "{line}")?;
     }
     out.flush()?;
     Ok(())

@@ -1,7 +1,8 @@
 //! Formats the rows of a list: as a table, as JSON, or by a template such as `{{.Name}}: {{.Replicas}}`.
 
-use crate::output::template;
-use crate::output::template::{Formatter, MissingField, Problem, ROW_MARK, Template, field_key};
+use crate::output::template::{
+    Formatter, MissingField, Problem, ROW_MARK, Template, Values, field_key,
+};
 use crate::render::table::{aligned, capitalize};
 use serde_json::Value;
 use std::str::FromStr;
@@ -46,13 +47,14 @@ pub(crate) fn lines(
     template: &Template,
     columns: bool,
     rows: &[(Value, DisplayFields)],
+    values: Values,
 ) -> Result<Vec<String>, String> {
     let kept: Vec<&str> =
         rows.iter().take(1).flat_map(|(_, shown)| shown.iter().map(|(name, _)| *name)).collect();
     let formatter = template.formatter(&kept, MissingField::Refused)?;
     let formatted = rows
         .iter()
-        .map(|(row, shown)| line(&formatter, row, shown))
+        .map(|(row, shown)| line(&formatter, row, shown, values))
         .collect::<Result<Vec<_>, _>>()?;
     if !columns {
         return Ok(formatted);
@@ -63,14 +65,18 @@ pub(crate) fn lines(
     Ok(vec![aligned(rows)])
 }
 
-fn line(formatter: &Formatter, row: &Value, shown: &DisplayFields) -> Result<String, String> {
+fn line(
+    formatter: &Formatter,
+    row: &Value,
+    shown: &DisplayFields,
+    values: Values,
+) -> Result<String, String> {
     let mut fields = row.as_object().cloned().unwrap_or_default();
     fields.insert(ROW_MARK.to_owned(), Value::Null);
     for (name, value) in shown {
         fields.insert((*name).to_owned(), Value::String(value.clone()));
     }
-    let object = template::object(&Value::Object(fields));
-    formatter.format(&object).map_err(|problem| match problem {
+    formatter.format(&Value::Object(fields), values).map_err(|problem| match problem {
         Problem::NoField(key) => unknown(&key, row, shown),
         Problem::Other(reason) => reason,
     })
@@ -105,7 +111,7 @@ mod tests {
             "ports": [80, 443], "labels": {"a": "1", "b": ""}, "replicas": 3,
         });
         let replicas = vec![("Replicas", "2/3".to_owned())];
-        Ok(lines(&template, columns, &[(row, replicas)])?.join("\n"))
+        Ok(lines(&template, columns, &[(row, replicas)], Values::Exact)?.join("\n"))
     }
 
     #[test]

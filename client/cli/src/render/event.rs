@@ -1,6 +1,6 @@
 //! Formats events: changes of the cluster's objects.
 
-use crate::render::{join_token, time};
+use crate::render::{join_token, table, time};
 use serde::Serialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -217,7 +217,7 @@ pub(crate) fn line(row: &EventRow) -> String {
     if more > 0 {
         parts.push(format!("and {more} more"));
     }
-    if parts.is_empty() { head } else { format!("{head}  {}", parts.join(", ")) }
+    table::one_line(&format!("{head}  {}", parts.join(", ")))
 }
 
 /// Fields that hold timestamps in milliseconds.

@@ -79,7 +79,7 @@ pub(crate) fn text(of: &Explained) -> String {
         Some(found) => format!("Broken: {}. {}", found.about, found.says),
         None => "No problems found.".to_owned(),
     };
-    text + "\n" + &verdict
+    text + "\n" + &table::one_line(&verdict)
 }
 
 #[cfg(test)]

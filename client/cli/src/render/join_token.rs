@@ -114,7 +114,8 @@ pub(crate) fn created(row: &TokenRow) -> String {
         Some(uses) => lines.push(format!("It is valid for {uses} nodes.")),
     }
     if !row.labels.is_empty() {
-        lines.push(format!("Nodes that join with it get the labels {}.", labels(row)));
+        let labels = table::one_line(&labels(row));
+        lines.push(format!("Nodes that join with it get the labels {labels}."));
     }
     if row.approve {
         lines.push(

@@ -78,7 +78,7 @@ pub(crate) fn text(info: &KeysInfo, now: Timestamp) -> String {
     let epochs = table::table(header, info.epochs.iter().map(line));
     let mut text = format!("{epochs}\n\nKeys are rotated every {every}.");
     if let Some(waits) = waits(info) {
-        text.push_str(&format!("\n{waits}."));
+        text.push_str(&format!("\n{}.", table::one_line(&waits)));
     }
     text
 }

@@ -228,7 +228,8 @@ pub(crate) fn table(rows: &[NodeRow], managers: &Managers) -> String {
     let mut text = table::table(header, rows.iter().map(line));
     let unreached = rows.iter().filter(|row| row.status == "ready");
     for row in unreached.filter(|row| !row.message.is_empty()) {
-        text.push_str(&format!("\n\n{}: {}", row.hostname, row.message));
+        let note = table::one_line(&format!("{}: {}", row.hostname, row.message));
+        text.push_str(&format!("\n\n{note}"));
     }
     if let Some(margin) = managers.quorum() {
         text.push_str("\n\n");

@@ -124,8 +124,8 @@ pub(crate) fn text(of: &RouteExplained) -> String {
         }
         parts.push(text);
     }
-    parts
-        .extend(of.certificate.iter().map(|why| format!("Clients cannot connect securely, {why}")));
+    let insecure = |why| table::one_line(&format!("Clients cannot connect securely, {why}"));
+    parts.extend(of.certificate.iter().map(insecure));
     let near: Vec<&OtherRoute> = of.others.iter().filter(|other| !other.far).collect();
     if !near.is_empty() {
         let shown =

@@ -1,6 +1,7 @@
 //! Formats tables without borders, columns three spaces apart.
 
 use comfy_table::{Table, presets};
+pub(super) use weft_client::terminal_text::one_line;
 
 /// Formats a table with one line per row. Control characters become spaces, so that no cell can
 /// break the layout or the terminal.
@@ -52,11 +53,6 @@ const SHORT_ID: usize = 12;
 pub(super) fn id(id: &str, whole: bool) -> String {
     let length = if whole { id.len() } else { SHORT_ID };
     id.chars().take(length).collect()
-}
-
-/// Replaces control characters by spaces.
-pub(super) fn one_line(text: &str) -> String {
-    text.trim_end().chars().map(|c| if c.is_control() { ' ' } else { c }).collect()
 }
 
 /// Capitalizes a state.

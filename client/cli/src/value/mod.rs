@@ -12,4 +12,3 @@ pub(crate) mod network;
 pub(crate) mod port;
 pub(crate) mod port_selector;
 pub(crate) mod shell_words;
-pub(crate) mod time_point;

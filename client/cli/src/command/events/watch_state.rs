@@ -37,7 +37,7 @@ pub(super) struct WatchState {
 }
 
 impl WatchState {
-    /// Starts after a revision; 0 starts with the current state.
+    /// Starts after a revision; 0 starts with the current state, or at a time.
     pub(super) fn new(since: u64) -> Self {
         WatchState { seen_revision: since, ..WatchState::default() }
     }
@@ -83,7 +83,8 @@ impl WatchState {
             // Already seen on an earlier stream.
             return Ok(Vec::new());
         }
-        if change.previous > self.seen_revision {
+        // A watch that starts at a time learns its first revision here.
+        if self.seen_revision != 0 && change.previous > self.seen_revision {
             return Err(MissingEvents { seen_revision: self.seen_revision, next: change.revision });
         }
         self.seen_revision = change.revision;
@@ -202,6 +203,13 @@ mod tests {
         let changed = rows(state.take(change(4, 5, vec![step])));
         assert_eq!(changed[0].action, Action::Update);
         assert_eq!(changed[0].changes.len(), 1, "{changed:?}");
+    }
+
+    #[test]
+    fn a_watch_from_a_time_starts_at_any_revision() {
+        let mut state = WatchState::new(0);
+        assert_eq!(rows(state.take(change(40, 41, vec![put(service(41, 1, 1, 2))]))).len(), 1);
+        assert_eq!(state.seen_revision(), 41);
     }
 
     #[test]

@@ -10,9 +10,11 @@ mod service_logins;
 pub(crate) use service_logins::attach as attach_logins;
 
 use crate::cli_context::CliContext;
+use crate::output::row_format::ListFormat;
 use crate::{fetch, output};
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
+use serde::Serialize;
 use std::collections::BTreeSet;
 use std::io::Read;
 use tonic::Response;
@@ -34,7 +36,22 @@ pub(crate) enum RegistryCommand {
     Logout(RegistryArgs),
     /// List the registries that the cluster is logged in to
     #[command(visible_alias = "list")]
-    Ls,
+    Ls(LsArgs),
+}
+
+/// Options of `ls`.
+#[derive(Debug, Args)]
+pub(crate) struct LsArgs {
+    /// Format output: table (only the names), json, or a Go template for each row (e.g.
+    /// '{{.Registry}}'); templates work as in Docker
+    #[arg(long, value_name = "FORMAT", default_value = "table")]
+    format: ListFormat,
+}
+
+/// Login of the cluster. The keys of its JSON are stable.
+#[derive(Debug, Serialize)]
+struct LoginRow {
+    registry: String,
 }
 
 /// The registry argument of `login` and `logout`.
@@ -69,11 +86,16 @@ pub(super) async fn run(context: &CliContext, command: RegistryCommand) -> anyho
     match command {
         RegistryCommand::Login(args) => login(context, args).await,
         RegistryCommand::Logout(target) => logout(context, &target.registry).await,
-        RegistryCommand::Ls => {
+        RegistryCommand::Ls(args) => {
             let secrets = secrets(&context.connect().await?).await?;
             let scopes: BTreeSet<_> =
                 secrets.iter().filter_map(SecretOrConfig::login_scope).collect();
-            scopes.iter().try_for_each(|scope| output::text(scope.as_str()))
+            let rows: Vec<_> =
+                scopes.iter().map(|scope| LoginRow { registry: scope.to_string() }).collect();
+            if args.format == ListFormat::Table {
+                return args.format.print_lines(&rows, |row| row.registry.clone());
+            }
+            args.format.print(&rows, |_| Vec::new(), |_| String::new())
         }
     }
 }

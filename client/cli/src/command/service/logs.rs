@@ -5,13 +5,13 @@ use crate::fetch;
 use crate::output::ReadArgs;
 use crate::render::task::NodeNames;
 use crate::render::time;
-use crate::value::time_point;
-use crate::value::time_point::TimePoint;
 use clap::Args;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::io::Write;
-use weft_client::{Client, RequestError};
+use weft_client::terminal_text::one_line;
+use weft_client::time_point::TimePoint;
+use weft_client::{Client, RequestError, time_point};
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, TaskId, wire};
 
@@ -171,7 +171,7 @@ impl Sources {
             let known = self.nodes.get(&node);
             prefix = format!("{prefix}@{}", known.map_or(node.short(), String::as_str));
         }
-        prefix
+        one_line(&prefix)
     }
 }
 
@@ -195,7 +195,7 @@ fn write(line: &wire::LogLine, bytes: &[u8]) -> io::Result<()> {
 fn plain_text(line: &wire::LogLine) -> Vec<u8> {
     let text = match line.note.as_str() {
         "" => line.line.strip_suffix(b"\n").unwrap_or(&line.line).to_vec(),
-        note => format!("weft: {note}").into_bytes(),
+        note => format!("weft: {}", one_line(note)).into_bytes(),
     };
     [text.as_slice(), b"\n"].concat()
 }
@@ -208,7 +208,7 @@ fn text(args: &LogsArgs, sources: &Sources, line: &wire::LogLine) -> Vec<u8> {
             bytes.extend_from_slice(sources.prefix(line).as_bytes());
             bytes.extend_from_slice(b": ");
         }
-        bytes.extend_from_slice(line.note.as_bytes());
+        bytes.extend_from_slice(one_line(&line.note).as_bytes());
         bytes.push(b'\n');
         return bytes;
     }

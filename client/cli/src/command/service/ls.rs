@@ -68,7 +68,8 @@ mod tests {
             let counts = Counts { running: 1, wanted: 1, completed: 0 };
             let rows = service::rows(&[(service.clone(), counts)]);
             let value = serde_json::to_value(&rows[0]).unwrap();
-            lines(&template, false, &[(value, rows[0].shown())]).unwrap()
+            lines(&template, false, &[(value, rows[0].shown())], crate::output::Values::Exact)
+                .unwrap()
         };
         let mut web = test_objects::service(1);
         assert_eq!(shown(&web), ["web:"]);

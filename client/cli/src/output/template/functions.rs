@@ -3,6 +3,7 @@
 use crate::output::template::translate::SHOW;
 use crate::output::template::values::{display, to_json};
 use gotmpl::{Result, Template, TemplateError, Value};
+use weft_client::terminal_text::escaped;
 
 /// Registers the functions. `absent` is printed for missing values.
 pub(super) fn add(template: Template, absent: &'static str) -> Template {
@@ -18,7 +19,7 @@ pub(super) fn add(template: Template, absent: &'static str) -> Template {
         })
         .func("json", |arguments| {
             let value = argument(arguments, 0)?;
-            Ok(Value::String(to_json(value).to_string().into()))
+            Ok(Value::String(escaped(&to_json(value).to_string()).as_ref().into()))
         })
         .func("index", index)
         .func("lower", text(str::to_lowercase))

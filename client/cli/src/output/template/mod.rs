@@ -8,12 +8,14 @@ mod translate;
 mod values;
 
 use gotmpl::{MissingKey, TemplateError, Value};
+use serde_json::Value as Json;
 use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::sync::Arc;
 pub(super) use translate::field_key;
 use translate::{check_blocks, translate};
 pub(super) use values::ROW_MARK;
+use weft_client::terminal_text::is_control;
 
 /// Template whose syntax was checked.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,6 +28,16 @@ pub(super) enum MissingField {
     Refused,
     /// Print `<no value>`, as Go does, since unset fields are omitted.
     Shown,
+}
+
+/// How to print the control characters in an object's values. Those of the template itself are the
+/// user's own, and always stay.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Values {
+    /// As they are, for programs.
+    Exact,
+    /// As spaces, for a terminal, `except` in one field.
+    Filtered { except: Option<&'static str> },
 }
 
 /// Reason why a template cannot be executed.
@@ -79,8 +91,19 @@ impl Template {
 }
 
 impl Formatter {
-    /// Formats an object.
-    pub(super) fn format(&self, object: &Value) -> Result<String, Problem> {
+    /// Formats an object of `--format json`.
+    pub(super) fn format(&self, json: &Json, values: Values) -> Result<String, Problem> {
+        let exact = self.execute(&values::from_json(json))?;
+        let Values::Filtered { except } = values else {
+            return Ok(exact);
+        };
+        let filtered = self.execute(&values::from_json(&values::filtered(json, except)))?;
+        // The exact text is harmless if the values add no control character to it, as with `json`.
+        let is_harmless = exact.matches(is_control).eq(filtered.matches(is_control));
+        Ok(if is_harmless { exact } else { filtered })
+    }
+
+    fn execute(&self, object: &Value) -> Result<String, Problem> {
         self.template.execute_to_string(object).map_err(|error| {
             if let TemplateError::MissingKey { key } = &error {
                 return Problem::NoField(key.clone());
@@ -95,7 +118,7 @@ impl Formatter {
             let heading = Value::String(heading.as_str().into());
             (Arc::from(key.as_str()), heading)
         });
-        self.format(&Value::Map(Arc::new(headings.collect())))
+        self.execute(&Value::Map(Arc::new(headings.collect())))
     }
 }
 
@@ -105,11 +128,6 @@ fn reason(error: &TemplateError) -> String {
         return message.clone();
     }
     error.to_string()
-}
-
-/// Converts an object of `--format json`.
-pub(super) fn object(json: &serde_json::Value) -> Value {
-    values::from_json(json)
 }
 
 #[cfg(test)]
@@ -130,7 +148,7 @@ mod tests {
         });
         let template: Template = template.parse().unwrap();
         let formatter = template.formatter(&[], missing).unwrap();
-        match formatter.format(&object(&service)) {
+        match formatter.format(&service, Values::Exact) {
             Ok(text) => text,
             Err(problem) => format!("{problem:?}"),
         }
@@ -156,6 +174,22 @@ mod tests {
             ("{{$name := .Spec.Name}}{{$name}}", "web"),
         ] {
             assert_eq!(shown(template, MissingField::Shown), text, "{template}");
+        }
+    }
+
+    #[test]
+    fn on_a_terminal_only_the_template_itself_prints_control_characters() {
+        let object = json!({"labels": {"a\x07": "1\x1b[2J\n\u{202e}2"}, "data": "x\n\x1b"});
+        for (template, text) in [
+            ("{{.Labels}}", "a =1 [2J  2"),
+            ("\x1b[1m{{range .Labels}}{{println .}}{{end}}", "\x1b[1m1 [2J  2\n"),
+            ("{{json .Labels}}", r#"{"a\u0007":"1\u001b[2J\n\u202e2"}"#),
+            ("{{.Data}}{{.Labels}}", "x\n\x1ba =1 [2J  2"),
+        ] {
+            let template: Template = template.parse().unwrap();
+            let formatter = template.formatter(&[], MissingField::Shown).unwrap();
+            let values = Values::Filtered { except: Some("data") };
+            assert_eq!(formatter.format(&object, values).unwrap(), text);
         }
     }
 

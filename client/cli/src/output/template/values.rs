@@ -3,6 +3,7 @@
 use gotmpl::Value;
 use serde_json::{Map, Value as Json};
 use std::sync::Arc;
+use weft_client::terminal_text::is_control;
 
 /// Key that marks a row whose capitalized fields are display forms and not part of its JSON. It
 /// cannot collide with a real field name.
@@ -23,6 +24,24 @@ pub(super) fn from_json(json: &Json) -> Value {
             let fields =
                 fields.iter().map(|(key, value)| (Arc::from(key.as_str()), from_json(value)));
             Value::Map(Arc::new(fields.collect()))
+        }
+    }
+}
+
+/// Replaces the control characters in all keys and values with spaces, `except` in one field.
+pub(super) fn filtered(json: &Json, except: Option<&str>) -> Json {
+    match json {
+        Json::Null | Json::Bool(_) | Json::Number(_) => json.clone(),
+        Json::String(text) => text.replace(is_control, " ").into(),
+        Json::Array(items) => items.iter().map(|item| filtered(item, None)).collect(),
+        Json::Object(fields) => {
+            let field = |(key, value): (&String, &Json)| {
+                if key == ROW_MARK && value.is_null() || Some(key.as_str()) == except {
+                    return (key.clone(), value.clone());
+                }
+                (key.replace(is_control, " "), filtered(value, None))
+            };
+            Json::Object(fields.iter().map(field).collect())
         }
     }
 }
