@@ -140,6 +140,7 @@ pub fn node(n: u16) -> Node {
         tunnel_key: None,
         volume_removals: BTreeMap::new(),
         data_choices: BTreeMap::new(),
+        spec_version: None,
     }
 }
 
@@ -197,6 +198,7 @@ pub fn service(n: u8, replicas: u32) -> Service {
         update: None,
         run: None,
         routes: None,
+        spec_version: None,
         stopped: false,
     }
 }

@@ -173,6 +173,7 @@ pub(crate) fn new_node(
         tunnel_key: None,
         volume_removals: std::collections::BTreeMap::new(),
         data_choices: std::collections::BTreeMap::new(),
+        spec_version: None,
     }
 }
 

@@ -104,7 +104,7 @@ fn change(state: &State, node: NodeId, certificate: &NodeCertificate) -> Option<
     }
     let mut node = Node::clone(node);
     node.certificate = Some(certificate.clone());
-    Some(Change::update(node))
+    Some(crate::store::status_update(state, node))
 }
 
 #[cfg(test)]

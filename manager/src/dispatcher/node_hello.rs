@@ -158,7 +158,7 @@ impl NodeHello {
         for id in &self.removed_volumes {
             node.volume_removals.remove(id);
         }
-        Some(Change::update(node))
+        Some(crate::store::status_update(view, node))
     }
 
     /// Returns the address where others send the node's packets: the one it claims, unless that

@@ -230,7 +230,7 @@ impl Liveness {
                 (NodeState::Ready, _) if node.status.message != message => {
                     let mut node = Node::clone(node);
                     node.status.message = message.to_owned();
-                    return Some(Change::update(node));
+                    return Some(crate::store::status_update(state, node));
                 }
                 (NodeState::Unknown | NodeState::Down | NodeState::Ready, _) => return None,
             };
@@ -238,7 +238,7 @@ impl Liveness {
             node.status.state = next;
             node.status.message = message.to_owned();
             node.status.since = at;
-            Some(Change::update(node))
+            Some(crate::store::status_update(state, node))
         });
         changed.collect()
     }

@@ -8,7 +8,7 @@
 use crate::allocator::{Allocator, unused_removed_networks};
 use crate::orchestrator::Orchestrator;
 use crate::scheduler::Scheduler;
-use crate::store::{ChangeSet, State};
+use crate::store::{ChangeSet, State, keep_spec_version};
 use crate::{secret_or_config, volumes};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -89,6 +89,7 @@ impl Planner {
         changes.extend(volumes.into_values().map(volumes::put));
         // After the tasks, which do not depend on them.
         changes.extend(complete.into_iter().map(Change::update));
+        changes.iter_mut().for_each(|change| keep_spec_version(state, change));
         // Until then, no other network gets their subnets.
         changes.extend(unused_removed_networks(state));
         // Not urgent: a full resync is often enough.

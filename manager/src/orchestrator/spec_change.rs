@@ -25,6 +25,7 @@ pub fn created(id: ServiceId, spec: Admitted) -> Service {
         ports: Vec::new(),
         run: first_run(&spec),
         routes: None,
+        spec_version: None,
         spec,
         previous: None,
         update: None,

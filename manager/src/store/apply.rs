@@ -1,9 +1,9 @@
 //! Applies commands to the state, deterministically on every replica.
 
 use crate::store::item::Item;
-use crate::store::route_conflicts;
 use crate::store::state::State;
 use crate::store::unique_claims::{Claim, claims_of};
+use crate::store::{route_conflicts, spec_version};
 use weft_proto::VolumeId;
 use weft_proto::command::{
     AppliedCommand, Change, Command, CommandResult, Conflict, ConflictKind, Precondition,
@@ -147,6 +147,7 @@ fn apply_change(
             let key = object.key();
             check(state, key, expect)?;
             let object = route_conflicts::settle(state, revision, object)?;
+            let object = spec_version::settle(state, object);
             let created_at = state.item(key).map_or(at, |old| old.meta().created_at);
             let meta = Meta { version: revision, created_at, updated_at: at };
             let item = Item::from(stamped(state.share(object), at).with_meta(meta));

@@ -10,6 +10,7 @@ mod hash;
 mod history;
 mod item;
 mod route_conflicts;
+mod spec_version;
 mod state;
 mod unique_claims;
 mod watch;
@@ -21,6 +22,7 @@ pub use apply::{Applied, Step, apply};
 pub use audit::AUDIT_RECORDS;
 pub use history::{ChangeSet, Delta, Lagged};
 pub use item::Item;
+pub use spec_version::{keep_spec_version, status_update};
 pub use state::{
     DataSources, ServiceRoutes, State, address_constraint, is_template_program,
     new_name_of_network, new_name_of_service,

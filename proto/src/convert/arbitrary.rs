@@ -345,6 +345,7 @@ pub(super) fn node() -> impl Strategy<Value = Node> {
             tunnel_key: rest.1,
             volume_removals: rest.2,
             data_choices: Default::default(),
+            spec_version: Some(meta.version / 2).filter(|version| version % 2 == 1),
         },
     )
 }

@@ -298,7 +298,20 @@ pub(super) fn service() -> impl Strategy<Value = Service> {
     let history = (history, any::<bool>());
     (meta(), service_id(), service_spec(), vips, ports(), history)
         .prop_map(|(meta, id, spec, vips, ports, ((previous, update, run, routes), stopped))| {
-            Service { meta, id, spec, vips, ports, previous, update, run, routes, stopped }
+            let spec_version = Some(meta.version / 2).filter(|version| version % 2 == 1);
+            Service {
+                meta,
+                id,
+                spec,
+                vips,
+                ports,
+                previous,
+                update,
+                run,
+                routes,
+                stopped,
+                spec_version,
+            }
         })
         .boxed()
 }

@@ -33,6 +33,7 @@ impl From<&Node> for wire::Node {
                 })
                 .collect(),
             data_choices: data::wire_choices(&node.data_choices),
+            spec_version: node.spec_version.unwrap_or_default(),
         }
     }
 }
@@ -65,6 +66,7 @@ pub(super) fn read(wire: wire::Node) -> Result<Node, ConvertError> {
             .map(|removal| Ok((field::parse("volume_removals", &removal.volume_id)?, removal.name)))
             .collect::<Result<_, ConvertError>>()?,
         data_choices: data::read_choices(wire.data_choices),
+        spec_version: Some(wire.spec_version).filter(|version| *version != 0),
     })
 }
 

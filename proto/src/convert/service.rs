@@ -37,6 +37,7 @@ impl From<&Service> for wire::Service {
                 Some(RoutesChange::Checked(_)) | None => 0,
             },
             stopped: service.stopped,
+            spec_version: service.spec_version.unwrap_or_default(),
         }
     }
 }
@@ -57,6 +58,7 @@ pub(super) fn read(wire: wire::Service) -> Result<Service, ConvertError> {
             .map_err(|e| e.within("previous"))?,
         update: wire.update.map(update::read_status).transpose().map_err(|e| e.within("update"))?,
         run: wire.run.map(Into::into),
+        spec_version: Some(wire.spec_version).filter(|version| *version != 0),
         routes: match (wire.routes_checked, wire.routes_changed) {
             (0, 0) => None,
             (0, revision) => Some(RoutesChange::Stored(revision)),

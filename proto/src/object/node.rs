@@ -45,6 +45,10 @@ pub struct Node {
     /// Users' choices of its copies that it still has to apply.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub data_choices: BTreeMap<DataSource, DataChoice>,
+    /// Version at which its spec last changed, if only its status has changed since. `None` stands
+    /// for `meta.version`, which is never lower.
+    #[serde(skip)]
+    pub spec_version: Option<u64>,
 }
 
 /// Description of a node, as reported by its agent.
@@ -133,6 +137,8 @@ pub enum Feature {
     ClusterCertificates,
     /// The setting `strict_access`, and what administrators allow single stacks.
     StrictAccess,
+    /// The version of the spec of a service or node, apart from that of its status.
+    SpecVersions,
     /// Directories that a stack sends to the nodes.
     FileTrees,
     /// Tasks that may connect to the addresses of nodes, and `host-gateway`.
@@ -145,7 +151,7 @@ pub enum Feature {
 
 impl Feature {
     /// All features, which this release supports.
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 19] = [
         Self::TaskOptions,
         Self::Names,
         Self::AddressConstraints,
@@ -160,6 +166,7 @@ impl Feature {
         Self::RouteGuards,
         Self::ClusterCertificates,
         Self::StrictAccess,
+        Self::SpecVersions,
         Self::FileTrees,
         Self::NodeAccess,
         Self::Attachments,
@@ -183,6 +190,7 @@ impl Feature {
             Self::RouteGuards => "route-guards",
             Self::ClusterCertificates => "cluster-certificates",
             Self::StrictAccess => "strict-access",
+            Self::SpecVersions => "spec-versions",
             Self::FileTrees => "file-trees",
             Self::NodeAccess => "node-access",
             Self::Attachments => "attachments",
@@ -209,6 +217,7 @@ impl Feature {
             }
             Self::ClusterCertificates => "default certificates and DNS challenges",
             Self::StrictAccess => "strict access",
+            Self::SpecVersions => "versions of specs",
             Self::FileTrees => "directories that are deployed with a stack",
             Self::NodeAccess => "access to the nodes' addresses and host-gateway",
             Self::Attachments => "standalone containers on overlay networks",

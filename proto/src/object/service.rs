@@ -37,6 +37,10 @@ pub struct Service {
     /// Last change of its HTTP routes; `None`: none since managers started to track this.
     #[serde(skip)]
     pub routes: Option<RoutesChange>,
+    /// Version at which its spec, or `stopped`, last changed, if only its status has changed since.
+    /// `None` stands for `meta.version`, which is never lower.
+    #[serde(skip)]
+    pub spec_version: Option<u64>,
 }
 
 impl Service {

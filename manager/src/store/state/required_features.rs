@@ -32,6 +32,8 @@ impl State {
                 | Feature::Attachments => role == Role::Manager,
                 // Nothing of it is stored.
                 Feature::Access => false,
+                // A manager that drops them only makes clients read a service again.
+                Feature::SpecVersions => false,
                 Feature::Names
                 | Feature::AddressConstraints
                 | Feature::LabelUnits
@@ -71,7 +73,7 @@ impl State {
                 self.volumes().next().is_some()
                     || nodes.any(|node| !node.volume_removals.is_empty())
             }
-            Feature::Access => false,
+            Feature::Access | Feature::SpecVersions => false,
             Feature::RouteGuards => {
                 self.cluster().is_some_and(|cluster| !cluster.settings.routes.is_empty())
                     || self.uses_new_guards()
