@@ -51,12 +51,7 @@ pub(super) fn unresolved(spec: &mut wire::ServiceSpec) -> Option<(&mut wire::Ima
     let here = image.pull() == wire::PullPolicy::Never;
     let reference: ImageRef = image.reference.parse().ok()?;
     let known = !image.digest.is_empty() || reference.digest().is_some();
-    if here || known {
-        return None;
-    }
-    // These belong to the previous image.
-    image.processors.clear();
-    Some((image, reference))
+    (!here && !known).then_some((image, reference))
 }
 
 /// Keeps an image's previous digest if it could not be resolved now: an unreachable registry must
@@ -98,6 +93,12 @@ impl ControlService {
         let view = self.view().await.ok()?;
         let scope = Scope::current();
         let old = registry_login::predecessor(&view, &scope, target, spec);
+        let before = old.as_ref().and_then(|old| old.spec.task.image.as_ref());
+        let (image, _) = unresolved(spec)?;
+        // The previous image's architectures say nothing about this one. Others were asked for.
+        if before.is_some_and(|before| before.processors == image.processors) {
+            image.processors.clear();
+        }
         let force_update = spec.task.as_ref().map_or(0, |task| task.force_update);
         let keeps_image = old.as_ref().filter(|_| target.is_some() && !again).is_some_and(|old| {
             let (task, image) = (&old.spec.task, old.spec.task.image.as_ref());
@@ -122,7 +123,9 @@ impl ControlService {
             Ok(found) => {
                 let (image, _) = unresolved(spec)?;
                 image.digest = found.digest.to_string();
-                image.processors = found.processors;
+                if image.processors.is_empty() {
+                    image.processors = found.processors;
+                }
                 None
             }
             Err(RegistryError::Rejected(why)) if !may_share => Some(format!(

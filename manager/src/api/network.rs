@@ -26,6 +26,9 @@ pub(super) fn read(spec: wire::NetworkSpec) -> Result<NetworkSpec, ApiError> {
     Ok(spec)
 }
 
+/// Maximum number of services that an error names.
+const MAX_NAMED: usize = 10;
+
 /// Creates a network and allocates its subnet and VXLAN identifier. A network that has this ID
 /// already was created by the same request.
 pub(super) fn create(
@@ -102,7 +105,7 @@ pub(super) fn remove(
     target: &str,
 ) -> Result<Decision<NetworkId>, ApiError> {
     let network = lookup::network(state, scope, target)?;
-    if let Some((user, remedy)) = user(state, network.id) {
+    if let Some((user, remedy)) = user(state, scope, network.id) {
         return Err(ApiError::NetworkUsed { network: network.spec.name.clone(), user, remedy });
     }
     let change = if down_nodes_with_tasks(state, network.id).is_empty() {
@@ -121,7 +124,8 @@ pub(super) fn restore(
     network: &Network,
 ) -> Result<Decision<Option<ApiError>>, ApiError> {
     let hidden = state.network(network.id).filter(|found| found.is_removed());
-    let used = hidden.and_then(|hidden| Some((hidden, service_on(state, network.id)?)));
+    let used =
+        hidden.and_then(|hidden| Some((hidden, service_on(state, &Scope::current(), network.id)?)));
     let Some((hidden, (user, remedy))) = used else {
         return Ok(Decision { changes: Vec::new(), outcome: None });
     };
@@ -145,17 +149,34 @@ fn down_nodes_with_tasks(state: &State, id: NetworkId) -> BTreeSet<String> {
 
 /// Finds what uses a network and suggests a fix. The store rejects the same cases, without the
 /// suggestion.
-fn user(state: &State, id: NetworkId) -> Option<(String, &'static str)> {
+fn user(state: &State, scope: &Scope, id: NetworkId) -> Option<(String, &'static str)> {
     let task = || task_on(state, id);
-    service_on(state, id).or_else(task)
+    service_on(state, scope, id).or_else(task)
 }
 
-fn service_on(state: &State, id: NetworkId) -> Option<(String, &'static str)> {
-    let service = state
+/// Names the services on a network, as far as the caller may see them.
+fn service_on(state: &State, scope: &Scope, id: NetworkId) -> Option<(String, &'static str)> {
+    let (visible, hidden): (Vec<_>, Vec<_>) = state
         .services()
-        .find(|service| service.spec.task.networks.iter().any(|net| net.id == id))?;
-    let user = format!("service {}", service.spec.name);
-    Some((user, "detach it from that service, or remove the service"))
+        .filter(|service| service.spec.task.networks.iter().any(|net| net.id == id))
+        .partition(|service| scope.has(&service.spec.labels));
+    let mut names: Vec<&str> = visible.iter().map(|service| service.spec.name.as_str()).collect();
+    names.sort_unstable();
+    names.truncate(MAX_NAMED);
+    let listed = names.join(", ");
+    let several = "detach it from them, or remove them";
+    Some(match (names.len(), visible.len() + hidden.len() - names.len()) {
+        (0, 0) => return None,
+        (0, _) => {
+            let user = "a service outside of your stack".to_owned();
+            (user, "ask a user who is not limited to a stack")
+        }
+        (1, 0) => {
+            (format!("service {listed}"), "detach it from that service, or remove the service")
+        }
+        (_, 0) => (format!("services {listed}"), several),
+        (_, more) => (format!("services {listed} and {more} more"), several),
+    })
 }
 
 /// Finds a task that still runs on the network, unless its node is down.

@@ -107,3 +107,28 @@ async fn a_moved_tag_is_found_without_changing_the_service() {
     }
     assert_eq!(harness.fake.store().view().revision(), revision);
 }
+
+#[tokio::test]
+async fn requested_architectures_are_kept_until_the_image_changes() {
+    for digest in [None, Some(Digest::of(b"1"))] {
+        let mut harness = harness(vec![]);
+        let registries = Arc::new(Registries(Mutex::new(digest)));
+        harness.control = harness.control.with_images(Some(registries));
+        let of = |reference: &str| {
+            let mut requested = spec(1, &[], &[]);
+            let task = requested.task.as_mut().unwrap();
+            task.set_runtime(wire::Runtime::Container);
+            task.image = Some(wire::Image {
+                reference: reference.to_owned(),
+                processors: vec!["arm64".to_owned()],
+                ..wire::Image::default()
+            });
+            requested
+        };
+        let processors =
+            |it: wire::Service| it.spec.unwrap().task.unwrap().image.unwrap().processors;
+        assert_eq!(processors(harness.create(of("a:1")).await.unwrap()), ["arm64"]);
+        assert_eq!(processors(harness.update("svc1", 0, of("a:1")).await.unwrap()), ["arm64"]);
+        assert_eq!(processors(harness.update("svc1", 0, of("b:1")).await.unwrap()), [""; 0]);
+    }
+}

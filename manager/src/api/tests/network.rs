@@ -124,6 +124,18 @@ async fn network_in_use_is_not_removed_and_the_error_names_its_user() {
 }
 
 #[tokio::test]
+async fn the_error_names_all_services_on_a_network_up_to_a_limit() {
+    let harness = harness(vec![network(1).into()]);
+    for (services, named) in [(1..=3, "services svc1, svc2, svc3"), (4..=12, "and 2 more")] {
+        for n in services {
+            harness.create(spec(n, &["net1"], &[])).await.unwrap();
+        }
+        let used = harness.control.remove_network(remove("net1")).await;
+        refused(used, Code::FailedPrecondition, &[named]);
+    }
+}
+
+#[tokio::test]
 async fn a_task_on_a_node_that_is_down_locks_neither_network_nor_secret() {
     let mut down = node(1);
     down.status.state = NodeState::Down;
