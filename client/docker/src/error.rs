@@ -5,6 +5,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 use tonic::{Code, Status};
+use weft_client::terminal_text::one_line;
 
 /// Result of a handler.
 pub(crate) type Result<T, E = ApiError> = std::result::Result<T, E>;
@@ -85,7 +86,7 @@ impl From<Status> for ApiError {
     }
 }
 
-/// Body of an error.
+/// Body of an error. Docker's CLI prints the message as it is.
 #[derive(Serialize)]
 struct Message {
     message: String,
@@ -93,7 +94,7 @@ struct Message {
 
 impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
-        let body = Message { message: self.message };
+        let body = Message { message: one_line(&self.message) };
         (self.status, Json(body)).into_response()
     }
 }

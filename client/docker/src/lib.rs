@@ -16,6 +16,7 @@ mod logs;
 mod loose_json;
 mod node;
 mod object_meta;
+mod object_version;
 mod objects;
 mod query;
 mod server;

@@ -1,15 +1,31 @@
 //! Parses JSON as Go does, which Docker's clients rely on: field names are case-insensitive, and
 //! `null` leaves a field at its default.
 
+#[cfg(test)]
+pub(crate) mod every_field;
+
 use serde::de::value::{MapDeserializer, SeqDeserializer};
 use serde::de::{DeserializeOwned, IntoDeserializer, Visitor};
 use serde::{Deserializer, forward_to_deserialize_any};
 use serde_json::{Error, Map, Value};
 
+/// A struct's field of this name gets the fields that the struct does not declare. `flatten` would
+/// do that too, but it hides the declared names, which are needed to match them in any case.
+const UNKNOWN_FIELDS: &str = "*";
+
 /// Parses a value. Its structs need `#[serde(default)]` where fields may be absent.
 pub(crate) fn from_slice<T: DeserializeOwned>(text: &[u8]) -> Result<T, Error> {
-    let value: Value = serde_json::from_slice(text)?;
+    from_value(serde_json::from_slice(text)?)
+}
+
+/// As [`from_slice`].
+pub(crate) fn from_value<T: DeserializeOwned>(value: Value) -> Result<T, Error> {
     T::deserialize(Loose(value))
+}
+
+#[cfg(test)]
+pub(crate) fn from_str<T: DeserializeOwned>(text: &str) -> Result<T, Error> {
+    from_slice(text.as_bytes())
 }
 
 /// A value whose structs are read through [`normalize_keys`].
@@ -26,16 +42,25 @@ fn normalize_keys(
         fields.iter().copied().filter(|field| object.contains_key(*field)).collect();
     let entries = object.into_iter().filter(|(_, value)| !value.is_null());
     let mut normalized: Vec<(String, Loose)> = Vec::new();
+    let mut unknown = Map::new();
     for (key, value) in entries {
-        let field = fields.iter().find(|field| field.eq_ignore_ascii_case(&key));
+        let mut declared = fields.iter().filter(|field| **field != UNKNOWN_FIELDS);
+        let field = declared.find(|field| field.eq_ignore_ascii_case(&key));
         let key = match field {
             Some(field) if key != **field && exact.contains(field) => continue,
             Some(field) => (*field).to_owned(),
+            None if fields.contains(&UNKNOWN_FIELDS) => {
+                unknown.insert(key, value);
+                continue;
+            }
             None => key,
         };
         // Of two inexact spellings of one field, the last one wins.
         normalized.retain(|(known, _)| *known != key);
         normalized.push((key, Loose(value)));
+    }
+    if !unknown.is_empty() {
+        normalized.push((UNKNOWN_FIELDS.to_owned(), Loose(Value::Object(unknown))));
     }
     normalized
 }

@@ -19,7 +19,7 @@ const PING_MAX: usize = 1024;
 
 /// Forwards a request, and returns the engine's response. If the connection is upgraded, the client
 /// is connected directly to the engine.
-pub(super) async fn forward(socket: &Path, mut request: Request) -> Result<Response> {
+pub(crate) async fn forward(socket: &Path, mut request: Request) -> Result<Response> {
     let unreachable = |error: &dyn Error| unreachable(socket, error);
     let mut engine = connect(socket).await?;
     if let Some(requested) = request.extensions_mut().remove::<ApiVersion>() {

@@ -10,7 +10,7 @@ mod task_container;
 mod task_networks;
 mod with_tasks;
 
-pub(crate) use forward::send_get;
+pub(crate) use forward::{forward, send_get};
 pub(crate) use networks::with_local_networks;
 pub(crate) use proxied_paths::routes;
 pub use task_container::TaskContainer;

@@ -40,9 +40,7 @@ impl Backend {
         match (method.as_str(), path.as_slice()) {
             ("GET", ["networks"]) => Self::Both,
             ("POST", ["networks", "create"]) => Self::ByDriver,
-            ("POST", ["networks", "prune"] | ["networks", _, "connect" | "disconnect"]) => {
-                Self::Engine
-            }
+            ("POST", ["networks", _, "connect" | "disconnect"]) => Self::Engine,
             ("GET" | "DELETE", ["networks", _]) => Self::ClusterFirst,
             _ => Self::Cluster,
         }
@@ -160,7 +158,7 @@ mod tests {
             (Method::GET, "/networks/web", Backend::ClusterFirst),
             (Method::DELETE, "/networks/web", Backend::ClusterFirst),
             (Method::POST, "/networks/create", Backend::ByDriver),
-            (Method::POST, "/networks/prune", Backend::Engine),
+            (Method::POST, "/networks/prune", Backend::Cluster),
             (Method::POST, "/networks/web/connect", Backend::Engine),
             (Method::GET, "/services", Backend::Cluster),
         ] {

@@ -34,7 +34,7 @@ pub(crate) fn routes() -> Router<Cluster> {
 /// Proxies a request unchanged.
 async fn proxy(State(cluster): State<Cluster>, request: Request) -> Result<Response> {
     match cluster.engine().socket() {
-        Some(socket) => forward::forward(&socket, request).await,
+        Some(socket) => forward(&socket, request).await,
         None => {
             let (parts, body) = request.into_parts();
             discard(body).await;

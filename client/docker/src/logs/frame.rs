@@ -56,7 +56,7 @@ impl Format {
         }
         if is_note {
             text.extend(b"weft: ");
-            text.extend(line.note.as_bytes());
+            text.extend(weft_client::terminal_text::one_line(&line.note).as_bytes());
         } else {
             text.extend(&line.line);
         }

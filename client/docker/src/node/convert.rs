@@ -2,9 +2,11 @@
 
 use crate::node::spec::NodeSpec;
 use crate::object_meta::ObjectMeta;
+use crate::object_version;
 use crate::tls_info::TlsInfo;
 use serde::Serialize;
 use std::collections::BTreeMap;
+use weft_client::terminal_text::one_line;
 use weft_proto::wire;
 
 /// A node in Docker's format.
@@ -15,6 +17,12 @@ pub(super) struct DockerNode {
     pub(super) id: String,
     #[serde(flatten)]
     meta: ObjectMeta,
+    /// The version that clients see.
+    #[serde(skip)]
+    pub(super) spec_version: u64,
+    /// The version that managers compare, which also changes with the node's status.
+    #[serde(skip)]
+    pub(super) version: u64,
     pub(super) spec: NodeSpec,
     description: Description,
     status: Status,
@@ -129,9 +137,12 @@ fn shown(node: wire::Node, member: Option<&wire::ManagerMember>, tls_info: TlsIn
         discrete_resource_spec: Discrete { kind: generic.name, value: generic.count },
     });
     let status = node.status.unwrap_or_default();
+    let meta = object_version::of_spec(node.meta, node.spec_version);
     DockerNode {
         id: node.id,
-        meta: node.meta.into(),
+        meta: Some(meta).into(),
+        spec_version: meta.version,
+        version: node.meta.unwrap_or_default().version,
         spec: NodeSpec::of(node.spec.unwrap_or_default()),
         description: Description {
             hostname: description.hostname,
@@ -153,7 +164,7 @@ fn shown(node: wire::Node, member: Option<&wire::ManagerMember>, tls_info: TlsIn
         },
         status: Status {
             state: state(status.state()),
-            message: status.message,
+            message: one_line(&status.message),
             addr: node.data_addr,
         },
         manager_status: member.map(|member| ManagerStatus {

@@ -13,6 +13,7 @@ use crate::error::{ApiError, Result};
 use crate::filters::Filters;
 use crate::node::convert::DockerNode;
 use crate::node::spec::NodeSpec;
+use crate::object_version;
 use crate::query::Flag;
 use axum::Router;
 use axum::extract::{Path, Query, State};
@@ -40,7 +41,7 @@ struct ListQuery {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct UpdateQuery {
-    version: u64,
+    version: Option<String>,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -123,10 +124,20 @@ async fn update(
     Query(query): Query<UpdateQuery>,
     Body(spec): Body<NodeSpec>,
 ) -> Result<()> {
-    let node = find(&cluster, &target).await?;
-    let request = update_request::request(&node, &spec, query.version)?;
-    cluster.control().update_node(request).await?;
-    Ok(())
+    let mut attempt = 1;
+    loop {
+        let node = find(&cluster, &target).await?;
+        object_version::check(query.version.as_deref(), node.spec_version)?;
+        let request = update_request::request(&node, &spec, node.version)?;
+        match cluster.control().update_node(request).await {
+            Ok(_) => return Ok(()),
+            // The node changed concurrently. If its spec did, the next attempt detects that.
+            Err(status) if status.code() == Code::Aborted && attempt < object_version::ATTEMPTS => {
+                attempt += 1;
+            }
+            Err(status) => return Err(status.into()),
+        }
+    }
 }
 
 async fn remove(

@@ -85,6 +85,11 @@ mod tests {
     }
 
     #[test]
+    fn every_field_is_read_in_any_case() {
+        crate::loose_json::every_field::assert_any_case(std::convert::identity::<NodeSpec>);
+    }
+
+    #[test]
     fn an_unchanged_spec_changes_nothing() {
         let spec = serde_json::to_string(&node().spec).unwrap();
         let change = changes(&spec).unwrap();

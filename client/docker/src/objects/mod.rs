@@ -2,11 +2,11 @@
 
 mod addresses;
 mod concurrent_create;
-mod content_version;
 mod import;
 mod merge;
 mod network;
 mod network_handlers;
+mod network_prune;
 mod registry_auth;
 mod removal;
 mod secret_or_config;

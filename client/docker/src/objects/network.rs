@@ -49,7 +49,7 @@ struct Ipam {
     driver: String,
     options: Labels,
     config: Vec<Pool>,
-    #[serde(flatten)]
+    #[serde(rename = "*", skip_serializing)]
     unknown: Unknown,
 }
 
@@ -64,7 +64,7 @@ struct Pool {
     /// Addresses by name.
     #[serde(skip_serializing_if = "Labels::is_empty")]
     auxiliary_addresses: Labels,
-    #[serde(flatten)]
+    #[serde(rename = "*", skip_serializing)]
     unknown: Unknown,
 }
 
@@ -142,7 +142,7 @@ pub(super) struct NewNetwork {
     /// Ignored: names are always unique here.
     #[serde(rename = "CheckDuplicate")]
     _check_duplicate: Option<Value>,
-    #[serde(flatten)]
+    #[serde(rename = "*", skip_serializing)]
     unknown: Unknown,
 }
 

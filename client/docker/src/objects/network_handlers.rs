@@ -22,7 +22,7 @@ pub(super) fn routes() -> Router<Cluster> {
     Router::new()
         .route("/networks", get(list))
         .route("/networks/create", post(create))
-        .route("/networks/{id}", get(inspect).delete(remove))
+        .route("/networks/{id}", get(inspect).delete(remove).post(super::network_prune::prune))
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -126,7 +126,7 @@ async fn create(
         }
         created => created?,
     };
-    let warning = warnings.join("; ");
+    let warning = weft_client::terminal_text::one_line(&warnings.join("; "));
     Ok((StatusCode::CREATED, Json(Created { id, warning })))
 }
 

@@ -1,8 +1,9 @@
 use super::*;
+use crate::loose_json;
 use serde_json::json;
 
 fn read(request: Value) -> Result<wire::NetworkSpec> {
-    let request: NewNetwork = serde_json::from_value(request).unwrap();
+    let request: NewNetwork = loose_json::from_value(request).unwrap();
     request.read(&mut Vec::new())
 }
 

@@ -77,7 +77,7 @@ fn read(headers: &HeaderMap) -> Result<Option<Login>> {
         })
         .collect();
     let text = Data::new(BASE64.decode(header).unwrap_or_default());
-    let login: Login = serde_json::from_slice(text.bytes()).map_err(|_| {
+    let login: Login = crate::loose_json::from_slice(text.bytes()).map_err(|_| {
         ApiError::invalid(format!("invalid {HEADER}: expected a JSON object in base64"))
     })?;
     let parts = [&login.username, &login.identitytoken, &login.registrytoken];

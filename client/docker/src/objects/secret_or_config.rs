@@ -2,7 +2,6 @@
 
 use crate::error::{ApiError, Result};
 use crate::object_meta::ObjectMeta;
-use crate::objects::content_version;
 use crate::objects::units::{labels, wire_labels};
 use crate::objects::unknown_fields::{Unknown, unsupported};
 use base64::Engine as _;
@@ -38,7 +37,7 @@ pub(super) struct Spec {
     /// External secret store.
     #[serde(skip_serializing)]
     driver: Option<Driver>,
-    #[serde(flatten)]
+    #[serde(rename = "*", skip_serializing)]
     unknown: Unknown,
 }
 
@@ -60,26 +59,20 @@ impl std::fmt::Debug for Spec {
 }
 
 impl SecretOrConfig {
-    /// Converts to Docker's format, and returns the version that updates must send.
-    pub(super) fn show(object: wire::Material) -> Result<(SecretOrConfig, u64)> {
+    /// Converts to Docker's format.
+    pub(super) fn show(object: wire::Material) -> SecretOrConfig {
         let stored = object.spec.unwrap_or_default();
         let current = object.versions.last();
         let templating =
             stored.template.then(|| Driver { name: GOLANG.to_owned(), options: Labels::new() });
-        let mut spec = Spec {
+        let spec = Spec {
             name: stored.name,
             labels: labels(&stored.labels),
+            data: current.map_or(String::new(), |version| STANDARD.encode(&version.data)),
             templating,
             ..Spec::default()
         };
-        let number = content_version::of(&(&spec, current.map(|version| version.number)))?;
-        spec.data = current.map_or(String::new(), |version| STANDARD.encode(&version.data));
-        let shown = SecretOrConfig {
-            id: object.id,
-            meta: content_version::shown(object.meta, number),
-            spec,
-        };
-        Ok((shown, number))
+        SecretOrConfig { id: object.id, meta: object.meta.into(), spec }
     }
 }
 
@@ -131,6 +124,7 @@ impl Spec {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::loose_json;
     use serde_json::json;
 
     fn stored(version: u64, data: &[u8]) -> wire::Material {
@@ -152,31 +146,24 @@ mod tests {
 
     #[test]
     fn data_is_base64_and_omitted_when_empty() {
-        let (config, _) = SecretOrConfig::show(stored(1, b"hello")).unwrap();
+        let config = SecretOrConfig::show(stored(1, b"hello"));
         let shown = serde_json::to_value(&config).unwrap();
         assert_eq!(shown["Spec"]["Data"], "aGVsbG8=");
         assert_eq!(shown["Spec"]["Labels"], json!({}));
         assert_eq!(shown["Spec"]["Templating"]["Name"], "golang");
         assert_eq!(config.spec.data().unwrap().bytes(), b"hello");
-        let (secret, _) = SecretOrConfig::show(stored(1, b"")).unwrap();
+        let secret = SecretOrConfig::show(stored(1, b""));
         let shown = serde_json::to_value(&secret).unwrap();
         assert_eq!(shown["Spec"].get("Data"), None);
         assert!(!format!("{:?}", config.spec).contains("aGVs"));
     }
 
     #[test]
-    fn the_version_changes_with_the_data() {
-        let number = |object| SecretOrConfig::show(object).unwrap().1;
-        assert_eq!(number(stored(1, b"a")), number(stored(1, b"")));
-        assert_ne!(number(stored(1, b"a")), number(stored(2, b"a")));
-    }
-
-    #[test]
     fn external_stores_and_renames_are_rejected() {
-        let spec = |value| serde_json::from_value::<Spec>(value).unwrap();
+        let spec = |value| loose_json::from_value::<Spec>(value).unwrap();
         let vault = spec(json!({"Name": "pw", "Driver": {"Name": "vault"}}));
         assert!(vault.read().unwrap_err().message.contains("driver vault"));
-        let (old, _) = SecretOrConfig::show(stored(1, b"")).unwrap();
+        let old = SecretOrConfig::show(stored(1, b""));
         let error = |value| spec(value).check_change(&old.spec).unwrap_err().message;
         assert!(error(json!({"Name": "other"})).contains("renamed"));
         assert!(error(json!({"Name": "pw"})).contains("template"));

@@ -4,10 +4,11 @@ use crate::body::{Body, Json};
 use crate::cluster::Cluster;
 use crate::error::{ApiError, Result};
 use crate::filters::Filters;
+use crate::object_version;
 use crate::objects::removal::Kind;
 use crate::objects::secret_or_config::{SecretOrConfig, Spec};
 use crate::objects::units::wire_labels;
-use crate::objects::{concurrent_create, content_version, removal, unknown_fields};
+use crate::objects::{concurrent_create, removal, unknown_fields};
 use axum::Router;
 use axum::extract::{Extension, Path, Query, State};
 use axum::http::StatusCode;
@@ -62,7 +63,7 @@ async fn list(
     let filters = Filters::parse(query.filters.as_deref(), &["id", "label", "name", "names"])?;
     let mut found = Vec::new();
     for object in fetch(&cluster, kind, "", STALE).await? {
-        let (shown, _) = SecretOrConfig::show(object)?;
+        let shown = SecretOrConfig::show(object);
         let spec = &shown.spec;
         let matches = filters.any("id", |start| shown.id.starts_with(start))
             && filters.any("name", |start| spec.name.starts_with(start))
@@ -85,7 +86,7 @@ async fn inspect(
         .into_iter()
         .next()
         .ok_or_else(|| not_found(kind, &id))?;
-    Ok(Json(SecretOrConfig::show(found)?.0))
+    Ok(Json(SecretOrConfig::show(found)))
 }
 
 fn not_found(kind: SecretOrConfigKind, id: &str) -> ApiError {
@@ -162,10 +163,9 @@ async fn update(
 ) -> Result<()> {
     let sent: Spec = unknown_fields::read(body)?;
     let found = fetch(&cluster, kind, &id, None).await?.into_iter().next();
-    let (old, number) = SecretOrConfig::show(found.ok_or_else(|| not_found(kind, &id))?)?;
-    if !content_version::is_current_version(query.version.as_deref(), number)? {
-        return Err(ApiError::out_of_sequence());
-    }
+    let found = found.ok_or_else(|| not_found(kind, &id))?;
+    object_version::check(query.version.as_deref(), found.meta.unwrap_or_default().version)?;
+    let old = SecretOrConfig::show(found);
     sent.check_change(&old.spec)?;
     let data = sent.data()?.bytes().to_vec();
     let labels = (sent.labels != old.spec.labels)

@@ -1,12 +1,13 @@
 //! Converts services to Docker's format.
 
-use crate::error::Result;
 use crate::object_meta::ObjectMeta;
+use crate::object_version;
 use crate::objects::addresses::Networks;
 use crate::objects::spec::{EndpointSpec, Mode, Port, ServiceSpec};
-use crate::objects::{content_version, stopped};
+use crate::objects::stopped;
 use crate::time::rfc3339;
 use serde::Serialize;
+use weft_client::terminal_text::one_line;
 use weft_proto::wire;
 use weft_proto::wire::update_status::State;
 
@@ -88,14 +89,14 @@ impl Service {
         listing: &wire::ServiceListing,
         networks: &Networks,
         with_status: bool,
-    ) -> Result<Service> {
+    ) -> Service {
         let service = listing.service.clone().unwrap_or_default();
         let stored = stopped::shown_spec(&service);
         let spec = ServiceSpec::from(&stored);
         let is_job = Mode::from(&stored).is_job();
-        Ok(Service {
+        Service {
             id: service.id,
-            meta: content_version::shown(service.meta, content_version::of(&spec)?),
+            meta: Some(object_version::of_spec(service.meta, service.spec_version)).into(),
             previous_spec: service.previous.as_ref().map_or_else(|| spec.clone(), Into::into),
             endpoint: endpoint(&stored, &service.ports, &service.vips, networks),
             update_status: if service.stopped {
@@ -119,7 +120,7 @@ impl Service {
                 }
             }),
             spec,
-        })
+        }
     }
 }
 
@@ -177,7 +178,7 @@ fn shown_update(update: &wire::UpdateStatus, converged: bool) -> Option<UpdateSt
         state,
         started_at: at(update.started_ms),
         completed_at: update.ended_ms.and_then(at),
-        message: update.message.clone(),
+        message: one_line(&update.message),
     })
 }
 
@@ -195,7 +196,7 @@ mod tests {
             ..wire::Network::default()
         };
         let networks = Networks::from(vec![network]);
-        let shown = Service::show(&listing, &networks, true).unwrap();
+        let shown = Service::show(&listing, &networks, true);
         serde_json::to_value(shown).unwrap()
     }
 

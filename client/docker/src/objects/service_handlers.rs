@@ -4,10 +4,12 @@ use crate::body::{Body, Json};
 use crate::cluster::Cluster;
 use crate::error::{ApiError, Result};
 use crate::filters::Filters;
+use crate::object_version;
+use crate::object_version::ATTEMPTS;
 use crate::objects::addresses::Networks;
 use crate::objects::service::Service;
 use crate::objects::spec::ServiceSpec;
-use crate::objects::{concurrent_create, content_version, registry_auth, stopped, unknown_fields};
+use crate::objects::{concurrent_create, registry_auth, stopped, unknown_fields};
 use crate::query::Flag;
 use axum::Router;
 use axum::extract::{Path, Query, State};
@@ -17,11 +19,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tonic::{Code, Status};
 use weft_client::STALE;
+use weft_client::terminal_text::one_line;
 use weft_proto::{spec, wire};
 
-/// How often an update is attempted if the service changes between the read and the write. A
-/// rolling update changes it a few times per second.
-const ATTEMPTS: usize = 20;
 /// Maximum length of a service name.
 const NAME_MAX: usize = 63;
 
@@ -62,12 +62,11 @@ async fn list(
     let known = ["id", "label", "mode", "name", "runtime"];
     let filters = Filters::parse(query.filters.as_deref(), &known)?;
     let (services, networks) = fetch(&cluster, "").await?;
-    services
+    let shown = services
         .iter()
         .filter(|listing| matches(&filters, listing))
-        .map(|listing| Service::show(listing, &networks, query.status.is_on()))
-        .collect::<Result<_>>()
-        .map(Json)
+        .map(|listing| Service::show(listing, &networks, query.status.is_on()));
+    Ok(Json(shown.collect()))
 }
 
 fn matches(filters: &Filters, listing: &wire::ServiceListing) -> bool {
@@ -83,7 +82,7 @@ fn matches(filters: &Filters, listing: &wire::ServiceListing) -> bool {
 async fn inspect(State(cluster): State<Cluster>, Path(id): Path<String>) -> Result<Json<Service>> {
     let (services, networks) = fetch(&cluster, &id).await?;
     let listing = services.first().ok_or_else(|| not_found(&id))?;
-    Service::show(listing, &networks, false).map(Json)
+    Ok(Json(Service::show(listing, &networks, false)))
 }
 
 fn not_found(id: &str) -> ApiError {
@@ -116,6 +115,7 @@ async fn create(
         Ok(response) => {
             let response = response.into_inner();
             warnings.extend(response.warnings);
+            warnings.extend(sent.platform_warning(response.service.as_ref()));
             response.service.unwrap_or_default().id
         }
         Err(error) => {
@@ -124,7 +124,12 @@ async fn create(
             existing.ok_or(error)?
         }
     };
-    Ok((StatusCode::CREATED, Json(Created { id, warnings })))
+    Ok((StatusCode::CREATED, Json(Created { id, warnings: printable(&warnings) })))
+}
+
+/// Docker's CLI prints warnings as they are, and they may quote a registry or a label.
+fn printable(warnings: &[String]) -> Vec<String> {
+    warnings.iter().map(|warning| one_line(warning)).collect()
 }
 
 /// Finds the identical service that a concurrent deployment of the same stack has just created.
@@ -140,8 +145,7 @@ async fn created_concurrently(
         return Ok(None);
     };
     let stored = stopped::shown_spec(&service);
-    let number = content_version::of(&ServiceSpec::from(&stored))?;
-    let done = is_already_applied(cluster, sent, &stored, number).await?;
+    let done = is_already_applied(cluster, sent, &stored).await?;
     Ok(done.then_some(service.id))
 }
 
@@ -202,15 +206,15 @@ async fn update(
             return Err(ApiError::invalid(problem));
         }
     };
+    let given = object_version::parse(query.version.as_deref())?;
     let mut attempt = 1;
     loop {
         let service = fetch_latest(&cluster, &id).await?.ok_or_else(|| not_found(&id))?;
         let stored = stopped::shown_spec(&service);
-        let number = content_version::of(&ServiceSpec::from(&stored))?;
-        if !content_version::is_current_version(query.version.as_deref(), number)? {
+        if given != object_version::of_spec(service.meta, service.spec_version).version {
             // If two clients deploy one stack concurrently, the second finds its change already
             // applied.
-            return if !rolls_back && is_already_applied(&cluster, &sent, &stored, number).await? {
+            return if !rolls_back && is_already_applied(&cluster, &sent, &stored).await? {
                 Ok(Json(Updated::default()))
             } else {
                 Err(ApiError::out_of_sequence())
@@ -227,10 +231,10 @@ async fn update(
             };
             stopped::keep_replicas(&service, &mut spec);
             warnings.extend(registry_auth::attach(&cluster, &headers, &mut spec).await?);
-            write(&cluster, &service, spec, warnings).await
+            write(&cluster, &service, &sent, spec, warnings).await
         };
         match written {
-            Ok(warnings) => return Ok(Json(Updated { warnings })),
+            Ok(warnings) => return Ok(Json(Updated { warnings: printable(&warnings) })),
             // The service changed concurrently. If its spec did, the next attempt detects that.
             Err(status) if status.code() == Code::Aborted && attempt < ATTEMPTS => attempt += 1,
             Err(status) => return Err(status.into()),
@@ -238,18 +242,16 @@ async fn update(
     }
 }
 
-/// Reports whether the stored spec, whose version is `number`, already matches what the client
-/// sent.
+/// Reports whether the stored spec already matches what the client sent.
 async fn is_already_applied(
     cluster: &Cluster,
     sent: &ServiceSpec,
     stored: &wire::ServiceSpec,
-    number: u64,
 ) -> Result<bool> {
     let sent = with_network_ids(cluster, sent).await?;
     let mut applied = sent.apply_to(stored, &mut Vec::new())?;
     keep_digest(&mut applied, stored);
-    if content_version::of(&ServiceSpec::from(&applied))? == number {
+    if ServiceSpec::from(&applied) == ServiceSpec::from(stored) {
         return Ok(true);
     }
     // Managers normalize some values, so equal specs may be spelled differently.
@@ -295,6 +297,7 @@ fn version(service: &wire::Service) -> u64 {
 async fn write(
     cluster: &Cluster,
     service: &wire::Service,
+    sent: &ServiceSpec,
     spec: wire::ServiceSpec,
     mut warnings: Vec<String>,
 ) -> Result<Vec<String>, Status> {
@@ -306,8 +309,9 @@ async fn write(
         request_id: String::new(),
         resolve_image: false,
     };
-    let response = cluster.control().update_service(request).await?;
-    warnings.extend(response.into_inner().warnings);
+    let response = cluster.control().update_service(request).await?.into_inner();
+    warnings.extend(response.warnings);
+    warnings.extend(sent.platform_warning(response.service.as_ref()));
     Ok(warnings)
 }
 

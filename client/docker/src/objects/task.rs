@@ -7,6 +7,7 @@ use crate::objects::spec::{Mode, Port, TaskSpec};
 use crate::objects::units::labels;
 use crate::time::rfc3339;
 use serde::Serialize;
+use weft_client::terminal_text::one_line;
 use weft_proto::spec::Labels;
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::wire;
@@ -123,8 +124,8 @@ impl Task {
             status: TaskStatus {
                 timestamp: rfc3339(status.at_ms),
                 state: state.to_string(),
-                message: status.message,
-                err: status.error,
+                message: one_line(&status.message),
+                err: one_line(&status.error),
                 container_status: ContainerStatus {
                     container_id: status.container_id,
                     pid: if state.is_terminal() { 0 } else { status.container_pid },

@@ -1,12 +1,14 @@
 //! Rejects request fields that Weft does not know, unless they are empty.
 
 use crate::error::{ApiError, Result};
-use serde::{Deserialize, Serialize};
+use crate::loose_json;
+use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// The fields of an object that its type does not declare.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+/// The fields of an object that its type does not declare. It gets them as a field that is
+/// renamed to `*`; see [`loose_json`].
+#[derive(Clone, Debug, Default, Deserialize)]
 #[serde(transparent)]
 pub(crate) struct Unknown(BTreeMap<String, Value>);
 
@@ -51,7 +53,7 @@ fn is_set(value: &Value) -> bool {
 /// Parses a request body. `null` counts as missing: Go clients send it for empty lists.
 pub(crate) fn read<T: serde::de::DeserializeOwned>(mut body: Value) -> Result<T> {
     remove_nulls(&mut body);
-    serde_json::from_value(body)
+    loose_json::from_value(body)
         .map_err(|error| ApiError::invalid(format!("invalid request: {error}")))
 }
 
@@ -82,6 +84,15 @@ mod tests {
             set.reject("Spec").unwrap_err().message,
             "Weft does not support Spec.Driver: leave it out"
         );
+    }
+
+    #[test]
+    fn every_field_of_every_object_is_read_in_any_case() {
+        use crate::loose_json::every_field::assert_any_case;
+        use std::convert::identity;
+        assert_any_case(identity::<crate::objects::spec::ServiceSpec>);
+        assert_any_case(identity::<crate::objects::network::NewNetwork>);
+        assert_any_case(identity::<crate::objects::secret_or_config::Spec>);
     }
 
     #[test]

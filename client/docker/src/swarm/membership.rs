@@ -243,6 +243,16 @@ mod tests {
     }
 
     #[test]
+    fn every_field_is_read_in_any_case() {
+        use crate::loose_json::every_field::assert_any_case;
+        assert_any_case(|request: InitRequest| format!("{request:?}"));
+        assert_any_case(|request: JoinRequest| format!("{request:?}"));
+        assert_any_case(|key: crate::swarm::unlock::UnlockKey| {
+            serde_json::to_string(&key).unwrap()
+        });
+    }
+
+    #[test]
     fn unsupported_cluster_settings_are_rejected() {
         for (text, words) in [
             (r#"{"SubnetSize":26}"#, "SubnetSize"),

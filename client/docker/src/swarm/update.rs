@@ -3,6 +3,7 @@
 use crate::body::Body;
 use crate::cluster::Cluster;
 use crate::error::Result;
+use crate::object_version;
 use crate::query::Flag;
 use crate::swarm::join_token;
 use crate::swarm::spec::SwarmSpec;
@@ -13,7 +14,7 @@ use weft_proto::wire;
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct UpdateQuery {
-    version: u64,
+    version: Option<String>,
     rotate_worker_token: Flag,
     rotate_manager_token: Flag,
     rotate_manager_unlock_key: Flag,
@@ -29,18 +30,20 @@ pub(super) async fn update(
     let mut control = cluster.control();
     let request = wire::GetClusterRequest { read: None };
     let present = control.get_cluster(request).await?.into_inner();
+    let version = present.meta.unwrap_or_default().version;
+    object_version::check(query.version.as_deref(), version)?;
     let ttl = present.settings.unwrap_or_default().certificate_ttl_ms;
     let changed_ttl = spec.certificate_ttl_ms().filter(|requested| *requested != ttl);
-    // Called even without a change, to check the version before anything else is done.
-    if query.version != 0 || changed_ttl.is_some() {
-        let request = wire::UpdateClusterRequest {
-            certificate_ttl_ms: changed_ttl,
-            version: query.version,
-            ..wire::UpdateClusterRequest::default()
-        };
-        control.update_cluster(request).await?;
-    }
-    let autolock = spec.encryption_config.auto_lock_managers;
+    // Called even without a change, to check the caller's rights before anything else is done.
+    let request = wire::UpdateClusterRequest {
+        certificate_ttl_ms: changed_ttl,
+        version,
+        ..wire::UpdateClusterRequest::default()
+    };
+    control.update_cluster(request).await?;
+    // Python clients ask for a new unlock key without sending any settings.
+    let keeps_key = present.autolock && query.rotate_manager_unlock_key.is_on();
+    let autolock = spec.encryption_config.auto_lock_managers || keeps_key;
     if autolock != present.autolock {
         control.set_autolock(wire::SetAutolockRequest { autolock }).await?;
     }

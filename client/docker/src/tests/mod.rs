@@ -2,12 +2,15 @@
 
 mod docker_cli;
 mod engine;
+mod messages;
+mod prune;
 mod removal;
 mod requests;
 mod secrets;
 mod services;
 mod stacks;
 mod third_party_tools;
+mod versions;
 
 use crate::cluster::Cluster;
 use crate::engine::Engine;

@@ -28,7 +28,7 @@ async fn errors_are_json_and_have_the_headers_too() {
         ("GET", "/v1.99/info", 400, "client version 1.99 is too new"),
         ("GET", "/nodes/zz", 404, "node zz not found"),
         ("GET", "/nodes?filters=%7B%22colour%22%3A%5B%22red%22%5D%7D", 400, "colour"),
-        ("POST", "/nodes/n1/update", 400, "invalid Availability"),
+        ("POST", "/nodes/n1/update?version=7", 400, "invalid Availability"),
     ] {
         let error = call(&cluster, method, path, "").await;
         assert_eq!(error.status.as_u16(), status, "{path}: {}", error.text);
@@ -44,7 +44,7 @@ async fn errors_are_json_and_have_the_headers_too() {
 async fn an_oversized_or_malformed_body_is_rejected() {
     let cluster = two_nodes().connect();
     let large = format!("{{\"Name\":\"{}\"}}", "x".repeat(5 << 20));
-    let error = call(&cluster, "POST", "/nodes/n1/update", &large).await;
+    let error = call(&cluster, "POST", "/nodes/n1/update?version=7", &large).await;
     assert_eq!(error.status, StatusCode::PAYLOAD_TOO_LARGE);
     let error = call(&cluster, "POST", "/swarm/init", "{").await;
     assert!(error.text.contains("invalid JSON"), "{}", error.text);

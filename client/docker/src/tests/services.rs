@@ -6,7 +6,7 @@ use weft_proto::task_state::{DesiredState, TaskState};
 
 pub(super) const WEB: &str = "4zv3k7c1m0b9x8w2q5t6r7y8u";
 
-/// A service with this many replicas. `version` is its stored version, which clients do not see.
+/// A service with this many replicas. `version` is its stored version, and that of its spec.
 pub(super) fn web(replicas: u32, version: u64) -> wire::ListServicesResponse {
     let spec = wire::ServiceSpec {
         name: "web".to_owned(),
@@ -83,9 +83,11 @@ async fn services_are_filtered_as_in_swarm_mode() {
 
 #[tokio::test]
 async fn an_update_succeeds_while_a_rolling_update_changes_the_service() {
+    let mut progressed = web(2, 8);
+    progressed.services[0].service.as_mut().unwrap().spec_version = 7;
     let fake = cluster_with_web()
         .returns("ListServices", &web(2, 7))
-        .returns("ListServices", &web(2, 8))
+        .returns("ListServices", &progressed)
         .fails("UpdateService", Status::aborted("changed meanwhile"))
         .returns("UpdateService", &wire::UpdateServiceResponse::default());
     let cluster = fake.connect();

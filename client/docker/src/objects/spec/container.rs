@@ -41,7 +41,7 @@ pub(crate) struct ContainerSpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     stop_grace_period: Option<i64>,
     /// Docker's documentation uses the other spelling, and so do clients generated from it.
-    #[serde(alias = "HealthCheck", skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     healthcheck: Option<Healthcheck>,
     hosts: Vec<String>,
     #[serde(rename = "DNSConfig")]
@@ -56,7 +56,7 @@ pub(crate) struct ContainerSpec {
     capability_drop: Vec<String>,
     ulimits: Vec<Ulimit>,
     oom_score_adj: i32,
-    #[serde(flatten)]
+    #[serde(rename = "*", skip_serializing)]
     unknown: Unknown,
 }
 
@@ -70,7 +70,7 @@ struct DnsConfig {
     nameservers: Vec<String>,
     search: Vec<String>,
     options: Vec<String>,
-    #[serde(flatten)]
+    #[serde(rename = "*", skip_serializing)]
     unknown: Unknown,
 }
 

@@ -16,7 +16,7 @@ pub(crate) struct EndpointSpec {
     /// Traefik needs it.
     pub(crate) mode: String,
     pub(crate) ports: Vec<Port>,
-    #[serde(flatten)]
+    #[serde(rename = "*", skip_serializing)]
     unknown: Unknown,
 }
 
@@ -30,7 +30,7 @@ pub(crate) struct Port {
     #[serde(skip_serializing_if = "is_zero")]
     published_port: u32,
     publish_mode: String,
-    #[serde(flatten)]
+    #[serde(rename = "*", skip_serializing)]
     unknown: Unknown,
 }
 
@@ -158,6 +158,7 @@ impl EndpointSpec {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::loose_json;
 
     #[test]
     fn a_changed_port_keeps_its_address_restriction() {
@@ -172,7 +173,7 @@ mod tests {
             ..wire::ServiceSpec::default()
         };
         let apply_to = |json: &str, spec: &mut wire::ServiceSpec| {
-            serde_json::from_str::<EndpointSpec>(json).unwrap().apply_to(spec)
+            loose_json::from_str::<EndpointSpec>(json).unwrap().apply_to(spec)
         };
         let both = r#"{"Ports":[{"TargetPort":80,"PublishedPort":9090},
             {"TargetPort":80,"PublishedPort":8080,"PublishMode":"ingress","Name":"web"}]}"#;

@@ -17,7 +17,7 @@ pub(crate) struct SecretReference {
     id: String,
     #[serde(rename = "SecretName")]
     name: String,
-    #[serde(flatten)]
+    #[serde(rename = "*", skip_serializing)]
     unknown: Unknown,
 }
 
@@ -33,7 +33,7 @@ pub(crate) struct ConfigReference {
     id: String,
     #[serde(rename = "ConfigName")]
     name: String,
-    #[serde(flatten)]
+    #[serde(rename = "*", skip_serializing)]
     unknown: Unknown,
 }
 
@@ -162,6 +162,7 @@ pub(super) fn apply_to(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::loose_json;
 
     fn stored(kind: MaterialKind, target: &str) -> wire::FileReference {
         wire::FileReference {
@@ -194,7 +195,7 @@ mod tests {
         let mut sent = show::<SecretReference>(&old, MaterialKind::Secret);
         assert_eq!(apply_to(&sent, &[], &old).unwrap(), old);
         let config = r#"{"File":{"Name":"a","UID":"33","GID":"","Mode":292},"ConfigName":"site"}"#;
-        let config: ConfigReference = serde_json::from_str(config).unwrap();
+        let config: ConfigReference = loose_json::from_str(config).unwrap();
         let both = apply_to(&sent, &[config], &old).unwrap();
         assert_eq!(both[0].version, 3);
         let (new, owner) = (&both[1], (both[1].uid, both[1].mode));
@@ -207,7 +208,7 @@ mod tests {
     #[test]
     fn a_config_without_a_file_is_rejected() {
         let sent = r#"{"ConfigID":"x","ConfigName":"x","Runtime":{}}"#;
-        let sent: ConfigReference = serde_json::from_str(sent).unwrap();
+        let sent: ConfigReference = loose_json::from_str(sent).unwrap();
         assert!(apply_to(&[], &[sent], &[]).unwrap_err().message.contains("Runtime"));
     }
 }

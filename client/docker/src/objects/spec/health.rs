@@ -25,7 +25,7 @@ pub(crate) struct Healthcheck {
     /// Interval between checks until the first success. Weft always uses one second.
     #[serde(skip_serializing)]
     start_interval: i64,
-    #[serde(flatten)]
+    #[serde(rename = "*", skip_serializing)]
     unknown: Unknown,
 }
 
@@ -114,9 +114,10 @@ impl Healthcheck {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::loose_json;
 
     fn read(json: &str) -> Result<Option<wire::HealthCheck>> {
-        serde_json::from_str::<Healthcheck>(json).unwrap().apply_to(None)
+        loose_json::from_str::<Healthcheck>(json).unwrap().apply_to(None)
     }
 
     #[test]

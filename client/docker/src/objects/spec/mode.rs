@@ -6,13 +6,13 @@ use crate::objects::units::count;
 use serde::{Deserialize, Serialize};
 use weft_proto::wire;
 
-/// Exactly one of these is set. Python clients spell the first two in lower case.
+/// Exactly one of these is set.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default, deny_unknown_fields)]
 pub(crate) struct Mode {
-    #[serde(alias = "replicated", skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) replicated: Option<Replicated>,
-    #[serde(alias = "global", skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) global: Option<NoOptions>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) replicated_job: Option<ReplicatedJob>,
@@ -129,10 +129,11 @@ impl ReplicatedJob {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::loose_json;
 
     fn applied(json: &str, stored: wire::ServiceSpec) -> Result<wire::ServiceSpec> {
         let mut spec = stored;
-        serde_json::from_str::<Mode>(json).unwrap().apply_to(&mut spec)?;
+        loose_json::from_str::<Mode>(json).unwrap().apply_to(&mut spec)?;
         Ok(spec)
     }
 
@@ -153,7 +154,7 @@ mod tests {
         assert_eq!(spec.unwrap().replicated.unwrap().replicas, 2);
         let spec = applied(r#"{"global":{}}"#, wire::ServiceSpec::default());
         assert!(spec.unwrap().global.is_some());
-        assert!(serde_json::from_str::<Mode>(r#"{"Sometimes":{}}"#).is_err());
+        assert!(loose_json::from_str::<Mode>(r#"{"Sometimes":{}}"#).is_err());
     }
 
     #[test]

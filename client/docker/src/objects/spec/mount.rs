@@ -26,7 +26,7 @@ pub(crate) struct Mount {
     /// For Docker's virtual machines on other systems. No effect on Linux.
     #[serde(skip_serializing)]
     consistency: String,
-    #[serde(flatten)]
+    #[serde(rename = "*", skip_serializing)]
     unknown: Unknown,
 }
 
@@ -39,7 +39,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 struct BindOptions {
     propagation: String,
     create_mountpoint: bool,
-    #[serde(flatten)]
+    #[serde(rename = "*", skip_serializing)]
     unknown: Unknown,
 }
 
@@ -50,7 +50,7 @@ struct VolumeOptions {
     labels: Labels,
     subpath: String,
     driver_config: VolumeDriver,
-    #[serde(flatten)]
+    #[serde(rename = "*", skip_serializing)]
     unknown: Unknown,
 }
 
@@ -67,7 +67,7 @@ struct TmpfsOptions {
     size_bytes: i64,
     /// 0 means 1777.
     mode: u32,
-    #[serde(flatten)]
+    #[serde(rename = "*", skip_serializing)]
     unknown: Unknown,
 }
 
@@ -156,9 +156,10 @@ impl Mount {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::loose_json;
 
     fn read(json: &str) -> Result<wire::Mount> {
-        serde_json::from_str::<Mount>(json).unwrap().read()
+        loose_json::from_str::<Mount>(json).unwrap().read()
     }
 
     #[test]

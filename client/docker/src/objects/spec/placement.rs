@@ -2,7 +2,7 @@
 
 use crate::error::Result;
 use crate::objects::units::count;
-use crate::objects::unknown_fields::Unknown;
+use crate::objects::unknown_fields::{Unknown, unsupported};
 use serde::{Deserialize, Serialize};
 use weft_proto::spec::image_architecture;
 use weft_proto::wire;
@@ -14,10 +14,10 @@ pub(crate) struct Placement {
     preferences: Vec<Preference>,
     #[serde(skip_serializing_if = "is_zero")]
     max_replicas: u64,
-    /// The platforms of the image, according to its registry.
+    /// The platforms of the image, according to the client or else to its registry.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     platforms: Vec<Platform>,
-    #[serde(flatten)]
+    #[serde(rename = "*", skip_serializing)]
     unknown: Unknown,
 }
 
@@ -29,7 +29,7 @@ fn is_zero(number: &u64) -> bool {
 #[serde(rename_all = "PascalCase", default)]
 struct Preference {
     spread: Spread,
-    #[serde(flatten)]
+    #[serde(rename = "*", skip_serializing)]
     unknown: Unknown,
 }
 
@@ -83,28 +83,56 @@ impl Placement {
         });
         spec.preferences = preferences.collect::<Result<_>>()?;
         spec.max_per_node = count("Placement.MaxReplicas", self.max_replicas)?;
-        let processors: Vec<_> = self
-            .platforms
-            .iter()
-            .filter(|p| p.os == LINUX)
-            .map(|platform| image_architecture(&platform.architecture).to_owned())
-            .collect();
-        if let (Some(image), false) = (&mut spec.image, processors.is_empty()) {
+        if !self.platforms.is_empty() && !self.platforms.iter().any(Platform::is_linux) {
+            return Err(unsupported("Placement.Platforms without linux"));
+        }
+        if let (Some(image), Some(processors)) = (&mut spec.image, self.processors()) {
             image.processors = processors;
         }
         Ok(())
+    }
+
+    /// Returns the architectures that tasks are limited to. An empty name stands for any, and is
+    /// also what Docker's CLI sends for `arm` among others.
+    fn processors(&self) -> Option<Vec<String>> {
+        let names: Vec<String> = self
+            .platforms
+            .iter()
+            .filter(|platform| platform.is_linux())
+            .map(|platform| image_architecture(&platform.architecture).to_owned())
+            .collect();
+        names.iter().any(|name| !name.is_empty()).then_some(names)
+    }
+
+    /// Returns a warning if the `stored` spec allows nodes that the platforms rule out. They are
+    /// stored with the image, and change only with it.
+    pub(super) fn platform_warning(&self, stored: &wire::TaskSpec) -> Option<String> {
+        let wanted = self.processors().filter(|names| !names.contains(&String::new()))?;
+        let kept = stored.image.as_ref().map_or(&[][..], |image| &image.processors);
+        (kept.is_empty() || kept.iter().any(|name| !wanted.contains(name))).then(|| {
+            "Placement.Platforms is ignored, since it changes only together with an image: use a \
+             constraint such as node.platform.arch==x86_64"
+                .to_owned()
+        })
+    }
+}
+
+impl Platform {
+    fn is_linux(&self) -> bool {
+        self.os.is_empty() || self.os.eq_ignore_ascii_case(LINUX)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::loose_json;
 
     #[test]
     fn platforms_are_the_architectures_of_the_image() {
         let sent = r#"{"Platforms":[{"Architecture":"x86_64","OS":"linux"},
             {"Architecture":"amd64","OS":"windows"}]}"#;
-        let sent: Placement = serde_json::from_str(sent).unwrap();
+        let sent: Placement = loose_json::from_str(sent).unwrap();
         let mut spec =
             wire::TaskSpec { image: Some(wire::Image::default()), ..wire::TaskSpec::default() };
         sent.apply_to(&mut spec).unwrap();
@@ -113,5 +141,27 @@ mod tests {
         assert_eq!(shown["Platforms"][0]["Architecture"], "amd64");
         Placement::default().apply_to(&mut spec).unwrap();
         assert_eq!(spec.image.unwrap().processors, ["amd64"], "not said");
+    }
+
+    #[test]
+    fn platforms_that_have_no_effect_are_reported() {
+        let sent = |platform: &str| -> Placement {
+            loose_json::from_str(&format!(r#"{{"Platforms":[{platform}]}}"#)).unwrap()
+        };
+        let stored = |names: &[&str]| {
+            let processors = names.iter().map(|name| (*name).to_owned()).collect();
+            let image = Some(wire::Image { processors, ..wire::Image::default() });
+            wire::TaskSpec { image, ..wire::TaskSpec::default() }
+        };
+        let arm = sent(r#"{"Architecture":"aarch64"}"#);
+        assert_eq!(arm.platform_warning(&stored(&["arm64"])), None);
+        for wider in [stored(&[]), stored(&["amd64", "arm64"]), wire::TaskSpec::default()] {
+            assert!(arm.platform_warning(&wider).unwrap().contains("node.platform.arch"));
+        }
+        let (any, mut spec) = (sent(r#"{"OS":"linux"}"#), stored(&[]));
+        any.apply_to(&mut spec).unwrap();
+        assert_eq!((any.platform_warning(&spec), &spec), (None, &stored(&[])));
+        let error = sent(r#"{"OS":"windows"}"#).apply_to(&mut spec).unwrap_err();
+        assert!(error.message.contains("without linux"), "{error}");
     }
 }

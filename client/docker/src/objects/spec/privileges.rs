@@ -14,7 +14,7 @@ pub(crate) struct Privileges {
     seccomp: Seccomp,
     app_armor: AppArmor,
     no_new_privileges: bool,
-    #[serde(flatten)]
+    #[serde(rename = "*", skip_serializing)]
     unknown: Unknown,
 }
 
@@ -144,6 +144,7 @@ impl Seccomp {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::loose_json;
 
     fn texts(options: &[&str]) -> Vec<String> {
         options.iter().map(|option| (*option).to_owned()).collect()
@@ -173,11 +174,11 @@ mod tests {
     #[test]
     fn unsupported_options_are_rejected() {
         let json = r#"{"CredentialSpec":{"Config":"x"}}"#;
-        let sent: Privileges = serde_json::from_str(json).unwrap();
+        let sent: Privileges = loose_json::from_str(json).unwrap();
         let error = sent.apply_to(&[]).unwrap_err();
         assert!(error.message.contains("Privileges.CredentialSpec"));
         let json = r#"{"CredentialSpec":{"Config":""},"Seccomp":{"Mode":"strict"}}"#;
-        let sent: Privileges = serde_json::from_str(json).unwrap();
+        let sent: Privileges = loose_json::from_str(json).unwrap();
         assert!(sent.apply_to(&[]).unwrap_err().message.contains("Seccomp.Mode"));
     }
 }

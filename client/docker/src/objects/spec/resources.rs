@@ -12,7 +12,7 @@ use weft_proto::wire;
 pub(crate) struct ResourceRequirements {
     limits: Limits,
     reservations: Reservations,
-    #[serde(flatten)]
+    #[serde(rename = "*", skip_serializing)]
     unknown: Unknown,
 }
 
@@ -23,7 +23,7 @@ struct Limits {
     nano_cpus: i64,
     memory_bytes: i64,
     pids: i64,
-    #[serde(flatten)]
+    #[serde(rename = "*", skip_serializing)]
     unknown: Unknown,
 }
 
@@ -34,7 +34,7 @@ struct Reservations {
     nano_cpus: i64,
     memory_bytes: i64,
     generic_resources: Vec<GenericResource>,
-    #[serde(flatten)]
+    #[serde(rename = "*", skip_serializing)]
     unknown: Unknown,
 }
 
@@ -42,7 +42,7 @@ struct Reservations {
 #[serde(rename_all = "PascalCase", default)]
 struct GenericResource {
     discrete_resource_spec: DiscreteResource,
-    #[serde(flatten)]
+    #[serde(rename = "*", skip_serializing)]
     unknown: Unknown,
 }
 

@@ -14,7 +14,7 @@ pub(crate) struct RestartPolicy {
     delay: Option<i64>,
     max_attempts: Option<u64>,
     window: Option<i64>,
-    #[serde(flatten)]
+    #[serde(rename = "*", skip_serializing)]
     unknown: Unknown,
 }
 

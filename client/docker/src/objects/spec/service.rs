@@ -27,7 +27,7 @@ pub(crate) struct ServiceSpec {
     /// Old clients send networks here instead of in the task spec.
     #[serde(skip_serializing)]
     networks: Vec<NetworkAttachment>,
-    #[serde(flatten)]
+    #[serde(rename = "*", skip_serializing)]
     unknown: Unknown,
 }
 
@@ -49,6 +49,11 @@ impl From<&wire::ServiceSpec> for ServiceSpec {
 }
 
 impl ServiceSpec {
+    /// Returns a warning if the service that was written does not keep to the platforms.
+    pub(crate) fn platform_warning(&self, written: Option<&wire::Service>) -> Option<String> {
+        self.task_template.placement.platform_warning(written?.spec.as_ref()?.task.as_ref()?)
+    }
+
     /// Applies this spec to `stored`, which is what the client was shown, or empty for a new
     /// service. Ignored settings are added to `warnings`.
     pub(crate) fn apply_to(

@@ -22,13 +22,13 @@ pub(crate) struct TaskSpec {
     resources: ResourceRequirements,
     #[serde(skip_serializing_if = "Option::is_none")]
     restart_policy: Option<RestartPolicy>,
-    placement: Placement,
+    pub(super) placement: Placement,
     pub(super) networks: Vec<NetworkAttachment>,
     #[serde(skip_serializing_if = "Option::is_none")]
     log_driver: Option<Driver>,
     force_update: u64,
     runtime: String,
-    #[serde(flatten)]
+    #[serde(rename = "*", skip_serializing)]
     unknown: Unknown,
 }
 
@@ -40,7 +40,7 @@ pub(super) struct NetworkAttachment {
     /// Ansible treats an empty list as a difference.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     aliases: Vec<String>,
-    #[serde(flatten)]
+    #[serde(rename = "*", skip_serializing)]
     unknown: Unknown,
 }
 

@@ -17,7 +17,7 @@ pub(crate) struct UpdateConfig {
     monitor: i64,
     max_failure_ratio: f32,
     order: String,
-    #[serde(flatten)]
+    #[serde(rename = "*", skip_serializing)]
     unknown: Unknown,
 }
 
@@ -103,11 +103,12 @@ impl UpdateConfig {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::loose_json;
 
     #[test]
     fn a_ratio_of_one_third_round_trips() {
         let sent = r#"{"Parallelism":2,"Delay":10000000000,"MaxFailureRatio":0.33333334}"#;
-        let sent: UpdateConfig = serde_json::from_str(sent).unwrap();
+        let sent: UpdateConfig = loose_json::from_str(sent).unwrap();
         let read = sent.apply_to("UpdateConfig", None).unwrap();
         assert_eq!((read.max_failure_thousandths, read.delay_ms), (333, 10_000));
         assert_eq!(read.monitor_ms, None);
@@ -118,7 +119,7 @@ mod tests {
     #[test]
     fn errors_name_the_invalid_field() {
         let error = |json: &str| {
-            let sent: UpdateConfig = serde_json::from_str(json).unwrap();
+            let sent: UpdateConfig = loose_json::from_str(json).unwrap();
             sent.apply_to("UpdateConfig", None).unwrap_err().message
         };
         assert_eq!(
