@@ -141,6 +141,13 @@ discovery: deps ## run real Traefik and Prometheus with Docker's socket through 
 		TRAEFIK=$$traefik PROMETHEUS=$$(command -v prometheus) WEFT_FROM=$$old \
 		$(CARGO) test --locked --workspace --test end_to_end docker_socket::real_tools -- --ignored
 
+.PHONY: docker-py
+
+docker-py: deps ## run docker-py's own tests of Swarm mode on Weft [PEER=1: on Docker's Swarm mode]
+	$(BUILD_WEFT)
+	dir=$$(deploy/fetch-docker-py.sh) && \
+		$(RUN) --example docker_py -- "$$dir/venv/bin/python" "$$dir/source" $(if $(PEER),--peer)
+
 fuzz: ## fuzz the parsers of HTTP routing for [MINUTES=10] each [TARGET=labels]
 	@command -v cargo-fuzz >/dev/null || $(CARGO) install --locked cargo-fuzz
 	for target in $(or $(TARGET),addresses client_hello headers labels responses); do \
