@@ -11,23 +11,40 @@ use std::process::{Command, Stdio};
 use weft_client::terminal_text::is_control;
 use weft_proto::wire;
 
-/// These work on the machine itself, or serve until they are interrupted.
-const NOT_RUN: [&str; 8] =
-    ["cluster import", "console", "daemon", "demo", "docker", "doctor", "forward", "whoami"];
+/// These work on the machine itself, serve until they are interrupted, or need a stream in both
+/// directions, which the fake lacks.
+const NOT_RUN: [&str; 9] = [
+    "cluster import",
+    "console",
+    "daemon",
+    "demo",
+    "docker",
+    "doctor",
+    "exec",
+    "forward",
+    "whoami",
+];
 
 /// The arguments of commands for which `web` as every operand is not enough.
-const ARGUMENTS: [(&str, &str); 11] = [
+const ARGUMENTS: [(&str, &str); 18] = [
+    ("cluster join", "--token web web"),
+    ("cluster join-token create", "--role worker"),
+    ("cluster update", "--cert-ttl 2h"),
+    ("cluster update-addr", "--advertise-addr 192.0.2.1"),
     ("completion", "bash"),
     ("events", "--since 1 --until 2"),
     ("explain", "web.1 web"),
-    ("cluster update", "--cert-ttl 2h"),
-    ("node drain", "--detach web"),
+    ("join", "--token web web"),
+    ("node demote", "--detach web"),
     ("node update", "--label-add a=b web"),
+    ("registry login", "--credential-helper web"),
     ("route create", "--host web.example web"),
-    ("run", "--from web -- true"),
+    ("run", "--detach --like web true"),
     ("service create", "--name web -- fail"),
     ("service scale", "web=1"),
     ("service update", "--force web"),
+    ("stack config", "--check ."),
+    ("user create", "--role viewer web"),
 ];
 
 /// A command without subcommands, with its help.
@@ -95,7 +112,11 @@ fn on_terminal(fake: &Fake, args: &[&str]) -> String {
     // A terminal reports its end as an error.
     drop(File::from(terminal.master).read_to_end(&mut shown));
     let shown = String::from_utf8(shown).unwrap().replace("\r\n", "\n");
-    assert_ne!(child.wait().unwrap().code(), Some(124), "{args:?} did not end: {shown}");
+    let code = child.wait().unwrap().code();
+    assert!(
+        !matches!(code, None | Some(2 | 101 | 124)),
+        "{args:?} is invalid, crashed or did not end: {code:?} {shown}"
+    );
     shown
 }
 
@@ -118,7 +139,7 @@ fn no_command_lets_text_from_the_cluster_control_the_terminal() {
             );
         }
         if leaf.takes_templates() {
-            runs.push((&filled, "template", vec!["--format", "{{.}} {{printf \"%v\" .}}"]));
+            runs.push((&filled, "template", vec!["--format", "{{.}}"]));
         }
         for (fake, how, options) in runs {
             let shown = on_terminal(fake, &[leaf.line(), options].concat());

@@ -32,7 +32,7 @@ pub(super) async fn run(context: &CliContext, args: &VersionArgs) -> anyhow::Res
         Format::Json => output::json(&Versions { client, daemon: daemon.ok() }),
         Format::Table => {
             let daemon = daemon.unwrap_or_else(|reason| unknown_version(&reason));
-            output::text(&format!("weft {client}\ndaemon {daemon}"))
+            output::lines(&[format!("weft {client}"), format!("daemon {daemon}")])
         }
     }
 }
