@@ -79,9 +79,10 @@ fn run_tests(python: &str, source: &Path, on_peer: bool) -> anyhow::Result<Strin
     let rig = Rig::new("dockerpy", &weft_binary()?)?;
     let host = rig.host("n1")?;
     let engine = Docker::start(&rig, &host)?;
-    let top = ("bin/top", "#!/bin/sh\nexec busybox top\n");
+    let applet = "#!/bin/sh\nexec busybox \"${0##*/}\" \"$@\"\n";
+    let programs = ["bin/echo", "bin/nslookup", "bin/top", "bin/true"].map(|path| (path, applet));
     for image in IMAGES {
-        engine.import(image, &[top], &["ENV PATH=/bin", "CMD [\"sh\"]"])?;
+        engine.import(image, &programs, &["ENV PATH=/bin", "CMD [\"sh\"]"])?;
     }
     let mut socket = engine.socket();
     if !on_peer {
