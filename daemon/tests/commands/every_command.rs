@@ -133,7 +133,8 @@ fn no_command_lets_text_from_the_cluster_control_the_terminal() {
     let (mut harmful, mut reached) = (Vec::new(), BTreeSet::new());
     for leaf in leaves(&filled, "").iter().filter(|leaf| leaf.is_run()) {
         let mut runs = vec![(&failing, "error", vec![]), (&filled, "default", vec![])];
-        if leaf.help.contains("--format <FORMAT>") {
+        // Compose files have formats of their own.
+        if leaf.help.contains("--format <FORMAT>") && leaf.name != "stack config" {
             runs.extend(
                 ["table", "json"].map(|format| (&filled, format, vec!["--format", format])),
             );
