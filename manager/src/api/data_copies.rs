@@ -113,6 +113,7 @@ impl<'a> Copies<'a> {
             modified_ms: copy.report.and_then(|r| r.modified).map_or(0, Timestamp::as_millis),
             pending: copy.pending,
             node_down: is_down(copy.node),
+            in_use: copy.report.is_some_and(|report| report.in_use),
         };
         self.all.iter().map(listing).collect()
     }

@@ -75,6 +75,9 @@ pub(super) fn check_task_options(state: &State, spec: &TaskSpec) -> Result<(), A
     if spec.needs_task_options() {
         check_managers(state, Feature::TaskOptions)?;
     }
+    if spec.needs_file_trees() {
+        check_managers(state, Feature::FileTrees)?;
+    }
     Ok(())
 }
 

@@ -256,6 +256,37 @@ fn a_task_moves_only_to_a_node_where_its_bind_mount_has_content() {
 }
 
 #[test]
+fn a_read_only_source_is_not_created_while_another_node_has_it() {
+    let mut rig = cluster_of(3, &[]);
+    rig.put(3, DIR, Content::Data);
+    let mut reader = with_bind(1);
+    let bind = BindSource { path: DIR.to_owned(), create: true, ..BindSource::default() };
+    reader.spec.task.env = vec![IDLE.to_owned()];
+    reader.spec.task.mounts =
+        vec![Mount { target: "/d".to_owned(), read_only: true, source: MountSource::Bind(bind) }];
+    rig.add(reader);
+    assert_eq!(rig.place(), Ok(node_id(3)));
+}
+
+#[test]
+fn a_volume_with_only_deployed_files_does_not_wait_for_a_node_that_is_down() {
+    for has_files in [false, true] {
+        let mut web = db();
+        web.spec.task.env = vec![IDLE.to_owned()];
+        let MountSource::Volume(volume) = &mut web.spec.task.mounts[0].source else { panic!() };
+        volume.labels.extend(has_files.then(|| (BIND_FILES_LABEL.to_owned(), "true".to_owned())));
+        let mut rig = cluster_of(2, &[web]);
+        let first = rig.place().unwrap();
+        rig.change_node(first, |node| {
+            let copy = DataCopy { in_use: true, ..DataCopy::default() };
+            node.description.data.copies.insert("db".parse().unwrap(), copy);
+        });
+        rig.power(first, NodeState::Down);
+        assert_eq!(rig.place().is_ok(), has_files);
+    }
+}
+
+#[test]
 fn a_task_does_not_return_to_a_bind_mount_that_it_has_left_behind() {
     let mut rig = cluster_of(2, &[with_bind(1)]);
     rig.put(2, DIR, Content::Data);

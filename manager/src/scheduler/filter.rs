@@ -76,6 +76,9 @@ pub(super) fn filter_node(
     if image.any(|image| !image.runs_on(&node.description.arch)) {
         return Some(FilterFailure::Architecture);
     }
+    if spec.needs_file_trees() && !node.description.features.contains(&Feature::FileTrees) {
+        return Some(FilterFailure::Release);
+    }
     if spec.needs_task_options() && !node.description.features.contains(&Feature::TaskOptions) {
         return Some(FilterFailure::Release);
     }

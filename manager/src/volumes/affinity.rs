@@ -137,10 +137,13 @@ impl<'a> Question<'a> {
     }
 
     /// Checks whether an empty copy has to be treated as if it had data. Stateless services often
-    /// have bind mounts and images with a `VOLUME`, so those do not wait for a node that is down.
+    /// have bind mounts, deployed files and images with a `VOLUME`, so those do not wait for a node
+    /// that is down.
     fn may_be_written(&self, copy: &Copy<'_>) -> bool {
         let up = copy.node.status.state != NodeState::Down;
-        copy.in_use && if up { !self.tentative } else { self.kind == Kind::Volume }
+        let waits =
+            || self.kind == Kind::Volume && !self.task.spec.deploys_files_to(self.copies.source);
+        copy.in_use && if up { !self.tentative } else { waits() }
     }
 
     fn with_data(&self, own: &Copy<'_>) -> Affinity {

@@ -1,13 +1,17 @@
 //! Copies files as tar archives, following the rules of `docker cp`. Used on both ends: in the task
-//! and on the client.
+//! and on the client. Also packs the file trees that are deployed with a stack.
 #![forbid(unsafe_code)]
 
 mod pack;
 mod target_path;
+mod tree;
+mod tree_reader;
 mod unpack;
 
 pub use pack::{describe, pack};
 pub use target_path::{BadDestination, Existing, Placement, existing, place};
+pub use tree::{Item, ItemKind, MAX_TREE_BYTES, MAX_TREE_ITEMS, Owner, Tree};
+pub use tree_reader::{Found, Local, read_tree};
 pub use unpack::{Unpack, unpack};
 
 use std::io;

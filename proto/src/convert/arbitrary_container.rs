@@ -64,8 +64,12 @@ fn volume() -> impl Strategy<Value = MountSource> {
 }
 
 fn tmpfs() -> impl Strategy<Value = MountSource> {
-    (any::<u64>(), option::of(0..=0o7777_u32))
-        .prop_map(|(size_bytes, mode)| MountSource::Tmpfs(TmpfsSource { size_bytes, mode }))
+    let owner = option::of((1..=u32::MAX, any::<u32>()));
+    (any::<u64>(), option::of(0..=0o7777_u32), any::<bool>(), owner).prop_map(
+        |(size_bytes, mode, exec, owner)| {
+            MountSource::Tmpfs(TmpfsSource { size_bytes, mode, exec, owner })
+        },
+    )
 }
 
 pub(super) fn container_options() -> impl Strategy<Value = ContainerOptions> {

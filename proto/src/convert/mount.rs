@@ -4,7 +4,8 @@ use crate::convert::secret_or_config::read_target;
 use crate::convert::task_spec::without_nul;
 use crate::convert::{ConvertError, field};
 use crate::spec::{
-    BindSource, Mount, MountSource, Propagation, TmpfsSource, VolumeSource, is_volume_name,
+    BindSource, Mount, MountSource, Propagation, TmpfsSource, VolumeSource, is_plugin_volume_name,
+    is_volume_name,
 };
 use crate::template::{Template, TemplateContext};
 use crate::wire;
@@ -46,6 +47,9 @@ impl From<&Mount> for wire::Mount {
                 kind: Kind::Tmpfs.into(),
                 size_bytes: tmpfs.size_bytes,
                 mode: tmpfs.mode,
+                exec: tmpfs.exec,
+                uid: tmpfs.owner.unwrap_or_default().0,
+                gid: tmpfs.owner.unwrap_or_default().1,
                 ..common
             },
         }
@@ -99,7 +103,13 @@ fn reject_foreign_fields(kind: Kind, wire: &wire::Mount) -> Result<(), ConvertEr
     ];
     let of_bind =
         [("propagation", !wire.propagation.is_empty()), ("create_source", wire.create_source)];
-    let of_tmpfs = [("size_bytes", wire.size_bytes > 0), ("mode", wire.mode.is_some())];
+    let of_tmpfs = [
+        ("size_bytes", wire.size_bytes > 0),
+        ("mode", wire.mode.is_some()),
+        ("exec", wire.exec),
+        ("uid", wire.uid > 0),
+        ("gid", wire.gid > 0),
+    ];
     let groups = [
         (Kind::Volume, "volumes", &of_volume[..]),
         (Kind::Bind, "binds", &of_bind),
@@ -160,8 +170,13 @@ fn read_bind(wire: wire::Mount) -> Result<BindSource, ConvertError> {
 
 fn read_volume(wire: wire::Mount) -> Result<VolumeSource, ConvertError> {
     let labels = |field: &str, labels| field::labels(labels).map_err(|e| e.within(field));
+    let is_of_plugin = !["", "local"].contains(&wire.driver.as_str());
     Ok(VolumeSource {
-        name: field::optional("source", &wire.source, read_volume_name)?,
+        name: if is_of_plugin && is_plugin_volume_name(&wire.source) {
+            Some(wire.source.clone())
+        } else {
+            field::optional("source", &wire.source, read_volume_name)?
+        },
         driver: field::optional("driver", &wire.driver, |field, text| {
             without_nul(field, text)?;
             Ok(text.to_owned())
@@ -211,7 +226,8 @@ fn read_tmpfs(wire: &wire::Mount) -> Result<TmpfsSource, ConvertError> {
         let problem = format!("invalid mode {mode:o}: expected 0 to {MAX_DIR_MODE:o}");
         return Err(ConvertError::at("mode", problem));
     }
-    Ok(TmpfsSource { size_bytes: wire.size_bytes, mode: wire.mode })
+    let owner = Some((wire.uid, wire.gid)).filter(|owner| *owner != (0, 0));
+    Ok(TmpfsSource { size_bytes: wire.size_bytes, mode: wire.mode, exec: wire.exec, owner })
 }
 
 fn template(field: &str, text: &str) -> Result<(), ConvertError> {

@@ -4,7 +4,7 @@ use crate::assignment::SecretOrConfigRecord;
 use crate::convert::limits::{MAX_FILE_MODE, MAX_SECRET_OR_CONFIG_BYTES};
 use crate::convert::{ConvertError, acme, field, try_from_wire};
 use crate::object::{Data, SecretOrConfig, SecretOrConfigVersion};
-use crate::spec::{FileRef, SecretOrConfigKind, SecretOrConfigSpec};
+use crate::spec::{FileRef, SecretOrConfigKind, SecretOrConfigSpec, TREE_MODE};
 use crate::time::Timestamp;
 use crate::wire::object::Kind;
 use crate::{defaults, wire};
@@ -115,7 +115,7 @@ impl From<&FileRef> for wire::FileReference {
 
 fn read_file(wire: wire::FileReference) -> Result<FileRef, ConvertError> {
     let mode = wire.mode.unwrap_or(defaults::FILE_MODE);
-    if mode > MAX_FILE_MODE {
+    if mode > MAX_FILE_MODE && mode != TREE_MODE {
         let problem = format!("invalid file mode {mode:o}: expected 0 to {MAX_FILE_MODE:o}");
         return Err(ConvertError::at("mode", problem));
     }
@@ -156,14 +156,12 @@ pub(super) fn read_target(path: String) -> Result<String, ConvertError> {
 pub(super) fn read_files(wire: Vec<wire::FileReference>) -> Result<Vec<FileRef>, ConvertError> {
     let files = field::list("files", wire, read_file)?;
     for (index, file) in files.iter().enumerate() {
-        let below = |inner: &str, outer: &str| {
-            let rest = inner.strip_prefix(outer);
-            rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+        let below = |inner: &FileRef, outer: &FileRef| {
+            let rest = inner.target.strip_prefix(&outer.target);
+            rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/') && !outer.is_tree())
         };
         let mut before = files.iter().take(index);
-        if let Some(other) = before
-            .find(|other| below(&file.target, &other.target) || below(&other.target, &file.target))
-        {
+        if let Some(other) = before.find(|other| below(file, other) || below(other, file)) {
             let problem = format!(
                 "{} {} and {} {} cannot both be at {}: give one of them another target",
                 other.kind, other.name, file.kind, file.name, file.target

@@ -185,6 +185,9 @@ impl Task {
     /// Returns the volumes and writable bind mounts of the spec, except those that it tells Weft to
     /// ignore. `node` is the task's node and its host name; without it, sources whose names depend
     /// on the node are omitted.
+    ///
+    /// A read-only bind mount counts if its source is created when missing: the task would otherwise
+    /// start on an empty directory while another node has the files.
     pub fn data_mounts(&self, node: Option<(NodeId, &str)>) -> Vec<DataMount<'_>> {
         self.spec
             .mounts
@@ -196,7 +199,7 @@ impl Task {
                         let name = self.volume_name(volume, &mount.target, node)?;
                         (DataSource::Volume(name), Some(volume))
                     }
-                    MountSource::Bind(bind) if !mount.read_only => {
+                    MountSource::Bind(bind) if !mount.read_only || bind.create => {
                         (DataSource::of_bind(&self.expand_on(&bind.path, node)?)?, None)
                     }
                     MountSource::Bind(_) | MountSource::Tmpfs(_) => return None,

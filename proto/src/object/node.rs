@@ -139,7 +139,7 @@ pub enum Feature {
     StrictAccess,
     /// The version of the spec of a service or node, apart from that of its status.
     SpecVersions,
-    /// Directories that a stack sends to the nodes.
+    /// Files that a stack sends to the nodes, options of a tmpfs, and slashes in volume names.
     FileTrees,
     /// Tasks that may connect to the addresses of nodes, and `host-gateway`.
     NodeAccess,
@@ -218,7 +218,7 @@ impl Feature {
             Self::ClusterCertificates => "default certificates and DNS challenges",
             Self::StrictAccess => "strict access",
             Self::SpecVersions => "versions of specs",
-            Self::FileTrees => "directories that are deployed with a stack",
+            Self::FileTrees => "files that are deployed with a stack, and newer mount options",
             Self::NodeAccess => "access to the nodes' addresses and host-gateway",
             Self::Attachments => "standalone containers on overlay networks",
             Self::ComposeOptions => "templates with conditions and newer Compose options",

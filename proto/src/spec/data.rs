@@ -1,6 +1,6 @@
 //! Names the places where tasks keep data, and decides which mounts count as data.
 
-use crate::spec::{Labels, TaskSpec, is_volume_name};
+use crate::spec::{Labels, TaskSpec, is_plugin_volume_name, is_volume_name};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::path::Path;
@@ -74,7 +74,8 @@ impl FromStr for DataSource {
         let source = if text.starts_with('/') {
             Self::of_bind(text).filter(|_| text.len() <= MAX_PATH)
         } else {
-            is_volume_name(text).then(|| Self::Volume(text.to_owned()))
+            (is_volume_name(text) || is_plugin_volume_name(text))
+                .then(|| Self::Volume(text.to_owned()))
         };
         source.ok_or_else(|| InvalidDataSource(text.to_owned()))
     }

@@ -7,6 +7,7 @@ mod container;
 mod cron;
 mod data;
 mod equivalence;
+mod file_tree;
 mod health;
 mod hostname;
 mod image;
@@ -32,6 +33,7 @@ pub use data::{
     DataSource, IGNORE_DATA_LABEL, InvalidDataSource, TEMPORARY_DIRS, is_ignored_target,
     is_kept_image_volume,
 };
+pub use file_tree::{BIND_FILES_LABEL, BIND_PATH_LABEL, TREE_MODE};
 pub use health::HealthCheck;
 pub use hostname::{Hostname, ParseHostnameError};
 pub use image::{
@@ -57,7 +59,7 @@ pub use task::{
     GenericResources, NetworkRef, Resources, RestartCondition, RestartPolicy, Runtime, TaskSpec,
 };
 pub use update::{FailureAction, ParseRatioError, Ratio, UpdateConfig, UpdateOrder};
-pub use volume::{VolumeSpec, is_kept_by_node, is_volume_name};
+pub use volume::{VolumeSpec, is_kept_by_node, is_plugin_volume_name, is_volume_name};
 
 use std::collections::BTreeMap;
 

@@ -116,4 +116,17 @@ pub struct TmpfsSource {
     /// Permissions of its root; `None`: 1777.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mode: Option<u32>,
+    /// Programs in it can be executed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub exec: bool,
+    /// UID and GID of its root; `None`: root.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<(u32, u32)>,
+}
+
+impl TmpfsSource {
+    /// Checks whether it has options other than its size and mode.
+    pub fn has_mount_options(&self) -> bool {
+        self.exec || self.owner.is_some()
+    }
 }

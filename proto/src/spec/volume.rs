@@ -54,6 +54,13 @@ pub fn is_volume_name(text: &str) -> bool {
         && text.bytes().all(inner)
 }
 
+/// Checks for a name with slashes, as in `pool/app/data`, which only plugins give their volumes.
+pub fn is_plugin_volume_name(text: &str) -> bool {
+    text.contains('/')
+        && is_volume_name(&text.replace('/', "-"))
+        && text.split('/').all(|part| !matches!(part, "" | "." | ".."))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -31,6 +31,13 @@ pub struct TaskFile {
     pub data: Data,
 }
 
+impl TaskFile {
+    /// Checks whether its data is a file tree to unpack.
+    pub(crate) fn is_tree(&self) -> bool {
+        self.mode == weft_proto::spec::TREE_MODE
+    }
+}
+
 /// Encodes files for a pipe.
 ///
 /// # Errors

@@ -95,6 +95,13 @@ pub(super) fn options(task: &Task) -> Result<LaunchOptions, String> {
     if let Some(missing) = unsupported(options) {
         return Err(format!("{missing} is only for images: a process task does not support it"));
     }
+    if task.spec.needs_file_trees() {
+        return Err(
+            "a process task supports neither the files of a stack nor the options exec, uid \
+                    and gid of a tmpfs: use an image"
+                .to_owned(),
+        );
+    }
     let limit = |value: i64| u64::try_from(value).ok(); // negative: unlimited
     let ulimits = options.ulimits.iter().map(|wanted| {
         let (soft, hard) = (limit(wanted.soft), limit(wanted.hard));
@@ -102,7 +109,7 @@ pub(super) fn options(task: &Task) -> Result<LaunchOptions, String> {
     });
     let some = |bytes: u64| (bytes > 0).then_some(bytes);
     let tmpfs = task.spec.mounts.iter().filter_map(|mount| match &mount.source {
-        MountSource::Tmpfs(TmpfsSource { size_bytes, mode }) => Some(Tmpfs {
+        MountSource::Tmpfs(TmpfsSource { size_bytes, mode, .. }) => Some(Tmpfs {
             target: PathBuf::from(&mount.target),
             size_bytes: some(*size_bytes),
             mode: mode.unwrap_or(TMPFS_MODE),

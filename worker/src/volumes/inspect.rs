@@ -9,6 +9,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use weft_proto::time::Timestamp;
+use weft_runtime::engine::has_only_deployed_files;
 
 /// Extended attribute of a volume's directory with its [`DataId`]. A file would keep `initdb` from
 /// using the directory, and containers can neither see nor change the namespace `trusted`.
@@ -106,7 +107,11 @@ fn try_inspect(path: &Path, query: Query) -> io::Result<Found> {
         return Ok(Found::Shared);
     }
     let mut files = Files {
-        empty: if root.is_dir() { entries(path)?.next().is_none() } else { root.len() == 0 },
+        empty: if root.is_dir() {
+            entries(path)?.next().is_none() || query.volume && has_only_deployed_files(path)
+        } else {
+            root.len() == 0
+        },
         touched: root.modified()?.into(),
         in_memory: !query.volume && IN_MEMORY.contains(&kind),
         id: query.volume.then(|| read_id(path).or_else(|| write_id(path, query.mark?))).flatten(),

@@ -74,7 +74,9 @@ impl Inventory {
     /// each.
     pub(super) fn sources(&self, task: &Task) -> BTreeMap<DataSource, bool> {
         let mut sources = BTreeMap::new();
-        for mount in task.data_mounts(Some((self.node.0, &self.node.1))) {
+        let mounts = task.data_mounts(Some((self.node.0, &self.node.1))).into_iter();
+        // Others write to a read-only bind mount, and may empty it.
+        for mount in mounts.filter(|mount| mount.writable || mount.volume.is_some()) {
             *sources.entry(mount.source).or_default() |= mount.writable;
         }
         if task.spec.image.is_some() {

@@ -149,6 +149,8 @@ fn of_mounts() -> Vec<(&'static str, Decision)> {
         TmpfsSource {
             size_bytes: Capacity,
             mode: Own,
+            exec: Own,
+            owner: Own,
         }
     }
 }

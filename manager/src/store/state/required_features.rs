@@ -67,7 +67,10 @@ impl State {
                     || self.networks().any(|network| new_name_of_network(&network.spec).is_some())
                     || stacks.any(|stack| is_new(stack.as_str()))
             }
-            Feature::FileTrees => false,
+            Feature::FileTrees => {
+                services().any(|spec| spec.task.needs_file_trees())
+                    || self.tasks().any(|task| task.spec.needs_file_trees())
+            }
             Feature::Volumes => {
                 let mut nodes = self.nodes();
                 self.volumes().next().is_some()

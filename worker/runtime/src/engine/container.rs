@@ -80,13 +80,20 @@ pub(super) async fn start_container(
     container: &str,
 ) -> Result<TaskObservation, EngineError> {
     let removed = || shared.not_started("its container was removed before it started".to_owned());
+    let trees = shared.files.trees(task);
+    if let Err(why) = trees.fill_volumes().await {
+        return Ok(shared.not_started(why));
+    }
     if let Err(error) = shared.files.permit_start(task) {
         return Ok(shared.not_started(format!("its files cannot be written: {error}")));
     }
     let started = engine.docker.start_container(container, None).await;
     shared.files.forbid_start(task);
     let unanswered = match started {
-        Ok(()) => None,
+        Ok(()) => {
+            trees.started();
+            None
+        }
         Err(error) if status(&error) == Some(NOT_FOUND) => return Ok(removed()),
         Err(error) => match EngineError::of(error, &engine.socket) {
             EngineError::Refused(why) => return Ok(shared.not_started(why)),

@@ -133,7 +133,9 @@ fn host_config(
             sysctls.entry(name.to_owned()).or_insert_with(|| value.to_owned());
         }
     }
-    let (binds, mounts) = split_binds(kind, mounts(container, facts, files));
+    let (binds, mut mounts) = split_binds(kind, mounts(container, facts, files));
+    let tmpfs = tmpfs_with_options(container);
+    mounts.retain(|mount| mount.target.as_ref().is_none_or(|target| !tmpfs.contains_key(target)));
     let memory = launch.limits.memory_bytes.map(signed);
     let (by_path, by_name): (Vec<&Device>, Vec<&Device>) =
         options.devices.iter().partition(|device| device.source.starts_with('/'));
@@ -192,8 +194,26 @@ fn host_config(
             .then(|| HashMap::from([("size".to_owned(), options.disk_bytes.to_string())])),
         binds: some(&binds),
         mounts: Some(mounts),
+        tmpfs: some_map(&tmpfs),
         ..HostConfig::default()
     }
+}
+
+/// Lists the mounts that have to be given in the syntax of `--tmpfs`, the only one with an owner.
+fn tmpfs_with_options(container: &ImageLaunch) -> BTreeMap<String, String> {
+    let entry = |mount: &Mount| {
+        let MountSource::Tmpfs(tmpfs) = mount.source else { return None };
+        let options = [
+            Some(if mount.read_only { "ro" } else { "rw" }.to_owned()),
+            Some(if tmpfs.exec { "exec" } else { "noexec" }.to_owned()),
+            (tmpfs.size_bytes > 0).then(|| format!("size={}", tmpfs.size_bytes)),
+            tmpfs.mode.map(|mode| format!("mode={mode:o}")),
+            tmpfs.owner.map(|(uid, gid)| format!("uid={uid},gid={gid}")),
+        ];
+        let options: Vec<String> = options.into_iter().flatten().collect();
+        tmpfs.has_mount_options().then(|| (mount.target.clone(), options.join(",")))
+    };
+    container.mounts.iter().filter_map(entry).collect()
 }
 
 /// Separates the mounts that have to be given in the syntax of `--volume`, the only one in which

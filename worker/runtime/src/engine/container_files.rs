@@ -8,6 +8,7 @@
 //! The directory is on a tmpfs. The engine persists a container's configuration on disk, so that
 //! must contain only the paths of these files, never the secrets themselves.
 
+use crate::engine::file_trees::TreeDirs;
 use crate::{TaskFile, TaskLaunch};
 use nix::mount::MsFlags;
 use nix::sys::statfs::{TMPFS_MAGIC, statfs};
@@ -35,7 +36,7 @@ const MARKER: &str = "marker";
 /// Target of the mount of the permit or the marker.
 pub(super) const GUARD_TARGET: &str = "/.weft-task";
 /// The SELinux context of files that containers may use.
-const CONTAINER_FILE: &str = "system_u:object_r:container_file_t:s0";
+pub(super) const CONTAINER_FILE: &str = "system_u:object_r:container_file_t:s0";
 /// File name prefix of secrets and configs.
 pub(super) const FILE: &str = "file.";
 /// Size of the file system, so that secrets cannot exhaust the memory.
@@ -87,6 +88,11 @@ impl TaskFiles {
         self.root.join(task.to_string())
     }
 
+    /// Returns the directories for the file trees of a task.
+    pub(super) fn trees(&self, task: TaskId) -> TreeDirs {
+        TreeDirs::new(&self.root, task)
+    }
+
     /// Lists the tasks that have files.
     pub(super) fn tasks(&self) -> Vec<TaskId> {
         fs::read_dir(&self.root)
@@ -135,7 +141,7 @@ impl TaskFiles {
             fs::set_permissions(&source, Permissions::from_mode(0o644))?;
             mounts.push(FileMount { source, target: target.into(), read_only });
         }
-        for (number, file) in launch.files.iter().enumerate() {
+        for (number, file) in launch.files.iter().enumerate().filter(|(_, file)| !file.is_tree()) {
             let source = dir.join(format!("{FILE}{number}"));
             write_file(&source, file)?;
             mounts.push(FileMount { source, target: file.target.clone(), read_only: true });
@@ -161,6 +167,7 @@ impl TaskFiles {
 
     /// Removes the secrets and configs of a task that has exited, since they are never read again.
     pub(super) fn remove_secrets(&self, task: TaskId) -> io::Result<()> {
+        self.trees(task).remove()?;
         let entries = match fs::read_dir(self.dir(task)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
             entries => entries?,
@@ -196,6 +203,7 @@ impl TaskFiles {
 
     /// Removes the files of a task.
     pub(super) fn remove(&self, task: TaskId) -> io::Result<()> {
+        self.trees(task).remove()?;
         match fs::remove_dir_all(self.dir(task)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             removed => removed,

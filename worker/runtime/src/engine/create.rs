@@ -7,7 +7,7 @@ use crate::engine::image_files::ImageFiles;
 use crate::engine::image_pull::ImageDetails;
 use crate::engine::task_entry::Entry;
 use crate::engine::{
-    ImageLaunch, Preparation, Shared, api_mounts, client, container_config, image_pull, log_limits,
+    ImageLaunch, Preparation, Shared, api_mounts, client, container_config, file_trees, image_pull, log_limits,
     new_volumes, preflight,
 };
 use crate::{RuntimeError, TaskLaunch, TaskObservation};
@@ -38,7 +38,8 @@ impl Shared {
         let api = &self.config.api_socket;
         let container = &api_mounts::redirect(container, engine.kind, &engine.socket, api)
             .map_err(cannot_start)?;
-        engine.info.check(container).map_err(cannot_start)?;
+        let mounted = self.files.trees(task).mounted(launch, container);
+        engine.info.check(&mounted).map_err(cannot_start)?;
         preflight::check_node(container).map_err(cannot_start)?;
         for _ in 0..PULL_ATTEMPTS {
             if let Some(entry) = self.pull_and_create(engine, launch, container).await? {
@@ -114,9 +115,10 @@ impl Shared {
         {
             warn!(%task, %error, "cannot label the files of a container for SELinux");
         }
+        let mounted = file_trees::prepare(self, engine, launch, container, facts).await?;
         let (kind, node) = (engine.kind, &self.config.node);
         let mut body =
-            container_config::create_body(launch, container, kind, guard, node, facts, &files);
+            container_config::create_body(launch, &mounted, kind, guard, node, facts, &files);
         container_config::add_ulimits(&mut body, &engine.limits);
         let log_driver = container.options.log_driver.as_ref();
         body.host_config.get_or_insert_default().log_config =

@@ -39,6 +39,8 @@ pub(super) struct ImageDetails {
     pub(super) name: String,
     /// Paths that it declares as volumes.
     pub(super) volumes: Vec<String>,
+    /// The user that it runs as, as in `app` or `1000:1000`.
+    pub(super) user: Option<String>,
     /// Its health check.
     pub(super) health: Option<HealthCheck>,
     /// The lowest TCP port that it exposes.
@@ -302,6 +304,7 @@ fn facts(name: String, found: ImageInspect, pulled: bool) -> Result<ImageDetails
     Ok(ImageDetails {
         name,
         volumes,
+        user: config.user,
         health: config.healthcheck.as_ref().and_then(health_check),
         port: lowest_tcp_port(&config.exposed_ports.unwrap_or_default()),
         id: found.id.unwrap_or_default(),

@@ -23,6 +23,7 @@ mod disk_space;
 mod docker_setup;
 #[cfg(test)]
 mod fake_engine;
+mod file_trees;
 mod health_check;
 mod image_files;
 mod image_gc;
@@ -35,6 +36,7 @@ mod info;
 mod launch;
 mod log_limits;
 mod logs;
+mod new_sources;
 mod new_volumes;
 pub mod oci;
 mod oom;
@@ -50,6 +52,7 @@ mod watch;
 
 pub use client::{Engine, EngineChoice, EngineError, EngineKind};
 pub use disk_space::DiskSpace;
+pub use file_trees::has_only_deployed_files;
 pub use image_gc::ImageLimits;
 pub use image_link::{ImageAnswer, ImageLink, ImageQuestion};
 pub use launch::ImageLaunch;

@@ -4,13 +4,12 @@
 //! What cannot be determined is no error: the start will show.
 
 use crate::TaskLaunch;
-use crate::engine::ImageLaunch;
 use crate::engine::image_files::ImageFiles;
 use crate::engine::image_pull::ImageDetails;
 use crate::engine::info::has_cdi_device;
+use crate::engine::{ImageLaunch, new_sources};
 use crate::shim::{DEFAULT_PATH, resolve_account};
 use bollard::models::ContainerConfig;
-use std::fs;
 use std::path::{Path, PathBuf};
 use weft_proto::spec::{MountSource, is_kept_by_node};
 
@@ -51,8 +50,7 @@ pub(super) fn check_node(container: &ImageLaunch) -> Result<(), String> {
                     "mount source {path} does not exist on this node: create it there"
                 ));
             }
-            fs::create_dir_all(path)
-                .map_err(|error| format!("directory {path} cannot be created: {error}"))?;
+            new_sources::create(Path::new(path))?;
         }
     }
     Ok(())

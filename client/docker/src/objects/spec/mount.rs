@@ -149,6 +149,7 @@ impl Mount {
             subpath: volume.subpath.clone(),
             size_bytes: positive("TmpfsOptions.SizeBytes", self.tmpfs_options.size_bytes)?,
             mode: Some(self.tmpfs_options.mode).filter(|mode| *mode > 0),
+            ..wire::Mount::default()
         })
     }
 }

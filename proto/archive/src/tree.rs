@@ -1,0 +1,242 @@
+//! A file or a small directory in memory, and its form as a tar archive. The same files always give
+//! the same bytes, so the archive has no times, and owners only where they decide who may read.
+
+use flate2::Compression;
+use flate2::read::GzDecoder;
+use flate2::write::GzEncoder;
+use std::collections::BTreeMap;
+use std::io;
+use std::io::{Read, Write};
+use std::path::{Component, Path, PathBuf};
+use tar::{Archive, Builder, EntryType, Header};
+use weft_proto::convert::MAX_SECRET_OR_CONFIG_BYTES;
+
+/// Maximum size of all files of a tree, in bytes. Nodes keep it in memory for each task.
+pub const MAX_TREE_BYTES: u64 = 8 << 20;
+/// Maximum number of files, directories and links. Nodes check each for changes every second.
+pub const MAX_TREE_ITEMS: usize = 2_000;
+
+/// Upper bound of an archive's size: an item has a header, padding, and up to two long names.
+const MAX_ARCHIVE_BYTES: u64 = MAX_TREE_BYTES + MAX_TREE_ITEMS as u64 * (12 << 10);
+/// Name of the root in the archive, where it may be a file.
+const ROOT: &str = "root";
+const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
+
+/// UID and GID.
+pub type Owner = (u32, u32);
+
+/// Items by their path below the root, whose own path is empty. Parents sort before their children.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Tree(pub BTreeMap<PathBuf, Item>);
+
+/// A file, directory or link.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Item {
+    /// What it is.
+    pub kind: ItemKind,
+    /// Permissions.
+    pub mode: u32,
+    /// Its owner if it is private; otherwise root.
+    pub owner: Owner,
+}
+
+/// The content of an item.
+#[derive(Clone, PartialEq, Eq)]
+pub enum ItemKind {
+    /// A directory.
+    Directory,
+    /// A regular file.
+    File(Vec<u8>),
+    /// A symbolic link to something else in the tree.
+    Link(PathBuf),
+}
+
+impl std::fmt::Debug for ItemKind {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Directory => f.write_str("Directory"),
+            // It may be a secret.
+            Self::File(bytes) => write!(f, "File({} bytes)", bytes.len()),
+            Self::Link(target) => write!(f, "Link({target:?})"),
+        }
+    }
+}
+
+impl Item {
+    /// An item that everyone may read.
+    pub fn public(kind: ItemKind) -> Self {
+        let mode = if matches!(kind, ItemKind::File(_)) { 0o644 } else { 0o755 };
+        Item { kind, mode, owner: (0, 0) }
+    }
+
+    /// Checks whether other users than its owner and group are kept from reading it.
+    pub fn is_private(&self) -> bool {
+        self.mode & 0o004 == 0
+    }
+}
+
+impl Tree {
+    /// A tree that has only a root.
+    pub fn of(root: Item) -> Self {
+        Tree([(PathBuf::new(), root)].into())
+    }
+
+    /// Checks whether its root is a file.
+    pub fn is_file(&self) -> bool {
+        self.0.get(Path::new("")).is_some_and(|root| matches!(root.kind, ItemKind::File(_)))
+    }
+
+    /// Checks whether it is an empty file or an empty directory.
+    pub fn is_blank(&self) -> bool {
+        self.0.len() <= 1 && self.files().all(|(_, bytes)| bytes.is_empty())
+    }
+
+    /// Lists its regular files.
+    pub fn files(&self) -> impl Iterator<Item = (&Path, &[u8])> {
+        self.0.iter().filter_map(|(path, item)| match &item.kind {
+            ItemKind::File(bytes) => Some((path.as_path(), bytes.as_slice())),
+            ItemKind::Directory | ItemKind::Link(_) => None,
+        })
+    }
+
+    /// Packs it. It is compressed only if it would not fit into a config otherwise, since another
+    /// release may compress to other bytes.
+    ///
+    /// # Errors
+    /// A name cannot be stored.
+    pub fn pack(&self) -> io::Result<Vec<u8>> {
+        let mut archive = Builder::new(Vec::new());
+        for (path, item) in &self.0 {
+            let path: PathBuf = Path::new(ROOT).components().chain(path.components()).collect();
+            let (kind, bytes) = match &item.kind {
+                ItemKind::Directory => (EntryType::Directory, &[][..]),
+                ItemKind::File(bytes) => (EntryType::Regular, bytes.as_slice()),
+                ItemKind::Link(_) => (EntryType::Symlink, &[][..]),
+            };
+            let mut header = Header::new_gnu();
+            header.set_entry_type(kind);
+            header.set_mode(item.mode);
+            header.set_uid(item.owner.0.into());
+            header.set_gid(item.owner.1.into());
+            header.set_size(bytes.len() as u64);
+            match &item.kind {
+                ItemKind::Link(target) => archive.append_link(&mut header, path, target)?,
+                ItemKind::Directory | ItemKind::File(_) => {
+                    archive.append_data(&mut header, path, bytes)?
+                }
+            }
+        }
+        let plain = archive.into_inner()?;
+        if plain.len() <= MAX_SECRET_OR_CONFIG_BYTES {
+            return Ok(plain);
+        }
+        let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
+        encoder.write_all(&plain)?;
+        encoder.finish()
+    }
+
+    /// Reads an archive, which any user may have written.
+    ///
+    /// # Errors
+    /// It is invalid or too large, or something in it leads outside.
+    pub fn unpack(bytes: &[u8]) -> io::Result<Self> {
+        let plain: Box<dyn Read + '_> = if bytes.starts_with(&GZIP_MAGIC) {
+            Box::new(GzDecoder::new(bytes))
+        } else {
+            Box::new(bytes)
+        };
+        let (mut tree, mut size) = (Tree::default(), 0_u64);
+        for entry in Archive::new(plain.take(MAX_ARCHIVE_BYTES)).entries()? {
+            let mut entry = entry?;
+            size = size.saturating_add(entry.size());
+            if size > MAX_TREE_BYTES || tree.0.len() > MAX_TREE_ITEMS {
+                return Err(invalid("it is too large"));
+            }
+            let path = tree.new_path(&entry.path()?).ok_or_else(|| invalid("a path is invalid"))?;
+            let kind = entry.header().entry_type();
+            let kind = if kind.is_dir() {
+                ItemKind::Directory
+            } else if kind.is_file() {
+                let mut bytes = Vec::new();
+                entry.read_to_end(&mut bytes)?;
+                ItemKind::File(bytes)
+            } else {
+                let target =
+                    entry.link_name()?.filter(|to| kind.is_symlink() && stays_inside(&path, to));
+                ItemKind::Link(target.ok_or_else(|| invalid("a link is invalid"))?.into_owned())
+            };
+            let header = entry.header();
+            let id = |id: u64| u32::try_from(id).map_err(|_| invalid("an owner is invalid"));
+            let owner = (id(header.uid()?)?, id(header.gid()?)?);
+            tree.0.insert(path, Item { kind, mode: header.mode()? & 0o777, owner });
+        }
+        if tree.0.is_empty() { Err(invalid("it is empty")) } else { Ok(tree) }
+    }
+
+    /// Returns the path of an archive's entry, if it is new and its parent is a known directory.
+    fn new_path(&self, name: &Path) -> Option<PathBuf> {
+        let path = name.strip_prefix(ROOT).ok()?;
+        let is_directory = |path| self.0.get(path).is_some_and(|it| it.kind == ItemKind::Directory);
+        let valid = path.components().all(|part| matches!(part, Component::Normal(_)))
+            && !self.0.contains_key(path)
+            && path.parent().is_none_or(is_directory);
+        valid.then(|| path.components().collect())
+    }
+}
+
+/// Checks whether the link at `path` leads to something in its tree. A `..` after a name is refused,
+/// since that name may be another link.
+pub(crate) fn stays_inside(path: &Path, target: &Path) -> bool {
+    let parts = || target.components().filter(|part| *part != Component::CurDir);
+    let up = parts().take_while(|part| *part == Component::ParentDir).count();
+    up < path.components().count()
+        && parts().skip(up).all(|part| matches!(part, Component::Normal(_)))
+}
+
+fn invalid(why: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, format!("invalid file tree: {why}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn directory(items: Vec<(&str, ItemKind)>) -> Tree {
+        let mut tree = Tree::of(Item::public(ItemKind::Directory));
+        tree.0.extend(items.into_iter().map(|(path, kind)| (path.into(), Item::public(kind))));
+        tree
+    }
+
+    #[test]
+    fn a_tree_survives_packing_with_and_without_compression() {
+        let long = "n".repeat(200);
+        for size in [0, 3, 2 << 20] {
+            let tree = directory(vec![
+                ("a b\n\u{e4}", ItemKind::Directory),
+                ("a b\n\u{e4}/up", ItemKind::Link(Path::new("..").join(&long))),
+                (&long, ItemKind::File(vec![7; size])),
+            ]);
+            let packed = tree.pack().unwrap();
+            assert!(packed.len() <= MAX_SECRET_OR_CONFIG_BYTES);
+            assert_eq!(Tree::unpack(&packed).unwrap(), tree);
+        }
+        let key = Tree::of(Item { kind: ItemKind::File(vec![1]), mode: 0o600, owner: (999, 7) });
+        assert_eq!(Tree::unpack(&key.pack().unwrap()).unwrap(), key);
+    }
+
+    #[test]
+    fn an_archive_that_leads_outside_or_expands_too_far_is_refused() {
+        let link = |to: &str| ItemKind::Link(to.into());
+        for items in [
+            vec![("l", link("/etc"))],
+            vec![("l", link("../x"))],
+            vec![("here", link(".")), ("l", link("here/.."))],
+            vec![("l", link(".")), ("l/through", ItemKind::File(Vec::new()))],
+            vec![("large", ItemKind::File(vec![0; (8 << 20) + 1]))],
+        ] {
+            let tree = directory(items);
+            assert!(Tree::unpack(&tree.pack().unwrap()).is_err(), "{tree:?}");
+        }
+        assert!(Tree::unpack(b"some text").is_err());
+    }
+}

@@ -1,0 +1,84 @@
+//! Defines how a spec refers to the files and directories that are deployed with a stack.
+//!
+//! Such a *file tree* is an archive in a secret or config. A task gets it unpacked and read-only,
+//! unless it mounts a volume at the same target: then the files are put into that volume.
+
+use crate::spec::{
+    DataSource, FileRef, Mount, MountSource, TaskSpec, VolumeSource, is_plugin_volume_name,
+};
+
+/// The mode of a reference to a file tree: `S_IFDIR`. Older managers reject it, whereas they would
+/// drop a field of its own and mount the archive.
+pub const TREE_MODE: u32 = 0o40_000;
+
+/// Label of a secret, config or volume that stands for a relative bind mount, with its source as in
+/// `./data`.
+pub const BIND_PATH_LABEL: &str = "weft.bind.path";
+
+/// Label of the mount of such a volume if its source had content. Tasks rarely write to those.
+pub const BIND_FILES_LABEL: &str = "weft.bind.files";
+
+impl FileRef {
+    /// Checks whether its data is a file tree.
+    pub fn is_tree(&self) -> bool {
+        self.mode == TREE_MODE
+    }
+}
+
+impl TaskSpec {
+    /// Whether it needs [`Feature::FileTrees`](crate::object::Feature::FileTrees).
+    pub fn needs_file_trees(&self) -> bool {
+        let is_new = |mount: &Mount| match &mount.source {
+            MountSource::Tmpfs(tmpfs) => tmpfs.has_mount_options(),
+            MountSource::Volume(volume) => {
+                volume.name.as_deref().is_some_and(is_plugin_volume_name)
+            }
+            MountSource::Bind(_) => false,
+        };
+        self.files.iter().any(FileRef::is_tree) || self.mounts.iter().any(is_new)
+    }
+
+    /// Checks whether a volume is mounted for the files that are deployed into it.
+    pub fn deploys_files_to(&self, source: &DataSource) -> bool {
+        let is_it = |volume: &VolumeSource| {
+            volume.name.as_deref() == Some(source.as_str())
+                && volume.labels.contains_key(BIND_FILES_LABEL)
+        };
+        let mut sources = self.mounts.iter().map(|mount| &mount.source);
+        sources.any(|source| matches!(source, MountSource::Volume(volume) if is_it(volume)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::spec::Image;
+    use crate::{fixture, wire};
+
+    fn read(mount: wire::Mount) -> Result<TaskSpec, String> {
+        let mut spec = wire::ServiceSpec::from(&fixture::service(1, 1).spec);
+        let task = TaskSpec::of_image(Image::of("a".parse().unwrap()));
+        spec.task = Some(wire::TaskSpec { mounts: vec![mount], ..(&task).into() });
+        let spec = crate::spec::ServiceSpec::try_from(spec).map_err(|error| error.to_string())?;
+        Ok(TaskSpec::clone(&spec.task))
+    }
+
+    #[test]
+    fn only_the_volume_of_a_plugin_may_have_slashes_in_its_name() {
+        let volume = |name: &str, driver: &str| {
+            read(wire::Mount {
+                kind: wire::mount::Kind::Volume.into(),
+                source: name.to_owned(),
+                target: "/d".to_owned(),
+                driver: driver.to_owned(),
+                ..wire::Mount::default()
+            })
+        };
+        assert!(volume("pool/app/data", "zfs").unwrap().needs_file_trees());
+        assert!(!volume("data", "zfs").unwrap().needs_file_trees());
+        assert!("pool/app/data".parse::<DataSource>().is_ok());
+        for (name, driver) in [("a/b", ""), ("a/b", "local"), ("/a", "zfs"), ("a/../b", "zfs")] {
+            assert!(volume(name, driver).unwrap_err().contains("is a path"), "{name} {driver}");
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! Tells the files that were deployed into a volume from those that tasks have written, by extended
+//! attributes that containers can neither see nor change. A change of owner or mode is not a write:
+//! entrypoints do that at every start.
+
+use rustix::fs::{XattrFlags, getxattr, lgetxattr, lsetxattr, removexattr, setxattr};
+use std::fs::{self, Metadata};
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+/// On a file or link: its size and modification time as deployed. On the directory of a volume:
+/// no file that a task wrote was ever replaced.
+const ATTRIBUTE: &str = "trusted.weft.deployed";
+
+/// Maximum number of entries that one check reads: those of several trees.
+const MAX_ENTRIES: usize = 20_000;
+
+fn stamp(meta: &Metadata) -> String {
+    format!("{} {} {}", meta.len(), meta.mtime(), meta.mtime_nsec())
+}
+
+/// Marks a file or link. Without extended attributes, it counts as data.
+pub(super) fn mark(path: &Path) {
+    if let Ok(meta) = fs::symlink_metadata(path) {
+        _ = lsetxattr(path, ATTRIBUTE, stamp(&meta).as_bytes(), XattrFlags::empty());
+    }
+}
+
+/// Checks whether a file or link is as it was deployed.
+pub(super) fn is_unchanged(path: &Path) -> bool {
+    let mut text = [0; 64];
+    let length = lgetxattr(path, ATTRIBUTE, &mut text).unwrap_or_default();
+    fs::symlink_metadata(path).is_ok_and(|meta| text.get(..length) == Some(stamp(&meta).as_bytes()))
+}
+
+/// Notes that files are deployed into a new volume.
+pub(super) fn mark_volume(data: &Path) {
+    _ = setxattr(data, ATTRIBUTE, b"", XattrFlags::empty());
+}
+
+/// Makes a volume count as data from now on. Otherwise it would seem to have lost its data when the
+/// last file that a task wrote is replaced.
+pub(super) fn unmark_volume(data: &Path) {
+    _ = removexattr(data, ATTRIBUTE);
+}
+
+/// Checks whether the directory of a volume has only files that were deployed into it, unchanged.
+pub fn has_only_deployed_files(data: &Path) -> bool {
+    if getxattr(data, ATTRIBUTE, &mut [0_u8; 1]).is_err() {
+        return false;
+    }
+    let (mut pending, mut count) = (vec![data.to_owned()], 0);
+    while let Some(dir) = pending.pop() {
+        let Ok(entries) = fs::read_dir(dir) else { return false };
+        for entry in entries {
+            count += 1;
+            let found = entry.and_then(|entry| Ok((entry.file_type()?, entry.path())));
+            let Some((kind, path)) = found.ok().filter(|_| count <= MAX_ENTRIES) else {
+                return false;
+            };
+            if kind.is_dir() {
+                pending.push(path);
+            } else if (kind.is_file() || kind.is_symlink()) && !is_unchanged(&path) {
+                return false;
+            }
+        }
+    }
+    true
+}

@@ -1,0 +1,189 @@
+//! Keeps the trees of a task in memory, and the mount points through which it gets parts of volumes.
+
+use crate::TaskLaunch;
+use crate::engine::ImageLaunch;
+use crate::engine::container_files::CONTAINER_FILE;
+use crate::engine::file_trees::merge::Owners;
+use crate::engine::file_trees::volume::{Filling, create};
+use nix::mount::{MntFlags, MsFlags, mount, umount2};
+use parking_lot::Mutex;
+use rustix::fs::{XattrFlags, lsetxattr};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+use tokio::task::spawn_blocking;
+use weft_archive::Tree;
+use weft_proto::TaskId;
+use weft_proto::spec::{BIND_PATH_LABEL, BindSource, Mount, MountSource, VolumeSource};
+
+/// Options of the file system for all trees, whose size keeps them from exhausting the memory.
+const OPTIONS: &str = "mode=0700,size=1g";
+/// Where a container has the volume of a single file, so that the engine knows that it is in use.
+const HELD: &str = "/.weft-volume";
+
+/// The directories of one task.
+#[derive(Clone, Debug)]
+pub(crate) struct TreeDirs {
+    task: TaskId,
+    /// A file system of its own: that of secrets has `noexec`, which engines pass on to mounts.
+    memory: PathBuf,
+    /// Read-only trees as `N`, and those for volumes as `N.tar` and `N.json`.
+    trees: PathBuf,
+    /// Mount points for the subpaths of volumes. Given a path in a volume, the engine would follow a
+    /// link that a task has put there meanwhile. Never to be removed recursively.
+    parts: PathBuf,
+}
+
+impl TreeDirs {
+    pub(crate) fn new(root: &Path, task: TaskId) -> Self {
+        let (memory, name) = (root.join("trees"), task.to_string());
+        TreeDirs { task, trees: memory.join(&name), parts: root.join("parts").join(name), memory }
+    }
+
+    /// Returns a container with the mounts that give it its trees.
+    pub(crate) fn mounted(&self, launch: &TaskLaunch, container: &ImageLaunch) -> ImageLaunch {
+        let mut container = container.clone();
+        for (number, file) in launch.files.iter().enumerate().filter(|(_, file)| file.is_tree()) {
+            let bind = |dir: &Path| {
+                let path = dir.join(number.to_string()).display().to_string();
+                MountSource::Bind(BindSource { path, ..BindSource::default() })
+            };
+            let target = file.target.display().to_string();
+            let Some(mount) = container.mounts.iter_mut().find(|mount| mount.target == target)
+            else {
+                container.mounts.push(Mount { target, read_only: true, source: bind(&self.trees) });
+                continue;
+            };
+            if let MountSource::Volume(volume) = mount.source.clone()
+                && let Some(subpath) = &volume.subpath
+            {
+                mount.source = bind(&self.parts);
+                // A directory's volume is held by the service that mounts all of it.
+                let path = volume.labels.get(BIND_PATH_LABEL);
+                if path.is_some_and(|path| Path::new(path).file_name() == Some(subpath.as_ref())) {
+                    let source = MountSource::Volume(VolumeSource { subpath: None, ..volume });
+                    container.mounts.push(Mount {
+                        target: format!("{HELD}-{number}"),
+                        read_only: true,
+                        source,
+                    });
+                }
+            }
+        }
+        container
+    }
+
+    fn create(&self) -> io::Result<()> {
+        static MOUNTING: Mutex<()> = Mutex::new(());
+        let _only_one = MOUNTING.lock();
+        fs::create_dir_all(&self.memory)?;
+        if fs::metadata(&self.memory)?.dev() == fs::metadata(self.memory.join(".."))?.dev() {
+            let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
+            mount(Some("weft"), &self.memory, Some("tmpfs"), flags, Some(OPTIONS))?;
+        }
+        fs::create_dir_all(&self.trees)
+    }
+
+    /// Writes a read-only tree.
+    pub(super) fn unpack(
+        &self,
+        number: usize,
+        tree: &Tree,
+        owners: Owners,
+        selinux: bool,
+    ) -> io::Result<()> {
+        self.create()?;
+        let root = self.trees.join(number.to_string());
+        for (path, item) in &tree.0 {
+            let path: PathBuf = root.components().chain(path.components()).collect();
+            create(&path, item, owners.of(item))?;
+            if selinux {
+                lsetxattr(
+                    &path,
+                    "security.selinux",
+                    CONTAINER_FILE.as_bytes(),
+                    XattrFlags::empty(),
+                )?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Stores a tree for [`Self::fill_volumes`].
+    pub(super) fn plan(
+        &self,
+        number: usize,
+        filling: &Filling,
+        archive: &[u8],
+        is_file: bool,
+    ) -> io::Result<()> {
+        self.create()?;
+        fs::write(self.trees.join(format!("{number}.tar")), archive)?;
+        fs::write(self.trees.join(format!("{number}.json")), serde_json::to_vec(filling)?)?;
+        if filling.subpath.as_os_str().is_empty() {
+            return Ok(());
+        }
+        fs::create_dir_all(&self.parts)?;
+        let point = self.parts.join(number.to_string());
+        if is_file { fs::write(point, "") } else { fs::create_dir(point) }
+    }
+
+    /// Merges the stored trees into their volumes, and mounts the parts that the container gets.
+    pub(crate) async fn fill_volumes(&self) -> Result<(), String> {
+        if !self.trees.exists() {
+            return Ok(());
+        }
+        let dirs = self.clone();
+        let filled = spawn_blocking(move || dirs.fill()).await;
+        filled
+            .unwrap_or_else(|error| Err(io::Error::other(error)))
+            .map_err(|error| format!("its files cannot be deployed into their volume: {error}"))
+    }
+
+    fn fill(&self) -> io::Result<()> {
+        self.started();
+        let mut plans = Vec::new();
+        for path in
+            entries(&self.trees).filter(|path| path.extension().is_some_and(|it| it == "json"))
+        {
+            plans.push((serde_json::from_slice::<Filling>(&fs::read(&path)?)?, path));
+        }
+        // A directory comes before what is in it.
+        plans.sort_by(|(one, _), (other, _)| one.subpath.cmp(&other.subpath));
+        for (filling, path) in plans {
+            let root = filling.fill(self.task, &fs::read(path.with_extension("tar"))?)?;
+            if !filling.subpath.as_os_str().is_empty() {
+                let point = self.parts.join(path.file_stem().unwrap_or_default());
+                mount(Some(&root.path()), &point, None::<&str>, MsFlags::MS_BIND, None::<&str>)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Unmounts the parts of volumes: a container that runs has its own mounts of them.
+    pub(crate) fn started(&self) {
+        for point in entries(&self.parts) {
+            // It fails if nothing is mounted.
+            _ = umount2(&point, MntFlags::MNT_DETACH);
+        }
+    }
+
+    /// Removes everything of the task.
+    pub(crate) fn remove(&self) -> io::Result<()> {
+        self.started();
+        for point in entries(&self.parts) {
+            if point.is_dir() { fs::remove_dir(point)? } else { fs::remove_file(point)? }
+        }
+        let unless_gone = |removed: io::Result<()>| {
+            removed.or_else(|error| {
+                if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) }
+            })
+        };
+        unless_gone(fs::remove_dir(&self.parts))?;
+        unless_gone(fs::remove_dir_all(&self.trees))
+    }
+}
+
+fn entries(dir: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path())
+}

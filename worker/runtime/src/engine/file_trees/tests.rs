@@ -1,0 +1,143 @@
+use super::*;
+use crate::fixture::task_id;
+use std::fs;
+use std::os::unix::fs::{MetadataExt, chown, symlink};
+
+/// A volume as an engine lays it out.
+struct Volume(tempfile::TempDir);
+
+impl Volume {
+    fn new() -> Self {
+        let volume = Volume(tempfile::tempdir().unwrap());
+        fs::create_dir(volume.path("")).unwrap();
+        volume
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join("_data").join(name)
+    }
+
+    fn try_deploy(&self, subpath: &str, tree: &Tree) -> io::Result<()> {
+        let owners = Owners { public: (1000, 1000), user: None };
+        let filling =
+            Filling { data: self.0.path().join("_data"), subpath: subpath.into(), owners };
+        filling.fill(task_id(1), &tree.pack().unwrap()).map(drop)
+    }
+
+    fn deploy(&self, files: &[(&str, &str)]) {
+        self.try_deploy("", &directory(files)).unwrap();
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        fs::write(self.path(name), text).unwrap();
+    }
+
+    fn read(&self, name: &str) -> Option<String> {
+        fs::read_to_string(self.path(name)).ok()
+    }
+
+    fn has_data(&self) -> bool {
+        !has_only_deployed_files(&self.path(""))
+    }
+}
+
+fn file(text: &str) -> Item {
+    Item::public(ItemKind::File(text.into()))
+}
+
+fn directory(files: &[(&str, &str)]) -> Tree {
+    let mut tree = Tree::of(Item::public(ItemKind::Directory));
+    for (name, text) in files {
+        let dirs = Path::new(name).ancestors().skip(1);
+        tree.0.extend(dirs.map(|dir| (dir.to_owned(), Item::public(ItemKind::Directory))));
+        tree.0.insert(name.into(), file(text));
+    }
+    tree
+}
+
+#[test]
+fn a_volume_follows_its_source_and_is_not_data_until_a_task_writes() {
+    let volume = Volume::new();
+    volume.deploy(&[("a", "1"), ("old/b", "1")]);
+    assert_eq!(fs::metadata(volume.path("")).unwrap().uid(), 1000);
+    chown(volume.path("a"), Some(7), None).unwrap();
+    volume.deploy(&[("a", "2"), ("old", "now a file"), ("new/c", "1")]);
+    assert_eq!(
+        ["a", "old", "new/c"].map(|name| volume.read(name).unwrap()),
+        ["2", "now a file", "1"]
+    );
+    assert!(!volume.has_data());
+    volume.write("new/own", "x");
+    assert!(volume.has_data());
+}
+
+#[test]
+fn nothing_that_a_task_wrote_is_lost_in_a_deployment() {
+    let volume = Volume::new();
+    volume.deploy(&[("same", "1"), ("gone", "1"), ("conf", "1"), ("db", "\x001"), ("acme", "")]);
+    for name in ["same", "gone", "conf", "acme", "own"] {
+        volume.write(name, "task");
+    }
+    volume.write("db", "\0task");
+    volume.deploy(&[
+        ("same", "1"),
+        ("conf", "2"),
+        ("db", "\x002"),
+        ("db-wal", "2"),
+        ("acme", "2"),
+        ("own", "2"),
+    ]);
+    for name in ["same", "gone", "acme", "own"] {
+        assert_eq!(volume.read(name).unwrap(), "task", "{name}");
+    }
+    assert_eq!((volume.read("db").unwrap().as_str(), volume.read("db-wal")), ("\0task", None));
+    assert_eq!(volume.read("conf").unwrap(), "2");
+    let saved = volume.0.path().join(format!("weft-replaced/{}/conf", task_id(1)));
+    assert_eq!(fs::read_to_string(saved).unwrap(), "task");
+}
+
+#[test]
+fn a_volume_whose_only_write_was_replaced_does_not_seem_emptied() {
+    let volume = Volume::new();
+    volume.deploy(&[("conf", "1")]);
+    volume.write("conf", "task");
+    volume.deploy(&[("conf", "2")]);
+    assert!(volume.has_data());
+}
+
+#[test]
+fn a_blank_source_deletes_nothing() {
+    let volume = Volume::new();
+    volume.deploy(&[("a", "1")]);
+    volume.deploy(&[]);
+    volume.try_deploy("a", &Tree::of(file(""))).unwrap();
+    assert_eq!(volume.read("a").unwrap(), "1");
+}
+
+#[test]
+fn links_that_a_task_made_are_not_followed() {
+    let (volume, node) = (Volume::new(), tempfile::tempdir().unwrap());
+    fs::write(node.path().join("a"), "1").unwrap();
+    volume.deploy(&[("dir/a", "1"), ("a", "1")]);
+    fs::remove_dir_all(volume.path("dir")).unwrap();
+    fs::remove_file(volume.path("a")).unwrap();
+    symlink(node.path(), volume.path("dir")).unwrap();
+    symlink(node.path().join("a"), volume.path("a")).unwrap();
+    volume.deploy(&[("dir/a", "2"), ("dir/b", "2"), ("a", "2")]);
+    assert!(volume.try_deploy("dir", &directory(&[("c", "2")])).is_err());
+    assert!(volume.try_deploy("dir/a", &Tree::of(file("2"))).is_err());
+    assert_eq!(fs::read_dir(node.path()).unwrap().count(), 1);
+    assert_eq!(fs::read_to_string(node.path().join("a")).unwrap(), "1");
+}
+
+#[test]
+fn a_read_only_tree_has_the_mount_points_of_what_is_mounted_into_it() {
+    let points = [("a/modules", false), ("x.conf", true), ("kept", true), ("kept/below", true)];
+    let points = points.map(|(path, is_file)| (path.into(), is_file)).into();
+    let tree = with_mount_points(directory(&[("kept", "1")]), points);
+    let mut expected = directory(&[("kept", "1"), ("x.conf", "")]);
+    expected
+        .0
+        .extend(["a", "a/modules"].map(|dir| (dir.into(), Item::public(ItemKind::Directory))));
+    assert_eq!(tree, expected);
+}

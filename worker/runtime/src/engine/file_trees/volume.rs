@@ -1,0 +1,239 @@
+//! Merges a tree into a volume. The tree that was deployed last, and the files that a deployment has
+//! replaced, are beside the volume's `_data`: tasks cannot see them, and they go with the volume.
+
+use crate::engine::file_trees::directory::Handle;
+use crate::engine::file_trees::marks;
+use crate::engine::file_trees::merge::{Owners, Present, Step, step};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
+use std::io;
+use std::io::Write;
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt, chown, lchown, symlink};
+use std::path::{Path, PathBuf};
+use tracing::warn;
+use weft_archive::{Item, ItemKind, Owner, Tree};
+use weft_kernel::durable;
+use weft_proto::TaskId;
+
+/// Directory with the trees that were deployed last.
+const DEPLOYED: &str = "weft-deployed";
+/// Directory with the tasks' versions of files, by the task whose start replaced them.
+const REPLACED: &str = "weft-replaced";
+
+/// Where a tree goes.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Filling {
+    /// Directory of the volume.
+    pub(super) data: PathBuf,
+    /// Path of the tree's root in it.
+    pub(super) subpath: PathBuf,
+    pub(super) owners: Owners,
+}
+
+impl Filling {
+    /// Merges the tree, and returns its root in the volume.
+    pub(super) fn fill(&self, task: TaskId, archive: &[u8]) -> io::Result<Handle> {
+        let new = Tree::unpack(archive)?;
+        let state = self.data.with_file_name(DEPLOYED);
+        let is_new_volume = !state.exists();
+        DirBuilder::new().recursive(true).mode(0o700).create(&state)?;
+        // Several tasks may start on one volume.
+        let lock = File::open(&state)?;
+        lock.lock()?;
+        if is_new_volume {
+            marks::mark_volume(&self.data);
+        }
+        let record = self.record(&state)?;
+        let before = match fs::read(&record) {
+            Ok(bytes) => Tree::unpack(&bytes)?,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Tree::default(),
+            Err(error) => return Err(error),
+        };
+        let volume = Handle::open(&self.data)?;
+        let merge = Merge { filling: self, volume: &volume, state: &state, task };
+        let is_absent = volume.below(&self.subpath)?.is_none();
+        // A blank source only says that the tasks keep data there.
+        if is_absent || before != new && (before.0.is_empty() || !new.is_blank()) {
+            merge.run(&if is_absent { Tree::default() } else { before }, &new)?;
+            durable::replace(&record, archive)?;
+        }
+        let is_like_new =
+            |root: &Handle| if new.is_file() { root.meta.is_file() } else { root.meta.is_dir() };
+        volume.below(&self.subpath)?.filter(is_like_new).ok_or_else(|| {
+            let kind = if new.is_file() { "a file" } else { "a directory" };
+            let path = self.data.join(&self.subpath);
+            io::Error::other(format!("{} is not {kind}: move it away", path.display()))
+        })
+    }
+
+    /// Returns the file with the tree that was deployed last at this subpath.
+    fn record(&self, state: &Path) -> io::Result<PathBuf> {
+        let index = state.join("subpaths.json");
+        let mut numbers: BTreeMap<PathBuf, usize> = match fs::read(&index) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => BTreeMap::new(),
+            bytes => serde_json::from_slice(&bytes?)?,
+        };
+        let next = numbers.len();
+        let number = *numbers.entry(self.subpath.clone()).or_insert(next);
+        if number == next {
+            durable::replace(&index, &serde_json::to_vec(&numbers)?)?;
+        }
+        Ok(state.join(format!("{number}.tar")))
+    }
+}
+
+struct Merge<'a> {
+    filling: &'a Filling,
+    volume: &'a Handle,
+    state: &'a Path,
+    task: TaskId,
+}
+
+impl Merge<'_> {
+    fn run(&self, before: &Tree, new: &Tree) -> io::Result<()> {
+        let Filling { subpath, owners, .. } = self.filling;
+        let is_first = before.0.is_empty();
+        let directory = Item::public(ItemKind::Directory);
+        let parents: Vec<&Path> = subpath.ancestors().skip(1).collect();
+        for parent in parents.into_iter().rev() {
+            self.apply(parent, None, Some(&directory), is_first)?;
+        }
+        if let Some(root) = new.0.get(Path::new("")).filter(|_| subpath.as_os_str().is_empty()) {
+            let old = before.0.get(Path::new(""));
+            // The engine has created it. One with files was moved here, and has its own owner.
+            let is_empty = fs::read_dir(self.volume.path())?.next().is_none();
+            if !new.is_file() && old.map_or(is_empty, |old| old != root) {
+                set_access(&self.volume.path(), root, owners.of(root))?;
+            }
+        }
+        let gone = before.0.keys().rev().filter(|path| !new.0.contains_key(*path));
+        for path in gone.chain(new.0.keys()) {
+            let (before, new) = (before.0.get(path), new.0.get(path));
+            if before != new {
+                let whole: PathBuf = subpath.components().chain(path.components()).collect();
+                self.apply(&whole, before, new, is_first)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn apply(
+        &self,
+        path: &Path,
+        before: Option<&Item>,
+        new: Option<&Item>,
+        is_first: bool,
+    ) -> io::Result<()> {
+        let (Some(parent), Some(name)) = (path.parent(), path.file_name()) else { return Ok(()) };
+        let Some(parent) = self.volume.below(parent)?.filter(|parent| parent.meta.is_dir()) else {
+            if new.is_some() {
+                warn!(task = %self.task, ?path, "a file is not deployed: a task has removed its directory");
+            }
+            return Ok(());
+        };
+        let place = parent.child(name);
+        let old = parent.below(Path::new(name))?;
+        let present = match &old {
+            Some(old) => old.content()?.map_or(Present::Other, Present::Item),
+            None => Present::Nothing,
+        };
+        let step = step(path, before, new, &present, is_first);
+        let changes = matches!(step, Step::Write | Step::Replace | Step::Remove);
+        if changes
+            && old.as_ref().is_some_and(|old| !old.meta.is_dir())
+            && !marks::is_unchanged(&place)
+        {
+            marks::unmark_volume(&self.filling.data);
+        }
+        if let (Step::Replace, Present::Item(ItemKind::File(bytes))) = (step, &present) {
+            self.save(path, bytes)?;
+        }
+        match (step, new) {
+            (Step::Write | Step::Replace, Some(new)) => {
+                let is_mounted = path == self.filling.subpath;
+                self.write(&place, old.as_ref(), new, is_mounted)
+            }
+            // What tasks have put into it stays.
+            (Step::Remove, _) if old.is_some_and(|old| old.meta.is_dir()) => {
+                _ = fs::remove_dir(place);
+                Ok(())
+            }
+            (Step::Remove, _) => fs::remove_file(place),
+            (Step::Keep, _) => {
+                warn!(task = %self.task, ?path, "a file is not deployed: it holds data of the tasks");
+                Ok(())
+            }
+            (Step::Nothing | Step::Write | Step::Replace, _) => Ok(()),
+        }
+    }
+
+    fn save(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
+        let saved = self.state.with_file_name(REPLACED).join(self.task.to_string()).join(path);
+        DirBuilder::new().recursive(true).mode(0o700).create(saved.parent().unwrap_or(&saved))?;
+        durable::replace(&saved, bytes)?;
+        warn!(task = %self.task, ?saved, "a deployment replaces a file that a task has changed");
+        Ok(())
+    }
+
+    /// `is_mounted`: other tasks may have this very file, and would not see a new one of its name.
+    fn write(
+        &self,
+        place: &Path,
+        old: Option<&Handle>,
+        new: &Item,
+        is_mounted: bool,
+    ) -> io::Result<()> {
+        let owner = self.filling.owners.of(new);
+        match (old, &new.kind) {
+            (Some(old), ItemKind::Directory) if old.meta.is_dir() => {
+                return set_access(&old.path(), new, owner);
+            }
+            (Some(old), ItemKind::File(bytes)) if old.meta.is_file() && is_mounted => {
+                set_access(&old.path(), new, owner)?;
+                fs::write(old.path(), bytes)?;
+                File::open(old.path())?.sync_all()?;
+                marks::mark(place);
+                return Ok(());
+            }
+            (Some(old), _) if old.meta.is_dir() => fs::remove_dir(place)?,
+            (Some(_), ItemKind::Directory) => fs::remove_file(place)?,
+            _ => {}
+        }
+        let temporary = self.state.join("new");
+        _ = fs::remove_file(&temporary).or_else(|_| fs::remove_dir(&temporary));
+        create(&temporary, new, owner)?;
+        if new.kind != ItemKind::Directory {
+            marks::mark(&temporary);
+        }
+        if matches!(new.kind, ItemKind::File(_)) {
+            File::open(&temporary)?.sync_all()?;
+        }
+        fs::rename(temporary, place)
+    }
+}
+
+/// Creates an item in a directory that no task can change.
+pub(super) fn create(path: &Path, item: &Item, owner: Owner) -> io::Result<()> {
+    match &item.kind {
+        ItemKind::Directory => DirBuilder::new().mode(0o700).create(path)?,
+        ItemKind::File(bytes) => {
+            OpenOptions::new()
+                .write(true)
+                .create_new(true)
+                .mode(0o600)
+                .open(path)?
+                .write_all(bytes)?;
+        }
+        ItemKind::Link(target) => {
+            symlink(target, path)?;
+            return lchown(path, Some(owner.0), Some(owner.1));
+        }
+    }
+    set_access(path, item, owner)
+}
+
+fn set_access(path: &Path, item: &Item, (uid, gid): Owner) -> io::Result<()> {
+    chown(path, Some(uid), Some(gid))?;
+    fs::set_permissions(path, Permissions::from_mode(item.mode))
+}
