@@ -6,6 +6,7 @@
 //! Every [`Problem`] has a file, line and column, and suggests a fix.
 #![forbid(unsafe_code)]
 
+mod binds;
 mod changes;
 mod container;
 mod dependency_order;
@@ -45,6 +46,7 @@ mod variables;
 mod volumes;
 mod yaml;
 
+pub use binds::{DataPlace, Here, NodeData, Placed, Surroundings};
 pub use changes::changes;
 pub use depends_on::{Condition, Dependency};
 pub use networks::Network;

@@ -33,6 +33,9 @@ pub(crate) fn read(field: Field<'_>, volumes: &Volumes) -> Vec<wire::Mount> {
         let Some(mount) = mount.and_then(|mount| named(item, mount, volumes)) else {
             continue;
         };
+        if mounts.contains(&mount) {
+            continue;
+        }
         if let Some(other) = mounts.iter().find(|other| other.target == mount.target) {
             let (target, other) = (&mount.target, &other.source);
             item.reject(format!("{target} is mounted twice, first from {other:?}: remove one"));
@@ -54,16 +57,33 @@ pub(crate) fn read_tmpfs(field: Field<'_>) -> Vec<wire::Mount> {
                     let mode = u32::from_str_radix(mode, 8);
                     mount.mode = Some(mode.map_err(|_| "expected a mode in octal, e.g. 1777")?);
                 }
-                ("ro", _) => mount.read_only = true,
-                // These options are always set.
-                ("rw" | "nosuid" | "nodev" | "noexec", _) => {}
-                _ => return Err(format!("unknown option {option:?}: expected size or mode")),
+                ("uid", uid) => mount.uid = uid.parse().map_err(|_| "expected a number as uid")?,
+                ("gid", gid) => mount.gid = gid.parse().map_err(|_| "expected a number as gid")?,
+                (flag @ ("ro" | "rw"), _) => mount.read_only = flag == "ro",
+                (flag @ ("exec" | "noexec"), _) => mount.exec = flag == "exec",
+                // The first two are always set, and the others only save writes to a disk.
+                (
+                    "nosuid" | "nodev" | "defaults" | "async" | "sync" | "atime" | "noatime"
+                    | "nodiratime" | "relatime" | "strictatime",
+                    _,
+                ) => {}
+                _ => {
+                    return Err(format!(
+                        "unsupported option {option:?}: expected size, mode, uid, gid, exec or ro"
+                    ));
+                }
             }
         }
         Ok(mount)
     };
     let items = field.one_or_more();
-    items.into_iter().filter_map(|item| item.parse(parse)).collect()
+    let mut mounts = Vec::new();
+    for mount in items.into_iter().filter_map(|item| item.parse(parse)) {
+        if !mounts.contains(&mount) {
+            mounts.push(mount);
+        }
+    }
+    mounts
 }
 
 fn of(kind: Kind, source: &str, target: &str) -> Result<wire::Mount, String> {

@@ -70,7 +70,23 @@ fn a_tmpfs_may_have_options() {
     let both = read("[/run, '/tmp:size=64m,mode=1770']");
     assert_eq!((both[1].size_bytes, both[1].mode), (64 << 20, Some(0o1770)));
     assert_eq!(read("/run:rw,noexec,nosuid,size=1m")[0].size_bytes, 1 << 20);
+    let [run] = read("['/run:exec,uid=1000,gid=7,noatime']").try_into().unwrap();
+    assert_eq!((run.exec, run.uid, run.gid), (true, 1000, 7));
     report.finish(()).unwrap();
+}
+
+#[test]
+fn the_same_mount_twice_is_one_mount() {
+    let keys = "volumes: ['/a:/a', '/a:/a/:rw', {type: bind, source: /a, target: /a}, \
+                {type: tmpfs, target: /t}]\ntmpfs: [/t, /u, /u/]";
+    assert_eq!(crate::fixture::task(keys).mounts.len(), 3);
+}
+
+#[test]
+fn the_volume_of_a_plugin_may_have_slashes_in_its_name() {
+    let file = "services: {db: {image: a, volumes: ['d:/d']}}\nvolumes: {d: {name: pool/app/data";
+    assert!(crate::fixture::stack(&format!("{file}, driver: zfs}}}}")).is_ok());
+    assert!(crate::fixture::stack(&format!("{file}}}}}")).unwrap_err().contains("is a path"));
 }
 
 #[test]

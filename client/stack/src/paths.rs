@@ -3,7 +3,7 @@
 use crate::mounts;
 use crate::report::Place;
 use crate::yaml::{Content, Entry, Node};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
 
 /// Base directories for relative paths.
@@ -47,18 +47,31 @@ impl Roots<'_> {
     }
 }
 
-/// A bind mount whose source is relative to the first file.
+/// Where a bind mount with a relative source is written.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Relative {
+    place: Place,
+    /// The home directory, if the source starts with `~`.
+    home: Option<PathBuf>,
+}
+
+/// A bind mount in the merged files.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct RelativeBind {
+pub(crate) struct Bind {
     pub(crate) service: String,
     pub(crate) place: Place,
-    /// The absolute path that nodes will mount.
-    pub(crate) path: String,
+    pub(crate) target: String,
+    /// The absolute path of its source.
+    pub(crate) path: PathBuf,
+    /// A relative source, in a form that is the same on every machine: `./data`, `../x`, `~/y`.
+    pub(crate) relative: Option<String>,
+    /// It is written as `SOURCE:TARGET`, for which Compose creates a missing source.
+    pub(crate) short: bool,
 }
 
 /// Resolves every relative path, both of local files and of bind mounts. Returns the locations of
 /// the bind mounts.
-pub(crate) fn resolve(tree: &mut Node, roots: Roots<'_>) -> Vec<Place> {
+pub(crate) fn resolve(tree: &mut Node, roots: Roots<'_>) -> Vec<Relative> {
     for kind in ["secrets", "configs"] {
         for Entry { value: file, .. } in entries(tree.get_mut(kind)) {
             file.get_mut("file").into_iter().for_each(|path| roots.replace(path));
@@ -80,7 +93,9 @@ pub(crate) fn resolve(tree: &mut Node, roots: Roots<'_>) -> Vec<Place> {
         }
         for volume in service.get_mut("volumes").into_iter().flat_map(items) {
             let place = volume.place.clone();
-            relative.extend(self::volume(volume, roots).then_some(place));
+            let in_home = source(volume).is_some_and(|(written, _)| written.starts_with('~'));
+            let home = roots.home.filter(|_| in_home).map(Path::to_owned);
+            relative.extend(self::volume(volume, roots).then_some(Relative { place, home }));
         }
     }
     relative
@@ -119,24 +134,45 @@ fn source(volume: &Node) -> Option<(&str, bool)> {
     Some((source, mounts::is_path(source)))
 }
 
-/// Finds the mounts that were relative in the merged files.
-pub(crate) fn binds(tree: &Node, relative: &BTreeSet<Place>) -> Vec<RelativeBind> {
+/// Finds the bind mounts in the merged files. `project` is the directory of the first one.
+pub(crate) fn binds(tree: &Node, relative: &BTreeSet<Relative>, project: &Path) -> Vec<Bind> {
+    let project = PathBuf::from(Roots { project, home: None }.absolute("."));
+    let relative: BTreeMap<&Place, &Relative> = relative.iter().map(|it| (&it.place, it)).collect();
     let services = tree.get("services").map(Node::entries).unwrap_or_default();
     let mut binds = Vec::new();
     for Entry { key, value: service, .. } in services {
         let Some(Content::List(volumes)) = service.get("volumes").map(|node| &node.content) else {
             continue;
         };
-        let volumes = volumes.iter().filter(|node| relative.contains(&node.place));
-        binds.extend(volumes.filter_map(|volume| {
-            Some(RelativeBind {
+        binds.extend(volumes.iter().filter_map(|volume| {
+            let path = PathBuf::from(source(volume).filter(|(_, is_path)| *is_path)?.0);
+            let relative = relative.get(&volume.place).map(|written| match &written.home {
+                Some(home) => seen_from(home, "~", &path),
+                None => seen_from(&project, ".", &path),
+            });
+            Some(Bind {
                 service: key.clone(),
                 place: volume.place.clone(),
-                path: source(volume)?.0.to_owned(),
+                target: mounts::identity(volume)?.trim_end_matches('/').to_owned(),
+                path,
+                relative,
+                short: volume.text().is_some(),
             })
         }));
     }
     binds
+}
+
+/// Writes a path relative to `base`, whose name is `start`.
+fn seen_from(base: &Path, start: &str, path: &Path) -> String {
+    let common = base.components().zip(path.components()).take_while(|(a, b)| a == b).count();
+    let up = base.components().skip(common).map(|_| Component::ParentDir);
+    let rest: PathBuf = up.chain(path.components().skip(common)).collect();
+    match rest.to_string_lossy().as_ref() {
+        "" => start.to_owned(),
+        up if start == "." && rest.starts_with("..") => up.to_owned(),
+        rest => format!("{start}/{rest}"),
+    }
 }
 
 fn entries(node: Option<&mut Node>) -> &mut [Entry] {
@@ -171,10 +207,10 @@ mod tests {
         let (project, home) = (Path::new("/srv/my app"), Path::new("/root"));
         let roots = Roots { project, home: Some(home) };
         let relative = resolve(&mut files, roots).into_iter().collect();
-        let binds = binds(&files, &relative);
-        let binds: Vec<&str> = binds.iter().map(|bind| bind.path.as_str()).collect();
-        let here = ["/srv/my app/d e", "/root/c", "/srv/my app", "/srv/my app/s"];
-        assert_eq!(binds, [&here[..], &["/srv/my app/conf/x"]].concat());
+        let binds = binds(&files, &relative, project);
+        let names: Vec<&str> = binds.iter().filter_map(|bind| bind.relative.as_deref()).collect();
+        assert_eq!(names, ["./d e", "~/c", ".", "./s", "./conf/x"]);
+        assert_eq!(seen_from(project, ".", Path::new("/srv/files/x")), "../files/x");
         let expected = tree(
             "services: {a: {env_file: [/srv/my app/.env, {path: /srv/x}], volumes: [\
              '/srv/my app/d e:/d:ro', '/root/c:/c', '/b:/b', 'data:/data', '/srv/my app:/w', \

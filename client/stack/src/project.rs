@@ -2,7 +2,7 @@
 
 use crate::load::{Loaded, Loader};
 use crate::merge::merge;
-use crate::paths::RelativeBind;
+use crate::paths::Bind;
 use crate::report::{Place, Problems, Report};
 use crate::values::Defaults;
 use crate::variables::Lookup;
@@ -39,7 +39,7 @@ impl fmt::Debug for Sources<'_> {
 #[derive(Clone, Debug)]
 pub struct Project {
     pub(crate) tree: Node,
-    pub(crate) binds: Vec<RelativeBind>,
+    pub(crate) binds: Vec<Bind>,
     /// Variables from `.env` files.
     pub(crate) defaults: Defaults,
     /// Settings that are valid but may not behave as intended.
@@ -78,7 +78,7 @@ impl Project {
         let (tree, hints) = report.finish(tree)?;
         let nowhere = Place { file: "".into(), line: 1, column: 1 };
         let tree = tree.unwrap_or_else(|| Node::new(nowhere, Content::Null));
-        Ok(Project { binds: paths::binds(&tree, &relative), tree, defaults, hints, verbatim })
+        Ok(Project { binds: paths::binds(&tree, &relative, dir), tree, defaults, hints, verbatim })
     }
 
     /// Name of the project, if the files have one.

@@ -81,7 +81,9 @@ pub(crate) fn read(entry: Field<'_>, scope: &Scope<'_>) -> Option<Service> {
         task.mounts = mounts::read(field, &scope.volumes);
     }
     if let Some(field) = fields.get("tmpfs") {
-        task.mounts.extend(mounts::read_tmpfs(field));
+        let mut tmpfs = mounts::read_tmpfs(field);
+        tmpfs.retain(|mount| !task.mounts.contains(mount));
+        task.mounts.extend(tmpfs);
     }
     for (key, kind, declared) in [
         ("secrets", SecretOrConfigKind::Secret, &scope.secrets),

@@ -2,8 +2,8 @@
 
 use crate::field::Field;
 use crate::networks::{DEFAULT, Network};
-use crate::paths::RelativeBind;
-use crate::report::{Problem, Problems, Report};
+use crate::paths::Bind;
+use crate::report::{Problems, Report};
 use crate::scope::Scope;
 use crate::secrets_and_configs::File;
 use crate::service::Service;
@@ -33,9 +33,8 @@ pub struct Stack {
     pub services: Vec<Service>,
     /// Cluster names of all services in the files, including those of inactive profiles.
     names: BTreeSet<String>,
-    /// Bind mount paths that may exist only on this machine. They are errors if several nodes could
-    /// run the service.
-    pub local_paths: Vec<Problem>,
+    /// Bind mounts as they are written, until [`Stack::place_binds`] has decided what they become.
+    pub(crate) binds: Vec<Bind>,
     /// Settings that are valid but may not behave as intended, in addition to the project's hints.
     pub hints: Vec<String>,
 }
@@ -118,7 +117,7 @@ impl Project {
         let stack = Stack {
             name: name.to_owned(),
             names,
-            local_paths: local_paths(&self.binds, &services),
+            binds: self.binds.clone(),
             files: used_files(&scope, &services),
             volumes: used_volumes(&scope, &services),
             networks: used_networks(scope, &services),
@@ -163,24 +162,6 @@ fn used_files(scope: &Scope<'_>, services: &[Service]) -> Vec<File> {
         file.data.is_some() || used.contains(&(kind, &file.spec.name))
     };
     scope.secrets.values().chain(scope.configs.values()).filter(needed).cloned().collect()
-}
-
-/// Finds relative bind mounts of services that are not pinned to one node.
-fn local_paths(binds: &[RelativeBind], services: &[Service]) -> Vec<Problem> {
-    let moves = |bind: &&RelativeBind| {
-        let service = services.iter().find(|service| service.name == bind.service);
-        service.is_some_and(|service| !service.is_pinned())
-    };
-    let problem = |bind: &RelativeBind| Problem {
-        place: bind.place.clone(),
-        text: format!(
-            "any node may run {}, and needs {}: use an absolute path if it exists on every node, \
-             pin the service to a node with a constraint (node.hostname==NAME), or use configs \
-             for files",
-            bind.service, bind.path
-        ),
-    };
-    binds.iter().filter(moves).map(problem).collect()
 }
 
 #[cfg(test)]

@@ -61,19 +61,6 @@ fn dependencies_set_a_condition_and_are_never_an_error() {
 }
 
 #[test]
-fn relative_binds_are_reported_unless_the_service_is_pinned() {
-    let paths = |deploy: &str| {
-        let text = format!("services: {{web: {{image: a, volumes: [./x:/x], deploy: {deploy}}}}}");
-        stack(&text).unwrap().local_paths
-    };
-    let problems = paths("");
-    assert!(problems[0].to_string().contains("any node may run web, and needs /srv/x"));
-    assert_eq!(paths("{placement: {constraints: [node.hostname == n1]}}"), []);
-    let absolute = stack("services: {web: {image: a, volumes: ['/x:/x']}}").unwrap();
-    assert_eq!(absolute.local_paths, []);
-}
-
-#[test]
 fn ports_keep_their_address_restriction() {
     let (spec, _) = service(
         "ports: ['127.0.0.1:8001:8001', {target: 53, published: 53, protocol: udp, mode: host}]",

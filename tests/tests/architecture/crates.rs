@@ -28,7 +28,7 @@ const CRATES: &[(&str, &[&str])] = &[
         &["proto", "pki", "units", "routes", "archive", "client", "stack", "docker", "console"],
     ),
     // Translates files to specs, without a cluster.
-    ("client/stack", &["proto", "units"]),
+    ("client/stack", &["proto", "units", "archive"]),
     ("client/docker", &["proto", "client"]),
     ("client/console", &["proto", "client"]),
     ("daemon", ANY),

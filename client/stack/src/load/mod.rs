@@ -30,7 +30,7 @@ pub(crate) struct Loader<'a> {
     written: PathBuf,
     home: Option<PathBuf>,
     /// Locations of bind mounts with relative paths.
-    relative: BTreeSet<Place>,
+    relative: BTreeSet<paths::Relative>,
     defaults: Defaults,
     unset: BTreeSet<String>,
     /// Number of files included so far.
@@ -65,7 +65,7 @@ impl<'c> Context<'c> {
 /// Information collected while loading.
 pub(crate) struct Loaded {
     /// Locations of bind mounts with relative paths.
-    pub(crate) relative: BTreeSet<Place>,
+    pub(crate) relative: BTreeSet<paths::Relative>,
     /// Variables from `.env` files.
     pub(crate) defaults: Defaults,
     /// Names of unset variables, which were replaced by an empty string.

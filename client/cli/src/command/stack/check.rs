@@ -1,7 +1,7 @@
 //! `weft stack config --check`: reports which of several stack files can be deployed.
 
-use crate::command::stack::files;
 use crate::command::stack::files::FileArgs;
+use crate::command::stack::{binds, files};
 use crate::output;
 use crate::output::Format;
 use crate::render::stack;
@@ -60,7 +60,10 @@ fn row(path: &Path) -> CheckRow {
     let read = FileArgs::of(path).read(false).and_then(|project| {
         row.hints.extend(project.hints.iter().cloned());
         let every = ["*".to_owned()];
-        Ok(project.stack(files::ANY_STACK, &every, files::SOURCES)?)
+        let mut stack = project.stack(files::ANY_STACK, &every, files::SOURCES)?;
+        let hints = binds::check(&mut stack)?;
+        stack.hints.extend(hints);
+        Ok(stack)
     });
     match read {
         Ok(stack) => {
@@ -68,8 +71,6 @@ fn row(path: &Path) -> CheckRow {
             row.networks = stack.networks.len();
             row.files = stack.files.len();
             row.hints.extend(stack.hints);
-            let paths = stack.local_paths.iter().map(ToString::to_string);
-            row.hints.extend(paths);
         }
         Err(error) => match error.downcast::<Problems>() {
             Ok(problems) => row.problems = problems.0.iter().map(ToString::to_string).collect(),
@@ -87,7 +88,7 @@ mod tests {
     fn a_directory_has_a_row_for_each_of_its_files() {
         let dir = tempfile::tempdir().unwrap();
         let write = |name: &str, text: &str| std::fs::write(dir.path().join(name), text).unwrap();
-        write("b.yml", "services: {web: {image: a, volumes: [./x:/x]}}");
+        write("b.yml", "services: {web: {image: a, volumes: ['./x:/x:ro']}}");
         write("a.yaml", "services: {web: {imgae: a}}");
         write("notes.txt", "none");
         let files = files_of(dir.path()).unwrap();
@@ -98,6 +99,9 @@ mod tests {
         assert!(run(&[dir.path().join("b.yml")], Format::Table).is_ok());
         let error = run(&[dir.path().to_owned()], Format::Json).unwrap_err();
         assert!(error.to_string().starts_with("1 of 2 files"), "{error}");
+        std::fs::File::create(dir.path().join("x")).unwrap().set_len(9 << 20).unwrap();
+        let large = row(&dir.path().join("b.yml"));
+        assert!(large.problems[0].contains("./x has more than 8 MiB"), "{large:?}");
         let gone = row(&dir.path().join("gone.yml"));
         assert!(gone.problems[0].contains("cannot read stack file"), "{gone:?}");
         std::fs::create_dir(dir.path().join("empty")).unwrap();

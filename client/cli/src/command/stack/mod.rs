@@ -1,5 +1,6 @@
 //! `weft stack`.
 
+mod binds;
 mod check;
 mod config;
 mod deploy;
@@ -12,6 +13,7 @@ mod members;
 mod preflight;
 mod requests;
 mod rm;
+mod unused_binds;
 
 use crate::cli_context::CliContext;
 use crate::fetch;

@@ -2,8 +2,8 @@
 
 use crate::cli_context::CliContext;
 use crate::command::secret_or_config;
-use crate::command::stack::members;
 use crate::command::stack::requests::Requests;
+use crate::command::stack::{members, unused_binds};
 use crate::convergence::wait;
 use crate::convergence::wait::WaitArgs;
 use crate::{fetch, output};
@@ -115,6 +115,7 @@ async fn remove(
     let volumes = members.volumes.into_iter().map(Object::Volume);
     let objects = files.chain(networks).chain(volumes).collect();
     let left = remove_objects(requests, objects, wait.limit()).await?;
+    unused_binds::remove_volumes(requests, stack, !wait.limit().is_zero()).await?;
     if left.is_empty() {
         return Ok(());
     }

@@ -40,17 +40,12 @@ pub(super) struct Deployment<'a> {
     pub(super) announced: BTreeSet<String>,
     /// Services whose turn has come, by their names in the file. A retry does not run them again.
     pub(super) visited: BTreeSet<&'a str>,
-    /// Tasks can run on more than one node.
-    pub(super) several_nodes: bool,
 }
 
 impl Deployment<'_> {
     /// Rejects a stack that the cluster cannot run, before anything is changed.
     pub(super) fn check(&self) -> anyhow::Result<()> {
         let mut problems = self.cluster.problems(self.stack);
-        if self.several_nodes {
-            problems.extend(self.stack.local_paths.iter().cloned());
-        }
         problems.sort();
         if problems.is_empty() { Ok(()) } else { Err(Problems(problems).into()) }
     }

@@ -16,12 +16,10 @@ use crate::cli_context::CliContext;
 use crate::command::stack::deploy::deployment::Deployment;
 use crate::command::stack::deploy::rollout::Rollout;
 use crate::command::stack::diff::Cluster;
-use crate::command::stack::files;
 use crate::command::stack::requests::Requests;
 use std::collections::BTreeSet;
-use weft_client::{Client, RequestError};
-use weft_proto::object::{Node, NodeState};
-use weft_proto::wire;
+use crate::command::stack::{binds, files};
+use weft_client::RequestError;
 
 /// Maximum number of attempts when a deployment conflicts with concurrent changes.
 const ATTEMPTS: usize = 20;
@@ -41,6 +39,7 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
     if args.with_registry_auth && !args.dry_run {
         logins::attach(&client, &mut stack).await?;
     }
+    let placed = binds::place(context, &client, &mut stack, args.dry_run).await?;
     let mut deployment = Deployment {
         requests: Requests { context, client: &client },
         cluster: Cluster::fetch(&client, &stack).await?,
@@ -48,7 +47,6 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
         args: &args,
         announced: BTreeSet::new(),
         visited: BTreeSet::new(),
-        several_nodes: several_nodes(&client).await?,
     };
     deployment.check()?;
     deployment.check_with_managers().await?;
@@ -72,7 +70,11 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
     if deployment.announced.is_empty() && !moved && !rollout.has_failed() {
         eprintln!("weft: stack {} is up to date", stack.name);
     }
-    deployment.converge(rollout).await
+    let converged = deployment.converge(rollout).await;
+    if !args.dry_run {
+        binds::finish(deployment.requests, &args.stack, &placed, converged.is_ok()).await;
+    }
+    converged
 }
 
 /// Applies all changes.
@@ -87,18 +89,4 @@ async fn apply(deployment: &mut Deployment<'_>) -> anyhow::Result<Rollout> {
 
 fn is_overtaken(error: &anyhow::Error) -> bool {
     error.downcast_ref::<RequestError>().is_some_and(RequestError::is_overtaken)
-}
-
-/// Checks whether tasks can run on more than one node.
-async fn several_nodes(client: &Client) -> anyhow::Result<bool> {
-    let request = wire::ListNodesRequest { read: client.read_options() };
-    let listed = match client.control().list_nodes(request).await.map_err(RequestError::from) {
-        Ok(listed) => listed.into_inner().nodes,
-        Err(error) if error.is_transient() => return Err(error.into()),
-        // Users who are restricted to a stack cannot list nodes.
-        Err(_) => return Ok(true),
-    };
-    let nodes: Result<Vec<_>, _> = listed.into_iter().map(Node::try_from).collect();
-    let up = nodes?.into_iter().filter(|node| node.status.state != NodeState::Down);
-    Ok(up.count() > 1)
 }

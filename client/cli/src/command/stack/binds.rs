@@ -1,0 +1,143 @@
+//! Asks this machine and the cluster what decides about a stack's bind mounts, and tells the user
+//! where the data is.
+
+use crate::cli_context::CliContext;
+use crate::command::stack::requests::Requests;
+use crate::command::stack::{files, unused_binds};
+use crate::fetch;
+use crate::render::volume::{CopyRow, VolumeRow};
+use std::collections::BTreeSet;
+use weft_archive::read_tree;
+use weft_client::{Client, RequestError, is_denied};
+use weft_proto::object::{Feature, Node, NodeState};
+use weft_proto::spec::{Constraint, stack_of};
+use weft_proto::{Name, NodeId, wire};
+use weft_stack::{DataPlace, Here, NodeData, Placed, Problems, Stack, Surroundings};
+
+/// Decides what the bind mounts of a stack become in this cluster.
+pub(super) async fn place(
+    context: &CliContext,
+    client: &Client,
+    stack: &mut Stack,
+    dry_run: bool,
+) -> anyhow::Result<Placed> {
+    let mut mounts =
+        stack.services.iter().flat_map(|it| &it.spec.task).flat_map(|task| &task.mounts);
+    if !mounts.any(|mount| mount.kind() == wire::mount::Kind::Bind) {
+        return Ok(Placed::default());
+    }
+    let nodes = match fetch::nodes(client).await {
+        Ok(nodes) => nodes.all,
+        // Users who are limited to a stack cannot list nodes, or mount their paths.
+        Err(error) if is_denied(&error) => Vec::new(),
+        Err(error) => return Err(error),
+    };
+    let here = this_node(context, &nodes).await;
+    let meets = |constraint: &Constraint| here.is_some_and(|node| node.meets(constraint));
+    let specs = fetch::services(client, "").await?.into_iter().map(|(service, _)| service.spec);
+    let older = nodes.iter().find(|node| {
+        node.manager.is_some() && !node.description.features.contains(&Feature::FileTrees)
+    });
+    let volumes = match older {
+        Some(older) if !older.description.features.contains(&Feature::Volumes) => Vec::new(),
+        Some(_) | None => fetch::volumes(client, "").await?,
+    };
+    let around = Surroundings {
+        look: &read_tree,
+        here: here.map(|node| Here { id: node.id, meets: &meets }),
+        services: specs.filter(|spec| stack_of(&spec.labels) == Some(&stack.name)).collect(),
+        volumes: volumes
+            .iter()
+            .map(|row| (row.name.clone(), row.copies.iter().any(may_have_data)))
+            .collect(),
+        node_data: volumes.iter().flat_map(node_data).collect(),
+        several_nodes: nodes.iter().filter(|node| node.status.state != NodeState::Down).count()
+            != 1,
+        strict_data: nodes.is_empty() || strict_data(client).await?,
+        older_manager: older.map(|node| node.description.hostname.clone()),
+    };
+    let placed = stack.place_binds(&around)?;
+    files::print_hints(&placed.hints);
+    if dry_run {
+        placed.sent.iter().for_each(|line| eprintln!("weft: {line}"));
+        placed.data.iter().for_each(|data| eprintln!("weft: {}", describe(data, &volumes)));
+    }
+    Ok(placed)
+}
+
+/// Decides for a new cluster of several nodes, of which this machine is one if it has a daemon.
+/// Returns the hints.
+pub(super) fn check(stack: &mut Stack) -> Result<Vec<String>, Problems> {
+    let here = Here { id: NodeId::FIRST, meets: &|_| true };
+    let here = weft_client::default_socket().exists().then_some(here);
+    Ok(stack.place_binds(&Surroundings { here, ..Surroundings::new(&read_tree) })?.hints)
+}
+
+/// Returns the node that this machine is. Commands on a worker reach the cluster through a context.
+async fn this_node<'a>(context: &CliContext, nodes: &'a [Node]) -> Option<&'a Node> {
+    nodes.first()?;
+    let local = Client::connect(&context.socket()).await.ok()?;
+    let info = local.local().info(wire::InfoRequest {}).await.ok()?.into_inner();
+    nodes.iter().find(|node| node.id.as_str() == info.node_id)
+}
+
+async fn strict_data(client: &Client) -> Result<bool, RequestError> {
+    let request = wire::GetClusterRequest { read: client.read_options() };
+    let cluster = client.control().get_cluster(request).await?.into_inner();
+    Ok(cluster.settings.is_some_and(|settings| settings.strict_data))
+}
+
+fn may_have_data(copy: &CopyRow) -> bool {
+    copy.node_down || !["empty", "absent"].contains(&copy.state.as_str())
+}
+
+fn node_data(row: &VolumeRow) -> impl Iterator<Item = NodeData> {
+    let copies =
+        row.copies.iter().filter(|copy| row.name.starts_with('/') && copy.state == "current");
+    copies.flat_map(|copy| {
+        copy.replicas.iter().filter_map(|replica| {
+            let service = replica.rsplit_once('.')?.0.to_owned();
+            Some(NodeData { service, node: copy.node_id.parse().ok()?, path: row.name.clone() })
+        })
+    })
+}
+
+/// Says where the data is, and removes what earlier deployments sent and no service needs. The
+/// deployment does not fail for either.
+pub(super) async fn finish(requests: Requests<'_>, stack: &Name, placed: &Placed, converged: bool) {
+    if !placed.data.is_empty() {
+        let volumes = fetch::volumes(requests.client, "").await.unwrap_or_default();
+        placed.data.iter().for_each(|data| eprintln!("weft: {}", describe(data, &volumes)));
+    }
+    if converged && let Err(error) = unused_binds::remove(requests, stack).await {
+        eprintln!("weft: cannot remove the files of earlier deployments: {error:#}");
+    }
+}
+
+fn describe(data: &DataPlace, volumes: &[VolumeRow]) -> String {
+    let DataPlace { service, written, source, has_files } = data;
+    let row = volumes.iter().find(|row| row.name == *source);
+    let copies = || row.into_iter().flat_map(|row| &row.copies);
+    let is_own = |copy: &&CopyRow| {
+        copy.replicas.iter().any(|it| it.rsplit_once('.').is_some_and(|(name, _)| name == service))
+    };
+    let mut nodes: BTreeSet<&str> = copies().filter(is_own).map(|copy| &*copy.hostname).collect();
+    if nodes.is_empty() {
+        nodes = copies().map(|copy| &*copy.hostname).collect();
+    }
+    let place = match Vec::from_iter(nodes).as_slice() {
+        [] => "on the node of its task".to_owned(),
+        [node] => format!("on {node}"),
+        several => format!("on {}, each with its own copy", several.join(", ")),
+    };
+    let kind = if source.starts_with('/') { "" } else { "volume " };
+    let rule = match has_files {
+        false => "",
+        true if copies().any(may_have_data) => {
+            "; tasks have written to it: their own files are kept, and their versions of those that \
+             a deployment replaces go to weft-replaced in the volume's directory"
+        }
+        true => "; if it writes nothing there, add :ro",
+    };
+    format!("{service} keeps {written} in {kind}{source} {place}{rule}")
+}

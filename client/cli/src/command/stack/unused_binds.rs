@@ -1,0 +1,111 @@
+//! Removes the secrets, configs and volumes that stood for relative bind mounts, when neither a
+//! service nor its rollback needs them. A volume goes only if no task has written to it.
+
+use crate::command::secret_or_config;
+use crate::command::stack::members;
+use crate::command::stack::requests::Requests;
+use crate::{fetch, output};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+use weft_client::{RequestError, is_denied};
+use weft_proto::object::{Service, Volume};
+use weft_proto::spec::{BIND_PATH_LABEL, MountSource, SecretOrConfigKind, TaskSpec};
+use weft_proto::{Name, wire};
+
+/// How long to wait for nodes to report on the volumes of tasks that have just stopped. They usually
+/// need less than a second, and report at least every five.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(6);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Removes what a deployment has left. What is still in use stays until the next one.
+pub(super) async fn remove(requests: Requests<'_>, stack: &Name) -> anyhow::Result<()> {
+    let mut sent = Vec::new();
+    for kind in [SecretOrConfigKind::Secret, SecretOrConfigKind::Config] {
+        match members::files(requests.client, kind, stack).await {
+            Ok(found) => sent.extend(
+                found.into_iter().filter(|it| it.spec.labels.contains_key(BIND_PATH_LABEL)),
+            ),
+            // Older managers do not list these to users who are limited to a stack.
+            Err(error) if is_denied(&error) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    let services = fetch::services(requests.client, "").await?;
+    for file in sent {
+        let uses = |task: &TaskSpec| task.files.iter().any(|it| it.secret_or_config == file.id);
+        if !services.iter().flat_map(|(service, _)| specs(service)).any(uses) {
+            let (context, client) = (requests.context, requests.client);
+            if secret_or_config::remove(context, client, file.kind, file.id.as_str()).await.is_ok()
+            {
+                output::text(&format!("remove {} {}", file.kind, file.spec.name))?;
+            }
+        }
+    }
+    remove_volumes(requests, stack, false).await
+}
+
+/// Removes the volumes. `wait`: their tasks have just stopped.
+pub(super) async fn remove_volumes(
+    requests: Requests<'_>,
+    stack: &Name,
+    wait: bool,
+) -> anyhow::Result<()> {
+    let started = Instant::now();
+    let mut unused = unused_volumes(requests, stack).await?;
+    let is_awaited =
+        |(_, copies): &Unused| copies.iter().any(|copy| copy.in_use && !copy.node_down);
+    while wait && unused.iter().any(is_awaited) && started.elapsed() < REPORT_TIMEOUT {
+        sleep(POLL_INTERVAL).await;
+        unused = unused_volumes(requests, stack).await?;
+    }
+    let is_blank = |copy: &wire::CopyListing| {
+        !copy.in_use && !copy.node_down && ["empty", "absent"].contains(&copy.state.as_str())
+    };
+    for (volume, _) in unused.iter().filter(|(_, copies)| copies.iter().all(is_blank)) {
+        if requests.remove_volume(volume.id.as_str()).await.is_ok() {
+            output::text(&format!("remove volume {}", volume.spec.name))?;
+        }
+    }
+    Ok(())
+}
+
+type Unused = (Volume, Vec<wire::CopyListing>);
+
+async fn unused_volumes(requests: Requests<'_>, stack: &Name) -> anyhow::Result<Vec<Unused>> {
+    let client = requests.client;
+    let request = wire::ListVolumesRequest { read: client.read_options(), ..Default::default() };
+    let listed = match client.control().list_volumes(request).await.map_err(RequestError::from) {
+        Ok(response) => response.into_inner().volumes,
+        Err(error) if error.is_unimplemented() => Vec::new(),
+        Err(error) => return Err(error.into()),
+    };
+    let mut unused = Vec::new();
+    for listing in listed.into_iter().filter(|listing| listing.users.is_empty()) {
+        let Some(volume) = listing.volume.map(Volume::try_from).transpose()? else { continue };
+        let labels = &volume.spec.labels;
+        if members::is_member(labels, stack) && labels.contains_key(BIND_PATH_LABEL) {
+            unused.push((volume, listing.copies));
+        }
+    }
+    if unused.is_empty() {
+        return Ok(unused);
+    }
+    for (service, _) in fetch::services(client, "").await? {
+        if members::is_member(&service.spec.labels, stack) {
+            // A node cannot delete a volume while an exited container has it, and would not start a
+            // task that mounts it again until then.
+            let (tasks, _) = fetch::tasks(client, service.id.as_str()).await?;
+            let all = specs(&service).chain(tasks.iter().map(|task| &*task.spec));
+            for mount in all.flat_map(|task| &task.mounts) {
+                if let MountSource::Volume(mounted) = &mount.source {
+                    unused.retain(|(volume, _)| mounted.name.as_ref() != Some(&volume.spec.name));
+                }
+            }
+        }
+    }
+    Ok(unused)
+}
+
+fn specs(service: &Service) -> impl Iterator<Item = &TaskSpec> {
+    [&service.spec].into_iter().chain(service.previous.as_deref()).map(|spec| &*spec.task)
+}

@@ -1,0 +1,127 @@
+//! Judges what this machine has at the source of a bind mount.
+
+use std::path::Path;
+use weft_archive::{Found, Item, Local, MAX_TREE_BYTES, MAX_TREE_ITEMS, Tree};
+use weft_proto::convert::MAX_SECRET_OR_CONFIG_BYTES;
+use weft_proto::object::Data;
+use weft_proto::spec::SecretOrConfigKind;
+
+/// Parts of names, and of contents, that suggest credentials; in lower case.
+const SECRET_NAMES: [&str; 12] = [
+    ".env",
+    "key",
+    ".pem",
+    ".p12",
+    ".pfx",
+    ".jks",
+    "id_",
+    "pass",
+    "secret",
+    "token",
+    "credential",
+    "auth",
+];
+const SECRET_WORDS: [&str; 9] = [
+    "private key",
+    "privatekey",
+    "pass",
+    "secret",
+    "token",
+    "credential",
+    "api_key",
+    "apikey",
+    "access_key",
+];
+/// Directives of web servers, which only look like one of those words.
+const HARMLESS_WORDS: [&str; 6] =
+    ["proxy_pass ", "fastcgi_pass ", "uwsgi_pass ", "grpc_pass ", "proxypass", "server_tokens"];
+
+/// Files by which PostgreSQL, MySQL, MongoDB and Redis are recognized, and how those of SQLite begin.
+const DATABASE_FILES: [&str; 5] =
+    ["PG_VERSION", "ibdata1", "WiredTiger", "dump.rdb", "appendonlydir"];
+const SQLITE: &[u8] = b"SQLite format 3\0";
+
+/// What is at a source.
+pub(super) enum Content {
+    Missing,
+    Files(Files),
+    /// It cannot be sent, and why.
+    Unfit(String),
+}
+
+/// A tree that can be sent.
+pub(super) struct Files {
+    pub(super) local: Local,
+    pub(super) archive: Data,
+}
+
+impl Content {
+    pub(super) fn of(found: Found) -> Self {
+        let local = match found {
+            Found::Missing => return Content::Missing,
+            Found::Unfit(why) => return Content::Unfit(why),
+            Found::Tree(local) => local,
+        };
+        match local.tree.pack() {
+            Ok(bytes) if bytes.len() <= MAX_SECRET_OR_CONFIG_BYTES => {
+                Content::Files(Files { local, archive: Data::new(bytes) })
+            }
+            Ok(bytes) => {
+                Content::Unfit(format!("has {} KiB when compressed", bytes.len().div_ceil(1024)))
+            }
+            Err(error) => Content::Unfit(format!("cannot be packed ({error})")),
+        }
+    }
+
+    pub(super) fn files(&self) -> Option<&Files> {
+        match self {
+            Content::Files(files) => Some(files),
+            Content::Missing | Content::Unfit(_) => None,
+        }
+    }
+
+    /// Checks whether it is a database, whose files only make sense together.
+    pub(super) fn is_database(&self) -> bool {
+        self.files().is_some_and(|files| {
+            let tree = &files.local.tree;
+            tree.0.keys().any(|path| DATABASE_FILES.iter().any(|name| path.ends_with(name)))
+                || tree.files().any(|(_, bytes)| bytes.starts_with(SQLITE))
+        })
+    }
+}
+
+/// Describes the limits for users.
+pub(super) fn limits() -> String {
+    format!(
+        "{MAX_TREE_ITEMS} files of {} MiB in all, and {} KiB when compressed",
+        MAX_TREE_BYTES >> 20,
+        MAX_SECRET_OR_CONFIG_BYTES >> 10
+    )
+}
+
+/// Chooses a secret for whatever may be one, since every user of the cluster can read a config. A
+/// mistake in that direction only keeps a dry run from comparing it.
+pub(super) fn kind(name: &str, content: &Content, tree: &Tree) -> SecretOrConfigKind {
+    let has = |text: &str, words: &[&str]| words.iter().any(|word| text.contains(word));
+    let is_secret = |(path, bytes): (&Path, &[u8])| {
+        let mut text = String::from_utf8_lossy(bytes).to_lowercase();
+        for word in HARMLESS_WORDS {
+            text = text.replace(word, "");
+        }
+        has(&Path::new(name).join(path).to_string_lossy().to_lowercase(), &SECRET_NAMES)
+            || has(&text, &SECRET_WORDS)
+            || text.split_whitespace().any(has_login)
+    };
+    if tree.0.values().any(Item::is_private) || content.is_database() || tree.files().any(is_secret)
+    {
+        SecretOrConfigKind::Secret
+    } else {
+        SecretOrConfigKind::Config
+    }
+}
+
+/// Checks for a URL like `postgres://user:pw@db`.
+fn has_login(word: &str) -> bool {
+    let login = word.split_once("://").and_then(|(_, rest)| rest.split_once('@'));
+    login.is_some_and(|(login, _)| login.contains(':'))
+}

@@ -1,0 +1,80 @@
+//! What the decision about bind mounts needs to know of this machine and of the cluster.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::path::Path;
+use weft_archive::Found;
+use weft_proto::NodeId;
+use weft_proto::spec::{Constraint, ServiceSpec};
+
+/// This machine and the cluster.
+pub struct Surroundings<'a> {
+    /// Reads a path of this machine.
+    pub look: &'a dyn Fn(&Path) -> Found,
+    /// This machine, if it is a node of the cluster.
+    pub here: Option<Here<'a>>,
+    /// The services that the stack has now.
+    pub services: Vec<ServiceSpec>,
+    /// The volumes that exist, each with whether it may have data.
+    pub volumes: BTreeMap<String, bool>,
+    /// What services have written to directories of nodes, also those that were removed since.
+    pub node_data: Vec<NodeData>,
+    /// Tasks can run on more than one node.
+    pub several_nodes: bool,
+    /// Data in a bind mount keeps a task on its node.
+    pub strict_data: bool,
+    /// Host name of a manager whose release cannot send files.
+    pub older_manager: Option<String>,
+}
+
+/// The node on which the stack is deployed.
+#[derive(Clone, Copy)]
+pub struct Here<'a> {
+    /// Its ID.
+    pub id: NodeId,
+    /// Checks whether it meets a constraint.
+    pub meets: &'a dyn Fn(&Constraint) -> bool,
+}
+
+/// The source of a bind mount that holds the current data of a service.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodeData {
+    /// Name of the service in the cluster.
+    pub service: String,
+    /// The node.
+    pub node: NodeId,
+    /// The path on it.
+    pub path: String,
+}
+
+impl<'a> Surroundings<'a> {
+    /// A new cluster of several nodes, seen from a machine outside.
+    pub fn new(look: &'a dyn Fn(&Path) -> Found) -> Self {
+        Surroundings {
+            look,
+            here: None,
+            services: Vec::new(),
+            volumes: BTreeMap::new(),
+            node_data: Vec::new(),
+            several_nodes: true,
+            strict_data: true,
+            older_manager: None,
+        }
+    }
+
+    pub(super) fn service(&self, name: &str) -> Option<&ServiceSpec> {
+        self.services.iter().find(|spec| spec.name.as_str() == name)
+    }
+}
+
+impl fmt::Debug for Surroundings<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Surroundings").field("here", &self.here).finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for Here<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Here").field("id", &self.id).finish_non_exhaustive()
+    }
+}

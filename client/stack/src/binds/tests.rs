@@ -1,0 +1,266 @@
+use super::*;
+use crate::fixture::SOURCES;
+use crate::{Project, SourceFile};
+use std::path::Path;
+use weft_archive::{Found, Item, ItemKind, Local, Tree};
+use weft_proto::spec::{SecretOrConfigKind, ServiceSpec};
+use weft_proto::{NodeId, SecretOrConfigId, wire};
+
+const DATA: &str = "shop_dir-data-4ba76338";
+const PINNED: &str = ", deploy: {placement: {constraints: [node.hostname==n1]}}";
+
+fn file(text: &str) -> Found {
+    let tree = Tree::of(Item::public(ItemKind::File(text.into())));
+    Found::Tree(Local { tree, ..Local::default() })
+}
+
+fn directory(files: &[(&str, &str)]) -> Found {
+    let mut tree = Tree::of(Item::public(ItemKind::Directory));
+    tree.0.extend(
+        files
+            .iter()
+            .map(|(name, text)| (name.into(), Item::public(ItemKind::File((*text).into())))),
+    );
+    Found::Tree(Local { tree, owner: (1000, 1000), ..Local::default() })
+}
+
+fn large() -> Found {
+    Found::Unfit("has more than 8 MiB".to_owned())
+}
+
+/// A cluster of several nodes, which remembers its deployments.
+#[derive(Default)]
+struct Cluster {
+    services: Vec<ServiceSpec>,
+    volumes: Vec<String>,
+    node_data: Vec<NodeData>,
+    lenient: bool,
+    hints: String,
+}
+
+/// The machine that deploys. The two have the stack in different directories.
+#[derive(Clone, Copy, PartialEq)]
+enum On {
+    Laptop,
+    Node,
+}
+
+fn read(services: &str, from: On) -> Stack {
+    let bytes = format!("services: {{{services}}}").into_bytes();
+    let dir = Path::new(if from == On::Node { "/srv/shop" } else { "/home/ann/code" });
+    let project = Project::read(&[SourceFile { name: "f".into(), bytes }], dir, SOURCES, false);
+    project.unwrap().stack("shop", &[], SOURCES).unwrap()
+}
+
+fn db(volumes: &str, more: &str) -> String {
+    format!("db: {{image: a, volumes: [{volumes}]{more}}}")
+}
+
+fn task(stack: &Stack, index: usize) -> &wire::TaskSpec {
+    stack.services[index].spec.task.as_ref().unwrap()
+}
+
+impl Cluster {
+    fn store(&mut self, stack: &Stack) {
+        let stored = |service: &crate::Service| {
+            let mut spec = service.spec.clone();
+            let task = spec.task.as_mut().unwrap();
+            task.networks.clear();
+            for file in &mut task.files {
+                file.material_id = SecretOrConfigId::from_entropy(1).to_string();
+            }
+            spec.try_into().unwrap()
+        };
+        self.services = stack.services.iter().map(stored).collect();
+        self.volumes.extend(stack.volumes.iter().map(|volume| volume.spec.name.clone()));
+    }
+
+    fn deploy(&mut self, services: &str, from: On, found: &Found) -> Result<Stack, String> {
+        let mut stack = read(services, from);
+        let look = |_: &Path| found.clone();
+        let here = Here { id: NodeId::FIRST, meets: &|constraint| constraint.values == ["n1"] };
+        let around = Surroundings {
+            here: (from == On::Node).then_some(here),
+            services: self.services.clone(),
+            volumes: self.volumes.iter().map(|name| (name.clone(), true)).collect(),
+            node_data: self.node_data.clone(),
+            strict_data: !self.lenient,
+            ..Surroundings::new(&look)
+        };
+        self.hints =
+            stack.place_binds(&around).map_err(|error| error.to_string())?.hints.join("\n");
+        self.store(&stack);
+        Ok(stack)
+    }
+
+    /// Checks that a deployment leaves every service as it is.
+    #[track_caller]
+    fn is_unchanged_by(&mut self, services: &str, from: On, found: &Found) {
+        let before = self.services.clone();
+        self.deploy(services, from, found).unwrap();
+        assert_eq!(self.services, before);
+    }
+}
+
+fn first(services: &str, from: On, found: &Found) -> Result<Stack, String> {
+    Cluster::default().deploy(services, from, found)
+}
+
+#[test]
+fn a_read_only_source_is_sent_as_a_config_unless_it_may_be_a_secret() {
+    use SecretOrConfigKind::{Config, Secret};
+    let private = Tree::of(Item { kind: ItemKind::File(vec![1]), mode: 0o600, owner: (1, 1) });
+    for (name, found, kind) in [
+        ("./site.conf", file("proxy_pass http://app;"), Config),
+        ("../files/conf.d", directory(&[("a", "1")]), Config),
+        ("./.env", file("A=1"), Secret),
+        ("./tls", directory(&[("a", "-----BEGIN PRIVATE KEY-----")]), Secret),
+        ("~/app.ini", file("db = postgres://app:x@db/app"), Secret),
+        ("./a", Found::Tree(Local { tree: private, ..Local::default() }), Secret),
+    ] {
+        let stack = first(&db(&format!("'{name}:/c:ro'"), ""), On::Laptop, &found).unwrap();
+        assert_eq!((stack.files[0].kind, stack.volumes.len()), (kind, 0), "{name}");
+        assert_eq!(
+            (task(&stack, 0).mounts.len(), task(&stack, 0).files[0].target.as_str()),
+            (0, "/c")
+        );
+    }
+}
+
+#[test]
+fn a_data_directory_keeps_its_volume_whatever_the_deploying_machine_has() {
+    let (mut cluster, file) = (Cluster::default(), db("./data:/d", ""));
+    let stack = cluster.deploy(&file, On::Laptop, &Found::Missing).unwrap();
+    assert_eq!(task(&stack, 0).mounts[0].source, DATA);
+    for from in [On::Node, On::Laptop] {
+        for found in [directory(&[]), large(), directory(&[("PG_VERSION", "17")]), Found::Missing] {
+            cluster.is_unchanged_by(&file, from, &found);
+        }
+    }
+    // After `stack rm`, and for a service that only reads it now.
+    for file in [file, db("./data:/d:ro", "")] {
+        cluster.services.clear();
+        let stack = cluster.deploy(&file, On::Node, &large()).unwrap();
+        assert_eq!(task(&stack, 0).mounts[0].source, DATA);
+        assert!(cluster.hints.contains("is not sent"), "{}", cluster.hints);
+    }
+}
+
+#[test]
+fn a_file_keeps_its_volume_when_it_is_missing_or_compose_has_made_a_directory_of_it() {
+    let (mut cluster, services) = (Cluster::default(), db("./acme.json:/acme.json", ""));
+    let stack = cluster.deploy(&services, On::Laptop, &file("")).unwrap();
+    assert_eq!(task(&stack, 0).mounts[0].subpath, "acme.json");
+    cluster.is_unchanged_by(&services, On::Node, &Found::Missing);
+    cluster.is_unchanged_by(&services, On::Node, &directory(&[]));
+    cluster.services.clear();
+    let again = cluster.deploy(&services, On::Node, &Found::Missing).unwrap();
+    assert_eq!(task(&again, 0).mounts, task(&stack, 0).mounts);
+}
+
+#[test]
+fn files_that_are_missing_on_this_machine_are_not_replaced_by_nothing() {
+    let (mut cluster, services) = (Cluster::default(), db("./a.conf:/a.conf:ro", ""));
+    cluster.deploy(&services, On::Laptop, &file("1")).unwrap();
+    let stack = cluster.deploy(&services, On::Node, &Found::Missing).unwrap();
+    assert!(stack.files[0].data.is_none() && cluster.hints.contains("keeps the files"));
+    let long = db("{type: bind, source: ./b, target: /b}", "");
+    assert!(first(&long, On::Laptop, &Found::Missing).unwrap_err().contains("create_host_path"));
+}
+
+#[test]
+fn large_data_stays_on_the_node_that_deploys_and_is_refused_from_elsewhere() {
+    let services = db("./data:/d", "");
+    let error = first(&services, On::Laptop, &large()).unwrap_err();
+    assert!(
+        error.contains("./data has more than 8 MiB") && error.contains("named volume"),
+        "{error}"
+    );
+    let elsewhere = db("./data:/d", &PINNED.replace("n1", "n2"));
+    assert!(first(&elsewhere, On::Node, &large()).is_err());
+    assert!(first(&db("./site:/d:ro", ""), On::Node, &large()).unwrap_err().contains("image"));
+    for found in [large(), directory(&[("app.db", "SQLite format 3\0")])] {
+        let mut cluster = Cluster::default();
+        let stack = cluster.deploy(&services, On::Node, &found).unwrap();
+        assert_eq!(task(&stack, 0).mounts[0].source, "/srv/shop/data");
+        assert_eq!(task(&stack, 0).constraints, [format!("node.id=={}", NodeId::FIRST)]);
+        cluster.is_unchanged_by(&services, On::Laptop, &Found::Missing);
+    }
+}
+
+#[test]
+fn a_service_of_the_last_release_keeps_its_paths_and_is_not_restarted() {
+    let volumes = "./data:/d, './a.conf:/a:ro', '.:/app', '../x/data:/e', /srv/logs:/logs";
+    for pinned in [PINNED, ""] {
+        let (mut cluster, services) = (Cluster::default(), db(volumes, pinned));
+        cluster.store(&read(&services, On::Node));
+        cluster.is_unchanged_by(&services, On::Node, &file("new"));
+        cluster.is_unchanged_by(&services, On::Laptop, &Found::Missing);
+    }
+}
+
+#[test]
+fn data_in_a_path_of_a_node_is_found_after_a_rename_a_new_target_and_a_removal() {
+    let source = |cluster: &mut Cluster, services: &str| {
+        let stack = cluster.deploy(services, On::Laptop, &Found::Missing).unwrap();
+        task(&stack, 0).mounts[0].source.clone()
+    };
+    let mut cluster = Cluster::default();
+    cluster.store(&read(&db("./data:/d", PINNED), On::Node));
+    assert_eq!(source(&mut cluster, &db("./data:/other", "")), "/srv/shop/data");
+    assert_eq!(source(&mut cluster, "renamed: {image: a, volumes: [./data:/d]}"), "/srv/shop/data");
+    cluster.services.clear();
+    let path = "/srv/shop/data".to_owned();
+    cluster.node_data = vec![NodeData { service: "shop_db".to_owned(), node: NodeId::FIRST, path }];
+    assert_eq!(source(&mut cluster, &db("./data:/d", "")), "/srv/shop/data");
+    let reader = format!("a: {{image: a, volumes: ['./data/x:/x:ro']}}, {}", db("./data:/d", ""));
+    assert_eq!(source(&mut cluster, &reader), "/srv/shop/data/x");
+}
+
+#[test]
+fn sources_inside_each_other_share_a_volume_and_keep_it() {
+    let inner = db("./data/db:/d", "");
+    let both = format!("backup: {{image: a, volumes: ['./data:/b:ro']}}, {inner}");
+    let mut cluster = Cluster::default();
+    let stack = cluster.deploy(&both, On::Laptop, &Found::Missing).unwrap();
+    let mounts = [0, 1].map(|index| task(&stack, index).mounts[0].clone());
+    assert_eq!(mounts.each_ref().map(|it| (&*it.source, &*it.subpath)), [(DATA, ""), (DATA, "db")]);
+    let alone = cluster.deploy(&inner, On::Laptop, &Found::Missing).unwrap();
+    assert_eq!(task(&alone, 0).mounts[0], mounts[1]);
+
+    let mut cluster = Cluster::default();
+    let alone = cluster.deploy(&inner, On::Laptop, &Found::Missing).unwrap();
+    let stack = cluster.deploy(&both, On::Laptop, &Found::Missing).unwrap();
+    assert_eq!(task(&stack, 1).mounts, task(&alone, 0).mounts);
+    assert!(cluster.hints.contains("./data does not show what db writes"), "{}", cluster.hints);
+}
+
+#[test]
+fn similar_paths_and_placeholders_give_different_volumes() {
+    let services = db("'./a b:/1', ./a-b:/2, ./a/b:/3, './d{{.Task.Slot}}:/4'", "");
+    let stack = first(&services, On::Laptop, &Found::Missing).unwrap();
+    assert_eq!(stack.volumes.len(), 4);
+    assert!(stack.volumes[3].spec.name.ends_with("-{{.Task.Slot}}"));
+}
+
+#[test]
+fn only_directories_for_data_are_created_and_only_where_that_hides_no_move() {
+    let created = |cluster: &mut Cluster, mount: &str, more: &str| {
+        cluster.services.clear();
+        let stack = cluster.deploy(&db(mount, more), On::Laptop, &Found::Missing).unwrap();
+        task(&stack, 0).mounts[0].create_source
+    };
+    let mut cluster = Cluster::default();
+    for path in ["/srv/db", "/etc/pihole", "/srv/conf.d", "/srv/example.com"] {
+        assert!(created(&mut cluster, &format!("{path}:/d"), ""), "{path}");
+    }
+    for path in
+        ["/var/run/docker.sock", "/etc/localtime", "/lib/modules", "/srv/a.conf", "/srv/.env"]
+    {
+        assert!(!created(&mut cluster, &format!("{path}:/d"), ""), "{path}");
+    }
+    assert!(!created(&mut cluster, "{type: bind, source: /srv/db, target: /d}", ""));
+    cluster.lenient = true;
+    assert!(created(&mut cluster, "/srv/db:/d", PINNED));
+    assert!(!created(&mut cluster, "/srv/db:/d", "") && cluster.hints.contains("--strict-data"));
+}
