@@ -107,6 +107,11 @@ impl IngressSlice {
         (pool.contains(&net)).then_some(IngressSlice(net))
     }
 
+    /// The slice that an address of the pool is in.
+    pub fn around(addr: Ipv4Addr) -> Self {
+        IngressSlice(Ipv4Net::new_assert(addr, 24).trunc())
+    }
+
     /// The slice as a network.
     pub fn net(self) -> Ipv4Net {
         self.0

@@ -209,12 +209,14 @@ pub struct PeerRecord {
     pub ipv6: bool,
     /// UDP ports of the data plane, the same on all nodes.
     pub data_ports: DataPorts,
-    /// The node's own IPv6 addresses: tasks may reach published ports there and nothing else.
+    /// The node's own IPv6 addresses: without access to nodes, tasks reach only published ports there.
     pub ipv6_addrs: Vec<Ipv6Addr>,
     /// The node's own IPv4 addresses, with the same restriction.
     pub ipv4_addrs: Vec<Ipv4Addr>,
     /// Networks that may read the metrics, besides the nodes; `None`: anybody.
     pub metrics_clients: Option<Vec<IpNet>>,
+    /// TLS port of its Docker API, which is closed to tasks.
+    pub docker_port: Option<u16>,
 }
 
 impl PeerRecord {
@@ -232,6 +234,7 @@ impl PeerRecord {
             ipv6_addrs: Vec::new(),
             ipv4_addrs: Vec::new(),
             metrics_clients: None,
+            docker_port: None,
         }
     }
 }

@@ -11,6 +11,8 @@ use std::time::Duration;
 
 /// Control port, the same as Swarm mode's: firewall rules for it can stay.
 pub const CONTROL_PORT: u16 = 2377;
+/// Docker's usual TCP port for its API over TLS.
+pub const DOCKER_TLS_PORT: u16 = 2376;
 /// Port of a node's readiness endpoint for external load balancers: next to the control port, and
 /// not in common use.
 pub const HEALTH_PORT: u16 = 2378;
@@ -127,6 +129,7 @@ pub fn settings() -> ClusterSettings {
         strict_data: true,
         strict_access: true,
         metrics_clients: Vec::new(),
+        node_access: false,
         data_ports: DataPorts::default(),
         http: HttpSettings::default(),
         routes: RouteSettings::default(),

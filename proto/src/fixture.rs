@@ -120,6 +120,7 @@ pub fn node(n: u16) -> Node {
             vip_backend: None,
             wireguard: None,
             repairs: 0,
+            docker_port: None,
             ipv6: false,
             ipv6_addrs: Vec::new(),
             ipv4_nets: Vec::new(),

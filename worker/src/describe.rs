@@ -35,6 +35,7 @@ pub fn describe(hostname: String, version: &str) -> NodeDescription {
         vip_backend: None,
         wireguard: None,
         repairs: 0,
+        docker_port: None,
         // A kernel without IPv6 has no such file.
         ipv6: Path::new("/proc/net/if_inet6").exists(),
         ipv6_addrs: ipv6_addrs(),

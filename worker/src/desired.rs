@@ -108,7 +108,7 @@ impl Desired {
     }
 
     /// Compares what networks, load balancing and DNS depend on: everything but the revision, the
-    /// managers, the contents of secrets and configs, and the status of tasks.
+    /// managers' IP addresses, the contents of secrets and configs, and the status of tasks.
     pub fn has_same_networks(&self, other: &Desired) -> bool {
         let same = |(one, other): (&Task, &Task)| {
             // Host-mode ports are open only while their task runs.
@@ -123,8 +123,13 @@ impl Desired {
             && self.services == other.services
             && self.published == other.published
             && self.peers == other.peers
+            && self.control_ports() == other.control_ports()
             && self.http_ports() == other.http_ports()
             && self.http_slices() == other.http_slices()
+    }
+
+    fn control_ports(&self) -> BTreeSet<u16> {
+        self.managers.iter().map(SocketAddr::port).collect()
     }
 
     /// Returns the address blocks (one per node) that contain backends of HTTP routes.

@@ -50,11 +50,12 @@ const KEYS: &[(&str, &str)] = &[
 ];
 
 /// Spec keys that follow from others.
-const COPIES: [&str; 5] = [
+const COPIES: [&str; 6] = [
     "labels.com.docker.stack.image",
     "task.image.digest",
     "task.image.processors",
     "task.image.confined",
+    "task.options.granted_node_access",
     "task.template_labels",
 ];
 

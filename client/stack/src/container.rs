@@ -4,7 +4,8 @@ use crate::field::{Field, Fields, amount};
 use crate::labels;
 use crate::scope::Scope;
 use crate::yaml::Content;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
+use weft_proto::spec::{HOST_GATEWAY, HostAddress};
 use weft_proto::wire;
 
 /// Labels that proxies read from services. As in Swarm, they have no effect on containers.
@@ -13,6 +14,9 @@ const SERVICE_LABELS: [&str; 5] =
 
 /// Default driver for log options, as in Docker.
 const LOG_DRIVER: &str = "json-file";
+
+/// The address of Docker's default bridge, by which many files mean the host.
+const DOCKER_BRIDGE: HostAddress = HostAddress::Ip(IpAddr::V4(Ipv4Addr::new(172, 17, 0, 1)));
 
 /// Docker's built-in log drivers.
 const LOG_DRIVERS: [&str; 10] = [
@@ -70,6 +74,7 @@ pub(crate) fn read(fields: &mut Fields<'_>, scope: &Scope<'_>) -> wire::Containe
         labels: container_labels(fields, scope),
         disk_bytes: storage.unwrap_or_default(),
         host_network: false,
+        granted_node_access: wire::NodeAccess::Unspecified.into(),
     }
 }
 
@@ -188,15 +193,19 @@ fn extra_hosts(field: Field<'_>) -> Vec<wire::ExtraHost> {
             item.reject("invalid extra_hosts: expected NAME:ADDRESS");
             continue;
         };
-        let bare = addr.trim_start_matches('[').trim_end_matches(']');
-        match bare.parse::<IpAddr>() {
-            Ok(addr) => hosts.push(wire::ExtraHost { name, addr: addr.to_string() }),
-            Err(_) if addr == "host-gateway" => item.hint(format!(
-                "{name} will not resolve, since a cluster has no single host: specify the address \
-                 of a node"
-            )),
-            Err(_) => item.reject(format!("invalid address {addr:?} of {name}: expected an IP")),
+        let Ok(parsed) = addr.parse::<HostAddress>() else {
+            item.reject(format!(
+                "invalid address {addr:?} of {name}: expected an IP or {HOST_GATEWAY}"
+            ));
+            continue;
+        };
+        if parsed == DOCKER_BRIDGE {
+            item.hint(format!(
+                "{addr} is an address of the node, which tasks reach only if they ask for it: \
+                 write {name}:{HOST_GATEWAY}"
+            ));
         }
+        hosts.push(wire::ExtraHost { name, addr: parsed.to_string() });
     }
     hosts
 }

@@ -69,9 +69,12 @@ fn proxy_labels_belong_on_the_service() {
 }
 
 #[test]
-fn a_host_without_an_address_is_reported() {
-    let (_, hints) = service("extra_hosts: ['host.docker.internal:host-gateway']").unwrap();
-    assert!(hints[0].contains("host.docker.internal will not resolve"), "{hints:?}");
+fn a_host_has_an_address_or_is_the_node() {
+    let (spec, hints) = service("extra_hosts: ['host.docker.internal:host-gateway']").unwrap();
+    assert_eq!(spec.task.unwrap().options.unwrap().extra_hosts[0].addr, "host-gateway");
+    assert!(hints.is_empty(), "{hints:?}");
+    let (_, hints) = service("extra_hosts: ['dockerhost:172.17.0.1']").unwrap();
+    assert!(hints[0].contains("write dockerhost:host-gateway"), "{hints:?}");
     for text in ["[lonely]", "['a:b']"] {
         assert!(service(&format!("extra_hosts: {text}")).is_err(), "{text}");
     }

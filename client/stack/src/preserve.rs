@@ -30,6 +30,10 @@ pub fn preserve_unmanaged_fields(
     }
     let task = spec.task.get_or_insert_default();
     let before = before.task.unwrap_or_default();
+    // Managers set it.
+    if let (Some(options), Some(before)) = (&mut task.options, &before.options) {
+        options.granted_node_access = before.granted_node_access;
+    }
     for port in &mut task.host_ports {
         keep_address(port, &before.host_ports);
     }

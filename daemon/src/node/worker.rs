@@ -63,6 +63,7 @@ impl NodeHandle {
         let mut description = describe(self.config.hostname.clone(), env!("CARGO_PKG_VERSION"));
         description.generic = self.config.generic.clone();
         description.vip_backend = Some(self.config.vip_backend);
+        description.docker_port = self.config.docker_port.as_ref().map(|port| port.addr.port());
         description.wireguard = self.encrypts.as_ref().ok().copied();
         description.encrypts = description.wireguard.is_some();
         description

@@ -11,6 +11,7 @@ mod hosts;
 mod images;
 mod names;
 mod networks;
+mod node_access;
 mod ports;
 mod privileges;
 mod refusal;
@@ -159,6 +160,7 @@ fn admit(
     if let Some(old) = old {
         spec = spec.written_like(old);
     }
+    node_access::grant(&mut spec, old, team.is_some());
     match &team {
         Some(team) => {
             team.check_labels("service", &spec.labels)?;

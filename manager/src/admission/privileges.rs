@@ -2,7 +2,7 @@
 
 use crate::admission::refusal::Reach;
 use crate::admission::team::Team;
-use crate::admission::volumes;
+use crate::admission::{node_access, volumes};
 use std::collections::BTreeSet;
 use weft_proto::ServiceId;
 use weft_proto::object::Allowance;
@@ -59,6 +59,7 @@ pub(super) fn on_node(team: &Team<'_>, task: &TaskSpec) -> BTreeSet<Reach> {
     });
     let mut found: BTreeSet<Reach> =
         mounts.chain(options(&task.options, team.strict)).map(Reach::of).collect();
+    found.extend(node_access::beyond(team, task));
     if task.image.is_none() && team.strict && !team.is_allowed(|one| *one == Allowance::NoImage) {
         let what = "a view of the node's files (no image)".to_owned();
         found.insert(Reach::unless_allowed(what, "add --image", "no-image"));

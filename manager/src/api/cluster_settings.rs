@@ -59,6 +59,12 @@ pub(super) fn update(
         feature_gate::check_strict_access(state)?;
         cluster.settings.strict_access = strict;
     }
+    if let Some(open) = request.node_access {
+        if open {
+            feature_gate::check_node_access(state)?;
+        }
+        cluster.settings.node_access = open;
+    }
     if let Some(http) = &request.http {
         cluster.settings.http = http_routes::read_settings(state, &old.settings.http, http)?;
     }
@@ -102,8 +108,11 @@ pub(super) fn summary(request: &wire::UpdateClusterRequest) -> String {
     let access = request
         .strict_access
         .map(|strict| format!("turned strict access {}", if strict { "on" } else { "off" }));
+    let nodes = request
+        .node_access
+        .map(|open| format!("turned node access {}", if open { "on" } else { "off" }));
     let certificates = request.certificates.as_ref().map(certificate_settings::summary);
-    let parts = [life, mesh, routes, named, data, access, metrics, certificates];
+    let parts = [life, mesh, routes, named, data, access, nodes, metrics, certificates];
     let parts: Vec<_> = parts.into_iter().flatten().collect();
     if parts.is_empty() {
         return "changed nothing".to_owned();

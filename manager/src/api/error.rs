@@ -130,6 +130,11 @@ pub(super) enum ApiError {
          upgrade it first"
     )]
     OlderManager { node: String, version: String, what: &'static str },
+    #[error(
+        "{0} runs an older release, which would keep its tasks from the nodes despite \
+         --node-access: upgrade it first, or give single services that option"
+    )]
+    NodeAccessTooNew(String),
     /// No task can be reached; holds the reason.
     #[error("{0}")]
     NotRunning(String),
@@ -297,6 +302,7 @@ impl From<ApiError> for Status {
             | ApiError::LoginRefused { .. }
             | ApiError::CannotEncrypt(_)
             | ApiError::OlderManager { .. }
+            | ApiError::NodeAccessTooNew(_)
             | ApiError::VolumeUsed { .. }
             | ApiError::VolumeInRunningTask { .. }
             | ApiError::NodeHasVolumes { .. }

@@ -39,6 +39,9 @@ pub(super) fn check_service(state: &State, spec: &ServiceSpec) -> Result<(), Api
         });
     }
     check_compose_option(state, || spec.compose_option())?;
+    if !spec.task.options.requested_node_access().is_none() {
+        check_managers(state, Feature::NodeAccess)?;
+    }
     check_name(state, new_name_of_service(spec))
 }
 
@@ -99,6 +102,12 @@ pub(super) fn check_data_identity(state: &State) -> Result<(), ApiError> {
 /// Rejects the setting `strict_access` while a manager would not enforce it.
 pub(super) fn check_strict_access(state: &State) -> Result<(), ApiError> {
     check_managers(state, Feature::StrictAccess)
+}
+
+/// Rejects the setting `node_access` while the tasks of any node would not get it.
+pub(super) fn check_node_access(state: &State) -> Result<(), ApiError> {
+    let older = state.node_without(Feature::NodeAccess);
+    older.map_or(Ok(()), |node| Err(ApiError::NodeAccessTooNew(node.description.hostname.clone())))
 }
 
 /// Checks whether a node reports on its data, and applies choices between copies.

@@ -4,7 +4,7 @@
 use crate::allocator::{AddressNeed, address_need};
 use crate::api::error::ApiError;
 use crate::store::State;
-use weft_proto::spec::{Constraint, Resources, ServiceSpec};
+use weft_proto::spec::{Constraint, NODE_ACCESS_LABEL, Resources, ServiceSpec};
 
 /// Minimum memory of a task, as in Docker: no program starts with less.
 const MIN_MEMORY: u64 = 4 << 20;
@@ -42,6 +42,13 @@ pub(super) enum InfeasibleError {
     )]
     HostAndPorts(&'static str),
     #[error(
+        "{NODE_ACCESS_LABEL} has no effect as a label of the service: use --node-access or \
+         --container-label, and in a Compose file put it under labels instead of deploy.labels"
+    )]
+    NodeAccessOfService,
+    #[error("invalid value {0:?} of the label {NODE_ACCESS_LABEL}: expected true or false")]
+    NodeAccessValue(String),
+    #[error(
         "network {} has {} addresses, and the service needs {} for its tasks and its virtual IP: \
          use fewer replicas, or create a larger network, e.g. with --subnet 10.9.0.0/16",
         .0.network, .0.room, .0.needed
@@ -61,6 +68,7 @@ pub(super) fn check(
     spec: &ServiceSpec,
 ) -> Result<(), ApiError> {
     check_host_network(spec)?;
+    check_node_access_label(spec)?;
     let resources = |spec: &ServiceSpec| {
         let (limit, reservation) = (spec.task.limits, spec.task.reservations);
         [("limit", limit), ("reservation", reservation)]
@@ -108,6 +116,20 @@ fn check_host_network(spec: &ServiceSpec) -> Result<(), InfeasibleError> {
         return Err(InfeasibleError::HostAndPorts("the labels with HTTP routes"));
     }
     Ok(())
+}
+
+/// Rejects a label that asks for access to nodes in vain.
+fn check_node_access_label(spec: &ServiceSpec) -> Result<(), InfeasibleError> {
+    if spec.labels.contains_key(NODE_ACCESS_LABEL) {
+        return Err(InfeasibleError::NodeAccessOfService);
+    }
+    let options = &spec.task.options;
+    match (options.labels.get(NODE_ACCESS_LABEL), options.node_access_label()) {
+        (Some(value), None) => {
+            Err(InfeasibleError::NodeAccessValue(value.chars().take(80).collect()))
+        }
+        _ => Ok(()),
+    }
 }
 
 fn check_resources(what: &'static str, amount: Resources) -> Result<(), InfeasibleError> {

@@ -132,11 +132,18 @@ pub(super) fn tasks(view: &State, node: NodeId) -> impl Iterator<Item = Assignme
     own.filter(|task| assigned_node(task).is_some()).map(move |one| task(view, one))
 }
 
-/// Returns a task as its node gets it: with the drivers of its volumes, and how to name its container.
+/// Returns a task as its node gets it: with the drivers of its volumes, its access to nodes, and how
+/// to name its container.
 pub(super) fn task(view: &State, task: &Task) -> Assignment {
+    let access = view.node_access(task);
+    let mut task = volumes::with_drivers(view, task);
+    // Writing would copy the spec, which tasks share.
+    if task.spec.options.granted_node_access != access {
+        task.spec.options.granted_node_access = access;
+    }
     let mode = view.service(task.service).map(|service| service.spec.mode);
-    let naming = mode.map(Into::into).unwrap_or_default();
-    Assignment::Task(Box::new(Task { naming, ..volumes::with_drivers(view, task) }))
+    task.naming = mode.map(Into::into).unwrap_or_default();
+    Assignment::Task(Box::new(task))
 }
 
 /// Returns a network with all its endpoints and services.
@@ -273,5 +280,6 @@ pub(super) fn peer(view: &State, id: NodeId) -> Option<Assignment> {
         ipv6_addrs: node.description.ipv6_addrs.clone(),
         ipv4_addrs: node.description.ipv4_nets.iter().map(Ipv4Net::addr).collect(),
         metrics_clients: settings.strict_access.then(|| settings.metrics_clients.clone()),
+        docker_port: node.description.docker_port,
     }))
 }

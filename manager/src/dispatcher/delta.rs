@@ -91,6 +91,7 @@ impl AssignmentDelta {
                 ObjectKey::KeyRing => builder.delta.tunnels.all = true,
             }
         }
+        builder.node_access(changed);
         builder.endpoints();
         builder.services();
         builder.tunnels();
@@ -265,6 +266,32 @@ impl DeltaBuilder<'_> {
         }
         self.delta.common.sort_by_key(|(key, _)| *key);
         self.delta.common.dedup_by_key(|(key, _)| *key);
+    }
+
+    /// Adds the tasks whose access to nodes changed with a setting, an allowance or their stack.
+    fn node_access(&mut self, changed: &BTreeSet<ObjectKey>) {
+        let (old, new) = (self.old, self.new);
+        let concerns_all = |key: &ObjectKey| matches!(key, ObjectKey::Cluster | ObjectKey::User(_));
+        let mut tasks: Vec<&Arc<Task>> = Vec::new();
+        if changed.iter().any(concerns_all) {
+            tasks.extend(new.tasks());
+        } else {
+            for key in changed {
+                if let ObjectKey::Service(id) = key
+                    && old.allowed_node_access(*id) != new.allowed_node_access(*id)
+                {
+                    tasks.extend(new.tasks_of_service(*id));
+                }
+            }
+        }
+        for task in tasks {
+            if let Some(node) = assigned_node(task)
+                && old.node_access(task) != new.node_access(task)
+            {
+                let piece = assignment::task(new, task);
+                self.node_piece(node, (AssignmentKey::Task(task.id), Some(piece)));
+            }
+        }
     }
 
     /// Adds the endpoints of all tasks that changed, or whose nodes did.

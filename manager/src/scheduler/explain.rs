@@ -22,6 +22,7 @@ enum Kind {
     Runtime(&'static str),
     Architecture,
     Release,
+    NodeAccess,
     PreparedTasks,
     Encryption,
     OldVolume(String),
@@ -140,6 +141,7 @@ fn split(rejection: &FilterFailure) -> (Kind, Option<u64>) {
         FilterFailure::Runtime(name) => (Kind::Runtime(name.0), None),
         FilterFailure::Architecture => (Kind::Architecture, None),
         FilterFailure::Release => (Kind::Release, None),
+        FilterFailure::NodeAccess => (Kind::NodeAccess, None),
         FilterFailure::PreparedTasks => (Kind::PreparedTasks, None),
         FilterFailure::Encryption => (Kind::Encryption, None),
         FilterFailure::OldVolume(name) => (Kind::OldVolume(name.clone()), None),
@@ -189,6 +191,7 @@ fn state(kind: &Kind, spec: &TaskSpec) -> String {
             }
         }
         Kind::Release => "of an older release, without mounts and container options".to_owned(),
+        Kind::NodeAccess => "of an older release, without host-gateway and node access".to_owned(),
         Kind::PreparedTasks => "of an older release, unable to prepare tasks".to_owned(),
         Kind::Encryption => "unable to encrypt".to_owned(),
         Kind::OldVolume(name) => format!("about to delete an older volume {name}"),
@@ -221,6 +224,7 @@ fn wanted(kind: &Kind, spec: &TaskSpec) -> String {
         | Kind::Runtime(_)
         | Kind::Architecture
         | Kind::Release
+        | Kind::NodeAccess
         | Kind::PreparedTasks
         | Kind::Encryption
         | Kind::OldVolume(_)
@@ -243,6 +247,7 @@ fn amount(kind: &Kind, number: u64) -> String {
         | Kind::Runtime(_)
         | Kind::Architecture
         | Kind::Release
+        | Kind::NodeAccess
         | Kind::PreparedTasks
         | Kind::Encryption
         | Kind::OldVolume(_)

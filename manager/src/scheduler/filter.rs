@@ -21,6 +21,8 @@ pub(super) enum FilterFailure {
     Architecture,
     /// Its release does not support the task's mounts or container options.
     Release,
+    /// Its release would keep the task from the nodes' addresses.
+    NodeAccess,
     /// Its release would start a replacement that is only to be prepared.
     PreparedTasks,
     /// The task is on an encrypted network, which the node does not support.
@@ -84,6 +86,11 @@ pub(super) fn filter_node(
     }
     if !node.description.features.contains(&Feature::StrictAccess) && spec.has_confined_image() {
         return Some(FilterFailure::Release);
+    }
+    if !node.description.features.contains(&Feature::NodeAccess)
+        && !spec.options.requested_node_access().is_none()
+    {
+        return Some(FilterFailure::NodeAccess);
     }
     if encrypted && !node.description.encrypts {
         return Some(FilterFailure::Encryption);

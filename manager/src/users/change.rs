@@ -124,6 +124,11 @@ fn check_allowances(state: &State, user: &User) -> Result<(), UserError> {
         return Err(UserError::NothingToAllow);
     }
     let is_limited = allows || (state.strict_access() && user.role == UserRole::Operator);
+    if user.allow.iter().any(|allowance| !allowance.node_access().is_none())
+        && let Some(node) = state.manager_without(Feature::NodeAccess)
+    {
+        return Err(UserError::NodeAccessTooNew(node.description.hostname.clone()));
+    }
     let older = state.manager_without(Feature::StrictAccess).filter(|_| is_limited);
     older.map_or(Ok(()), |node| Err(UserError::AllowTooNew(node.description.hostname.clone())))
 }

@@ -39,6 +39,11 @@ pub(super) enum UserError {
         "{0} runs an older release, which supports neither --allow nor strict access: upgrade it first"
     )]
     AllowTooNew(String),
+    /// A manager could not read the allowance.
+    #[error(
+        "{0} runs an older release, which cannot allow host-gateway or node-access: upgrade it first"
+    )]
+    NodeAccessTooNew(String),
     #[error(
         "the request is for another key than that of user {0}: renew with the key in the bundle, \
          or have an admin create another bundle (weft user renew {0})"
@@ -69,9 +74,10 @@ impl From<UserError> for Status {
             UserError::NameTaken(_) => Status::already_exists(text),
             UserError::NotFound(_) | UserError::MadeAndGone => Status::not_found(text),
             UserError::TooMany => Status::resource_exhausted(text),
-            UserError::NoCluster | UserError::StackTooNew { .. } | UserError::AllowTooNew(_) => {
-                Status::failed_precondition(text)
-            }
+            UserError::NoCluster
+            | UserError::StackTooNew { .. }
+            | UserError::AllowTooNew(_)
+            | UserError::NodeAccessTooNew(_) => Status::failed_precondition(text),
             UserError::Issue(
                 IssueError::RequestTooLong { .. }
                 | IssueError::BadRequest(_)

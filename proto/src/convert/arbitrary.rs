@@ -159,6 +159,7 @@ pub(super) fn settings() -> impl Strategy<Value = ClusterSettings> {
                 ingress_encrypted,
                 strict_data: !ingress_encrypted,
                 strict_access: subnet_prefix % 2 == 0,
+                node_access: subnet_prefix % 3 == 0,
                 data_ports,
                 http: http_settings(),
                 routes: crate::object::RouteSettings {
@@ -275,6 +276,7 @@ pub(super) fn description() -> impl Strategy<Value = NodeDescription> {
                 vip_backend,
                 wireguard,
                 repairs,
+                docker_port: encrypts.then_some(2376),
                 ipv6: ipv6_addrs.len() == 1,
                 ipv6_addrs,
                 ipv4_nets,

@@ -2,8 +2,9 @@
 
 use crate::convert::arbitrary::{ip, labels};
 use crate::spec::{
-    BindSource, ContainerOptions, Device, Digest, DnsOptions, ExtraHost, Image, LogDriver, Mount,
-    MountSource, Propagation, PullPolicy, TmpfsSource, Ulimit, VolumeSource,
+    BindSource, ContainerOptions, Device, Digest, DnsOptions, ExtraHost, HostAddress, Image,
+    LogDriver, Mount, MountSource, NodeAccess, Propagation, PullPolicy, TmpfsSource, Ulimit,
+    VolumeSource,
 };
 use proptest::collection::{btree_map, vec};
 use proptest::option;
@@ -130,8 +131,14 @@ fn some_options() -> impl Strategy<Value = ContainerOptions> {
                 .collect(),
             extra_hosts: addrs
                 .into_iter()
+                .map(|addr| if tty { HostAddress::Gateway } else { HostAddress::Ip(addr) })
                 .map(|addr| ExtraHost { name: "db".to_owned(), addr })
                 .collect(),
+            granted_node_access: match (tty, read_only) {
+                (false, _) => NodeAccess::None,
+                (true, false) => NodeAccess::Own,
+                (true, true) => NodeAccess::All,
+            },
             dns: DnsOptions { servers, search: words.clone(), options: words },
             log_driver: log_driver.map(|(name, options)| LogDriver { name, options }),
             labels,

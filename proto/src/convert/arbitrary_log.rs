@@ -299,6 +299,7 @@ fn peer_record() -> impl Strategy<Value = PeerRecord> {
             ingress_pool: settings.ingress_pool,
             encrypted: settings.ingress_encrypted,
             data_ports: settings.data_ports,
+            docker_port: settings.node_access.then_some(2376),
             metrics_clients: settings.strict_access.then_some(settings.metrics_clients),
         },
     )

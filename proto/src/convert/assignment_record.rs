@@ -167,6 +167,7 @@ impl From<&PeerRecord> for wire::PeerRecord {
             ipv6: record.ipv6,
             ipv6_addrs: field::texts(&record.ipv6_addrs),
             ipv4_addrs: field::texts(&record.ipv4_addrs),
+            docker_port: record.docker_port.unwrap_or_default().into(),
             private_metrics: record.metrics_clients.is_some(),
             metrics_clients: field::texts(record.metrics_clients.as_deref().unwrap_or_default()),
         }
@@ -192,6 +193,7 @@ pub(super) fn read_peer(wire: wire::PeerRecord) -> Result<PeerRecord, ConvertErr
             field::parse::<Ipv4Addr>("", &addr)
         })?,
         metrics_clients: wire.private_metrics.then_some(clients),
+        docker_port: field::port("", wire.docker_port).ok(),
     })
 }
 

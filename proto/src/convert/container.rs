@@ -4,7 +4,10 @@ use crate::convert::capability::capability_name;
 use crate::convert::field::shown;
 use crate::convert::task_spec::without_nul;
 use crate::convert::{ConvertError, field};
-use crate::spec::{ContainerOptions, Device, DnsOptions, ExtraHost, Labels, LogDriver, Ulimit};
+use crate::spec::{
+    ContainerOptions, Device, DnsOptions, ExtraHost, HOST_GATEWAY, HostAddress, Labels, LogDriver,
+    NodeAccess, Ulimit,
+};
 use crate::wire;
 use std::ops::RangeInclusive;
 
@@ -89,6 +92,12 @@ impl From<&ContainerOptions> for wire::ContainerOptions {
                     addr: host.addr.to_string(),
                 })
                 .collect(),
+            granted_node_access: match options.granted_node_access {
+                NodeAccess::None => wire::NodeAccess::Unspecified,
+                NodeAccess::Own => wire::NodeAccess::Own,
+                NodeAccess::All => wire::NodeAccess::All,
+            }
+            .into(),
             dns: (!options.dns.is_default()).then(|| wire::DnsOptions {
                 servers: field::texts(&options.dns.servers),
                 search: options.dns.search.clone(),
@@ -112,6 +121,11 @@ pub(super) fn read(wire: wire::ContainerOptions) -> Result<ContainerOptions, Con
         return Err(ConvertError::at("oom_score_adj", problem));
     }
     Ok(ContainerOptions {
+        granted_node_access: match wire.granted_node_access() {
+            wire::NodeAccess::Unspecified => NodeAccess::None,
+            wire::NodeAccess::Own => NodeAccess::Own,
+            wire::NodeAccess::All => NodeAccess::All,
+        },
         init: wire.init,
         tty: wire.tty,
         open_stdin: wire.open_stdin,
@@ -132,7 +146,10 @@ pub(super) fn read(wire: wire::ContainerOptions) -> Result<ContainerOptions, Con
         extra_hosts: field::list("extra_hosts", wire.extra_hosts, |host| {
             Ok(ExtraHost {
                 name: word("host name", host.name).map_err(within("name"))?,
-                addr: field::ip("addr", &host.addr)?,
+                addr: match host.addr.as_str() {
+                    HOST_GATEWAY => HostAddress::Gateway,
+                    addr => HostAddress::Ip(field::ip("addr", addr)?),
+                },
             })
         })?,
         dns: read_dns(wire.dns.unwrap_or_default()).map_err(within("dns"))?,

@@ -125,6 +125,7 @@ impl From<&NodeDescription> for wire::NodeDescription {
                 .unwrap_or_default(),
             wireguard: description.wireguard.map_or("", WireguardKind::as_str).to_owned(),
             repairs: description.repairs,
+            docker_port: description.docker_port.unwrap_or_default().into(),
             ipv6: description.ipv6,
             ipv6_addrs: field::texts(&description.ipv6_addrs),
             ipv4_nets: field::texts(&description.ipv4_nets),
@@ -167,6 +168,7 @@ impl From<wire::NodeDescription> for NodeDescription {
                 .into_iter()
                 .find(|kind| kind.as_str() == wire.wireguard),
             repairs: wire.repairs,
+            docker_port: field::port("", wire.docker_port).ok(),
             ipv6: wire.ipv6,
             // Invalid addresses are dropped.
             ipv6_addrs: wire

@@ -2,7 +2,7 @@
 
 use crate::login::LoginScope;
 use crate::name::DnsName;
-use crate::spec::ImageRef;
+use crate::spec::{HOST_GATEWAY, ImageRef, NodeAccess};
 use serde::Serialize;
 use std::fmt;
 use std::str::FromStr;
@@ -19,6 +19,10 @@ pub enum Allowance {
     Host(String),
     /// The images at and below a path, with the cluster's logins or from a node; `None`: all.
     Images(Option<LoginScope>),
+    /// Connections to the programs on a task's own node.
+    HostGateway,
+    /// Connections to the programs on every node.
+    NodeAccess,
 }
 
 impl Allowance {
@@ -33,6 +37,15 @@ impl Allowance {
             return false;
         };
         allowed.strip_prefix('*').map_or(host == allowed, |suffix| host.ends_with(suffix))
+    }
+
+    /// Returns the access to nodes that it allows.
+    pub fn node_access(&self) -> NodeAccess {
+        match self {
+            Self::HostGateway => NodeAccess::Own,
+            Self::NodeAccess => NodeAccess::All,
+            Self::NoImage | Self::Ports(..) | Self::Host(_) | Self::Images(_) => NodeAccess::None,
+        }
     }
 
     /// Checks whether it allows an image.
@@ -51,8 +64,9 @@ impl Allowance {
 /// Error of parsing an [`Allowance`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "invalid allowance {0:?}: expected no-image, port=443, port=8000-8099, host=shop.example.com, \
-     host=*.example.com or an image with its registry, as in image=docker.io/library/nginx"
+    "invalid allowance {0:?}: expected no-image, host-gateway, node-access, port=443, \
+     port=8000-8099, host=shop.example.com, host=*.example.com or an image with its registry, as in \
+     image=docker.io/library/nginx"
 )]
 pub struct ParseAllowanceError(String);
 
@@ -62,6 +76,8 @@ impl FromStr for Allowance {
     fn from_str(text: &str) -> Result<Self, ParseAllowanceError> {
         let parsed = match text.split_once('=') {
             None if text == "no-image" => Some(Self::NoImage),
+            None if text == HOST_GATEWAY => Some(Self::HostGateway),
+            None if text == "node-access" => Some(Self::NodeAccess),
             Some(("port", range)) => ports(range),
             Some(("host", pattern)) => {
                 let name = pattern.strip_prefix("*.").unwrap_or(pattern);
@@ -92,6 +108,8 @@ impl fmt::Display for Allowance {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NoImage => f.write_str("no-image"),
+            Self::HostGateway => f.write_str(HOST_GATEWAY),
+            Self::NodeAccess => f.write_str("node-access"),
             Self::Ports(first, last) if first == last => write!(f, "port={first}"),
             Self::Ports(first, last) => write!(f, "port={first}-{last}"),
             Self::Host(pattern) => write!(f, "host={pattern}"),
@@ -118,7 +136,7 @@ mod tests {
     #[test]
     fn an_allowance_is_stored_as_it_is_written() {
         let all = "no-image port=443 port=80-90 host=* host=*.a.test image=* image=r.test:5000/a";
-        for text in all.split(' ') {
+        for text in all.split(' ').chain(["host-gateway", "node-access"]) {
             assert_eq!(allowance(text).to_string(), text);
         }
         for text in [

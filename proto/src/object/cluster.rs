@@ -100,6 +100,9 @@ pub struct ClusterSettings {
     /// Networks that may read the metrics despite `strict_access`, besides the nodes.
     #[serde(default)]
     pub metrics_clients: Vec<IpNet>,
+    /// Tasks may connect to the addresses of all nodes without asking for it.
+    #[serde(default)]
+    pub node_access: bool,
 }
 
 /// Settings of HTTP routing.

@@ -18,6 +18,7 @@ mod secret_or_config;
 mod service;
 mod task;
 mod task_container;
+mod task_network;
 mod user;
 mod volume;
 

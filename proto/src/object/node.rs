@@ -82,6 +82,9 @@ pub struct NodeDescription {
     /// deleted.
     #[serde(default)]
     pub repairs: u64,
+    /// Port on which it serves the Docker API over TLS while it is a manager.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub docker_port: Option<u16>,
     /// Supports IPv6 for tasks: in its kernel and in its agent.
     #[serde(default)]
     pub ipv6: bool,

@@ -1,6 +1,6 @@
 //! Defines the container options of a task, which match Docker's.
 
-use crate::spec::Labels;
+use crate::spec::{HostAddress, Labels, NodeAccess};
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
 
@@ -69,6 +69,10 @@ pub struct ContainerOptions {
     /// Additional entries of `/etc/hosts`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub extra_hosts: Vec<ExtraHost>,
+    /// Access to nodes that holds without an allowance, because a user who is not limited to a stack
+    /// asked for it. Only managers set it. In an assignment it is all the access that the task has.
+    #[serde(skip_serializing_if = "NodeAccess::is_none")]
+    pub granted_node_access: NodeAccess,
     /// Name resolution.
     #[serde(skip_serializing_if = "DnsOptions::is_default")]
     pub dns: DnsOptions,
@@ -125,7 +129,7 @@ pub struct ExtraHost {
     /// Host name.
     pub name: String,
     /// Its address.
-    pub addr: IpAddr,
+    pub addr: HostAddress,
 }
 
 /// Options of name resolution. Names of services are always resolved.

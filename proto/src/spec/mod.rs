@@ -15,6 +15,7 @@ mod mode;
 mod mount;
 mod network;
 mod node;
+mod node_access;
 mod placement;
 mod secret_or_config;
 mod service;
@@ -44,6 +45,7 @@ pub use mode::Mode;
 pub use mount::{BindSource, Mount, MountSource, Propagation, TmpfsSource, VolumeSource};
 pub use network::NetworkSpec;
 pub use node::{Availability, NodeSpec};
+pub use node_access::{HOST_GATEWAY, HostAddress, NODE_ACCESS_LABEL, NodeAccess};
 pub use placement::{
     Constraint, NODE_IP, ParseConstraintError, ParsePreferenceError, SpreadPreference,
 };

@@ -34,6 +34,7 @@ mod invalid_input;
 mod keys;
 mod membership;
 mod metrics;
+mod node_access;
 mod orchestration;
 mod package;
 mod peer_failure;

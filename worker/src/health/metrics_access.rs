@@ -3,6 +3,8 @@
 use crate::desired::Desired;
 use std::net::IpAddr;
 use weft_proto::assignment::PeerRecord;
+use weft_proto::ipv6::of_mesh;
+use weft_proto::spec::NodeAccess;
 
 /// Checks whether a client may read the metrics. Until the node knows its cluster's settings, only
 /// its own programs may.
@@ -14,7 +16,21 @@ pub(super) fn allows(desired: &Desired, client: IpAddr) -> bool {
         };
         networks.iter().any(|network| network.contains(&client)) || has_address(peer, client)
     };
-    client.is_loopback() || desired.peers.values().any(allowed_by)
+    client.is_loopback() || desired.peers.values().any(allowed_by) || is_open_task(desired, client)
+}
+
+/// Checks whether the client is a task of this node with access to all nodes. To the other nodes,
+/// such a task has the address of this one.
+fn is_open_task(desired: &Desired, client: IpAddr) -> bool {
+    let addr = match client {
+        IpAddr::V4(addr) => Some(addr),
+        IpAddr::V6(addr) => of_mesh(addr),
+    };
+    desired.tasks.values().any(|task| {
+        addr.is_some_and(|addr| task.ingress_addr == Some(addr))
+            && task.spec.options.granted_node_access == NodeAccess::All
+            && !task.status.state.is_terminal()
+    })
 }
 
 fn has_address(peer: &PeerRecord, addr: IpAddr) -> bool {
@@ -30,6 +46,7 @@ pub(super) fn refusal(client: IpAddr) -> String {
     let client = client.to_canonical();
     format!(
         "{client} may not read the metrics; an administrator can allow it with: weft cluster \
-         update --metrics-client-add {client}\n"
+         update --metrics-client-add {client}, or for a task with: weft service update \
+         --node-access SERVICE\n"
     )
 }

@@ -152,8 +152,10 @@ fn unsupported(options: &ContainerOptions) -> Option<&'static str> {
 /// Adds the spec's own entries to a hosts file.
 pub fn add_hosts(hosts: &mut String, task: &Task) {
     for host in &task.spec.options.extra_hosts {
-        // Writing to a String does not fail.
-        let _ = writeln!(hosts, "{}\t{}", host.addr, host.name);
+        if let Some(addr) = task.host_address(host.addr) {
+            // Writing to a String does not fail.
+            let _ = writeln!(hosts, "{addr}\t{}", host.name);
+        }
     }
 }
 

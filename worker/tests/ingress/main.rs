@@ -8,6 +8,7 @@ mod ipv6;
 mod isolation;
 mod lifecycle;
 mod load_balancing;
+mod node_access;
 mod published_ports;
 mod traffic;
 mod world;

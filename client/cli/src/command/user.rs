@@ -50,8 +50,8 @@ pub(crate) struct CreateArgs {
     /// com.docker.stack.namespace=STACK or weft.stack=STACK
     #[arg(long, value_name = "STACK")]
     stack: Option<Name>,
-    /// Exceptions for the stack, separated by commas: no-image, port=443, port=8000-8099,
-    /// host=*.example.com, image=registry.example/team
+    /// Exceptions for the stack, separated by commas: no-image, host-gateway, node-access,
+    /// port=443, port=8000-8099, host=*.example.com, image=registry.example/team
     #[arg(long, value_name = "LIST", value_delimiter = ',', requires = "stack")]
     allow: Vec<Allowance>,
     /// Validity period of the user's certificates [default: 30d]

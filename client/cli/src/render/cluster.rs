@@ -55,6 +55,8 @@ pub(crate) struct ClusterState {
     pub(crate) https: CertificateSettingsRow,
     /// Users of a stack cannot reach the nodes, and operators cannot mount Weft's own state.
     pub(crate) strict_access: bool,
+    /// Tasks may connect to the addresses of all nodes.
+    pub(crate) node_access: bool,
     /// Validity period of node certificates.
     pub(crate) certificate_ttl: String,
     /// Networks that may read the metrics under strict access, besides the nodes.
@@ -206,6 +208,7 @@ pub(crate) fn info(
                 autolock: cluster.autolock,
                 strict_data: settings.strict_data,
                 strict_access: settings.strict_access,
+                node_access: settings.node_access,
                 certificate_ttl: time::span(Duration::from_millis(settings.certificate_ttl_ms)),
                 metrics_clients: settings.metrics_clients,
                 http: settings.http.unwrap_or_default().into(),
@@ -268,6 +271,9 @@ pub(crate) fn text(info: &ClusterInfo) -> String {
         rows.push(("Strict data", if cluster.strict_data { "on" } else { "off" }.to_owned()));
         rows.push(("Strict access", if cluster.strict_access { "on" } else { "off" }.to_owned()));
         rows.push(("Certificate lifetime", cluster.certificate_ttl.clone()));
+        if cluster.node_access {
+            rows.push(("Node access", "on".to_owned()));
+        }
         if !cluster.metrics_clients.is_empty() {
             rows.push(("Metrics clients", cluster.metrics_clients.join(", ")));
         }

@@ -55,6 +55,7 @@ pub(crate) fn options(task: &TaskSpec) -> String {
         ("ipc host", options.host_ipc),
         ("privileged", options.privileged),
         ("network host", options.host_network),
+        ("node-access", options.node_access_label() == Some(true)),
     ];
     let switches = switches.into_iter().filter(|(_, on)| *on);
     let limits =

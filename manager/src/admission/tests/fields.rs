@@ -183,7 +183,9 @@ fn of_containers() -> Vec<(&'static str, Decision)> {
                 spec.task.options.devices.push(Device { source, target, permissions });
             }),
             oom_score_adj: Refused(|spec| spec.task.options.oom_score_adj = Some(-1)),
-            extra_hosts: Own,
+            extra_hosts: Refused(super::node_access::to_own_node),
+            // Managers overwrite it.
+            granted_node_access: Nested,
             dns: Own,
             log_driver: Refused(|spec| {
                 let driver = LogDriver { name: "syslog".into(), options: Labels::new() };

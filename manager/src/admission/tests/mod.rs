@@ -2,6 +2,7 @@
 
 mod fields;
 mod kinds;
+mod node_access;
 
 use crate::admission::{self, Refusal};
 use crate::fixture::{self, name, stack_user};

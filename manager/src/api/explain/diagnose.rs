@@ -1,16 +1,15 @@
 //! Diagnoses a connection from a task to a name, hop by hop.
 
 use crate::api::explain::backends::{Backend, addresses_on, backends};
-use crate::api::explain::kernel;
 use crate::api::explain::resolve::{ResolvedTarget, networks_of};
-use crate::store::{Claim, State};
+use crate::api::explain::{kernel, node_access};
+use crate::store::State;
 use ipnet::IpNet;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use weft_proto::NetworkId;
 use weft_proto::finding::{Finding, Grade};
 use weft_proto::object::{NodeState, Task};
-use weft_proto::spec::Protocol;
 use weft_proto::task_state::TaskState;
 use weft_proto::trace::{ConnectionQuery, NameAnswer, NetworkPath, Trace};
 use weft_proto::wire::explain_response::Backend as Row;
@@ -255,19 +254,8 @@ fn check_dns(facts: &Facts<'_>) -> Option<Finding> {
                 "check the addresses with \"weft service inspect\", or use names".to_owned(),
             )
         }
-        NameAnswer::Found(addrs)
-            if !known
-                && !is_published(facts)
-                && let Some(node) = node_at(facts, addrs) =>
-        {
-            problem(
-                format!(
-                    "{name} is an address of node {node}, where tasks reach published ports only"
-                ),
-                format!(
-                    "publish the port; if {node} should not have this address, remove it there"
-                ),
-            )
+        NameAnswer::Found(addrs) if !known && let Some(node) = node_access::check(facts, addrs) => {
+            Some(node)
         }
         NameAnswer::Found(addrs) => {
             let addrs: Vec<String> = addrs.iter().map(ToString::to_string).collect();
@@ -321,26 +309,6 @@ fn unassigned_network(facts: &Facts<'_>, addrs: &[IpAddr]) -> Option<String> {
         subnets.into_iter().flatten().any(|subnet| addrs.iter().any(|addr| subnet.contains(addr)))
     });
     network.map(|network| network.spec.name.to_string())
-}
-
-/// Checks whether the requested port is published on the routing mesh.
-fn is_published(facts: &Facts<'_>) -> bool {
-    let claim = |port| Claim::PublishedPort(Protocol::Tcp, port);
-    let port = facts.query.port;
-    port.is_some_and(|port| facts.state.holder(&claim(port)).is_some())
-}
-
-/// Returns the only node that has one of these addresses. An address that several nodes report,
-/// such as that of each virtual machine's own router, identifies none of them.
-fn node_at(facts: &Facts<'_>, addrs: &[IpAddr]) -> Option<String> {
-    let mut nodes = facts.state.nodes().filter(|node| {
-        let reported = &node.description;
-        let ipv4 = reported.ipv4_nets.iter().map(|net| IpAddr::V4(net.addr()));
-        let ipv6 = reported.ipv6_addrs.iter().copied().map(IpAddr::V6);
-        [node.data_addr].into_iter().chain(ipv4).chain(ipv6).any(|own| addrs.contains(&own))
-    });
-    let first = nodes.next()?;
-    nodes.next().is_none().then(|| first.description.hostname.clone())
 }
 
 /// Checks that at least one backend takes new connections.

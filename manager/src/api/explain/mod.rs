@@ -8,6 +8,7 @@
 mod backends;
 mod diagnose;
 mod kernel;
+mod node_access;
 mod port;
 mod resolve;
 #[cfg(test)]
@@ -50,7 +51,13 @@ pub(super) async fn connection(
         port: request.port,
         ..wire::TraceRequest::default()
     };
-    let query = ConnectionQuery::try_from(query).map_err(ApiError::Field)?;
+    let mut query = ConnectionQuery::try_from(query).map_err(ApiError::Field)?;
+    // Programs read `/etc/hosts` before they ask the resolver.
+    let mut hosts = source.spec.options.extra_hosts.iter();
+    let entry = hosts.find(|host| host.name.eq_ignore_ascii_case(&query.name));
+    if let Some(addr) = entry.and_then(|host| source.host_address(host.addr)) {
+        query.name = addr.to_string();
+    }
     let target = resolve(&view, &scope, source, &query.name);
     // A user limited to a stack must learn nothing outside it, not even that a name exists.
     if let (Some(stack), ResolvedTarget::Nothing) = (scope.only(), &target) {

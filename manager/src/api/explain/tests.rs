@@ -314,9 +314,15 @@ fn node_address_is_reported_as_closed_to_tasks() {
     world.query.name = addr.to_string();
     world.trace().answer = NameAnswer::Found(vec![addr]);
     world.nodes[1].description.ipv4_nets = vec!["192.0.2.7/24".parse().unwrap()];
-    world.names("name", &["address of node n2", "published ports only"]);
+    world.names("name", &["address of node n2", "published ports only", "--node-access svc1"]);
+    // Like that of Docker's bridge.
     world.nodes[0].description.ipv4_nets = vec!["192.0.2.7/24".parse().unwrap()];
-    assert_eq!(world.judged().0.broken(), None, "behind routers of their own");
+    world.names("name", &["address of node n1", ":host-gateway svc1"]);
+    let labels = &mut world.tasks[0].spec.options.labels;
+    labels.insert(weft_proto::spec::NODE_ACCESS_LABEL.to_owned(), "true".to_owned());
+    assert_eq!(world.judged().0.broken(), None);
+    world.query.port = Some(2377);
+    world.names("name", &["2377 is a control port"]);
 }
 
 #[test]

@@ -6,6 +6,7 @@ mod confined_stacks;
 mod data_sources;
 mod https_settings;
 mod image_ports;
+mod node_access;
 mod required_features;
 mod route_references;
 mod service_routes;

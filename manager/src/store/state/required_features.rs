@@ -28,8 +28,9 @@ impl State {
                 | Feature::ClusterCertificates
                 | Feature::StrictAccess
                 | Feature::FileTrees
-                | Feature::NodeAccess
                 | Feature::Attachments => role == Role::Manager,
+                // An older worker would keep its tasks from the nodes, despite the setting.
+                Feature::NodeAccess => role == Role::Manager || self.opens_nodes(),
                 // Nothing of it is stored.
                 Feature::Access => false,
                 // A manager that drops them only makes clients read a service again.
@@ -85,7 +86,7 @@ impl State {
             Feature::ScopedLogins => {
                 self.secrets_and_configs().any(|secret| secret.is_scoped_login())
             }
-            Feature::NodeAccess => false,
+            Feature::NodeAccess => self.uses_node_access(),
             Feature::ClusterCertificates => {
                 self.cluster().is_some_and(|cluster| !cluster.settings.certificates.is_default())
             }

@@ -14,6 +14,7 @@ use crate::network::rules::lb_table::{TABLE_SIZES, assign_slots, table_size};
 
 use super::mesh::Mesh;
 use super::names::{TABLE, WEFT0};
+use super::node_access;
 use super::routes::{derived_ipv6, net_in_mesh};
 
 /// Set key of a published port.
@@ -192,7 +193,7 @@ fn masquerades_of(source: Field, [loopback, slice]: [IpNet; 2]) -> [Vec<Expr>; 3
 
 /// Rejects packets to published ports without tasks; otherwise a program on the host that listens
 /// there would receive the service's traffic. Also rejects what tasks send to the host itself,
-/// whatever its addresses, except for requests to its HTTP router.
+/// whatever its addresses, except for requests to its HTTP router and the tasks with access to it.
 fn reject(rules: &mut Ruleset, mesh: &Mesh) {
     let void = mesh
         .ports
@@ -222,6 +223,7 @@ fn reject(rules: &mut Ruleset, mesh: &Mesh) {
         vec![Expr::iifname(WEFT0), port, Expr::Verdict(Verdict::Return)]
     });
     let refused = vec![Expr::iifname(WEFT0), Expr::jump("refuse")];
+    let admitted = node_access::host_input(rules, mesh);
     rules.chain(
         Chain::base("inp", ChainType::Filter, Hook::Input, 0),
         [
@@ -241,6 +243,7 @@ fn reject(rules: &mut Ruleset, mesh: &Mesh) {
         ]
         .into_iter()
         .chain(routed)
+        .chain(admitted)
         .chain([refused]),
     );
 }

@@ -6,13 +6,16 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddrV4};
 use ipnet::{IpNet, Ipv4Net};
 use weft_proto::addr::{IngressSlice, NodeNumber};
 use weft_proto::assignment::{Backend, PeerRecord};
-use weft_proto::defaults::CONTROL_PORT;
+use weft_proto::defaults::{CONTROL_PORT, DOCKER_TLS_PORT, VXLAN_PORT};
 use weft_proto::ipv6::MESH;
 use weft_proto::object::Task;
-use weft_proto::spec::Protocol;
+use weft_proto::spec::{NodeAccess, Protocol};
 use weft_proto::{NodeId, TaskId};
 
 use crate::desired::Desired;
+
+/// Docker's usual port for its API without TLS, whose clients are root on the node.
+const DOCKER_PLAIN_PORT: u16 = 2375;
 
 /// Wanted state of the routing mesh on this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,8 +40,10 @@ pub(super) struct Mesh {
     pub(super) own: BTreeSet<IpAddr>,
     /// This node's tasks, by their offset in the slice.
     pub(super) tasks: BTreeMap<u8, TaskEndpoint>,
-    /// Addresses of all nodes. Tasks reach published ports there and nothing else.
+    /// Addresses of all nodes. Tasks without access to them reach only published ports there.
     pub(super) nodes: BTreeSet<IpAddr>,
+    /// Ports that the daemon of any node listens on, except that of health checks and metrics.
+    control: BTreeSet<(Protocol, u16)>,
     /// Slices of the nodes whose tasks have IPv6 addresses.
     pub(super) with_ipv6: BTreeSet<Ipv4Net>,
     /// True if other nodes and clients reach this node by IPv6.
@@ -65,6 +70,8 @@ pub(super) struct TaskEndpoint {
     pub(super) addr: Ipv4Addr,
     /// True if the task may open connections to the outside.
     pub(super) egress: bool,
+    /// The nodes whose programs it may connect to.
+    pub(super) node_access: NodeAccess,
 }
 
 /// Reasons why this node has no mesh yet.
@@ -139,6 +146,8 @@ impl Mesh {
             let backends = port.backends.iter().map(backend).collect();
             ((port.protocol, port.port), backends)
         });
+        let docker = desired.peers.values().filter_map(|peer| peer.docker_port);
+        let control = reserved.iter().copied().chain(docker.map(|port| (Protocol::Tcp, port)));
         let mut mesh = Mesh {
             number,
             pool,
@@ -150,6 +159,7 @@ impl Mesh {
             own: own.iter().copied().collect(),
             tasks: BTreeMap::new(),
             nodes: nodes.collect(),
+            control: control.collect(),
             with_ipv6: with_ipv6.filter_map(|peer| Some(slice_of(peer)?.net())).collect(),
             reached_by_ipv6: global
                 .any(|addr| !addr.is_unicast_link_local() && !MESH.contains(addr)),
@@ -191,6 +201,18 @@ impl Mesh {
             .iter()
             .map(|port| (Protocol::Tcp, *port))
             .filter(|port| !self.ports.contains_key(port))
+    }
+
+    /// Returns the ports of nodes that no task may reach. Docker and Swarm mode may run beside the
+    /// cluster, so their usual ports are among them, unless a service publishes one.
+    pub(super) fn control_ports(&self) -> impl Iterator<Item = (Protocol, u16)> {
+        let usual = [
+            (Protocol::Tcp, DOCKER_PLAIN_PORT),
+            (Protocol::Tcp, DOCKER_TLS_PORT),
+            (Protocol::Udp, VXLAN_PORT),
+        ]
+        .into_iter();
+        self.control.iter().copied().chain(usual.filter(|port| !self.ports.contains_key(port)))
     }
 
     /// Returns the addresses at which this node serves restricted ports.
@@ -239,7 +261,11 @@ impl Mesh {
                 problems.insert(task.id, problem);
                 continue;
             };
-            let port = TaskEndpoint { task: task.id, addr, egress: may_egress(task, desired) };
+            let egress = may_egress(task, desired);
+            // Internal networks stay internal.
+            let node_access =
+                if egress { task.spec.options.granted_node_access } else { NodeAccess::None };
+            let port = TaskEndpoint { task: task.id, addr, egress, node_access };
             if let Some(first) = self.tasks.get(&offset) {
                 let problem = format!("its ingress address {addr} is also {}'s", first.task);
                 problems.insert(task.id, problem);

@@ -8,8 +8,8 @@
 //! rewrites the destination only. The node of the task remembers, by the source MAC of the frame,
 //! which node the connection came through, and sends the replies back there.
 //!
-//! Pure functions compute the wanted state (`mesh`, `host_rules`, `netns_rules`, `routes`); the
-//! other modules apply the differences to the kernel.
+//! Pure functions compute the wanted state (`mesh`, `host_rules`, `netns_rules`, `node_access`,
+//! `routes`); the other modules apply the differences to the kernel.
 
 mod apply_routes;
 mod devices;
@@ -19,6 +19,7 @@ mod host_rules;
 mod mesh;
 mod names;
 mod netns_rules;
+mod node_access;
 mod path_check;
 mod port_conflicts;
 mod port_status;

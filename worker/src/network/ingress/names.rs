@@ -4,6 +4,7 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
 use weft_kernel::netlink::{Alias, BadName, IfName, Mac};
+use weft_kernel::nft::Value;
 use weft_proto::TaskId;
 use weft_proto::addr::NodeNumber;
 
@@ -15,6 +16,9 @@ pub(super) const HOST0: &str = "host0";
 pub(super) const VXI: &str = "vxi";
 /// Interface inside a task's namespace for published ports and egress.
 pub(super) const EXT0: &str = "ext0";
+/// Matches our ends of all tasks' veth pairs: no other name in the ingress namespace begins with
+/// `t`.
+pub(super) const TASKS: &str = "t*";
 /// Name of our nftables tables, in the host's and in the ingress namespace.
 pub(super) const TABLE: &str = "weft";
 
@@ -65,6 +69,11 @@ pub(super) fn port_macs(number: NodeNumber, offset: u8) -> (Mac, Mac) {
 /// Returns the name of our end of a task's veth pair.
 pub(super) fn port_name(offset: u8) -> Result<IfName, BadName> {
     IfName::new(format!("t{offset}"))
+}
+
+/// Returns that name as an element of an nftables set.
+pub(super) fn task_link(offset: u8) -> Value {
+    Value::Ifname(format!("t{offset}"))
 }
 
 /// Returns the link alias of both ends of a task's veth pair.

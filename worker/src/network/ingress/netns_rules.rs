@@ -14,12 +14,9 @@ use crate::network::rules::Ruleset;
 
 use super::host_rules::{SERVICE, service_key};
 use super::mesh::Mesh;
-use super::names::{HOST0, ORIGIN, TABLE, VXI, mark_of, node_mac};
+use super::names::{HOST0, ORIGIN, TABLE, TASKS, VXI, mark_of, node_mac, task_link};
+use super::node_access;
 use super::routes::derived_ipv6;
-
-/// Matches our ends of all tasks' veth pairs: no other name in the ingress namespace begins with
-/// `t`.
-const TASKS: &str = "t*";
 
 /// Builds the ruleset at the namespace's IP hooks.
 pub(super) fn rules(mesh: &Mesh) -> Ruleset {
@@ -95,7 +92,7 @@ fn anti_spoofing(rules: &mut Ruleset, mesh: &Mesh) {
         let own = mesh.tasks.iter().filter(|_| !v6 || mesh.has_ipv6()).map(|(offset, port)| {
             let ipv4 = IpAddr::V4(port.addr);
             let addr = if v6 { derived_ipv6(ipv4) } else { ipv4 };
-            (vec![ifname(*offset), Value::from(addr)], Vec::new())
+            (vec![task_link(*offset), Value::from(addr)], Vec::new())
         });
         rules.set(Set::new(name, key), own);
         spoof.push(vec![Expr::iifname(TASKS), Expr::not_in_set(key, name), Expr::drop()]);
@@ -134,19 +131,19 @@ fn forward(rules: &mut Ruleset, mesh: &Mesh) {
     let free = mesh.tasks.iter().filter(|(_, port)| port.egress);
     rules.set(
         Set::new("egress", [Field::InputName]),
-        free.map(|(offset, _)| (vec![ifname(*offset)], Vec::new())),
+        free.map(|(offset, _)| (vec![task_link(*offset)], Vec::new())),
     );
     egress(rules, mesh);
     let from_others = [VXI, HOST0].map(|name| Value::Ifname(name.to_owned()));
     rules.chain(
         Chain::base("forw", ChainType::Filter, Hook::Forward, 0).dropping(),
-        [
+        node_access::revoke().into_iter().chain([
             vec![Expr::established(), Expr::accept()],
             vec![Expr::one_of(Field::InputName, from_others), Expr::oifname(TASKS), Expr::accept()],
             vec![Expr::iifname(HOST0), Expr::oifname(VXI), Expr::accept()],
             vec![Expr::iifname(TASKS), Expr::oifname(HOST0), Expr::jump("eg")],
             vec![Expr::iifname(TASKS), Expr::jump("refuse")],
-        ],
+        ]),
     );
 }
 
@@ -173,17 +170,17 @@ fn egress(rules: &mut Ruleset, mesh: &Mesh) {
         .zip(pools)
         .map(|((_, to, _), pool)| Expr::in_network(*to, pool.network(), pool.prefix_len()));
     let published = |to| vec![to, Expr::in_set(SERVICE, "pub"), Expr::accept()];
-    let mut eg: Vec<_> = to_nodes.clone().map(published).into();
+    // First, since a port that is published at some addresses only is not taken over at the others.
+    let control = |to| vec![to, node_access::to_control_port(), refuse()];
+    let mut eg: Vec<_> = to_nodes.clone().map(control).into();
+    eg.extend(to_nodes.clone().map(published));
     // Masquerading would make the task look like a member node, so its VXLAN packets would enter
     // every unencrypted network. Nodes may have more addresses than we know, so the port is blocked
     // towards all hosts.
     eg.push(vec![Expr::udp(), Expr::dport(mesh.vxlan_port), refuse()]);
+    eg.extend(node_access::admit(rules, mesh, &to_nodes));
     eg.extend(to_nodes.into_iter().chain(to_mesh).map(|to| vec![to, refuse()]));
     eg.push(vec![Expr::in_set([Field::InputName], "egress"), Expr::accept()]);
     eg.push(vec![refuse()]);
     rules.chain(Chain::regular("eg"), eg);
-}
-
-fn ifname(offset: u8) -> Value {
-    Value::Ifname(format!("t{offset}"))
 }

@@ -65,7 +65,7 @@ impl FlowTargets {
 
     /// Returns true if a new packet from the flow's client would go elsewhere.
     fn is_stale(&self, protocol: Protocol, flow: &Flow) -> bool {
-        // Ports are never published on mesh addresses.
+        // Ports are never published on the addresses of tasks.
         if self.in_pool(flow.destination).is_some() {
             return false;
         }
@@ -90,8 +90,12 @@ impl FlowTargets {
         self.ports.get(&port).filter(|_| answered).map(Vec::as_slice)
     }
 
-    /// Returns the mesh address behind `addr`, which may be its derived IPv6 address.
+    /// Returns the mesh address behind `addr`, which may be its derived IPv6 address. That of the
+    /// host is like its other addresses to the tasks with access to it.
     fn in_pool(&self, addr: IpAddr) -> Option<Ipv4Addr> {
+        if self.own.contains(&addr) {
+            return None;
+        }
         let addr = match addr {
             IpAddr::V4(addr) => addr,
             IpAddr::V6(addr) => of_mesh(addr)?,
@@ -175,7 +179,9 @@ mod tests {
     fn a_flow_older_than_its_port_is_stale_wherever_the_port_is_served() {
         let targets = targets(None, &["10.255.2.10:9000"]);
         let stale = |to| targets.is_stale(Protocol::Udp, &flow(to, None));
-        assert!(["192.0.2.1", "fd00::1", "127.0.0.1", "::1"].iter().all(|to| stale(to)));
+        assert!(
+            ["192.0.2.1", "10.255.1.254", "fd00::1", "127.0.0.1", "::1"].iter().all(|to| stale(to))
+        );
         assert!(!stale("198.51.100.7"), "what the host itself asks outside");
         let other = Flow { destination_port: 515, ..flow("192.0.2.1", None) };
         assert!(!targets.is_stale(Protocol::Udp, &other));

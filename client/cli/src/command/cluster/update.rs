@@ -48,6 +48,10 @@ pub(crate) struct UpdateArgs {
     /// mounting Weft's own state (on in a new cluster)
     #[arg(long, value_name = "true|false")]
     strict_access: Option<bool>,
+    /// Let all tasks connect to programs on all nodes, except those of stacks with limited users
+    /// (off in a new cluster)
+    #[arg(long, value_name = "true|false")]
+    node_access: Option<bool>,
     #[command(flatten)]
     http: HttpArgs,
     #[command(flatten)]
@@ -150,6 +154,7 @@ fn request(args: &UpdateArgs) -> Option<wire::UpdateClusterRequest> {
         || args.ingress_encrypted.is_some()
         || args.strict_data.is_some()
         || args.strict_access.is_some()
+        || args.node_access.is_some()
         || args.metrics_client_add.len() + args.metrics_client_rm.len() > 0;
     let texts = |networks: &[IpNet]| networks.iter().map(IpNet::to_string).collect();
     asked.then(|| wire::UpdateClusterRequest {
@@ -160,6 +165,7 @@ fn request(args: &UpdateArgs) -> Option<wire::UpdateClusterRequest> {
         ingress_encrypted: args.ingress_encrypted,
         strict_data: args.strict_data,
         strict_access: args.strict_access,
+        node_access: args.node_access,
         ..wire::UpdateClusterRequest::default()
     })
 }
@@ -243,6 +249,9 @@ pub(super) async fn run(context: &CliContext, args: &UpdateArgs) -> anyhow::Resu
         if !args.metrics_client_add.is_empty() && args.metrics_client_rm.is_empty() {
             let is_on = |settings: wire::ClusterSettings| !settings.metrics_clients.is_empty();
             confirm(&client, "--metrics-client-add", is_on).await?;
+        }
+        if args.node_access == Some(true) {
+            confirm(&client, "--node-access", |settings| settings.node_access).await?;
         }
         if args.http.is_given() {
             update_http(context, &client, &args.http).await?;

@@ -8,7 +8,7 @@ use clap::{Args, ValueEnum};
 use std::net::IpAddr;
 use std::path::Path;
 use weft_proto::convert::capability_name;
-use weft_proto::spec::ImageRef;
+use weft_proto::spec::{HostAddress, ImageRef, NODE_ACCESS_LABEL};
 use weft_proto::{defaults, wire};
 
 /// Image pull policy.
@@ -48,6 +48,10 @@ pub(super) struct ContainerFlags {
     /// Give the container all capabilities and access to all host devices
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     privileged: Option<bool>,
+    /// Let the tasks connect to programs on all nodes, e.g. exporters (sets the container label
+    /// weft.node-access); false also overrides the cluster's setting
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    node_access: Option<bool>,
     /// Limit the number of processes (0 for unlimited) [default: 0]
     #[arg(long, value_name = "N")]
     limit_pids: Option<u32>,
@@ -104,6 +108,11 @@ impl ContainerFlags {
         options.read_only = self.read_only.unwrap_or(options.read_only);
         options.tty = self.tty.unwrap_or(options.tty);
         options.privileged = self.privileged.unwrap_or(options.privileged);
+        if let Some(open) = self.node_access {
+            options.labels.retain(|label| label.key != NODE_ACCESS_LABEL);
+            let (key, value) = (NODE_ACCESS_LABEL.to_owned(), open.to_string());
+            options.labels.push(wire::Label { key, value });
+        }
         options.pids_limit = self.limit_pids.unwrap_or(options.pids_limit);
         options.shm_bytes = self.shm_size.unwrap_or(options.shm_bytes);
         options.oom_score_adj = self.oom_score_adj.or(options.oom_score_adj);
@@ -173,7 +182,8 @@ pub(super) struct ContainerLists {
     /// Set a namespaced kernel parameter, e.g. net.core.somaxconn=1024 (repeatable)
     #[arg(long, value_name = "NAME=VALUE")]
     sysctl: Vec<Label>,
-    /// Add a custom host-to-IP mapping to /etc/hosts (repeatable)
+    /// Add a custom host-to-IP mapping to /etc/hosts; host-gateway in place of IP is the task's own
+    /// node, which it may then connect to (repeatable)
     #[arg(long, value_name = "NAME:IP", value_parser = host)]
     host: Vec<wire::ExtraHost>,
     /// Set a custom DNS server for names outside the cluster (repeatable)
@@ -233,7 +243,8 @@ pub(super) struct ContainerChanges {
     /// Remove a kernel parameter (repeatable)
     #[arg(long, value_name = "NAME")]
     sysctl_rm: Vec<String>,
-    /// Add a custom host-to-IP mapping to /etc/hosts (repeatable)
+    /// Add a custom host-to-IP mapping to /etc/hosts; host-gateway in place of IP is the task's own
+    /// node, which it may then connect to (repeatable)
     #[arg(long, value_name = "NAME:IP", value_parser = host)]
     host_add: Vec<wire::ExtraHost>,
     /// Remove all host-to-IP mappings of a host, or a single one (repeatable)
@@ -480,9 +491,9 @@ fn ulimit(text: &str) -> Result<wire::Ulimit, String> {
 
 /// Parses `NAME:IP` as in Docker; IPv6 addresses contain colons themselves.
 fn host(text: &str) -> Result<wire::ExtraHost, String> {
-    let wrong = || "expected NAME:IP, e.g. db:192.0.2.7".to_owned();
+    let wrong = || "expected NAME:IP, e.g. db:192.0.2.7, or NAME:host-gateway".to_owned();
     let (name, addr) = text.split_once([':', '=']).ok_or_else(wrong)?;
-    let addr: IpAddr = addr.trim_matches(['[', ']']).parse().map_err(|_| wrong())?;
+    let addr: HostAddress = addr.parse().map_err(|_| wrong())?;
     Ok(wire::ExtraHost { name: name.to_owned(), addr: addr.to_string() })
 }
 
