@@ -141,6 +141,8 @@ pub struct EndpointRecord {
     pub node_data_addr: IpAddr,
     /// Ready: gets new connections.
     pub ready: bool,
+    /// It should run, and has not been ready yet.
+    pub starting: bool,
 }
 
 /// A service on a network.

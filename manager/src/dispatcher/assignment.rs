@@ -208,6 +208,7 @@ pub(super) fn endpoint(view: &State, task: &Task, network: NetworkId) -> Option<
         node: node.id,
         node_data_addr: node.data_addr,
         ready: is_ready(task, node.status.state),
+        starting: task.is_starting() && node.status.state != NodeState::Down,
     }))
 }
 

@@ -242,6 +242,7 @@ fn endpoint_record() -> impl Strategy<Value = EndpointRecord> {
             addr,
             node_data_addr,
             ready,
+            starting: !ready && addr.is_ipv4(),
         },
     )
 }

@@ -53,6 +53,7 @@ impl From<&EndpointRecord> for wire::EndpointRecord {
             node_id: record.node.to_string(),
             node_data_addr: record.node_data_addr.to_string(),
             ready: record.ready,
+            starting: record.starting,
             hostname: record.hostname.clone().unwrap_or_default(),
         }
     }
@@ -69,6 +70,7 @@ pub(super) fn read_endpoint(wire: wire::EndpointRecord) -> Result<EndpointRecord
         node: field::parse("node_id", &wire.node_id)?,
         node_data_addr: field::ip("node_data_addr", &wire.node_data_addr)?,
         ready: wire.ready,
+        starting: wire.starting,
     })
 }
 

@@ -44,6 +44,7 @@ mod registries;
 mod released;
 mod secrets;
 mod services;
+mod starting_tasks;
 mod systemd;
 mod tokens;
 mod traefik_applications;

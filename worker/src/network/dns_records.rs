@@ -3,11 +3,21 @@
 use crate::desired::Desired;
 use crate::network::dns::{DnsTable, DnsTableBuilder, InvalidName, NetworkNames};
 use crate::network::service_view;
-use crate::network::service_view::{Ready, endpoints_of, virtual_addresses};
-use std::collections::BTreeMap;
+use crate::network::service_view::{Members, MembersOfServices, endpoints_of, virtual_addresses};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use weft_proto::NetworkId;
-use weft_proto::assignment::NetworkRecord;
+use std::sync::Arc;
+use weft_proto::assignment::{NetworkRecord, ServiceRecord};
+use weft_proto::{NetworkId, ServiceId};
+
+/// The names of a network.
+#[derive(Debug)]
+pub(in crate::network) struct Names {
+    /// What every task sees.
+    pub(in crate::network) common: Arc<NetworkNames>,
+    /// What the tasks of a service see in place of its common names, while some of them start.
+    pub(in crate::network) of_members: BTreeMap<ServiceId, Arc<NetworkNames>>,
+}
 
 /// Returns the names of a network. Service and task names take precedence: an alias or host name
 /// that collides with one is ignored. Services may share an alias and tasks a host name, which then
@@ -16,25 +26,34 @@ pub(in crate::network) fn network_names(
     desired: &Desired,
     network: &NetworkRecord,
     networks: &BTreeMap<NetworkId, NetworkRecord>,
-    ready: &Ready,
-) -> NetworkNames {
+    members: &MembersOfServices,
+) -> Names {
     let mut names = DnsTable::builder();
     names.own_subnet(network.subnet);
     if let Some(subnet) = network.subnet6 {
         names.own_subnet(subnet.into());
     }
-    let mut aliases = DnsTable::builder();
-    let services = desired.services.values();
-    for service in services.filter(|service| service.network == network.id) {
-        let addresses = ready.get(&(service.network, service.service));
-        let ready: Vec<_> = addresses.into_iter().flatten().copied().collect();
-        let vips: Vec<_> = virtual_addresses(networks, service).collect();
-        kept(add_service(&mut names, service.name.as_str(), &vips, &ready));
-        let addresses = if vips.is_empty() { &ready } else { &vips };
-        for alias in &service.aliases {
-            kept(aliases.name(alias.as_str(), addresses));
+    // A shared alias leads to services without a ready task only if none has one.
+    let (mut aliases, mut unready_aliases) = (DnsTable::builder(), DnsTable::builder());
+    let none = Members::default();
+    let services: Vec<_> = desired
+        .services
+        .values()
+        .filter(|service| service.network == network.id)
+        .map(|service| {
+            let vips: Vec<_> = virtual_addresses(networks, service).collect();
+            (service, vips, members.get(&(network.id, service.service)).unwrap_or(&none))
+        })
+        .collect();
+    for (service, vips, members) in &services {
+        let backends = members.backends();
+        kept(add_service(&mut names, service.name.as_str(), vips, &backends));
+        let aliases = if members.ready.is_empty() { &mut unready_aliases } else { &mut aliases };
+        for (alias, addresses) in alias_records(service, vips, &backends) {
+            kept(aliases.name(&alias, addresses));
         }
     }
+    aliases.otherwise(unready_aliases);
     let mut hostnames = DnsTable::builder();
     for (name, (hostname, addresses)) in task_names(desired, network) {
         kept(names.task(name, &addresses));
@@ -42,8 +61,52 @@ pub(in crate::network) fn network_names(
             kept(hostnames.name(hostname, &addresses));
         }
     }
+    let local: BTreeSet<_> = desired.tasks.values().map(|task| task.service).collect();
+    let of_members = services
+        .iter()
+        .filter(|(one, _, members)| !members.starting.is_empty() && local.contains(&one.service))
+        .map(|(service, vips, members)| {
+            let own = member_names(service, vips, members, [&names, &aliases]);
+            (service.service, Arc::new(own.of_network(network.name.as_str())))
+        })
+        .collect();
     names.otherwise(aliases).otherwise(hostnames);
-    names.of_network(network.name.as_str())
+    Names { common: Arc::new(names.of_network(network.name.as_str())), of_members }
+}
+
+/// Returns the names of a service for its own tasks, which include the starting ones.
+fn member_names(
+    service: &ServiceRecord,
+    vips: &[IpAddr],
+    members: &Members,
+    [names, aliases]: [&DnsTableBuilder; 2],
+) -> DnsTableBuilder {
+    let mut own = DnsTable::builder();
+    let all: Vec<_> = members.ready.union(&members.starting).copied().collect();
+    kept(own.tasks_of(service.name.as_str(), &all));
+    if vips.is_empty() {
+        kept(own.round_robin(service.name.as_str(), &all));
+    }
+    for (alias, addresses) in alias_records(service, vips, &all) {
+        if names.addresses(&alias).is_none() {
+            let shared = aliases.addresses(&alias).unwrap_or_default();
+            kept(own.name(&alias, &[addresses, &shared].concat()));
+        }
+    }
+    own
+}
+
+/// Lists each alias of a service with its addresses, and `tasks.ALIAS` as in Swarm: stacks know
+/// their services by aliases.
+fn alias_records<'a>(
+    service: &'a ServiceRecord,
+    vips: &'a [IpAddr],
+    tasks: &'a [IpAddr],
+) -> impl Iterator<Item = (String, &'a [IpAddr])> {
+    let addresses = if vips.is_empty() { tasks } else { vips };
+    let aliases = service.aliases.iter();
+    aliases
+        .flat_map(move |alias| [(alias.to_string(), addresses), (format!("tasks.{alias}"), tasks)])
 }
 
 /// Skips a name that is invalid in DNS, and keeps the others.
@@ -57,39 +120,39 @@ fn add_service(
     names: &mut DnsTableBuilder,
     name: &str,
     vips: &[IpAddr],
-    ready: &[IpAddr],
+    backends: &[IpAddr],
 ) -> Result<(), InvalidName> {
-    names.tasks_of(name, ready)?;
+    names.tasks_of(name, backends)?;
     match vips {
-        [] => names.round_robin(name, ready)?,
+        [] => names.round_robin(name, backends)?,
         _ => names.service(name, vips)?,
     };
     Ok(())
 }
 
 /// Returns the names of the tasks on a network, each with its addresses and its host name if that
-/// differs. While a task replaces another in its slot, the name goes to the one that is ready, if
-/// any.
+/// differs. While a task replaces another in its slot, the name goes to the one that is ready, or
+/// else to the one that is starting.
 fn task_names<'a>(
     desired: &'a Desired,
     network: &NetworkRecord,
 ) -> BTreeMap<&'a str, (Option<&'a str>, Vec<IpAddr>)> {
-    let mut names: BTreeMap<&str, (bool, Option<&str>, Vec<IpAddr>)> = BTreeMap::new();
+    let mut ranks = BTreeMap::new();
+    let mut names: BTreeMap<&str, (Option<&str>, Vec<IpAddr>)> = BTreeMap::new();
     for endpoint in endpoints_of(desired, network.id) {
-        let (ready, hostname, addresses) = names.entry(&endpoint.name).or_default();
-        if endpoint.ready && !*ready {
-            *ready = true;
+        let (hostname, addresses) = names.entry(&endpoint.name).or_default();
+        let rank = (endpoint.ready, endpoint.starting);
+        let best = ranks.entry(&endpoint.name).or_insert(rank);
+        if rank > *best {
+            *best = rank;
             addresses.clear();
         }
-        if endpoint.ready == *ready {
+        if rank == *best {
             *hostname = endpoint.hostname.as_deref();
             addresses.extend(service_view::addresses(desired, network, endpoint));
         }
     }
     names
-        .into_iter()
-        .map(|(name, (_, hostname, addresses))| (name, (hostname, addresses)))
-        .collect()
 }
 
 #[cfg(test)]

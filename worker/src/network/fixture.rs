@@ -68,6 +68,7 @@ impl Cluster {
                 node: node(on),
                 node_data_addr: data_addr(on),
                 ready: true,
+                starting: false,
             };
             self.desired.endpoints.insert((id, task.id), endpoint);
         }
@@ -107,6 +108,16 @@ impl Cluster {
                 )
             };
             self.desired.peers.insert(peer.node, peer);
+        }
+    }
+
+    /// Makes a task one that has not been ready yet.
+    pub(crate) fn start(&mut self, name: &str) {
+        for endpoint in self.desired.endpoints.values_mut().filter(|one| one.name == name) {
+            (endpoint.ready, endpoint.starting) = (false, true);
+        }
+        for task in self.desired.tasks.values_mut().filter(|task| task.name() == name) {
+            task.status.state = TaskState::Starting;
         }
     }
 

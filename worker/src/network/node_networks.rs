@@ -285,13 +285,11 @@ fn task_net(
     networks: &BTreeMap<NetworkId, NetworkRecord>,
     views: &mut ServiceViews<'_>,
 ) -> TaskNet {
-    // In the order of the spec: names are answered from the first network that has them.
-    let ids: Vec<_> = links.iter().map(|link| link.network).collect();
-    let mut known = ids.iter().filter_map(|id| networks.get(id));
+    let mut known = links.iter().filter_map(|link| networks.get(&link.network));
     let mut net = TaskNet {
         id: task.id,
-        resolves_external: ids.is_empty() || known.any(|network| !network.internal),
-        services: views.of(ids),
+        resolves_external: links.is_empty() || known.any(|network| !network.internal),
+        services: views.of_task(task, &links),
         links,
         dns_servers: task.spec.options.dns.servers.clone(),
     };

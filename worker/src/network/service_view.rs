@@ -1,27 +1,47 @@
 //! Computes the virtual IPs and names that tasks can see, once for all tasks on the same networks.
 //! Pure.
+//!
+//! A service is reached at its ready tasks, or at the starting ones while none is ready. Its own
+//! tasks see more: see [`ServiceViews::of_task`].
 
-use super::dns_records;
-use super::node_networks::ServiceView;
+use super::dns_records::{self, Names};
+use super::node_networks::{ServiceView, TaskLink};
 use super::task::vip::Vip;
 use crate::desired::Desired;
-use crate::network::dns::{DnsTable, NetworkNames};
+use crate::network::dns::DnsTable;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 use weft_proto::assignment::{EndpointRecord, NetworkRecord, ServiceRecord};
+use weft_proto::object::Task;
 use weft_proto::{NetworkId, NodeId, ServiceId, TaskId};
 
-/// Addresses of each service's tasks that accept new connections, sorted.
-pub(super) type Ready = BTreeMap<(NetworkId, ServiceId), BTreeSet<IpAddr>>;
+/// Addresses of a service's tasks on a network, without those that are stopping.
+#[derive(Debug, Default)]
+pub(super) struct Members {
+    pub(super) ready: BTreeSet<IpAddr>,
+    pub(super) starting: BTreeSet<IpAddr>,
+}
+
+impl Members {
+    /// Returns the addresses that get new connections, sorted. The members of a database cluster
+    /// become ready only by talking to each other, so the starting ones are better than none.
+    pub(super) fn backends(&self) -> Vec<IpAddr> {
+        let backends = if self.ready.is_empty() { &self.starting } else { &self.ready };
+        backends.iter().copied().collect()
+    }
+}
+
+/// The members of every service that has any.
+pub(super) type MembersOfServices = BTreeMap<(NetworkId, ServiceId), Members>;
 
 /// Computes and caches service views.
 #[derive(Debug)]
 pub(super) struct ServiceViews<'a> {
     desired: &'a Desired,
     networks: &'a BTreeMap<NetworkId, NetworkRecord>,
-    ready: Ready,
-    names: BTreeMap<NetworkId, Arc<NetworkNames>>,
+    members: MembersOfServices,
+    names: BTreeMap<NetworkId, Names>,
     known: BTreeMap<Vec<NetworkId>, ServiceView>,
 }
 
@@ -30,19 +50,53 @@ impl<'a> ServiceViews<'a> {
         desired: &'a Desired,
         networks: &'a BTreeMap<NetworkId, NetworkRecord>,
     ) -> Self {
-        let mut ready = Ready::new();
-        for endpoint in desired.endpoints.values().filter(|endpoint| endpoint.ready) {
-            let key = (endpoint.network, endpoint.service);
+        let mut members = MembersOfServices::new();
+        for endpoint in desired.endpoints.values().filter(|one| one.ready || one.starting) {
             let Some(network) = networks.get(&endpoint.network) else {
                 continue;
             };
-            let addresses = addresses(desired, network, endpoint);
-            ready.entry(key).or_default().extend(addresses);
+            let members = members.entry((endpoint.network, endpoint.service)).or_default();
+            let set = if endpoint.ready { &mut members.ready } else { &mut members.starting };
+            set.extend(addresses(desired, network, endpoint));
         }
-        Self { desired, networks, ready, names: BTreeMap::new(), known: BTreeMap::new() }
+        Self { desired, networks, members, names: BTreeMap::new(), known: BTreeMap::new() }
     }
 
-    /// Returns the view of a task on these networks. A name is answered from the first that has it.
+    /// Returns the view of a task with these links. It differs from that of its neighbours in its
+    /// own service:
+    ///
+    /// - Names that list tasks also have the starting ones, so that replicas find each other.
+    /// - While it starts, and for good if its health check mentions the service, the virtual IP
+    ///   leads to the task itself, and lists begin with it. A check must not pass because another
+    ///   replica answers.
+    pub(super) fn of_task(&mut self, task: &Task, links: &[TaskLink]) -> ServiceView {
+        let mut view = self.of(links.iter().map(|link| link.network).collect());
+        let service = |link: &TaskLink| self.desired.services.get(&(link.network, task.service));
+        let vips = links.iter().filter_map(|link| service(link)?.vip);
+        let calls_itself = task.is_starting() || task.checks_own_service(vips);
+        let names = || links.iter().filter_map(|link| self.names.get(&link.network));
+        if !calls_itself && !names().any(|names| names.of_members.contains_key(&task.service)) {
+            return view;
+        }
+        let mut own = Vec::new();
+        for link in links {
+            own.extend(link.port.ips());
+            let service = service(link).filter(|_| calls_itself);
+            for addr in service.iter().flat_map(|one| virtual_addresses(self.networks, one)) {
+                own.push(addr);
+                if let Some(vip) = Arc::make_mut(&mut view.vips).get_mut(&addr) {
+                    vip.backends = link.port.ips().collect();
+                }
+            }
+        }
+        let layers = names().flat_map(|names| {
+            names.of_members.get(&task.service).into_iter().chain([&names.common])
+        });
+        view.names = Arc::new(DnsTable::in_order(layers.cloned().collect()).preferring(own));
+        view
+    }
+
+    /// Returns what all tasks on these networks see. A name is answered from the first that has it.
     pub(super) fn of(&mut self, ids: Vec<NetworkId>) -> ServiceView {
         if let Some(view) = self.known.get(&ids) {
             return view.clone();
@@ -53,30 +107,26 @@ impl<'a> ServiceViews<'a> {
             .values()
             .filter(|service| ids.contains(&service.network))
             .flat_map(|service| {
-                let ready = self.ready.get(&(service.network, service.service));
+                let members = self.members.get(&(service.network, service.service));
                 let vip = Vip {
                     scheduler: service.scheduler,
-                    backends: ready.into_iter().flatten().copied().collect(),
+                    backends: members.map(Members::backends).unwrap_or_default(),
                 };
                 virtual_addresses(self.networks, service).map(move |addr| (addr, vip.clone()))
             });
         let vips = Arc::new(vips.collect());
-        let names = ids.iter().filter_map(|id| self.names_of(*id)).collect();
-        let view = ServiceView { vips, names: Arc::new(DnsTable::in_order(names)) };
+        let names = ids.iter().filter_map(|id| Some(Arc::clone(&self.names_of(*id)?.common)));
+        let view = ServiceView { vips, names: Arc::new(DnsTable::in_order(names.collect())) };
         self.known.insert(ids, view.clone());
         view
     }
 
     /// Returns the names of a network.
-    fn names_of(&mut self, id: NetworkId) -> Option<Arc<NetworkNames>> {
-        if let Some(names) = self.names.get(&id) {
-            return Some(Arc::clone(names));
-        }
+    fn names_of(&mut self, id: NetworkId) -> Option<&Names> {
         let network = self.networks.get(&id)?;
-        let names = dns_records::network_names(self.desired, network, self.networks, &self.ready);
-        let names = Arc::new(names);
-        self.names.insert(id, Arc::clone(&names));
-        Some(names)
+        let names =
+            || dns_records::network_names(self.desired, network, self.networks, &self.members);
+        Some(self.names.entry(id).or_insert_with(names))
     }
 }
 
@@ -120,3 +170,7 @@ pub(super) fn endpoints_of(
     let all = desired.endpoints.range(first..);
     all.take_while(move |((of, _), _)| *of == network).map(|(_, endpoint)| endpoint)
 }
+
+#[cfg(test)]
+#[path = "service_view_tests.rs"]
+mod tests;

@@ -55,6 +55,27 @@ async fn a_task_reaches_its_own_service_others_and_itself() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_starting_task_reaches_itself_and_gets_clients_only_while_none_is_ready() {
+    let mut world = world().await;
+    let answering = |world: &World, from: &str| {
+        let from = world.netns(from);
+        let answers = (0..6).map(|_| ask(&mut connect(&from, ip("10.5.1.101")).unwrap()));
+        let names = answers.map(|answer| answer.split(' ').next().unwrap().to_owned());
+        names.collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>().join(" ")
+    };
+    for (starting, for_client, for_second) in [
+        ([true, true], "web.1 web.2", "web.2"),
+        ([false, true], "web.1", "web.2"),
+        ([false, false], "web.1 web.2", "web.1 web.2"),
+    ] {
+        [world.tasks[1].starting, world.tasks[2].starting] = starting;
+        world.reconcile().await;
+        assert_eq!(answering(&world, "ask.1"), for_client, "{starting:?}");
+        assert_eq!(answering(&world, "web.2"), for_second, "{starting:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_change_of_scale_steers_new_connections_and_keeps_open_ones() {
     let mut world = world().await;
     let from = world.netns("ask.1");

@@ -49,10 +49,12 @@ pub(crate) struct TestTask {
     pub(crate) node: usize,
     pub(crate) at: Vec<(u8, &'static str)>,
     pub(crate) ready: bool,
+    /// It has not been ready yet.
+    pub(crate) starting: bool,
 }
 
 pub(crate) fn placed(name: &'static str, node: usize, at: &[(u8, &'static str)]) -> TestTask {
-    TestTask { name, node, at: at.to_vec(), ready: true }
+    TestTask { name, node, at: at.to_vec(), ready: true, starting: false }
 }
 
 impl TestTask {
@@ -81,7 +83,7 @@ impl TestTask {
                 .collect(),
             ..fixture::task(0, &fixture::service(1, 1))
         }
-        .state(TaskState::Running)
+        .state(if self.starting { TaskState::Starting } else { TaskState::Running })
     }
 }
 
@@ -413,7 +415,8 @@ fn endpoint(task: &TestTask, network: NetworkId, addr: IpAddr) -> EndpointRecord
         addr,
         node: node_id(task.node),
         node_data_addr: IpAddr::from([0; 4]),
-        ready: task.ready,
+        ready: task.ready && !task.starting,
+        starting: task.starting,
     }
 }
 

@@ -69,9 +69,14 @@ pub(super) fn diagnose(facts: &Facts<'_>) -> (Vec<Finding>, Vec<Row>) {
             return (found, rows(facts, &backends));
         }
     }
-    if !matches!(facts.target, ResolvedTarget::Nothing) {
-        let taking = check_backends(&facts.target, &backends);
+    if let Some(own) = check_own_service(facts) {
+        found.push(own);
+    } else if !matches!(facts.target, ResolvedTarget::Nothing) {
+        let mut taking = check_backends(&facts.target, &backends);
         let stops = is_problem(&taking);
+        if stops && backends.iter().any(|one| one.task.is_starting() && one.task.node.is_some()) {
+            taking.says.push_str("; meanwhile, other tasks reach those that are starting");
+        }
         found.push(taking);
         if !stops && let Ok(trace) = &facts.seen {
             found.extend(kernel::check_balancers(facts, trace, &backends));
@@ -309,6 +314,25 @@ fn unassigned_network(facts: &Facts<'_>, addrs: &[IpAddr]) -> Option<String> {
         subnets.into_iter().flatten().any(|subnet| addrs.iter().any(|addr| subnet.contains(addr)))
     });
     network.map(|network| network.spec.name.to_string())
+}
+
+/// Reports that the task is its own backend, if it is: the state of the others does not matter then.
+fn check_own_service(facts: &Facts<'_>) -> Option<Finding> {
+    let ResolvedTarget::Service(service) = &facts.target else {
+        return None;
+    };
+    let task = facts.source;
+    let why = if service.id != task.service || service.vips.is_empty() {
+        return None;
+    } else if task.is_starting() {
+        "until it is ready"
+    } else if task.checks_own_service(service.vips.values().copied()) {
+        "because its health check calls the service"
+    } else {
+        return None;
+    };
+    let message = format!("the virtual IP leads {} to itself, {why}", task.name());
+    Some(Finding::ok("backends", message))
 }
 
 /// Checks that at least one backend takes new connections.

@@ -326,6 +326,15 @@ fn node_address_is_reported_as_closed_to_tasks() {
 }
 
 #[test]
+fn a_starting_task_is_the_only_backend_of_its_own_service() {
+    let mut world = World::new();
+    world.query.task = world.tasks[1].id;
+    world.tasks[1].status.state = TaskState::Starting;
+    world.trace().balancers[0].to = vec![ip(2)];
+    assert!(world.warns("backends").says.contains("leads svc2.2 to itself"));
+}
+
+#[test]
 fn all_names_of_a_service_resolve_to_it_except_from_another_stack() {
     let world = World::new();
     let mut web = world.web.clone();

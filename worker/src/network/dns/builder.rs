@@ -126,6 +126,13 @@ impl DnsTableBuilder {
         self
     }
 
+    /// Returns the addresses of a name; `None` if it was not added.
+    pub fn addresses(&self, name: &str) -> Option<Vec<IpAddr>> {
+        let entry = self.table.names.get(&LowerName::new(&parse(name).ok()?))?;
+        let v4 = entry.v4.iter().copied().map(IpAddr::V4);
+        Some(v4.chain(entry.v6.iter().copied().map(IpAddr::V6)).collect())
+    }
+
     /// Adds the names of `weaker` that this network does not have yet.
     pub fn otherwise(&mut self, weaker: Self) -> &mut Self {
         for (name, entry) in weaker.table.names {

@@ -49,6 +49,8 @@ struct SavedTask {
     task: TaskId,
     /// Indexes into the list of networks.
     networks: Vec<usize>,
+    #[serde(default)]
+    preferred: Vec<IpAddr>,
     outside: Outside,
 }
 
@@ -71,6 +73,7 @@ pub fn save_names(dir: &Path, names: &BTreeMap<TaskId, TaskNames>) -> io::Result
         .map(|(task, names)| SavedTask {
             task: *task,
             networks: names.table.networks().iter().filter_map(place).collect(),
+            preferred: names.table.preferred.clone(),
             outside: names.outside.clone(),
         })
         .collect();
@@ -92,7 +95,9 @@ pub fn load_names(dir: &Path) -> io::Result<BTreeMap<TaskId, TaskNames>> {
         .map(|saved| {
             let on = saved.networks.iter().filter_map(|at| networks.get(*at));
             let names = TaskNames {
-                table: Arc::new(DnsTable::in_order(on.cloned().collect())),
+                table: Arc::new(
+                    DnsTable::in_order(on.cloned().collect()).preferring(saved.preferred),
+                ),
                 outside: saved.outside,
             };
             (saved.task, names)

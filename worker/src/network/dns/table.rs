@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::builder::DnsTableBuilder;
 
 /// Records of one name. A name without addresses still belongs to the cluster: a service whose
-/// tasks are all unhealthy gets an empty answer, never one from the internet.
+/// tasks have all stopped gets an empty answer, never one from the internet.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Entry {
     pub(super) v4: Vec<Ipv4Addr>,
@@ -56,6 +56,8 @@ impl NetworkNames {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DnsTable {
     pub(super) networks: Vec<Arc<NetworkNames>>,
+    /// Addresses that come first in every answer that has them.
+    pub(super) preferred: Vec<IpAddr>,
 }
 
 /// Outcome of a lookup.
@@ -88,7 +90,13 @@ impl DnsTable {
 
     /// Returns the table of a task on these networks, the first of which takes precedence.
     pub fn in_order(networks: Vec<Arc<NetworkNames>>) -> Self {
-        Self { networks }
+        Self { networks, preferred: Vec::new() }
+    }
+
+    /// Puts these addresses first in every answer that has them, whatever the rotation.
+    #[must_use]
+    pub fn preferring(self, preferred: Vec<IpAddr>) -> Self {
+        Self { preferred, ..self }
     }
 
     /// Returns the networks whose names it has.
@@ -120,7 +128,12 @@ impl DnsTable {
     pub fn resolve(&self, question: &Query, rotation: usize) -> Outcome {
         let key = LowerName::new(question.name());
         if let Some((network, entry)) = self.find(&key) {
-            return answer_from(network, entry, question, rotation);
+            let mut outcome = answer_from(network, entry, question, rotation);
+            if let (Outcome::Answer(answer), [_, ..]) = (&mut outcome, &self.preferred[..]) {
+                let is_preferred = |addr| self.preferred.contains(&addr);
+                answer.records.sort_by_key(|one| !one.data.ip_addr().is_some_and(is_preferred));
+            }
+            return outcome;
         }
         if is_cluster_only(&key) {
             return Outcome::NoSuchName;

@@ -122,6 +122,7 @@ mod tests {
                     node: node(*n),
                     node_data_addr: [192, 0, 2, *n].into(),
                     ready: true,
+                    starting: false,
                 };
                 desired.endpoints.insert((network, task), endpoint);
                 backends.push(Backend { task, addr: [10, 255, *n, 10 + service].into(), port: 80 });
