@@ -7,6 +7,7 @@ pub mod acme;
 pub mod admission;
 pub mod allocator;
 pub mod api;
+pub mod attachments;
 pub mod authz;
 pub mod ca;
 pub mod consensus;

@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "invalid test data should fail the test")]
 #![expect(missing_docs, reason = "most builders are described by their signature")]
 
+use crate::attachment::{AttachmentSpec, StandaloneContainer};
 use crate::addr::{NodeNumber, Vni};
 use crate::key::{SecretKey, TunnelKey};
 use crate::object::{TaskNaming, *};
@@ -173,6 +174,15 @@ pub fn network(n: u8) -> Network {
     }
 }
 
+/// Container `c<n>` on these networks, with the alias `tool`.
+pub fn attachment_spec(n: u16, networks: &[&str]) -> AttachmentSpec {
+    AttachmentSpec {
+        container: StandaloneContainer { id: format!("{n:04x}").repeat(16), name: format!("c{n}") },
+        hostname: None,
+        networks: networks.iter().map(|net| (name(net), [dns_name("tool")].into())).collect(),
+    }
+}
+
 pub fn task_spec() -> TaskSpec {
     TaskSpec::of(["sleep", "1000"])
 }
@@ -232,6 +242,7 @@ pub fn task(n: u128, service: &Service) -> Task {
         replaces: None,
         data_epoch: None,
         naming: TaskNaming::default(),
+standalone: None,
     }
 }
 

@@ -5,6 +5,7 @@
 pub mod access;
 pub mod addr;
 pub mod assignment;
+pub mod attachment;
 pub mod audit;
 pub mod backup;
 pub mod command;

@@ -22,6 +22,8 @@ pub struct Desired {
     pub revision: u64,
     /// Tasks assigned to this node, including terminated ones that the cluster still retains.
     pub tasks: BTreeMap<TaskId, Task>,
+    /// Attachments of this node's standalone containers: tasks that only have networks.
+    pub attachments: BTreeMap<TaskId, Task>,
     /// Networks of these tasks.
     pub networks: BTreeMap<NetworkId, NetworkRecord>,
     /// All tasks on these networks, on any node.
@@ -85,6 +87,7 @@ impl Desired {
         let Desired {
             revision: _,
             tasks,
+            attachments,
             networks,
             endpoints,
             services,
@@ -96,6 +99,7 @@ impl Desired {
             managers,
         } = self;
         *tasks == other.tasks
+            && *attachments == other.attachments
             && *networks == other.networks
             && *endpoints == other.endpoints
             && *services == other.services
@@ -118,6 +122,7 @@ impl Desired {
         };
         self.tasks.keys().eq(other.tasks.keys())
             && self.tasks.values().zip(other.tasks.values()).all(same)
+            && self.attachments == other.attachments
             && self.networks == other.networks
             && self.endpoints == other.endpoints
             && self.services == other.services
@@ -155,6 +160,7 @@ impl Desired {
         };
         let task = |task| Assignment::Task(Box::new(task));
         compare(&mut delta, &earlier.tasks, &self.tasks, task);
+        compare(&mut delta, &earlier.attachments, &self.attachments, task);
         let network = Assignment::Network;
         compare(&mut delta, &earlier.networks, &self.networks, network);
         let endpoint = Assignment::Endpoint;
@@ -228,6 +234,9 @@ impl Desired {
 
     fn insert(&mut self, assignment: Assignment) {
         match assignment {
+            Assignment::Task(task) if task.standalone.is_some() => {
+ self.attachments.insert(task.id, *task);
+ }
             Assignment::Task(task) => _ = self.tasks.insert(task.id, *task),
             Assignment::Network(network) => _ = self.networks.insert(network.id, network),
             Assignment::Endpoint(endpoint) => {
@@ -254,7 +263,10 @@ impl Desired {
 
     fn remove(&mut self, key: AssignmentKey) {
         match key {
-            AssignmentKey::Task(id) => _ = self.tasks.remove(&id),
+            AssignmentKey::Task(id) => {
+ self.tasks.remove(&id);
+ self.attachments.remove(&id);
+ }
             AssignmentKey::Network(id) => _ = self.networks.remove(&id),
             AssignmentKey::Endpoint(network, task) => _ = self.endpoints.remove(&(network, task)),
             AssignmentKey::Service(network, id) => _ = self.services.remove(&(network, id)),

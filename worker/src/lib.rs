@@ -8,6 +8,7 @@
 //!   [`observed`].
 //! - [`task`]: the lifecycle of one task: launch configuration, state machine and health checks.
 //! - [`network`]: the data plane: overlay networks, virtual IPs, DNS, routing mesh and encryption.
+//! - [`attachments`]: connects standalone containers to overlay networks.
 //! - [`http_router`]: supervises the HTTP router process.
 //! - [`volumes`]: reports the node's data, guards it when tasks start, and deletes removed volumes.
 //!
@@ -27,6 +28,7 @@
 #![forbid(unsafe_code)]
 
 pub mod agent;
+pub mod attachments;
 pub mod db;
 pub mod describe;
 pub mod desired;

@@ -4,11 +4,13 @@ use crate::agent::{
     Agent, CertificateValidity, CompletedTasks, Dial, Hello, Managers, Membership, Outbox, Renewal,
     keep_outbox, persist_assignments,
 };
+use crate::attachments::{Attachments, ManagerAccess, WithContainers};
 use crate::db::Db;
 use crate::desired::{Desired, DesiredView};
 use crate::health::{Health, MetricsPage};
 use crate::keys::KeyTable;
 use crate::metrics::{AgentMetrics, TaskMetrics, TrafficMetrics};
+use crate::network::NetnsPaths;
 use crate::network::dataplane::Network;
 use crate::network::dns::NodeResolvers;
 use crate::network::peers::PeerHealth;
@@ -105,6 +107,8 @@ pub struct WorkerConfig {
     pub renew: Arc<Notify>,
     /// Stops all tasks before the machine shuts down.
     pub machine_stop: MachineStop,
+    /// Receives the requests of standalone containers.
+    pub attachments: Attachments,
     /// Provides the time.
     pub clock: Arc<dyn Clock>,
     /// Seed for random orders and jitter; different on every node and at every start.
@@ -184,6 +188,7 @@ pub async fn run(
     let machine_stop = config.machine_stop.clone();
     let ended = machine_stop.watch(Arc::clone(&runtime), desired_rx.clone(), end.clone());
     spawn(&mut components, "machine shutdown watcher", ended);
+    let network = with_containers(&config, network, desired_rx.clone());
     let reconciler = Reconciler::new(ReconcilerConfig {
         desired: desired_rx.clone(),
         node: NodeFacts {
@@ -230,6 +235,22 @@ pub async fn run(
     drop(idle_channels);
     config.assignments.show(None);
     if requested { Ok(()) } else { outcome }
+}
+
+/// Lets standalone containers use the data plane too.
+fn with_containers<N: Network>(
+    config: &WorkerConfig,
+    network: N,
+    desired: watch::Receiver<Arc<Desired>>,
+) -> WithContainers<N> {
+    let dial = config.credentials.as_ref().map(dialer);
+    let access = ManagerAccess { dial, own: config.own_manager };
+    config.attachments.serve(network, NetnsPaths::below(&config.run_dir), desired, access)
+}
+
+fn dialer(live: &Arc<LiveCredentials>) -> Dial {
+    let credentials = Arc::clone(live);
+    Arc::new(move |addr| weft_pki::channel(addr, Arc::clone(&credentials), Expect::any_manager()))
 }
 
 fn open_data(
@@ -346,10 +367,7 @@ fn build_agent(
     volumes: &VolumeLink,
 ) -> (Agent, Renewal) {
     let AgentChannels { desired, outbox, applied } = channels;
-    let credentials = Arc::clone(live);
-    let dial: Dial = Arc::new(move |addr| {
-        weft_pki::channel(addr, Arc::clone(&credentials), Expect::any_manager())
-    });
+    let dial = dialer(live);
     let policy = watch::Sender::new(None);
     let (credentials, clock) = (Arc::clone(live), Arc::clone(&config.clock));
     let certificate_validity: CertificateValidity = Arc::new(move || {

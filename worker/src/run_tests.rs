@@ -63,6 +63,7 @@ fn config(dir: &Path, root: &Root, managers: Vec<SocketAddr>) -> WorkerConfig {
         images: ImageLink::default(),
         membership: watch::Sender::default(),
         renew: Arc::default(),
+        attachments: Default::default(),
         machine_stop: MachineStop::default(),
         clock: Arc::new(SystemClock),
         seed: 1,

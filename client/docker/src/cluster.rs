@@ -1,7 +1,8 @@
 //! The handlers' connection to the cluster and to the local container engine.
 
-use crate::engine::{Engine, TaskContainers};
+use crate::engine::{Attacher, Attachments, Engine, TaskContainers};
 use crate::error::{ApiError, Result};
+use std::path::PathBuf;
 use std::sync::Arc;
 use tonic::Code;
 use tonic::transport::Channel;
@@ -18,6 +19,7 @@ pub struct Cluster {
     is_local: bool,
     engine: Engine,
     tasks: TaskContainers,
+    attachments: Option<Arc<Attachments>>,
     clock: Arc<dyn Clock>,
 }
 
@@ -34,6 +36,7 @@ impl Cluster {
             is_local: false,
             engine: Engine::none(),
             tasks: TaskContainers::default(),
+            attachments: None,
             clock,
         }
     }
@@ -90,6 +93,16 @@ impl Cluster {
     /// Returns the node's container engine.
     pub(crate) fn engine(&self) -> &Engine {
         &self.engine
+    }
+
+    /// Lets the engine's containers join overlay networks. The API must be served at `socket`.
+    #[must_use]
+    pub fn with_attacher(self, attacher: Arc<dyn Attacher>, socket: PathBuf) -> Self {
+        Cluster { attachments: Some(Arc::new(Attachments::new(attacher, socket))), ..self }
+    }
+
+    pub(crate) fn attachments(&self) -> Option<&Arc<Attachments>> {
+        self.attachments.as_ref()
     }
 
     /// Returns the current time.

@@ -28,7 +28,7 @@ mod time;
 mod tls_info;
 
 pub use cluster::Cluster;
-pub use engine::{Engine, TaskContainer, TaskContainers};
+pub use engine::{Attacher, Engine, TaskContainer, TaskContainers, follow_containers};
 pub use error::NOT_A_MANAGER;
 pub use objects::{ImportError, ImportOptions, Imported, Outcome, import_swarm};
 pub use server::{routes, serve, serve_connection, serve_each};

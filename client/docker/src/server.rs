@@ -89,6 +89,7 @@ pub fn routes(cluster: Cluster) -> Router {
         .fallback(page_not_found)
         .method_not_allowed_fallback(page_not_found)
         .layer(from_fn_with_state(cluster.clone(), engine::with_local_networks))
+        .layer(from_fn_with_state(cluster.clone(), engine::with_attachments))
         .layer(from_fn_with_state(cluster.clone(), engine::with_tasks))
         .layer(DefaultBodyLimit::max(BODY_MAX))
         .with_state(cluster);

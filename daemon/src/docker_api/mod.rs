@@ -2,5 +2,6 @@
 
 pub(crate) mod access;
 mod caller;
+mod attacher;
 pub(crate) mod socket;
 pub(crate) mod tls_port;

@@ -3,6 +3,7 @@
 use crate::control_socket::listen;
 use crate::docker_api::access::{Access, SocketGroup};
 use crate::docker_api::caller;
+use crate::docker_api::attacher::NodeAttacher;
 use hyper_util::rt::TokioIo;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -19,6 +20,7 @@ use weft_proto::defaults::CALLER_PREFIX;
 use weft_proto::time::Clock;
 use weft_runtime::engine::EngineChoice;
 use weft_runtime::stale_mounts;
+use weft_worker::attachments::Attachments;
 
 /// How long the daemon's start waits for the repair of mounts, which a hung file system can block.
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(5);
@@ -63,13 +65,16 @@ impl DockerSocket {
         self,
         control_socket: PathBuf,
         tasks: TaskContainers,
+        attachments: Attachments,
         clock: Arc<dyn Clock>,
         stop: CancellationToken,
     ) -> JoinHandle<()> {
         let Self { path, listener, engine_choice, group } = self;
         let engine = engine(engine_choice.clone(), path.clone(), tasks.clone());
         let cluster = Cluster::local(channel(control_socket.clone(), None), engine, clock)
-            .with_task_containers(tasks.clone());
+            .with_task_containers(tasks.clone())
+            .with_attacher(Arc::new(NodeAttacher(attachments)), path.clone());
+        tokio::spawn(weft_docker::follow_containers(cluster.clone(), stop.clone()));
         let cluster_for = move |client: &UnixStream| match caller::of(client, &tasks.list()) {
             Some(caller) => cluster.through(channel(control_socket.clone(), Some(&caller))),
             None => cluster.clone(),

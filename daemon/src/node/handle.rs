@@ -28,6 +28,7 @@ use weft_proto::metrics::{Registration, Registry};
 use weft_proto::object::WireguardKind;
 use weft_proto::time::{Clock, Timestamp};
 use weft_proto::{Role, wire};
+use weft_worker::attachments::Attachments;
 use weft_worker::agent::Membership;
 use weft_worker::desired::DesiredView;
 
@@ -68,6 +69,8 @@ pub(crate) struct NodeHandle {
     pub(super) images: Arc<ImageResolver>,
     /// The assignments of the running worker.
     pub(super) assignments: DesiredView,
+    /// Connects standalone containers to overlay networks, while the worker runs.
+    pub(super) attachments: Attachments,
     /// The components of this daemon that export metrics.
     pub(super) metrics: Registry,
     _router_metrics: Registration,
@@ -122,6 +125,7 @@ impl NodeHandle {
             locked: Mutex::new(None),
             images: Arc::default(),
             assignments: DesiredView::default(),
+            attachments: Attachments::default(),
             metrics,
             _router_metrics: router_metrics,
         }

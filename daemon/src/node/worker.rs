@@ -166,6 +166,7 @@ impl NodeHandle {
             membership: self.assigned_role.clone(),
             renew: self.renew.clone(),
             machine_stop: machine_stop.clone(),
+            attachments: self.attachments.clone(),
             clock: self.clock.clone(),
             seed: rand::random(),
         };

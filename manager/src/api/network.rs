@@ -11,6 +11,7 @@ use crate::store::{Claim, State};
 use ipnet::IpNet;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use weft_proto::attachment::REMOVAL_REMEDY;
 use weft_proto::command::Change;
 use weft_proto::object::{Meta, Network, ObjectKey};
 use weft_proto::spec::NetworkSpec;
@@ -187,6 +188,11 @@ fn task_on(state: &State, id: NetworkId) -> Option<(String, &'static str)> {
         .filter(|task| task.spec.networks.iter().any(|net| net.id == id))
         .find(|task| lost_with(state, task).is_none())
         .map(|task| {
+            if let Some(container) = &task.standalone {
+                let node = task.node.and_then(|node| state.node(node));
+                let node = node.map_or("a removed node", |node| &node.description.hostname);
+                return (format!("container {} on {node}", container.name), REMOVAL_REMEDY);
+            }
             let user = format!("task {}, which is still stopping", task.name());
             (user, "try again when it has stopped")
         })

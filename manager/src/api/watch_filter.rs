@@ -73,6 +73,7 @@ impl WatchFilter {
             Item::Network(network) => self.scope.has(&network.spec.labels),
             Item::Volume(volume) => self.scope.has(&volume.spec.labels),
             Item::Service(service) => self.scope.has(&service.spec.labels),
+            Item::Task(task) if task.standalone.is_some() => false,
             Item::Task(task) => match state.service(task.service) {
                 Some(service) => self.scope.has(&service.spec.labels),
                 // Tasks of a removed service stay visible until they are deleted.

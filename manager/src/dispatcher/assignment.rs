@@ -17,7 +17,7 @@ use weft_proto::assignment::{
     SecretOrConfigRecord, ServiceRecord,
 };
 use weft_proto::object::{NodeState, ObjectKey, Service, Task};
-use weft_proto::spec::Protocol;
+use weft_proto::spec::{Protocol, VipScheduler};
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::{NetworkId, NodeId, SecretOrConfigId};
 
@@ -150,7 +150,8 @@ pub(super) fn task(view: &State, task: &Task) -> Assignment {
 pub(super) fn of_network(view: &State, id: NetworkId) -> impl Iterator<Item = Assignment> {
     let endpoints = view.tasks_of_network(id).filter_map(move |task| endpoint(view, task, id));
     let services = view.services().filter_map(move |found| service(found, id));
-    network(view, id).into_iter().chain(endpoints).chain(services)
+    let containers = view.tasks_of_network(id).filter_map(move |task| container_names(task, id));
+    network(view, id).into_iter().chain(endpoints).chain(services).chain(containers)
 }
 
 /// Assignments that many nodes have, computed once for all of them.
@@ -231,6 +232,21 @@ pub(super) fn service(service: &Service, network: NetworkId) -> Option<Assignmen
         aliases: reference.aliases.clone(),
         vip: service.vips.get(&network).copied(),
         scheduler: service.spec.vip_scheduler,
+    }))
+}
+
+/// Returns the names of a standalone container on a network. They have the form of a service without
+/// a virtual IP, which agents of every release resolve.
+pub(super) fn container_names(task: &Task, network: NetworkId) -> Option<Assignment> {
+    let container = task.standalone.as_ref().filter(|_| !task.status.state.is_terminal())?;
+    let reference = task.spec.networks.iter().find(|reference| reference.id == network)?;
+    Some(Assignment::Service(ServiceRecord {
+        network,
+        service: task.service,
+        name: task.service_name.clone(),
+        aliases: reference.aliases.iter().cloned().chain(container.name.parse().ok()).collect(),
+        vip: None,
+        scheduler: VipScheduler::default(),
     }))
 }
 

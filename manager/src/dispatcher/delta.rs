@@ -1,7 +1,7 @@
 //! Computes how a change of the state changes the nodes' assignments, once for all sessions. Pure.
 
 use crate::dispatcher::assignment::{
-    Version, assigned_node, backend, endpoint, managers, network, networks_of, peer, published,
+    Version, assigned_node, backend, container_names, endpoint, managers, network, networks_of, peer, published,
     service, versions_of,
 };
 use crate::dispatcher::http_routes::RoutesDelta;
@@ -302,7 +302,14 @@ impl DeltaBuilder<'_> {
                 task.map(|task| task.addresses.keys().copied()).into_iter().flatten().collect()
             };
             let both = [networks(self.old), networks(self.new)].concat();
+            let task = self.new.task(id).or(self.old.task(id));
+            let container = task.filter(|task| task.standalone.is_some()).map(|task| task.service);
             for network in both.into_iter().collect::<BTreeSet<_>>() {
+                if let Some(service) = container {
+                    self.network_piece(network, AssignmentKey::Service(network, service), |state| {
+                        container_names(state.task(id)?, network)
+                    });
+                }
                 self.network_piece(network, AssignmentKey::Endpoint(network, id), |state| {
                     endpoint(state, state.task(id)?, network)
                 });

@@ -5,6 +5,7 @@
 //! with its resulting revision. The agent sends heartbeats, task statuses, and requested logs.
 
 mod assignment;
+mod attachment_calls;
 mod certificates;
 mod data_requests;
 mod delta;

@@ -4,7 +4,7 @@ use crate::access::{AccessBroker, Frames};
 use crate::dispatcher::delta_log::DeltaLog;
 use crate::dispatcher::reporter::Reporter;
 use crate::dispatcher::session::removed;
-use crate::dispatcher::{SessionTimings, session};
+use crate::dispatcher::{SessionTimings, attachment_calls, session};
 use crate::logs::LogBroker;
 use crate::propose::Proposer;
 use crate::sessions::SessionRegistry;
@@ -13,7 +13,7 @@ use crate::trace::TraceBroker;
 use futures::StreamExt;
 use std::fmt;
 use std::sync::Arc;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::{Mutex, Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -69,6 +69,8 @@ pub(super) struct Shared {
     pub(super) reporter: Reporter,
     pub(super) delta_log: DeltaLog,
     pub(super) snapshot_permits: Semaphore,
+    /// Held while a container is attached.
+    pub(super) attaching: Mutex<()>,
     tasks: TaskTracker,
 }
 
@@ -111,6 +113,7 @@ impl Dispatcher {
                 reporter,
                 delta_log,
                 snapshot_permits: Semaphore::new(MAX_SNAPSHOTS),
+                attaching: Mutex::default(),
                 tasks: TaskTracker::new(),
             }),
         }
@@ -189,5 +192,30 @@ impl dispatcher_server::Dispatcher for Dispatcher {
         let frames = request.into_inner().boxed();
         let to_agent = self.shared.access.answer(node, frames).await?;
         Ok(Response::new(to_agent))
+    }
+
+    async fn find_attachable_network(
+        &self,
+        request: Request<wire::FindAttachableNetworkRequest>,
+    ) -> Result<Response<wire::Network>, Status> {
+        let (node, target) = (caller(&request)?, request.into_inner().target);
+        attachment_calls::find_network(&self.shared, node, &target).await.map(Response::new)
+    }
+
+    async fn attach(
+        &self,
+        request: Request<wire::AttachRequest>,
+    ) -> Result<Response<wire::Task>, Status> {
+        let node = caller(&request)?;
+        attachment_calls::attach(&self.shared, node, request.into_inner()).await.map(Response::new)
+    }
+
+    async fn detach(
+        &self,
+        request: Request<wire::DetachRequest>,
+    ) -> Result<Response<wire::DetachResponse>, Status> {
+        let (node, task) = (caller(&request)?, request.into_inner().task_id);
+        attachment_calls::detach(&self.shared, node, &task).await?;
+        Ok(Response::new(wire::DetachResponse {}))
     }
 }

@@ -46,7 +46,7 @@ fn write_objects(page: &mut Page, state: &State) {
         family.sample(&[("kind", kind)], count);
     }
     let mut tasks: BTreeMap<_, usize> = TASK_STATES.iter().map(|state| (*state, 0)).collect();
-    for task in state.tasks() {
+    for task in state.tasks().filter(|task| task.standalone.is_none()) {
         *tasks.entry(task.status.state).or_default() += 1;
     }
     let mut family = page.family(

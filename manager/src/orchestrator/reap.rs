@@ -16,7 +16,8 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, id: ServiceId) {
     for task in state.tasks_of_service(id) {
         let ended = task.status.state.is_terminal();
         let forgotten = task.desired == DesiredState::Remove;
-        if builder.is_planned(task) {
+        // An attachment has no service, and lasts until its node deletes it or is lost.
+        if builder.is_planned(task) || (task.standalone.is_some() && !ended) {
             continue;
         }
         if ended && forgotten {

@@ -8,6 +8,7 @@ mod access;
 mod acme;
 mod assignment;
 mod assignment_record;
+mod attachment;
 mod audit;
 mod batch;
 mod capability;

@@ -1,6 +1,6 @@
 //! Converts tasks.
 
-use crate::convert::{ConvertError, field, task_spec, try_from_wire};
+use crate::convert::{ConvertError, attachment, field, task_spec, try_from_wire};
 use crate::object::{ContainerId, ContainerStatus, DataEpoch, Task, TaskNaming, TaskStatus};
 use crate::task_state::{DesiredState, TaskState};
 use crate::time::Timestamp;
@@ -39,6 +39,7 @@ impl From<&Task> for wire::Task {
                 TaskNaming::JobSlot => Naming::JobSlot,
             }
             .into(),
+            standalone: task.standalone.as_deref().map(Into::into),
         }
     }
 }
@@ -50,6 +51,7 @@ pub(super) fn read(wire: wire::Task) -> Result<Task, ConvertError> {
         return Err(ConvertError::at("slot", "is 0: slots are counted from 1"));
     }
     let addresses = wire.addresses.into_iter().map(|address| (address.network_id, address.addr));
+    let standalone = wire.standalone.map(attachment::read_container).transpose();
     Ok(Task {
         meta: wire.meta.unwrap_or_default().into(),
         id: field::parse("id", &wire.id)?,
@@ -77,6 +79,7 @@ pub(super) fn read(wire: wire::Task) -> Result<Task, ConvertError> {
             Naming::Node => TaskNaming::Node,
             Naming::JobSlot => TaskNaming::JobSlot,
         },
+        standalone: standalone.map_err(|e| e.within("standalone"))?.map(Box::new),
     })
 }
 

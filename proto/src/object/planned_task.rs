@@ -36,6 +36,7 @@ impl Task {
             replaces: None,
             data_epoch: None,
             naming: TaskNaming::default(),
+standalone: None,
         }
     }
 

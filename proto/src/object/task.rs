@@ -1,5 +1,6 @@
 //! Defines the task object: one run of one replica of a service.
 
+use crate::attachment::StandaloneContainer;
 use crate::id::{NetworkId, NodeId, ServiceId, TaskId};
 use crate::name::Name;
 use crate::object::{ContainerStatus, DataEpoch, Meta, TaskNaming};
@@ -58,6 +59,10 @@ pub struct Task {
     /// it is set only in the assignment to its node.
     #[serde(default, skip_serializing_if = "TaskNaming::is_default")]
     pub naming: TaskNaming,
+    /// Set if the task is no replica of a service, but the attachment of this container to the
+    /// networks of its spec. Its node creates and deletes it, and runs nothing for it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standalone: Option<Box<StandaloneContainer>>,
 }
 
 impl Task {

@@ -82,9 +82,12 @@ pub(crate) const MANAGER: &[Layer] = &[
             "registry_logins",
             "volumes",
             "http_routing",
+            "attachments",
         ],
         NO_ENGINE,
     ),
+    // Standalone containers on attachable networks.
+    layer("attachments", &["store", "allocator"], PURE),
     // Key rotation, and which node receives which key.
     layer("keys", &["store"], PURE),
     // The nodes that may still send traffic to stopping tasks.

@@ -14,6 +14,7 @@ pub(crate) const WORKER: &[Layer] = &[
     layer("node", ANY, &[]),
     layer("bin", ANY, &[]),
     layer("agent", &["desired", "observed", "db", "describe", "keys", "volumes"], NO_LINUX),
+    layer("attachments", &["agent", "desired", "network", "network::dataplane"], &[]),
     layer("describe", &[], NO_CLUSTER),
     layer(
         "reconciler",

@@ -2,6 +2,7 @@
 //!
 //! They are one binary, since each test binary has to link all libraries again.
 
+mod attachments;
 mod autolock;
 mod balancers;
 mod certs;

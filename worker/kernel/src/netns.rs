@@ -14,7 +14,7 @@ mod error;
 mod loopback;
 
 use std::fs::{File, OpenOptions};
-use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -96,6 +96,18 @@ impl Netns {
                 // The original error is more useful than a cleanup error.
                 let _ = Self::delete(path);
             })
+    }
+
+    /// Mounts this namespace at `path`, so that it can be opened from there.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be created or mounted on.
+    pub fn mount_at(&self, path: impl AsRef<Path>) -> Result<(), NetnsError> {
+        let path = path.as_ref();
+        File::create(path).map_err(|cause| NetnsError::PreparePath { path: path.into(), cause })?;
+        let source = format!("/proc/self/fd/{}", self.handle.as_raw_fd());
+        mount(Some(source.as_str()), path, None::<&str>, MsFlags::MS_BIND, None::<&str>)
+            .map_err(|cause| NetnsError::Create { path: path.into(), cause })
     }
 
     /// Opens the namespace mounted at `path`, or creates it if there is none.

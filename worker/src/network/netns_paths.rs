@@ -26,6 +26,12 @@ impl NetnsPaths {
         self.dir.join(format!("task-{task}"))
     }
 
+    /// Returns the path of the file which shows that a task's namespace is that of a standalone
+    /// container.
+    pub fn borrowed_marker(&self, task: TaskId) -> PathBuf {
+        self.dir.join(format!("borrowed-{task}"))
+    }
+
     /// Returns the path of a network's namespace.
     pub fn network(&self, network: NetworkId) -> PathBuf {
         self.dir.join(format!("net-{network}"))

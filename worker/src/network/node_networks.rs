@@ -98,7 +98,8 @@ pub struct Overlay {
 pub struct TaskLink {
     /// Network that it connects to.
     pub network: NetworkId,
-    /// `eth<index>`: the order of the networks in the task's spec.
+    /// `eth<index>`: the order of the networks in the task's spec. In a standalone container it is
+    /// `weft<index>` with the network's VNI, since networks come and go while the container runs.
     pub index: usize,
     /// Addresses, each with the subnet reached by this link.
     pub addresses: Vec<IpNet>,
@@ -121,6 +122,8 @@ pub struct TaskNet {
     pub resolves_external: bool,
     /// Upstream resolvers for these names; if empty, those of the node.
     pub dns_servers: Vec<IpAddr>,
+    /// True for a standalone container: its engine made the namespace, and resolves other names.
+    pub standalone: bool,
 }
 
 /// Services that a task can reach. Tasks on the same networks share the view.
@@ -270,7 +273,7 @@ fn links(
                 .filter_map(|(ip, net)| IpNet::new(ip, net.prefix_len()).ok());
             Ok(TaskLink {
                 network: id,
-                index,
+                index: if task.standalone.is_some() { network.vni.get() as usize } else { index },
                 addresses: addresses.collect(),
                 port,
                 mtu: tunnel.map_or(here.mtu, |tunnel| tunnel.mtu),
@@ -288,10 +291,12 @@ fn task_net(
     let mut known = links.iter().filter_map(|link| networks.get(&link.network));
     let mut net = TaskNet {
         id: task.id,
-        resolves_external: links.is_empty() || known.any(|network| !network.internal),
+        // The engine decides that for a standalone container, which may have other networks.
+        resolves_external: task.standalone.is_some() || links.is_empty() || known.any(|network| !network.internal),
         services: views.of_task(task, &links),
         links,
         dns_servers: task.spec.options.dns.servers.clone(),
+        standalone: task.standalone.is_some(),
     };
     net.services.names = net.services.names.with_links(task.spec.links());
     net

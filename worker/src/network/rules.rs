@@ -6,7 +6,7 @@ pub mod lb_table;
 mod maglev;
 mod table_sync;
 
-pub use table_sync::{TableChange, TableSync, installed, invalidate, replace_elements};
+pub use table_sync::{TableChange, TableSync, installed, invalidate, remove, replace_elements};
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};

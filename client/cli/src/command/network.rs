@@ -59,7 +59,7 @@ pub(crate) struct CreateArgs {
     /// connectivity
     #[arg(long)]
     internal: bool,
-    /// Enable manual container attachment (no effect yet)
+    /// Enable manual container attachment
     #[arg(long)]
     attachable: bool,
     /// Add a label (repeatable)

@@ -2,6 +2,7 @@
 //! container engine, or responds that there is none.
 
 mod container_filters;
+mod attachments;
 mod forward;
 mod networks;
 mod no_engine;
@@ -11,6 +12,8 @@ mod task_networks;
 mod with_tasks;
 
 pub(crate) use forward::{forward, send_get};
+pub use attachments::{Attacher, follow_containers};
+pub(crate) use attachments::{Attachments, with_attachments};
 pub(crate) use networks::with_local_networks;
 pub(crate) use proxied_paths::routes;
 pub use task_container::TaskContainer;

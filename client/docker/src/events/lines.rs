@@ -9,7 +9,7 @@ const LINE_MAX: usize = 1 << 20;
 
 /// Yields complete lines. A trailing partial line is dropped. An error or an overlong line ends the
 /// stream.
-pub(super) fn complete_lines<E: Send + 'static>(
+pub(crate) fn complete_lines<E: Send + 'static>(
     chunks: impl Stream<Item = Result<Bytes, E>> + Send + 'static,
 ) -> EventLines {
     let state = (chunks.boxed(), Vec::new());

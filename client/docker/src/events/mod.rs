@@ -6,6 +6,8 @@ mod lines;
 mod object;
 mod tracker;
 
+pub(crate) use lines::complete_lines;
+
 use crate::cluster::Cluster;
 use crate::engine;
 use crate::error::Result;
@@ -187,7 +189,7 @@ async fn engine_events(
     let path = format!("/events?{}", query.unwrap_or_default());
     match engine::send_get(&socket, &path).await {
         Ok(response) if response.status() == StatusCode::OK => {
-            let lines = lines::complete_lines(response.into_body().into_data_stream());
+            let lines = complete_lines(response.into_body().into_data_stream());
             if until.is_some() {
                 return lines;
             }

@@ -26,6 +26,11 @@ pub(crate) use network::Network;
 use crate::cluster::Cluster;
 use axum::Router;
 
+/// Returns a network in Docker's format.
+pub(crate) fn network_json(network: weft_proto::wire::Network) -> serde_json::Value {
+    serde_json::json!(network::Network::from(network))
+}
+
 pub(crate) fn routes() -> Router<Cluster> {
     Router::new()
         .merge(service_handlers::routes())

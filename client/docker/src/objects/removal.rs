@@ -8,11 +8,14 @@ use crate::error::Result;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tonic::{Code, Status};
+use weft_proto::attachment::REMOVAL_REMEDY;
 use weft_proto::spec::SecretOrConfigKind;
 use weft_proto::wire;
 
 /// Python clients time out after 60 seconds.
 const TIMEOUT: Duration = Duration::from_secs(45);
+/// A container that has just exited is detached within this time; a running one stays.
+const CONTAINER_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Kind of the object to remove.
@@ -24,13 +27,15 @@ pub(super) enum Kind {
 
 /// Removes an object as soon as no stopping task uses it. Fails immediately if a service uses it.
 pub(super) async fn remove(cluster: &Cluster, kind: Kind, target: &str) -> Result<()> {
-    let end = Instant::now() + TIMEOUT;
+    let start = Instant::now();
     loop {
         let Err(error) = attempt(cluster, kind, target).await else {
             return Ok(());
         };
         let in_use = error.code() == Code::FailedPrecondition;
-        if !in_use || Instant::now() >= end || has_services(cluster, kind, target).await? {
+        let by_container = error.message().contains(REMOVAL_REMEDY);
+        let timeout = if by_container { CONTAINER_TIMEOUT } else { TIMEOUT };
+        if !in_use || start.elapsed() >= timeout || has_services(cluster, kind, target).await? {
             return Err(error.into());
         }
         sleep(POLL_INTERVAL).await;

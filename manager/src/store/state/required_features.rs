@@ -113,7 +113,7 @@ impl State {
                     || self.users().any(|user| !user.allow.is_empty())
                     || services().any(|spec| spec.task.has_confined_image())
             }
-            Feature::Attachments => false,
+            Feature::Attachments => self.tasks().any(|task| task.standalone.is_some()),
             // A manager that drops this would start them.
             Feature::StoppedServices => self.services().any(|service| service.stopped),
             Feature::LabelUnits => {

@@ -43,6 +43,7 @@ impl VipClient {
                 services: ServiceView::default(),
                 resolves_external: false,
                 dns_servers: Vec::new(),
+                standalone: false,
             },
             applied: None,
             number,

@@ -44,6 +44,7 @@ mod preflight;
 mod pulled_images;
 pub mod registry;
 mod socket_mounts;
+mod standalone;
 mod state;
 mod support;
 mod task_entry;
@@ -240,6 +241,9 @@ impl EngineRuntime {
     /// # Errors
     /// The configuration cannot be changed.
     pub async fn undo_setup(&self) -> Result<(), EngineError> {
+        if let Ok(engine) = client::ready(&self.shared.state).await {
+            standalone::check_runtime_unused(&engine).await?;
+        }
         docker_setup::undo(&self.shared.record).await
     }
 

@@ -4,8 +4,11 @@
 //!
 //! Docker does not accept the path of a namespace, but it passes the container's full OCI spec to
 //! the runtime before anything in the container runs.
+//!
+//! Standalone containers on overlay networks have this runtime too: see [`standalone`].
 
 use crate::engine::container_files::{FILE, GUARD_TARGET, NETNS, PERMIT, RUNNING};
+use crate::engine::standalone;
 use serde_json::{Value, json};
 use std::ffi::OsString;
 use std::os::unix::fs::PermissionsExt;
@@ -36,6 +39,11 @@ pub fn main(args: impl Iterator<Item = OsString>) -> ExitCode {
     {
         return fail(&args, &error.to_string());
     }
+    if let Some(container) = after(&args, "start")
+        && let Err(error) = standalone::wait_for_networks(Path::new("."), &container.to_string_lossy())
+    {
+        return fail(&args, &error.to_string());
+    }
     // Everything else is left to runc.
     let error = Command::new(RUNC).args(&args).exec();
     fail(&args, &format!("cannot run {RUNC}: {error}"))
@@ -59,6 +67,10 @@ fn fail(args: &[OsString], why: &str) -> ExitCode {
 /// Admits a container, and writes the path of its task's network namespace into its OCI spec.
 fn enter(path: &Path) -> io::Result<()> {
     let mut spec: Value = serde_json::from_slice(&fs::read(path)?)?;
+    // A task could have the same environment.
+    if !is_task(&spec) && standalone::admit(&mut spec, path.parent().unwrap_or(path))? {
+        return fs::write(path, serde_json::to_vec(&spec)?);
+    }
     let dir = admit(&mut spec)?;
     allow_executable_files(&mut spec, &dir);
     // A task on the host's network has no link.
@@ -84,15 +96,22 @@ fn admit(spec: &mut Value) -> io::Result<PathBuf> {
         (dir, taken)
     } else {
         // Created by release 0.2.0, which has no permits and may still be running.
-        let dir = OWN_FILES
-            .iter()
-            .filter_map(|file| source_dir(spec, file))
-            .find(|dir| dir.join(NETNS).is_symlink())
+        let dir = older_task_dir(spec)
             .ok_or_else(|| io::Error::other("this runtime is only for tasks of a cluster"))?;
         let first_start = !dir.join(RUNNING).exists();
         (dir, first_start)
     };
     admitted.then_some(dir).ok_or_else(|| io::Error::other(REFUSAL))
+}
+
+fn is_task(spec: &Value) -> bool {
+    source_dir(spec, GUARD_TARGET).or_else(|| older_task_dir(spec)).is_some()
+}
+
+/// Returns the directory of a task whose container release 0.2.0 created.
+fn older_task_dir(spec: &Value) -> Option<PathBuf> {
+    let mut dirs = OWN_FILES.iter().filter_map(|file| source_dir(spec, file));
+    dirs.find(|dir| dir.join(NETNS).is_symlink())
 }
 
 /// Lets a container execute those of its secrets and configs whose mode allows it. Their file system
@@ -202,6 +221,18 @@ mod tests {
         main(args.map(OsString::from));
         let logged = fs::read_to_string(log).unwrap();
         assert!(logged.contains("weft: this runtime is only for tasks of a cluster"), "{logged}");
+    }
+
+    #[test]
+    fn a_task_cannot_pass_for_a_standalone_container() {
+        let dir = tempfile::tempdir().unwrap();
+        let (mut spec, config) = (spec(), dir.path().join("config.json"));
+        spec["process"] = json!({ "env": ["WEFT_ATTACH_SOCKET=/run/weft/docker.sock"] });
+        fs::write(&config, spec.to_string()).unwrap();
+        enter(&config).unwrap();
+        spec["mounts"][1] = json!({ "destination": GUARD_TARGET, "source": config });
+        fs::write(&config, spec.to_string()).unwrap();
+        assert_eq!(enter(&config).unwrap_err().to_string(), REFUSAL);
     }
 
     #[test]

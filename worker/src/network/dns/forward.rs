@@ -1,8 +1,8 @@
 //! Forwards queries for names outside the cluster to the node's upstream resolvers, from the node's
-//! own namespace.
+//! own namespace. Those of a standalone container go to the resolver of its engine.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,10 +12,13 @@ use hickory_proto::op::{Header, MessageType, OpCode, Query, ResponseCode};
 use hickory_proto::serialize::binary::{BinDecodable, BinDecoder};
 use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpStream, UdpSocket};
+use tokio::net::UdpSocket;
 use tokio::sync::watch;
 use tokio::time::timeout;
+use weft_kernel::netns::Netns;
 
+use super::RESOLVER_ADDRESS;
+use super::origin::Origin;
 use super::resolv_conf::{DNS_PORT, ResolvConf};
 
 /// Timeouts of a forwarded query.
@@ -57,6 +60,7 @@ pub struct Upstreams {
     node: watch::Receiver<ResolvConf>,
     preferred: Mutex<Preferred>,
     timeouts: Timeouts,
+    origin: Origin,
 }
 
 /// The resolver that responded last. It is tried first until the node's list changes, since an
@@ -90,6 +94,12 @@ impl Upstreams {
         Self::new(watch::Sender::new(conf).subscribe())
     }
 
+    /// Uses the resolver that Docker runs in the namespace of a standalone container. It knows the
+    /// container's other networks and its `--dns`.
+    pub fn of_engine(netns: Netns) -> Self {
+        Self { origin: Origin::Container(netns), ..Self::fixed([RESOLVER_ADDRESS.into()]) }
+    }
+
     /// Returns the resolvers currently in use.
     pub fn servers(&self) -> Vec<IpAddr> {
         let node = self.node.borrow();
@@ -98,7 +108,7 @@ impl Upstreams {
 
     /// Like [`Upstreams::new`], with custom timeouts.
     pub(super) fn with_timeouts(node: watch::Receiver<ResolvConf>, timeouts: Timeouts) -> Self {
-        Self { node, preferred: Mutex::default(), timeouts }
+        Self { node, preferred: Mutex::default(), timeouts, origin: Origin::Node }
     }
 
     /// Queries the resolvers in turn, and returns the first response from any of them. Query and
@@ -128,7 +138,7 @@ impl Upstreams {
                 // The last resolver gets all the remaining time.
                 let timeouts = if next.is_some() { turn } else { total };
                 asked.extend(next.map(|(place, server)| async move {
-                    let answer = exchange(server, packet, question, resend).await;
+                    let answer = exchange(&self.origin, server, packet, question, resend).await;
                     (place, server, answer)
                 }));
                 match timeout(timeouts, asked.next()).await {
@@ -174,33 +184,30 @@ struct UpstreamAnswer {
 }
 
 async fn exchange(
+    origin: &Origin,
     server: SocketAddr,
     packet: &[u8],
     question: &Query,
     resend: Duration,
 ) -> io::Result<UpstreamAnswer> {
-    let answer = exchange_udp(server, packet, question, resend).await?;
+    let answer = exchange_udp(origin, server, packet, question, resend).await?;
     if !answer.truncated {
         return Ok(answer);
     }
-    exchange_tcp(server, packet, question).await
+    exchange_tcp(origin, server, packet, question).await
 }
 
 /// Exchanges one query over UDP, with a fresh socket for each attempt: the kernel picks a random
 /// source port, and a connected socket only takes packets from this resolver. An off-path attacker
 /// has to guess the port and the random id.
 async fn exchange_udp(
+    origin: &Origin,
     server: SocketAddr,
     packet: &[u8],
     question: &Query,
     mut resend: Duration,
 ) -> io::Result<UpstreamAnswer> {
-    let any: IpAddr = match server {
-        SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
-        SocketAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
-    };
-    let socket = UdpSocket::bind((any, 0)).await?;
-    socket.connect(server).await?;
+    let socket = origin.udp(server).await?;
     let (id, ours) = with_fresh_id(packet);
     let mut buffer = vec![0; usize::from(u16::MAX)];
     loop {
@@ -228,11 +235,12 @@ async fn receive(
 }
 
 async fn exchange_tcp(
+    origin: &Origin,
     server: SocketAddr,
     packet: &[u8],
     question: &Query,
 ) -> io::Result<UpstreamAnswer> {
-    let mut stream = TcpStream::connect(server).await?;
+    let mut stream = origin.tcp(server).await?;
     let (id, ours) = with_fresh_id(packet);
     let length = u16::try_from(ours.len()).map_err(io::Error::other)?;
     let mut framed = length.to_be_bytes().to_vec();

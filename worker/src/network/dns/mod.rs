@@ -14,6 +14,7 @@ mod builder;
 mod forward;
 mod links;
 mod node_resolvers;
+mod origin;
 mod resolv_conf;
 mod server;
 mod snapshot;
@@ -39,6 +40,10 @@ use std::net::Ipv4Addr;
 /// Address of a task's resolver. All of 127.0.0.0/8 is local once loopback is up, so no address has
 /// to be added. It is the address that Docker uses.
 pub const RESOLVER_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 11);
+
+/// Source address of the queries that are forwarded to the resolver of a standalone container's
+/// engine, which has the same address as ours. They are not redirected.
+pub const ENGINE_CLIENT_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 13);
 
 /// Port that the sockets listen on, inside the task's namespace. Not 53: that would break every
 /// task that is itself a DNS server on 0.0.0.0:53. A rule in the namespace redirects 127.0.0.11:53

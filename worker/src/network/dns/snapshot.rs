@@ -36,6 +36,8 @@ pub enum Outside {
     Node,
     /// The task's own resolvers.
     Own(Vec<IpAddr>),
+    /// The resolver of a standalone container's engine.
+    Engine,
 }
 
 #[derive(Serialize, Deserialize)]

@@ -85,6 +85,10 @@ fn start_resolvers(dir: &Path, run_dir: &Path) -> io::Result<Vec<DnsServer>> {
                 Outside::Nobody => Forwarding::Denied,
                 Outside::Node => Forwarding::To(Arc::clone(&node)),
                 Outside::Own(servers) => Forwarding::To(Arc::new(Upstreams::fixed(servers))),
+                Outside::Engine => {
+                    let netns = Netns::open(NetnsPaths::below(run_dir).task(task)).ok()?;
+                    Forwarding::To(Arc::new(Upstreams::of_engine(netns)))
+                }
             };
             DnsServer::start(sockets, table, outside).ok()
         })

@@ -3,7 +3,7 @@
 use nix::errno::Errno;
 use std::os::fd::AsFd;
 use weft_kernel::netns::{Netns, NetnsId};
-use weft_kernel::nft::{Batch, Nft, NftError};
+use weft_kernel::nft::{Batch, Nft, NftError, Table};
 
 use crate::network::rules::{Contents, FINGERPRINT_PREFIX, Ruleset};
 
@@ -64,6 +64,20 @@ impl TableSync {
 /// kernel has freed the deleted objects, which takes ten times as long as the change.
 fn close(nft: Nft) {
     drop(tokio::task::spawn_blocking(move || drop(nft)));
+}
+
+/// Deletes a table, if it exists.
+///
+/// # Errors
+/// Fails if the kernel rejects the request.
+pub async fn remove(netns: &Netns, table: Table) -> Result<(), NftError> {
+    let netns = netns.clone();
+    let work = move || {
+        let mut nft = Nft::open_in(netns.as_fd())?;
+        nft.commit(Batch::new().ensure_no_table(&table)).map(|()| nft)
+    };
+    let done = tokio::task::spawn_blocking(work).await;
+    done.unwrap_or_else(|source| Err(NftError::Lost { source })).map(close)
 }
 
 /// Forces the next [`TableSync::sync`] to recreate the tables of this name, because another program

@@ -84,7 +84,7 @@ pub async fn attach(
     for link in &net.links {
         let network = link.network;
         let devices = overlays.get(&network).ok_or(NetworkError::NoOverlay { network })?;
-        attach_link(&inside, net.id, link, devices).await?;
+        attach_link(&inside, net, link, devices).await?;
     }
     // The source addresses exist by now. Routes of another balancer are removed.
     let none = Vips::new();
@@ -164,16 +164,17 @@ pub fn flows_may_be_stale(before: &TaskNet, now: &TaskNet) -> bool {
 
 async fn attach_link(
     inside: &Netlink,
-    task: TaskId,
+    net: &TaskNet,
     link: &TaskLink,
     devices: &OverlayDevices,
 ) -> Result<(), NetworkError> {
+    let (task, prefix) = (net.id, if net.standalone { "weft" } else { "eth" });
     let of = || format!("task {task} to network {}", link.network);
     let named = |cause| NetworkError::Name { of: of(), cause };
     let end = |name, alias, mac| VethEnd { name, alias, mtu: link.mtu, mac };
     let port = end(port_name(task).map_err(named)?, alias::port(task).map_err(named)?, None);
     let eth = end(
-        IfName::new(format!("eth{}", link.index)).map_err(named)?,
+        IfName::new(format!("{prefix}{}", link.index)).map_err(named)?,
         alias::network(link.network).map_err(named)?,
         Some(link.port.mac),
     );

@@ -2,6 +2,7 @@
 
 mod attach;
 mod resolver;
+pub mod standalone;
 pub mod vip;
 
 pub use attach::{attach, drop_stale_flows, ensure_netns, flows_may_be_stale};

@@ -16,6 +16,7 @@ pub struct Resolver {
     resolves_external: bool,
     /// The task's custom upstream resolvers, which never change; `None` for those of the node.
     own: Option<Arc<Upstreams>>,
+    standalone: bool,
 }
 
 impl Resolver {
@@ -37,6 +38,8 @@ impl Resolver {
             let servers = net.dns_servers.iter().copied();
             Arc::new(Upstreams::fixed(servers))
         });
+        let engine = || Arc::new(Upstreams::of_engine(netns.clone()));
+        let own = net.standalone.then(engine).or(own);
         let to = own.as_ref().unwrap_or(upstreams);
         let server = DnsServer::start(sockets, names, forwarding(net, to))
             .map_err(|cause| NetworkError::Resolver { of: of(), cause })?;
@@ -45,6 +48,7 @@ impl Resolver {
             names: Arc::clone(&net.services.names),
             resolves_external: net.resolves_external,
             own,
+            standalone: net.standalone,
         })
     }
 
@@ -63,6 +67,7 @@ impl Resolver {
     /// Returns a snapshot of its DNS data.
     pub fn names(&self) -> TaskNames {
         let outside = match &self.own {
+            _ if self.standalone => Outside::Engine,
             _ if !self.resolves_external => Outside::Nobody,
             Some(own) => Outside::Own(own.servers()),
             None => Outside::Node,

@@ -3,6 +3,7 @@
 use super::DataPlane;
 use crate::network::dataplane::IngressPlane;
 use crate::network::node_networks::NodeNetworks;
+use crate::network::task::standalone;
 use crate::network::{NetnsPaths, overlay};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -18,7 +19,11 @@ impl<I: IngressPlane> DataPlane<I> {
     ) {
         self.tasks.retain(|id, _| active.contains(id));
         for path in self.list_namespaces(problems) {
-            if NetnsPaths::task_at(&path).is_none_or(|id| active.contains(&id)) {
+            let Some(id) = NetnsPaths::task_at(&path).filter(|id| !active.contains(id)) else {
+                continue;
+            };
+            if let Err(error) = standalone::give_back(&self.paths, id).await {
+                problems.push(error_chain(&error));
                 continue;
             }
             if let Err(error) = Netns::delete(&path) {

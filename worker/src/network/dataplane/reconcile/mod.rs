@@ -13,7 +13,7 @@ use crate::network::dataplane::{
 use crate::network::dns::{NamesOfTasks, Upstreams};
 use crate::network::drift::DriftMonitor;
 use crate::network::encryption::{Encryption, LocalNode, tunnel_mtu, tunnels};
-use crate::network::node_networks::{NodeNetworks, NotReady};
+use crate::network::node_networks::{NodeNetworks, NotReady, TaskNet};
 use crate::network::peers::{PeerHealth, Prober};
 use crate::network::{NetnsPaths, NetworkError, node_networks, overlay, peers, task};
 use futures::StreamExt;
@@ -252,7 +252,7 @@ impl<I: IngressPlane> DataPlane<I> {
         let mut results = BTreeMap::new();
         for (id, net) in &wanted.tasks {
             let held = match net {
-                Ok(net) => self.ensure_task_netns(net.id).map_err(|error| error_chain(&error)),
+                Ok(net) => self.ensure_task_netns(net).map_err(|error| error_chain(&error)),
                 Err(error) => Err(NotReady::to_string(error)),
             };
             results.insert(*id, held.map(|()| self.paths.task(*id)));
@@ -285,13 +285,20 @@ impl<I: IngressPlane> DataPlane<I> {
     }
 
     /// Creates or adopts a task's network namespace.
-    fn ensure_task_netns(&mut self, id: TaskId) -> Result<(), NetworkError> {
+    fn ensure_task_netns(&mut self, net: &TaskNet) -> Result<(), NetworkError> {
+        let id = net.id;
         let held = self.tasks.get(&id);
         // A deleted namespace is noticed when its configuration is marked as stale.
         let held = held.filter(|held| held.applied.is_some() || Netns::exists(self.paths.task(id)));
         if held.is_none() {
+            let netns = if net.standalone {
+                let failed = |cause| NetworkError::Namespace { of: format!("attachment {id}"), cause };
+                Netns::open(self.paths.task(id)).map_err(failed)?
+            } else {
+                task::ensure_netns(&self.paths, id)?
+            };
             let fresh = TaskNetHandle {
-                netns: task::ensure_netns(&self.paths, id)?,
+                netns,
                 resolver: None,
                 applied: None,
                 draining: false,

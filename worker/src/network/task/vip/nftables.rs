@@ -10,7 +10,7 @@ use super::{
     ALL_VIPS, Caller, Vip, Vips, destination, per_family, redirect_unserved, reject_unserved,
     same_family, table, to_vip,
 };
-use crate::network::dns::{RESOLVER_ADDRESS, RESOLVER_PORT};
+use crate::network::dns::{ENGINE_CLIENT_ADDRESS, RESOLVER_ADDRESS, RESOLVER_PORT};
 use crate::network::rules::lb_table::{TABLE_SIZES, assign_slots, splitmix64, table_size};
 use crate::network::rules::{Contents, Ruleset};
 use std::net::IpAddr;
@@ -43,11 +43,13 @@ pub(super) fn redirect_to_resolver(rules: &mut Ruleset, others: Vec<Vec<Expr>>) 
     let mut out: Vec<_> = [Expr::udp(), Expr::tcp()]
         .map(|protocol| {
             let to = resolver.clone();
-            vec![to, protocol, Expr::dport(53), redirect.clone()]
+            let from = Expr::is_not(Field::Ip4Source, ENGINE_CLIENT_ADDRESS);
+            vec![to, from, protocol, Expr::dport(53), redirect.clone()]
         })
         .into();
     out.extend(others);
-    rules.chain(Chain::base("out", ChainType::Nat, Hook::Output, -100), out);
+    // In a standalone container, Docker redirects the same queries at priority -100.
+    rules.chain(Chain::base("out", ChainType::Nat, Hook::Output, -101), out);
     // While the daemon restarts, nothing may be listening. Drop the rejection: a refused query
     // fails immediately, but a lost one is retried.
     let refusal = vec![
