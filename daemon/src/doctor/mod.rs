@@ -81,7 +81,9 @@ pub(crate) async fn run_checks(facts: &NodeFacts) -> Findings {
     let info = facts.info.as_ref().ok();
     found.extend(kernel::evaluate(&kernel::observe(paths, info).await));
     let data_ports = ports::data(info);
-    found.push(ports::evaluate(data_ports, &ports::observe(data_ports), ports::Role::of(info)));
+    let control_port = ports::control(file.as_ref());
+    let holders = ports::observe(control_port, data_ports);
+    found.push(ports::evaluate(control_port, data_ports, &holders, ports::Role::of(info)));
     found.extend(disk::evaluate(&disk::observe(&paths.state_dir)));
     if let Some(file) = &file {
         found.push(certificate::evaluate(certificate::observe(paths), facts.now));
@@ -122,10 +124,7 @@ async fn check_host_network(
         }
     };
     let network = info.and_then(|info| info.network.as_ref());
-    // A machine without a cluster may become a manager.
-    let control_port = file.map_or(Some(defaults::CONTROL_PORT), |file| {
-        file.raft_id.map(|_| file.advertise_addr.port())
-    });
+    let control_port = ports::control(file);
     let managers = info.map(|info| addresses(&info.manager_addrs)).unwrap_or_default();
     let managers = managers.iter().map(SocketAddr::ip).collect();
     let needs = firewall::Needs::of(control_port, managers, ports::data(info), network);

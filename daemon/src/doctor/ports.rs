@@ -1,5 +1,6 @@
 //! Checks that the ports Weft needs are free or in use by Weft.
 
+use crate::node::NodeFile;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
@@ -40,14 +41,20 @@ pub(super) enum Holder {
 /// Port number and protocol.
 type Port = (u16, &'static str);
 
+/// Returns the port on which this node listens for control traffic: a manager's own, none on a
+/// worker, and the default on a machine without a cluster, which may become a manager.
+pub(super) fn control(file: Option<&NodeFile>) -> Option<u16> {
+    file.map_or(Some(CONTROL_PORT), |file| file.raft_id.map(|_| file.advertise_addr.port()))
+}
+
 /// Lists the ports that weft uses, with their purpose.
-fn ports(data: DataPorts) -> [(Port, &'static str); 4] {
-    [
-        ((CONTROL_PORT, "tcp"), "control traffic between managers and nodes"),
+fn ports(control: Option<u16>, data: DataPorts) -> impl Iterator<Item = (Port, &'static str)> {
+    let control = control.map(|port| ((port, "tcp"), "control traffic between managers and nodes"));
+    control.into_iter().chain([
         ((HEALTH_PORT, "tcp"), "health checks of external load balancers"),
         ((data.vxlan, "udp"), "unencrypted networks"),
         ((data.wireguard, "udp"), "encrypted networks"),
-    ]
+    ])
 }
 
 /// Returns the data path ports of this node's cluster, or the defaults if they are unknown.
@@ -58,15 +65,32 @@ pub(super) fn data(info: Option<&wire::InfoResponse>) -> DataPorts {
 
 /// Process name of Weft, including its WireGuard process.
 const WEFT: &str = "weft";
+/// Process name of Docker, which has the default control port on a manager of Swarm.
+const DOCKER: &str = "dockerd";
 
-pub(super) fn evaluate(data: DataPorts, holders: &BTreeMap<Port, Holder>, role: Role) -> Finding {
+pub(super) fn evaluate(
+    control: Option<u16>,
+    data: DataPorts,
+    holders: &BTreeMap<Port, Holder>,
+    role: Role,
+) -> Finding {
     let mut held = Vec::new();
-    for ((number, protocol), purpose) in ports(data) {
+    for ((number, protocol), purpose) in ports(control, data) {
         let holder = holders.get(&(number, protocol)).unwrap_or(&Holder::Unused);
         let port = format!("{number}/{protocol}");
         let by = match holder {
             Holder::Unused => "free".to_owned(),
             Holder::Program(name) if name == WEFT => WEFT.to_owned(),
+            // Stopping it would end the swarm's containers on this machine.
+            Holder::Program(name) if name == DOCKER && Some(number) == control => {
+                let says = format!("{name} listens on {port}, which weft needs for {purpose}");
+                let remedy = "to run beside Docker Swarm, give managers another port: \
+                              --advertise-addr IP:2390 for \"weft cluster init\" or \"join\"";
+                return match role {
+                    Role::Nothing => Finding::warning("ports", says, remedy),
+                    Role::Worker | Role::Manager => Finding::problem("ports", says, remedy),
+                };
+            }
             Holder::Program(name) => {
                 return Finding::problem(
                     "ports",
@@ -81,27 +105,22 @@ pub(super) fn evaluate(data: DataPorts, holders: &BTreeMap<Port, Holder>, role: 
                         "{port} is used by another program's kernel device, but weft needs it for \
                          {purpose}"
                     ),
-                    "this is usually a Docker Swarm network: remove it with \"docker swarm \
-                     leave\", or choose another port with \"weft cluster init --vxlan-port\"",
+                    "this is usually a Docker Swarm network: choose another port with \"weft \
+                     cluster init --vxlan-port\"",
                 );
             }
             Holder::Kernel => "the kernel".to_owned(),
         };
         held.push(format!("{port} {by}"));
     }
-    let control = holders.get(&(CONTROL_PORT, "tcp"));
-    if role == Role::Manager && control.is_none_or(|holder| *holder == Holder::Unused) {
-        // Its advertised address may have another port.
-        held.push("this manager uses another port for control traffic".to_owned());
-    }
     Finding::ok("ports", held.join(", "))
 }
 
 /// Finds the listeners in this network namespace.
-pub(super) fn observe(data: DataPorts) -> BTreeMap<Port, Holder> {
+pub(super) fn observe(control: Option<u16>, data: DataPorts) -> BTreeMap<Port, Holder> {
     let mut sockets: BTreeMap<String, Port> = BTreeMap::new();
     let mut holders = BTreeMap::new();
-    for ((number, protocol), _) in ports(data) {
+    for ((number, protocol), _) in ports(control, data) {
         for table in [protocol.to_owned(), format!("{protocol}6")] {
             let text = fs::read_to_string(format!("/proc/self/net/{table}")).unwrap_or_default();
             for inode in listening(&text, number, protocol == "tcp") {
@@ -165,19 +184,29 @@ mod tests {
 
     #[test]
     fn a_port_used_by_another_program_is_a_problem_that_names_it() {
-        let docker = holders(2377, "tcp", Holder::Program("dockerd".to_owned()));
-        let found = evaluate(usual(), &docker, Role::Nothing);
+        let nginx = holders(2377, "tcp", Holder::Program("nginx".to_owned()));
+        let found = evaluate(Some(2377), usual(), &nginx, Role::Nothing);
         assert_eq!(found.grade, Grade::Problem);
-        assert!(found.says.contains("dockerd listens on 2377/tcp"), "{found:?}");
+        assert!(found.says.contains("nginx listens on 2377/tcp"), "{found:?}");
         let own = holders(2377, "tcp", Holder::Program("weft".to_owned()));
-        assert_eq!(evaluate(usual(), &own, Role::Manager).grade, Grade::Ok);
+        assert_eq!(evaluate(Some(2377), usual(), &own, Role::Manager).grade, Grade::Ok);
+    }
+
+    #[test]
+    fn nobody_is_told_to_stop_the_swarm_beside_this_cluster() {
+        let docker = holders(2377, "tcp", Holder::Program("dockerd".to_owned()));
+        assert_eq!(evaluate(Some(2390), usual(), &docker, Role::Manager).grade, Grade::Ok);
+        assert_eq!(evaluate(None, usual(), &docker, Role::Worker).grade, Grade::Ok);
+        let found = evaluate(control(None), usual(), &docker, Role::Nothing);
+        assert_eq!(found.grade, Grade::Warning);
+        assert!(!format!("{found:?}").contains("stop"), "{found:?}");
     }
 
     #[test]
     fn a_kernel_port_is_ours_while_this_node_is_in_a_cluster() {
         let vxlan = holders(4789, "udp", Holder::Kernel);
-        assert_eq!(evaluate(usual(), &vxlan, Role::Nothing).grade, Grade::Warning);
-        assert_eq!(evaluate(usual(), &vxlan, Role::Worker).grade, Grade::Ok);
+        assert_eq!(evaluate(Some(2377), usual(), &vxlan, Role::Nothing).grade, Grade::Warning);
+        assert_eq!(evaluate(Some(2377), usual(), &vxlan, Role::Worker).grade, Grade::Ok);
     }
 
     #[test]
@@ -187,8 +216,8 @@ mod tests {
             ..wire::InfoResponse::default()
         };
         let swarm = holders(4789, "udp", Holder::Kernel);
-        assert_eq!(evaluate(data(None), &swarm, Role::Nothing).grade, Grade::Warning);
-        let beside = evaluate(data(Some(&info)), &swarm, Role::Worker);
+        assert_eq!(evaluate(Some(2377), data(None), &swarm, Role::Nothing).grade, Grade::Warning);
+        let beside = evaluate(Some(2377), data(Some(&info)), &swarm, Role::Worker);
         assert!(beside.says.contains("7789/udp free, 51820/udp free"), "{beside:?}");
     }
 
