@@ -25,6 +25,9 @@ pub struct Network {
     pub spec: wire::NetworkSpec,
     /// Whether the network is managed outside the stack.
     pub external: bool,
+    /// Whether the file sets `enable_ipv6`. If not, an existing network fits with or without IPv6,
+    /// such as one that was imported from Swarm.
+    pub sets_ipv6: bool,
     /// Where it is declared.
     pub place: Place,
 }
@@ -43,7 +46,7 @@ impl Network {
         let differs = [
             ("internal", old.internal != new.internal),
             ("encrypted", old.encrypted != new.encrypted),
-            ("enable_ipv6", old.ipv4_only != new.ipv4_only),
+            ("enable_ipv6", self.sets_ipv6 && old.ipv4_only != new.ipv4_only),
             ("subnet", !new.subnet.is_empty() && old.subnet != new.subnet),
             ("ip_range", old.ip_range != new.ip_range),
         ];
@@ -99,12 +102,13 @@ pub(crate) fn default(services: &Node, stack: &str, report: &Report) -> Network 
 fn network(entry: Field<'_>, stack: &str) -> Network {
     let mut fields = entry.fields();
     let name = named(&mut fields, stack, entry.name).fitted::<Name>();
+    let ipv6 = fields.get("enable_ipv6").map(Field::flag);
     let mut spec = wire::NetworkSpec {
         name: name.text,
         encrypted: defaults::NETWORK_ENCRYPTED,
         internal: fields.get("internal").is_some_and(Field::flag),
         attachable: fields.get("attachable").is_some_and(Field::flag),
-        ipv4_only: fields.get("enable_ipv6").is_some_and(|field| !field.flag()),
+        ipv4_only: ipv6 == Some(false),
         ..wire::NetworkSpec::default()
     };
     if let Some(field) = fields.get("enable_ipv4")
@@ -131,7 +135,12 @@ fn network(entry: Field<'_>, stack: &str) -> Network {
             spec.name
         ));
     }
-    Network { spec, external: name.external, place: entry.node.place.clone() }
+    Network {
+        spec,
+        sets_ipv6: ipv6.is_some(),
+        external: name.external,
+        place: entry.node.place.clone(),
+    }
 }
 
 fn driver(field: Field<'_>, external: bool) {
@@ -235,6 +244,14 @@ mod tests {
             labels,
             [labels::label("a", "b"), labels::label(weft_proto::spec::DOCKER_STACK_LABEL, "shop")]
         );
+    }
+
+    #[test]
+    fn a_network_from_swarm_fits_a_file_that_does_not_mention_ipv6() {
+        let mut existing = weft_proto::fixture::network(1);
+        existing.spec = read_one("{enable_ipv6: false}").0.spec.try_into().unwrap();
+        assert_eq!(read_one("{}").0.differences(&existing), [""; 0]);
+        assert_eq!(read_one("{enable_ipv6: true}").0.differences(&existing), ["enable_ipv6"]);
     }
 
     #[test]
