@@ -316,6 +316,9 @@ pub struct HttpServiceRecord {
     pub backends: Vec<HttpBackend>,
     /// Secrets that the labels refer to.
     pub secrets: Vec<HttpSecret>,
+    /// Only stopped services need it, so it opens no port. On a port that is open anyway, its routes
+    /// stay in force: their requests must not fall to a route without their guards.
+    pub stopped: bool,
 }
 
 /// A task that serves HTTP requests.

@@ -193,7 +193,8 @@ impl Desired {
     /// Returns the ports of HTTP and HTTPS if this node has to serve routes there.
     pub fn http_ports(&self) -> Option<[u16; 2]> {
         let router = self.http_router.as_ref()?;
-        (!self.http_services.is_empty()).then_some([router.port, router.tls_port])
+        let needed = self.http_services.values().any(|service| !service.stopped);
+        needed.then_some([router.port, router.tls_port])
     }
 
     /// Returns the data of a secret or config, if a manager has sent it.
@@ -426,5 +427,15 @@ mod tests {
         assert!(!same(runs, vec![port]));
         assert!(!same(|task| task.desired = DesiredState::Shutdown, vec![]));
         assert!(!desired(1, [task(1)]).has_same_networks(&desired(1, [task(2)])));
+    }
+
+    #[test]
+    fn routes_of_stopped_services_need_no_router() {
+        let mut state = crate::fixture::routed(1, "a.test");
+        assert!(state.http_ports().is_some());
+        for service in state.http_services.values_mut() {
+            Arc::make_mut(service).stopped = true;
+        }
+        assert_eq!(state.http_ports(), None);
     }
 }

@@ -74,6 +74,7 @@ pub(crate) fn routed(revision: u64, host: &str) -> Desired {
         labels: labels.into(),
         ports: Vec::new(),
         called_ports: Vec::new(),
+        stopped: false,
         context: Default::default(),
         backends: Vec::new(),
         secrets: Vec::new(),

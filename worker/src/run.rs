@@ -157,8 +157,15 @@ pub async fn run(
     let mut components = JoinSet::new();
     spawn(&mut components, "completed task writer", completed.follow(outbox_rx.clone()));
     let peers = config.peers.clone();
-    let by_kernel =
-        route_http(&mut components, http_router, desired_rx.clone(), peers, applied, &end);
+    let by_kernel = route_http(
+        &mut components,
+        http_router,
+        &config.state_dir,
+        desired_rx.clone(),
+        peers,
+        applied,
+        &end,
+    );
     let (counts, sessions) = (RoundCounts::default(), OpenCount::default());
     let _metrics = register_metrics(
         &config,
@@ -336,6 +343,7 @@ fn register_metrics(
 fn route_http(
     components: &mut JoinSet<&'static str>,
     router: Option<CompanionConfig>,
+    state_dir: &Path,
     desired: watch::Receiver<Arc<Desired>>,
     peers: watch::Receiver<PeerHealth>,
     applied: watch::Sender<u64>,
@@ -345,7 +353,7 @@ fn route_http(
         return applied;
     };
     let (by_kernel, kernel) = watch::channel(0);
-    let routed = http_router::run(router, desired, peers, kernel, applied, end.clone());
+    let routed = http_router::run(router, state_dir, desired, peers, kernel, applied, end.clone());
     spawn(components, "HTTP router", routed);
     by_kernel
 }

@@ -312,3 +312,13 @@ fn stacks_use_up_their_own_allowance_and_leave_room_for_the_cluster() {
     assert_eq!(place(&mut orders, Some("a"), DAY, true), 0);
     assert_eq!(place(&mut orders, Some("a"), DAY, false), 30, "renewals go on");
 }
+
+#[test]
+fn no_certificate_is_ordered_for_a_stopped_service() {
+    let mut stopped = routed(2, "b.test");
+    if let Object::Service(service) = &mut stopped {
+        service.stopped = true;
+    }
+    let state = world(vec![routed(1, "a.test"), stopped]);
+    assert_eq!(wanted(&state).into_keys().flatten().collect::<Vec<_>>(), ["a.test"]);
+}

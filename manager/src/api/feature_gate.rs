@@ -8,7 +8,7 @@ use crate::api::error::ApiError;
 use crate::store::{State, address_constraint, new_name_of_network, new_name_of_service};
 use std::sync::Arc;
 use weft_proto::Role;
-use weft_proto::object::{Feature, Node, Task};
+use weft_proto::object::{Feature, Node, STANDBY_LABEL, Task};
 use weft_proto::spec::{NetworkSpec, ServiceSpec, TaskSpec};
 
 /// Checks the names and constraints in the spec of a service.
@@ -41,6 +41,15 @@ pub(super) fn check_service(state: &State, spec: &ServiceSpec) -> Result<(), Api
     check_compose_option(state, || spec.compose_option())?;
     if !spec.task.options.requested_node_access().is_none() {
         check_managers(state, Feature::NodeAccess)?;
+    }
+    // An older manager would publish the ports.
+    if spec.labels.contains_key(STANDBY_LABEL)
+        && let Some(node) = state.manager_without(Feature::ComposeOptions)
+    {
+        return Err(ApiError::RouteLabelTooNew {
+            label: STANDBY_LABEL.to_owned(),
+            node: node.description.hostname.clone(),
+        });
     }
     check_name(state, new_name_of_service(spec))
 }

@@ -163,6 +163,17 @@ pub(super) fn stopped_warning(service: &Service) -> Option<String> {
         .then(|| format!("service {name} is stopped: start it with \"weft service start {name}\""))
 }
 
+/// Returns a warning for users who update a service that is on standby.
+pub(super) fn standby_warning(service: &Service) -> Option<String> {
+    let (name, label) = (&service.spec.name, weft_proto::object::STANDBY_LABEL);
+    service.is_on_standby().then(|| {
+        format!(
+            "service {name} is on standby: it takes its published ports with \"weft service update \
+             --label-rm {label} {name}\""
+        )
+    })
+}
+
 /// Finds a service and checks that it has the version that the caller saw.
 fn find_at_version(
     state: &State,

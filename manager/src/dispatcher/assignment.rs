@@ -19,7 +19,7 @@ use weft_proto::assignment::{
 use weft_proto::object::{NodeState, ObjectKey, Service, Task};
 use weft_proto::spec::{Protocol, VipScheduler};
 use weft_proto::task_state::{DesiredState, TaskState};
-use weft_proto::{NetworkId, NodeId, SecretOrConfigId};
+use weft_proto::{NetworkId, NodeId, SecretOrConfigId, ServiceId};
 
 /// Returns the assignments of `node`:
 ///
@@ -132,8 +132,8 @@ pub(super) fn tasks(view: &State, node: NodeId) -> impl Iterator<Item = Assignme
     own.filter(|task| assigned_node(task).is_some()).map(move |one| task(view, one))
 }
 
-/// Returns a task as its node gets it: with the drivers of its volumes, its access to nodes, and how
-/// to name its container.
+/// Returns a task as its node gets it: with the drivers of its volumes, its access to nodes, how to
+/// name its container, and its host ports only while its service takes them.
 pub(super) fn task(view: &State, task: &Task) -> Assignment {
     let access = view.node_access(task);
     let mut task = volumes::with_drivers(view, task);
@@ -143,7 +143,15 @@ pub(super) fn task(view: &State, task: &Task) -> Assignment {
     }
     let mode = view.service(task.service).map(|service| service.spec.mode);
     task.naming = mode.map(Into::into).unwrap_or_default();
+    if !task.spec.host_ports.is_empty() && !takes_its_ports(view, task.service) {
+        task.spec.host_ports.clear();
+    }
     Assignment::Task(Box::new(task))
+}
+
+/// The last tasks of a removed service take no ports either: it may have been on standby.
+pub(super) fn takes_its_ports(view: &State, service: ServiceId) -> bool {
+    view.service(service).is_some_and(|service| service.takes_its_ports())
 }
 
 /// Returns a network with all its endpoints and services.
@@ -256,7 +264,7 @@ pub(super) fn published(view: &State, protocol: Protocol, number: u16) -> Option
     let ObjectKey::Service(id) = holder else {
         return None;
     };
-    let service = view.service(id)?;
+    let service = view.service(id).filter(|service| service.takes_its_ports())?;
     let mut ports = service
         .ports
         .iter()

@@ -2,12 +2,12 @@
 
 use crate::dispatcher::assignment::{
     Version, assigned_node, backend, container_names, endpoint, managers, network, networks_of, peer, published,
-    service, versions_of,
+    service, takes_its_ports, versions_of,
 };
 use crate::dispatcher::http_routes::RoutesDelta;
 use crate::dispatcher::{assignment, http_routes};
 use crate::http_routing::{
-    ServiceCluster, challenges, cluster_of_router, users_of_certificate, users_of_secret,
+    ServiceCluster, called_by, challenges, cluster_of_router, users_of_certificate, users_of_secret,
 };
 use crate::keys::{encrypts_mesh, nodes_on};
 use crate::store::State;
@@ -233,6 +233,14 @@ impl DeltaBuilder<'_> {
 
     fn service(&mut self, id: ServiceId) {
         self.services.insert(id);
+        let new = self.new;
+        // Whether a service opens a port depends on the callers that are running.
+        self.services.extend(called_by(new, id));
+        if takes_its_ports(self.old, id) != takes_its_ports(new, id) {
+            for task in new.tasks_of_service(id).filter(|task| !task.spec.host_ports.is_empty()) {
+                self.task(task.id);
+            }
+        }
         let of = |state: &State| -> Vec<NetworkId> {
             let service = state.service(id);
             service

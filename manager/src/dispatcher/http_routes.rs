@@ -49,7 +49,17 @@ fn service(view: &State, id: ServiceId, cluster: &ServiceCluster) -> Option<Assi
         secrets: routes
             .map(|routes| secrets_of(view, service, routes, cluster))
             .unwrap_or_default(),
+        stopped: !is_needed(view, id, cluster),
     }))
+}
+
+/// Checks whether a route of a service that is not stopped leads to this one, or calls it.
+fn is_needed(view: &State, id: ServiceId, cluster: &ServiceCluster) -> bool {
+    [id].into_iter()
+        .chain(view.callers_of(id))
+        .filter(|id| view.service(*id).is_some_and(|service| !service.stopped))
+        .filter_map(|id| view.service_routes(id))
+        .any(|routes| routes.read().routes.iter().any(|route| route.service_cluster == *cluster))
 }
 
 /// Returns the ports of a service that forward authentication calls.

@@ -15,10 +15,12 @@ const MAX_WILDCARD_ATTEMPTS: u32 = 5;
 /// confined routes need it.
 pub type Wanted = BTreeMap<BTreeSet<String>, Option<String>>;
 
-/// Returns the certificates that the routes of all services need.
+/// Returns the certificates that the routes of all services need. Stopped services need none; those
+/// that they have are kept until they expire.
 pub fn wanted(state: &State) -> Wanted {
     let wildcards =
         state.cluster().is_some_and(|it| it.settings.certificates.dns_provider.is_some());
+    let started = state.routed_services().filter(|(service, _)| !service.stopped);
     let routes = || state.routed_services().flat_map(|(_, routes)| &routes.read().routes);
     let provided: BTreeSet<(&Option<String>, String)> = routes()
         .filter(|route| route.has_certificate() && !has_default(route) && !route.owner.confined)
@@ -28,7 +30,7 @@ pub fn wanted(state: &State) -> Wanted {
         })
         .collect();
     let mut wanted = Wanted::new();
-    for route in routes() {
+    for route in started.flat_map(|(_, routes)| &routes.read().routes) {
         let stack = route.owner.confined.then(|| route.owner.stack.clone().unwrap_or_default());
         for mut names in acme_orders(route, wildcards) {
             if has_default(route) {

@@ -346,6 +346,7 @@ fn http_service_record() -> impl Strategy<Value = HttpServiceRecord> {
             service,
             name,
             called_ports: vec![9091],
+            stopped: labels.len() % 2 == 1,
             context: labels.values().cloned().zip(labels.keys().cloned()).collect(),
             labels,
             ports,

@@ -43,6 +43,7 @@ impl From<&HttpServiceRecord> for wire::HttpServiceRecord {
             context: field::wire_labels(&record.context),
             backends: record.backends.iter().map(Into::into).collect(),
             secrets: record.secrets.iter().map(Into::into).collect(),
+            stopped: record.stopped,
         }
     }
 }
@@ -59,6 +60,7 @@ pub(super) fn read_service(
         context: wire.context.into_iter().map(|label| (label.key, label.value)).collect(),
         backends: field::list("backends", wire.backends, read_backend)?,
         secrets: field::list("secrets", wire.secrets, read_secret)?,
+        stopped: wire.stopped,
     })
 }
 

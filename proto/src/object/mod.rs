@@ -43,7 +43,7 @@ pub use node::{
 };
 pub use removed_node::RemovedNode;
 pub use secret_or_config::{Data, SecretOrConfig, SecretOrConfigVersion};
-pub use service::{JobRun, RoutesChange, Service, UpdateState, UpdateStatus};
+pub use service::{JobRun, RoutesChange, STANDBY_LABEL, Service, UpdateState, UpdateStatus};
 pub use task::{NOT_STARTED, Task, TaskStatus};
 pub use task_container::{ContainerId, ContainerStatus, TaskNaming};
 pub use user::{KeyDigest, ParseUserRoleError, User, UserRole};

@@ -59,6 +59,23 @@ impl Service {
     }
 }
 
+/// Label of a service whose tasks run while its ports stay with the program that has them. Any value
+/// but `false` sets it.
+pub const STANDBY_LABEL: &str = "weft.standby";
+
+impl Service {
+    /// Checks whether it has [`STANDBY_LABEL`].
+    pub fn is_on_standby(&self) -> bool {
+        self.spec.labels.get(STANDBY_LABEL).is_some_and(|value| value != "false")
+    }
+
+    /// Checks whether nodes send it the connections to its published ports. Otherwise they leave the
+    /// ports alone, though no other service can publish them.
+    pub fn takes_its_ports(&self) -> bool {
+        !self.stopped && !self.is_on_standby()
+    }
+}
+
 /// A change of a service's HTTP routes. Routes are labels and must not conflict with other
 /// services', so concurrent changes of two services must not both succeed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -42,7 +42,7 @@ pub(crate) const WORKER: &[Layer] = &[
     layer("network::encryption", &["desired", "keys", "network", "network::rules"], NO_CLUSTER),
     layer(
         "network::ingress",
-        &["desired", "network::dataplane", "network::rules", "network::diff"],
+        &["desired", "network", "network::dataplane", "network::rules", "network::diff"],
         NO_CLUSTER_OR_RUNTIME,
     ),
     // The resolver of a task is part of its network namespace.

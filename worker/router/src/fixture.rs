@@ -34,6 +34,7 @@ pub(crate) fn service(number: u128, labels: &[(&str, &str)], tasks: &[u128]) -> 
         labels: labels.collect(),
         ports: vec![80],
         called_ports: Vec::new(),
+        stopped: false,
         context: Default::default(),
         backends: tasks.iter().map(task).collect(),
         secrets: Vec::new(),

@@ -22,6 +22,7 @@ mod listeners;
 mod metrics;
 mod metrics_server;
 mod passthrough;
+mod ports_in_use;
 mod preread;
 mod process;
 mod proxy;

@@ -1,12 +1,14 @@
 //! Opens the HTTP and HTTPS ports, with one listening socket per thread.
 
+use crate::ports_in_use::PortsInUse;
 use crate::threads::Threads;
 use socket2::{Domain, Protocol, SockAddr, SockRef, Socket, TcpKeepalive, Type};
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::os::fd::{AsFd, BorrowedFd};
-use std::time::Duration;
+use std::path::Path;
+use std::time::{Duration, Instant};
 use tracing::{info, warn};
 use weft_proto::wire;
 use weft_routes::Scheme;
@@ -18,11 +20,12 @@ const KEEPALIVE: Duration = Duration::from_secs(60);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
 
 /// The router's ports.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Ports {
     open: BTreeMap<Scheme, Open>,
     /// Ports that cannot be opened, and why.
     failed: BTreeMap<Scheme, (u16, String)>,
+    in_use: PortsInUse,
 }
 
 #[derive(Debug)]
@@ -32,6 +35,11 @@ struct Open {
 }
 
 impl Ports {
+    /// `dir` is the router's directory.
+    pub(crate) fn new(dir: &Path) -> Self {
+        Self { open: BTreeMap::new(), failed: BTreeMap::new(), in_use: PortsInUse::new(dir) }
+    }
+
     /// Opens the desired ports, reusing sockets inherited from a previous process where possible,
     /// and closes all others.
     pub(crate) fn adjust(
@@ -48,6 +56,7 @@ impl Ports {
             }
             stays
         });
+        self.in_use.retain(|port| wanted.values().any(|wanted| *wanted == port));
         let mut inherited = inherited;
         let failed_before = std::mem::take(&mut self.failed);
         for (&scheme, &port) in wanted {
@@ -56,16 +65,20 @@ impl Ports {
             }
             let at_port =
                 |socket: &mut TcpListener| socket.local_addr().is_ok_and(|at| at.port() == port);
-            let sockets = inherited.extract_if(.., at_port).collect();
-            let opened = complete(sockets, port, threads.count())
-                .and_then(|sockets| threads.listen(scheme, &sockets).map(|()| sockets));
+            let sockets: Vec<_> = inherited.extract_if(.., at_port).collect();
+            let claimed = if sockets.is_empty() { self.claim(port) } else { Ok(()) };
+            let opened = claimed.and_then(|()| {
+                complete(sockets, port, threads.count())
+                    .and_then(|sockets| threads.listen(scheme, &sockets).map(|()| sockets))
+                    .map_err(|error| reason(port, &error))
+            });
             match opened {
                 Ok(sockets) => {
                     info!(port, "listening");
                     self.open.insert(scheme, Open { port, sockets });
                 }
-                Err(error) => {
-                    let failed = (port, reason(port, &error));
+                Err(reason) => {
+                    let failed = (port, reason);
                     if failed_before.get(&scheme) != Some(&failed) {
                         warn!("{}", failed.1);
                     }
@@ -73,6 +86,18 @@ impl Ports {
                 }
             }
         }
+    }
+
+    /// Checks that no other program has a port, or has had it a moment ago.
+    fn claim(&mut self, port: u16) -> Result<(), String> {
+        // Without `SO_REUSEPORT`, or the port would be silently shared with a program that sets it.
+        if let Err(error) = bind(port, false) {
+            if error.kind() == io::ErrorKind::AddrInUse {
+                self.in_use.record(port);
+            }
+            return Err(reason(port, &error));
+        }
+        self.in_use.claim(port, Instant::now())
     }
 
     /// Returns true if a port failed to open and should be retried.
@@ -104,11 +129,6 @@ fn complete(
     port: u16,
     threads: usize,
 ) -> io::Result<Vec<TcpListener>> {
-    if sockets.is_empty() {
-        // Probe without `SO_REUSEPORT` first, or the port would be silently shared with another
-        // program that sets it.
-        bind(port, false)?;
-    }
     while sockets.len() < threads {
         let socket = bind(port, true)?;
         socket.listen(BACKLOG)?;
@@ -165,8 +185,8 @@ mod tests {
         let other = bind(0, true).unwrap();
         other.listen(1).unwrap();
         let port = other.local_addr().unwrap().as_socket().unwrap().port();
-        let error = complete(vec![], port, 1).unwrap_err();
-        let message = reason(port, &error);
+        let dir = tempfile::tempdir().unwrap();
+        let message = Ports::new(dir.path()).claim(port).unwrap_err();
         assert_eq!(message, format!("port {port} is in use by another program"));
         drop(other);
         assert_eq!(complete(vec![], port, 3).unwrap().len(), 3);

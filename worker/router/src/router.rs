@@ -144,7 +144,7 @@ impl Router {
             requests,
             access_log,
             drains: Drains::default(),
-            ports: Ports::default(),
+            ports: Ports::new(dir),
             successors: None,
             predecessor: None,
             retry: now,

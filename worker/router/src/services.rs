@@ -183,7 +183,8 @@ impl Services {
         let tls = |route: &Route| {
             route.has_certificate() || matches!(route.action, Action::Passthrough(_))
         };
-        let with_tls = self.routes().any(tls);
+        let started = self.served.values().filter(|served| !served.record.stopped);
+        let with_tls = started.flat_map(|served| &served.routes).any(|route| tls(route));
         let settings = self.settings.iter();
         settings
             .flat_map(|settings| {
@@ -225,10 +226,6 @@ impl Services {
                 .collect::<Vec<_>>()
         };
         self.served.values().flat_map(of_service).collect()
-    }
-
-    fn routes(&self) -> impl Iterator<Item = &Route> {
-        self.served.values().flat_map(|served| served.routes.iter().map(|route| &**route))
     }
 
     fn service_cluster(&self) -> Option<String> {

@@ -20,6 +20,7 @@ mod session;
 #[cfg(test)]
 mod tests;
 
+pub use crate::network::router_ports::dir_below;
 pub use error::RouterError;
 pub use problems::findings;
 pub use process::{ENVIRONMENT, clear};
@@ -28,7 +29,7 @@ use crate::desired::Desired;
 use crate::network::peers::PeerHealth;
 use process::RouterProcess;
 use progress::Progress;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -44,28 +45,24 @@ const BACKOFF_MAX: Duration = Duration::from_secs(10);
 /// A router that ran for this long resets the backoff.
 const BACKOFF_RESET: Duration = Duration::from_secs(30);
 
-/// Returns the directory of the process below the daemon's runtime directory.
-pub fn dir_below(run_dir: &Path) -> PathBuf {
-    run_dir.join("http-router")
-}
-
 /// Runs the router while this node has routes to serve, until `shutdown`; the process then keeps
 /// running. Forwards the revision of `kernel` to `applied` once the router has applied it too.
 pub fn run(
     config: CompanionConfig,
+    state_dir: &Path,
     desired: watch::Receiver<Arc<Desired>>,
     peers: watch::Receiver<PeerHealth>,
     kernel: watch::Receiver<u64>,
     applied: watch::Sender<u64>,
     shutdown: CancellationToken,
-) -> impl Future<Output = ()> + Send {
+) -> impl Future<Output = ()> + Send + use<> {
     let progress = watch::Sender::new(None);
     let combined =
         applied_revision::combine(kernel, desired.clone(), progress.subscribe(), applied);
     // Read it now, before a manager can send an update.
     let loaded = Arc::clone(&desired.borrow());
-    let supervisor =
-        Supervisor { desired, peers, loaded, process: RouterProcess::new(config), progress };
+    let process = RouterProcess::new(config, state_dir);
+    let supervisor = Supervisor { desired, peers, loaded, process, progress };
     async move {
         let work = async {
             tokio::select! {

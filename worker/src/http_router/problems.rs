@@ -3,6 +3,7 @@
 
 use super::dir_below;
 use crate::desired::Desired;
+use crate::network::router_ports;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -17,17 +18,21 @@ const FILE: &str = "problems";
 /// The problems that were reported and still exist.
 #[derive(Debug)]
 pub(super) struct Problems {
-    file: PathBuf,
+    dir: PathBuf,
     known: BTreeSet<String>,
+    /// The open ports, as last recorded.
+    open: Option<BTreeSet<u16>>,
 }
 
 impl Problems {
     pub(super) fn new(dir: &Path) -> Self {
-        Self { file: dir.join(FILE), known: BTreeSet::new() }
+        Self { dir: dir.to_owned(), known: BTreeSet::new(), open: None }
     }
 
     /// Updates the problems from a router report.
     pub(super) fn update(&mut self, report: &wire::RouterReport, desired: &Desired) {
+        let open = report.ports.iter().filter(|state| state.error.is_empty());
+        self.record_open(open.filter_map(|state| state.port.try_into().ok()).collect());
         let now = problems(report, desired);
         if now == self.known {
             return;
@@ -40,14 +45,24 @@ impl Problems {
         }
         self.known = now;
         let lines: String = self.known.iter().map(|line| format!("{line}\n")).collect();
-        if let Err(error) = fs::write(&self.file, lines) {
+        if let Err(error) = fs::write(self.dir.join(FILE), lines) {
             warn!(%error, "cannot save HTTP route problems for weft doctor");
         }
     }
 
+    fn record_open(&mut self, ports: BTreeSet<u16>) {
+        if self.open.as_ref() != Some(&ports) {
+            match router_ports::write(&self.dir, &ports) {
+                Ok(()) => self.open = Some(ports),
+                Err(error) => warn!(%error, "cannot record the ports of the HTTP router"),
+            }
+        }
+    }
+
     /// Clears all problems after the router has exited.
-    pub(super) fn forget(self) {
-        match fs::remove_file(&self.file) {
+    pub(super) fn forget(mut self) {
+        self.record_open(BTreeSet::new());
+        match fs::remove_file(self.dir.join(FILE)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 warn!(%error, "weft doctor will report old problems with HTTP routes");
             }
@@ -118,7 +133,9 @@ mod tests {
         problems.update(&report(80, "port 80 is in use"), &desired);
         let found = findings(run_dir.path()).remove(0);
         assert_eq!(found.says, "HTTP routes are not all served here: port 80 is in use");
+        assert_eq!(router_ports::read(run_dir.path()), [].into());
         problems.update(&report(80, ""), &desired);
+        assert_eq!(router_ports::read(run_dir.path()), [80].into());
         assert_eq!(findings(run_dir.path()), []);
         problems.update(&report(80, "again"), &desired);
         problems.forget();

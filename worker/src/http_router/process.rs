@@ -3,12 +3,13 @@
 use super::RouterError;
 use futures::future::join_all;
 use rustix::process::Signal;
+use std::fs::DirBuilder;
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, symlink};
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
-use std::{fs, io};
+use std::{fs, io, path};
 use tokio::net::UnixStream;
 use tokio::process::Child;
 use tokio::time::{sleep, timeout};
@@ -23,6 +24,9 @@ const COMMAND: &str = "http-router";
 pub const ENVIRONMENT: [(&str, &str); 1] = [("_RJEM_MALLOC_CONF", "tcache_nslots_small_min:200")];
 /// The control socket, in the directory of the process.
 const SOCKET: &str = "control.sock";
+/// The file in which the process lists the ports of other programs. In its directory, this is a link
+/// into the state directory: after a reboot, the router may start before those programs.
+const PORTS_IN_USE: &str = "http-ports-in-use";
 
 /// Interval and maximum number of checks whether a new process is ready.
 const READY_POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -36,6 +40,7 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(super) struct RouterProcess {
     config: CompanionConfig,
+    ports_in_use: PathBuf,
     child: Option<Child>,
 }
 
@@ -48,8 +53,8 @@ pub(super) struct Link {
 }
 
 impl RouterProcess {
-    pub(super) fn new(config: CompanionConfig) -> Self {
-        Self { config, child: None }
+    pub(super) fn new(config: CompanionConfig, state_dir: &Path) -> Self {
+        Self { config, ports_in_use: state_dir.join(PORTS_IN_USE), child: None }
     }
 
     /// Returns the directory of the process.
@@ -99,6 +104,11 @@ impl RouterProcess {
     }
 
     fn spawn(&mut self) -> io::Result<u32> {
+        DirBuilder::new().recursive(true).mode(0o700).create(&self.config.dir)?;
+        match symlink(path::absolute(&self.ports_in_use)?, self.config.dir.join(PORTS_IN_USE)) {
+            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
+            Ok(()) | Err(_) => {}
+        }
         let child = self.config.spawn(COMMAND, &ENVIRONMENT, Stdio::null())?;
         let pid = child.id().ok_or(io::ErrorKind::NotFound)?;
         self.child = Some(child);

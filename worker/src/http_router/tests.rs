@@ -68,8 +68,15 @@ impl Node {
         let (applied_tx, applied) = watch::channel(0);
         let stop = CancellationToken::new();
         let (peers, peers_rx) = watch::channel(PeerHealth::new());
-        let running =
-            tokio::spawn(run(config, desired_rx, peers_rx, kernel_rx, applied_tx, stop.clone()));
+        let running = tokio::spawn(run(
+            config,
+            dir.path(),
+            desired_rx,
+            peers_rx,
+            kernel_rx,
+            applied_tx,
+            stop.clone(),
+        ));
         Self { desired, _peers: peers, kernel, applied, socket, stop, running, _dir: dir }
     }
 

@@ -42,6 +42,7 @@ mod netns_paths;
 pub mod node_networks;
 pub mod overlay;
 pub mod peers;
+pub(crate) mod router_ports;
 pub mod rules;
 mod service_view;
 pub mod task;

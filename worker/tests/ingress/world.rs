@@ -192,6 +192,7 @@ impl World {
             labels: BTreeMap::new(),
             ports: Vec::new(),
             called_ports: Vec::new(),
+            stopped: false,
             context: Default::default(),
             backends: Vec::new(),
             secrets: Vec::new(),

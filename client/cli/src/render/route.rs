@@ -229,7 +229,7 @@ pub(crate) fn port_notes(services: &[Service], settings: &HttpSettings) -> Vec<S
     };
     let mut notes = Vec::new();
     for port in [settings.port, settings.tls_port] {
-        let holders = services.iter().filter(|service| publishes(service, port));
+        let holders = services.iter().filter(|it| it.takes_its_ports() && publishes(it, port));
         notes.extend(holders.map(|holder| {
             format!(
                 "port {port} is published by service {}: connections to it go there, and not to these \

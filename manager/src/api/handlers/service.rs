@@ -147,6 +147,7 @@ pub(in crate::api) async fn update(
     warnings.extend(unavailable);
     warnings.extend(kept_files);
     warnings.extend(service::stopped_warning(&service));
+    warnings.extend(service::standby_warning(&service));
     let moving = if request.rebalance { rebalance(api, &service).await? } else { 0 };
     Ok(Response::new(wire::UpdateServiceResponse {
         service: Some((&*service).into()),

@@ -38,8 +38,10 @@ pub(in crate::api) fn read(
         return Ok(new);
     }
     feature_gate::check_http_settings(state)?;
+    // The router may always return to its usual ports, to wait behind the proxy that it replaces.
+    let usual = HttpSettings::default();
     for port in [new.port, new.tls_port] {
-        if [old.port, old.tls_port].contains(&port) {
+        if [old.port, old.tls_port, usual.port, usual.tls_port].contains(&port) {
             continue;
         }
         if port_validation::is_reserved(state, port) {

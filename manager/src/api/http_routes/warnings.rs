@@ -130,13 +130,13 @@ fn of_routes(
     warnings
 }
 
-/// Returns a service that publishes a TCP port, in either mode.
+/// Returns a service that takes a TCP port, in either mode.
 pub(super) fn publisher(state: &State, port: u16) -> Option<&Arc<Service>> {
     let mesh = state.holder(&Claim::PublishedPort(Protocol::Tcp, port));
     mesh.into_iter().chain(state.host_port_users(Protocol::Tcp, port)).find_map(|holder| {
         let ObjectKey::Service(id) = holder else {
             return None;
         };
-        state.service(id)
+        state.service(id).filter(|service| service.takes_its_ports())
     })
 }

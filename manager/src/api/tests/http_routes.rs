@@ -229,3 +229,13 @@ async fn older_manager_blocks_settings_but_not_routes() {
     let created = view.services().next().unwrap();
     assert_eq!(created.routes, None, "it could not read that in the log");
 }
+
+#[tokio::test]
+async fn the_router_can_return_to_its_usual_port_behind_a_proxy() {
+    let harness = edge();
+    let port = |port| wire::HttpSettings { port, ..wire::HttpSettings::default() };
+    set(&harness, port(8088)).await.unwrap();
+    harness.create(spec(1, &[], &[(80, 80)])).await.unwrap();
+    set(&harness, port(80)).await.unwrap();
+    assert_eq!(harness.fake.view().cluster().unwrap().settings.http.port, 80);
+}

@@ -171,3 +171,14 @@ fn acme_certificate_goes_to_its_routers_and_its_challenge_to_all() {
         assert_eq!(router.challenges, std::slice::from_ref(&challenge));
     }
 }
+
+#[test]
+fn the_routes_of_a_stopped_service_are_marked_to_open_no_port() {
+    assert!(!told(&world(|_| {}), 1).unwrap().stopped);
+    let state = world(|object| {
+        if let Object::Service(service) = object {
+            service.stopped = true;
+        }
+    });
+    assert!(told(&state, 1).unwrap().stopped);
+}

@@ -526,3 +526,35 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_service_that_is_stopped_or_on_standby_leaves_its_ports_alone_until_it_takes_them() {
+    let mut proxy = service(1, 1);
+    let protocol = Protocol::Tcp;
+    proxy.ports = vec![Port { protocol, target: 80, published: Some(80), address: None }];
+    proxy.spec.task.host_ports =
+        vec![weft_proto::spec::HostPort { protocol, target: 443, published: 443, address: None }];
+    let running = task(7, &proxy).state(TaskState::Running).on(&node(1));
+    let mut objects = base();
+    objects.extend([Object::from(proxy), running.into()]);
+    let mut world = World::new(objects);
+    let (mut agent, snapshot) = world.agent(node_id(1));
+    let mut known = BTreeMap::new();
+    apply(&mut known, snapshot);
+    for (stopped, standby, taken) in
+        [(false, "true", false), (false, "false", true), (true, "false", false)]
+    {
+        let mut proxy = Service::clone(world.seen.service(service_id(1)).unwrap());
+        proxy.stopped = stopped;
+        proxy.spec.labels.insert(STANDBY_LABEL.to_owned(), standby.to_owned());
+        write(&world.store, vec![Change::update(proxy)]);
+        world.step();
+        apply(&mut known, world.look(&mut agent, true).unwrap());
+        assert_eq!(known, assignments_for(&world.seen, node_id(1)));
+        assert_eq!(known.contains_key(&AssignmentKey::Published(protocol, 80)), taken);
+        let Assignment::Task(task) = &known[&AssignmentKey::Task(task_id(7))] else {
+            panic!("{known:?}");
+        };
+        assert_eq!(!task.spec.host_ports.is_empty(), taken);
+    }
+}

@@ -108,6 +108,7 @@ fn assignments(
             labels: labels.into_iter().collect(),
             ports: Vec::new(),
             called_ports: Vec::new(),
+            stopped: false,
             context: Default::default(),
             backends: vec![HttpBackend {
                 task: TaskId::from_entropy(id),

@@ -48,7 +48,7 @@ async fn an_acknowledged_update_is_active_and_outlives_the_daemon() {
 }
 
 #[tokio::test]
-async fn a_port_in_use_is_reported_and_retried_while_the_other_one_works() {
+async fn a_port_in_use_is_left_to_its_program_until_it_is_released() {
     let mut router = TestRouter::start().await;
     let (http, https) = (router.settings.port, router.settings.tls_port);
     let other = TcpListener::bind((Ipv4Addr::UNSPECIFIED, https)).unwrap();
@@ -65,11 +65,31 @@ async fn a_port_in_use_is_reported_and_retried_while_the_other_one_works() {
     assert_eq!(error(https), format!("port {https} is in use by another program"));
     assert!(get(http, "a.test").await.unwrap().contains(" 200 "));
     drop(other);
+    let left = |report: &weft_proto::wire::RouterReport| {
+        report.ports.iter().any(|one| one.error.contains("may be restarting"))
+    };
+    router.report_with(left).await;
+    drop(TcpListener::bind((Ipv4Addr::UNSPECIFIED, https)).expect("the program can restart"));
+    std::fs::remove_file(router.dir().join(crate::ports_in_use::FILE)).unwrap();
     let open = |report: &weft_proto::wire::RouterReport| {
         report.ports.iter().all(|one| one.error.is_empty())
     };
     router.report_with(open).await;
     assert!(TcpStream::connect((Ipv4Addr::LOCALHOST, https)).await.is_ok());
+    router.end().await;
+}
+
+#[tokio::test]
+async fn a_stopped_service_does_not_open_the_https_port() {
+    let mut router = TestRouter::start().await;
+    let labels =
+        [("weft.http.host", "b.test"), ("weft.http.port", "80"), ("weft.http.tls", "auto")];
+    let mut record = service(2, &labels, &[]);
+    for (stopped, ports) in [(true, 1), (false, 2)] {
+        record.stopped = stopped;
+        let services = vec![web("a.test", 80), Assignment::HttpService(record.clone())];
+        assert_eq!(router.reset(services).await.ports.len(), ports);
+    }
     router.end().await;
 }
 

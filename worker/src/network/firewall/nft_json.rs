@@ -40,7 +40,8 @@ fn list(json: &Json) -> &[Json] {
 }
 
 fn chain(json: &Json) -> Chain {
-    let before_dnat = json["prio"].as_i64().is_some_and(|priority| priority < DNAT_PRIORITY);
+    let before_dnat = json["type"] != "nat"
+        && json["prio"].as_i64().is_some_and(|priority| priority < DNAT_PRIORITY);
     let hook = match json["hook"].as_str() {
         Some("prerouting") if before_dnat => Some(Hook::Arrival),
         Some("input") => Some(Hook::Input),

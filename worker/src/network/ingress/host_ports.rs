@@ -11,6 +11,7 @@ use std::net::{IpAddr, SocketAddrV4};
 use weft_kernel::netns::Netns;
 use weft_proto::TaskId;
 use weft_proto::object::Task;
+use weft_proto::spec::{HostPort, Protocol};
 use weft_proto::task_state::{DesiredState, TaskState};
 
 use crate::desired::Desired;
@@ -25,13 +26,15 @@ pub(super) struct HostPorts {
 }
 
 impl HostPorts {
-    /// Returns the tasks whose host ports are already in use by another program.
+    /// Returns the tasks whose host ports are already in use by another program. The ports of the
+    /// HTTP `router` are not: a published port takes precedence over it.
     pub(super) fn conflicts(
         &mut self,
         desired: &Desired,
         active: &BTreeSet<TaskId>,
         host: &Netns,
         own: &[IpAddr],
+        router: &BTreeSet<u16>,
     ) -> BTreeMap<TaskId, String> {
         self.free.retain(|task| active.contains(task));
         let mut problems = BTreeMap::new();
@@ -42,7 +45,9 @@ impl HostPorts {
             // A running task has its ports already; an earlier daemon checked.
             let checked = task.status.state >= TaskState::Starting;
             let taken = task.spec.host_ports.iter().find(|port| {
-                !checked && port_in_use(host, own, (port.protocol, port.published), port.address)
+                !checked
+                    && !is_of_router(port, router)
+                    && port_in_use(host, own, (port.protocol, port.published), port.address)
             });
             match taken {
                 Some(port) => {
@@ -60,7 +65,21 @@ impl HostPorts {
     }
 }
 
+fn is_of_router(port: &HostPort, router: &BTreeSet<u16>) -> bool {
+    port.protocol == Protocol::Tcp && router.contains(&port.published)
+}
+
 impl Mesh {
+    /// Refuses connections to those ports of the HTTP `router` that a task is about to get, so that
+    /// the router does not answer in the place of a proxy that is restarting.
+    pub(super) fn reserve_router_ports(&mut self, desired: &Desired, router: &BTreeSet<u16>) {
+        let tasks = desired.tasks.values().filter(|task| task.is_wanted());
+        let ports = tasks.flat_map(|task| &task.spec.host_ports);
+        for port in ports.filter(|port| port.address.is_none() && is_of_router(port, router)) {
+            self.ports.entry((port.protocol, port.published)).or_default();
+        }
+    }
+
     /// Publishes the host ports of this node's own tasks, except those in `without`. A task that is
     /// not ready keeps its port, and connections to it are refused immediately.
     pub(super) fn publish_host_ports(
@@ -103,7 +122,6 @@ mod tests {
     use crate::fixture::{desired, node_id, task, task_id};
     use std::net::{Ipv4Addr, TcpListener};
     use weft_proto::assignment::PeerRecord;
-    use weft_proto::spec::{HostPort, Protocol};
 
     fn with_port(n: u32, state: TaskState, published: u16) -> Task {
         let mut task = task(n);
@@ -126,6 +144,7 @@ mod tests {
         desired.peers.insert(peer.node, peer);
         let without = without.iter().map(|n| (task_id(*n), String::new())).collect();
         let (mut mesh, _) = Mesh::of(&desired, node_id(), &[], &active).unwrap();
+        mesh.reserve_router_ports(&desired, &[443].into());
         mesh.publish_host_ports(&desired, &active, &without);
         mesh.ports
     }
@@ -151,6 +170,24 @@ mod tests {
     }
 
     #[test]
+    fn the_router_does_not_answer_for_a_proxy_that_has_yet_to_start() {
+        let waiting = |port| mesh(vec![with_port(1, TaskState::Assigned, port)], &[1]);
+        assert_eq!(waiting(443), [((Protocol::Tcp, 443), vec![])].into());
+        assert_eq!(waiting(8443), [].into());
+    }
+
+    #[test]
+    fn a_task_gets_a_port_on_which_only_the_router_listens() {
+        let router = TcpListener::bind("127.0.0.1:0").unwrap();
+        let port = router.local_addr().unwrap().port();
+        let desired = desired(1, [with_port(1, TaskState::Preparing, port)]);
+        let (active, host) = ([task_id(1)].into(), Netns::current().unwrap());
+        let problems =
+            HostPorts::default().conflicts(&desired, &active, &host, &[], &[port].into());
+        assert_eq!(problems, BTreeMap::new());
+    }
+
+    #[test]
     fn a_listener_of_the_host_is_found_before_the_task_starts() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let taken = listener.local_addr().unwrap().port();
@@ -158,15 +195,18 @@ mod tests {
         let active = [task_id(1)].into();
         let mut ports = HostPorts::default();
         let desired = |state| desired(1, [with_port(1, state, taken)]);
-        let problems = ports.conflicts(&desired(TaskState::Preparing), &active, &host, &[]);
+        let problems =
+            ports.conflicts(&desired(TaskState::Preparing), &active, &host, &[], &[].into());
         let problem = &problems[&task_id(1)];
         assert!(problem.contains(&format!("port {taken}/tcp")), "{problem}");
-        let problems = ports.conflicts(&desired(TaskState::Running), &active, &host, &[]);
+        let problems =
+            ports.conflicts(&desired(TaskState::Running), &active, &host, &[], &[].into());
         assert_eq!(problems, BTreeMap::new(), "what runs has its port");
 
         drop(listener);
         let mut ports = HostPorts::default();
-        let problems = ports.conflicts(&desired(TaskState::Preparing), &active, &host, &[]);
+        let problems =
+            ports.conflicts(&desired(TaskState::Preparing), &active, &host, &[], &[].into());
         assert_eq!(problems, BTreeMap::new());
     }
 }

@@ -20,6 +20,10 @@ use super::routes::{derived_ipv6, net_in_mesh};
 /// Set key of a published port.
 pub(super) const SERVICE: [Field; 2] = [Field::L4Protocol, Field::DestinationPort];
 
+/// Just before iptables, where Docker publishes its ports. At the same priority, the winner of a port
+/// that both publish would depend on which of them started last.
+const DNAT_PRIORITY: i32 = -101;
+
 /// Our table in the host's namespace.
 pub(super) fn table() -> Table {
     Table::new(Family::Inet, TABLE)
@@ -34,7 +38,7 @@ pub(super) fn rules(mesh: &Mesh) -> Ruleset {
     for (name, hook, first) in
         [("pre", Hook::Prerouting, routed), ("out", Hook::Output, Vec::new())]
     {
-        let chain = Chain::base(name, ChainType::Nat, hook, -100);
+        let chain = Chain::base(name, ChainType::Nat, hook, DNAT_PRIORITY);
         let published = vec![Expr::to_this_host(), Expr::jump("dn")];
         rules.chain(chain, first.into_iter().chain([published]));
     }

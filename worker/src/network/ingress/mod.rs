@@ -46,6 +46,7 @@ use weft_proto::{NodeId, TaskId};
 
 use crate::desired::Desired;
 use crate::network::dataplane::{IngressPlane, MeshUnderlay};
+use crate::network::router_ports;
 use crate::network::rules::{TableChange, TableSync};
 
 pub use error::OpenError;
@@ -149,13 +150,15 @@ impl Ingress {
         let active = tasks.keys().copied().collect();
         let (mut mesh, mut problems) =
             Mesh::of(desired, self.config.me, &own, &active).map_err(MeshError::NoMesh)?;
-        let taken = self.host_ports.conflicts(desired, &active, self.host.netns(), &own);
+        let router = router_ports::read(&self.config.run_dir);
+        let taken = self.host_ports.conflicts(desired, &active, self.host.netns(), &own, &router);
         for (protocol, port) in self.port_conflicts.new_conflicts(&mesh, self.host.netns()) {
             warn!(
                 "{port}/{protocol} is published: another program of this node listens there, and \
                  gets no new connections while it stays published"
             );
         }
+        mesh.reserve_router_ports(desired, &router);
         mesh.publish_host_ports(desired, &active, &taken);
         let underlay = self.underlay(underlay_kind, mesh.vxlan_port).await?;
         if let MeshUnderlay::Tunnel(tunnel) = underlay_kind {

@@ -138,6 +138,7 @@ mod tests {
                 labels: BTreeMap::new(),
                 ports: Vec::new(),
                 called_ports: Vec::new(),
+                stopped: false,
                 context: Default::default(),
                 backends: routed.collect(),
                 secrets: Vec::new(),

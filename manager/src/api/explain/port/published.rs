@@ -30,7 +30,7 @@ impl Published {
             let mut tasks = state.tasks_of_service(service.id);
             tasks.any(|task| task.node == Some(node.id) && !task.status.state.is_terminal())
         };
-        let host_mode = state.services().filter_map(|service| {
+        let host_mode = state.services().filter(|it| it.takes_its_ports()).filter_map(|service| {
             let wanted = (query.protocol, query.port);
             let port = service
                 .spec
@@ -57,7 +57,7 @@ impl Published {
         let Some(ObjectKey::Service(id)) = state.holder(&claim) else {
             return None;
         };
-        let service = state.service(id)?;
+        let service = state.service(id).filter(|service| service.takes_its_ports())?;
         let wanted = (query.protocol, Some(query.port));
         let port = service.ports.iter().find(|port| (port.protocol, port.published) == wanted)?;
         Some(Published {

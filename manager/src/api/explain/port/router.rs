@@ -16,7 +16,7 @@ pub(super) fn diagnose(facts: &Facts<'_>) -> Option<Vec<Finding>> {
     }
     let serves = cluster_of_router(state, facts.node.id).is_some_and(|cluster| {
         let mut services = state.routed_services();
-        services.any(|(service, _)| clusters_of(state, service.id).contains(&cluster))
+        services.any(|(one, _)| !one.stopped && clusters_of(state, one.id).contains(&cluster))
     });
     if !serves {
         return Some(vec![Finding::problem(
