@@ -66,7 +66,14 @@ pub(super) async fn run(context: &CliContext, args: ImportArgs) -> anyhow::Resul
         without_data: args.without_data,
     };
     let done = weft_docker::import_swarm(&args.docker_host, &cluster, &options).await?;
+    let (notes, done): (Vec<_>, Vec<_>) =
+        done.into_iter().partition(|done| done.outcome == Outcome::Note);
     output::text(&rendered(&done, args.dry_run))?;
+    if !notes.is_empty() {
+        let line = |note: &Imported| format!("\n  {} {}: {}", note.kind, note.name, note.details);
+        let lines: String = notes.iter().map(line).collect();
+        output::text(&format!("\nWhen you switch over:{lines}"))?;
+    }
     let commands: Vec<&str> = done.iter().filter_map(|done| done.command.as_deref()).collect();
     if !commands.is_empty() {
         eprintln!(
@@ -97,6 +104,7 @@ fn rendered(done: &[Imported], dry_run: bool) -> String {
             (Outcome::Unused, _) => "left out",
             (Outcome::Waits, _) => "waits",
             (Outcome::Refused, _) => "refused",
+            (Outcome::Note, _) => "note",
         };
         [done.kind, &done.name, result, &done.details].map(str::to_owned)
     });

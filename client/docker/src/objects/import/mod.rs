@@ -10,6 +10,7 @@ mod ids;
 mod last_tasks;
 mod networks;
 mod nodes;
+mod notes;
 mod secrets_and_configs;
 mod services;
 mod swarm;
@@ -70,6 +71,8 @@ pub enum Outcome {
     Waits,
     /// It cannot be created.
     Refused,
+    /// Not a result: it needs care when its services move.
+    Note,
 }
 
 /// Failure of a whole import. Objects that were already copied remain.
@@ -100,6 +103,7 @@ pub async fn import_swarm(
     import.networks().await?;
     import.secrets_and_configs().await?;
     import.services().await?;
+    import.notes();
     Ok(import.done)
 }
 

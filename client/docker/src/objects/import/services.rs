@@ -3,6 +3,7 @@
 use crate::error::{ApiError, Result};
 use crate::objects::import::data::ServiceData;
 use crate::objects::import::ids::Ids;
+use crate::objects::import::notes::STOP_CONSTRAINT;
 use crate::objects::import::swarm::Service;
 use crate::objects::import::{Import, Outcome};
 use crate::objects::spec::{Mode, ServiceSpec};
@@ -10,7 +11,8 @@ use crate::objects::unknown_fields;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use tonic::{Code, Status};
-use weft_proto::defaults::SECRETS_DIR;
+use weft_proto::defaults::{JOB_RESTART, SECRETS_DIR};
+use weft_proto::object::STANDBY_LABEL;
 use weft_proto::{spec, wire};
 
 const KIND: &str = "service";
@@ -192,6 +194,10 @@ fn translate(
 ) -> Result<wire::ServiceSpec> {
     let mut shown = service.spec.clone();
     ids.replace(&mut shown);
+    // It was added to stop a global service in Swarm, as part of the migration.
+    if let Some(Value::Array(list)) = shown.pointer_mut("/TaskTemplate/Placement/Constraints") {
+        list.retain(|constraint| *constraint != STOP_CONSTRAINT);
+    }
     let mut sent: ServiceSpec = unknown_fields::read(shown)?;
     // Keep the port numbers that Swarm assigned: load balancers are configured with them.
     if service.endpoint.ports.len() == sent.endpoint_spec.ports.len() {
@@ -208,6 +214,10 @@ fn translate(
     let mut spec = sent.apply_to(old, warnings)?;
     let restarts = old.task.as_ref().map_or(0, |task| task.force_update);
     spec.task.get_or_insert_default().force_update = restarts;
+    let standby = |label: &&wire::Label| label.key == STANDBY_LABEL;
+    if !spec.labels.iter().any(|label| standby(&label)) {
+        spec.labels.extend(old.labels.iter().find(standby).cloned());
+    }
     // It was scaled to zero in Swarm as part of the migration.
     if let (Some(new), Some(old)) = (&mut spec.replicated, old.replicated)
         && new.replicas == 0
@@ -220,6 +230,13 @@ fn translate(
 /// Validates a spec as managers do.
 fn read(spec: &wire::ServiceSpec) -> Result<spec::ServiceSpec> {
     let mut spec = spec.clone();
+    if Mode::from(&spec).is_job() {
+        let default = wire::RestartPolicy::from(&JOB_RESTART);
+        let restart = spec.task.get_or_insert_default().restart.get_or_insert(default);
+        if restart.condition() == wire::RestartCondition::Unspecified {
+            restart.condition = default.condition;
+        }
+    }
     for file in &mut spec.task.get_or_insert_default().files {
         // Managers fill in the latest version and the default directory.
         file.version = file.version.max(1);

@@ -18,6 +18,8 @@ use weft_proto::wire;
 /// Maximum size of a list: a thousand services of a few kilobytes, or as many configs of up to 500
 /// KiB.
 const LIST_MAX: usize = 1 << 30;
+/// `/tasks` with the filter `{"runtime":["attachment"]}`.
+const ATTACHMENTS: &str = "/tasks?filters=%7B%22runtime%22%3A%5B%22attachment%22%5D%7D";
 
 /// The objects of a Swarm cluster.
 #[derive(Debug)]
@@ -30,8 +32,12 @@ pub(super) struct Swarm {
     pub(super) configs: Vec<SecretOrConfig>,
     /// Only those of the queried node.
     pub(super) volumes: Vec<Volume>,
+    /// The selected ones.
     pub(super) services: Vec<Service>,
+    pub(super) other_services: Vec<Service>,
     pub(super) tasks: Vec<Task>,
+    /// The tasks that stand for standalone containers on attachable networks, on all nodes.
+    pub(super) attachments: Vec<Value>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -118,6 +124,12 @@ impl Service {
             .filter_map(|network| network["Target"].as_str())
     }
 
+    /// Returns the name of its stack; its own if it has none.
+    pub(super) fn group(&self) -> String {
+        let named: Named = unknown_fields::read(self.spec.clone()).unwrap_or_default();
+        stack_of(&named.labels).unwrap_or(&named.name).to_owned()
+    }
+
     fn is_meant(&self, name: &str) -> bool {
         let named: Named = unknown_fields::read(self.spec.clone()).unwrap_or_default();
         named.name == name || stack_of(&named.labels) == Some(name)
@@ -145,7 +157,9 @@ impl Swarm {
         Ok(Swarm {
             socket: socket.to_owned(),
             services,
+            other_services: Vec::new(),
             tasks: get(socket, "/tasks").await?,
+            attachments: get(socket, ATTACHMENTS).await?,
             nodes: get(socket, "/nodes").await?,
             networks: get(socket, "/networks").await?,
             secrets: get(socket, "/secrets").await?,
@@ -167,7 +181,7 @@ impl Swarm {
         }
         if !names.is_empty() {
             let meant = |service: &Service| names.iter().any(|name| service.is_meant(name));
-            self.services.retain(meant);
+            (self.services, self.other_services) = self.services.drain(..).partition(meant);
         }
         Ok(())
     }

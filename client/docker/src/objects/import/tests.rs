@@ -1,6 +1,7 @@
 //! Imports responses recorded from Docker 20.10 in Swarm mode.
 
 mod data;
+mod notes;
 
 use super::*;
 use crate::tests::Connect;
@@ -127,7 +128,9 @@ fn prepared(services: Vec<wire::Service>) -> FakeCluster {
 async fn run(fake: &FakeCluster, options: &ImportOptions) -> Vec<Imported> {
     let dir = tempfile::tempdir().unwrap();
     let socket = docker(dir.path(), "Docker/20.10.24 (linux)");
-    import_swarm(&socket, &fake.connect(), options).await.unwrap()
+    let mut done = import_swarm(&socket, &fake.connect(), options).await.unwrap();
+    done.retain(|done| done.outcome != Outcome::Note);
+    done
 }
 
 fn outcomes(done: &[Imported]) -> Vec<(&str, &str, Outcome)> {
@@ -234,6 +237,18 @@ async fn a_second_import_changes_nothing() {
         });
         assert!(same && done.len() > 1, "{done:#?}");
     }
+}
+
+#[tokio::test]
+async fn an_unchanged_job_is_not_reported_as_updated() {
+    let first = prepared(Vec::new());
+    run(&first, &only("job")).await;
+    let mut requests: Vec<wire::CreateServiceRequest> = first.requests("CreateStoppedService");
+    let mut spec = requests.remove(0).spec.unwrap();
+    // As the managers fill it in.
+    spec.task.as_mut().unwrap().restart = Some((&weft_proto::defaults::JOB_RESTART).into());
+    let done = run(&prepared(vec![stored(spec, true)]), &only("job")).await;
+    assert_eq!(done.last().unwrap().outcome, Outcome::Same, "{done:#?}");
 }
 
 #[tokio::test]
