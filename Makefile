@@ -127,7 +127,12 @@ calm: ## write for [MINUTES=10] on busy cores and count elections [TASKS=500: wh
 http-soak: ## send [REQUESTS=1000000] to HTTP routes, [RATE=1500] per second, while their services and nodes change
 	@$(MAKE) bench ONLY=p26 ARGS="--requests $(or $(REQUESTS),1000000) --rate $(or $(RATE),1500)"
 
-.PHONY: traefik-judge
+.PHONY: traefik-judge from-swarm
+
+from-swarm: ## type docs/start/from-swarm.md into a swarm with Traefik under load, there and back
+	@deploy/install-deps.sh swarm
+	$(BUILD_WEFT)
+	traefik=$$(deploy/fetch-traefik.sh) && python3 -B tests/from_swarm/check.py $(WEFT) "$$traefik"
 
 traefik-judge: ## compare the HTTP router with Traefik, and record its answers [SEED=..] [CASES=..]: only compare
 	traefik=$$(deploy/fetch-traefik.sh) && TRAEFIK=$$traefik SEED=$(SEED) CASES=$(CASES) \

@@ -61,6 +61,11 @@ esac
 chromium      chromium
 "
 
+[ "${1:-all}" != swarm ] || needs="$needs
+socat         socat
+openssl       openssl
+"
+
 # The systems that the benchmarks compare with. They are not started here, and tests do not need them.
 [ "${1:-all}" != bench ] || needs="$needs
 etcd          etcd-server
