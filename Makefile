@@ -153,6 +153,12 @@ docker-py: deps ## run docker-py's own tests of Swarm mode on Weft [PEER=1: on D
 	dir=$$(deploy/fetch-docker-py.sh) && \
 		$(RUN) --example docker_py -- "$$dir/venv/bin/python" "$$dir/source" $(if $(PEER),--peer)
 
+.PHONY: compose-judge
+
+compose-judge: ## compare values with Docker Compose, and record its answers [SEED=..] [CASES=..] [STACKS=directory]: only compare
+	compose=$$(deploy/fetch-compose.sh) && COMPOSE=$$compose SEED=$(SEED) CASES=$(CASES) STACKS="$(abspath $(STACKS))" \
+		$(CARGO) test --locked -p weft-stack --test compose compose_is_asked_anew -- --ignored --nocapture
+
 fuzz: ## fuzz the parsers of HTTP routing for [MINUTES=10] each [TARGET=labels]
 	@command -v cargo-fuzz >/dev/null || $(CARGO) install --locked cargo-fuzz
 	for target in $(or $(TARGET),addresses client_hello headers labels responses); do \

@@ -229,24 +229,9 @@ fn log_driver(field: Field<'_>) -> wire::LogDriver {
 
 fn container_labels(fields: &mut Fields<'_>, scope: &Scope<'_>) -> Vec<wire::Label> {
     let mut found = Vec::new();
-    for file in fields.get("label_file").map(Field::one_or_more).unwrap_or_default() {
-        let Some(path) = file.text() else { continue };
-        let text = scope.values.read(path).map_err(|error| error.to_string()).and_then(|bytes| {
-            crate::encoding::decode(&bytes).map_err(|error| error.reason.to_owned())
-        });
-        match text {
-            Ok(text) => {
-                let lines = text
-                    .lines()
-                    .map(str::trim)
-                    .filter(|line| !line.is_empty() && !line.starts_with('#'));
-                found.extend(lines.map(|line| {
-                    let (key, value) = line.split_once('=').unwrap_or((line, ""));
-                    labels::label(key, value)
-                }));
-            }
-            Err(error) => file.reject(format!("cannot read label_file {path}: {error}")),
-        }
+    if let Some(field) = fields.get("label_file") {
+        let read = crate::environment::file_labels(field, scope);
+        found.extend(read.iter().map(|(key, value)| labels::label(key, value)));
     }
     if let Some(field) = fields.get("labels") {
         let own = labels::read(field);

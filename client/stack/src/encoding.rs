@@ -1,5 +1,7 @@
 //! Decodes text files, including those saved on Windows: byte order marks, UTF-16 and CRLF.
 
+use std::borrow::Cow;
+
 /// A decoding error with its location.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct DecodeError {
@@ -21,6 +23,20 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<String, DecodeError> {
     // Old DOS editors end a file with Ctrl-Z.
     let text = text.trim_end_matches('\u{1a}');
     Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
+}
+
+/// Empties the comment lines of an env file that are not UTF-8. Compose reads such a file, and old
+/// editors write them.
+pub(crate) fn without_foreign_comments(bytes: &[u8]) -> Cow<'_, [u8]> {
+    if detect_utf16(bytes).is_some() || std::str::from_utf8(bytes).is_ok() {
+        return Cow::Borrowed(bytes);
+    }
+    let is_foreign = |line: &[u8]| {
+        line.trim_ascii_start().starts_with(b"#") && std::str::from_utf8(line).is_err()
+    };
+    let lines =
+        bytes.split(|byte| *byte == b'\n').map(|line| if is_foreign(line) { &[] } else { line });
+    Cow::Owned(lines.collect::<Vec<_>>().join(&b'\n'))
 }
 
 type ByteOrder = fn([u8; 2]) -> u16;

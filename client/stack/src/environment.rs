@@ -1,89 +1,121 @@
 //! Reads the environment of a service, including its env files.
 
 use crate::field::{Field, Fields};
+use crate::limits::Size;
 use crate::scope::Scope;
+use crate::variables::{EnvFile, Format, Lookups};
 use crate::yaml::Content;
-use crate::{encoding, variables};
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 /// Variables, ordered by their last definition.
-type Environment = Vec<(String, String)>;
+#[derive(Default)]
+struct Environment {
+    variables: BTreeMap<String, (usize, String)>,
+    definitions: usize,
+}
+
+impl Environment {
+    fn get(&self, name: &str) -> Option<String> {
+        self.variables.get(name).map(|(_, value)| value.clone())
+    }
+
+    fn extend(&mut self, variables: impl IntoIterator<Item = (String, String)>) {
+        for (name, value) in variables {
+            self.definitions += 1;
+            self.variables.insert(name, (self.definitions, value));
+        }
+    }
+
+    fn ordered(self) -> impl Iterator<Item = (String, String)> {
+        let mut variables: Vec<_> = self.variables.into_iter().collect();
+        variables.sort_by_key(|(_, (position, _))| *position);
+        variables.into_iter().map(|(name, (_, value))| (name, value))
+    }
+}
 
 /// Reads `env_file` and `environment` as `NAME=value` entries; `environment` wins.
 pub(crate) fn read(fields: &mut Fields<'_>, scope: &Scope<'_>) -> Vec<String> {
-    let mut env = Environment::new();
-    let files = fields.get("env_file").map(Field::one_or_more);
-    for file in files.unwrap_or_default() {
-        self::file(file, scope, &mut env);
-    }
-    let field = fields.get("environment");
-    for pair in field.map(|field| field.pairs(&['='])).unwrap_or_default() {
-        let name = pair.name;
-        let value = pair.value.map(str::to_owned);
-        if let Some(value) = value.or_else(|| scope.values.get(&pair.node.place, name)) {
-            put(&mut env, name, value);
-        } else if get(&env, name).is_none() {
-            let text = format!("{name} has no value here, so it is not set in the service");
-            scope.report.hint(&pair.node.place, text);
+    let (mut own, mut unset) = (Environment::default(), Vec::new());
+    let pairs = fields.get("environment").map(|field| field.pairs(&['=']));
+    for pair in pairs.unwrap_or_default() {
+        let place = &pair.node.place;
+        let value = pair.value.map(str::to_owned).or_else(|| scope.values.get(place, pair.name));
+        match value {
+            Some(value) if !scope.report.afford(place, Size::text(value.len())) => break,
+            Some(value) => own.extend([(pair.name.to_owned(), value)]),
+            None => unset.push(pair),
         }
     }
-    env.into_iter().map(|(name, value)| format!("{name}={value}")).collect()
+    let mut env = Environment::default();
+    let mut seen = BTreeSet::new();
+    for item in fields.get("env_file").map(Field::one_or_more).unwrap_or_default() {
+        let Some((file, format)) = env_file(item, scope) else { continue };
+        // As in Compose, a file that is listed twice counts where it comes first.
+        if seen.insert(file.name.clone()) {
+            let lookups = Lookups {
+                project: &|name| scope.values.get(&item.node.place, name),
+                service: &|name| own.get(name),
+                earlier: &|name| env.get(name),
+            };
+            let read = file.read(format, lookups);
+            env.extend(read);
+        }
+    }
+    for pair in unset {
+        let name = pair.name;
+        let remedy = match env.variables.remove(name) {
+            Some(_) => ": remove it here to get the value of the env_file, as in Weft 0.2.0",
+            None => "",
+        };
+        let text = format!("{name} has no value here, so it is not set in the service{remedy}");
+        scope.report.hint(&pair.node.place, text);
+    }
+    env.extend(own.ordered());
+    env.ordered().map(|(name, value)| format!("{name}={value}")).collect()
 }
 
-fn put(env: &mut Environment, name: &str, value: String) {
-    env.retain(|(known, _)| known != name);
-    env.push((name.to_owned(), value));
+/// Reads `label_file`. Its files are env files, but they see only their own labels as variables.
+pub(crate) fn file_labels(field: Field<'_>, scope: &Scope<'_>) -> Vec<(String, String)> {
+    let mut labels = Environment::default();
+    for file in
+        field.one_or_more().into_iter().filter_map(|path| open(path, field.name, true, scope))
+    {
+        let lookups =
+            Lookups { project: &|name| labels.get(name), service: &|_| None, earlier: &|_| None };
+        let read = file.read(Format::Labels, lookups);
+        labels.extend(read);
+    }
+    labels.ordered().collect()
 }
 
-fn get(env: &Environment, name: &str) -> Option<String> {
-    env.iter().find(|(known, _)| known == name).map(|(_, value)| value.clone())
-}
-
-/// Adds the variables of one file.
-fn file(file: Field<'_>, scope: &Scope<'_>, env: &mut Environment) {
-    let (mut path, mut required, mut raw) = (Some(file), true, false);
-    if matches!(file.node.content, Content::Map(_)) {
-        let mut fields = file.fields();
+/// Opens an item of `env_file`.
+fn env_file<'a>(item: Field<'_>, scope: &Scope<'a>) -> Option<(EnvFile<'a>, Format)> {
+    let (mut path, mut required, mut raw) = (Some(item), true, false);
+    if matches!(item.node.content, Content::Map(_)) {
+        let mut fields = item.fields();
         path = fields.get("path");
         required = fields.get("required").is_none_or(Field::flag);
         raw = fields.get("format").is_some_and(is_raw);
         fields.finish();
         if path.is_none() {
-            file.reject("an env_file has no path: add path: FILE");
+            item.reject("an env_file has no path: add path: FILE");
         }
     }
-    let Some((field, path)) = path.and_then(|field| Some((field, field.text()?))) else {
-        return;
-    };
-    let bytes = match scope.values.read(path) {
-        Ok(bytes) => bytes,
-        Err(error) if !required && error.kind() == io::ErrorKind::NotFound => return,
+    let format = if raw { Format::Raw } else { Format::Environment };
+    Some((open(path?, item.name, required, scope)?, format))
+}
+
+fn open<'a>(field: Field<'_>, key: &str, required: bool, scope: &Scope<'a>) -> Option<EnvFile<'a>> {
+    let path = field.text()?;
+    scope.report.afford(&field.node.place, Size::default()).then_some(())?;
+    match scope.values.read(path) {
+        Ok(bytes) => Some(EnvFile { name: path.into(), bytes, report: scope.report }),
+        Err(error) if !required && error.kind() == io::ErrorKind::NotFound => None,
         Err(error) => {
-            field.reject(format!("cannot read env_file {path}: {error}"));
-            return;
+            field.reject(format!("cannot read {key} {path}: {error}"));
+            None
         }
-    };
-    let text = match encoding::decode(&bytes) {
-        Ok(text) => text,
-        Err(error) => {
-            field.reject(format!("line {} of {path} {}", error.line, error.reason));
-            return;
-        }
-    };
-    let entries = if raw { Ok(variables::raw_entries(&text)) } else { variables::entries(&text) };
-    match entries {
-        Ok(entries) => {
-            for entry in entries {
-                // Lines may refer to earlier variables, including those of earlier files.
-                let here = |name: &str| {
-                    scope.values.get(&field.node.place, name).or_else(|| get(env, name))
-                };
-                if let Some(value) = entry.value(here) {
-                    put(env, &entry.name, value);
-                }
-            }
-        }
-        Err((line, error)) => field.reject(format!("line {line} of {path}: {error}")),
     }
 }
 

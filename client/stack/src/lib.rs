@@ -8,6 +8,7 @@
 
 mod binds;
 mod changes;
+mod command;
 mod container;
 mod dependency_order;
 mod depends_on;
@@ -20,6 +21,7 @@ mod fixture;
 mod foreign_templates;
 mod labels;
 mod links;
+mod limits;
 mod load;
 mod merge;
 mod mounts;
@@ -34,6 +36,7 @@ mod project;
 mod report;
 #[cfg(test)]
 mod schema_tests;
+mod scalars;
 mod scope;
 mod secrets_and_configs;
 mod service;
@@ -49,6 +52,7 @@ mod yaml;
 pub use binds::{DataPlace, Here, NodeData, Placed, Surroundings};
 pub use changes::changes;
 pub use depends_on::{Condition, Dependency};
+pub use load::{LoadError, Selection};
 pub use networks::Network;
 pub use preserve::preserve_unmanaged_fields;
 pub use project::{Project, SourceFile, Sources};

@@ -3,6 +3,10 @@
 use crate::report::Report;
 use crate::yaml::{Content, Entry, Merging, Node};
 use crate::{mounts, ports};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Returns what makes two items of a list the same.
+type Identity = fn(&Node) -> Option<String>;
 
 /// How the values of a key are merged.
 #[derive(Clone, Copy)]
@@ -17,78 +21,121 @@ enum Rule {
     Pairs,
     /// Merge maps or lists of names by name.
     Names,
-    /// Merge list items by identity; the later item wins.
-    Items(fn(&Node) -> Option<String>),
-    /// Merge lists, where a single item may be written as a scalar.
-    Lists,
+    /// Like `Names`, but a name in a list stands for `condition: service_started`.
+    Dependencies,
+    /// Merge maps, where a scalar stands for `context`.
+    Build,
+    /// Merge list items by identity; the later item wins. A single item may be a scalar.
+    Items(Identity),
     /// Merge maps or `NAME=address` lists.
     Hosts,
+    /// Use the later list, whose items are merged into earlier ones with the same subnet.
+    Subnets,
 }
 
 fn rule(path: &[&str]) -> Rule {
-    match path {
-        ["services", _, "command" | "entrypoint"]
-        | ["services", _, "healthcheck", "test"]
-        | ["services", _, "ulimits", _] => Rule::Replace,
-        ["services", _, "environment" | "sysctls" | "annotations"] | [.., "labels" | "args"] => {
-            Rule::Pairs
-        }
-        ["services", _, "networks" | "depends_on"] => Rule::Names,
-        ["services", _, "ports"] => Rule::Items(ports::identity),
-        ["services", _, "volumes"] => Rule::Items(mounts::identity),
-        ["services", _, "secrets" | "configs"] => Rule::Items(file),
-        ["services", _, "env_file" | "label_file" | "dns" | "dns_search" | "dns_opt" | "tmpfs"] => {
-            Rule::Lists
-        }
-        ["services", _, "extra_hosts"] => Rule::Hosts,
-        ["services", _, "logging"] => Rule::Driver,
-        ["networks", _, "ipam", "config"] => Rule::Items(subnet),
+    let key = match path {
+        ["networks", _, "ipam", "config"] => return Rule::Subnets,
+        ["services", _, key @ ..] => key,
+        [_, _, key @ "labels"] => std::slice::from_ref(key),
+        _ => return Rule::Join,
+    };
+    match key {
+        ["command" | "entrypoint"] | ["healthcheck", "test"] | ["ulimits", _] => Rule::Replace,
+        // A name without a value replaces the earlier value too.
+        ["environment" | "sysctls" | "annotations" | "labels", _]
+        | ["deploy" | "build", "labels" | "args", _] => Rule::Replace,
+        ["environment" | "sysctls" | "annotations" | "labels"]
+        | ["deploy" | "build", "labels" | "args"] => Rule::Pairs,
+        ["networks"] => Rule::Names,
+        ["depends_on"] => Rule::Dependencies,
+        ["build"] => Rule::Build,
+        ["ports"] => Rule::Items(port),
+        ["volumes"] => Rule::Items(mounts::identity),
+        ["secrets"] => Rule::Items(|node| file(node, "/run/secrets")),
+        ["configs"] => Rule::Items(|node| file(node, "")),
+        ["devices"] => Rule::Items(device),
+        ["env_file"] => Rule::Items(|node| text(node.get("path").unwrap_or(node))),
+        ["tmpfs"] => Rule::Items(|node| Some(node.text()?.split(':').next()?.to_owned())),
+        ["label_file" | "dns" | "dns_search" | "dns_opt"]
+        | ["cap_add" | "cap_drop" | "expose" | "links" | "profiles"]
+        | ["networks", _, "aliases"] => Rule::Items(text),
+        ["extra_hosts"] => Rule::Hosts,
+        ["logging"] => Rule::Driver,
         _ => Rule::Join,
     }
 }
 
-/// Returns the identity of a service's secret or config: its target path.
-fn file(node: &Node) -> Option<String> {
-    node.get("target").or_else(|| node.get("source")).unwrap_or(node).text().map(str::to_owned)
+fn text(node: &Node) -> Option<String> {
+    node.text().map(str::to_owned)
+}
+
+/// Returns the identity of a port, which does not depend on how it is published.
+fn port(node: &Node) -> Option<String> {
+    let mut node = node.clone();
+    node.remove("mode");
+    ports::identity(&node)
+}
+
+/// Returns the identity of a service's secret or config: its path in the container.
+fn file(node: &Node, dir: &str) -> Option<String> {
+    let name = node.get("target").or_else(|| node.get("source")).unwrap_or(node).text()?;
+    Some(if name.starts_with('/') { name.to_owned() } else { format!("{dir}/{name}") })
+}
+
+/// Returns the identity of a device: its path in the container.
+fn device(node: &Node) -> Option<String> {
+    match node.text() {
+        Some(short) => short.split(':').take(2).last().map(str::to_owned),
+        None => text(node.get("target").or_else(|| node.get("source"))?),
+    }
 }
 
 fn has_other_driver(earlier: &Node, later: &Node) -> bool {
-    let driver = |node: &Node| node.get("driver")?.text().map(str::to_owned);
+    let driver = |node: &Node| text(node.get("driver")?);
     driver(earlier).zip(driver(later)).is_some_and(|(earlier, later)| earlier != later)
 }
 
-fn subnet(node: &Node) -> Option<String> {
-    node.get("subnet")?.text().map(str::to_owned)
+/// Merges a declaration, such as `["services", "web"]`, into the one that it extends or overrides.
+pub(crate) fn merge_declaration(path: [&str; 2], base: Node, own: Node, report: &Report) -> Node {
+    at(&path, settle(base), own, report)
 }
 
-/// Merges service `name` into the one that it extends.
-pub(crate) fn merge_service(name: &str, base: Node, service: Node, report: &Report) -> Node {
-    at(&["services", name], base, service, report)
-}
-
-/// Merges `later` into `earlier`.
+/// Merges `later` into `earlier`. The result keeps its `!reset` and `!override` tags, since they
+/// also apply to what it is merged into next, until it is [settled](settle).
 pub(crate) fn merge(earlier: Node, later: Node, report: &Report) -> Node {
     at(&[], earlier, later, report)
 }
 
-fn at(path: &[&str], earlier: Node, later: Node, report: &Report) -> Node {
-    let rule = rule(path);
-    let replaces = match rule {
-        Rule::Replace => true,
-        Rule::Driver => has_other_driver(&earlier, &later),
-        Rule::Join | Rule::Pairs | Rule::Names | Rule::Items(_) | Rule::Lists | Rule::Hosts => {
-            false
+/// Removes the values that are tagged `!reset`, and all tags.
+pub(crate) fn settle(mut node: Node) -> Node {
+    fn visit(node: &mut Node) -> bool {
+        match &mut node.content {
+            Content::Map(entries) => entries.retain_mut(|entry| visit(&mut entry.value)),
+            Content::List(items) => items.retain_mut(visit),
+            Content::Null | Content::Text { .. } => {}
         }
-    };
-    if replaces || later.merging == Merging::Override {
+        std::mem::take(&mut node.merging) != Merging::Reset
+    }
+    visit(&mut node);
+    node
+}
+
+fn at(path: &[&str], earlier: Node, later: Node, report: &Report) -> Node {
+    if later.merging != Merging::Default || earlier.merging == Merging::Reset {
         return later;
     }
+    let rule = rule(path);
     let (earlier, later) = match rule {
+        Rule::Replace => return later,
+        Rule::Driver if has_other_driver(&earlier, &later) => return later,
         Rule::Pairs => (as_map(earlier, true), as_map(later, true)),
         Rule::Names => (as_map(earlier, false), as_map(later, false)),
-        Rule::Lists => (as_list(earlier), as_list(later)),
+        Rule::Dependencies => (dependencies(earlier), dependencies(later)),
+        Rule::Build => (under("context", earlier), under("context", later)),
+        Rule::Items(_) => (as_list(earlier), as_list(later)),
         Rule::Hosts => (hosts(earlier), hosts(later)),
-        Rule::Join | Rule::Replace | Rule::Driver | Rule::Items(_) => (earlier, later),
+        Rule::Join | Rule::Driver | Rule::Subnets => (earlier, later),
     };
     let place = later.place.clone();
     match (earlier.content, later.content) {
@@ -98,17 +145,7 @@ fn at(path: &[&str], earlier: Node, later: Node, report: &Report) -> Node {
             Node::new(earlier.place, Content::Map(entries(path, old, new, report)))
         }
         (Content::List(old), Content::List(new)) => {
-            let items = match rule {
-                Rule::Items(identity) => replace_items(old, new, identity),
-                // Remove duplicates.
-                Rule::Lists | Rule::Hosts => {
-                    replace_items(old, new, |item| item.text().map(str::to_owned))
-                }
-                Rule::Join | Rule::Replace | Rule::Driver | Rule::Pairs | Rule::Names => {
-                    old.into_iter().chain(new).collect()
-                }
-            };
-            Node::new(earlier.place, Content::List(items))
+            Node::new(earlier.place, Content::List(items(rule, old, new, report)))
         }
         // A list with one item is often written as a scalar.
         (Content::List(mut items), text @ Content::Text { .. }) => {
@@ -140,37 +177,60 @@ fn at(path: &[&str], earlier: Node, later: Node, report: &Report) -> Node {
 
 fn entries(path: &[&str], old: Vec<Entry>, new: Vec<Entry>, report: &Report) -> Vec<Entry> {
     let mut merged = old;
-    for entry in new {
-        let found = merged.iter().position(|known| known.key == entry.key);
-        match (found, entry.value.merging) {
-            (Some(found), Merging::Reset) => {
-                merged.remove(found);
+    let mut positions: BTreeMap<&str, Option<usize>> =
+        new.iter().map(|entry| (entry.key.as_str(), None)).collect();
+    for (at, known) in merged.iter().enumerate() {
+        if let Some(position) = positions.get_mut(known.key.as_str()) {
+            *position = Some(at);
+        }
+    }
+    let positions: Vec<Option<usize>> = new.iter().map(|entry| positions[&*entry.key]).collect();
+    for (entry, position) in new.into_iter().zip(positions) {
+        match position.and_then(|at| merged.get_mut(at)) {
+            Some(known) => {
+                let earlier =
+                    std::mem::replace(&mut known.value, Node::new(entry.place, Content::Null));
+                known.value = at(&[path, &[&entry.key]].concat(), earlier, entry.value, report);
             }
-            (None, Merging::Reset) => {}
-            (Some(found), Merging::Default | Merging::Override) => {
-                let known = merged.remove(found);
-                let mut path = path.to_vec();
-                path.push(&entry.key);
-                let value = at(&path, known.value, entry.value, report);
-                merged.insert(found, Entry { value, ..known });
-            }
-            (None, Merging::Default | Merging::Override) => merged.push(entry),
+            None => merged.push(entry),
         }
     }
     merged
 }
 
-fn replace_items(
-    old: Vec<Node>,
-    new: Vec<Node>,
-    identity: fn(&Node) -> Option<String>,
-) -> Vec<Node> {
+fn items(rule: Rule, old: Vec<Node>, new: Vec<Node>, report: &Report) -> Vec<Node> {
+    match rule {
+        Rule::Items(identity) => replace_items(old, new, identity),
+        Rule::Hosts => replace_items(old, new, text),
+        Rule::Subnets => {
+            let subnet = |node: &Node| text(node.get("subnet")?);
+            let mut old: BTreeMap<_, Node> = old.into_iter().map(|n| (subnet(&n), n)).collect();
+            let merged = new.into_iter().map(|item| match old.remove(&subnet(&item)) {
+                Some(earlier) => merge(earlier, item, report),
+                None => item,
+            });
+            merged.collect()
+        }
+        Rule::Join
+        | Rule::Replace
+        | Rule::Driver
+        | Rule::Pairs
+        | Rule::Names
+        | Rule::Dependencies
+        | Rule::Build => old.into_iter().chain(new).collect(),
+    }
+}
+
+fn replace_items(old: Vec<Node>, new: Vec<Node>, identity: Identity) -> Vec<Node> {
     let mut merged = old;
-    for item in new {
-        let name = identity(&item);
-        let same = |known: &Node| name.is_some() && identity(known) == name;
-        match merged.iter().position(same) {
-            Some(found) => merged[found] = item,
+    let known =
+        merged.iter().enumerate().rev().filter_map(|(at, item)| Some((identity(item)?, at)));
+    let mut positions: BTreeMap<String, usize> = known.collect();
+    for item in new.into_iter().filter(|item| item.merging != Merging::Reset) {
+        let end = merged.len();
+        let at = identity(&item).map_or(end, |name| *positions.entry(name).or_insert(end));
+        match merged.get_mut(at) {
+            Some(known) => *known = item,
             None => merged.push(item),
         }
     }
@@ -183,7 +243,8 @@ fn as_map(node: Node, pairs: bool) -> Node {
         return node;
     };
     let mut entries: Vec<Entry> = Vec::new();
-    for item in items {
+    let mut later = BTreeSet::new();
+    for item in items.iter().rev().filter(|item| item.merging != Merging::Reset) {
         let Some(text) = item.text() else {
             return node;
         };
@@ -191,10 +252,33 @@ fn as_map(node: Node, pairs: bool) -> Node {
             Some((key, value)) => (key, item.with_text(value)),
             None => (text, Node::new(item.place.clone(), Content::Null)),
         };
-        entries.retain(|known| known.key != key);
-        entries.push(Entry { key: key.to_owned(), place: item.place.clone(), value });
+        if later.insert(key) {
+            entries.push(Entry { key: key.to_owned(), place: item.place.clone(), value });
+        }
     }
+    entries.reverse();
     Node::new(node.place, Content::Map(entries))
+}
+
+/// Turns a list of services into a map of their conditions.
+fn dependencies(node: Node) -> Node {
+    let is_list = matches!(node.content, Content::List(_));
+    let mut node = as_map(node, false);
+    if let (true, Content::Map(entries)) = (is_list, &mut node.content) {
+        for entry in entries {
+            entry.value = under("condition", entry.value.with_text("service_started"));
+        }
+    }
+    node
+}
+
+/// Turns a single value into a map with this key.
+fn under(key: &str, value: Node) -> Node {
+    if value.text().is_none() {
+        return value;
+    }
+    let place = value.place.clone();
+    Node::new(place.clone(), Content::Map(vec![Entry { key: key.to_owned(), place, value }]))
 }
 
 /// Turns a single value into a list.

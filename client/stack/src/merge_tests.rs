@@ -6,7 +6,7 @@ use crate::yaml::to_json;
 fn merged(earlier: &str, later: &str) -> Result<serde_json::Value, String> {
     let file = |keys: &str| tree(&format!("services: {{web: {{{keys}}}}}"));
     let report = Report::default();
-    let merged = merge(file(earlier), file(later), &report);
+    let merged = settle(merge(file(earlier), file(later), &report));
     let (merged, _) = report.finish(merged).map_err(|error| error.to_string())?;
     Ok(to_json(merged.get("services").unwrap().get("web").unwrap()))
 }

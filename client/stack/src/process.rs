@@ -1,9 +1,10 @@
 //! Reads what a service runs: command, environment, user, host name, health check.
 
-use crate::environment;
+use crate::command::{Operator, Split};
 use crate::field::{Field, Fields, amount};
 use crate::scope::Scope;
 use crate::yaml::Content;
+use crate::{command, environment};
 use weft_proto::convert::signal_name;
 use weft_proto::spec::Hostname;
 use weft_proto::wire;
@@ -44,19 +45,26 @@ pub(crate) fn words(field: Field<'_>) -> Vec<String> {
     if field.node.text().is_some_and(|text| text.contains(NO_BREAK)) {
         field.hint("no-break spaces, often copied from web pages, are treated as spaces");
     }
-    let split = |text: &str| {
-        let text = text.replace(NO_BREAK, " ");
-        shlex::split(&text).ok_or("a quote is not closed: add it")
+    let text = field.node.text().unwrap_or_default().replace(NO_BREAK, " ");
+    let Some(Split { words, operator }) = field.parse(|_| command::split(&text)) else {
+        return Vec::new();
     };
-    let words = field.parse(split).unwrap_or_default();
-    let shell =
-        |word: &&String| matches!(word.as_str(), "&&" | "||" | "|" | ";" | ">" | ">>" | "<");
-    if let Some(word) = words.iter().find(shell) {
-        field.hint(format!(
-            "this {} is not run by a shell, so {word} is an argument: write [sh, -c, \"...\"] to \
-             use a shell",
-            field.name
-        ));
+    let name = field.name;
+    match operator {
+        Some(Operator::Ends(sign)) => field.hint(format!(
+            "this {name} is not run by a shell: as in Compose, it ends before {sign}, and the rest \
+             is dropped; write [sh, -c, \"...\"] to use a shell, or a list to pass every word as \
+             Weft 0.2.0 did"
+        )),
+        Some(Operator::InWord(sign)) => field.hint(format!(
+            "this {name} is not run by a shell, so {sign} is part of an argument; Compose would \
+             drop the rest: put the argument in quotes"
+        )),
+        None if shlex::split(&text).is_some_and(|before| before != words) => field.hint(format!(
+            "this {name} is split as in Compose, and Weft 0.2.0 gave it other arguments: write it \
+             as a list to choose them"
+        )),
+        None => {}
     }
     words
 }

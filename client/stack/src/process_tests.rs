@@ -1,4 +1,4 @@
-use crate::fixture::{service, task};
+use crate::fixture::{project, service, task};
 
 #[test]
 fn a_command_is_split_into_arguments_without_a_shell() {
@@ -16,12 +16,37 @@ fn a_command_is_split_into_arguments_without_a_shell() {
     let (pasted, hints) = service("command: run\u{a0}-p 80").unwrap();
     assert_eq!(pasted.task.unwrap().command, ["run", "-p", "80"]);
     assert_eq!(hints.len(), 1, "{hints:?}");
-    let hints = service("command: a && b").unwrap().1;
-    assert!(
-        hints[0].contains("1.yml:4:14: this command is not run by a shell, so && is"),
-        "{hints:?}"
-    );
+    assert!(service("command: a \\").unwrap_err().contains("ends with a backslash"));
     assert!(service("command: a 'b").unwrap_err().contains("a quote is not closed"));
+}
+
+#[test]
+fn no_word_of_a_command_is_dropped_or_changed_without_a_hint() {
+    for (command, words, hint) in [
+        (
+            "a && b",
+            vec!["a"],
+            "1.yml:4:14: this command is not run by a shell: as in Compose, it ends before &&",
+        ),
+        ("a x=1&y=2", vec!["a", "x=1&y=2"], "& is part of an argument"),
+        ("'a #b'", vec!["a", "#b"], "Weft 0.2.0 gave it other arguments"),
+        ("a \"\\d\"", vec!["a", "d"], "Weft 0.2.0 gave it other arguments"),
+    ] {
+        let (spec, hints) = service(&format!("command: {command}")).unwrap();
+        assert_eq!(spec.task.unwrap().command, words);
+        assert!(hints.len() == 1 && hints[0].contains(hint), "{hints:?}");
+    }
+    assert_eq!(service("command: sh -c 'a && b'").unwrap().1, [] as [&str; 0]);
+}
+
+#[test]
+fn a_number_that_changes_its_spelling_gets_a_hint_without_its_value() {
+    let text = "services: {a: {image: a, environment: {PIN: 0123, SAME: 12, TEXT: '0123'}}}";
+    let project = project(&[text]).unwrap();
+    let expected = serde_json::json!({"PIN": 83, "SAME": 12, "TEXT": "0123"});
+    assert_eq!(project.to_json()["services"]["a"]["environment"], expected);
+    let [hint] = project.hints.as_slice() else { panic!("{:?}", project.hints) };
+    assert!(hint.contains("PIN is read as a number") && !hint.contains("123"), "{hint}");
 }
 
 #[test]
@@ -30,8 +55,12 @@ fn the_environment_wins_over_its_files() {
         "env_file: a.env\nenvironment:\n  A: 1.10\n  B:\n  YES: yes\n  BIG: true\n  HOME:\n  GONE:";
     let (spec, hints) = service(text).unwrap();
     let env = spec.task.unwrap().env;
-    // B has a value in the file; a bare name takes its value from the environment.
-    assert_eq!(env, ["B=two words", "TOKEN=t0ken", "A=1.10", "YES=yes", "BIG=true", "HOME=/root"]);
+    // A bare name takes its value from the caller's environment, never from the file.
+    assert_eq!(env, ["TOKEN=t0ken", "A=1.1", "YES=yes", "BIG=true", "HOME=/root"]);
+    assert!(
+        hints.iter().any(|hint| hint.contains("to get the value of the env_file")),
+        "{hints:?}"
+    );
     assert!(hints.iter().any(|hint| hint.contains("GONE has no value here")), "{hints:?}");
     assert_eq!(task("environment: [A=b=c, 'B=x y', A=d]").env, ["B=x y", "A=d"]);
     assert_eq!(task("env_file: [{path: none.env, required: false}]").env.len(), 0);

@@ -1,11 +1,10 @@
 //! Reads files into one merged tree, as Docker merges them.
 
 use crate::load::{Loaded, Loader};
-use crate::merge::merge;
 use crate::paths::Bind;
 use crate::report::{Place, Problems, Report};
 use crate::values::Defaults;
-use crate::variables::Lookup;
+use crate::variables::{Lookup, Variables};
 use crate::yaml::{Content, Node};
 use crate::{paths, yaml};
 use std::path::Path;
@@ -44,6 +43,8 @@ pub struct Project {
     pub(crate) defaults: Defaults,
     /// Settings that are valid but may not behave as intended.
     pub hints: Vec<String>,
+    /// Profiles from `COMPOSE_PROFILES`.
+    profiles: Vec<String>,
     verbatim: bool,
 }
 
@@ -60,12 +61,22 @@ impl Project {
         verbatim: bool,
     ) -> Result<Project, Problems> {
         let report = Report::default();
-        let first = files.first().map(|file| file.name.as_str());
-        let mut loader = Loader::new(sources, &report, dir, first.unwrap_or_default());
-        let tree = loader
-            .all(files, verbatim)
-            .into_iter()
-            .reduce(|earlier, later| merge(earlier, later, &report));
+        let mut variables = Variables::new(sources.environment, verbatim);
+        let loader = Loader::new(sources, &report, dir, first_name(files));
+        variables.add_files(loader.dot_env(dir).as_slice());
+        Project::load(files, dir, sources, &variables, report)
+    }
+
+    /// Continues after the env files have been read.
+    pub(crate) fn load(
+        files: &[SourceFile],
+        dir: &Path,
+        sources: Sources<'_>,
+        variables: &Variables<'_>,
+        report: Report,
+    ) -> Result<Project, Problems> {
+        let mut loader = Loader::new(sources, &report, dir, first_name(files));
+        let tree = loader.all(files, variables);
         let Loaded { relative, defaults, unset } = loader.finish();
         let unset: Vec<String> = unset.into_iter().collect();
         if !unset.is_empty() {
@@ -78,7 +89,20 @@ impl Project {
         let (tree, hints) = report.finish(tree)?;
         let nowhere = Place { file: "".into(), line: 1, column: 1 };
         let tree = tree.unwrap_or_else(|| Node::new(nowhere, Content::Null));
-        Ok(Project { binds: paths::binds(&tree, &relative, dir), tree, defaults, hints, verbatim })
+        let profiles = variables.get("COMPOSE_PROFILES").unwrap_or_default();
+        let profiles = profiles.split(',').map(str::trim).filter(|name| !name.is_empty());
+        let (profiles, verbatim) = (profiles.map(str::to_owned).collect(), variables.is_verbatim());
+        let binds = paths::binds(&tree, &relative, dir);
+        Ok(Project { binds, tree, defaults, hints, profiles, verbatim })
+    }
+
+    /// Returns the active profiles: those of the command line, or else of `COMPOSE_PROFILES`.
+    pub(crate) fn profiles<'a>(&'a self, chosen: &'a [String], report: &Report) -> &'a [String] {
+        if !chosen.is_empty() || self.profiles.is_empty() {
+            return chosen;
+        }
+        report.note(format!("COMPOSE_PROFILES enables {}", self.profiles.join(", ")));
+        &self.profiles
     }
 
     /// Name of the project, if the files have one.
@@ -95,6 +119,10 @@ impl Project {
     pub fn to_json(&self) -> serde_json::Value {
         yaml::to_json(&self.tree)
     }
+}
+
+fn first_name(files: &[SourceFile]) -> &str {
+    files.first().map_or("", |file| &file.name)
 }
 
 #[cfg(test)]

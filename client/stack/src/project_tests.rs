@@ -15,11 +15,11 @@ fn variables_come_from_the_environment_before_the_file() {
 
 #[test]
 fn all_problems_of_all_files_are_reported_together() {
-    let error = project(&["a: ${X:?one}\nb: ${Y:?two}", "c: $?"]).unwrap_err();
+    let error = project(&["a: ${X:?one}\nb: ${Y:?two}", "c: ${?}"]).unwrap_err();
     let lines: Vec<&str> = error.lines().collect();
     assert_eq!(lines.len(), 3, "{error}");
     assert!(lines[0].starts_with("1.yml:1:4: variable X has no value: one"));
-    assert!(lines[2].starts_with("2.yml:1:4: a single '$'"));
+    assert!(lines[2].starts_with("2.yml:1:4: expected a variable name"));
 }
 
 #[test]
@@ -64,10 +64,10 @@ fn a_file_reads_the_same_however_it_was_saved() {
 
 #[test]
 fn copy_and_paste_artifacts_are_ignored() {
-    let text = "```yaml\na:\n\u{a0} b:\u{a0}1\n  c: $?\n```\n";
+    let text = "```yaml\na:\n\u{a0} b:\u{a0}1\n  c: ${?}\n```\n";
     let error = project(&[text]).unwrap_err();
-    assert!(error.starts_with("1.yml:4:6: a single '$'"), "{error}");
-    let project = project(&[&text.replace("$?", "2")]).unwrap();
+    assert!(error.starts_with("1.yml:4:6: expected a variable name"), "{error}");
+    let project = project(&[&text.replace("${?}", "2")]).unwrap();
     assert_eq!(project.to_json(), serde_json::json!({"a": {"b": 1, "c": 2}}));
     assert!(project.hints[0].starts_with("1.yml:3:1: no-break spaces"), "{:?}", project.hints);
 }

@@ -1,6 +1,8 @@
 //! Collects the problems in stack files, so that users see all of them together.
 
-use std::cell::RefCell;
+use crate::limits::{Budget, Size};
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
@@ -48,8 +50,14 @@ impl std::error::Error for Problems {}
 /// harmless default value.
 #[derive(Debug, Default)]
 pub(crate) struct Report {
-    problems: RefCell<Vec<Problem>>,
+    problems: RefCell<BTreeSet<Problem>>,
     hints: RefCell<Vec<String>>,
+    /// The same hints, to find repetitions.
+    noted: RefCell<BTreeSet<String>>,
+    /// What the files have expanded to so far.
+    pub(crate) budget: Budget,
+    /// Whether it has been reported that the budget is spent.
+    too_large: Cell<bool>,
 }
 
 impl Report {
@@ -59,10 +67,19 @@ impl Report {
     }
 
     pub(crate) fn add(&self, problem: Problem) {
-        let mut problems = self.problems.borrow_mut();
-        if !problems.contains(&problem) {
-            problems.push(problem);
+        self.problems.borrow_mut().insert(problem);
+    }
+
+    /// Takes `size` from the budget, and reports whether reading may go on. Only the first excess is
+    /// recorded as a problem.
+    pub(crate) fn afford(&self, place: &Place, size: Size) -> bool {
+        let Err(excess) = self.budget.spend(size) else {
+            return true;
+        };
+        if !self.too_large.replace(true) {
+            self.reject(place, excess.to_string());
         }
+        false
     }
 
     /// Records a setting that is valid but may not behave as intended.
@@ -72,9 +89,8 @@ impl Report {
 
     /// Records a hint without a location.
     pub(crate) fn note(&self, text: String) {
-        let mut hints = self.hints.borrow_mut();
-        if !hints.contains(&text) {
-            hints.push(text);
+        if self.noted.borrow_mut().insert(text.clone()) {
+            self.hints.borrow_mut().push(text);
         }
     }
 
@@ -88,11 +104,10 @@ impl Report {
     /// # Errors
     /// There were problems.
     pub(crate) fn finish<T>(self, value: T) -> Result<(T, Vec<String>), Problems> {
-        let mut problems = self.problems.into_inner();
+        let problems = self.problems.into_inner();
         if problems.is_empty() {
             return Ok((value, self.hints.into_inner()));
         }
-        problems.sort();
-        Err(Problems(problems))
+        Err(Problems(problems.into_iter().collect()))
     }
 }

@@ -87,7 +87,7 @@ impl Project {
             stack: name,
             values,
             report: &report,
-            profiles,
+            profiles: self.profiles(profiles, &report),
             services: entries.iter().map(|entry| entry.name).collect(),
             awaited: depends_on::awaited(&entries),
             networks: networks.unwrap_or_default(),

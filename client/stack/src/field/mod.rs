@@ -127,10 +127,7 @@ impl<'a> Field<'a> {
     /// name.
     pub(crate) fn pairs(self, separators: &[char]) -> Vec<Pair<'a>> {
         let mut pairs: Vec<Pair<'a>> = Vec::new();
-        let mut put = |pair: Pair<'a>| {
-            pairs.retain(|known| known.name != pair.name);
-            pairs.push(pair);
-        };
+        let mut put = |pair: Pair<'a>| pairs.push(pair);
         if let Content::Map(entries) = &self.node.content {
             for Entry { key, value: node, .. } in entries {
                 let field = Field::new(key, node, self.report);
@@ -155,6 +152,10 @@ impl<'a> Field<'a> {
             }
             put(Pair { name, value, node: item.node });
         }
+        let mut later = std::collections::BTreeSet::new();
+        pairs.reverse();
+        pairs.retain(|pair| later.insert(pair.name));
+        pairs.reverse();
         pairs
     }
 

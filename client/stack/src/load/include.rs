@@ -1,11 +1,13 @@
 //! Resolves `include`.
 
 use crate::field::Field;
+use crate::limits::{MAX_DEPTH, Size};
 use crate::load::{Context, Loader};
-use crate::merge::merge;
+use crate::merge::merge_declaration;
 use crate::report::Report;
-use crate::variables::Variables;
+use crate::variables::{EnvFile, Variables};
 use crate::yaml::{Content, Entry, Node, to_json};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -73,16 +75,22 @@ fn load(loader: &mut Loader<'_>, item: &Item<'_>, dir: &Path, outer: &Context<'_
     // Variables of the including project take precedence.
     let lookup = |name: &str| outer.variables.get(name);
     let mut variables = Variables::new(&lookup, false);
+    let mut env_files = Vec::new();
     for field in &item.env_files {
         let path = PathBuf::from(loader.roots(dir).absolute(field.text()?));
         let file = loader.read(&path, field.node)?;
-        loader.variables(&path, &file.bytes, &mut variables);
+        env_files.push(EnvFile { name: file.name.into(), bytes: file.bytes, report });
     }
     if item.env_files.is_empty() {
-        loader.dot_env(&inner, &mut variables);
+        env_files.extend(loader.dot_env(&inner));
     }
+    variables.add_files(&env_files);
+    // Each included project has a copy of the variables.
+    let copy = outer.defaults.iter().map(|(name, value)| Size::value(name.len() + value.len()));
+    let copy = copy.fold(Size::default(), Size::plus);
+    report.afford(&item.paths.first()?.node.place, copy).then_some(())?;
     let mut context = Context::new(&variables, &outer.defaults);
-    let mut merged: Option<Node> = None;
+    let mut trees = Vec::new();
     for (field, path) in paths {
         let name: Arc<str> = loader.shown(&path).into();
         let mut chain = outer.chain.clone();
@@ -91,6 +99,13 @@ fn load(loader: &mut Loader<'_>, item: &Item<'_>, dir: &Path, outer: &Context<'_
         if circle {
             let text = chain.join(", which includes ");
             field.reject(format!("files cannot include each other in a cycle: {text}; remove one"));
+            return None;
+        }
+        if chain.len() > MAX_DEPTH {
+            field.reject(format!(
+                "files include each other too deeply (limit {MAX_DEPTH} levels): include this one \
+                 from the first file"
+            ));
             return None;
         }
         loader.included += 1;
@@ -102,18 +117,13 @@ fn load(loader: &mut Loader<'_>, item: &Item<'_>, dir: &Path, outer: &Context<'_
         }
         context.chain = chain;
         let file = loader.read(&path, field.node)?;
-        let tree = loader.whole(&file, &inner, &mut context)?;
-        merged = Some(match merged {
-            Some(earlier) => merge(earlier, tree, report),
-            None => tree,
-        });
+        trees.extend(loader.whole(&file, &inner, &mut context)?);
     }
     loader.unset.extend(variables.unset());
-    merged
+    loader.merge(trees)
 }
 
-/// Adds the declarations of an included file. A duplicate name is an error unless both definitions
-/// are equal.
+/// Adds the declarations of an included file. Those that are already there override them.
 fn import(tree: &mut Node, included: Node, report: &Report) {
     let Content::Map(sections) = included.content else {
         return;
@@ -133,29 +143,28 @@ fn import(tree: &mut Node, included: Node, report: &Report) {
 }
 
 fn declare(kind: &str, section: &mut Node, included: Node, report: &Report) {
-    let Content::Map(entries) = included.content else {
+    let (Content::Map(declared), Content::Map(entries)) = (&mut section.content, included.content)
+    else {
         return;
     };
-    for entry in entries {
-        let Some(own) = section.get(&entry.key) else {
-            section.insert(entry);
+    let mut entries: Vec<Option<Entry>> = entries.into_iter().map(Some).collect();
+    let keys = entries.iter().flatten().map(|entry| entry.key.clone());
+    let positions: BTreeMap<String, usize> = keys.zip(0..).collect();
+    for own in declared.iter_mut() {
+        let entry = positions.get(&own.key).and_then(|at| entries.get_mut(*at)?.take());
+        let Some(Entry { key, place, value }) = entry.filter(|e| !is_same(&own.value, &e.value))
+        else {
             continue;
         };
-        if is_same(own, &entry.value) {
-            continue;
-        }
-        let (name, place) = (&entry.key, &entry.place);
-        report.reject(
-            &own.place,
-            format!(
-                "{name} in {kind} conflicts with its definition in the included file ({place}): \
-                 rename one, or put the changes in an override file and add it with -c"
-            ),
-        );
+        let text =
+            format!("{key} in {kind} overrides its definition in the included file ({place})");
+        report.hint(&own.place, text);
+        own.value = merge_declaration([kind, &key], value, own.value.clone(), report);
     }
+    declared.extend(entries.into_iter().flatten());
 }
 
 fn is_same(a: &Node, b: &Node) -> bool {
-    let empty = |node: &Node| node.size() == 1 && node.text().is_none();
+    let empty = |node: &Node| node.depth() == 0 && node.text().is_none();
     (empty(a) && empty(b)) || to_json(a) == to_json(b)
 }

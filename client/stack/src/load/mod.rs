@@ -3,14 +3,18 @@
 
 mod extends;
 mod include;
+mod selection;
 
+pub use selection::{LoadError, Selection};
+
+use crate::merge::{merge, settle};
 use crate::paths::Roots;
 use crate::project::SourceFile;
 use crate::report::{Place, Report};
 use crate::values::Defaults;
-use crate::variables::Variables;
+use crate::variables::{EnvFile, Variables};
 use crate::yaml::Node;
-use crate::{Sources, encoding, paths, yaml};
+use crate::{Sources, encoding, paths, scalars, yaml};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -45,7 +49,7 @@ pub(crate) struct Context<'c> {
     /// The chain of includes that leads to the current file.
     chain: Vec<Arc<str>>,
     /// Cache of the files that `extends` refers to.
-    bases: BTreeMap<PathBuf, Option<Rc<Node>>>,
+    bases: BTreeMap<PathBuf, Option<Rc<extends::Services>>>,
 }
 
 impl<'c> Context<'c> {
@@ -95,24 +99,24 @@ impl<'a> Loader<'a> {
         }
     }
 
-    /// Loads each file separately. `verbatim` leaves variables and references to other files
-    /// unresolved.
-    pub(crate) fn all(&mut self, files: &[SourceFile], verbatim: bool) -> Vec<Node> {
-        let mut variables = Variables::new(self.sources.environment, verbatim);
-        self.dot_env(self.project, &mut variables);
-        let mut context = Context::new(&variables, &BTreeMap::new());
+    /// Loads and merges files. Without interpolation, references to other files stay unresolved.
+    pub(crate) fn all(&mut self, files: &[SourceFile], variables: &Variables<'_>) -> Option<Node> {
+        let mut context = Context::new(variables, &BTreeMap::new());
         let mut trees = Vec::new();
         for file in files {
             context.chain = vec![file.name.as_str().into()];
-            let tree = if verbatim {
-                self.parse(file, self.project, &context)
-            } else {
-                self.whole(file, self.project, &mut context)
-            };
-            trees.extend(tree);
+            trees.extend(match variables.is_verbatim() {
+                true => self.parse(file, self.project, &context),
+                false => self.whole(file, self.project, &mut context),
+            });
         }
         self.unset.extend(variables.unset());
-        trees
+        self.merge(trees.into_iter().flatten())
+    }
+
+    /// Merges documents; later ones win.
+    fn merge(&self, trees: impl IntoIterator<Item = Node>) -> Option<Node> {
+        trees.into_iter().reduce(|earlier, later| merge(earlier, later, self.report)).map(settle)
     }
 
     /// Returns the collected information.
@@ -120,16 +124,23 @@ impl<'a> Loader<'a> {
         Loaded { relative: self.relative, defaults: self.defaults, unset: self.unset }
     }
 
-    /// Loads a file with everything that it extends and includes.
-    fn whole(&mut self, file: &SourceFile, dir: &Path, context: &mut Context<'_>) -> Option<Node> {
-        let mut tree = self.parse(file, dir, context)?;
-        extends::apply(self, &mut tree, dir, context);
-        include::apply(self, &mut tree, dir, context);
-        Some(tree)
+    /// Loads the documents of a file, with everything that they include and extend.
+    fn whole(
+        &mut self,
+        file: &SourceFile,
+        dir: &Path,
+        context: &mut Context<'_>,
+    ) -> Option<Vec<Node>> {
+        let mut trees = self.parse(file, dir, context)?;
+        for tree in &mut trees {
+            include::apply(self, tree, dir, context);
+            extends::apply(self, tree, dir, context);
+        }
+        Some(trees)
     }
 
-    /// Parses a file, and makes its paths absolute.
-    fn parse(&mut self, file: &SourceFile, dir: &Path, context: &Context<'_>) -> Option<Node> {
+    /// Parses the documents of a file, and makes their paths absolute.
+    fn parse(&mut self, file: &SourceFile, dir: &Path, context: &Context<'_>) -> Option<Vec<Node>> {
         let name: Arc<str> = file.name.as_str().into();
         self.defaults.insert(name.clone(), context.defaults.clone());
         let text = match encoding::decode(&file.bytes) {
@@ -140,10 +151,15 @@ impl<'a> Loader<'a> {
                 return None;
             }
         };
-        let mut tree = yaml::parse(&name, &text, context.variables, self.report)?;
-        let relative = paths::resolve(&mut tree, self.roots(dir));
-        self.relative.extend(relative);
-        Some(tree)
+        let mut trees = yaml::documents(&name, &text, context.variables, self.report)?;
+        for tree in &mut trees {
+            if !context.variables.is_verbatim() {
+                scalars::respell(tree, self.report);
+            }
+            let relative = paths::resolve(tree, self.roots(dir));
+            self.relative.extend(relative);
+        }
+        Some(trees)
     }
 
     fn roots<'r>(&'r self, project: &'r Path) -> Roots<'r> {
@@ -172,36 +188,29 @@ impl<'a> Loader<'a> {
         shown.to_string_lossy().into_owned()
     }
 
-    /// Reads the `.env` file of a directory, if it exists.
-    fn dot_env(&self, dir: &Path, variables: &mut Variables<'_>) {
+    /// Opens the `.env` file of a directory, if it exists.
+    pub(crate) fn dot_env(&self, dir: &Path) -> Option<EnvFile<'a>> {
         let path = dir.join(DOT_ENV);
-        match (self.sources.read)(&path) {
-            Ok(bytes) => self.variables(&path, &bytes, variables),
-            // Python virtual environments are often directories named `.env`.
-            Err(error)
-                if matches!(
-                    error.kind(),
-                    io::ErrorKind::NotFound | io::ErrorKind::IsADirectory
-                ) => {}
-            Err(error) => {
-                let text = format!("cannot read this env file: {error}");
-                self.report.reject(&self.line(&path, 1), text);
-            }
+        dot_env(self.shown(&path), (self.sources.read)(&path), self.report)
+    }
+}
+
+/// Returns the `.env` file that was read, unless there is none.
+fn dot_env(name: String, read: io::Result<Vec<u8>>, report: &Report) -> Option<EnvFile<'_>> {
+    match read {
+        Ok(bytes) => Some(EnvFile { name: name.into(), bytes, report }),
+        Err(error) if is_absent(&error) => None,
+        Err(error) => {
+            let place = Place { file: name.into(), line: 1, column: 1 };
+            report.reject(&place, format!("cannot read this env file: {error}"));
+            None
         }
     }
+}
 
-    /// Adds the variables of a file.
-    fn variables(&self, path: &Path, bytes: &[u8], variables: &mut Variables<'_>) {
-        let text =
-            encoding::decode(bytes).map_err(|error| (error.line, format!("this {}", error.reason)));
-        if let Err((line, error)) = text.and_then(|text| variables.add_file(&text)) {
-            self.report.reject(&self.line(path, line), error);
-        }
-    }
-
-    fn line(&self, path: &Path, line: usize) -> Place {
-        Place { file: self.shown(path).into(), line, column: 1 }
-    }
+/// A directory is no file: Python virtual environments are often named `.env`.
+fn is_absent(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::IsADirectory)
 }
 
 #[cfg(test)]

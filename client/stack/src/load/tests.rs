@@ -163,18 +163,22 @@ fn include_errors_are_reported_with_their_location() {
         (vec![(main, "include: [gone.yml]")], "app/compose.yml:1:11: cannot read app/gone.yml: "),
         (vec![(main, "include: ['https://x.example/a.yml']")], "download it"),
         (vec![(main, "include: [{paht: a.yml}]")], "did you mean path?"),
-        (
-            vec![
-                (main, "include: [a.yml]\nservices: {web: {image: a}}"),
-                ("app/a.yml", "services: {web: {image: b}}"),
-            ],
-            "app/compose.yml:2:17: web in services conflicts with its definition in the included \
-             file (app/a.yml:1:12): rename one",
-        ),
     ] {
         let error = Disk::of(&files).refusal();
         assert!(error.contains(text), "{error}");
     }
+}
+
+#[test]
+fn a_file_overrides_what_it_includes_with_a_hint() {
+    let disk = Disk::of(&[
+        ("app/compose.yml", "include: [a.yml]\nservices: {web: {image: a}}"),
+        ("app/a.yml", "services: {web: {image: b, user: b}}"),
+    ]);
+    assert_eq!(disk.json()["services"]["web"], json!({"image": "a", "user": "b"}));
+    let hint = "app/compose.yml:2:12: web in services overrides its definition in the included \
+                file (app/a.yml:1:12)";
+    assert_eq!(disk.project().unwrap().hints, [hint]);
 }
 
 #[test]

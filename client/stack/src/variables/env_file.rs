@@ -1,241 +1,232 @@
-//! Parses env files: `.env`, and those listed in `env_file`.
+//! Reads env files: `.env`, and those of `--env-file`, `env_file` and `label_file`.
 
-use crate::variables::template;
+use crate::encoding;
+use crate::limits::Size;
+use crate::report::{Place, Report};
+use crate::variables::env_syntax::{Statement, Statements, Value};
+use crate::variables::template::Keep;
+use crate::variables::{Lookup, template};
+use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-/// A line `NAME=value`, or `NAME` alone.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct EnvEntry {
-    pub(crate) name: String,
-    /// `None` if the value comes from the caller's environment.
-    value: Option<String>,
-    /// Whether the value is single-quoted, which disables interpolation.
-    literal: bool,
+/// Maximum number of variables that a hint names.
+const MAX_NAMES: usize = 100;
+
+/// How password hashes name their algorithm, as in `$2y$05$...`.
+const HASHES: [&str; 18] = [
+    "$1$",
+    "$2a$",
+    "$2b$",
+    "$2x$",
+    "$2y$",
+    "$5$",
+    "$6$",
+    "$7$",
+    "$y$",
+    "$gy$",
+    "$P$",
+    "$H$",
+    "$apr1$",
+    "$argon2",
+    "$pbkdf2",
+    "$scrypt$",
+    "$bcrypt-sha256$",
+    "pbkdf2_sha256$",
+];
+
+/// The content of an env file.
+#[derive(Debug)]
+pub(crate) struct EnvFile<'a> {
+    /// Name for messages.
+    pub(crate) name: Arc<str>,
+    pub(crate) bytes: Vec<u8>,
+    pub(crate) report: &'a Report,
 }
 
-impl EnvEntry {
-    /// Returns the interpolated value.
-    pub(crate) fn value(&self, lookup: impl Fn(&str) -> Option<String>) -> Option<String> {
-        match &self.value {
-            None => lookup(&self.name),
-            Some(value) if self.literal => Some(value.clone()),
-            Some(value) => Some(replace(value, &lookup)),
+/// What a file is used for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Format {
+    /// Variables for interpolation. Only Compose reads such a file.
+    Variables,
+    /// The environment of a service, which `docker stack` reads too, but literally.
+    Environment,
+    /// The same with `format: raw`.
+    Raw,
+    /// Labels, which 0.2.0 read literally.
+    Labels,
+}
+
+/// Where the variables in a value come from, by precedence.
+#[derive(Clone, Copy)]
+pub(crate) struct Lookups<'a> {
+    /// The caller's environment, and `.env`.
+    pub(crate) project: Lookup<'a>,
+    /// The `environment` of the service.
+    pub(crate) service: Lookup<'a>,
+    /// Earlier files. Earlier lines of this file come before them.
+    pub(crate) earlier: Lookup<'a>,
+}
+
+/// Why a value may not be the one that its author expects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Remark {
+    Unset,
+    Changed,
+    NotLiteral,
+    Kept,
+    Colon,
+    Leftover,
+}
+
+impl Remark {
+    /// Never shows a value, or the variables in it, which may be parts of a password.
+    fn hint(self, names: &str) -> String {
+        match self {
+            Remark::Unset => format!(
+                "an unset variable in {names} is replaced by an empty string, as in Compose: set \
+                 it, or put the value in single quotes to keep its $, as Weft 0.2.0 did"
+            ),
+            Remark::Changed => format!(
+                "Weft 0.2.0 read {names} differently from Compose, whose reading applies now: if a \
+                 service depends on the old value, write that value in single quotes"
+            ),
+            Remark::NotLiteral => format!(
+                "\"docker stack deploy\" takes lines literally, so it reads {names} differently \
+                 from Compose, whose reading applies here: add format: raw to the env_file for the \
+                 literal values"
+            ),
+            Remark::Kept => format!(
+                "a $ in {names} is kept as text, which Compose would not do: put the value in \
+                 single quotes"
+            ),
+            Remark::Colon => format!(
+                "the colon in {names} is part of the name, though Compose would end the name \
+                 there: add a space after the colon if the value starts there"
+            ),
+            Remark::Leftover => format!(
+                "the text after the closing quote of {names} is ignored: put the whole value in \
+                 one pair of quotes"
+            ),
         }
     }
 }
 
-/// Interpolates variables that `lookup` knows or that have a default. Any other dollar sign is
-/// kept, since password hashes often contain them.
-fn replace(text: &str, lookup: &dyn Fn(&str) -> Option<String>) -> String {
-    let mut out = String::new();
-    let mut rest = text;
-    while let Some((before, after)) = rest.split_once('$') {
-        out.push_str(before);
-        if before.ends_with('\\') {
-            out.pop();
-            out.push('$');
-            rest = after;
-        } else if let Some((value, tail)) = variable(after, lookup) {
-            out.push_str(&value);
-            rest = tail;
-        } else {
-            out.push('$');
-            rest = after;
-        }
-    }
-    out.push_str(rest);
-    out
-}
-
-/// Parses the variable after a dollar sign, and returns its value and the remaining text; `None` if
-/// it is unset.
-fn variable<'t>(
-    text: &'t str,
-    lookup: &dyn Fn(&str) -> Option<String>,
-) -> Option<(String, &'t str)> {
-    let open = text.strip_prefix('{');
-    let inner = open.unwrap_or(text);
-    let (name, tail) = inner.split_at(template::name(inner));
-    if name.is_empty() {
-        return None;
-    }
-    let value = lookup(name);
-    let plain = match open {
-        Some(_) => tail.strip_prefix('}'),
-        None => Some(tail),
-    };
-    if let Some(tail) = plain {
-        return Some((value?, tail));
-    }
-    // With a colon, an empty value counts as unset.
-    let strict = tail.strip_prefix(":-");
-    let default = strict.or_else(|| tail.strip_prefix('-'))?;
-    let end = closing(default)?;
-    let value = value
-        .filter(|value| strict.is_none() || !value.is_empty())
-        .unwrap_or_else(|| replace(&default[..end], lookup));
-    Some((value, &default[end + 1..]))
-}
-
-/// Finds the brace that closes a default value, which may contain nested variables.
-fn closing(text: &str) -> Option<usize> {
-    let mut open = 0;
-    for (at, c) in text.char_indices() {
-        match c {
-            '{' => open += 1,
-            '}' if open == 0 => return Some(at),
-            '}' => open -= 1,
-            _ => {}
-        }
-    }
-    None
-}
-
-/// Parses all lines. Duplicate names are kept; the caller lets the later one win.
-///
-/// # Errors
-/// The 1-based line number and a description.
-pub(crate) fn entries(text: &str) -> Result<Vec<EnvEntry>, (usize, String)> {
-    let mut entries = Vec::new();
-    let mut rest = text;
-    while !rest.is_empty() {
-        let number = text[..text.len() - rest.len()].matches('\n').count() + 1;
-        let (line, next) = rest.split_once('\n').unwrap_or((rest, ""));
-        let trimmed = line.trim_start();
-        if trimmed.trim_end().is_empty() || trimmed.starts_with('#') {
-            rest = next;
-            continue;
-        }
-        let trimmed = trimmed.strip_prefix("export ").unwrap_or(trimmed);
-        let (name, value) = match trimmed.split_once('=') {
-            Some((name, value)) => (name.trim(), Some(value)),
-            None => (trimmed.trim(), None),
+impl EnvFile<'_> {
+    /// Returns the names and values in the order of the file, and reports its problems.
+    pub(crate) fn read(&self, format: Format, lookups: Lookups<'_>) -> Vec<(String, String)> {
+        let Some(text) = self.text() else {
+            return Vec::new();
         };
-        if name.is_empty() || name.contains(char::is_whitespace) {
-            let text = format!("invalid variable {name:?}: expected NAME=VALUE");
-            return Err((number, text));
-        }
-        let Some(value) = value else {
-            entries.push(EnvEntry { name: name.to_owned(), value: None, literal: false });
-            rest = next;
-            continue;
-        };
-        let value = value.trim_start_matches([' ', '\t']);
-        let (value, literal, after) = match value.chars().next() {
-            // A quoted value may span several lines.
-            Some(quote @ ('"' | '\'')) => {
-                let begin = text.len() - rest.len() + (line.len() - value.len()) + 1;
-                let (value, length) = quoted(&text[begin..], quote).ok_or_else(|| {
-                    (number, format!("the value of {name} has no closing {quote}: add it"))
-                })?;
-                let after = &text[begin + length..];
-                (value, quote == '\'', after.split_once('\n').map_or("", |(_, next)| next))
+        let mut read: Vec<(String, String)> = Vec::new();
+        let mut latest: BTreeMap<&str, usize> = BTreeMap::new();
+        let mut remarks: BTreeMap<Remark, (usize, BTreeSet<&str>)> = BTreeMap::new();
+        for statement in Statements::new(&text, format == Format::Raw) {
+            let statement = match statement {
+                // Compose accepts lines of equal signs.
+                Ok(statement) if statement.name.is_empty() => continue,
+                Ok(statement) => statement,
+                Err(error) => {
+                    self.report.reject(&self.place(error.line), error.text);
+                    break;
+                }
+            };
+            let earlier = |name: &str| match latest.get(name).and_then(|at| read.get(*at)) {
+                Some((_, value)) => Some(value.clone()),
+                None => (lookups.earlier)(name),
+            };
+            let (value, found) =
+                self.value(&statement, format, Lookups { earlier: &earlier, ..lookups });
+            if !self.report.afford(&self.place(statement.line), Size::value(0)) {
+                return Vec::new();
             }
-            Some(_) | None => (unquoted(value).to_owned(), false, next),
-        };
-        entries.push(EnvEntry { name: name.to_owned(), value: Some(value), literal });
-        rest = after;
-    }
-    Ok(entries)
-}
-
-/// Parses `NAME=value` lines literally, like `docker run --env-file`.
-pub(crate) fn raw_entries(text: &str) -> Vec<EnvEntry> {
-    let lines =
-        text.lines().map(str::trim_start).filter(|line| !line.is_empty() && !line.starts_with('#'));
-    let entry = |line: &str| {
-        let (name, value) = match line.split_once('=') {
-            Some((name, value)) => (name, Some(value.to_owned())),
-            None => (line.trim_end(), None),
-        };
-        EnvEntry { name: name.to_owned(), value, literal: true }
-    };
-    lines.map(entry).collect()
-}
-
-/// Removes a trailing comment, which starts after whitespace.
-fn unquoted(value: &str) -> &str {
-    let comment = [" #", "\t#"].iter().filter_map(|mark| value.find(mark)).min();
-    value[..comment.unwrap_or(value.len())].trim_end()
-}
-
-/// Parses up to the closing quote, and returns the value and its length including the quote.
-fn quoted(text: &str, quote: char) -> Option<(String, usize)> {
-    let mut value = String::new();
-    let mut chars = text.char_indices();
-    while let Some((at, c)) = chars.next() {
-        match c {
-            c if c == quote => return Some((value, at + 1)),
-            '\\' if quote == '"' => match chars.next()?.1 {
-                'n' => value.push('\n'),
-                'r' => value.push('\r'),
-                't' => value.push('\t'),
-                escaped @ ('"' | '\\') => value.push(escaped),
-                other => value.extend(['\\', other]),
-            },
-            c => value.push(c),
+            // The service does not get a value that its `environment` replaces.
+            for remark in found.into_iter().filter(|_| (lookups.service)(statement.name).is_none())
+            {
+                let (_, names) = remarks.entry(remark).or_insert((statement.line, BTreeSet::new()));
+                names.insert(statement.name);
+            }
+            if let Some(value) = value {
+                latest.insert(statement.name, read.len());
+                read.push((statement.name.to_owned(), value));
+            }
         }
+        for (remark, (line, names)) in remarks {
+            self.report.hint(&self.place(line), remark.hint(&list(&names)));
+        }
+        read
     }
-    None
+
+    fn place(&self, line: usize) -> Place {
+        Place { file: self.name.clone(), line, column: 1 }
+    }
+
+    fn text(&self) -> Option<String> {
+        self.report.afford(&self.place(1), Size::text(self.bytes.len())).then_some(())?;
+        let decoded = encoding::decode(&encoding::without_foreign_comments(&self.bytes));
+        let reject = |error: encoding::DecodeError| {
+            self.report.reject(&self.place(error.line), format!("this {}", error.reason));
+        };
+        decoded.map_err(reject).ok()
+    }
+
+    /// Returns the value of a statement, unless it inherits an unset variable.
+    fn value(
+        &self,
+        statement: &Statement<'_>,
+        format: Format,
+        lookups: Lookups<'_>,
+    ) -> (Option<String>, Vec<Remark>) {
+        let mut remarks = Vec::new();
+        let mut changed = statement.changed;
+        let value = match &statement.value {
+            Value::Inherited => {
+                let value = (lookups.project)(statement.name);
+                let size = Size::text(value.as_ref().map_or(0, String::len));
+                return (value.filter(|_| self.report.budget.spend(size).is_ok()), remarks);
+            }
+            Value::Literal(text) => text.clone(),
+            Value::Template(text) => {
+                let from_service = Cell::new(false);
+                let lookup = |name: &str| {
+                    (lookups.project)(name)
+                        .or_else(|| (lookups.service)(name).inspect(|_| from_service.set(true)))
+                        .or_else(|| (lookups.earlier)(name))
+                };
+                // Compose cuts pieces out of a hash without quotes, which cannot be what was meant.
+                let is_hash = text.contains('$') && HASHES.iter().any(|mark| text.contains(mark));
+                let keep = if is_hash { Keep::MalformedAndUnset } else { Keep::Malformed };
+                let expansion = template::expand(text, &lookup, keep, &self.report.budget);
+                for error in expansion.errors {
+                    self.report.reject(&self.place(statement.line), error.text);
+                }
+                changed |= expansion.beyond_defaults || from_service.get();
+                remarks.extend((!expansion.unset.is_empty()).then_some(Remark::Unset));
+                remarks.extend(expansion.kept.then_some(Remark::Kept));
+                expansion.text
+            }
+        };
+        let is_literal = statement.written.split_once('=') == Some((statement.name, &value));
+        let others = [
+            (Remark::Changed, if format == Format::Labels { !is_literal } else { changed }),
+            (Remark::NotLiteral, format == Format::Environment && !is_literal),
+            (Remark::Colon, format != Format::Raw && statement.name.contains(':')),
+            (Remark::Leftover, statement.has_leftover),
+        ];
+        remarks
+            .extend(others.into_iter().filter_map(|(remark, applies)| applies.then_some(remark)));
+        (Some(value), remarks)
+    }
+}
+
+fn list(names: &BTreeSet<&str>) -> String {
+    let shown = names.iter().copied().take(MAX_NAMES).collect::<Vec<_>>().join(", ");
+    match names.len().saturating_sub(MAX_NAMES) {
+        0 => shown,
+        more => format!("{shown} and {more} more"),
+    }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn read(text: &str) -> Vec<(String, Option<String>)> {
-        let here = |name: &str| (name == "HOME").then(|| "/root".to_owned());
-        let entries = entries(text).unwrap();
-        let value = |entry: &EnvEntry| (entry.name.clone(), entry.value(here));
-        entries.iter().map(value).collect()
-    }
-
-    #[test]
-    fn all_common_line_formats_are_parsed() {
-        for (line, value) in [
-            ("A=b", "b"),
-            ("  export A = b c  # comment", "b c"),
-            ("A=b#c", "b#c"),
-            ("A=", ""),
-            ("A=\"b c\" # comment", "b c"),
-            ("A=\"b\\nc\\\"\"", "b\nc\""),
-            ("A='b\\n$HOME'", "b\\n$HOME"),
-            ("A=\"one\ntwo\"", "one\ntwo"),
-            ("A=$HOME/x${HOME}", "/root/x/root"),
-            ("A=\"$HOME\"", "/root"),
-            ("A=$2y$05$abc$$ ${NONE}", "$2y$05$abc$$ ${NONE}"),
-            ("A=${NONE:-x}/${HOME:-x}${NONE-}", "x//root"),
-            ("A=${NONE:-${NONE:-$HOME}/y}z", "/root/yz"),
-            ("A=${NONE:-x ${NONE:?x}", "${NONE:-x ${NONE:?x}"),
-            ("A=\"\\$HOME\" ", "$HOME"),
-            ("A=b=c", "b=c"),
-        ] {
-            let text = format!("# first\n\n{line}\nB=last\n");
-            let expected = [("A", value), ("B", "last")];
-            let expected = expected.map(|(name, value)| (name.to_owned(), Some(value.to_owned())));
-            assert_eq!(read(&text), expected, "{line}");
-        }
-    }
-
-    #[test]
-    fn a_bare_name_comes_from_the_environment() {
-        let expected = [("HOME".to_owned(), Some("/root".to_owned())), ("GONE".to_owned(), None)];
-        assert_eq!(read("HOME\nGONE"), expected);
-    }
-
-    #[test]
-    fn raw_lines_stay_as_they_are() {
-        let entries = raw_entries("# x\n\n A=\"b\" $HOME # c\nHOME\n");
-        let read: Vec<_> =
-            entries.iter().map(|entry| entry.value(|_| Some("here".to_owned())).unwrap()).collect();
-        assert_eq!(read, ["\"b\" $HOME # c", "here"]);
-    }
-
-    #[test]
-    fn an_invalid_line_is_reported_by_number() {
-        assert_eq!(entries("A=\"x\ny\"\nB C=1").unwrap_err().0, 3);
-        let (line, text) = entries("A=1\nB='x\n").unwrap_err();
-        assert_eq!(line, 2);
-        assert!(text.contains("no closing '"), "{text}");
-        assert!(entries("=1").is_err());
-    }
-}
+#[path = "env_file_tests.rs"]
+mod tests;

@@ -1,12 +1,15 @@
 //! Interpolates variables in stack files: `$NAME`, `${NAME:-default}`, `${NAME:?text}`.
 
 mod env_file;
+mod env_syntax;
 mod template;
 
-pub(crate) use env_file::{entries, raw_entries};
+pub(crate) use env_file::{EnvFile, Format, Lookups};
 pub(crate) use template::TemplateError;
 
-use std::cell::RefCell;
+use crate::limits::Budget;
+use crate::variables::template::Keep;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
@@ -16,11 +19,13 @@ pub type Lookup<'a> = &'a dyn Fn(&str) -> Option<String>;
 /// Variables that files may refer to.
 pub(crate) struct Variables<'a> {
     environment: Lookup<'a>,
-    /// Values from `.env`; the environment takes precedence.
+    /// Values from env files; the environment takes precedence.
     defaults: BTreeMap<String, String>,
     /// Whether interpolation is disabled.
     verbatim: bool,
     unset: RefCell<BTreeSet<String>>,
+    /// The names given to [`Variables::provide`], and whether each has been looked up since.
+    provided: BTreeMap<&'static str, Cell<bool>>,
 }
 
 impl fmt::Debug for Variables<'_> {
@@ -33,20 +38,41 @@ impl fmt::Debug for Variables<'_> {
 
 impl<'a> Variables<'a> {
     pub(crate) fn new(environment: Lookup<'a>, verbatim: bool) -> Self {
-        Variables { environment, defaults: BTreeMap::new(), verbatim, unset: RefCell::default() }
+        Variables {
+            environment,
+            defaults: BTreeMap::new(),
+            verbatim,
+            unset: RefCell::default(),
+            provided: BTreeMap::new(),
+        }
     }
 
-    /// Adds the variables of a `.env` file, which may refer to earlier ones.
-    ///
-    /// # Errors
-    /// The line number and a description.
-    pub(crate) fn add_file(&mut self, text: &str) -> Result<(), (usize, String)> {
-        for entry in env_file::entries(text)? {
-            if let Some(value) = entry.value(|name| self.get(name)) {
-                self.defaults.insert(entry.name, value);
-            }
+    /// Adds the variables of env files. Among them later ones win, but variables that are already
+    /// set keep their values.
+    pub(crate) fn add_files(&mut self, files: &[EnvFile<'_>]) {
+        let mut added: BTreeMap<String, String> = BTreeMap::new();
+        for file in files {
+            let lookups = Lookups {
+                project: &|name| self.get(name),
+                service: &|_| None,
+                earlier: &|name| added.get(name).cloned(),
+            };
+            let read = file.read(Format::Variables, lookups);
+            added.extend(read);
         }
-        Ok(())
+        added.append(&mut self.defaults);
+        self.defaults = added;
+    }
+
+    /// Forgets the variables from env files, except for those that `keep` accepts.
+    pub(crate) fn retain(&mut self, keep: impl Fn(&str) -> bool) {
+        self.defaults.retain(|name, _| keep(name));
+    }
+
+    /// Gives a value to a variable that the user has not set.
+    pub(crate) fn provide(&mut self, name: &'static str, value: String) {
+        self.defaults.entry(name.to_owned()).or_insert(value);
+        self.provided.insert(name, Cell::new(false));
     }
 
     /// Returns the variables from env files.
@@ -55,30 +81,40 @@ impl<'a> Variables<'a> {
     }
 
     pub(crate) fn get(&self, name: &str) -> Option<String> {
+        if let Some(used) = self.provided.get(name) {
+            used.set(true);
+        }
         (self.environment)(name).or_else(|| self.defaults.get(name).cloned())
     }
 
-    /// Looks up a variable whose value is used, and records it if it is unset.
-    fn wanted(&self, name: &str) -> String {
-        self.get(name).unwrap_or_else(|| {
-            self.unset.borrow_mut().insert(name.to_owned());
-            String::new()
-        })
+    pub(crate) fn is_verbatim(&self) -> bool {
+        self.verbatim
     }
 
-    /// Interpolates all variables in `text`.
+    /// Reports whether a file refers to a provided variable.
+    pub(crate) fn is_used(&self, name: &str) -> bool {
+        self.provided.get(name).is_some_and(Cell::get)
+    }
+
+    /// Interpolates all variables in `text`. The result is incomplete if `budget` runs out.
     ///
     /// # Errors
-    /// Every error in `text`.
-    pub(crate) fn replace(&self, text: &str) -> Result<String, Vec<TemplateError>> {
+    /// The errors in `text`.
+    pub(crate) fn replace(
+        &self,
+        text: &str,
+        budget: &Budget,
+    ) -> Result<String, Vec<TemplateError>> {
         if self.verbatim || !text.contains('$') {
             return Ok(text.to_owned());
         }
-        template::replace(text, self)
+        let expansion = template::expand(text, &|name| self.get(name), Keep::Nothing, budget);
+        self.unset.borrow_mut().extend(expansion.unset);
+        if expansion.errors.is_empty() { Ok(expansion.text) } else { Err(expansion.errors) }
     }
 
-    /// Returns the names of unset variables, which were replaced by an empty string.
+    /// Returns the names of unset variables that were replaced by an empty string, and forgets them.
     pub(crate) fn unset(&self) -> Vec<String> {
-        self.unset.borrow().iter().cloned().collect()
+        self.unset.take().into_iter().collect()
     }
 }

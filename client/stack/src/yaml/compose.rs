@@ -1,64 +1,87 @@
-//! Builds a tree from parser events, handling anchors, merge keys, duplicate keys and variables.
+//! Builds trees from parser events, handling anchors, merge keys, duplicate keys and variables.
 
+use crate::limits::{MAX_DEPTH, Size};
 use crate::report::{Place, Problem, Report};
 use crate::variables::Variables;
-use crate::yaml::{Content, Entry, Merging, Node, pasted};
-use saphyr_parser::{Event, Marker, Parser, ScalarStyle, ScanError, Span, StrInput, Tag};
+use crate::yaml::{Content, Entry, Merging, Node, Typed, dialect, pasted};
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use granit_parser::{ErrorKind, Event, Marker, Parser, ScanError, Span, StrInput, Tag};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Maximum nesting depth; stack files need about ten levels.
-const MAX_DEPTH: usize = 64;
+/// Maximum number of documents in a file. Each is merged into all that came before it.
+const MAX_DOCUMENTS: usize = 100;
 
-/// Maximum number of values after alias expansion, so that a small file cannot exhaust memory.
-const MAX_NODES: usize = 100_000;
-
-/// Parses a file's single document and interpolates variables; `None` after a fatal error.
-/// Copy-and-paste artifacts from web pages are ignored.
+/// Parses a file that has a single document, like [`documents`].
 pub(crate) fn parse(
     file: &Arc<str>,
     text: &str,
     variables: &Variables<'_>,
     report: &Report,
 ) -> Option<Node> {
-    let text = &*pasted::without_fence(text);
-    match compose(file, text, variables, report) {
-        Ok(node) => Some(node),
-        Err(problem) => {
-            let read = pasted::with_spaces(text).and_then(|(line, text)| {
-                let node = compose(file, &text, variables, report).ok()?;
-                Some((line, node))
-            });
-            let Some((line, node)) = read else {
-                report.add(problem);
-                return None;
-            };
-            let place = Place { file: file.clone(), line, column: 1 };
-            report.hint(
-                &place,
-                "no-break spaces, often copied from web pages, are treated as spaces",
-            );
-            Some(node)
-        }
+    let mut documents = documents(file, text, variables, report)?.into_iter();
+    let first = documents.next();
+    if let Some(second) = documents.next() {
+        report.reject(&second.place, "a second document starts here: move it to a separate file");
+        return None;
     }
+    first
 }
 
-fn compose(
+/// Parses the documents of a file and interpolates variables; `None` after a fatal error. An empty
+/// file has one document, which is null. Copy-and-paste artifacts from web pages are ignored.
+pub(crate) fn documents(
     file: &Arc<str>,
     text: &str,
     variables: &Variables<'_>,
     report: &Report,
-) -> Result<Node, Problem> {
-    let mut composer = Composer {
-        file,
-        text,
-        parser: Parser::new_from_str(text),
-        anchors: BTreeMap::new(),
-        nodes: 0,
-        variables,
-        report,
+) -> Option<Vec<Node>> {
+    let start = Place { file: file.clone(), line: 1, column: 1 };
+    report.afford(&start, Size::text(text.len())).then_some(())?;
+    let compose = |text: &str| {
+        let text = &*dialect::standardize(text);
+        let (parser, anchors) = (dialect::parser(text), BTreeMap::new());
+        Composer { file, text, parser, anchors, variables, report }.documents()
     };
-    composer.document()
+    let text = &*pasted::without_fence(text);
+    let problem = match compose(text) {
+        Ok(documents) => return Some(documents),
+        Err(Stop::TooLarge) => return None,
+        Err(Stop::Invalid(problem)) => problem,
+    };
+    let read =
+        pasted::with_spaces(text).and_then(|(line, text)| Some((line, compose(&text).ok()?)));
+    let Some((line, documents)) = read else {
+        report.add(problem);
+        return None;
+    };
+    let text = "no-break spaces, often copied from web pages, are treated as spaces";
+    report.hint(&Place { line, ..start }, text);
+    Some(documents)
+}
+
+/// Why a file cannot be read any further.
+enum Stop {
+    Invalid(Problem),
+    /// The budget is spent, which has been reported.
+    TooLarge,
+}
+
+impl From<Problem> for Stop {
+    fn from(problem: Problem) -> Self {
+        Stop::Invalid(problem)
+    }
+}
+
+fn invalid(place: Place, text: impl Into<String>) -> Stop {
+    Stop::Invalid(Problem { place, text: text.into() })
+}
+
+fn too_deep(place: Place) -> Problem {
+    Problem {
+        place,
+        text: format!("this is nested too deeply (limit {MAX_DEPTH} levels): flatten it"),
+    }
 }
 
 struct Composer<'a> {
@@ -66,7 +89,6 @@ struct Composer<'a> {
     text: &'a str,
     parser: Parser<'a, StrInput<'a>>,
     anchors: BTreeMap<usize, Node>,
-    nodes: usize,
     variables: &'a Variables<'a>,
     report: &'a Report,
 }
@@ -79,8 +101,11 @@ impl<'a> Composer<'a> {
     fn next(&mut self) -> Result<(Event<'a>, Span), Problem> {
         match self.parser.next_event() {
             Some(Ok(event)) => Ok(event),
+            Some(Err(error)) if matches!(error.kind(), ErrorKind::RecursionLimitExceeded) => {
+                Err(too_deep(self.place(error.marker())))
+            }
             Some(Err(error)) => Err(self.syntax(&error)),
-            None => Ok((Event::StreamEnd, Span::empty(Marker::new(0, 1, 0)))),
+            None => Ok((Event::stream_end(), Span::empty(Marker::new(0, 1, 0)))),
         }
     }
 
@@ -111,114 +136,124 @@ impl<'a> Composer<'a> {
         }
     }
 
-    fn document(&mut self) -> Result<Node, Problem> {
-        let mut found: Option<Node> = None;
+    fn documents(&mut self) -> Result<Vec<Node>, Stop> {
+        let mut documents = Vec::new();
         loop {
             let (event, span) = self.next()?;
-            match event {
-                Event::StreamStart | Event::DocumentEnd | Event::Nothing => {}
-                Event::DocumentStart(_) if found.is_some() => {
-                    return Err(Problem {
-                        place: self.place(&span.start),
-                        text: "a second document starts here, but a stack file can have only one: \
-                             move it to a separate file, and pass both with -c"
-                            .to_owned(),
-                    });
-                }
-                Event::DocumentStart(_) => {}
-                Event::StreamEnd => {
-                    let place = self.place(&Marker::new(0, 1, 0));
-                    return Ok(found.unwrap_or_else(|| Node::new(place, Content::Null)));
-                }
-                Event::Alias(_)
-                | Event::Scalar(..)
-                | Event::SequenceStart(..)
-                | Event::SequenceEnd
-                | Event::MappingStart(..)
-                | Event::MappingEnd => found = Some(self.node(event, span, 0)?),
+            if matches!(event, Event::StreamEnd { .. }) {
+                break;
+            }
+            if !event.is_node() {
+                continue;
+            }
+            let document = self.node(&event, &span, 0)?;
+            if documents.len() == MAX_DOCUMENTS {
+                let text = format!("the file has more than {MAX_DOCUMENTS} documents: join them");
+                return Err(invalid(document.place, text));
+            }
+            if document.content != Content::Null {
+                documents.push(document);
             }
         }
+        if documents.is_empty() {
+            documents.push(Node::new(self.place(&Marker::new(0, 1, 0)), Content::Null));
+        }
+        Ok(documents)
     }
 
-    fn node(&mut self, event: Event<'a>, span: Span, depth: usize) -> Result<Node, Problem> {
+    fn node(&mut self, event: &Event<'a>, span: &Span, depth: usize) -> Result<Node, Stop> {
         let place = self.place(&span.start);
-        let error = |text: &str| Problem { place: place.clone(), text: text.to_owned() };
-        if depth > MAX_DEPTH {
-            return Err(error("this is nested too deeply: flatten it"));
+        if let Some(id) = event.alias_id() {
+            return self.alias(id, place, depth);
         }
-        let (anchor, content, tag) = match event {
-            Event::Alias(id) => {
-                let Some(node) = self.anchors.get(&id).cloned() else {
-                    return Err(error("this alias contains itself: refer to another anchor"));
-                };
-                self.count(node.size(), &place)?;
-                return Ok(Node { place, ..node });
+        if depth > MAX_DEPTH {
+            return Err(too_deep(place).into());
+        }
+        let content = if let Some((text, style)) = event.scalar() {
+            if (style.is_literal() || style.is_folded()) && self.lacks_line_break(span) {
+                let text = "the file ends without a line break, so this text does too, as in Docker: \
+                            add one to keep the value that Weft 0.2.0 read";
+                self.report.hint(&place, text);
             }
-            Event::Scalar(text, style, anchor, tag) => {
-                let content = self.scalar(&text, style, tag.as_deref(), &span);
-                (anchor, content, tag)
-            }
-            Event::SequenceStart(anchor, tag) => {
-                (anchor, Content::List(self.list(depth + 1)?), tag)
-            }
-            Event::MappingStart(anchor, tag) => (anchor, Content::Map(self.map(depth + 1)?), tag),
-            Event::Nothing
-            | Event::StreamStart
-            | Event::StreamEnd
-            | Event::DocumentStart(_)
-            | Event::DocumentEnd
-            | Event::SequenceEnd
-            | Event::MappingEnd => return Err(error("invalid YAML: expected a value here")),
+            self.scalar(&dialect::restore(text), style.is_plain(), event.tag(), span)
+        } else if matches!(event, Event::SequenceStart { .. }) {
+            Content::List(self.list(depth + 1)?)
+        } else if matches!(event, Event::MappingStart { .. }) {
+            Content::Map(self.map(depth + 1)?)
+        } else {
+            return Err(invalid(place, "invalid YAML: expected a value here"));
         };
-        self.count(1, &place)?;
-        let node = Node { merging: merging(tag.as_deref()), ..Node::new(place, content) };
-        if anchor != 0 {
-            self.anchors.insert(anchor, node.clone());
+        self.afford(&place, Size::value(0))?;
+        let node = Node { merging: merging(event.tag()), ..Node::new(place, content) };
+        if let Some(id) = event.anchor_id() {
+            self.afford(&node.place, node.size())?;
+            self.anchors.insert(id, node.clone());
         }
         Ok(node)
     }
 
-    fn count(&mut self, more: usize, place: &Place) -> Result<(), Problem> {
-        self.nodes = self.nodes.saturating_add(more);
-        if self.nodes > MAX_NODES {
-            return Err(Problem {
-                place: place.clone(),
-                text: format!(
-                    "the file has more than {MAX_NODES} values after expanding aliases: use fewer \
-                     nested aliases"
-                ),
-            });
+    fn alias(&self, id: usize, place: Place, depth: usize) -> Result<Node, Stop> {
+        let Some(node) = self.anchors.get(&id) else {
+            return Err(invalid(place, "this alias contains itself: refer to another anchor"));
+        };
+        self.afford(&place, node.size())?;
+        if depth + node.depth() > MAX_DEPTH {
+            return Err(too_deep(place).into());
         }
-        Ok(())
+        Ok(Node { place, ..node.clone() })
     }
 
-    fn scalar(&self, text: &str, style: ScalarStyle, tag: Option<&Tag>, span: &Span) -> Content {
-        let plain = style == ScalarStyle::Plain && tag.is_none_or(|tag| tag.suffix != "str");
-        if plain && matches!(text, "" | "~" | "null" | "Null" | "NULL") {
+    fn afford(&self, place: &Place, size: Size) -> Result<(), Stop> {
+        self.report.afford(place, size).then_some(()).ok_or(Stop::TooLarge)
+    }
+
+    fn scalar(&self, written: &str, plain: bool, tag: Option<&Tag>, span: &Span) -> Content {
+        let kind = tag.and_then(Tag::core_suffix);
+        let plain = kind.map_or(plain, |kind| kind != "str");
+        if plain && matches!(written, "" | "~" | "null" | "Null" | "NULL") {
             return Content::Null;
         }
-        let text = match self.variables.replace(text) {
-            Ok(text) => text,
-            Err(errors) => {
-                for fault in errors {
-                    let place = self.dollar(span, text, fault.offset);
-                    self.report.reject(&place, fault.text);
-                }
-                text.to_owned()
+        if tag.is_some_and(|tag| tag.suffix().ends_with("binary")) {
+            return self.binary(written, span);
+        }
+        let text = self.variables.replace(written, &self.report.budget).unwrap_or_else(|errors| {
+            for fault in errors {
+                self.report.reject(&self.dollar(span, written, fault.offset), fault.text);
             }
-        };
-        Content::Text { text, plain }
+            written.to_owned()
+        });
+        // Docker gives scalars their types before it interpolates, and none to those with its tags.
+        let is_string = text != written || (tag.is_some() && kind.is_none());
+        let respelled = || Typed::of(&text).is_some_and(|typed| typed.to_string() != text);
+        Content::Text { plain: plain && !(is_string && respelled()), text }
+    }
+
+    /// Checks whether a block scalar would end with a line break if the file did.
+    fn lacks_line_break(&self, span: &Span) -> bool {
+        let last = span.byte_range().filter(|range| range.end == self.text.len());
+        let before = last.and_then(|range| self.text.get(..range.start));
+        !self.text.trim_end_matches(' ').ends_with('\n')
+            && before.is_some_and(|header| !header.trim_end().ends_with('-'))
+    }
+
+    fn binary(&self, written: &str, span: &Span) -> Content {
+        let bytes = BASE64_STANDARD.decode(written.split_whitespace().collect::<String>());
+        let text = bytes.ok().and_then(|bytes| String::from_utf8(bytes).ok());
+        if text.is_none() {
+            let text = "expected UTF-8 text in Base64 after !!binary: put other data in a file";
+            self.report.reject(&self.place(&span.start), text);
+        }
+        Content::Text { text: text.unwrap_or_default(), plain: false }
     }
 
     /// Returns the location of the dollar sign at `offset` in a scalar's value. Quotes, folding and
     /// indentation make the source differ from the value, but keep the order of its dollar signs.
     fn dollar(&self, span: &Span, value: &str, offset: usize) -> Place {
         let before = value[..offset].matches('$').count();
-        let start = span.start.index();
-        let source = self.text.chars().skip(start).take(span.len());
+        let source = span.byte_range().and_then(|range| self.text.get(range)).unwrap_or_default();
         let mut place = self.place(&span.start);
         let mut seen = 0;
-        for c in source {
+        for c in source.chars() {
             match c {
                 '$' if seen == before => return place,
                 '$' => seen += 1,
@@ -233,61 +268,62 @@ impl<'a> Composer<'a> {
         self.place(&span.start)
     }
 
-    fn list(&mut self, depth: usize) -> Result<Vec<Node>, Problem> {
+    fn list(&mut self, depth: usize) -> Result<Vec<Node>, Stop> {
         let mut items = Vec::new();
         loop {
             let (event, span) = self.next()?;
-            if matches!(event, Event::SequenceEnd) {
+            if matches!(event, Event::SequenceEnd { .. }) {
                 return Ok(items);
             }
-            items.push(self.node(event, span, depth)?);
+            items.push(self.node(&event, &span, depth)?);
         }
     }
 
-    fn map(&mut self, depth: usize) -> Result<Vec<Entry>, Problem> {
+    fn map(&mut self, depth: usize) -> Result<Vec<Entry>, Stop> {
         let mut entries: Vec<Entry> = Vec::new();
+        let mut lines: BTreeMap<String, usize> = BTreeMap::new();
         let mut merged = Vec::new();
         loop {
             let (event, span) = self.next()?;
+            if matches!(event, Event::MappingEnd { .. }) {
+                break;
+            }
             let place = self.place(&span.start);
-            let (key, plain) = match event {
-                Event::MappingEnd => break,
-                Event::Scalar(key, style, _, _) => (key.into_owned(), style == ScalarStyle::Plain),
-                Event::Nothing
-                | Event::StreamStart
-                | Event::StreamEnd
-                | Event::DocumentStart(_)
-                | Event::DocumentEnd
-                | Event::Alias(_)
-                | Event::SequenceStart(..)
-                | Event::SequenceEnd
-                | Event::MappingStart(..) => {
-                    return Err(Problem {
-                        place,
-                        text: "expected a string as the key: put quotes around values that start \
-                             with '[', '{', '*' or '&'"
-                            .to_owned(),
-                    });
-                }
-            };
+            let key = self.key(&event, &place)?;
+            let merges = key == "<<" && event.scalar().is_some_and(|(_, style)| style.is_plain());
             let (event, span) = self.next()?;
-            let value = self.node(event, span, depth)?;
-            if plain && key == "<<" {
+            let value = self.node(&event, &span, depth)?;
+            if merges {
                 merged.extend(sources(value)?);
-            } else if let Some(first) = entries.iter().find(|entry| entry.key == key) {
-                let line = first.place.line;
+            } else if let Some(line) = lines.get(&key) {
                 let text = format!("duplicate key {key}, first defined in line {line}: remove one");
                 self.report.reject(&place, text);
             } else {
+                lines.insert(key.clone(), place.line);
                 entries.push(Entry { key, place, value });
             }
         }
-        for entry in merged {
-            if entries.iter().all(|known| known.key != entry.key) {
-                entries.push(entry);
-            }
-        }
+        merged.retain(|entry| lines.insert(entry.key.clone(), entry.place.line).is_none());
+        entries.append(&mut merged);
         Ok(entries)
+    }
+
+    /// Reads a key, in which variables are not interpolated.
+    fn key(&mut self, event: &Event<'a>, place: &Place) -> Result<String, Stop> {
+        let key = match event.alias_id() {
+            Some(id) => self.alias(id, place.clone(), 0)?.text().map(str::to_owned),
+            None => event.scalar().map(|(text, _)| dialect::restore(text).into_owned()),
+        };
+        let Some(key) = key else {
+            let text = "expected a string as the key: put quotes around values that start with \
+                        '[', '{', '*' or '&'";
+            return Err(invalid(place.clone(), text));
+        };
+        if let Some(id) = event.anchor_id() {
+            let content = Content::Text { text: key.clone(), plain: false };
+            self.anchors.insert(id, Node::new(place.clone(), content));
+        }
+        Ok(key)
     }
 }
 
@@ -325,7 +361,7 @@ fn sources(value: Node) -> Result<Vec<Entry>, Problem> {
 }
 
 fn merging(tag: Option<&Tag>) -> Merging {
-    match tag.map(|tag| (tag.handle.as_str(), tag.suffix.as_str())) {
+    match tag.map(Tag::parts) {
         Some(("!", "override")) => Merging::Override,
         Some(("!", "reset")) => Merging::Reset,
         Some(_) | None => Merging::Default,

@@ -48,7 +48,7 @@ fn an_error_is_reported_at_its_location() {
         ("a: 1\n---\nb: 2\n", "a second document starts here"),
         ("? [a]\n: b\n", "expected a string as the key"),
         ("a: {<<: text}\n", "f:1:9: expected a map to merge"),
-        ("a: x $?\n", "f:1:6: a single '$'"),
+        ("ü: x ${?}\n", "f:1:6: expected a variable name"),
         ("a: >-\n  x $$\n  y ${B:?needed}\n", "f:3:5: variable B has no value: needed"),
         ("a: \"x\\n$A ${\"\n", "f:1:11: expected a variable name"),
     ] {
@@ -80,5 +80,36 @@ fn alias_expansion_is_limited() {
 fn an_empty_file_is_null() {
     for text in ["", "\n", "# only a comment\n", "---\n"] {
         assert_eq!(read(text).unwrap().content, Content::Null, "{text:?}");
+    }
+}
+
+#[test]
+fn yaml_that_only_dockers_parser_accepts_is_read() {
+    for (text, expected) in [
+        ("k:\n  a: [\n    x\n  ]\n", json!(["x"])),
+        ("k:\n  a: [x,\ny]\n", json!(["x", "y"])),
+        ("k:\n  a: {\n  b: 1\n}\n", json!({"b": 1})),
+        ("k:\n  a: \"x\n  y\"\n", json!("x y")),
+        ("k:\n  a: \"it\\'s \\\\' \\\"\"\n", json!("it's \\' \"")),
+        ("k:\n  a: ['x'#one\n  ]#two\n", json!(["x"])),
+        ("k:\n  a: [\n\t'x',\n\t-]\n", json!(["x", "-"])),
+        ("n: &n a\nk:\n  *n: 1\n", json!(1)),
+    ] {
+        assert_eq!(to_json(&read(text).unwrap())["k"]["a"], expected, "{text}");
+    }
+}
+
+#[test]
+fn control_characters_are_accepted() {
+    let tree = read("a\u{1}: \u{1b}[0m # \u{80}\nb: '\u{7f}'\n").unwrap();
+    assert_eq!(to_json(&tree), json!({"a\u{1}": "\u{1b}[0m", "b": "\u{7f}"}));
+}
+
+#[test]
+fn a_text_that_ends_with_the_file_gets_a_hint() {
+    for (text, hints) in
+        [("a: |\n  x", 1), ("a: |\n  x\n", 0), ("a: |-\n  x", 0), ("a: |\n x\nb: c", 0)]
+    {
+        assert_eq!(crate::fixture::project(&[text]).unwrap().hints.len(), hints, "{text}");
     }
 }

@@ -1,5 +1,6 @@
 //! A YAML value with its location.
 
+use crate::limits::Size;
 use crate::report::Place;
 
 /// A value of a stack file.
@@ -28,7 +29,7 @@ pub(crate) enum Content {
     Null,
     Text {
         text: String,
-        /// Written without quotes.
+        /// Written without quotes, so it may be a number, a boolean or a date.
         plain: bool,
     },
     List(Vec<Node>),
@@ -101,13 +102,25 @@ impl Node {
         }
     }
 
-    /// Returns the number of values in this tree, including the root.
-    pub(crate) fn size(&self) -> usize {
-        1 + match &self.content {
-            Content::Null | Content::Text { .. } => 0,
-            Content::List(items) => items.iter().map(Node::size).sum(),
-            Content::Map(entries) => entries.iter().map(|entry| entry.value.size()).sum(),
-        }
+    /// Returns the items of a list, or the values of a map.
+    fn children(&self) -> impl Iterator<Item = &Node> {
+        let items = match &self.content {
+            Content::List(items) => items.as_slice(),
+            Content::Null | Content::Text { .. } | Content::Map(_) => &[],
+        };
+        items.iter().chain(self.entries().iter().map(|entry| &entry.value))
+    }
+
+    /// Returns the size of this tree, including the root.
+    pub(crate) fn size(&self) -> Size {
+        let keys: usize = self.entries().iter().map(|entry| entry.key.len()).sum();
+        let own = Size::value(keys + self.text().map_or(0, str::len));
+        self.children().map(Node::size).fold(own, Size::plus)
+    }
+
+    /// Returns the number of levels below the root.
+    pub(crate) fn depth(&self) -> usize {
+        self.children().map(|child| child.depth() + 1).max().unwrap_or_default()
     }
 
     /// Describes the kind of value, for error messages.

@@ -16,7 +16,7 @@ pub(crate) struct ConfigArgs {
     #[arg(long, visible_alias = "skip-interpolation")]
     no_interpolate: bool,
     /// Report whether each of these files, or each file in these directories, can be deployed
-    #[arg(long, value_name = "PATH", num_args = 1.., conflicts_with_all = ["compose_file", "no_interpolate"])]
+    #[arg(long, value_name = "PATH", num_args = 1.., conflicts_with_all = ["compose_file", "env_file", "no_interpolate"])]
     check: Vec<PathBuf>,
     /// Output format [default: yaml, or a table with --check]
     #[arg(long, value_enum)]

@@ -1,19 +1,16 @@
 //! Reads stack files from disk or standard input.
 
 use crate::environment;
-use anyhow::{Context as _, bail};
+use anyhow::Context as _;
 use clap::Args;
 use std::io;
 use std::io::Read;
 use std::path::{Path, PathBuf};
-use weft_stack::{Project, SourceFile, Sources};
+use weft_stack::{LoadError, Project, Selection, Sources};
 
-/// File names to try when no file is specified, as in Docker Compose.
-const DEFAULT_FILES: [&str; 4] =
-    ["compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml"];
-
-/// Maximum size of a stack file and of any file it references. Real ones have a few KiB.
-const MAX_BYTES: u64 = 4 << 20;
+/// Maximum size of a stack file and of any file it references. Real ones have a few KiB, and
+/// generated ones a few MiB.
+const MAX_BYTES: u64 = 16 << 20;
 
 /// Placeholder stack name for validating files; the result does not depend on the name.
 pub(crate) const ANY_STACK: &str = "stack";
@@ -22,21 +19,28 @@ pub(crate) const ANY_STACK: &str = "stack";
 #[derive(Debug, Default, Args)]
 pub(crate) struct FileArgs {
     /// Path to a Compose file, or - for standard input; later files extend and override earlier
-    /// ones (repeatable) [default: compose.yaml or docker-compose.yml in the current directory]
+    /// ones (repeatable) [default: the files in COMPOSE_FILE, or compose.yaml or docker-compose.yml
+    /// and its override file in the current directory or above]
     #[arg(short = 'c', long, value_name = "FILE")]
     compose_file: Vec<PathBuf>,
+    /// Read the variables for interpolation from this file instead of .env; later files win
+    /// (repeatable)
+    #[arg(long, value_name = "FILE")]
+    env_file: Vec<PathBuf>,
 }
 
 /// Gives stack files access to the local environment and filesystem.
 pub(crate) const SOURCES: Sources<'static> =
     Sources { environment: &environment::variable, read: &read_file };
 
-/// Reads a file that a stack file references. The size is limited because some files, such as
-/// devices, never end.
 fn read_file(path: &Path) -> io::Result<Vec<u8>> {
+    read_all(std::fs::File::open(path)?)
+}
+
+/// The size is limited because some files, such as devices, never end.
+fn read_all(input: impl Read) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    let file = std::fs::File::open(path)?;
-    file.take(MAX_BYTES + 1).read_to_end(&mut bytes)?;
+    input.take(MAX_BYTES + 1).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > MAX_BYTES {
         Err(io::Error::other(format!("it is too large (limit {} MiB)", MAX_BYTES >> 20)))
     } else {
@@ -47,55 +51,35 @@ fn read_file(path: &Path) -> io::Result<Vec<u8>> {
 impl FileArgs {
     /// Selects a single file.
     pub(crate) fn of(path: &Path) -> Self {
-        FileArgs { compose_file: vec![path.to_owned()] }
+        FileArgs { compose_file: vec![path.to_owned()], env_file: Vec::new() }
     }
 
     /// Reads and merges the files. `verbatim` disables interpolation.
     pub(crate) fn read(&self, verbatim: bool) -> anyhow::Result<Project> {
-        let here = std::env::current_dir().context("cannot find the current directory")?;
-        let mut paths = self.compose_file.clone();
-        if paths.is_empty() {
-            let mut usual = DEFAULT_FILES.iter().map(PathBuf::from);
-            let Some(found) = usual.find(|name| here.join(name).is_file()) else {
-                bail!(
-                    "there is no compose.yaml or docker-compose.yml in the current directory: \
-                     specify the stack file with -c FILE"
-                );
-            };
-            paths.push(found);
-        }
-        let files: anyhow::Result<Vec<SourceFile>> = paths.iter().map(|path| read(path)).collect();
-        let dir = paths
-            .first()
-            .filter(|path| path.as_path() != Path::new("-"))
-            .and_then(|path| here.join(path).parent().map(Path::to_owned))
-            .unwrap_or(here);
-        Ok(Project::read(&files?, &dir, SOURCES, verbatim)?)
+        self.find(None, verbatim)
     }
-}
 
-fn read(path: &Path) -> anyhow::Result<SourceFile> {
-    let (name, mut input): (String, Box<dyn Read>) = if path == Path::new("-") {
-        ("standard input".to_owned(), Box::new(io::stdin().lock()))
-    } else {
-        let name = path.display().to_string();
-        let file =
-            std::fs::File::open(path).with_context(|| format!("cannot read stack file {name}"))?;
-        (name, Box::new(file))
-    };
-    let mut bytes = Vec::new();
-    input
-        .by_ref()
-        .take(MAX_BYTES + 1)
-        .read_to_end(&mut bytes)
-        .with_context(|| format!("cannot read stack file {name}"))?;
-    if bytes.len() as u64 > MAX_BYTES {
-        bail!(
-            "{name} is too large for a stack file (limit {} MiB): check the path",
-            MAX_BYTES >> 20
-        );
+    /// Reads and merges the files, to deploy them as `stack`.
+    pub(crate) fn read_as(&self, stack: &str) -> anyhow::Result<Project> {
+        self.find(Some(stack), false)
     }
-    Ok(SourceFile { name, bytes })
+
+    fn find(&self, stack: Option<&str>, verbatim: bool) -> anyhow::Result<Project> {
+        let selection = Selection {
+            here: &std::env::current_dir().context("cannot find the current directory")?,
+            files: &self.compose_file,
+            env_files: &self.env_file,
+            stack,
+            verbatim,
+            input: &|| read_all(io::stdin().lock()),
+        };
+        match Project::find(selection, SOURCES) {
+            Ok(project) => Ok(project),
+            // Callers look for this type.
+            Err(LoadError::Invalid(problems)) => Err(problems.into()),
+            Err(error) => Err(error.into()),
+        }
+    }
 }
 
 /// Prints one hint per line.
@@ -117,11 +101,15 @@ mod tests {
         write("b.yml", "x-b: 1\n");
         write(".env", "WEFT_TEST_A=from file\n");
         let compose_file = ["a.yml", "b.yml"].map(|name| dir.path().join(name)).to_vec();
-        let json = FileArgs { compose_file }.read(false).unwrap().to_json();
+        let mut args = FileArgs { compose_file, env_file: Vec::new() };
+        let json = args.read(false).unwrap().to_json();
         assert_eq!(json["x-a"], "from file");
         assert_eq!(json["x-b"], 1);
         let secret = dir.path().join("s.txt");
         assert_eq!(json["secrets"]["s"]["file"], secret.to_str().unwrap());
+        write("other.env", "WEFT_TEST_A=from the flag\n");
+        args.env_file.push(dir.path().join("other.env"));
+        assert_eq!(args.read_as("shop").unwrap().to_json()["x-a"], "from the flag");
         assert!(read_file(Path::new("/dev/zero")).is_err());
         let gone = FileArgs::of(&dir.path().join("gone.yml"));
         let error = gone.read(false).unwrap_err().to_string();

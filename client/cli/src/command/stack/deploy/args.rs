@@ -28,7 +28,7 @@ pub(crate) struct DeployArgs {
     pub(super) stack: Name,
     #[command(flatten)]
     pub(super) files: FileArgs,
-    /// Enable a profile, or * for all profiles (repeatable)
+    /// Enable a profile, or * for all profiles (repeatable) [default: those in COMPOSE_PROFILES]
     #[arg(long, value_name = "PROFILE")]
     pub(super) profile: Vec<String>,
     /// Remove services that are no longer in the files; services of inactive profiles are kept

@@ -25,7 +25,7 @@ use weft_client::RequestError;
 const ATTEMPTS: usize = 20;
 
 pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Result<()> {
-    let project = args.files.read(false)?;
+    let project = args.files.read_as(args.stack.as_str())?;
     files::print_hints(&project.hints);
     let mut stack = project.stack(args.stack.as_str(), &args.profile, files::SOURCES)?;
     files::print_hints(&stack.hints);
