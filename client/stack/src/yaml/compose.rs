@@ -41,7 +41,8 @@ pub(crate) fn documents(
     let compose = |text: &str| {
         let text = &*dialect::standardize(text);
         let (parser, anchors) = (dialect::parser(text), BTreeMap::new());
-        Composer { file, text, parser, anchors, variables, report }.documents()
+        Composer { file, text, parser, anchors, names: BTreeMap::new(), variables, report }
+            .documents()
     };
     let text = &*pasted::without_fence(text);
     let problem = match compose(text) {
@@ -89,6 +90,8 @@ struct Composer<'a> {
     text: &'a str,
     parser: Parser<'a, StrInput<'a>>,
     anchors: BTreeMap<usize, Node>,
+    /// The latest anchor of each name, in any document.
+    names: BTreeMap<String, usize>,
     variables: &'a Variables<'a>,
     report: &'a Report,
 }
@@ -100,6 +103,20 @@ impl<'a> Composer<'a> {
 
     fn next(&mut self) -> Result<(Event<'a>, Span), Problem> {
         match self.parser.next_event() {
+            Some(Ok((Event::Anchor { anchor_id, name, .. }, _))) => {
+                self.names.insert(name.into_owned(), anchor_id);
+                self.next()
+            }
+            Some(Ok((Event::UnresolvedAlias { name, .. }, span))) => match self.names.get(&*name) {
+                Some(id) => Ok((Event::alias(*id), span)),
+                None => Err(Problem {
+                    place: self.place(&span.start),
+                    text: format!(
+                        "invalid YAML: there is no anchor &{name} before this alias: add it, or put \
+                         the value in quotes"
+                    ),
+                }),
+            },
             Some(Ok(event)) => Ok(event),
             Some(Err(error)) if matches!(error.kind(), ErrorKind::RecursionLimitExceeded) => {
                 Err(too_deep(self.place(error.marker())))

@@ -93,6 +93,7 @@ fn yaml_that_only_dockers_parser_accepts_is_read() {
         ("k:\n  a: \"it\\'s \\\\' \\\"\"\n", json!("it's \\' \"")),
         ("k:\n  a: ['x'#one\n  ]#two\n", json!(["x"])),
         ("k:\n  a: [\n\t'x',\n\t-]\n", json!(["x", "-"])),
+        ("k:\n  a:\n  |\n    x\n", json!("x\n")),
         ("n: &n a\nk:\n  *n: 1\n", json!(1)),
     ] {
         assert_eq!(to_json(&read(text).unwrap())["k"]["a"], expected, "{text}");
@@ -112,4 +113,10 @@ fn a_text_that_ends_with_the_file_gets_a_hint() {
     {
         assert_eq!(crate::fixture::project(&[text]).unwrap().hints.len(), hints, "{text}");
     }
+}
+
+#[test]
+fn a_document_can_use_the_anchors_of_earlier_ones() {
+    let project = crate::fixture::project(&["a: &a [x]\n---\nb: &b y\nc: *a\nd: *b\n"]).unwrap();
+    assert_eq!(project.to_json(), json!({"a": ["x"], "b": "y", "c": ["x"], "d": "y"}));
 }

@@ -11,9 +11,18 @@ const MAX_SEARCHED_BYTES: usize = 16 << 20;
 const PRIVATE_BLOCK: u32 = 0x10_fe00;
 
 /// Returns a parser that tolerates what it can by itself, such as a `]` in the column of its key.
+/// It names anchors, and leaves unknown ones to the caller: they may be in an earlier document.
 pub(super) fn parser(text: &str) -> Parser<'_, StrInput<'_>> {
-    let options = options! { block_scalar_eof_without_line_feed: true };
+    let options = options! {
+        block_scalar_eof_without_line_feed: true,
+        emit_anchor_events: true,
+        emit_unresolved_aliases: true,
+    };
     Parser::new_from_str_with_options(text, options)
+}
+
+fn first_error(text: &str) -> Option<ScanError> {
+    Parser::new_from_str(text).find_map(Result::err)
 }
 
 /// Rewrites the other deviations as standard YAML. Line numbers stay the same.
@@ -22,8 +31,7 @@ pub(super) fn standardize(text: &str) -> Cow<'_, str> {
     let mut searched = 0;
     while searched < MAX_SEARCHED_BYTES {
         searched += text.len();
-        let error = parser(&text).find_map(Result::err);
-        match error.and_then(|error| rewrite(&text, &error)) {
+        match first_error(&text).and_then(|error| rewrite(&text, &error)) {
             Some(rewritten) => text = Cow::Owned(rewritten),
             None => break,
         }
@@ -66,6 +74,9 @@ fn rewrite(text: &str, error: &ScanError) -> Option<String> {
         // In `*name: value`, the colon is not part of the name.
         let (alias, rest) = rest.split_at(rest.find([':', ' ', '\n'])?);
         rest.starts_with(':').then(|| format!("{alias} {rest}"))?
+    } else if matches!(kind, ErrorKind::SimpleKeyExpected) && rest.starts_with(['|', '>']) {
+        // A block scalar may start in the column of its key.
+        format!(" {rest}")
     } else if rest.starts_with('#') && before.ends_with(|c: char| !c.is_whitespace()) {
         // A comment needs no space after a quote or a bracket.
         format!(" {rest}")
@@ -78,7 +89,7 @@ fn rewrite(text: &str, error: &ScanError) -> Option<String> {
 /// Replaces the tabs that indent the last line, if it is inside `[...]` or `{...}`.
 fn without_tabs_in_brackets(text: &str) -> Option<String> {
     let (before, margin) = text.split_at(text.trim_end_matches([' ', '\t']).len());
-    let error = parser(before).find_map(Result::err)?;
+    let error = first_error(before)?;
     matches!(error.kind(), ErrorKind::UnclosedFlowCollection { .. })
         .then(|| before.to_owned() + &margin.replace('\t', " "))
 }
