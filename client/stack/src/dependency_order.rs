@@ -2,36 +2,44 @@
 
 use crate::report::Report;
 use crate::service::Service;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Sorts by dependencies, and otherwise keeps the order of the file. Cycles are broken instead of
 /// rejected: Docker ignores dependencies in stacks, so existing files may contain them.
-pub(crate) fn sort(mut services: Vec<Service>, report: &Report) -> Vec<Service> {
-    let mut sorted: Vec<Service> = Vec::with_capacity(services.len());
-    while !services.is_empty() {
-        let waits = |service: &Service| {
-            service
-                .after
-                .iter()
-                .any(|dependency| services.iter().any(|other| other.name == dependency.service))
+pub(crate) fn sort(services: Vec<Service>, report: &Report) -> Vec<Service> {
+    let names: BTreeSet<&str> = services.iter().map(|service| service.name.as_str()).collect();
+    // By position in the file: who waits for each service, and for how many each one waits.
+    let mut dependants: BTreeMap<String, Vec<usize>> = BTreeMap::new();
+    let mut waits = vec![0_usize; services.len()];
+    for (at, service) in services.iter().enumerate() {
+        for dependency in service.after.iter().filter(|after| names.contains(&*after.service)) {
+            dependants.entry(dependency.service.clone()).or_default().push(at);
+            waits[at] += 1;
+        }
+    }
+    let mut free: BTreeSet<usize> = (0..services.len()).filter(|at| waits[*at] == 0).collect();
+    let mut left: BTreeMap<usize, Service> = services.into_iter().enumerate().collect();
+    let (mut sorted, mut done) = (Vec::new(), BTreeSet::new());
+    loop {
+        let ready = free.pop_first().and_then(|at| left.remove(&at));
+        let is_in_cycle = ready.is_none();
+        let Some(mut next) = ready.or_else(|| Some(left.pop_first()?.1)) else {
+            return sorted;
         };
-        let free = services.iter().position(|service| !waits(service));
-        let next = services.remove(free.unwrap_or_default());
-        if free.is_none() {
+        if is_in_cycle {
             let name = &next.name;
             let text = format!("{name} depends on itself through other services: it starts first");
             report.hint(&next.place, text);
         }
+        for at in dependants.remove(&next.name).unwrap_or_default() {
+            waits[at] -= 1;
+            free.extend((waits[at] == 0 && left.contains_key(&at)).then_some(at));
+        }
+        // Drop dependencies on services that come later.
+        next.after.retain(|dependency| done.contains(&dependency.service));
+        done.insert(next.name.clone());
         sorted.push(next);
     }
-    // Drop dependencies on services that come later.
-    for at in 0..sorted.len() {
-        let (before, rest) = sorted.split_at_mut(at);
-        if let Some(service) = rest.first_mut() {
-            let there = |name: &String| before.iter().any(|other| &other.name == name);
-            service.after.retain(|dependency| there(&dependency.service));
-        }
-    }
-    sorted
 }
 
 #[cfg(test)]

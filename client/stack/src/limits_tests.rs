@@ -75,10 +75,12 @@ fn nesting_is_limited() {
 /// With quadratic time, this takes minutes.
 #[test]
 fn large_files_are_read() {
-    let services = lines(10_000, |n| format!(" s{n}: {{extends: base, environment: [N={n}]}}"));
-    let text = format!("services:\n{services} base: {{image: a}}\n big: {{image: a, env_file: e}}");
+    let services = lines(10_000, |n| format!(" s{n}: {{extends: base, depends_on: [s{}]}}", n + 1));
+    let text = format!(
+        "services:\n{services} s10000: {{image: a}}\n base: {{image: a}}\n big: {{image: a, env_file: e}}"
+    );
     let env = |name: &str| (name == "e").then(|| lines(100_000, |n| format!("V{}=x", n % 50_000)));
     let stack = stack(&text, &env).unwrap();
-    assert_eq!(stack.services.len(), 10_002);
-    assert_eq!(stack.services[10_001].spec.task.as_ref().unwrap().env.len(), 50_000);
+    assert_eq!(stack.services.len(), 10_003);
+    assert_eq!(stack.services[10_002].spec.task.as_ref().unwrap().env.len(), 50_000);
 }
