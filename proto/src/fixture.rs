@@ -3,8 +3,8 @@
 #![expect(clippy::unwrap_used, reason = "invalid test data should fail the test")]
 #![expect(missing_docs, reason = "most builders are described by their signature")]
 
-use crate::attachment::{AttachmentSpec, StandaloneContainer};
 use crate::addr::{NodeNumber, Vni};
+use crate::attachment::{AttachmentSpec, StandaloneContainer};
 use crate::key::{SecretKey, TunnelKey};
 use crate::object::{TaskNaming, *};
 use crate::spec::*;
@@ -242,7 +242,7 @@ pub fn task(n: u128, service: &Service) -> Task {
         replaces: None,
         data_epoch: None,
         naming: TaskNaming::default(),
-standalone: None,
+        standalone: None,
     }
 }
 

@@ -236,8 +236,8 @@ impl Desired {
     fn insert(&mut self, assignment: Assignment) {
         match assignment {
             Assignment::Task(task) if task.standalone.is_some() => {
- self.attachments.insert(task.id, *task);
- }
+                self.attachments.insert(task.id, *task);
+            }
             Assignment::Task(task) => _ = self.tasks.insert(task.id, *task),
             Assignment::Network(network) => _ = self.networks.insert(network.id, network),
             Assignment::Endpoint(endpoint) => {
@@ -265,9 +265,9 @@ impl Desired {
     fn remove(&mut self, key: AssignmentKey) {
         match key {
             AssignmentKey::Task(id) => {
- self.tasks.remove(&id);
- self.attachments.remove(&id);
- }
+                self.tasks.remove(&id);
+                self.attachments.remove(&id);
+            }
             AssignmentKey::Network(id) => _ = self.networks.remove(&id),
             AssignmentKey::Endpoint(network, task) => _ = self.endpoints.remove(&(network, task)),
             AssignmentKey::Service(network, id) => _ = self.services.remove(&(network, id)),

@@ -1,5 +1,6 @@
 //! Sorts services so that each comes after those that it depends on.
 
+use crate::depends_on::Dependency;
 use crate::report::Report;
 use crate::service::Service;
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,6 +36,13 @@ pub(crate) fn sort(services: Vec<Service>, report: &Report) -> Vec<Service> {
             waits[at] -= 1;
             free.extend((waits[at] == 0 && left.contains_key(&at)).then_some(at));
         }
+        let is_skipped = |job: &&Dependency| job.is_required_job() && !done.contains(&job.service);
+        if let Some(job) = next.after.iter().find(is_skipped).filter(|_| is_in_cycle) {
+            let (name, job) = (&next.name, &job.service);
+            let text =
+                format!("{name} waits for {job}, whose dependencies form a cycle: remove one");
+            report.reject(&next.place, text);
+        }
         // Drop dependencies on services that come later.
         next.after.retain(|dependency| done.contains(&dependency.service));
         done.insert(next.name.clone());
@@ -45,8 +53,8 @@ pub(crate) fn sort(services: Vec<Service>, report: &Report) -> Vec<Service> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Condition;
     use crate::report::Place;
-    use crate::{Condition, Dependency};
     use weft_proto::wire;
 
     fn sorted(services: &[(&str, &[&str])]) -> (Vec<String>, usize) {

@@ -34,7 +34,7 @@ pub enum Condition {
 
 impl Dependency {
     /// Checks whether the other service must not start without this one's work, such as a migration.
-    fn is_required_job(&self) -> bool {
+    pub(crate) fn is_required_job(&self) -> bool {
         self.required && self.condition == Condition::Completed
     }
 }
@@ -194,6 +194,12 @@ mod tests {
             assert!(stack(&text).unwrap_err().contains(why), "{job}");
             assert!(stack(&text.replace("{condition", "{required: false, condition")).is_ok());
         }
+    }
+
+    #[test]
+    fn a_cycle_is_not_broken_by_skipping_a_job() {
+        let text = format!("services:\n  {APP}\n  job: {{image: a, depends_on: [app]}}");
+        assert!(stack(&text).unwrap_err().contains("cycle"));
     }
 
     #[test]

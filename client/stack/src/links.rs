@@ -25,7 +25,11 @@ pub(crate) fn read(entry: Field<'_>, scope: &Scope<'_>, service: &mut Service) {
             } else if scope.services.contains(name) {
                 if service.after.iter().all(|known| known.service != name) {
                     let condition = Condition::Started;
-                    service.after.push(Dependency { service: name.to_owned(), condition });
+                    service.after.push(Dependency {
+                        service: name.to_owned(),
+                        condition,
+                        required: true,
+                    });
                 }
                 // Its short name may also be that of another stack's service.
                 object_name::of_service(scope.stack, name)

@@ -1,6 +1,6 @@
+use crate::Condition;
 use crate::fixture::{SOURCES, project, service, stack};
 use crate::labels::label;
-use crate::Condition;
 
 #[test]
 fn services_have_dockers_names_and_labels() {

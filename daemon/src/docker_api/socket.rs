@@ -2,8 +2,8 @@
 
 use crate::control_socket::listen;
 use crate::docker_api::access::{Access, SocketGroup};
-use crate::docker_api::caller;
 use crate::docker_api::attacher::NodeAttacher;
+use crate::docker_api::caller;
 use hyper_util::rt::TokioIo;
 use std::fs;
 use std::path::{Path, PathBuf};

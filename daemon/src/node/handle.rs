@@ -28,8 +28,8 @@ use weft_proto::metrics::{Registration, Registry};
 use weft_proto::object::WireguardKind;
 use weft_proto::time::{Clock, Timestamp};
 use weft_proto::{Role, wire};
-use weft_worker::attachments::Attachments;
 use weft_worker::agent::Membership;
+use weft_worker::attachments::Attachments;
 use weft_worker::desired::DesiredView;
 
 /// Shutdown timeout, after which the process exits anyway.

@@ -127,8 +127,13 @@ pub(crate) async fn run(mut config: DaemonConfig) -> anyhow::Result<()> {
         stop.clone(),
     )?;
     let containers = node.task_containers();
-    let docker =
-        docker.serve(config.paths.socket(), containers, node.attachments.clone(), Arc::new(SystemClock), stop.clone());
+    let docker = docker.serve(
+        config.paths.socket(),
+        containers,
+        node.attachments.clone(),
+        Arc::new(SystemClock),
+        stop.clone(),
+    );
     let roles = tokio::spawn(role_reconciler::follow(node.clone(), stop.clone()));
     let addresses = tokio::spawn(address_watcher::follow(node.clone(), stop.clone()));
     tracing::info!("ready");

@@ -33,7 +33,9 @@ pub(super) fn list_with_waits(
         (Some(service), Some(node)) => {
             state.tasks_of_node(node).filter(|task| task.service == service).cloned().collect()
         }
-        (None, Some(node)) => state.tasks_of_node(node).filter(|task| task.standalone.is_none()).cloned().collect(),
+        (None, Some(node)) => {
+            state.tasks_of_node(node).filter(|task| task.standalone.is_none()).cloned().collect()
+        }
         (None, None) => {
             state.tasks().filter(|task| state.service(task.service).is_some()).cloned().collect()
         }

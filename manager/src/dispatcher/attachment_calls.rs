@@ -30,7 +30,8 @@ pub(super) async fn attach(
     let _turn = shared.attaching.lock().await;
     let now = shared.clock.timestamp();
     let committed = transact(&*shared.proposer, |state| {
-        let (changes, outcome) = attachments::attach(state, node, id, &spec, now).map_err(status)?;
+        let (changes, outcome) =
+            attachments::attach(state, node, id, &spec, now).map_err(status)?;
         Ok::<_, Status>(Decision { changes, outcome })
     });
     Ok(wire::Task::from(&committed.await?.outcome))

@@ -1,8 +1,8 @@
 //! Computes how a change of the state changes the nodes' assignments, once for all sessions. Pure.
 
 use crate::dispatcher::assignment::{
-    Version, assigned_node, backend, container_names, endpoint, managers, network, networks_of, peer, published,
-    service, takes_its_ports, versions_of,
+    Version, assigned_node, backend, container_names, endpoint, managers, network, networks_of,
+    peer, published, service, takes_its_ports, versions_of,
 };
 use crate::dispatcher::http_routes::RoutesDelta;
 use crate::dispatcher::{assignment, http_routes};
@@ -314,9 +314,11 @@ impl DeltaBuilder<'_> {
             let container = task.filter(|task| task.standalone.is_some()).map(|task| task.service);
             for network in both.into_iter().collect::<BTreeSet<_>>() {
                 if let Some(service) = container {
-                    self.network_piece(network, AssignmentKey::Service(network, service), |state| {
-                        container_names(state.task(id)?, network)
-                    });
+                    self.network_piece(
+                        network,
+                        AssignmentKey::Service(network, service),
+                        |state| container_names(state.task(id)?, network),
+                    );
                 }
                 self.network_piece(network, AssignmentKey::Endpoint(network, id), |state| {
                     endpoint(state, state.task(id)?, network)

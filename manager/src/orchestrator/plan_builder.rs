@@ -198,6 +198,6 @@ pub(super) fn new_task(
         replaces: None,
         data_epoch: None,
         naming: TaskNaming::default(),
-standalone: None,
+        standalone: None,
     }
 }

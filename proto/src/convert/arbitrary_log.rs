@@ -53,7 +53,11 @@ pub(super) fn task() -> impl Strategy<Value = Task> {
         option::of(any::<Ipv4Addr>()),
         any::<u64>(),
         any::<(bool, bool)>(),
-        (option::of(task_id()), option::of((1..=u64::MAX).prop_map(crate::object::DataEpoch)), any::<bool>()),
+        (
+            option::of(task_id()),
+            option::of((1..=u64::MAX).prop_map(crate::object::DataEpoch)),
+            any::<bool>(),
+        ),
     );
     (who, place, task_spec(), task_status(), desired)
         .prop_map(|(who, place, spec, status, desired)| Task {
@@ -74,7 +78,10 @@ pub(super) fn task() -> impl Strategy<Value = Task> {
             replaces: place.5.0,
             data_epoch: place.5.1,
             naming: [TaskNaming::Slot, TaskNaming::Node, TaskNaming::JobSlot][who.4 as usize % 3],
-standalone: place.5.2.then(|| Box::new(crate::fixture::attachment_spec(1, &[]).container)),
+            standalone: place
+                .5
+                .2
+                .then(|| Box::new(crate::fixture::attachment_spec(1, &[]).container)),
         })
         .boxed()
 }

@@ -36,7 +36,7 @@ impl Task {
             replaces: None,
             data_epoch: None,
             naming: TaskNaming::default(),
-standalone: None,
+            standalone: None,
         }
     }
 

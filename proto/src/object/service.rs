@@ -11,6 +11,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
 
+/// Label of a service whose tasks run while its ports stay with the program that has them. Any value
+/// but `false` sets it.
+pub const STANDBY_LABEL: &str = "weft.standby";
+
 /// A service.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Service {
@@ -57,13 +61,7 @@ impl Service {
                     && spec.keeps_tasks_of(&task.spec)
             }
     }
-}
 
-/// Label of a service whose tasks run while its ports stay with the program that has them. Any value
-/// but `false` sets it.
-pub const STANDBY_LABEL: &str = "weft.standby";
-
-impl Service {
     /// Checks whether it has [`STANDBY_LABEL`].
     pub fn is_on_standby(&self) -> bool {
         self.spec.labels.get(STANDBY_LABEL).is_some_and(|value| value != "false")

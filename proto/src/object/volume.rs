@@ -178,7 +178,7 @@ mod tests {
             replaces: None,
             data_epoch: None,
             naming: crate::object::TaskNaming::default(),
-standalone: None,
+            standalone: None,
         }
     }
 

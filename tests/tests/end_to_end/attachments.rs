@@ -8,7 +8,8 @@ use weft_tests::{Cluster, Docker, get_from};
 
 /// Responds with the client's address.
 const PAGE: &str = "#!/bin/sh\necho\necho client=$REMOTE_ADDR\n";
-const SITE: [&str; 3] = ["CMD [\"httpd\",\"-f\",\"-h\",\"/www\"]", "STOPSIGNAL KILL", "ENV PATH=/bin"];
+const SITE: [&str; 3] =
+    ["CMD [\"httpd\",\"-f\",\"-h\",\"/www\"]", "STOPSIGNAL KILL", "ENV PATH=/bin"];
 /// The service `web`, on the manager.
 const WEB: &str = "http://web:8000/";
 /// Go template for a container's address on `net`.
@@ -151,9 +152,9 @@ fn containers_stay_connected_and_are_freed_while_the_daemon_is_down(
         world.cluster.wait(url, get)?;
     }
     world.start_daemon()?;
-    world.cluster.wait("a free network", || {
-        world.remove_network("second").ok().filter(Output::success)
-    })?;
+    world
+        .cluster
+        .wait("a free network", || world.remove_network("second").ok().filter(Output::success))?;
     assert_eq!(world.docker(&format!("inspect -f {ADDRESS} app"))?, address);
 
     world.engine.run(&["restart", "app"])?;

@@ -57,15 +57,24 @@ impl Dispatcher for Service {
         Err(Status::unimplemented("only sessions here"))
     }
 
-    async fn find_attachable_network(&self, _: Request<wire::FindAttachableNetworkRequest>) -> Result<Response<wire::Network>, Status> {
+    async fn find_attachable_network(
+        &self,
+        _: Request<wire::FindAttachableNetworkRequest>,
+    ) -> Result<Response<wire::Network>, Status> {
         Err(Status::unimplemented("only sessions here"))
     }
 
-    async fn attach(&self, _: Request<wire::AttachRequest>) -> Result<Response<wire::Task>, Status> {
+    async fn attach(
+        &self,
+        _: Request<wire::AttachRequest>,
+    ) -> Result<Response<wire::Task>, Status> {
         Err(Status::unimplemented("only sessions here"))
     }
 
-    async fn detach(&self, _: Request<wire::DetachRequest>) -> Result<Response<wire::DetachResponse>, Status> {
+    async fn detach(
+        &self,
+        _: Request<wire::DetachRequest>,
+    ) -> Result<Response<wire::DetachResponse>, Status> {
         Err(Status::unimplemented("only sessions here"))
     }
 }

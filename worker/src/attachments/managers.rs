@@ -23,7 +23,8 @@ where
 {
     let mut last = "this node knows none".to_owned();
     for addr in managers {
-        let Ok(result) = timeout(CALL_TIMEOUT, call(DispatcherClient::new(dial(*addr)))).await else {
+        let Ok(result) = timeout(CALL_TIMEOUT, call(DispatcherClient::new(dial(*addr)))).await
+        else {
             last = format!("{addr} does not respond");
             continue;
         };

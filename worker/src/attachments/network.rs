@@ -32,7 +32,11 @@ pub struct WithContainers<N> {
 }
 
 impl<N: Network> Network for WithContainers<N> {
-    async fn reconcile(&mut self, desired: &Desired, active: &BTreeSet<TaskId>) -> ReconcileOutcome {
+    async fn reconcile(
+        &mut self,
+        desired: &Desired,
+        active: &BTreeSet<TaskId>,
+    ) -> ReconcileOutcome {
         let offered = self.offered.borrow_and_update().clone();
         let (mut active, mut connected) = (active.clone(), Connected::new());
         for task in desired.attachments.values().filter(|task| task.is_wanted()) {

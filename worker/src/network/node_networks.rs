@@ -292,7 +292,9 @@ fn task_net(
     let mut net = TaskNet {
         id: task.id,
         // The engine decides that for a standalone container, which may have other networks.
-        resolves_external: task.standalone.is_some() || links.is_empty() || known.any(|network| !network.internal),
+        resolves_external: task.standalone.is_some()
+            || links.is_empty()
+            || known.any(|network| !network.internal),
         services: views.of_task(task, &links),
         links,
         dns_servers: task.spec.options.dns.servers.clone(),

@@ -1,8 +1,8 @@
 //! Forwards requests about standalone containers, images, volumes and builds to the node's
 //! container engine, or responds that there is none.
 
-mod container_filters;
 mod attachments;
+mod container_filters;
 mod forward;
 mod networks;
 mod no_engine;
@@ -11,9 +11,9 @@ mod task_container;
 mod task_networks;
 mod with_tasks;
 
-pub(crate) use forward::{forward, send_get};
 pub use attachments::{Attacher, follow_containers};
 pub(crate) use attachments::{Attachments, with_attachments};
+pub(crate) use forward::{forward, send_get};
 pub(crate) use networks::with_local_networks;
 pub(crate) use proxied_paths::routes;
 pub use task_container::TaskContainer;

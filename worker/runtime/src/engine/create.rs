@@ -7,8 +7,8 @@ use crate::engine::image_files::ImageFiles;
 use crate::engine::image_pull::ImageDetails;
 use crate::engine::task_entry::Entry;
 use crate::engine::{
-    ImageLaunch, Preparation, Shared, api_mounts, client, container_config, file_trees, image_pull, log_limits,
-    new_volumes, preflight,
+    ImageLaunch, Preparation, Shared, api_mounts, client, container_config, file_trees, image_pull,
+    log_limits, new_volumes, preflight,
 };
 use crate::{RuntimeError, TaskLaunch, TaskObservation};
 use bollard::errors::Error;

@@ -40,7 +40,8 @@ pub fn main(args: impl Iterator<Item = OsString>) -> ExitCode {
         return fail(&args, &error.to_string());
     }
     if let Some(container) = after(&args, "start")
-        && let Err(error) = standalone::wait_for_networks(Path::new("."), &container.to_string_lossy())
+        && let Err(error) =
+            standalone::wait_for_networks(Path::new("."), &container.to_string_lossy())
     {
         return fail(&args, &error.to_string());
     }

@@ -18,7 +18,8 @@ impl RetainedTasks {
     /// Adds or updates assigned tasks, and removes what no active task needs.
     pub(super) fn update(&mut self, desired: &Desired, active: &BTreeSet<TaskId>) {
         self.tasks.retain(|id, _| active.contains(id));
-        let previous = desired.tasks.iter().chain(&desired.attachments).filter(|(id, _)| active.contains(id));
+        let previous =
+            desired.tasks.iter().chain(&desired.attachments).filter(|(id, _)| active.contains(id));
         self.tasks.extend(previous.map(|(id, task)| (*id, task.clone())));
         let needed: BTreeSet<_> = self
             .tasks

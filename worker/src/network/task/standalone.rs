@@ -40,13 +40,13 @@ pub async fn give_back(paths: &NetnsPaths, task: TaskId) -> Result<(), NetworkEr
         return Ok(());
     }
     let of = || format!("attachment {task}");
-    let netns =
-        Netns::open(paths.task(task)).map_err(|cause| NetworkError::Namespace { of: of(), cause })?;
+    let netns = Netns::open(paths.task(task))
+        .map_err(|cause| NetworkError::Namespace { of: of(), cause })?;
     rules::remove(&netns, vip::table())
         .await
         .map_err(|cause| NetworkError::Rules { of: of(), cause })?;
-    let inside =
-        Netlink::open(&netns).map_err(|cause| NetworkError::Link { of: of(), cause: cause.into() })?;
+    let inside = Netlink::open(&netns)
+        .map_err(|cause| NetworkError::Link { of: of(), cause: cause.into() })?;
     vip::sync_local_routes(&inside, &Vips::new(), &[])
         .await
         .map_err(|cause| NetworkError::Balancer { of: of(), cause: cause.into() })?;

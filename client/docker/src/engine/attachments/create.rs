@@ -165,7 +165,8 @@ mod tests {
         let mut both = names(both).unwrap();
         both.sort();
         assert_eq!(both, ["a", "b"]);
-        let malformed = json!({ "HostConfig": 1, "NetworkingConfig": { "EndpointsConfig": { "b": 1 } } });
+        let malformed =
+            json!({ "HostConfig": 1, "NetworkingConfig": { "EndpointsConfig": { "b": 1 } } });
         for request in [json!(null), json!([]), json!({ "NetworkingConfig": 1 }), malformed] {
             assert_eq!(names(request), None);
         }
@@ -173,8 +174,12 @@ mod tests {
 
     #[test]
     fn fixed_addresses_and_invalid_aliases_are_refused() {
-        let check = |mut endpoint: Value| prepare_endpoint(&mut endpoint, "n").map_err(|e| e.message);
-        assert_eq!(check(json!({ "IPAMConfig": { "IPv4Address": "" }, "Aliases": ["a.b"] })), Ok(()));
+        let check =
+            |mut endpoint: Value| prepare_endpoint(&mut endpoint, "n").map_err(|e| e.message);
+        assert_eq!(
+            check(json!({ "IPAMConfig": { "IPv4Address": "" }, "Aliases": ["a.b"] })),
+            Ok(())
+        );
         let fixed = json!({ "ipamconfig": { "IPv6Address": "fd00::5" } });
         assert!(check(fixed).unwrap_err().contains("omit --ip"));
         assert!(check(json!({ "Aliases": ["a b"] })).unwrap_err().contains("invalid name"));

@@ -67,7 +67,11 @@ impl EngineApi {
         let response = forward(&self.0, request).await?;
         let status = response.status();
         let body = parse(&read(response.into_body(), RESPONSE_MAX).await?);
-        if status.is_success() { Ok(body) } else { Err(ApiError::new(status, text(&body["message"]))) }
+        if status.is_success() {
+            Ok(body)
+        } else {
+            Err(ApiError::new(status, text(&body["message"])))
+        }
     }
 }
 

@@ -40,13 +40,20 @@ impl Node {
     }
 
     /// Starts or restarts a container, unless one of its overlay networks is not available.
-    pub(super) async fn start(&self, target: &str, request: Request, next: Next) -> Result<Response> {
+    pub(super) async fn start(
+        &self,
+        target: &str,
+        request: Request,
+        next: Next,
+    ) -> Result<Response> {
         let Some(inspected) = self.engine.find(&format!("/containers/{target}/json")).await? else {
             return Ok(next.run(request).await);
         };
         let id = text(&inspected["Id"]);
         let runs = inspected["State"]["Running"] == true;
-        if (runs && request.uri().path().ends_with("/start")) || !self.check_networks(&inspected).await? {
+        if (runs && request.uri().path().ends_with("/start"))
+            || !self.check_networks(&inspected).await?
+        {
             return Ok(next.run(request).await);
         }
         self.inspect(id).await?;
@@ -55,7 +62,8 @@ impl Node {
         let synced = self.sync(id).await;
         match synced {
             Err(error) if response.status().is_success() && self.runs(id).await => {
-                let message = format!("the container runs, but not on its overlay networks: {error}");
+                let message =
+                    format!("the container runs, but not on its overlay networks: {error}");
                 Err(ApiError::new(error.status, message))
             }
             Ok(()) | Err(_) => Ok(response),
@@ -71,7 +79,9 @@ impl Node {
     async fn check_networks(&self, inspected: &Value) -> Result<bool> {
         let (id, mut any) = (text(&inspected["Id"]), false);
         let _stand_ins = self.shared.stand_ins.read().await;
-        for (name, endpoint) in inspected["NetworkSettings"]["Networks"].as_object().into_iter().flatten() {
+        for (name, endpoint) in
+            inspected["NetworkSettings"]["Networks"].as_object().into_iter().flatten()
+        {
             let Some(network) = self.overlay(name).await? else {
                 continue;
             };
@@ -79,7 +89,8 @@ impl Node {
             let stand_in = self.ensure_stand_in(&network).await?;
             if !["", name, &stand_in].contains(&text(&endpoint["NetworkID"])) {
                 self.disconnect_in_engine(id, name).await?;
-                let settings = json!({ "Aliases": endpoint["Aliases"], "Links": endpoint["Links"] });
+                let settings =
+                    json!({ "Aliases": endpoint["Aliases"], "Links": endpoint["Links"] });
                 self.connect_in_engine(id, name, &settings).await?;
             }
         }
@@ -100,7 +111,12 @@ impl Node {
     }
 
     /// Connects a container to a network.
-    pub(super) async fn connect(&self, target: &str, request: Request, next: Next) -> Result<Response> {
+    pub(super) async fn connect(
+        &self,
+        target: &str,
+        request: Request,
+        next: Next,
+    ) -> Result<Response> {
         let mut request = JsonRequest::read(request).await?;
         let Some(network) = self.overlay(target).await? else {
             return Ok(next.run(request.unchanged()).await);
@@ -123,7 +139,12 @@ impl Node {
     }
 
     /// Disconnects a container from a network, which may no longer exist.
-    pub(super) async fn disconnect(&self, target: &str, request: Request, next: Next) -> Result<Response> {
+    pub(super) async fn disconnect(
+        &self,
+        target: &str,
+        request: Request,
+        next: Next,
+    ) -> Result<Response> {
         let mut request = JsonRequest::read(request).await?;
         let name = match self.engine.find(&format!("/networks/{target}")).await? {
             Some(local) => is_stand_in(&local).then(|| text(&local["Name"]).to_owned()),
@@ -171,9 +192,17 @@ impl Node {
         Ok(text(&inspected["Id"]).to_owned())
     }
 
-    pub(super) async fn connect_in_engine(&self, id: &str, network: &str, endpoint: &Value) -> Result<()> {
+    pub(super) async fn connect_in_engine(
+        &self,
+        id: &str,
+        network: &str,
+        endpoint: &Value,
+    ) -> Result<()> {
         let request = json!({ "Container": id, "EndpointConfig": endpoint });
-        self.engine.post(&format!("/networks/{}/connect", encoded(network)), &request).await.map(drop)
+        self.engine
+            .post(&format!("/networks/{}/connect", encoded(network)), &request)
+            .await
+            .map(drop)
     }
 
     async fn disconnect_in_engine(&self, id: &str, network: &str) -> Result<()> {

@@ -37,7 +37,12 @@ impl Node {
 
     /// Inspects a network, with the containers of this node that are on it. Workers can inspect
     /// attachable networks too: Compose checks that an external network exists.
-    pub(super) async fn show_network(&self, target: &str, request: Request, next: Next) -> Result<Response> {
+    pub(super) async fn show_network(
+        &self,
+        target: &str,
+        request: Request,
+        next: Next,
+    ) -> Result<Response> {
         let local_only = request.uri().query().is_some_and(|query| query.contains("scope=local"));
         let attachments = self.shared.attacher.list();
         let edit = |network: &mut Value| {

@@ -79,7 +79,9 @@ impl Node {
         let events = serde_json::Deserializer::from_slice(lines).into_iter::<Value>();
         let events: Vec<Value> = events.map_while(std::result::Result::ok).collect();
         let ids: BTreeSet<_> = events.iter().filter_map(container_of).collect();
-        if ids.is_empty() || (self.shared.known.lock().await.is_empty() && self.stand_ins().await?.is_empty()) {
+        if ids.is_empty()
+            || (self.shared.known.lock().await.is_empty() && self.stand_ins().await?.is_empty())
+        {
             return Ok(());
         }
         self.sync_each(ids).await?;
@@ -104,7 +106,8 @@ impl Node {
     async fn sync_each(&self, ids: BTreeSet<String>) -> Result<()> {
         let mut result = Ok(());
         for id in ids {
-            let named = |error: ApiError| ApiError::new(error.status, format!("container {id}: {error}"));
+            let named =
+                |error: ApiError| ApiError::new(error.status, format!("container {id}: {error}"));
             result = result.and(self.sync(&id).await.map_err(named));
         }
         result

@@ -292,17 +292,13 @@ impl<I: IngressPlane> DataPlane<I> {
         let held = held.filter(|held| held.applied.is_some() || Netns::exists(self.paths.task(id)));
         if held.is_none() {
             let netns = if net.standalone {
-                let failed = |cause| NetworkError::Namespace { of: format!("attachment {id}"), cause };
+                let failed =
+                    |cause| NetworkError::Namespace { of: format!("attachment {id}"), cause };
                 Netns::open(self.paths.task(id)).map_err(failed)?
             } else {
                 task::ensure_netns(&self.paths, id)?
             };
-            let fresh = TaskNetHandle {
-                netns,
-                resolver: None,
-                applied: None,
-                draining: false,
-            };
+            let fresh = TaskNetHandle { netns, resolver: None, applied: None, draining: false };
             self.tasks.insert(id, fresh);
         }
         Ok(())

@@ -17,8 +17,8 @@ use crate::command::stack::deploy::deployment::Deployment;
 use crate::command::stack::deploy::rollout::Rollout;
 use crate::command::stack::diff::Cluster;
 use crate::command::stack::requests::Requests;
-use std::collections::BTreeSet;
 use crate::command::stack::{binds, files};
+use std::collections::BTreeSet;
 use weft_client::RequestError;
 
 /// Maximum number of attempts when a deployment conflicts with concurrent changes.
