@@ -108,13 +108,15 @@ impl From<&FileRef> for wire::FileReference {
             target: file.target.clone(),
             uid: file.uid,
             gid: file.gid,
-            mode: Some(file.mode),
+            // Older clients could not read the service with the mode of a tree.
+            mode: (!file.is_tree()).then_some(file.mode),
+            tree: file.is_tree(),
         }
     }
 }
 
 fn read_file(wire: wire::FileReference) -> Result<FileRef, ConvertError> {
-    let mode = wire.mode.unwrap_or(defaults::FILE_MODE);
+    let mode = if wire.tree { TREE_MODE } else { wire.mode.unwrap_or(defaults::FILE_MODE) };
     if mode > MAX_FILE_MODE && mode != TREE_MODE {
         let problem = format!("invalid file mode {mode:o}: expected 0 to {MAX_FILE_MODE:o}");
         return Err(ConvertError::at("mode", problem));

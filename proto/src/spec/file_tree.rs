@@ -7,8 +7,8 @@ use crate::spec::{
     DataSource, FileRef, Mount, MountSource, TaskSpec, VolumeSource, is_plugin_volume_name,
 };
 
-/// The mode of a reference to a file tree: `S_IFDIR`. Older managers reject it, whereas they would
-/// drop a field of its own and mount the archive.
+/// The mode of a reference to a file tree: `S_IFDIR`. A deployment sends it as it is, because older
+/// managers reject it, whereas they would drop the field `tree` and mount the archive.
 pub const TREE_MODE: u32 = 0o40_000;
 
 /// Label of a secret, config or volume that stands for a relative bind mount, with its source as in
@@ -61,6 +61,16 @@ mod tests {
         spec.task = Some(wire::TaskSpec { mounts: vec![mount], ..(&task).into() });
         let spec = crate::spec::ServiceSpec::try_from(spec).map_err(|error| error.to_string())?;
         Ok(TaskSpec::clone(&spec.task))
+    }
+
+    #[test]
+    fn a_reference_to_a_tree_has_no_mode_that_older_clients_reject() {
+        let mut spec = fixture::service(1, 1).spec;
+        spec.task.files =
+            vec![FileRef { mode: TREE_MODE, ..fixture::file(&fixture::secret(1, 1), 1) }];
+        let sent = wire::ServiceSpec::from(&spec);
+        assert_eq!(sent.task.as_ref().unwrap().files[0].mode, None);
+        assert_eq!(crate::spec::ServiceSpec::try_from(sent).unwrap(), spec);
     }
 
     #[test]

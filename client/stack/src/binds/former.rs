@@ -63,7 +63,9 @@ fn in_service(
         // Relative sources were refused for such a service, so its file had an absolute one.
         let was_absolute =
             pin.is_none() && around.several_nodes && Path::new(path) != source.bind.path;
-        !(was_absolute && mount.read_only)
+        let is_own = old.name.as_str() == source.service.spec.name;
+        (is_own || mount.target == source.bind.target)
+            && !(was_absolute && mount.read_only)
             && may_be(source, stack, Path::new(path), mount.target == source.bind.target)
     });
     let (_, bind) = candidates.min_by_key(|(mount, _)| mount.target != source.bind.target)?;

@@ -125,6 +125,6 @@ fn files_beside_a_compose_file_reach_the_nodes_and_data_stays() -> anyhow::Resul
     shop.directories_reach_every_node_as_they_are()?;
     shop.changes_roll_over_and_what_tasks_wrote_stays()?;
     shop.only_the_data_outlives_the_stack()?;
-    drop(shop);
+    let Shop { engines: _engines, .. } = shop;
     cluster.down()
 }

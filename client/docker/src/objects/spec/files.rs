@@ -85,6 +85,8 @@ impl File {
             uid: owner("UID", &self.uid)?,
             gid: owner("GID", &self.gid)?,
             mode: self.mode,
+            // Managers restore it if the service has this tree already.
+            tree: false,
         })
     }
 }
@@ -174,6 +176,7 @@ mod tests {
             uid: 0,
             gid: 0,
             mode: Some(0o400),
+            tree: false,
         }
     }
 
