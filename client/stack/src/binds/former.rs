@@ -59,13 +59,14 @@ fn in_service(
         MountSource::Bind(bind) => Some((mount, bind)),
         MountSource::Volume(_) | MountSource::Tmpfs(_) => None,
     });
+    let has_files = source.content.files().is_some_and(|files| !files.local.tree.is_blank());
     let candidates = binds.filter(|(mount, BindSource { path, .. })| {
         // Relative sources were refused for such a service, so its file had an absolute one.
         let was_absolute =
             pin.is_none() && around.several_nodes && Path::new(path) != source.bind.path;
         let is_own = old.name.as_str() == source.service.spec.name;
         (is_own || mount.target == source.bind.target)
-            && !(was_absolute && mount.read_only)
+            && !(was_absolute && mount.read_only && has_files)
             && may_be(source, stack, Path::new(path), mount.target == source.bind.target)
     });
     let (_, bind) = candidates.min_by_key(|(mount, _)| mount.target != source.bind.target)?;
