@@ -65,7 +65,7 @@ fn in_service(
         let was_absolute =
             pin.is_none() && around.several_nodes && Path::new(path) != source.bind.path;
         let is_own = old.name.as_str() == source.service.spec.name;
-        (is_own || mount.target == source.bind.target)
+        (is_own || !was_absolute || mount.target == source.bind.target)
             && !(was_absolute && mount.read_only && has_files)
             && may_be(source, stack, Path::new(path), mount.target == source.bind.target)
     });
