@@ -127,7 +127,7 @@ async fn list(
             filters.apply(list);
         }
     }
-    Ok(Response::from_parts(head, Body::from(format!("{json}\n"))))
+    Ok(Response::from_parts(head, Body::from(json.to_string())))
 }
 
 async fn complete_list(cluster: &Cluster, list: &mut [Value]) {
@@ -161,7 +161,7 @@ async fn edit(response: Response, change: impl FnOnce(&mut Value)) -> Result<Res
     }
     let (head, mut json) = read(response).await?;
     change(&mut json);
-    Ok(Response::from_parts(head, Body::from(format!("{json}\n"))))
+    Ok(Response::from_parts(head, Body::from(json.to_string())))
 }
 
 /// Reads a response, and returns its head without the length of the old body.

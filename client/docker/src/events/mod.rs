@@ -220,3 +220,24 @@ async fn engine_is_back(cluster: Cluster) -> std::io::Result<Bytes> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::engine::Engine;
+    use crate::tests::Connect;
+    use weft_client::fake::FakeCluster;
+
+    #[tokio::test]
+    async fn a_stream_that_began_without_the_engine_breaks_once_that_is_back() {
+        let dir = tempfile::tempdir().unwrap();
+        let socket = dir.path().join("engine.sock");
+        let path = socket.clone();
+        let cluster = FakeCluster::default().connect_with(Engine::new(move || Some(path.clone())));
+        let mut events = engine_events(&cluster, &Filters::default(), None, None).await;
+        let listener = tokio::net::UnixListener::bind(socket).unwrap();
+        tokio::spawn(async { axum::serve(listener, Router::new()).await });
+        let error = events.next().await.unwrap().unwrap_err();
+        assert!(error.to_string().contains("engine has started"), "{error}");
+    }
+}

@@ -74,19 +74,6 @@ async fn an_unreachable_engine_is_named_in_the_error() {
 }
 
 #[tokio::test]
-async fn an_event_stream_that_began_without_the_engine_breaks_once_that_is_back() {
-    let dir = tempfile::tempdir().unwrap();
-    let socket = dir.path().join("engine.sock");
-    let cluster = two_nodes().connect_with(Engine::new(move || Some(socket.clone())));
-    let request = Request::get("/events").body(Body::empty()).unwrap();
-    let response = routes(cluster).oneshot(request).await.unwrap();
-    assert_eq!(response.status(), StatusCode::OK);
-    engine_in(dir.path());
-    let error = to_bytes(response.into_body(), usize::MAX).await.unwrap_err();
-    assert!(error.to_string().contains("engine has started"), "{error}");
-}
-
-#[tokio::test]
 async fn a_terminal_is_connected_to_its_container_until_both_sides_hang_up() {
     let dir = tempfile::tempdir().unwrap();
     let cluster = two_nodes().connect_with(engine_in(dir.path()));
