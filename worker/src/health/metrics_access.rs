@@ -45,8 +45,7 @@ fn has_address(peer: &PeerRecord, addr: IpAddr) -> bool {
 pub(super) fn refusal(client: IpAddr) -> String {
     let client = client.to_canonical();
     format!(
-        "{client} may not read the metrics; an administrator can allow it with: weft cluster \
-         update --metrics-client-add {client}, or for a task with: weft service update \
-         --node-access SERVICE\n"
+        "{client} may not read the metrics; a service needs --node-access, and an administrator \
+         can allow another client with: weft cluster update --metrics-client-add {client}\n"
     )
 }
