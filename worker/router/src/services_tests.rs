@@ -48,7 +48,9 @@ fn a_router_serves_the_routes_of_its_own_service_cluster() {
     services.update(update(true, all, vec![]), now());
     let served = |services: &Services| -> Vec<String> {
         services
-            .routes()
+            .served
+            .values()
+            .flat_map(|served| &served.routes)
             .flat_map(|route| &route.matches.hosts)
             .map(|host| format_scope(&Some(host.clone())))
             .collect()

@@ -11,7 +11,7 @@ use std::net::{IpAddr, SocketAddrV4};
 use weft_kernel::netns::Netns;
 use weft_proto::TaskId;
 use weft_proto::object::Task;
-use weft_proto::spec::{HostPort, Protocol};
+use weft_proto::spec::{HostPort, Protocol, RestartCondition};
 use weft_proto::task_state::{DesiredState, TaskState};
 
 use crate::desired::Desired;
@@ -73,7 +73,7 @@ impl Mesh {
     /// Refuses connections to those ports of the HTTP `router` that a task is about to get, so that
     /// the router does not answer in the place of a proxy that is restarting.
     pub(super) fn reserve_router_ports(&mut self, desired: &Desired, router: &BTreeSet<u16>) {
-        let tasks = desired.tasks.values().filter(|task| task.is_wanted());
+        let tasks = desired.tasks.values().filter(|task| runs_or_restarts(task));
         let ports = tasks.flat_map(|task| &task.spec.host_ports);
         for port in ports.filter(|port| port.address.is_none() && is_of_router(port, router)) {
             self.ports.entry((port.protocol, port.published)).or_default();
@@ -110,6 +110,16 @@ impl Mesh {
             }
         }
     }
+}
+
+/// A task that has exited stays desired until its replacement is created.
+fn runs_or_restarts(task: &Task) -> bool {
+    let restarts = match task.spec.restart.condition {
+        RestartCondition::None => false,
+        RestartCondition::OnFailure => task.status.state != TaskState::Complete,
+        RestartCondition::Any => true,
+    };
+    task.is_wanted() || task.desired == DesiredState::Running && restarts
 }
 
 fn takes_connections(task: &Task) -> bool {
@@ -170,10 +180,14 @@ mod tests {
     }
 
     #[test]
-    fn the_router_does_not_answer_for_a_proxy_that_has_yet_to_start() {
+    fn the_router_does_not_answer_for_a_proxy_that_is_restarting() {
         let waiting = |port| mesh(vec![with_port(1, TaskState::Assigned, port)], &[1]);
         assert_eq!(waiting(443), [((Protocol::Tcp, 443), vec![])].into());
         assert_eq!(waiting(8443), [].into());
+        let mut failed = with_port(1, TaskState::Failed, 443);
+        assert_eq!(mesh(vec![failed.clone()], &[1]), waiting(443));
+        failed.desired = DesiredState::Shutdown;
+        assert_eq!(mesh(vec![failed], &[1]), [].into(), "it was replaced");
     }
 
     #[test]
