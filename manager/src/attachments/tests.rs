@@ -52,7 +52,7 @@ fn a_node_gets_the_networks_of_its_containers_with_their_names_and_no_others() {
         keys.filter(|key| matches!(key, AssignmentKey::Network(_))).collect()
     };
     assert_eq!((networks(1), networks(2)), (vec![AssignmentKey::Network(network_id(1))], vec![]));
-    let key = AssignmentKey::Service(network_id(1), service_id(7));
+    let key = AssignmentKey::Service(network_id(1), ServiceId::from_entropy(7));
     let Assignment::Service(names) = &assignments_for(&state, node_id(1))[&key] else {
         panic!("no names");
     };

@@ -8,8 +8,7 @@ use weft_tests::{Cluster, Docker, get_from};
 
 /// Responds with the client's address.
 const PAGE: &str = "#!/bin/sh\necho\necho client=$REMOTE_ADDR\n";
-const SITE: [&str; 3] =
-    ["CMD [\"httpd\",\"-f\",\"-h\",\"/www\"]", "STOPSIGNAL KILL", "ENV PATH=/bin"];
+const SITE: [&str; 2] = ["CMD [\"httpd\",\"-f\",\"-h\",\"/www\"]", "ENV PATH=/bin"];
 /// The service `web`, on the manager.
 const WEB: &str = "http://web:8000/";
 /// Go template for a container's address on `net`.
@@ -31,8 +30,8 @@ impl World {
         world.worker.stop_daemon()?;
         world.start_daemon()?;
         for line in [
-            "network create --attachable --subnet 10.77.1.0/24 net",
-            "network create --attachable --subnet 10.77.2.0/24 second",
+            "network create --attachable --ipv6=false --subnet 10.78.1.0/24 net",
+            "network create --attachable --subnet 10.78.2.0/24 second",
             "network create closed",
             "service create --name web --network net --constraint node.hostname==n1 -- weft whoami",
         ] {
@@ -75,7 +74,7 @@ impl World {
     /// Requests the page of a container from the task of `web`.
     fn task_gets(&self, name: &str) -> Option<String> {
         let url = format!("http://{name}/cgi-bin/page");
-        self.cluster.in_task_ok("web.1", &["timeout", "5", "busybox", "wget", "-qO-", &url]).ok()
+        self.cluster.in_task_ok("web.1", &["curl", "-fsS", "-m", "5", &url]).ok()
     }
 
     fn remove_network(&self, name: &str) -> anyhow::Result<Output> {
@@ -100,10 +99,10 @@ fn standalone_containers_join_attachable_networks() -> anyhow::Result<()> {
 
 fn the_first_request_of_a_container_reaches_a_service(world: &World) -> anyhow::Result<()> {
     let page = world.docker(&format!("run --rm --network net site:1 wget -qO- {WEB}"))?;
-    assert!(page.contains("10.77.1."), "{page}");
+    assert!(page.contains("10.78.1."), "{page}");
     for (options, reason) in [
         ("--network closed", "network closed not manually attachable"),
-        ("--network net --ip 10.77.1.99", "omit --ip"),
+        ("--network net --ip 10.78.1.99", "omit --ip"),
     ] {
         let refusal = world.refusal(&format!("run --rm {options} site:1 id"))?;
         assert!(refusal.contains(reason), "{refusal}");
@@ -121,13 +120,13 @@ fn a_container_is_known_by_its_names_and_keeps_its_local_network(
     world.docker("start app")?;
     for name in ["app", "api"] {
         let page = world.cluster.wait(name, || world.task_gets(name))?;
-        assert!(page.contains("10.77.1."), "{page}");
+        assert!(page.contains("10.78.1."), "{page}");
     }
     world.docker("exec app wget -qO- http://side/cgi-bin/page")?;
     get_from(&world.cluster.client, &format!("http://{}:8090/cgi-bin/page", world.worker.addr()))?;
 
     let address = world.docker(&format!("inspect -f {ADDRESS} app"))?;
-    assert!(address.starts_with("10.77.1."), "{address}");
+    assert!(address.starts_with("10.78.1."), "{address}");
     assert!(world.docker("exec app cat /etc/hosts")?.contains(&address));
     assert!(world.docker("network inspect net")?.contains(&format!("{address}/24")));
     assert!(!world.docker("network ls")?.contains(" net "), "the stand-in is listed");
@@ -157,7 +156,7 @@ fn containers_stay_connected_and_are_freed_while_the_daemon_is_down(
         .wait("a free network", || world.remove_network("second").ok().filter(Output::success))?;
     assert_eq!(world.docker(&format!("inspect -f {ADDRESS} app"))?, address);
 
-    world.engine.run(&["restart", "app"])?;
+    world.engine.run(&["restart", "-t", "0", "app"])?;
     world.docker(&format!("exec app wget -qO- {WEB}")).context("after a restart by the engine")?;
     Ok(())
 }

@@ -42,7 +42,9 @@ impl Node {
             endpoints.insert(target, endpoint);
         }
         // Clients rely on the version of this API, which may be newer than the engine's.
+        let listed = request.json["NetworkingConfig"]["EndpointsConfig"].as_object().map(Map::len);
         let one_by_one = endpoints.len() > 1
+            && (listed > Some(1) || !overlays.is_empty())
             && self.engine.product().await?.api.is_some_and(|api| api < SEVERAL_NETWORKS);
         if overlays.is_empty() && !one_by_one {
             return Ok(next.run(request.unchanged()).await);
