@@ -156,13 +156,12 @@ pub async fn run(
 
     let mut components = JoinSet::new();
     spawn(&mut components, "completed task writer", completed.follow(outbox_rx.clone()));
-    let peers = config.peers.clone();
     let by_kernel = route_http(
         &mut components,
         http_router,
         &config.state_dir,
         desired_rx.clone(),
-        peers,
+        config.peers.clone(),
         applied,
         &end,
     );
@@ -192,8 +191,7 @@ pub async fn run(
             None
         }
     };
-    let machine_stop = config.machine_stop.clone();
-    let ended = machine_stop.watch(Arc::clone(&runtime), desired_rx.clone(), end.clone());
+    let ended = config.machine_stop.clone().watch(Arc::clone(&runtime), desired_rx.clone(), end.clone());
     spawn(&mut components, "machine shutdown watcher", ended);
     let network = with_containers(&config, network, desired_rx.clone());
     let reconciler = Reconciler::new(ReconcilerConfig {

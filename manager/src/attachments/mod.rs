@@ -156,6 +156,7 @@ pub fn attach(
         moving: false,
         replaces: None,
         data_epoch: None,
+        naming: weft_proto::object::TaskNaming::default(),
         standalone: Some(Box::new(spec.container.clone())),
     };
     match (live, known) {
@@ -204,6 +205,7 @@ fn running(at: Timestamp) -> TaskStatus {
         error: String::new(),
         exit_code: None,
         image_port: None,
+        container: None,
     }
 }
 
