@@ -191,7 +191,8 @@ pub async fn run(
             None
         }
     };
-    let ended = config.machine_stop.clone().watch(Arc::clone(&runtime), desired_rx.clone(), end.clone());
+    let ended =
+        config.machine_stop.clone().watch(Arc::clone(&runtime), desired_rx.clone(), end.clone());
     spawn(&mut components, "machine shutdown watcher", ended);
     let network = with_containers(&config, network, desired_rx.clone());
     let reconciler = Reconciler::new(ReconcilerConfig {

@@ -80,13 +80,15 @@ pub(crate) fn read(fields: &mut Fields<'_>, scope: &Scope<'_>) -> wire::Containe
 
 /// Reads `pid` or `ipc`, and returns true for the node's namespace.
 fn is_of_node(field: Field<'_>) -> bool {
-    let mode = field.parse(|text| match text {
-        "host" => Ok(true),
-        "private" | "shareable" | "none" => Ok(false),
-        _ => Err("tasks cannot share a namespace, since they may run on different nodes: write \
-                  host in both services and pin them to one node, or remove it"),
-    });
-    mode.unwrap_or_default()
+    let mode = field.text().unwrap_or("private");
+    // Release 0.2.0 deployed such files, so they are not rejected.
+    if !matches!(mode, "host" | "private" | "shareable" | "none") {
+        field.hint(
+            "this is ignored, since tasks may run on different nodes: to share the namespace, write \
+             host in both services and pin them to one node",
+        );
+    }
+    mode == "host"
 }
 
 /// Replaces a relative path of a seccomp profile by its content, since the file is not on the nodes.

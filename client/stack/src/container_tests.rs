@@ -82,7 +82,13 @@ fn a_host_has_an_address_or_is_the_node() {
 
 #[test]
 fn ignored_options_get_a_hint_and_unsupported_isolation_is_rejected() {
-    for key in ["uts: host", "domainname: a.b", "cpu_shares: 5", "logging: {driver: loki}"] {
+    for key in [
+        "pid: 'service:a'",
+        "uts: host",
+        "domainname: a.b",
+        "cpu_shares: 5",
+        "logging: {driver: loki}",
+    ] {
         assert_eq!(service(key).unwrap().1.len(), 1, "{key}");
     }
     for key in [
@@ -95,13 +101,7 @@ fn ignored_options_get_a_hint_and_unsupported_isolation_is_rejected() {
     ] {
         assert_eq!(service(key).unwrap().1.len(), 0, "{key}");
     }
-    for key in [
-        "userns_mode: x",
-        "runtime: runsc",
-        "pid: 'service:a'",
-        "network_mode: 'service:a'",
-        "extends: a",
-    ] {
+    for key in ["userns_mode: x", "runtime: runsc", "network_mode: 'service:a'", "extends: a"] {
         assert!(service(key).unwrap_err().starts_with("1.yml:4:"), "{key}");
     }
 }

@@ -12,10 +12,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tonic::Status;
 use weft_proto::SecretOrConfigId;
-use weft_proto::command::Change;
+use weft_proto::command::{Change, Precondition};
 use weft_proto::convert::MAX_SECRET_OR_CONFIG_BYTES;
 use weft_proto::object::{Data, Meta, SecretOrConfig, SecretOrConfigVersion, Service, Task};
-use weft_proto::spec::{LOGIN_PREFIX, SecretOrConfigKind, SecretOrConfigName, SecretOrConfigSpec};
+use weft_proto::spec::{
+    LOGIN_PREFIX, SecretOrConfigKind, SecretOrConfigName, SecretOrConfigSpec, ServiceSpec,
+};
 use weft_proto::template::{Template, TemplateContext, TemplateError};
 use weft_proto::time::Timestamp;
 
@@ -251,12 +253,18 @@ pub(super) fn replace_data(
     }
     kept.versions.insert(next, version(data));
     let mut services = Vec::new();
-    let mut changes = Vec::new();
+    let (mut changes, mut reverts) = (Vec::new(), Vec::new());
     for service in secret_or_config::users(state, old.id) {
         if scope.has(&service.spec.labels) {
             if deferred.iter().any(|name| name == service.spec.name.as_str()) {
                 // Whoever updates it later gives it this version.
                 admission::check_access(state, scope, &service.spec.task)?;
+                // The store of every release demands that all users move to a new version, and
+                // replicas must agree. So it moves there and back within the transaction.
+                let spec = with_current(&service.spec, &secret_or_config);
+                changes.push(Change::update(Service { spec, ..Service::clone(service) }));
+                let object = Service::clone(service).into();
+                reverts.push(Change::Put { object, expect: Precondition::Any });
                 continue;
             }
             services.push(service.spec.name.to_string());
@@ -264,7 +272,17 @@ pub(super) fn replace_data(
         changes.push(Change::update(moved(state, scope, service, &secret_or_config)?));
     }
     changes.push(Change::update(kept));
+    changes.extend(reverts);
     Ok(Decision { changes, outcome: Updated { secret_or_config, services } })
+}
+
+fn with_current(spec: &ServiceSpec, secret_or_config: &SecretOrConfig) -> ServiceSpec {
+    let mut spec = spec.clone();
+    let files = spec.task.files.iter_mut();
+    for file in files.filter(|file| file.secret_or_config == secret_or_config.id) {
+        file.version = secret_or_config.current();
+    }
+    spec
 }
 
 /// Returns a service with the new version.
@@ -274,11 +292,7 @@ fn moved(
     service: &Service,
     secret_or_config: &SecretOrConfig,
 ) -> Result<Service, ApiError> {
-    let mut spec = service.spec.clone();
-    let files = spec.task.files.iter_mut();
-    for file in files.filter(|file| file.secret_or_config == secret_or_config.id) {
-        file.version = secret_or_config.current();
-    }
+    let mut spec = with_current(&service.spec, secret_or_config);
     file_refs::resolve_placeholders(state, &mut spec, Some(secret_or_config))?;
     Ok(orchestrator::refreshed(state, service, admission::new_version(state, scope, spec)?))
 }

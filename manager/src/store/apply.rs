@@ -79,7 +79,13 @@ impl State {
                 Change::Put { object, .. } => self.item(object.key()),
                 Change::Delete { .. } | Change::Guard { .. } => None,
             };
-            updated.extend(old);
+            match old {
+                // Watchers see only the last of several versions in one transaction.
+                Some(old) if old.meta().version == revision => {
+                    steps.retain(|step: &Step| step.key() != old.key());
+                }
+                old => updated.extend(old),
+            }
             match apply_change(self, revision, at, change) {
                 Ok(step) => steps.extend(step),
                 Err(conflict) => {

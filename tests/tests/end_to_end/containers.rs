@@ -74,6 +74,7 @@ fn a_stack_file_deploys_unchanged(cluster: &Cluster, docker: &Docker) -> anyhow:
     let name = docker.run(&["ps", "-q", "--filter", "name=shop_front"])?;
     let by_short_name = "http://back/cgi-bin/page";
     docker.run(&["exec", name.trim(), "wget", "-q", "-O", "-", by_short_name])?;
+    docker.run(&["exec", name.trim(), "nslookup", "back"])?;
 
     let tasks = |service: &str| manager.weft_ok(&["service", "ps", "-q", service]);
     let (front, back) = (tasks("shop_front")?, tasks("shop_back")?);

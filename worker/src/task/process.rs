@@ -172,6 +172,8 @@ pub fn set_dns_options(resolv_conf: &mut String, task: &Task) {
         *resolv_conf = text;
     }
     if !dns.options.is_empty() {
+        // With another `ndots`, musl before 1.2.4 fails on this line.
+        *resolv_conf = resolv_conf.replace("search .\n", "");
         let _ = writeln!(resolv_conf, "options {}", dns.options.join(" "));
     }
 }

@@ -3,12 +3,14 @@
 
 mod attachments;
 mod container_filters;
+mod engine_api;
 mod forward;
 mod networks;
 mod no_engine;
 mod proxied_paths;
 mod task_container;
 mod task_networks;
+mod volumes_from;
 mod with_tasks;
 
 pub use attachments::{Attacher, follow_containers};

@@ -8,7 +8,7 @@ use crate::cluster::Cluster;
 use crate::engine::container_filters::ContainerFilters;
 use crate::engine::forward::send_get;
 use crate::engine::task_container::TaskContainer;
-use crate::engine::task_networks;
+use crate::engine::{task_networks, volumes_from};
 use crate::error::{ApiError, Result};
 use axum::body::{Body, to_bytes};
 use axum::extract::{Request, State};
@@ -39,6 +39,15 @@ impl TaskContainers {
         (self.0)()
     }
 
+    /// Finds the running container whose default host name, such as `web.1`, is `name`. Tools find
+    /// their own container that way, since in Docker it is the container's ID.
+    fn with_host_name(&self, name: &str) -> Option<String> {
+        let mut running = self.list().into_iter().filter(|found| found.container.pid > 0);
+        let found = running
+            .find(|found| found.task.spec.hostname.is_none() && found.task.name() == name)?;
+        Some(found.container.id.as_str().to_owned())
+    }
+
     /// Returns those whose network is the cluster's, by container ID. Labels could be anybody's.
     fn networked(&self) -> BTreeMap<String, TaskContainer> {
         let own = self.list().into_iter().filter(|found| !found.task.spec.options.host_network);
@@ -61,19 +70,29 @@ impl fmt::Debug for TaskContainers {
 /// Middleware that completes the responses about containers and networks.
 pub(crate) async fn with_tasks(
     State(cluster): State<Cluster>,
-    request: Request,
+    mut request: Request,
     next: Next,
 ) -> Result<Response> {
-    if request.method() != Method::GET {
-        return Ok(next.run(request).await);
-    }
     let uri = request.uri().clone();
     let path: Vec<&str> = uri.path().split('/').filter(|part| !part.is_empty()).collect();
+    if request.method() != Method::GET {
+        if let (["containers", "create"], Some(engine)) =
+            (path.as_slice(), cluster.engine().socket())
+        {
+            request = volumes_from::expand(engine, request).await?;
+        }
+        return Ok(next.run(request).await);
+    }
     let query = uri.query().unwrap_or_default();
     let tasks = cluster.task_containers();
     match path.as_slice() {
         ["containers", "json"] => list(&cluster, query, request, next).await,
-        ["containers", _, "json"] => {
+        ["containers", name, "json"] => {
+            if let Some(id) = tasks.with_host_name(name)
+                && let Ok(uri) = format!("/containers/{id}/json?{query}").parse()
+            {
+                *request.uri_mut() = uri;
+            }
             edit(next.run(request).await, |details| {
                 let tasks = tasks.networked();
                 let found = details["Id"].as_str().and_then(|id| tasks.get(id));

@@ -197,6 +197,28 @@ async fn service_uses_the_current_version_and_a_new_one_rolls_out() {
 }
 
 #[tokio::test]
+async fn a_deferred_service_keeps_its_version_and_its_tasks() {
+    let harness = harness(vec![]);
+    harness.secret("pw", "one").await.unwrap();
+    harness.create(with_secret(1, "pw")).await.unwrap();
+    harness.create(with_secret(2, "pw")).await.unwrap();
+    let before = harness.stored(1);
+    for data in ["two", "three"] {
+        let request = wire::UpdateMaterialRequest {
+            target: "pw".to_owned(),
+            data: data.into(),
+            deferred_services: vec!["svc1".to_owned()],
+            ..Default::default()
+        };
+        let done = harness.control.update_secret(Request::new(request)).await.unwrap().into_inner();
+        assert_eq!(done.services, ["svc2"]);
+        assert_eq!(done.material.unwrap().versions[0].number, 1, "it is still in use");
+    }
+    assert_eq!(Service { meta: before.meta, ..harness.stored(1) }, before);
+    assert_eq!(harness.pinned(2), 3);
+}
+
+#[tokio::test]
 async fn a_service_that_comes_while_a_secret_changes_is_not_left_behind() {
     let harness = harness(vec![]);
     harness.secret("pw", "one").await.unwrap();

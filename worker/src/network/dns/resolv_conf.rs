@@ -63,6 +63,9 @@ pub fn task_resolv_conf(node: &ResolvConf, may_forward: bool) -> String {
     if may_forward && !node.search.is_empty() {
         // Writing to a String does not fail.
         let _ = writeln!(text, "search {}", node.search.join(" "));
+    } else {
+        // Without this line, resolvers take the slot in a host name like `web.1` for a domain.
+        text.push_str("search .\n");
     }
     text.push_str("options ndots:0\n");
     text

@@ -1,6 +1,6 @@
 //! Reads what a container needs of overlay networks out of the engine's description of it. Pure.
 
-use super::engine_api::{items, text};
+use crate::engine::engine_api::{items, text};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use weft_proto::Name;

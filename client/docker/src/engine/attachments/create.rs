@@ -1,8 +1,8 @@
 //! Creates containers on overlay networks.
 
 use super::Node;
-use super::engine_api::{JsonRequest, edit_response, items, respell, text};
 use crate::api_version::ApiVersion;
+use crate::engine::engine_api::{JsonRequest, edit_response, items, respell, text};
 use crate::error::{ApiError, Result};
 use axum::extract::Request;
 use axum::middleware::Next;

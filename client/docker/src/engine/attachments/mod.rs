@@ -8,7 +8,6 @@
 
 mod container;
 mod create;
-mod engine_api;
 mod requests;
 mod responses;
 mod stand_in;
@@ -17,12 +16,12 @@ mod sync;
 pub use sync::follow_containers;
 
 use crate::cluster::Cluster;
+use crate::engine::engine_api::EngineApi;
 use crate::error::Result;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
 use container::Container;
-use engine_api::EngineApi;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;

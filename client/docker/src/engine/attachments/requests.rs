@@ -3,10 +3,10 @@
 
 use super::Node;
 use super::create::prepare_endpoint;
-use super::engine_api::{JsonRequest, encoded, respell, text};
 use super::stand_in::is_stand_in;
 use crate::body::Json;
 use crate::cluster::Cluster;
+use crate::engine::engine_api::{JsonRequest, encoded, respell, text};
 use crate::error::{ApiError, Result};
 use axum::extract::{Query, Request};
 use axum::http::{StatusCode, Uri};

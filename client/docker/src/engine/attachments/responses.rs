@@ -1,9 +1,9 @@
 //! Shows overlay networks in place of their stand-ins.
 
 use super::Node;
-use super::engine_api::{edit_response, text};
 use super::stand_in::is_stand_in;
 use crate::body::Json;
+use crate::engine::engine_api::{edit_response, text};
 use crate::error::Result;
 use crate::objects::network_json;
 use axum::extract::Request;

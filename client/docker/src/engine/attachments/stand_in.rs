@@ -4,7 +4,7 @@
 //! removed and deployed again.
 
 use super::Node;
-use super::engine_api::{encoded, items, text};
+use crate::engine::engine_api::{encoded, items, text};
 use crate::error::{ApiError, Result};
 use axum::http::StatusCode;
 use serde_json::{Value, json};

@@ -5,8 +5,8 @@
 
 use super::Node;
 use super::container::Container;
-use super::engine_api::{encoded, text};
 use crate::cluster::Cluster;
+use crate::engine::engine_api::{encoded, text};
 use crate::engine::send_get;
 use crate::error::{ApiError, Result};
 use crate::events::complete_lines;

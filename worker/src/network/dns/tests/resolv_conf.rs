@@ -54,7 +54,7 @@ fn a_task_uses_our_resolver_and_keeps_search_domains_with_external_access() {
     let node = parsed("nameserver 192.0.2.1\nsearch a.example b.example");
     let open = "nameserver 127.0.0.11\nsearch a.example b.example\noptions ndots:0\n";
     assert_eq!(task_resolv_conf(&node, true), open);
-    let internal = "nameserver 127.0.0.11\noptions ndots:0\n";
+    let internal = "nameserver 127.0.0.11\nsearch .\noptions ndots:0\n";
     assert_eq!(task_resolv_conf(&node, false), internal);
     assert_eq!(task_resolv_conf(&ResolvConf::default(), true), internal);
 }
