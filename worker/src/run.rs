@@ -218,10 +218,9 @@ pub async fn run(
         listen_timeout: LISTEN_TIMEOUT,
     });
 
-    let resolvers = config.resolvers.follow(end.clone());
     let saver = persist_assignments(db, desired_rx.clone(), saved, end.clone());
     let keeper = keep_outbox(reports_rx, desired_rx, outbox);
-    spawn(&mut components, "resolv.conf watcher", resolvers);
+    spawn(&mut components, "resolv.conf watcher", config.resolvers.follow(end.clone()));
     spawn(&mut components, "assignment writer", saver);
     spawn(&mut components, "outbox", keeper);
 

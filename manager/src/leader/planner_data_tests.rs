@@ -287,6 +287,26 @@ fn a_volume_with_only_deployed_files_does_not_wait_for_a_node_that_is_down() {
 }
 
 #[test]
+fn services_that_share_an_empty_volume_leave_a_drained_node_together() {
+    let sharing = [1, 2].map(|n| {
+        let mut service = with_volume(n, 1, Some("db"));
+        service.spec.task.env = vec![IDLE.to_owned()];
+        service
+    });
+    let mut rig = cluster_of(3, &sharing);
+    let nodes = |rig: &Rig| {
+        let view = rig.store.view();
+        let mut nodes: Vec<_> =
+            view.tasks().filter(|it| it.is_wanted()).map(|it| it.node).collect();
+        nodes.dedup();
+        nodes
+    };
+    let [Some(first)] = nodes(&rig)[..] else { panic!("{:?}", nodes(&rig)) };
+    rig.change_node(first, |node| node.spec.availability = Availability::Drain);
+    assert!(matches!(nodes(&rig)[..], [Some(next)] if next != first), "{:?}", nodes(&rig));
+}
+
+#[test]
 fn a_task_does_not_return_to_a_bind_mount_that_it_has_left_behind() {
     let mut rig = cluster_of(2, &[with_bind(1)]);
     rig.put(2, DIR, Content::Data);

@@ -51,7 +51,7 @@ pub(super) fn started(new: &Task, now: Timestamp) -> Task {
     let mut task = Task { replaces: None, ..new.clone() };
     // Its node does not report this state again.
     task.status.at = now;
-    task.status.message = match task.spec.health {
+    task.status.message = match task.spec.health.as_ref().filter(|check| !check.is_off()) {
         Some(_) => "starts, and runs once its health check succeeds".to_owned(),
         None => "starting".to_owned(),
     };

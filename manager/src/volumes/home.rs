@@ -115,7 +115,7 @@ impl VolumeTable<'_> {
             home.preferred.extend(affinity.preferred);
             home.avoided.extend(affinity.avoided);
             home.excluded.extend(affinity.excluded);
-            if self.strict {
+            if self.strict || kind == Kind::Volume {
                 home.preferred.extend(self.placed_with(&source, task));
             }
         }

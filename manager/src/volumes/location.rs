@@ -35,8 +35,8 @@ pub struct VolumeTable<'a> {
     stopping: OnceCell<Vec<&'a Task>>,
     /// New and changed volumes by name.
     drafts: BTreeMap<String, Volume>,
-    /// The sources of bind mounts of the tasks that this round has placed.
-    binds: BTreeSet<(DataSource, ServiceId, NodeId)>,
+    /// The sources of data of the tasks that this round has placed.
+    placed: BTreeSet<(DataSource, ServiceId, NodeId)>,
 }
 
 impl<'a> VolumeTable<'a> {
@@ -53,7 +53,7 @@ impl<'a> VolumeTable<'a> {
             epochs: OnceCell::new(),
             stopping: OnceCell::new(),
             drafts: BTreeMap::new(),
-            binds: BTreeSet::new(),
+            placed: BTreeSet::new(),
         }
     }
 
@@ -103,29 +103,27 @@ impl<'a> VolumeTable<'a> {
         })
     }
 
-    /// Lists the nodes on which other services mount the same directory, since they are meant to
-    /// share it. For volumes the records tell this.
+    /// Lists the nodes on which other services mount the same source, since they are meant to share
+    /// it. The record of a volume still names the old nodes while replacements are prepared.
     pub(super) fn placed_with(&self, source: &DataSource, task: &Task) -> BTreeSet<NodeId> {
-        if !matches!(source, DataSource::Bind(_)) {
-            return BTreeSet::new();
-        }
         let is_other = |id: &ServiceId| {
             let service = self.state.service(*id);
             *id != task.service && service.is_some_and(|service| !service.spec.mode.is_global())
         };
-        let running = self
-            .state
-            .data_sources()
-            .services_with(source)
-            .filter(is_other)
+        let mut others =
+            self.state.data_sources().services_with(source).filter(is_other).peekable();
+        if others.peek().is_none() {
+            return BTreeSet::new();
+        }
+        let running = others
             .flat_map(|service| self.state.tasks_of_service(service))
             .filter(|other| other.is_wanted())
             .filter_map(|other| other.node);
-        let placed = self.binds.iter().filter(|(other, id, _)| other == source && is_other(id));
+        let placed = self.placed.iter().filter(|(other, id, _)| other == source && is_other(id));
         let mut nodes: BTreeSet<NodeId> = running.chain(placed.map(|(_, _, node)| *node)).collect();
         // Replicas still spread.
         let own = self.state.tasks_of_service(task.service).filter(|own| own.slot != task.slot);
-        let placed = self.binds.iter().filter(|(_, id, _)| *id == task.service);
+        let placed = self.placed.iter().filter(|(_, id, _)| *id == task.service);
         let own = own.filter(|own| own.is_wanted()).filter_map(|own| own.node);
         for node in own.chain(placed.map(|(_, _, node)| *node)) {
             nodes.remove(&node);
@@ -180,8 +178,8 @@ impl<'a> VolumeTable<'a> {
             return;
         };
         let hostname = node.description.hostname.as_str();
-        let binds = task.data_mounts(None).into_iter().filter(|mount| mount.volume.is_none());
-        self.binds.extend(binds.map(|mount| (mount.source, task.service, node.id)));
+        let mounts = task.data_mounts(None).into_iter();
+        self.placed.extend(mounts.map(|mount| (mount.source, task.service, node.id)));
         // Tasks of jobs have no successors, and those of global services have no choice of node. A
         // volume that is named after the node does not pin a task either.
         let chooses = is_replicated(self.state, task);

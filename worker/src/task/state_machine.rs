@@ -205,7 +205,7 @@ fn starting(view: &TaskView<'_>) -> String {
         _ if view.task.replaces.is_some() => {
             "ready, and starts once the task that it replaces has stopped".to_owned()
         }
-        _ if view.task.spec.health.is_some() => {
+        _ if view.task.spec.health.as_ref().is_some_and(|check| !check.is_off()) => {
             "starts, and runs once its health check succeeds".to_owned()
         }
         TaskHealth::NotListening(ports) | TaskHealth::SlowToListen(ports) => {
