@@ -13,7 +13,7 @@ use std::process::{Child, Command, Stdio};
 use weft_rig::{Host, Rig};
 
 /// BusyBox applets in the image.
-const PROGRAMS: [&str; 7] = ["sh", "httpd", "cat", "sleep", "id", "wget", "env"];
+const PROGRAMS: [&str; 9] = ["sh", "httpd", "cat", "sleep", "id", "wget", "env", "ls", "nslookup"];
 
 /// Which engine a [`Docker`] is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

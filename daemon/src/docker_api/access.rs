@@ -5,6 +5,7 @@
 //! that group can use either socket.
 
 use nix::unistd::Group;
+use rustix::fs::{XattrFlags, removexattr, setxattr};
 use std::fs::Permissions;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
 use std::path::Path;
@@ -16,6 +17,9 @@ const GROUP: u32 = 0o060;
 const OTHERS: u32 = 0o006;
 const GROUP_SEARCH: u32 = 0o010;
 const OTHERS_SEARCH: u32 = 0o001;
+
+/// The extended attribute that holds a file's access control list.
+const ACL: &str = "system.posix_acl_access";
 
 /// The value of `--docker-group`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,15 +76,31 @@ impl Access {
         }
         chmod(socket, self.mode)?;
         let dir = socket.parent().unwrap_or(socket);
-        let mode = Self::of(&fs::metadata(dir)?).mode;
-        if mode & OTHERS_SEARCH == 0 {
-            chown(dir, None, Some(self.gid))?;
-            if self.mode & GROUP != 0 {
-                chmod(dir, mode | GROUP_SEARCH)?;
-            }
+        if self.mode & GROUP == 0 {
+            // Usually there is none.
+            let _ = removexattr(dir, ACL);
+        } else if fs::metadata(dir)?.mode() & OTHERS_SEARCH == 0 {
+            // Not by its group: if that differs, systemd gives everything in the directory to root
+            // before it starts the daemon, and fails on the mounts of namespaces.
+            setxattr(dir, ACL, &search_acl(self.gid), XattrFlags::empty())?;
         }
         Ok(())
     }
+}
+
+/// Encodes an ACL that gives the owner everything, and lets one group search (posix_acl_xattr.h).
+fn search_acl(gid: u32) -> Vec<u8> {
+    const VERSION: u32 = 2;
+    const NO_ID: u32 = u32::MAX;
+    // Tag, permissions and ID of the owner, its group, the named group, the mask and others.
+    let entries: [(u16, u16, u32); 5] =
+        [(0x01, 7, NO_ID), (0x04, 0, NO_ID), (0x08, 1, gid), (0x10, 1, NO_ID), (0x20, 0, NO_ID)];
+    let mut acl = VERSION.to_le_bytes().to_vec();
+    for (tag, permissions, id) in entries {
+        acl.extend([tag.to_le_bytes(), permissions.to_le_bytes()].as_flattened());
+        acl.extend(id.to_le_bytes());
+    }
+    acl
 }
 
 impl SocketGroup {
@@ -125,6 +145,7 @@ fn like_engine(owner: u32, socket: Access, dirs: &[Access]) -> Access {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::os::unix::process::CommandExt;
 
     fn access(gid: u32, mode: u32) -> Access {
         Access { gid, mode }
@@ -148,16 +169,19 @@ mod tests {
 
     #[test]
     fn a_group_gets_through_the_run_directory_until_it_is_taken_away() {
-        let dir = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir_in("/dev/shm").unwrap();
         fs::set_permissions(dir.path(), Permissions::from_mode(0o700)).unwrap();
         let socket = dir.path().join("docker.sock");
         fs::write(&socket, "").unwrap();
-        let after = |option: &str| {
+        let opens = |option: &str, gid| {
             option.parse::<SocketGroup>().unwrap().access(None).unwrap().apply(&socket).unwrap();
-            [&socket, dir.path()].map(|path| Access::of(&path.metadata().unwrap()))
+            assert_eq!(dir.path().metadata().unwrap().gid(), 0, "systemd expects its own");
+            let mut open = std::process::Command::new("cat");
+            open.arg(&socket).uid(65534).gid(gid).output().unwrap().status.success()
         };
-        assert_eq!(after("4242"), [access(4242, 0o660), access(4242, 0o710)]);
-        assert_eq!(after("none"), [Access::ROOT, access(0, 0o710)]);
+        assert!(opens("4242", 4242));
+        assert!(!opens("4242", 4243));
+        assert!(!opens("none", 4242));
     }
 
     #[test]

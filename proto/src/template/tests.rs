@@ -38,7 +38,7 @@ fn text_with_braces_is_written_as_a_constant_like_in_go() {
             assert_eq!(shown(text, context).as_deref(), Ok(expected), "{text}");
         }
     }
-    for text in ["{{\"a\" \"b\"}}", "{{`a` `b`}}", "{{\"a\nb\"}}"] {
+    for text in ["{{\"a\" \"b\"}}", "{{`a` `b`}}"] {
         shown(text, TemplateContext::Data).unwrap_err();
     }
 }

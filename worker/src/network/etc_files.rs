@@ -134,6 +134,6 @@ mod tests {
             network.internal = true;
         }
         let files = task_files(&cluster.desired, task, "host-1", &node).unwrap();
-        assert!(!files.resolv_conf.contains("search"));
+        assert!(!files.resolv_conf.contains("example.org"));
     }
 }

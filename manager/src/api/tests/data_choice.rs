@@ -158,7 +158,7 @@ async fn a_choice_applies_to_the_replicas_that_would_mount_the_source_there() {
     assert_eq!(named.notes, ["service svc2 waits until its constraints allow n1"]);
     refused(harness.choose("bd n1 --empty").await, Code::FailedPrecondition, &["no service"]);
     refused(harness.choose("cache n1 svc5").await, Code::InvalidArgument, &["omit --replica"]);
-    refused(harness.choose("srv/db n1").await, Code::InvalidArgument, &["absolute path"]);
+    refused(harness.choose("./db n1").await, Code::InvalidArgument, &["absolute path"]);
 }
 
 #[tokio::test]

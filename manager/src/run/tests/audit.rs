@@ -57,10 +57,10 @@ const CHANGES: &[(&str, &str)] = &[
     ("Control/UpdateService", "changed service svc1: tasks"),
     ("Control/RollbackService", "changed service svc1: tasks"),
     ("Control/StopService", "changed service svc1: stopped"),
-    ("Control/StartService", "changed service svc1: started"),
     ("Control/RemoveService", "removed service svc1"),
     ("Control/RemoveNetwork", "removed network net7"),
     ("Control/CreateStoppedService", "created service svc1"),
+    ("Control/StartService", "changed service svc1: started"),
     ("Control/CreateVolume", "created volume data"),
     ("Control/UseVolume", "chose the copy of chosen on n1, even if empty, for svc1.1"),
     ("Control/RemoveVolume", "removed volume data"),
@@ -214,11 +214,6 @@ async fn change_everything(world: &World) {
     let stop =
         wire::StopServiceRequest { target: target.clone(), ..wire::StopServiceRequest::default() };
     socket.stop_service(stop).await.unwrap();
-    let start = wire::StartServiceRequest {
-        target: target.clone(),
-        ..wire::StartServiceRequest::default()
-    };
-    socket.start_service(start).await.unwrap();
     let stopped = wire::CreateServiceRequest {
         spec: service("A=1").map(with_volume).map(with_certificate),
         ..wire::CreateServiceRequest::default()
@@ -229,6 +224,11 @@ async fn change_everything(world: &World) {
     let network = wire::RemoveNetworkRequest { target, request_id: String::new() };
     socket.remove_network(network).await.unwrap();
     socket.create_stopped_service(stopped).await.unwrap();
+    let start = wire::StartServiceRequest {
+        target: "svc1".to_owned(),
+        ..wire::StartServiceRequest::default()
+    };
+    socket.start_service(start).await.unwrap();
     world.worker_at(4).await;
     let target = "n4".to_owned();
     let remove = wire::RemoveNodeRequest {

@@ -103,7 +103,10 @@ pub(crate) fn deploy_and_remove(cluster: &Cluster, docker: &Docker) -> anyhow::R
     let dry = manager.weft_ok(&[&own[..], &["--dry-run", "own"]].concat())?;
     ensure!(dry.trim().is_empty(), "a second deployment would {dry}");
     let production = path("shop-production.yml");
-    let dry = manager.weft_ok(&[&own[..], &["-c", &production, "--dry-run", "own"]].concat())?;
+    let dry_run = ["stack", "deploy", "--dry-run", "-c", &shop, "-c", &production];
+    let taken = manager.weft(&[&dry_run[..], &["own"]].concat())?.combined();
+    ensure!(taken.contains("port 80/tcp is published by service blog_blog"), "{taken}");
+    let dry = manager.weft_ok(&[&dry_run[..], &["-c", &small, "own"]].concat())?;
     for line in ["would update service own_web", "  deploy.replicas: 2 -> 5"] {
         ensure!(dry.lines().any(|reported| reported == line), "no {line:?} in {dry}");
     }

@@ -71,7 +71,7 @@ fn containers(swarm: &Swarm, network: &str) -> Option<String> {
     let found: Vec<String> = swarm.attachments.iter().filter_map(describe).collect();
     (!found.is_empty()).then(|| {
         format!(
-            "standalone containers on it stay in Swarm's network ({}): when its services move, \
+            "standalone containers on it stay in Swarm's network ({}): once the swarm is removed, \
              create them again with DOCKER_HOST=unix:///run/weft/docker.sock",
             found.join(", ")
         )

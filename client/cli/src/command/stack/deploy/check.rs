@@ -1,8 +1,7 @@
 //! Has a manager decide all requests of a deployment on a copy of the state, so that a refusal
 //! comes before the first change.
 
-use crate::command::stack::deploy::ATTEMPTS;
-use crate::command::stack::deploy::deployment::Deployment;
+use crate::command::stack::deploy::deployment::{ATTEMPTS, Deployment};
 use crate::command::stack::deploy::order::Order;
 use crate::command::stack::diff::{Cluster, ServiceChange};
 use std::collections::BTreeSet;

@@ -11,6 +11,9 @@ use weft_client::Client;
 use weft_proto::spec::{SecretOrConfigKind, stack_of};
 use weft_stack::{File, Network, Problems, Stack};
 
+/// Maximum number of attempts when a deployment conflicts with concurrent changes.
+pub(super) const ATTEMPTS: usize = 20;
+
 impl Cluster {
     pub(super) async fn fetch(client: &Client, stack: &Stack) -> anyhow::Result<Cluster> {
         let mut files = Vec::new();

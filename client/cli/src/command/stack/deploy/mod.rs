@@ -13,16 +13,13 @@ mod services;
 pub(super) use args::DeployArgs;
 
 use crate::cli_context::CliContext;
-use crate::command::stack::deploy::deployment::Deployment;
+use crate::command::stack::deploy::deployment::{ATTEMPTS, Deployment};
 use crate::command::stack::deploy::rollout::Rollout;
 use crate::command::stack::diff::Cluster;
 use crate::command::stack::requests::Requests;
 use crate::command::stack::{binds, files};
 use std::collections::BTreeSet;
 use weft_client::RequestError;
-
-/// Maximum number of attempts when a deployment conflicts with concurrent changes.
-const ATTEMPTS: usize = 20;
 
 pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Result<()> {
     let project = args.files.read_as(args.stack.as_str())?;
