@@ -14,7 +14,15 @@ pub(super) fn active_tasks(
     reported: impl Fn(TaskId) -> Option<TaskState>,
     busy: &BTreeSet<TaskId>,
 ) -> BTreeSet<TaskId> {
-    let ended = |task: &TaskId| seen.get(task).is_some_and(|seen| seen.exit().is_some());
+    // After a restart of the daemon, exits are not seen until the engine responds. By then other
+    // tasks may have the addresses of those whose end this node has reported.
+    let has_reported_end = |task: &TaskId| {
+        let state = desired.tasks.get(task).map(|task| task.status.state);
+        state.is_some_and(|state| state.is_terminal() && state != TaskState::Orphaned)
+    };
+    let ended = |task: &TaskId| {
+        has_reported_end(task) || seen.get(task).is_some_and(|seen| seen.exit().is_some())
+    };
     let wanted = desired.tasks.values().filter(|task| {
         task.desired == DesiredState::Running
             && !reported(task.id).is_some_and(TaskState::is_terminal)
@@ -49,6 +57,21 @@ mod tests {
         let reported = |id| desired.tasks.get(&id).map(|task| task.status.state);
         let active = active_tasks(&desired, &seen, reported, &BTreeSet::new());
         assert_eq!(active, [1, 2, 9].map(task_id).into());
+    }
+
+    #[test]
+    fn a_task_that_ended_before_the_daemon_started_gets_no_network_again() {
+        let [stopped, orphaned] =
+            [(1, TaskState::Shutdown), (2, TaskState::Orphaned)].map(|(n, state)| {
+                let mut task = task(n);
+                (task.desired, task.status.state) = (DesiredState::Shutdown, state);
+                task
+            });
+        let running = TaskObservation::Running { pid: 7, started_at: UNIX_EPOCH };
+        let seen = [1, 2].map(|n| (task_id(n), running.clone())).into();
+        let busy = [task_id(1)].into();
+        let active = active_tasks(&desired(1, [stopped, orphaned]), &seen, |_| None, &busy);
+        assert_eq!(active, [task_id(2)].into());
     }
 
     #[test]
