@@ -88,6 +88,10 @@ fn compare(path: &str, stored: &Value, today: &Value, differences: &mut Vec<Stri
             }
         }
         (stored, today) if stored == today => {}
+        // A corrected result: release 0.2.0 gave Docker's clients a hash, where they expect a number
+        // that grows.
+        (stored, Value::Number(_))
+            if path.ends_with(".Version .Index") && stored.as_u64() > Some(u32::MAX.into()) => {}
         (stored, today) => differences.push(format!("{path}: was {stored}, is {today}")),
     }
 }
