@@ -80,7 +80,7 @@ fn run_tests(python: &str, source: &Path, on_peer: bool) -> anyhow::Result<Strin
     let host = rig.host("n1")?;
     let engine = Docker::start(&rig, &host)?;
     let applet = "#!/bin/sh\nexec busybox \"${0##*/}\" \"$@\"\n";
-    let programs = ["bin/echo", "bin/nslookup", "bin/top", "bin/true"].map(|path| (path, applet));
+    let programs = ["bin/echo", "bin/top", "bin/true"].map(|path| (path, applet));
     for image in IMAGES {
         engine.import(image, &programs, &["ENV PATH=/bin", "CMD [\"sh\"]"])?;
     }
