@@ -118,7 +118,11 @@ pub(super) async fn edit_response<T>(
         return Ok((response, None));
     }
     let (mut parts, body) = response.into_parts();
-    let mut json = parse(&read(body, RESPONSE_MAX).await?);
+    let unreadable = |err: String| {
+        ApiError::unavailable(format!("cannot read the response of the container engine: {err}"))
+    };
+    let bytes = to_bytes(body, RESPONSE_MAX).await.map_err(|err| unreadable(err.to_string()))?;
+    let mut json = serde_json::from_slice(&bytes).map_err(|err| unreadable(err.to_string()))?;
     let result = edit(&mut json);
     let body = body_of(&json, &mut parts.headers);
     Ok((Response::from_parts(parts, body), Some(result)))
@@ -157,4 +161,16 @@ pub(super) fn respell(object: &mut Value, names: &[&str]) {
 /// Encodes a part of a path or query.
 pub(super) fn encoded(text: &str) -> String {
     form_urlencoded::byte_serialize(text.as_bytes()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_response_that_is_cut_short_is_an_error_and_not_an_empty_result() {
+        let response = Response::new(Body::from(r#"[{"Id":"a"#));
+        let error = edit_response(response, |_| ()).await.unwrap_err();
+        assert_eq!(error.status, StatusCode::SERVICE_UNAVAILABLE);
+    }
 }

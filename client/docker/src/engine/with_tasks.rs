@@ -6,23 +6,18 @@
 use crate::body::Json;
 use crate::cluster::Cluster;
 use crate::engine::container_filters::ContainerFilters;
-use crate::engine::forward::send_get;
+use crate::engine::engine_api::{EngineApi, edit_response};
 use crate::engine::task_container::TaskContainer;
 use crate::engine::{task_networks, volumes_from};
 use crate::error::{ApiError, Result};
-use axum::body::{Body, to_bytes};
 use axum::extract::{Request, State};
-use axum::http::response::Parts;
-use axum::http::{Method, StatusCode, header};
+use axum::http::{Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
-
-/// Maximum size of a response that is completed. A container takes about 2 KB in a list.
-const RESPONSE_MAX: usize = 64 << 20;
 
 /// Lists the containers of this node's tasks. By default there are none.
 #[derive(Clone)]
@@ -135,18 +130,18 @@ async fn list(
         *request.uri_mut() =
             uri.map_err(|err| ApiError::invalid(format!("invalid query: {err}")))?;
     }
-    let response = next.run(request).await;
-    if response.status() != StatusCode::OK {
+    // Taken out, since completing it needs further requests to the engine.
+    let (response, listed) = edit_response(next.run(request).await, Value::take).await?;
+    let Some(mut listed) = listed else {
         return Ok(response);
-    }
-    let (head, mut json) = read(response).await?;
-    if let Some(list) = json.as_array_mut() {
+    };
+    if let Some(list) = listed.as_array_mut() {
         complete_list(cluster, list).await;
         if let Some((filters, _)) = &filters {
             filters.apply(list);
         }
     }
-    Ok(Response::from_parts(head, Body::from(json.to_string())))
+    edit(response, |body| *body = listed).await
 }
 
 async fn complete_list(cluster: &Cluster, list: &mut [Value]) {
@@ -168,29 +163,11 @@ async fn complete_list(cluster: &Cluster, list: &mut [Value]) {
 
 /// Asks the engine for the `ExposedPorts` of an image, which may have been removed.
 async fn exposed_ports(cluster: &Cluster, image: &str) -> Option<Value> {
-    let socket = cluster.engine().socket()?;
-    let response = send_get(&socket, &format!("/images/{image}/json")).await.ok()?;
-    read(response).await.ok()?.1.pointer("/Config/ExposedPorts").cloned()
+    let engine = EngineApi(cluster.engine().socket()?);
+    let details = engine.get(&format!("/images/{image}/json")).await.ok()?;
+    details.pointer("/Config/ExposedPorts").cloned()
 }
 
-/// Changes the JSON of a successful response.
 async fn edit(response: Response, change: impl FnOnce(&mut Value)) -> Result<Response> {
-    if response.status() != StatusCode::OK {
-        return Ok(response);
-    }
-    let (head, mut json) = read(response).await?;
-    change(&mut json);
-    Ok(Response::from_parts(head, Body::from(json.to_string())))
-}
-
-/// Reads a response, and returns its head without the length of the old body.
-async fn read(response: Response) -> Result<(Parts, Value)> {
-    let unreadable = |err: String| {
-        ApiError::unavailable(format!("cannot read the response of the container engine: {err}"))
-    };
-    let (mut head, body) = response.into_parts();
-    head.headers.remove(header::CONTENT_LENGTH);
-    head.headers.remove(header::TRANSFER_ENCODING);
-    let text = to_bytes(body, RESPONSE_MAX).await.map_err(|err| unreadable(err.to_string()))?;
-    Ok((head, serde_json::from_slice(&text).map_err(|err| unreadable(err.to_string()))?))
+    Ok(edit_response(response, change).await?.0)
 }
