@@ -25,14 +25,16 @@ pub struct ParseIdError {
 struct Id([u8; ID_LEN]);
 
 /// The same order as that of the strings. Lookups in the state's trees spend most of their time
-/// comparing identifiers, and two integer comparisons are cheaper than a `memcmp` call.
+/// comparing identifiers, and the first eight characters nearly always decide.
 impl Ord for Id {
+    #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
-        self.numbers().cmp(&other.numbers())
+        self.head().cmp(&other.head()).then_with(|| self.0.cmp(&other.0))
     }
 }
 
 impl PartialOrd for Id {
+    #[inline]
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
@@ -55,11 +57,9 @@ impl Id {
         Id(text)
     }
 
-    /// The first 16 bytes and the last 16, which together cover every byte.
-    fn numbers(&self) -> (u128, u128) {
-        let number =
-            |bytes: Option<&[u8; 16]>| bytes.map_or(0, |bytes| u128::from_be_bytes(*bytes));
-        (number(self.0.first_chunk::<16>()), number(self.0.last_chunk::<16>()))
+    #[inline]
+    fn head(&self) -> u64 {
+        self.0.first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes))
     }
 
     fn as_str(&self) -> &str {
@@ -74,8 +74,9 @@ impl FromStr for Id {
     fn from_str(text: &str) -> Result<Self, ParseIdError> {
         let bytes: [u8; ID_LEN] =
             text.as_bytes().try_into().map_err(|_| ParseIdError { text: shortened(text) })?;
-        let digit = |byte: &u8| byte.is_ascii_digit() || byte.is_ascii_lowercase();
-        if bytes.iter().all(digit) {
+        let digit = |byte: &u8| byte.is_ascii_digit() | byte.is_ascii_lowercase();
+        // Without an early exit, the compiler checks many bytes at once.
+        if bytes.iter().fold(true, |valid, byte| valid & digit(byte)) {
             Ok(Id(bytes))
         } else {
             Err(ParseIdError { text: shortened(text) })
