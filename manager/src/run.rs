@@ -584,7 +584,7 @@ async fn consensus(
     let raft = raft_config(me, config.cluster, &config.dir, &config.vault).map_err(|source| {
         StartError::Keys { dir: config.dir.clone(), node: config.node, source }
     })?;
-    let machine = Arc::new(StoreMachine(store.clone()));
+    let machine = Arc::new(StoreMachine::new(store.clone()));
     RaftNode::start(raft, machine, dialer).await.map_err(|source| {
         let (dir, source) = (config.dir.clone(), Box::new(source));
         if source.is_damage() {

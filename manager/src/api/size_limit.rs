@@ -9,7 +9,7 @@ use weft_proto::wire;
 
 /// Rejects a service spec that is too large: every task carries a copy of it in the log.
 pub(super) fn service(spec: &ServiceSpec) -> Result<(), ApiError> {
-    let size = wire::ServiceSpec::from(spec).encoded_len();
+    let size = spec.encoded_len();
     let remedy = "move long texts to a config (weft config create), which tasks get as a file";
     check("service", spec.name.as_str(), size, remedy)
 }

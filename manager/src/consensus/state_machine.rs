@@ -1,15 +1,26 @@
 //! Applies committed log entries to the store (the Raft state machine).
 
 use crate::store::{State, Store};
+use parking_lot::Mutex;
 use std::io::Read;
 use std::sync::Arc;
-use weft_proto::command::{Command, Conflict, ConflictKind, StoreSnapshot};
-use weft_proto::convert::{ConvertError, decode_entry, encode_result, encode_results};
+use weft_proto::command::{Conflict, ConflictKind, StoreSnapshot};
+use weft_proto::convert::{ConvertError, Decoder, decode_entry, encode_result, encode_results};
 use weft_raft::{Capture, RestoreError, StateMachine};
 
 /// Implements the Raft state machine on a [`Store`].
-#[derive(Clone, Debug)]
-pub struct StoreMachine(pub Arc<Store>);
+#[derive(Debug)]
+pub struct StoreMachine {
+    store: Arc<Store>,
+    decoder: Mutex<Decoder>,
+}
+
+impl StoreMachine {
+    /// Creates the state machine that writes to `store`.
+    pub fn new(store: Arc<Store>) -> Self {
+        Self { store, decoder: Mutex::default() }
+    }
+}
 
 impl StateMachine for StoreMachine {
     fn apply(&self, index: u64, entry: &[u8]) -> Vec<u8> {
@@ -17,14 +28,15 @@ impl StateMachine for StoreMachine {
             Ok(read) => read,
             Err(problem) => {
                 let result = Err(undecodable(index, &problem));
-                self.0.advance(index);
+                self.store.advance(index);
                 return encode_result(&result);
             }
         };
+        let mut decoder = self.decoder.lock();
         let commands = commands
             .iter()
-            .map(|bytes| Command::decode(bytes).map_err(|problem| undecodable(index, &problem)));
-        let results = self.0.apply_all(index, commands.collect());
+            .map(|bytes| decoder.command(bytes).map_err(|problem| undecodable(index, &problem)));
+        let results = self.store.apply_all(index, commands);
         let mut results = results.iter().map(encode_result);
         if batch {
             return encode_results(results.collect());
@@ -33,11 +45,11 @@ impl StateMachine for StoreMachine {
     }
 
     fn advance(&self, index: u64) {
-        self.0.advance(index);
+        self.store.advance(index);
     }
 
     fn snapshot(&self) -> Capture {
-        let view = self.0.view();
+        let view = self.store.view();
         Box::new(move |out| view.write_snapshot(out))
     }
 
@@ -45,7 +57,7 @@ impl StateMachine for StoreMachine {
         let mut state = State::default();
         StoreSnapshot::decode_stream(from, |piece| state.restore_piece(piece))
             .map_err(|problem| RestoreError(Box::new(problem)))?;
-        self.0.restore(state.at_index(index));
+        self.store.restore(state.at_index(index));
         Ok(())
     }
 }
@@ -61,12 +73,12 @@ mod tests {
     use super::*;
     use crate::fixture::network;
     use weft_proto::CommandId;
-    use weft_proto::command::{Change, CommandResult, Precondition};
+    use weft_proto::command::{Change, Command, CommandResult, Precondition};
     use weft_proto::convert::{decode_result, decode_results, encode_entry};
     use weft_proto::time::Timestamp;
 
     fn machine() -> StoreMachine {
-        StoreMachine(Arc::new(Store::default()))
+        StoreMachine::new(Arc::new(Store::default()))
     }
 
     /// Restores a snapshot of one replica on another.
@@ -97,7 +109,7 @@ mod tests {
         let second = machine();
         // There are entries without a command between the last command and the end of the snapshot.
         hand_over(capture, &second, 5);
-        let view = second.0.view();
+        let view = second.store.view();
         assert_eq!((view.revision(), view.networks().count()), (5, 1));
         let again = decode_result(&second.apply(6, &create(1))).unwrap();
         assert_eq!(again, Ok(1), "a retried command is recognised across snapshots");
@@ -118,7 +130,7 @@ mod tests {
         assert_eq!(results[1], Ok(5), "the same command again");
         assert_eq!(results[2].as_ref().unwrap_err().kind, ConflictKind::Invalid);
         assert_eq!(results[3], Ok(6));
-        let view = machine.0.view();
+        let view = machine.store.view();
         assert_eq!((view.revision(), view.index()), (6, 5));
         // Revisions are ahead of the log index, and stay ahead until it catches up.
         let next = machine.apply(6, &create(3));
@@ -151,7 +163,7 @@ mod tests {
         assert_eq!(results[2], Ok(3));
         // A client that knows version 2 cannot overwrite version 3 by accident.
         assert_eq!(beaten(3), ConflictKind::Version);
-        let deltas = machine.0.deltas_since(1, 10).unwrap();
+        let deltas = machine.store.deltas_since(1, 10).unwrap();
         let revisions: Vec<_> = deltas.iter().map(|d| (d.previous, d.revision)).collect();
         assert_eq!(revisions, [(1, 2), (2, 3)]);
     }
@@ -165,7 +177,7 @@ mod tests {
         for machine in [&first, &second] {
             machine.apply(2, &encode_entry(vec![create(4), create(5)]));
         }
-        let (first, second) = (first.0.view(), second.0.view());
+        let (first, second) = (first.store.view(), second.store.view());
         assert_eq!((second.revision(), second.index()), (5, 2));
         assert_eq!(first.hash(), second.hash());
     }
@@ -175,7 +187,7 @@ mod tests {
         let machine = machine();
         let refused = decode_result(&machine.apply(3, b"\xff\xff")).unwrap();
         assert_eq!(refused.unwrap_err().kind, ConflictKind::Invalid);
-        assert_eq!(machine.0.view().revision(), 3);
+        assert_eq!(machine.store.view().revision(), 3);
         assert!(machine.restore(4, &mut b"\xff\xff".as_slice()).is_err());
     }
 }

@@ -103,7 +103,7 @@ fn command(id: u128, changes: Vec<Change>) -> Vec<u8> {
 async fn decisions_of_earlier_loops_are_not_repeated() {
     let (dir, store) = (tempfile::tempdir().unwrap(), Arc::new(Store::default()));
     let replica =
-        Arc::new(Lagging { machine: StoreMachine(store.clone()), gate: Mutex::default() });
+        Arc::new(Lagging { machine: StoreMachine::new(store.clone()), gate: Mutex::default() });
     let config = RaftConfig::new(me(), ClusterId::from_entropy(1), dir.path());
     let raft = RaftNode::start(config, replica.clone(), Arc::new(Alone)).await.unwrap();
     raft.bootstrap().await.unwrap();

@@ -77,7 +77,7 @@ pub async fn read_offline_state(
     let forced = config.clone();
     tokio::task::spawn_blocking(move || force_new_cluster(&forced)).await?.map_err(log)?;
     let store = Arc::new(Store::default());
-    let machine = Arc::new(StoreMachine(store.clone()));
+    let machine = Arc::new(StoreMachine::new(store.clone()));
     let node = RaftNode::start(config, machine, Arc::new(NoPeers)).await.map_err(log)?;
     let complete = async {
         let mut status = node.status();

@@ -69,7 +69,7 @@ impl Store {
 
     /// Applies a committed log entry with a single command.
     pub fn apply(&self, index: u64, command: &Command) -> CommandResult {
-        let mut results = self.apply_all(index, vec![Ok(command.clone())]);
+        let mut results = self.apply_all(index, [Ok(command.clone())]);
         // One command has one result.
         results.pop().unwrap_or(Ok(index))
     }
@@ -80,11 +80,13 @@ impl Store {
     pub fn apply_all(
         &self,
         index: u64,
-        commands: Vec<Result<Command, Conflict>>,
+        commands: impl IntoIterator<Item = Result<Command, Conflict>>,
     ) -> Vec<CommandResult> {
+        let commands = commands.into_iter();
+        let (count, _) = commands.size_hint();
         let mut state = State::clone(&self.current.borrow());
-        let mut results = Vec::with_capacity(commands.len());
-        let mut news = Vec::with_capacity(commands.len());
+        let mut results = Vec::with_capacity(count);
+        let mut news = Vec::with_capacity(count);
         for command in commands {
             let command = match command {
                 Ok(command) => command,
@@ -113,7 +115,7 @@ impl Store {
 
     /// Advances past a log entry without a command.
     pub fn advance(&self, index: u64) {
-        self.apply_all(index, Vec::new());
+        self.apply_all(index, []);
     }
 
     /// Replaces the whole state by a restored one.

@@ -1,6 +1,8 @@
 //! Converts commands of the Raft log and their results.
 
 use crate::command::{Change, Command, CommandResult, Conflict, ConflictKind, Precondition};
+use crate::convert::log_codec::write_changes;
+use crate::convert::raw_fields::write_fields;
 use crate::convert::{ConvertError, field, object, try_from_wire};
 use crate::object::ObjectKey;
 use crate::time::Timestamp;
@@ -10,6 +12,9 @@ use crate::wire::command_result::Kind as ResultKind;
 use crate::wire::expect::Kind as ExpectKind;
 use prost::Message;
 
+/// Size of the buffer for a command, enough for a small service.
+const USUAL_BYTES: usize = 512;
+
 /// Decodes a protobuf message.
 pub(super) fn message<W: Message + Default>(bytes: &[u8]) -> Result<W, ConvertError> {
     W::decode(bytes).map_err(|error| ConvertError::new(format!("is damaged: {error}")))
@@ -18,7 +23,10 @@ pub(super) fn message<W: Message + Default>(bytes: &[u8]) -> Result<W, ConvertEr
 impl Command {
     /// Encodes the command for the log.
     pub fn encode(&self) -> Vec<u8> {
-        wire::Command::from(self).encode_to_vec()
+        let mut out = Vec::with_capacity(USUAL_BYTES);
+        write_fields(&mut out, &without_changes(self));
+        write_changes(&mut out, &self.changes);
+        out
     }
 
     /// Decodes a command from the log.
@@ -34,25 +42,28 @@ impl Command {
 /// several commands is then encoded only once.
 pub fn encode_changes(changes: &[Change]) -> Vec<u8> {
     // Protobuf merges concatenated messages: lists are joined, absent fields change nothing.
-    let changes = wire::Command {
-        changes: changes.iter().map(Into::into).collect(),
-        ..wire::Command::default()
-    };
-    changes.encode_to_vec()
+    let mut out = Vec::new();
+    write_changes(&mut out, changes);
+    out
 }
 
 impl From<&Command> for wire::Command {
     fn from(command: &Command) -> Self {
-        wire::Command {
-            id: command.id.to_string(),
-            at_ms: command.at.as_millis(),
-            changes: command.changes.iter().map(Into::into).collect(),
-            actor: command.actor.as_ref().map(Into::into),
-        }
+        let changes = command.changes.iter().map(Into::into).collect();
+        wire::Command { changes, ..without_changes(command) }
     }
 }
 
-fn read(wire: wire::Command) -> Result<Command, ConvertError> {
+fn without_changes(command: &Command) -> wire::Command {
+    wire::Command {
+        id: command.id.into(),
+        at_ms: command.at.as_millis(),
+        changes: Vec::new(),
+        actor: command.actor.as_ref().map(Into::into),
+    }
+}
+
+pub(super) fn read(wire: wire::Command) -> Result<Command, ConvertError> {
     Ok(Command {
         id: field::parse("id", &wire.id)?,
         at: Timestamp::from_millis(wire.at_ms),
@@ -84,7 +95,7 @@ impl From<&Change> for wire::Change {
     }
 }
 
-fn read_change(wire: wire::Change) -> Result<Change, ConvertError> {
+pub(super) fn read_change(wire: wire::Change) -> Result<Change, ConvertError> {
     match object::kind(wire.kind)? {
         ChangeKind::Put(put) => read_put(put).map_err(|e| e.within("put")),
         ChangeKind::Delete(delete) => condition(delete.key, delete.expect)
@@ -131,7 +142,7 @@ impl From<&Precondition> for wire::Expect {
     }
 }
 
-fn read_expect(wire: wire::Expect) -> Result<Precondition, ConvertError> {
+pub(super) fn read_expect(wire: wire::Expect) -> Result<Precondition, ConvertError> {
     Ok(match object::kind(wire.kind)? {
         ExpectKind::Any(_) => Precondition::Any,
         ExpectKind::Absent(_) => Precondition::Absent,

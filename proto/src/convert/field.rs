@@ -187,12 +187,12 @@ pub(super) fn addresses(
 ) -> Result<BTreeMap<NetworkId, IpAddr>, ConvertError> {
     let mut map = BTreeMap::new();
     for (index, (network, addr)) in pairs.into_iter().enumerate() {
-        let item = format!("{field}[{index}]");
-        let network = parse::<NetworkId>("network_id", &network).map_err(|e| e.within(&item))?;
-        let addr = ip("addr", &addr).map_err(|e| e.within(&item))?;
+        let item = || format!("{field}[{index}]");
+        let network = parse::<NetworkId>("network_id", &network).map_err(|e| e.within(&item()))?;
+        let addr = ip("addr", &addr).map_err(|e| e.within(&item()))?;
         if map.insert(network, addr).is_some() {
             return Err(ConvertError::at(
-                &item,
+                &item(),
                 format!("network {network} already has an address"),
             ));
         }
@@ -207,9 +207,9 @@ pub(super) fn addresses(
 pub fn labels(pairs: Vec<wire::Label>) -> Result<Labels, ConvertError> {
     let mut map = Labels::new();
     for (index, wire::Label { key, value }) in pairs.into_iter().enumerate() {
-        let field = format!("labels[{index}].key");
+        let field = || format!("labels[{index}].key");
         if key.is_empty() {
-            return Err(ConvertError::at(&field, "is empty: write KEY=VALUE"));
+            return Err(ConvertError::at(&field(), "is empty: write KEY=VALUE"));
         }
         match map.entry(key) {
             Entry::Vacant(free) => {
@@ -217,7 +217,7 @@ pub fn labels(pairs: Vec<wire::Label>) -> Result<Labels, ConvertError> {
             }
             Entry::Occupied(taken) => {
                 return Err(ConvertError::at(
-                    &field,
+                    &field(),
                     format!("{} is given twice", shown(taken.key())),
                 ));
             }

@@ -27,11 +27,13 @@ mod image;
 mod join_token;
 mod key_ring;
 mod limits;
+mod log_codec;
 mod mode;
 mod mount;
 mod network;
 mod node;
 mod object;
+mod raw_fields;
 mod secret_or_config;
 mod service;
 mod signal;
@@ -71,6 +73,7 @@ pub use limits::{
     INGRESS_PREFIXES, KEY_ROTATIONS, MAX_REPLICAS, MAX_SECRET_OR_CONFIG_BYTES, MAX_SPEC_BYTES,
     MAX_STOP_GRACE, SUBNET_PREFIXES_V4, SUBNET_PREFIXES_V6,
 };
+pub use log_codec::Decoder;
 pub use service::resolve_networks;
 pub use signal::{signal_name, signal_number};
 pub use snapshot_stream::SnapshotError;

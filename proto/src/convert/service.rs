@@ -3,8 +3,10 @@
 use crate::convert::{ConvertError, field, mode, task_spec, try_from_wire, update};
 use crate::id::NetworkId;
 use crate::object::{RoutesChange, Service};
+use crate::shared::Shared;
 use crate::spec::{
-    EndpointMode, FailureAction, HostPort, Port, Protocol, Schedule, ServiceSpec, VipScheduler,
+    EndpointMode, FailureAction, HostPort, Port, Protocol, Schedule, ServiceSpec, TaskSpec,
+    VipScheduler,
 };
 use crate::{defaults, wire};
 use ipnet::IpNet;
@@ -13,49 +15,64 @@ use std::collections::{BTreeMap, BTreeSet};
 impl From<&Service> for wire::Service {
     fn from(service: &Service) -> Self {
         wire::Service {
-            meta: Some(service.meta.into()),
-            id: service.id.to_string(),
             spec: Some((&service.spec).into()),
-            vips: service
-                .vips
-                .iter()
-                .map(|(network, addr)| wire::VirtualIp {
-                    network_id: network.to_string(),
-                    addr: addr.to_string(),
-                })
-                .collect(),
-            ports: service.ports.iter().map(Into::into).collect(),
             previous: service.previous.as_deref().map(Into::into),
-            update: service.update.as_ref().map(Into::into),
-            run: service.run.map(Into::into),
-            routes_checked: match service.routes {
-                Some(RoutesChange::Checked(revision)) => revision,
-                Some(RoutesChange::Stored(_)) | None => 0,
-            },
-            routes_changed: match service.routes {
-                Some(RoutesChange::Stored(revision)) => revision,
-                Some(RoutesChange::Checked(_)) | None => 0,
-            },
-            stopped: service.stopped,
-            spec_version: service.spec_version.unwrap_or_default(),
+            ..without_specs(service)
         }
     }
 }
 
-pub(super) fn read(wire: wire::Service) -> Result<Service, ConvertError> {
-    let spec = field::required("spec", wire.spec)?;
+pub(super) fn without_specs(service: &Service) -> wire::Service {
+    wire::Service {
+        meta: Some(service.meta.into()),
+        id: service.id.to_string(),
+        spec: None,
+        vips: service
+            .vips
+            .iter()
+            .map(|(network, addr)| wire::VirtualIp {
+                network_id: network.to_string(),
+                addr: addr.to_string(),
+            })
+            .collect(),
+        ports: service.ports.iter().map(Into::into).collect(),
+        previous: None,
+        update: service.update.as_ref().map(Into::into),
+        run: service.run.map(Into::into),
+        routes_checked: match service.routes {
+            Some(RoutesChange::Checked(revision)) => revision,
+            Some(RoutesChange::Stored(_)) | None => 0,
+        },
+        routes_changed: match service.routes {
+            Some(RoutesChange::Stored(revision)) => revision,
+            Some(RoutesChange::Checked(_)) | None => 0,
+        },
+        stopped: service.stopped,
+        spec_version: service.spec_version.unwrap_or_default(),
+    }
+}
+
+pub(super) fn read(mut wire: wire::Service) -> Result<Service, ConvertError> {
+    let spec = field::required("spec", wire.spec.take())?;
+    let spec = read_spec(spec).map_err(|e| e.within("spec"))?;
+    let previous = wire.previous.take().map(|spec| read_spec(spec).map(Box::new));
+    read_with(wire, spec, previous.transpose().map_err(|e| e.within("previous"))?)
+}
+
+/// Reads a service whose specs have been read.
+pub(super) fn read_with(
+    wire: wire::Service,
+    spec: ServiceSpec,
+    previous: Option<Box<ServiceSpec>>,
+) -> Result<Service, ConvertError> {
     let vips = wire.vips.into_iter().map(|vip| (vip.network_id, vip.addr));
     Ok(Service {
         meta: wire.meta.unwrap_or_default().into(),
         id: field::parse("id", &wire.id)?,
-        spec: read_spec(spec).map_err(|e| e.within("spec"))?,
+        spec,
         vips: field::addresses("vips", vips)?,
         ports: read_ports(wire.ports)?,
-        previous: wire
-            .previous
-            .map(|spec| read_spec(spec).map(Box::new))
-            .transpose()
-            .map_err(|e| e.within("previous"))?,
+        previous,
         update: wire.update.map(update::read_status).transpose().map_err(|e| e.within("update"))?,
         run: wire.run.map(Into::into),
         spec_version: Some(wire.spec_version).filter(|version| *version != 0),
@@ -72,26 +89,36 @@ try_from_wire!(Service => Service, read, "service");
 
 impl From<&ServiceSpec> for wire::ServiceSpec {
     fn from(spec: &ServiceSpec) -> Self {
-        let mut wire = wire::ServiceSpec {
-            name: spec.name.to_string(),
-            labels: field::wire_labels(&spec.labels),
-            task: Some((&*spec.task).into()),
-            update: Some((&spec.update).into()),
-            rollback: Some((&spec.rollback).into()),
-            endpoint_mode: wire::EndpointMode::from(spec.endpoint_mode).into(),
-            vip_scheduler: wire::VipScheduler::from(spec.vip_scheduler).into(),
-            ports: spec.ports.iter().map(Into::into).collect(),
-            schedule: spec.schedule.as_ref().map(Schedule::to_string).unwrap_or_default(),
-            ..wire::ServiceSpec::default()
-        };
-        mode::write(spec.mode, &mut wire);
-        wire
+        wire::ServiceSpec { task: Some((&*spec.task).into()), ..without_task(spec) }
     }
 }
 
+pub(super) fn without_task(spec: &ServiceSpec) -> wire::ServiceSpec {
+    let mut wire = wire::ServiceSpec {
+        name: spec.name.to_string(),
+        labels: field::wire_labels(&spec.labels),
+        update: Some((&spec.update).into()),
+        rollback: Some((&spec.rollback).into()),
+        endpoint_mode: wire::EndpointMode::from(spec.endpoint_mode).into(),
+        vip_scheduler: wire::VipScheduler::from(spec.vip_scheduler).into(),
+        ports: spec.ports.iter().map(Into::into).collect(),
+        schedule: spec.schedule.as_ref().map(Schedule::to_string).unwrap_or_default(),
+        ..wire::ServiceSpec::default()
+    };
+    mode::write(spec.mode, &mut wire);
+    wire
+}
+
 fn read_spec(wire: wire::ServiceSpec) -> Result<ServiceSpec, ConvertError> {
+    read_spec_with(wire, |task| task_spec::read_required("task", task))
+}
+
+/// Reads a spec, and its task spec with `read_task`.
+pub(super) fn read_spec_with(
+    wire: wire::ServiceSpec,
+    read_task: impl FnOnce(Option<wire::TaskSpec>) -> Result<Shared<TaskSpec>, ConvertError>,
+) -> Result<ServiceSpec, ConvertError> {
     let mode = mode::read(&wire)?;
-    let task = field::required("task", wire.task)?;
     let schedule = field::optional("schedule", &wire.schedule, field::parse::<Schedule>)?;
     if schedule.is_some() && !mode.is_job() {
         return Err(ConvertError::at(
@@ -112,7 +139,7 @@ fn read_spec(wire: wire::ServiceSpec) -> Result<ServiceSpec, ConvertError> {
     Ok(ServiceSpec {
         name: field::parse("name", &wire.name)?,
         labels: field::labels(wire.labels)?,
-        task: task_spec::read(task).map_err(|e| e.within("task"))?.into(),
+        task: read_task(wire.task)?,
         mode,
         update: match wire.update {
             Some(update) => update::read(update).map_err(|e| e.within("update"))?,

@@ -1,17 +1,23 @@
 //! Converts snapshots of the whole state.
 
 use crate::command::{AppliedCommand, StoreSnapshot};
+use crate::convert::log_codec::write_objects;
 use crate::convert::node::read_number;
+use crate::convert::raw_fields::write_fields;
 use crate::convert::{ConvertError, command, field, object, try_from_wire};
 use crate::object::RemovedNode;
 use crate::time::Timestamp;
 use crate::wire;
-use prost::Message;
 
 impl StoreSnapshot {
     /// Encodes the snapshot.
     pub fn encode(&self) -> Vec<u8> {
-        wire::StoreSnapshot::from(self).encode_to_vec()
+        let mut out = Vec::new();
+        let revision = self.revision;
+        write_fields(&mut out, &wire::StoreSnapshot { revision, ..Default::default() });
+        write_objects(&mut out, &self.objects);
+        write_fields(&mut out, &after_objects(self));
+        out
     }
 
     /// Decodes a snapshot.
@@ -30,10 +36,18 @@ impl From<&StoreSnapshot> for wire::StoreSnapshot {
         wire::StoreSnapshot {
             revision: snapshot.revision,
             objects: snapshot.objects.iter().map(Into::into).collect(),
-            recent: snapshot.recent.iter().map(Into::into).collect(),
-            removed: snapshot.removed.iter().map(Into::into).collect(),
-            audit: snapshot.audit.iter().map(Into::into).collect(),
+            ..after_objects(snapshot)
         }
+    }
+}
+
+/// Returns the fields that follow the objects.
+fn after_objects(snapshot: &StoreSnapshot) -> wire::StoreSnapshot {
+    wire::StoreSnapshot {
+        recent: snapshot.recent.iter().map(Into::into).collect(),
+        removed: snapshot.removed.iter().map(Into::into).collect(),
+        audit: snapshot.audit.iter().map(Into::into).collect(),
+        ..Default::default()
     }
 }
 

@@ -6,7 +6,7 @@
 //! stop after any field.
 
 use crate::command::StoreSnapshot;
-use crate::convert::ConvertError;
+use crate::convert::{ConvertError, Decoder};
 use std::io;
 use std::io::Read;
 
@@ -36,9 +36,9 @@ impl StoreSnapshot {
         input: &mut dyn Read,
         mut each: impl FnMut(StoreSnapshot),
     ) -> Result<(), SnapshotError> {
-        let mut field = Vec::new();
+        let (mut field, mut decoder) = (Vec::new(), Decoder::default());
         while next_field(input, &mut field).map_err(SnapshotError::Read)? {
-            each(StoreSnapshot::decode(&field).map_err(SnapshotError::Decode)?);
+            each(decoder.snapshot_field(&field).map_err(SnapshotError::Decode)?);
         }
         Ok(())
     }

@@ -2,6 +2,8 @@
 
 use crate::convert::{ConvertError, attachment, field, task_spec, try_from_wire};
 use crate::object::{ContainerId, ContainerStatus, DataEpoch, Task, TaskNaming, TaskStatus};
+use crate::shared::Shared;
+use crate::spec::TaskSpec;
 use crate::task_state::{DesiredState, TaskState};
 use crate::time::Timestamp;
 use crate::wire;
@@ -9,43 +11,54 @@ use crate::wire::task::Naming;
 
 impl From<&Task> for wire::Task {
     fn from(task: &Task) -> Self {
-        wire::Task {
-            meta: Some(task.meta.into()),
-            id: task.id.to_string(),
-            service_id: task.service.to_string(),
-            service_name: task.service_name.to_string(),
-            slot: task.slot,
-            iteration: task.iteration,
-            node_id: task.node.map(|id| id.to_string()).unwrap_or_default(),
-            spec: Some((&*task.spec).into()),
-            status: Some((&task.status).into()),
-            desired_state: task.desired.number(),
-            addresses: task
-                .addresses
-                .iter()
-                .map(|(network, addr)| wire::TaskAddress {
-                    network_id: network.to_string(),
-                    addr: addr.to_string(),
-                })
-                .collect(),
-            ingress_addr: task.ingress_addr.map(|addr| addr.to_string()).unwrap_or_default(),
-            released: task.released,
-            moving: task.moving,
-            replaces_task_id: task.replaces.map(|id| id.to_string()).unwrap_or_default(),
-            data_epoch: task.data_epoch.map_or(0, |epoch| epoch.0),
-            naming: match task.naming {
-                TaskNaming::Slot => Naming::Slot,
-                TaskNaming::Node => Naming::Node,
-                TaskNaming::JobSlot => Naming::JobSlot,
-            }
-            .into(),
-            standalone: task.standalone.as_deref().map(Into::into),
+        wire::Task { spec: Some((&*task.spec).into()), ..without_spec(task) }
+    }
+}
+
+pub(super) fn without_spec(task: &Task) -> wire::Task {
+    wire::Task {
+        meta: Some(task.meta.into()),
+        id: task.id.to_string(),
+        service_id: task.service.to_string(),
+        service_name: task.service_name.to_string(),
+        slot: task.slot,
+        iteration: task.iteration,
+        node_id: task.node.map(|id| id.to_string()).unwrap_or_default(),
+        spec: None,
+        status: Some((&task.status).into()),
+        desired_state: task.desired.number(),
+        addresses: task
+            .addresses
+            .iter()
+            .map(|(network, addr)| wire::TaskAddress {
+                network_id: network.to_string(),
+                addr: addr.to_string(),
+            })
+            .collect(),
+        ingress_addr: task.ingress_addr.map(|addr| addr.to_string()).unwrap_or_default(),
+        released: task.released,
+        moving: task.moving,
+        replaces_task_id: task.replaces.map(|id| id.to_string()).unwrap_or_default(),
+        data_epoch: task.data_epoch.map_or(0, |epoch| epoch.0),
+        naming: match task.naming {
+            TaskNaming::Slot => Naming::Slot,
+            TaskNaming::Node => Naming::Node,
+            TaskNaming::JobSlot => Naming::JobSlot,
         }
+        .into(),
+        standalone: task.standalone.as_deref().map(Into::into),
     }
 }
 
 pub(super) fn read(wire: wire::Task) -> Result<Task, ConvertError> {
-    let spec = field::required("spec", wire.spec)?;
+    read_with(wire, |spec| task_spec::read_required("spec", spec))
+}
+
+/// Reads a task, and its spec with `read_spec`.
+pub(super) fn read_with(
+    wire: wire::Task,
+    read_spec: impl FnOnce(Option<wire::TaskSpec>) -> Result<Shared<TaskSpec>, ConvertError>,
+) -> Result<Task, ConvertError> {
     let status = field::required("status", wire.status)?;
     if wire.slot == 0 {
         return Err(ConvertError::at("slot", "is 0: slots are counted from 1"));
@@ -60,7 +73,7 @@ pub(super) fn read(wire: wire::Task) -> Result<Task, ConvertError> {
         slot: wire.slot,
         iteration: wire.iteration,
         node: field::optional("node_id", &wire.node_id, field::parse)?,
-        spec: task_spec::read(spec).map_err(|e| e.within("spec"))?.into(),
+        spec: read_spec(wire.spec)?,
         status: read_status(status).map_err(|e| e.within("status"))?,
         desired: DesiredState::from_number(wire.desired_state).ok_or_else(|| {
             ConvertError::at(

@@ -6,6 +6,7 @@ use crate::convert::{
     ConvertError, container, field, health, image, mount, secret_or_config, service, try_from_wire,
 };
 use crate::name::DnsName;
+use crate::shared::Shared;
 use crate::spec::{
     Constraint, Hostname, NetworkRef, Resources, RestartCondition, RestartPolicy, Runtime,
     SpreadPreference, TaskSpec,
@@ -101,6 +102,14 @@ pub(super) fn read(wire: wire::TaskSpec) -> Result<TaskSpec, ConvertError> {
         template_labels: field::labels(wire.template_labels)
             .map_err(|error| error.within("template_labels"))?,
     })
+}
+
+/// Reads the task spec in a field that must have one.
+pub(super) fn read_required(
+    name: &str,
+    wire: Option<wire::TaskSpec>,
+) -> Result<Shared<TaskSpec>, ConvertError> {
+    read(field::required(name, wire)?).map(Shared::from).map_err(|error| error.within(name))
 }
 
 try_from_wire!(TaskSpec => TaskSpec, read, "task");

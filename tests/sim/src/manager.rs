@@ -235,7 +235,7 @@ impl ManagerHost {
         let store = Arc::new(Store::default());
         let machine = CheckedMachine {
             who: who.clone(),
-            inner: self.bug.machine(Arc::new(StoreMachine(store.clone())), self.place),
+            inner: self.bug.machine(Arc::new(StoreMachine::new(store.clone())), self.place),
             store: store.clone(),
             replica_check: self.replica_check.clone(),
             dead: dead.clone(),

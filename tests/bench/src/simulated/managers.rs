@@ -135,7 +135,7 @@ impl Managers {
         let listener = UnixListener::bind(sockets.path(me.raft_id))?;
         let store = Arc::new(Store::default());
         let config = RaftConfig::new(me, cluster, dir.join(number.to_string()));
-        let machine = Arc::new(StoreMachine(store.clone()));
+        let machine = Arc::new(StoreMachine::new(store.clone()));
         let raft = RaftNode::start(config, machine, Arc::new(sockets)).await?;
         let stop = self.stop.clone().cancelled_owned();
         let serving = tonic::transport::Server::builder()
