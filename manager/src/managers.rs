@@ -7,7 +7,7 @@ use weft_proto::object::NodeState;
 /// Returns the addresses of all managers, those that are up first.
 pub fn manager_addrs(state: &State) -> Vec<SocketAddr> {
     let mut addrs: Vec<(bool, SocketAddr)> = state
-        .nodes()
+        .managers()
         .filter_map(|node| {
             let down = node.status.state == NodeState::Down;
             node.manager.map(|manager| (down, manager.addr))

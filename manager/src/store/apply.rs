@@ -65,7 +65,7 @@ impl State {
         command: Command,
     ) -> (CommandResult, Vec<Step>, Vec<Item>) {
         if let Some(outcome) = self.outcome(command.id) {
-            return (outcome.clone(), Vec::new(), Vec::new());
+            return (outcome, Vec::new(), Vec::new());
         }
         let Command { id, at, changes, actor } = command;
         // A single change is checked before it is made; only several ones may need a rollback.

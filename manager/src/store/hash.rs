@@ -23,7 +23,7 @@ impl State {
         // Marks the end of the objects: none of them is a message without a kind.
         record(&mut hash, &wire::Object { kind: None });
         for applied in self.recent() {
-            record(&mut hash, &wire::AppliedCommand::from(applied));
+            record(&mut hash, &wire::AppliedCommand::from(&applied));
         }
         record(&mut hash, &wire::AppliedCommand::default());
         for node in self.tombstones() {

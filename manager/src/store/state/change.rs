@@ -4,19 +4,8 @@ use super::State;
 use crate::store::item::Item;
 use crate::store::unique_claims::{Claim, claims_of};
 use std::sync::Arc;
-use std::time::Duration;
-use weft_proto::command::AppliedCommand;
 use weft_proto::object::{ObjectKey, Task};
 use weft_proto::task_state::DesiredState;
-
-/// Time for which applied commands are remembered to deduplicate retries, by the commands'
-/// timestamps: longer than proposers and the command line retry.
-const RECENT: Duration = Duration::from_secs(60);
-/// Minimum number of commands to remember, however old: hours of normal use, regardless of clocks.
-const RECENT_MIN: usize = 8192;
-/// Maximum number of commands to remember, to bound the memory: about 30 MB, reached after half a
-/// minute of thousands per second.
-const RECENT_MAX: usize = 131_072;
 
 impl State {
     /// Writes an object with everything it `claims`, replacing its last version. Only touches
@@ -31,7 +20,7 @@ impl State {
         }
         match item {
             Item::Cluster(cluster) => self.put_cluster(cluster),
-            Item::Node(node) => self.nodes.insert_mut(node.id, node),
+            Item::Node(node) => self.put_node(node),
             Item::Network(network) => self.networks.insert_mut(network.id, network),
             Item::Service(service) => self.put_service(service),
             Item::Task(task) => self.put_task(task),
@@ -81,7 +70,7 @@ impl State {
         self.release(key, &[]);
         match &item {
             Item::Cluster(_) => self.cluster = None,
-            Item::Node(node) => _ = self.nodes.remove_mut(&node.id),
+            Item::Node(node) => self.remove_node(node.id),
             Item::Network(network) => _ = self.networks.remove_mut(&network.id),
             Item::Service(service) => self.remove_service(service),
             Item::Task(task) => {
@@ -115,23 +104,6 @@ impl State {
             if !keep.contains(&claim) && self.holder(&claim) == Some(key) {
                 self.claims.remove_mut(&claim);
             }
-        }
-    }
-
-    pub(in crate::store) fn remember(&mut self, applied: AppliedCommand) {
-        let now = applied.at;
-        let applied = Arc::new(applied);
-        self.recent.insert_mut(applied.id, applied.clone());
-        self.recent_order.enqueue_mut(applied);
-        while let Some(oldest) = self.recent_order.peek() {
-            let count = self.recent_order.len();
-            let old = now.since(oldest.at) > RECENT;
-            if count <= RECENT_MIN || !(old || count > RECENT_MAX) {
-                return;
-            }
-            let id = oldest.id;
-            self.recent.remove_mut(&id);
-            self.recent_order.dequeue_mut();
         }
     }
 }

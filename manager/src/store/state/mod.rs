@@ -7,6 +7,8 @@ mod data_sources;
 mod https_settings;
 mod image_ports;
 mod node_access;
+mod node_index;
+mod recent_commands;
 mod required_features;
 mod route_references;
 mod service_routes;
@@ -27,12 +29,12 @@ use std::sync::Arc;
 use weft_proto::audit::AuditRecord;
 use weft_proto::command::{AppliedCommand, CommandResult};
 use weft_proto::object::{
-    Cluster, DataPorts, Feature, IssuedToken, KeyRing, Network, Node, Object, ObjectKey,
-    RemovedNode, SecretOrConfig, Service, Task, User, Volume,
+    Cluster, DataPorts, IssuedToken, KeyRing, Network, Node, Object, ObjectKey, RemovedNode,
+    SecretOrConfig, Service, Task, User, Volume,
 };
 use weft_proto::spec::Protocol;
 use weft_proto::{
-    CommandId, JoinTokenId, NetworkId, NodeId, Role, SecretOrConfigId, ServiceId, TaskId, UserId,
+    CommandId, JoinTokenId, NetworkId, NodeId, SecretOrConfigId, ServiceId, TaskId, UserId,
     VolumeId,
 };
 
@@ -45,6 +47,7 @@ pub struct State {
     revision: u64,
     cluster: Option<Arc<Cluster>>,
     nodes: Table<NodeId, Node>,
+    node_index: node_index::NodeIndex,
     networks: Table<NetworkId, Network>,
     services: Table<ServiceId, Service>,
     service_routes: Table<ServiceId, ServiceRoutes>,
@@ -60,8 +63,7 @@ pub struct State {
     tasks_by_node: RedBlackTreeSetSync<(NodeId, TaskId)>,
     leaving: RedBlackTreeSetSync<TaskId>,
     claims: RedBlackTreeMapSync<Claim, ObjectKey>,
-    recent: RedBlackTreeMapSync<CommandId, Arc<AppliedCommand>>,
-    recent_order: QueueSync<Arc<AppliedCommand>>,
+    recent: recent_commands::RecentCommands,
     removed: RedBlackTreeMapSync<NodeId, Arc<RemovedNode>>,
     removed_order: QueueSync<NodeId>,
     quarantined: RedBlackTreeMapSync<(NetworkId, IpAddr), NodeId>,
@@ -105,12 +107,6 @@ impl State {
     /// Returns a node.
     pub fn node(&self, id: NodeId) -> Option<&Arc<Node>> {
         self.nodes.get(&id)
-    }
-
-    /// Returns a node whose release lacks a feature, if there is one.
-    pub fn node_without(&self, feature: Feature) -> Option<&Arc<Node>> {
-        let mut nodes = self.nodes();
-        nodes.find(|node| !node.description.features.contains(&feature))
     }
 
     /// Returns the tombstones of removed nodes.
@@ -160,13 +156,6 @@ impl State {
             return None;
         };
         self.volume(id)
-    }
-
-    /// Returns a manager whose release lacks a feature, if there is one: it would drop or misread what it
-    /// does not know. One that was just promoted counts, since it is about to read everything.
-    pub fn manager_without(&self, feature: Feature) -> Option<&Arc<Node>> {
-        let manages = |node: &&Arc<Node>| node.manager.is_some() || node.spec.role == Role::Manager;
-        self.nodes().filter(manages).find(|node| !node.description.features.contains(&feature))
     }
 
     /// Returns all services, by ID.
@@ -334,8 +323,8 @@ impl State {
     }
 
     /// Returns the result of a recently applied command.
-    pub fn outcome(&self, command: CommandId) -> Option<&CommandResult> {
-        self.recent.get(&command).map(|applied| &applied.result)
+    pub fn outcome(&self, command: CommandId) -> Option<CommandResult> {
+        self.recent.result(command)
     }
 
     /// Returns any object.
@@ -377,8 +366,12 @@ impl State {
     }
 
     /// Returns the recently applied commands, oldest first.
-    pub(in crate::store) fn recent(&self) -> impl Iterator<Item = &AppliedCommand> {
-        self.recent_order.iter().map(|applied| &**applied)
+    pub(in crate::store) fn recent(&self) -> impl Iterator<Item = AppliedCommand> {
+        self.recent.iter()
+    }
+
+    pub(in crate::store) fn remember(&mut self, applied: AppliedCommand) {
+        self.recent.push(applied);
     }
 
     /// Returns the version of an object; `None` when there is none.

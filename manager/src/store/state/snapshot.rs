@@ -13,7 +13,7 @@ impl State {
     /// Converts the whole state to a snapshot.
     pub fn to_snapshot(&self) -> StoreSnapshot {
         let objects = self.items().map(|item| Object::from(&item)).collect();
-        let recent = self.recent().cloned().collect();
+        let recent = self.recent().collect();
         StoreSnapshot {
             revision: self.revision,
             objects,
@@ -38,7 +38,7 @@ impl State {
             })?;
         }
         for applied in self.recent() {
-            piece(StoreSnapshot { recent: vec![applied.clone()], ..StoreSnapshot::default() })?;
+            piece(StoreSnapshot { recent: vec![applied], ..StoreSnapshot::default() })?;
         }
         for node in self.tombstones() {
             piece(StoreSnapshot {

@@ -1,0 +1,102 @@
+//! Indexes the managers and the nodes of older releases. Most writes ask for them, and they are few
+//! however large the cluster is.
+
+use super::State;
+use rpds::RedBlackTreeSetSync;
+use std::sync::Arc;
+use weft_proto::object::{Feature, Node};
+use weft_proto::{NodeId, Role};
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct NodeIndex {
+    managers: RedBlackTreeSetSync<NodeId>,
+    /// Nodes that lack some feature.
+    older: RedBlackTreeSetSync<NodeId>,
+}
+
+impl NodeIndex {
+    fn set(&mut self, id: NodeId, is_manager: bool, is_older: bool) {
+        for (set, is_member) in [(&mut self.managers, is_manager), (&mut self.older, is_older)] {
+            // Any change would copy a part of the tree.
+            match (set.contains(&id), is_member) {
+                (false, true) => set.insert_mut(id),
+                (true, false) => _ = set.remove_mut(&id),
+                (true, true) | (false, false) => {}
+            }
+        }
+    }
+}
+
+impl State {
+    /// Returns the nodes that are managers, or are about to be, by ID.
+    pub fn managers(&self) -> impl Iterator<Item = &Arc<Node>> {
+        self.node_index.managers.iter().filter_map(|id| self.node(*id))
+    }
+
+    /// Returns a node whose release lacks a feature, if there is one.
+    pub fn node_without(&self, feature: Feature) -> Option<&Arc<Node>> {
+        let mut older = self.node_index.older.iter().filter_map(|id| self.node(*id));
+        older.find(|node| lacks(node, feature))
+    }
+
+    /// Returns a manager whose release lacks a feature, if there is one: it would drop or misread
+    /// what it does not know. One that was just promoted counts, since it is about to read
+    /// everything.
+    pub fn manager_without(&self, feature: Feature) -> Option<&Arc<Node>> {
+        if self.node_index.older.is_empty() {
+            return None;
+        }
+        self.managers().find(|node| lacks(node, feature))
+    }
+
+    pub(super) fn put_node(&mut self, node: Arc<Node>) {
+        let is_manager = node.manager.is_some() || node.spec.role == Role::Manager;
+        let is_older = Feature::ALL.into_iter().any(|feature| lacks(&node, feature));
+        self.node_index.set(node.id, is_manager, is_older);
+        self.nodes.insert_mut(node.id, node);
+    }
+
+    pub(super) fn remove_node(&mut self, id: NodeId) {
+        self.node_index.set(id, false, false);
+        self.nodes.remove_mut(&id);
+    }
+}
+
+fn lacks(node: &Node, feature: Feature) -> bool {
+    !node.description.features.contains(&feature)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture::{node, node_id};
+
+    #[test]
+    fn the_index_follows_promotions_upgrades_and_removals() {
+        let found = |state: &State| {
+            let id = |node: &Arc<Node>| node.id;
+            let feature = Feature::Volumes;
+            let managers: Vec<_> = state.managers().map(id).collect();
+            (state.node_without(feature).map(id), state.manager_without(feature).map(id), managers)
+        };
+        let worker = |n| {
+            let mut worker = Node { manager: None, ..node(n) };
+            worker.spec.role = Role::Worker;
+            worker
+        };
+        let (mut state, mut changed, id) = (State::default(), worker(2), node_id(2));
+        state.put_node(Arc::new(worker(1)));
+        changed.description.features.remove(&Feature::Volumes);
+        state.put_node(Arc::new(changed.clone()));
+        assert_eq!(found(&state), (Some(id), None, vec![]));
+        assert_eq!(state.node_without(Feature::Names), None);
+        changed.spec.role = Role::Manager;
+        state.put_node(Arc::new(changed.clone()));
+        assert_eq!(found(&state), (Some(id), Some(id), vec![id]));
+        changed.description.features.insert(Feature::Volumes);
+        state.put_node(Arc::new(changed));
+        assert_eq!(found(&state), (None, None, vec![id]));
+        state.remove_node(id);
+        assert_eq!(found(&state), (None, None, vec![]));
+    }
+}
