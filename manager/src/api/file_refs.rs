@@ -119,10 +119,15 @@ pub(super) fn resolve_placeholders(
         }
         fields.extend(template.fields().cloned());
     }
-    let mut pinned = spec.labels.clone();
-    if !fields.contains(&Field::ServiceLabels) {
-        pinned.retain(|key, _| fields.contains(&Field::ServiceLabel(key.clone())));
-    }
+    let pinned = if fields.contains(&Field::ServiceLabels) {
+        spec.labels.clone()
+    } else {
+        let label = |field: &Field| {
+            let Field::ServiceLabel(key) = field else { return None };
+            Some((key.clone(), spec.labels.get(key)?.clone()))
+        };
+        fields.iter().filter_map(label).collect()
+    };
     if spec.task.template_labels != pinned {
         spec.task.template_labels = pinned;
     }
@@ -152,6 +157,9 @@ fn stays_empty(stored: Option<&TaskSpec>, place: TemplatePlace, text: &str, fiel
 /// Expands the templates of a spec for its first task, which finds most mistakes. Each node checks
 /// its own tasks again.
 fn try_templates(state: &State, spec: &ServiceSpec) -> Result<(), ApiError> {
+    if spec.task.templates().is_empty() {
+        return Ok(());
+    }
     let node = state.nodes().max_by_key(|node| node.description.hostname.len());
     let (node, hostname) =
         node.map_or((NodeId::FIRST, "node"), |n| (n.id, &n.description.hostname));

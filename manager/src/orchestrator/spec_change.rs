@@ -96,11 +96,9 @@ fn with_spec(state: &State, old: &Service, spec: ServiceSpec) -> Service {
     }
     let paused =
         state.filter(|state| matches!(state, UpdateState::Paused | UpdateState::RollbackPaused));
-    let only_scaled = {
-        let mut scaled = old.spec.clone();
-        scaled.mode = spec.mode;
-        spec == scaled && spec != old.spec
-    };
+    let only_scaled = paused.is_some()
+        && spec != old.spec
+        && spec == ServiceSpec { mode: spec.mode, ..old.spec.clone() };
     if spec.mode.is_job() {
         // A job has runs instead of updates.
     } else if rolls {

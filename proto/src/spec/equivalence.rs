@@ -13,7 +13,7 @@ impl ServiceSpec {
     #[must_use]
     pub fn written_like(mut self, old: &ServiceSpec) -> ServiceSpec {
         keep(&mut self.ports, &old.ports, sorted_ports);
-        if !self.task.is_same(&old.task) {
+        if self.task != old.task {
             self.task = TaskSpec::clone(&self.task).written_like(&old.task).into();
         }
         if self.task == old.task {
@@ -86,8 +86,12 @@ impl TaskSpec {
     }
 }
 
-fn keep<T: Clone, M: PartialEq>(new: &mut Vec<T>, old: &Vec<T>, meaning: impl Fn(&[T]) -> M) {
-    if meaning(new) == meaning(old) {
+fn keep<T: Clone + PartialEq, M: PartialEq>(
+    new: &mut Vec<T>,
+    old: &Vec<T>,
+    meaning: impl Fn(&[T]) -> M,
+) {
+    if new != old && meaning(new) == meaning(old) {
         new.clone_from(old);
     }
 }

@@ -8,7 +8,7 @@ use crate::request_context::Scope;
 use crate::store::{Claim, ServiceRoutes, State};
 use std::sync::Arc;
 use weft_proto::object::{ObjectKey, Service};
-use weft_proto::spec::{Protocol, ServiceSpec};
+use weft_proto::spec::Protocol;
 use weft_routes::PLACEHOLDER_PORT;
 
 /// Maximum number of warnings about one service.
@@ -17,12 +17,11 @@ const MAX_LISTED: usize = 5;
 /// Checks whether the last update of a service may have changed its routes or ports, so that
 /// warnings are not repeated on every update.
 pub(in crate::api) fn may_have_changed(service: &Service) -> bool {
-    let routing_fields = |spec: &ServiceSpec| {
-        let ports = (spec.ports.clone(), spec.task.host_ports.clone());
-        (spec.labels.clone(), ports)
-    };
-    let before = service.previous.as_deref();
-    before.is_none_or(|before| routing_fields(before) != routing_fields(&service.spec))
+    let now = &service.spec;
+    service.previous.as_deref().is_none_or(|before| {
+        (&before.labels, &before.ports, &before.task.host_ports)
+            != (&now.labels, &now.ports, &now.task.host_ports)
+    })
 }
 
 /// Returns warnings about the routes of a service, and about published ports that collide with the
