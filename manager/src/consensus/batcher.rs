@@ -11,9 +11,9 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use tokio::sync::{mpsc, oneshot};
 
-/// Maximum batches in flight. With two, the next one is collected and sent while the first is
-/// written to disk. With more, batches are smaller and the disks sync more often for the same
-/// commands.
+/// Maximum batches in flight. With two, the next one is sent while the first is written to disk,
+/// but only once it is as large: a small one would cost as much as a large one. With more, batches
+/// are smaller and the disks sync more often for the same commands.
 const IN_FLIGHT: usize = 2;
 /// Maximum number of commands in a batch.
 const MAX_COMMANDS: usize = 512;
@@ -47,14 +47,32 @@ pub(super) fn batcher() -> (ProposalBatcher, BatchSender) {
 impl ProposalBatcher {
     /// Sends a command with the next batch. It is sent even if the caller goes away.
     pub(super) async fn send(&self, command: Vec<u8>) -> Attempt<Logged> {
-        let (response, answered) = oneshot::channel();
-        let waiting = Pending { command, answer: response };
-        let stopping = || Attempt::Fail(ProposeError::Stopping);
-        if self.queue.send(waiting).await.is_err() {
-            return stopping();
-        }
-        answered.await.unwrap_or_else(|_| stopping())
+        self.enqueue(command).await.await.unwrap_or_else(stopping)
     }
+
+    /// Like [`ProposalBatcher::send`], for commands that each have an outcome of their own.
+    pub(super) async fn send_all(&self, commands: Vec<Vec<u8>>) -> Vec<Attempt<Logged>> {
+        let mut answers = Vec::with_capacity(commands.len());
+        for command in commands {
+            answers.push(self.enqueue(command).await);
+        }
+        let mut outcomes = Vec::with_capacity(answers.len());
+        for answer in answers {
+            outcomes.push(answer.await.unwrap_or_else(stopping));
+        }
+        outcomes
+    }
+
+    async fn enqueue(&self, command: Vec<u8>) -> oneshot::Receiver<Attempt<Logged>> {
+        let (answer, answered) = oneshot::channel();
+        // A closed queue drops the sender, which the receiver reports.
+        drop(self.queue.send(Pending { command, answer }).await);
+        answered
+    }
+}
+
+fn stopping(_: oneshot::error::RecvError) -> Attempt<Logged> {
+    Attempt::Fail(ProposeError::Stopping)
 }
 
 impl BatchSender {
@@ -64,63 +82,52 @@ impl BatchSender {
         F: Future<Output = Vec<Attempt<Logged>>>,
     {
         let mut in_flight = FuturesUnordered::new();
-        // Did not fit into the last batch.
-        let mut carried_over: Option<Pending> = None;
+        let mut commands_in_flight = 0;
+        let mut waiting = Vec::new();
         loop {
-            let room = in_flight.len() < IN_FLIGHT;
-            let first = tokio::select! {
-                // Handle responses first: they free a slot.
-                biased;
-                Some(()) = in_flight.next() => continue,
-                first = next(&mut carried_over, &mut self.queue), if room => first,
-            };
-            let Some(first) = first else {
-                // No more commands can come, but callers still wait for those in flight.
-                while in_flight.next().await.is_some() {}
-                return;
-            };
-            let (commands, responses) = self.fill(first, &mut carried_over);
-            let outcomes = send(commands);
-            in_flight.push(async move {
-                for (response, outcome) in responses.into_iter().zip(outcomes.await) {
-                    // The caller may have gone away.
-                    drop(response.send(outcome));
-                }
-            });
-        }
-    }
-
-    fn fill(
-        &mut self,
-        first: Pending,
-        carried_over: &mut Option<Pending>,
-    ) -> (Vec<Vec<u8>>, Vec<oneshot::Sender<Attempt<Logged>>>) {
-        let mut bytes = first.command.len();
-        let mut commands = vec![first.command];
-        let mut responses = vec![first.answer];
-        while commands.len() < MAX_COMMANDS
-            && let Ok(more) = self.queue.try_recv()
-        {
-            bytes += more.command.len();
-            if bytes > MAX_BYTES {
-                *carried_over = Some(more);
-                break;
+            let has_room = in_flight.len() < IN_FLIGHT;
+            if has_room && waiting.len() >= commands_in_flight.clamp(1, MAX_COMMANDS) {
+                let (commands, answers): (Vec<_>, Vec<_>) =
+                    take_batch(&mut waiting).map(|one| (one.command, one.answer)).unzip();
+                let count = commands.len();
+                commands_in_flight += count;
+                let outcomes = send(commands);
+                in_flight.push(async move {
+                    for (answer, outcome) in answers.into_iter().zip(outcomes.await) {
+                        // The caller may have gone away.
+                        drop(answer.send(outcome));
+                    }
+                    count
+                });
+                continue;
             }
-            commands.push(more.command);
-            responses.push(more.answer);
+            let free = MAX_COMMANDS - waiting.len();
+            tokio::select! {
+                biased;
+                Some(count) = in_flight.next() => {
+                    commands_in_flight -= count;
+                    while waiting.len() < MAX_COMMANDS
+                        && let Ok(more) = self.queue.try_recv()
+                    {
+                        waiting.push(more);
+                    }
+                }
+                1.. = self.queue.recv_many(&mut waiting, free), if has_room => {}
+                else => return,
+            }
         }
-        (commands, responses)
     }
 }
 
-async fn next(
-    carried_over: &mut Option<Pending>,
-    queue: &mut mpsc::Receiver<Pending>,
-) -> Option<Pending> {
-    match carried_over.take() {
-        Some(waiting) => Some(waiting),
-        None => queue.recv().await,
-    }
+/// Takes the first commands, as many as fit into a batch, and at least one.
+fn take_batch(waiting: &mut Vec<Pending>) -> impl Iterator<Item = Pending> {
+    let mut bytes = 0;
+    let fits = |one: &&Pending| {
+        bytes += one.command.len();
+        bytes <= MAX_BYTES
+    };
+    let count = waiting.iter().take_while(fits).count();
+    waiting.drain(..count.max(1))
 }
 
 #[cfg(test)]
@@ -181,6 +188,27 @@ mod tests {
         let batches = link.batches.lock().clone();
         assert!(batches.len() <= 3, "{batches:?}");
         assert_eq!(batches.iter().sum::<usize>(), 100);
+    }
+
+    #[tokio::test]
+    async fn batch_overtakes_the_one_in_flight_only_when_it_is_as_large() {
+        let link = slow_link();
+        let mut answers = Vec::new();
+        let mut batches_after = async |commands: u8, permits| {
+            for n in 0..commands {
+                answers.push(link.batcher.enqueue(vec![n]).await);
+            }
+            link.open.add_permits(permits);
+            for _ in 0..10 {
+                tokio::task::yield_now().await;
+            }
+            link.batches.lock().clone()
+        };
+        assert_eq!(batches_after(3, 0).await, [3]);
+        assert_eq!(batches_after(2, 0).await, [3]);
+        assert_eq!(batches_after(1, 0).await, [3, 3]);
+        assert_eq!(batches_after(1, 1).await, [3, 3]);
+        assert_eq!(batches_after(0, 1).await, [3, 3, 1]);
     }
 
     #[tokio::test]

@@ -3,7 +3,6 @@
 use crate::consensus::batcher::{BatchSender, ProposalBatcher, batcher};
 use crate::consensus::read_index_batcher::ReadIndexBatcher;
 use crate::consensus::retry::{Attempt, Logged};
-use futures::future::join_all;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use weft_proto::convert::{decode_results, encode_entry};
@@ -16,7 +15,7 @@ pub(super) struct LocalLog {
     raft: RaftNode,
     batcher: ProposalBatcher,
     reads: Arc<ReadIndexBatcher<Attempt<u64>>>,
-    /// Commands in flight.
+    /// Callers that wait for commands.
     in_flight: Arc<AtomicUsize>,
 }
 
@@ -34,7 +33,7 @@ impl LocalWork {
     }
 }
 
-/// Counts a command for as long as its caller waits.
+/// Counts a caller for as long as it waits.
 struct InFlight<'a>(&'a AtomicUsize);
 
 impl Drop for InFlight<'_> {
@@ -68,7 +67,14 @@ impl LocalLog {
 
     /// Appends commands, each with an outcome of its own.
     pub(super) async fn propose_all(&self, commands: Vec<Vec<u8>>) -> Vec<Attempt<Logged>> {
-        join_all(commands.into_iter().map(|command| self.propose(command))).await
+        match <[_; 1]>::try_from(commands) {
+            Ok([only]) => vec![self.propose(only).await],
+            Err(commands) => {
+                self.in_flight.fetch_add(1, Ordering::Relaxed);
+                let _counted = InFlight(&self.in_flight);
+                self.batcher.send_all(commands).await
+            }
+        }
     }
 
     /// Returns the read index for a read that starts now. One round of heartbeats confirms

@@ -11,8 +11,12 @@ use crate::entropy::Entropy;
 use crate::propose::{BoxFuture, ProposeError, Proposer};
 use crate::request_context;
 use crate::store::{Store, View};
+use futures::future::Either;
+use std::future::ready;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
@@ -22,7 +26,7 @@ use weft_proto::time::Clock;
 use weft_proto::wire::peer_client::PeerClient;
 use weft_proto::wire::propose_outcome::Kind as OutcomeKind;
 use weft_proto::{CommandId, wire};
-use weft_raft::{Dialer, Member, RaftNode};
+use weft_raft::{Dialer, Member, RaftNode, RaftStatus};
 
 /// Timeout for finding a leader: longer than an election on a busy machine, shorter than users are
 /// willing to wait.
@@ -32,7 +36,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Implements [`Proposer`] on a cluster: finds the leader, and retries after elections.
 pub struct ClusterProposer {
-    raft: RaftNode,
+    status: watch::Receiver<RaftStatus>,
     store: Arc<Store>,
     pub(super) leader_client: Arc<LeaderClient>,
     clock: Arc<dyn Clock>,
@@ -44,7 +48,7 @@ pub struct ClusterProposer {
 
 impl std::fmt::Debug for ClusterProposer {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("ClusterProposer").field("raft", &self.raft).finish_non_exhaustive()
+        f.debug_struct("ClusterProposer").field("status", &self.status).finish_non_exhaustive()
     }
 }
 
@@ -87,7 +91,7 @@ impl ClusterProposer {
         let leader_client = Arc::new(LeaderClient::new(raft.clone(), dialer));
         let (to_leader, batches) = batcher();
         let proposer = Arc::new(ClusterProposer {
-            raft,
+            status: raft.status(),
             store,
             leader_client,
             clock,
@@ -121,8 +125,10 @@ impl ClusterProposer {
         mut changes: Vec<Change>,
     ) -> Result<u64, ProposeError> {
         // First, so that it checks the state before the other changes.
-        changes.splice(0..0, request_context::grant_guard());
-        let here = self.raft.status().borrow().me.node_id;
+        if let Some(guard) = request_context::grant_guard() {
+            changes.insert(0, guard);
+        }
+        let here = self.status.borrow().me.node_id;
         // All attempts have the same ID: the first one to reach the log takes effect, the others
         // are no-ops.
         let command = Command {
@@ -140,6 +146,10 @@ impl ClusterProposer {
 
     /// Returns the local state once it has applied the entry; `None` on timeout.
     pub(super) async fn applied(&self, index: u64) -> Option<View> {
+        let view = self.store.view();
+        if view.index() >= index {
+            return Some(view);
+        }
         timeout(LEADER_TIMEOUT, self.store.wait_applied(index)).await.ok()
     }
 
@@ -168,12 +178,20 @@ impl ClusterProposer {
         let mut outcomes: Vec<_> = outcomes.into_iter().map(read_outcome).collect();
         // If responses are missing, the outcome of those commands is unknown.
         outcomes.resize(count, Attempt::Retry(format!("{leader}: incomplete response")));
+        // Once for the batch: otherwise each caller would wake up only to wait again.
+        let last = outcomes.iter().filter_map(|outcome| match outcome {
+            Attempt::Done(logged) => Some(logged.index),
+            Attempt::Retry(_) | Attempt::Fail(_) => None,
+        });
+        if let Some(index) = last.max() {
+            drop(timeout(RETRY_INTERVAL, self.store.wait_applied(index)).await);
+        }
         outcomes
     }
 
     /// Returns the Raft IDs of this member and of those that respond within `max_wait`.
     pub async fn answering(&self, max_wait: Duration) -> Vec<u64> {
-        let status = self.raft.status().borrow().clone();
+        let status = self.status.borrow().clone();
         let (me, members) = (status.me, status.members.into_values());
         let others: Vec<Member> = members.filter(|member| *member != me).collect();
         let responses = |member| self.leader_client.answers(member);
@@ -187,27 +205,46 @@ impl ClusterProposer {
     where
         F: Future<Output = Attempt<T>>,
     {
-        let lost = quorum_probe::quorum_lost(
-            || Voters::from(&*self.raft.status().borrow()),
-            |member| self.leader_client.answers(member),
-        );
-        tokio::select! {
-            biased;
-            done = self.attempts(attempt) => done,
-            why = lost => Err(ProposeError::NoLeader(why)),
-        }
+        let started = Instant::now();
+        let before = self.status.borrow().leader;
+        let mut first = pin!(attempt());
+        // Nearly every request ends here, and needs only this one timer.
+        let first = match timeout_at(started + quorum_probe::PAUSE, &mut first).await {
+            Ok(Attempt::Done(value)) => return Ok(value),
+            Ok(outcome) => Either::Left(ready(outcome)),
+            Err(_) => Either::Right(first),
+        };
+        Box::pin(async {
+            let lost = quorum_probe::quorum_lost(
+                started,
+                || Voters::from(&*self.status.borrow()),
+                |member| self.leader_client.answers(member),
+            );
+            tokio::select! {
+                biased;
+                done = self.retry(started + LEADER_TIMEOUT, before, first, &attempt) => done,
+                why = lost => Err(ProposeError::NoLeader(why)),
+            }
+        })
+        .await
     }
 
-    async fn attempts<T, F>(&self, attempt: impl Fn() -> F) -> Result<T, ProposeError>
+    /// Awaits the `first` attempt, which began under the leader `before`, and makes further ones.
+    async fn retry<T, F>(
+        &self,
+        deadline: Instant,
+        mut before: Option<Member>,
+        first: impl Future<Output = Attempt<T>>,
+        attempt: impl Fn() -> F,
+    ) -> Result<T, ProposeError>
     where
         F: Future<Output = Attempt<T>>,
     {
-        let deadline = Instant::now() + LEADER_TIMEOUT;
         let mut last = String::from("no manager is the leader");
-        let mut status = self.raft.status();
-        while Instant::now() < deadline {
-            let before = status.borrow().leader;
-            match timeout_at(deadline, attempt()).await {
+        let mut status = self.status.clone();
+        let mut outcome = timeout_at(deadline, first).await;
+        loop {
+            match outcome {
                 Ok(Attempt::Done(value)) => return Ok(value),
                 Ok(Attempt::Fail(err)) => return Err(err),
                 Ok(Attempt::Retry(reason)) => last = reason,
@@ -216,13 +253,17 @@ impl ClusterProposer {
             // A new leader ends the delay early.
             let other = status.wait_for(|now| now.leader.is_some() && now.leader != before);
             drop(timeout(RETRY_INTERVAL, other).await);
+            if Instant::now() >= deadline {
+                break;
+            }
+            before = status.borrow().leader;
+            outcome = timeout_at(deadline, attempt()).await;
         }
         Err(ProposeError::NoLeader(last))
     }
 
     pub(super) fn leader(&self) -> Leader {
-        let status = self.raft.status();
-        let status = status.borrow();
+        let status = self.status.borrow();
         match status.leader {
             _ if status.is_leader => Leader::Me,
             Some(leader) if leader.raft_id != status.me.raft_id => Leader::Other(leader),

@@ -11,7 +11,7 @@ const QUORUM_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Minimum timeout of a probe, even when `QUORUM_TIMEOUT` has nearly expired.
 const MIN_PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 /// Delay before the first probe, and between probes after `QUORUM_TIMEOUT`. Most requests finish sooner.
-const PAUSE: Duration = Duration::from_millis(200);
+pub(super) const PAUSE: Duration = Duration::from_millis(200);
 
 /// Members with a vote.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,15 +51,16 @@ where
 }
 
 /// Resolves when too few voters respond to elect a leader, with a message that gives their number.
+/// The request that waits for one has `started` then.
 pub(super) async fn quorum_lost<F>(
+    started: Instant,
     voters: impl Fn() -> Voters,
     responses: impl Fn(Member) -> F,
 ) -> String
 where
     F: Future<Output = bool>,
 {
-    let started = Instant::now();
-    let mut pause = PAUSE;
+    let mut pause = PAUSE.saturating_sub(started.elapsed());
     loop {
         sleep(pause).await;
         let Voters { others, own } = voters();
@@ -114,7 +115,8 @@ mod tests {
             }
         };
         let started = Instant::now();
-        let lost = timeout(Duration::from_secs(60), quorum_lost(voters, responses)).await;
+        let lost =
+            timeout(Duration::from_secs(60), quorum_lost(Instant::now(), voters, responses)).await;
         Some((lost.ok()?, started.elapsed().as_millis(), requested.get() / others.len()))
     }
 
@@ -132,7 +134,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn member_without_known_voters_reports_no_lost_quorum() {
         let nobody = || Voters { others: Vec::new(), own: false };
-        let lost = quorum_lost(nobody, |_| pending());
+        let lost = quorum_lost(Instant::now(), nobody, |_| pending());
         timeout(Duration::from_secs(60), lost).await.unwrap_err();
     }
 
