@@ -34,6 +34,10 @@ impl Default for Sizes {
     }
 }
 
+/// Maximum size of one write. The page cache makes its folios as large as the write that fills them,
+/// and ext4 walks all blocks of a folio for every later write to it and for every sync.
+const WRITE_BYTES: usize = 16 << 10;
+
 /// A log in a directory.
 #[derive(Debug)]
 pub(crate) struct Wal {
@@ -235,7 +239,8 @@ impl Wal {
             bytes.resize(usize::try_from(size - from).map_err(io::Error::other)?, 0);
             self.active.size = size;
         }
-        self.active.file.write_at(from, &bytes)
+        let mut pieces = (from..).step_by(WRITE_BYTES).zip(bytes.chunks(WRITE_BYTES));
+        pieces.try_for_each(|(at, piece)| self.active.file.write_at(at, piece))
     }
 
     fn track(&mut self, op: Op) {
