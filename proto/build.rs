@@ -26,6 +26,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let descriptors: PathBuf = Path::new(&out).join("weft.v1.fds");
     fs::write(descriptors, compiler.encode_file_descriptor_set())?;
     tonic_prost_build::configure()
+        .codec_path("crate::codec::Codec")
         // Log entries are shared between the log, its writer and every follower's stream.
         .bytes(".weft.v1.RaftEntry.command")
         .bytes(".weft.v1.RaftSnapshotPart.chunk")

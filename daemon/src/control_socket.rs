@@ -18,35 +18,35 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::metadata::MetadataValue;
 use tonic::server::NamedService;
-use tonic::service::Routes;
 use tonic::transport::Server;
 use tower::Service;
 use weft_docker::NOT_A_MANAGER;
 use weft_manager::authz::AuthorizeLayer;
+use weft_manager::run::ControlEndpoint;
 use weft_proto::wire::local_server::{Local, LocalServer};
 
 /// Routes cluster requests to the local manager, or rejects them while this node is not a manager.
 #[derive(Debug, Default)]
 pub(crate) struct ControlSwitch {
-    routes: ArcSwapOption<Routes>,
+    manager: ArcSwapOption<ControlEndpoint>,
     refusal: ArcSwapOption<Refusal>,
 }
 
 impl ControlSwitch {
     /// Routes requests to a manager.
-    pub(crate) fn connect(&self, routes: Routes) {
-        self.routes.store(Some(Arc::new(routes)));
+    pub(crate) fn connect(&self, manager: ControlEndpoint) {
+        self.manager.store(Some(Arc::new(manager)));
     }
 
     /// Reports whether requests are routed to a manager.
     pub(crate) fn is_connected(&self) -> bool {
-        self.routes.load().is_some()
+        self.manager.load().is_some()
     }
 
     /// Rejects requests; `why` is evaluated for each one.
     pub(crate) fn refuse(&self, reason: impl Fn() -> String + Send + Sync + 'static) {
         self.refusal.store(Some(Arc::new(Refusal(Box::new(reason)))));
-        self.routes.store(None);
+        self.manager.store(None);
     }
 }
 
@@ -76,9 +76,8 @@ impl Service<http::Request<Body>> for Control {
     }
 
     fn call(&mut self, request: http::Request<Body>) -> Self::Future {
-        if let Some(routes) = self.0.routes.load_full() {
-            let mut routes = Routes::clone(&routes);
-            return Box::pin(async move { routes.call(request).await });
+        if let Some(manager) = &*self.0.manager.load() {
+            return ControlEndpoint::clone(manager).call(request);
         }
         let reason = self
             .0

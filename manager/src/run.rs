@@ -3,6 +3,7 @@
 mod announce_addr;
 mod autolock;
 mod bulk_channels;
+mod control_endpoint;
 mod downgrade_guard;
 mod host_names;
 mod manager_peers;
@@ -11,6 +12,7 @@ mod previous_root;
 mod rekey;
 mod revocation;
 
+pub use control_endpoint::ControlEndpoint;
 pub use presence_report::PresenceReporter;
 
 #[cfg(test)]
@@ -54,7 +56,6 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use tonic::service::Routes;
 use tonic::transport::Channel;
 use tower::Layer;
 use weft_pki::host_certificate::HostCertificate;
@@ -194,7 +195,7 @@ pub struct Manager {
     raft: RaftNode,
     proposer: Arc<ClusterProposer>,
     presence: Arc<SessionRegistry>,
-    routes: Routes,
+    control: ControlEndpoint,
     authorize: AuthorizeLayer,
     stop: CancellationToken,
     locked: watch::Receiver<u64>,
@@ -360,7 +361,7 @@ impl Manager {
             raft,
             proposer,
             presence,
-            routes: Routes::new(calls.layer(control)),
+            control: ControlEndpoint(calls.layer(control)),
             authorize,
             stop,
             locked: locked_seen,
@@ -377,18 +378,18 @@ impl Manager {
     }
 
     /// Returns the control service, for the daemon's Unix socket.
-    pub fn control_routes(&self) -> Routes {
-        self.routes.clone()
+    pub fn control(&self) -> ControlEndpoint {
+        self.control.clone()
     }
 
     /// Connects to the control service on behalf of a client of another port of this manager. The
     /// same permissions apply as on the control port.
     pub fn channel_as(&self, peer: PeerIdentity) -> Channel {
-        let (routes, authorize) = (self.routes.clone(), self.authorize.clone());
+        let (control, authorize) = (self.control.clone(), self.authorize.clone());
         weft_pki::channel_as(peer, move |stream| {
             let mut server = weft_pki::server().layer(authorize.clone());
             let one = tokio_stream::once(Ok::<_, std::io::Error>(stream));
-            let serving = server.add_routes(routes.clone()).serve_with_incoming(one);
+            let serving = server.add_service(control.clone()).serve_with_incoming(one);
             tokio::spawn(async move {
                 if let Err(err) = serving.await {
                     tracing::debug!(%err, "an in-process connection failed");

@@ -8,6 +8,7 @@ pub mod assignment;
 pub mod attachment;
 pub mod audit;
 pub mod backup;
+mod codec;
 pub mod command;
 pub mod convert;
 pub mod defaults;

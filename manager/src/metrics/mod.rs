@@ -4,7 +4,7 @@ mod calls;
 mod consensus;
 mod state;
 
-pub use calls::CallCounts;
+pub use calls::{CallCounts, Counted};
 pub use consensus::count_leaders;
 
 use crate::api::Members;

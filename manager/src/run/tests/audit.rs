@@ -5,8 +5,6 @@ use crate::authz::AuthorizeLayer;
 use crate::fixture;
 use prost::Message;
 use std::collections::BTreeSet;
-use tonic::body::Body;
-use tonic::service::Routes;
 use tower::Layer;
 use weft_pki::PrivateKey;
 use weft_proto::spec::Availability;
@@ -105,25 +103,18 @@ fn calls() -> BTreeSet<String> {
         .collect()
 }
 
-type Socket = ControlClient<crate::authz::Authorize<Routes>>;
+type Socket = ControlClient<crate::authz::Authorize<crate::run::ControlEndpoint>>;
 
 impl World {
     /// A client of the daemon's Unix socket.
     pub(super) fn socket(&self) -> Socket {
-        let routes = self.manager.control_routes();
-        ControlClient::new(Layer::<Routes>::layer(&AuthorizeLayer::local(), routes))
+        ControlClient::new(AuthorizeLayer::local().layer(self.manager.control()))
     }
 
     pub(super) async fn records(&self) -> Vec<wire::AuditRecord> {
         let request = wire::ListAuditRequest::default();
         self.socket().list_audit(request).await.unwrap().into_inner().records
     }
-}
-
-/// A client needs bodies of tonic's own kind on both sides.
-fn _is_a_client(socket: Socket) -> impl tonic::client::GrpcService<Body> {
-    drop(socket);
-    Routes::default()
 }
 
 fn service(env: &str) -> Option<wire::ServiceSpec> {
