@@ -15,13 +15,24 @@ const PLAIN_UDP_LIMIT: u16 = 512;
 
 /// Maximum UDP response size in bytes, and the size we advertise. It exceeds the 1232 used on the
 /// public internet, since the packet never leaves the task's loopback (MTU 65536).
-const EDNS_UDP_LIMIT: u16 = 4096;
+pub(super) const EDNS_UDP_LIMIT: u16 = 4096;
 
 /// Transport of a client, which limits the size of responses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Transport {
     Udp,
     Tcp,
+}
+
+impl Transport {
+    /// Returns the maximum response size in bytes, given the size in the query's EDNS record.
+    pub(super) fn size_limit(self, edns_size: Option<u16>) -> u16 {
+        match (self, edns_size) {
+            (Self::Tcp, _) => u16::MAX,
+            (Self::Udp, None) => PLAIN_UDP_LIMIT,
+            (Self::Udp, Some(size)) => size.clamp(PLAIN_UDP_LIMIT, EDNS_UDP_LIMIT),
+        }
+    }
 }
 
 /// Decision about a packet.
@@ -104,11 +115,7 @@ pub(super) fn failure(request: &Message, code: ResponseCode) -> Message {
 
 /// Returns the maximum response size for this client, in bytes.
 pub(super) fn size_limit(request: &Message, transport: Transport) -> u16 {
-    match (transport, &request.edns) {
-        (Transport::Tcp, _) => u16::MAX,
-        (Transport::Udp, None) => PLAIN_UDP_LIMIT,
-        (Transport::Udp, Some(edns)) => edns.max_payload().clamp(PLAIN_UDP_LIMIT, EDNS_UDP_LIMIT),
-    }
+    transport.size_limit(request.edns.as_ref().map(Edns::max_payload))
 }
 
 /// Encodes a reply of ours, whose EDNS record repeats the client's limit.

@@ -9,8 +9,10 @@
 //! - [`TaskNames`]: a snapshot of a resolver's data, for the standby process that serves it while
 //!   the daemon is down.
 
+mod address_query;
 mod answer;
 mod builder;
+mod datagrams;
 mod forward;
 mod links;
 mod node_resolvers;

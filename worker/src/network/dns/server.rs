@@ -7,7 +7,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use arc_swap::ArcSwap;
 use hickory_proto::op::{Message, ResponseCode};
-use tokio::net::{TcpListener, UdpSocket};
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
+use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
@@ -15,7 +17,7 @@ use super::answer::{Decision, Transport};
 use super::forward::Forwarding;
 use super::sockets::Sockets;
 use super::table::DnsTable;
-use super::{answer, forward, tcp, udp};
+use super::{address_query, answer, forward, tcp, udp};
 
 /// Concurrent forwarded queries of one task. Each holds a socket per resolver for up to 9.5 s, so
 /// the limit keeps one task from using up the agent's descriptors. Beyond it the answer is SERVFAIL
@@ -69,7 +71,12 @@ impl DnsServer {
         table: Arc<DnsTable>,
         forwarding: Forwarding,
     ) -> Result<Self, StartError> {
-        let udp = UdpSocket::from_std(sockets.udp)
+        // Waiting for it to be writable as well would wake the runtime after every response.
+        #[expect(
+            deprecated,
+            reason = "the replacement is unsafe; the socket owns its descriptor, so this is sound"
+        )]
+        let udp = AsyncFd::with_interest(sockets.udp, Interest::READABLE)
             .map_err(|source| StartError::RegisterUdp { source })?;
         let tcp = TcpListener::from_std(sockets.tcp)
             .map_err(|source| StartError::RegisterTcp { source })?;
@@ -130,6 +137,9 @@ impl Responder {
     pub(super) fn respond(&self, packet: &[u8], transport: Transport, out: &mut Vec<u8>) -> Next {
         let view = self.view.load();
         let rotation = self.queries.fetch_add(1, Ordering::Relaxed);
+        if address_query::answer(packet, &view.table, transport, rotation, out) {
+            return Next::Send;
+        }
         let may_forward = matches!(view.forwarding, Forwarding::To(_));
         match answer::decide(packet, &view.table, may_forward, rotation) {
             Decision::Ignore => Next::Nothing,

@@ -238,7 +238,7 @@ fn reverse_address(name: &Name) -> Option<IpAddr> {
     (net.prefix_len() == net.max_prefix_len()).then(|| net.addr())
 }
 
-fn rotated<T>(items: &[T], rotation: usize) -> impl Iterator<Item = &T> {
+pub(super) fn rotated<T>(items: &[T], rotation: usize) -> impl Iterator<Item = &T> + Clone {
     let start = rotation.checked_rem(items.len()).unwrap_or(0);
     let (tail, head) = items.split_at(start);
     head.iter().chain(tail)

@@ -1,3 +1,5 @@
+mod address_query;
+mod datagrams;
 mod forward;
 mod netns;
 mod node_resolvers;
