@@ -124,6 +124,8 @@ pub struct TaskNet {
     pub dns_servers: Vec<IpAddr>,
     /// True for a standalone container: its engine made the namespace, and resolves other names.
     pub standalone: bool,
+    /// True if its programs may set firewall rules in the namespace.
+    pub own_firewall: bool,
 }
 
 /// Services that a task can reach. Tasks on the same networks share the view.
@@ -299,6 +301,7 @@ fn task_net(
         links,
         dns_servers: task.spec.options.dns.servers.clone(),
         standalone: task.standalone.is_some(),
+        own_firewall: super::task::may_have_firewall(task),
     };
     net.services.names = net.services.names.with_links(task.spec.links());
     net

@@ -1,7 +1,13 @@
 //! Tests name resolution from inside tasks.
 
-use crate::traffic::{dig, run_tool};
+use crate::traffic::{TIMEOUT, dig, run_tool};
 use crate::world::{World, placed};
+use nix::sys::socket::{setsockopt, sockopt};
+use std::net::{TcpListener, UdpSocket};
+use weft_kernel::netns::Netns;
+use weft_kernel::sysctl;
+use weft_worker::network::dataplane::Network;
+use weft_worker::network::dns::bind_in;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_task_finds_services_and_tasks_of_its_networks_and_learns_of_changes() {
@@ -56,4 +62,101 @@ async fn queries_are_forwarded_only_for_tasks_with_external_access() {
     world.internal = false;
     world.reconcile().await;
     assert_eq!(status(&world, "example.org"), "SERVFAIL");
+}
+
+/// `ask.1`, and `web.1` behind 10.5.1.101, before the first round.
+async fn two_tasks() -> World {
+    let tasks =
+        vec![placed("ask.1", 1, &[(1, "10.5.1.2")]), placed("web.1", 2, &[(1, "10.5.1.3")])];
+    World::new(tasks, vec![("web", 1, Some("10.5.1.101"))]).await
+}
+
+fn udp_socket(netns: &Netns, address: &str) -> UdpSocket {
+    let socket = netns.run_in(|| UdpSocket::bind(address)).unwrap().unwrap();
+    socket.set_read_timeout(Some(TIMEOUT)).unwrap();
+    socket
+}
+
+/// Returns a socket that accepts responses only from the resolver's port 53.
+fn client(netns: &Netns) -> UdpSocket {
+    let socket = udp_socket(netns, "0.0.0.0:0");
+    socket.connect("127.0.0.11:53").unwrap();
+    socket
+}
+
+fn assert_resolves_web(client: &UdpSocket) {
+    client.send(b"\x07\x07\x01\0\0\x01\0\0\0\0\0\0\x03web\0\0\x01\0\x01").unwrap();
+    let mut response = [0; 512];
+    let length = client.recv(&mut response).unwrap();
+    assert!(response[..length].ends_with(&[10, 5, 1, 101]), "{:?}", &response[..length]);
+}
+
+fn tracked_flows(netns: &Netns) -> u32 {
+    sysctl::get(netns, "net/netfilter/nf_conntrack_count").unwrap().parse().unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn queries_are_no_longer_tracked_once_a_task_of_an_older_daemon_is_adopted() {
+    let mut world = two_tasks().await;
+    world.reconcile().await;
+    let netns = world.netns("ask.1");
+    // Release 0.2.0 had only the NAT rule.
+    run_tool(&netns, "nft", &["delete", "table", "ip", "weft_dns"]);
+    let before = tracked_flows(&netns);
+    let long_lived = client(&netns);
+    assert_resolves_web(&long_lived);
+    assert!(tracked_flows(&netns) > before);
+
+    world.planes[0] = world.open(1).await;
+    world.reconcile().await;
+    assert_resolves_web(&long_lived);
+    let tracked = tracked_flows(&netns);
+    for _ in 0..20 {
+        assert_resolves_web(&client(&netns));
+    }
+    assert!(tracked_flows(&netns) <= tracked);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_task_is_a_dns_server_beside_its_resolver() {
+    let mut world = two_tasks().await;
+    world.reconcile().await;
+    let (ask, web) = (world.netns("ask.1"), world.netns("web.1"));
+    // The standard library sets `SO_REUSEADDR` for TCP, and not for UDP.
+    for any in ["0.0.0.0:53", "[::]:53"] {
+        let server = udp_socket(&web, any);
+        let _tcp = web.run_in(|| TcpListener::bind(any)).unwrap().unwrap();
+        assert_resolves_web(&client(&web));
+        assert_eq!(dig(&web, &["+tcp", "web"]), ["10.5.1.101"]);
+
+        // A response of the resolver to a client that has gone is no error of this server.
+        setsockopt(&server, sockopt::Ipv4RecvErr, &true).unwrap();
+        bind_in(&web).unwrap().udp.send_to(b"late", "127.0.0.1:9").unwrap();
+
+        for (from, to) in [(&ask, "10.5.1.101:53"), (&ask, "10.5.1.3:53"), (&web, "127.0.0.1:53")] {
+            let (client, mut buffer) = (udp_socket(from, "0.0.0.0:0"), [0; 16]);
+            client.connect(to).unwrap();
+            client.send(b"query").unwrap();
+            let (length, sender) = server.recv_from(&mut buffer).unwrap();
+            assert_eq!(&buffer[..length], b"query");
+            server.send_to(b"response", sender).unwrap();
+            assert_eq!(client.recv(&mut buffer).unwrap(), b"response".len());
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn responses_pass_the_stateful_firewall_of_a_task() {
+    let mut world = two_tasks().await;
+    let mut desired = world.desired(1);
+    let task = desired.tasks.get_mut(&world.placed("ask.1").id()).unwrap();
+    task.spec.options.cap_add = vec!["CAP_NET_ADMIN".to_owned()];
+    let active = world.active(1);
+    let round = world.planes[0].reconcile(&desired, &active).await;
+    assert!(round.tasks.values().all(Result::is_ok), "{round:?}");
+    let netns = world.netns("ask.1");
+    let firewall = "table inet own { chain in { type filter hook input priority 0; policy drop; \
+        ct state established accept; ip daddr 127.0.0.11 accept; }; }";
+    run_tool(&netns, "nft", &[firewall]);
+    assert_resolves_web(&client(&netns));
 }

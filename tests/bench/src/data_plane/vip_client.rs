@@ -44,6 +44,7 @@ impl VipClient {
                 resolves_external: false,
                 dns_servers: Vec::new(),
                 standalone: false,
+                own_firewall: false,
             },
             applied: None,
             number,

@@ -70,6 +70,9 @@ impl<'a> Compiler<'a> {
                 if matches!(target, Target::EtherDestination | Target::EtherSource) {
                     self.require(Needs::Ethernet);
                 }
+                if matches!(target, Target::UdpSourcePort | Target::UdpDestinationPort) {
+                    self.require_l4(17);
+                }
                 match source {
                     Source::Value(value) => self.immediate(FIRST, value),
                     Source::Field(field) => {
@@ -218,7 +221,23 @@ impl<'a> Compiler<'a> {
             }),
             Target::EtherDestination => self.write_link(0),
             Target::EtherSource => self.write_link(6),
+            Target::UdpSourcePort => self.write_udp_port(0),
+            Target::UdpDestinationPort => self.write_udp_port(2),
         }
+    }
+
+    fn write_udp_port(&mut self, offset: u32) {
+        self.emit("payload", |wire| {
+            wire.number(5, FIRST);
+            wire.number(2, base_number(Base::Transport));
+            wire.number(3, offset);
+            wire.number(4, 2);
+            // The kernel finds the checksum by the protocol. Given its offset instead, it would
+            // also update a zero, which means "no checksum" in UDP.
+            wire.number(6, 0);
+            wire.number(7, 0);
+            wire.number(8, 1);
+        });
     }
 
     fn write_link(&mut self, offset: u32) {

@@ -81,6 +81,10 @@ pub enum Target {
     EtherDestination,
     /// `ether saddr`
     EtherSource,
+    /// `udp sport`. Unlike NAT, it changes this packet only.
+    UdpSourcePort,
+    /// `udp dport`
+    UdpDestinationPort,
 }
 
 /// Source of [`Expr::Write`].

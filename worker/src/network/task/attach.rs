@@ -73,6 +73,9 @@ pub async fn attach(
     sync_rules(netns, before, net, backend)
         .await
         .map_err(|cause| NetworkError::Rules { of: of(), cause })?;
+    if before.is_none() {
+        super::untracked_dns::sync(netns, net).await?;
+    }
     let failed = |cause| NetworkError::Link { of: of(), cause: Box::new(cause) };
     let same_links = before.is_some_and(|before| before.links == net.links);
     if same_links && backend == VipBackend::Nftables {
