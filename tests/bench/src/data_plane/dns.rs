@@ -9,7 +9,7 @@ use weft_kernel::netns::Netns;
 
 /// Number of concurrent sockets, each on its own thread.
 const CLIENTS: usize = 4;
-/// Outstanding queries per socket, so that the resolver never idles.
+/// Outstanding queries per socket with [`Clients::Pipelined`], so that the resolver never idles.
 const WINDOW: usize = 16;
 /// Timeout after which a query counts as lost.
 const TIMEOUT: Duration = Duration::from_millis(200);
@@ -29,6 +29,15 @@ pub(crate) fn encode_query(labels: &[&str]) -> Vec<u8> {
     encode_query
 }
 
+/// How the clients use their sockets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Clients {
+    /// Each keeps its socket, and sends queries without waiting for the responses.
+    Pipelined,
+    /// Each opens a socket for one query, as the C library does.
+    SocketPerQuery,
+}
+
 /// Numbers of successful and lost queries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct QueryCounts {
@@ -43,9 +52,14 @@ pub(crate) fn run_queries(
     from: &Netns,
     resolver: SocketAddr,
     labels: &[&str],
+    clients: Clients,
     time: Duration,
 ) -> anyhow::Result<QueryCounts> {
     let encode_query = encode_query(labels);
+    let run_client = match clients {
+        Clients::Pipelined => run_pipelined,
+        Clients::SocketPerQuery => run_socket_per_query,
+    };
     let client = || from.run_in(|| run_client(resolver, &encode_query, time))?;
     let responses = thread::scope(|scope| {
         [(); CLIENTS]
@@ -61,31 +75,61 @@ pub(crate) fn run_queries(
     Ok(all)
 }
 
-fn run_client(
+fn connect(resolver: SocketAddr) -> io::Result<UdpSocket> {
+    let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))?;
+    socket.connect(resolver)?;
+    socket.set_read_timeout(Some(TIMEOUT))?;
+    Ok(socket)
+}
+
+/// Waits for a response; false after the timeout.
+fn receive(socket: &UdpSocket) -> anyhow::Result<bool> {
+    let mut buffer = [0; MAX_RESPONSE_BYTES];
+    match socket.recv(&mut buffer) {
+        Ok(length) => {
+            let response = buffer.get(..length).unwrap_or_default();
+            ensure!(has_records(response), "no address in the response {response:?}");
+            Ok(true)
+        }
+        Err(error) if is_timeout(&error) => Ok(false),
+        Err(error) => Err(error.into()),
+    }
+}
+
+fn run_socket_per_query(
+    resolver: SocketAddr,
+    query: &[u8],
+    time: Duration,
+) -> anyhow::Result<QueryCounts> {
+    let (start, mut responses) = (Instant::now(), QueryCounts::default());
+    while start.elapsed() < time {
+        let socket = connect(resolver)?;
+        socket.send(query)?;
+        if receive(&socket)? {
+            responses.good += 1;
+        } else {
+            responses.lost += 1;
+        }
+    }
+    Ok(responses)
+}
+
+fn run_pipelined(
     resolver: SocketAddr,
     encode_query: &[u8],
     time: Duration,
 ) -> anyhow::Result<QueryCounts> {
-    let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))?;
-    socket.connect(resolver)?;
-    socket.set_read_timeout(Some(TIMEOUT))?;
-    let (start, mut responses, mut buffer) =
-        (Instant::now(), QueryCounts::default(), [0; MAX_RESPONSE_BYTES]);
+    let socket = connect(resolver)?;
+    let (start, mut responses) = (Instant::now(), QueryCounts::default());
     let send = || (0..WINDOW).try_for_each(|_| socket.send(encode_query).map(drop));
     send()?;
     while start.elapsed() < time {
-        match socket.recv(&mut buffer) {
-            Ok(length) => {
-                let response = buffer.get(..length).unwrap_or_default();
-                ensure!(has_records(response), "no address in the response {response:?}");
-                responses.good += 1;
-                socket.send(encode_query)?;
-            }
-            Err(error) if is_timeout(&error) => {
-                responses.lost += u32::try_from(WINDOW)?;
-                send()?;
-            }
-            Err(error) => return Err(error.into()),
+        if receive(&socket)? {
+            responses.good += 1;
+            socket.send(encode_query)?;
+        } else {
+            responses.lost += u32::try_from(WINDOW)?;
+            send()?;
         }
     }
     Ok(responses)

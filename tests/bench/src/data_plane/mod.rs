@@ -12,7 +12,7 @@ mod traffic;
 mod vip_client;
 
 pub(crate) use cluster::{Task, TestCluster};
-pub(crate) use dns::{QueryCounts, run_queries};
+pub(crate) use dns::{Clients, QueryCounts, run_queries};
 pub(crate) use manual_overlay::{Cipher, ManualOverlay, Plan, Tunnel};
 pub(crate) use namespace::{TempNetns, run};
 pub(crate) use path::{Path, measure};

@@ -2,9 +2,13 @@
 //!
 //! Both are queried over loopback, each in its own namespace, for a name that they serve locally.
 //! The clients share the CPUs with them, which pulls the ratio towards 1.
+//!
+//! Queries, responses and clients are the same. Unbound has a thread for each CPU, and no firewall in
+//! its namespace; the resolver has one thread, and its packets pass the rules of a task. Only
+//! pipelined clients let it send several responses as one packet, so both kinds are measured.
 
 use crate::data_plane::{
-    QueryCounts, RESOLVER, TempNetns, TestCluster, run as run_in, run_queries,
+    Clients, QueryCounts, RESOLVER, TempNetns, TestCluster, run as run_in, run_queries,
 };
 use crate::options::Options;
 use crate::report::{Better, Measurement, Report};
@@ -34,22 +38,35 @@ pub(crate) fn run(options: &Options, report: &mut Report) -> anyhow::Result<()> 
         let task = cluster.tasks(NAME)?.into_iter().next().context("the task does not run")?;
         let dir = tempfile::tempdir()?;
         let unbound = if options.no_peers { None } else { Some(Unbound::start(dir.path())?) };
-        let (mut ours, mut theirs, mut lost) = (Vec::new(), Vec::new(), 0);
-        let rate =
-            |responses: QueryCounts| f64::from(responses.good) / options.time().as_secs_f64();
-        for our_turn in interleaved(options.rounds) {
-            if our_turn {
-                let responses = run_queries(&task.netns, RESOLVER, &[NAME], options.time())?;
-                lost += responses.lost;
-                ours.push(rate(responses));
-            } else if let Some(unbound) = &unbound {
-                theirs.push(rate(unbound.run_queries(options.time())?));
+        let rate = |counts: &QueryCounts| f64::from(counts.good) / options.time().as_secs_f64();
+        let lost = |turns: &[QueryCounts]| turns.iter().map(|counts| counts.lost).sum::<u32>();
+        for (clients, kind) in [
+            (Clients::Pipelined, "pipelined queries"),
+            (Clients::SocketPerQuery, "a socket for each query"),
+        ] {
+            let (mut ours, mut theirs) = (Vec::new(), Vec::new());
+            for our_turn in interleaved(options.rounds) {
+                if our_turn {
+                    ours.push(run_queries(
+                        &task.netns,
+                        RESOLVER,
+                        &[NAME],
+                        clients,
+                        options.time(),
+                    )?);
+                } else if let Some(unbound) = &unbound {
+                    theirs.push(unbound.run_queries(clients, options.time())?);
+                }
             }
+            let (our_lost, their_lost) = (lost(&ours), lost(&theirs));
+            let [ours, theirs] = [ours, theirs].map(|turns| turns.iter().map(rate).collect());
+            let what = format!("DNS responses/s of a task's resolver, {kind}");
+            let measurement = Measurement::new("P14", what, "/s", Better::More, ours);
+            report.add(measurement.compared_with("unbound", theirs).goal(1.0, 2.0));
+            report.note(format!(
+                "P14, {kind}: {our_lost} queries to Weft timed out, and {their_lost} to unbound"
+            ));
         }
-        let what = "DNS responses/s of a task's resolver";
-        let measurement = Measurement::new("P14", what, "/s", Better::More, ours);
-        report.add(measurement.compared_with("unbound", theirs).goal(1.0, 2.0));
-        report.note(format!("P14: {lost} queries to Weft timed out"));
         Ok(())
     })
 }
@@ -71,15 +88,15 @@ impl Unbound {
         command.stdin(Stdio::null()).stderr(Stdio::null());
         let process = netns.netns().run_in(|| command.spawn())?;
         let unbound = Unbound { netns, process: process.context("start unbound")? };
-        let responses =
-            || unbound.run_queries(READINESS_CHECK).ok().filter(|responses| responses.good > 0);
+        let check = || unbound.run_queries(Clients::Pipelined, READINESS_CHECK).ok();
+        let responses = || check().filter(|responses| responses.good > 0);
         poll::until(TIMEOUT, responses).context("unbound does not respond")?;
         Ok(unbound)
     }
 
-    fn run_queries(&self, time: Duration) -> anyhow::Result<QueryCounts> {
+    fn run_queries(&self, clients: Clients, time: Duration) -> anyhow::Result<QueryCounts> {
         let own = SocketAddr::from((Ipv4Addr::LOCALHOST, 53));
-        run_queries(self.netns.netns(), own, &[NAME], time)
+        run_queries(self.netns.netns(), own, &[NAME], clients, time)
     }
 }
 
