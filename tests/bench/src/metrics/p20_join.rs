@@ -94,7 +94,7 @@ fn until_another_sleeps(
 }
 
 /// Counts the processes of this machine that execute `sleep SECONDS`, in any container.
-fn sleepers(seconds: &str) -> anyhow::Result<usize> {
+pub(crate) fn sleepers(seconds: &str) -> anyhow::Result<usize> {
     let wanted = format!("sleep\0{seconds}\0");
     let processes = fs::read_dir("/proc").context("list processes")?;
     Ok(processes

@@ -1,13 +1,11 @@
 //! P21: measures the delays that users see: the first response of a new service with a published
-//! port, on a node without a task, and the duration of `service create` and `service scale`.
-//!
-//! Compared with the same commands of Swarm mode, whose tasks have a name and no published port,
-//! since that would need IPVS.
+//! port, on a node without a task, and the duration of `service create` and `service scale`. The
+//! tasks are processes. [`containers`] has the comparison with Swarm mode.
 
-use crate::comparison::{SWARM, rig};
+mod containers;
+
 use crate::data_plane::TestCluster;
 use crate::options::Options;
-use crate::peers::{Swarm, SwarmService};
 use crate::report::{Better, Measurement, Report};
 use anyhow::Context;
 use std::io::{Read, Write};
@@ -33,33 +31,19 @@ struct Returned {
     scale: Vec<f64>,
 }
 
-/// Measures a swarm; empty without one.
-async fn swarm(options: &Options) -> anyhow::Result<Returned> {
-    let rig = block_in_place(|| rig(options))?;
-    let swarm = Swarm::start(&rig, 3, 0).await?;
-    let mut returned = Returned::default();
-    block_in_place(|| {
-        let swarm_service = SwarmService::start(swarm, &rig.layout().state)?;
-        let [few, many] = REPLICAS;
-        for _ in 0..options.rounds {
-            returned.create.push(timed(|| swarm_service.create(SERVICE, few))?);
-            returned.scale.push(timed(|| swarm_service.scale(SERVICE, many))?);
-            swarm_service.remove(SERVICE)?;
-        }
-        Ok(returned)
-    })
+/// Measures processes, then containers.
+pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Result<()> {
+    measure_processes(options, report)?;
+    if !options.no_peers
+        && let Err(error) = containers::compare(options, report).await
+    {
+        report.note(format!("P21: not compared with Swarm mode: {error:#}"));
+    }
+    Ok(())
 }
 
-/// Measures a swarm first, then a cluster of three managers and two workers.
-pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Result<()> {
-    let theirs = if options.no_peers {
-        Returned::default()
-    } else {
-        swarm(options).await.unwrap_or_else(|error| {
-            report.note(format!("P21: not compared with Swarm mode: {error:#}"));
-            Returned::default()
-        })
-    };
+/// Measures a cluster of three managers and two workers.
+fn measure_processes(options: &Options, report: &mut Report) -> anyhow::Result<()> {
     let cluster = TestCluster::start(options, 3, 2)?;
     let (mut responses, mut ours) = (Vec::new(), Returned::default());
     block_in_place(|| {
@@ -68,16 +52,11 @@ pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Resul
     let what = "`service create`, to the first response on a node without a task";
     let measurement = Measurement::new("P21", what, "ms", Better::Less, responses);
     report.add(measurement.goal(300.0, 200.0));
-    for (what, ours, theirs) in [
-        ("`service create`, until it returns", ours.create, theirs.create),
-        ("`service scale` from 3 to 10, until it returns", ours.scale, theirs.scale),
+    for (what, ours) in [
+        ("`service create`, until it returns", ours.create),
+        ("`service scale` from 3 to 10, until it returns", ours.scale),
     ] {
-        let measurement = Measurement::new("P21", what, "ms", Better::Less, ours);
-        report.add(match theirs.is_empty() {
-            true => measurement.goal(1000.0, 600.0),
-            // One second against Swarm mode's 1.4, then 0.6.
-            false => measurement.compared_with(SWARM, theirs).goal(0.7, 0.4),
-        });
+        report.add(Measurement::new("P21", what, "ms", Better::Less, ours).goal(1000.0, 600.0));
     }
     Ok(())
 }

@@ -75,17 +75,22 @@ impl SwarmService {
         &self.swarm
     }
 
-    /// Creates a replicated service, and waits as `docker` does.
-    pub(crate) fn create(&self, name: &str, replicas: &str) -> anyhow::Result<()> {
-        let service = ["service", "create", "--name", name, "--replicas", replicas];
+    /// Creates a replicated service whose tasks run `command`, without waiting for them.
+    pub(crate) fn create(
+        &self,
+        name: &str,
+        replicas: &str,
+        command: &[&str],
+    ) -> anyhow::Result<()> {
+        let service = ["service", "create", "--detach", "--name", name, "--replicas", replicas];
         let found = ["--endpoint-mode", "dnsrr", "--network", NETWORK];
-        let image = ["--no-resolve-image", IMAGE, PROGRAM, "sleep", Self::SLEEP];
-        self.run_on_manager(&[&service[..], &found, &image].concat())
+        let image = ["--stop-signal", "KILL", "--no-resolve-image", IMAGE];
+        self.run_on_manager(&[&service[..], &found, &image, command].concat())
     }
 
-    /// Scales a service, and waits as `docker` does.
+    /// Scales a service, without waiting for its tasks.
     pub(crate) fn scale(&self, name: &str, replicas: &str) -> anyhow::Result<()> {
-        self.run_on_manager(&["service", "scale", &format!("{name}={replicas}")])
+        self.run_on_manager(&["service", "scale", "--detach", &format!("{name}={replicas}")])
     }
 
     /// Removes a service.
