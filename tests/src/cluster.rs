@@ -195,6 +195,11 @@ impl Cluster {
         Load::start(self.client.netns(), targets, options)
     }
 
+    /// Pauses a client that runs commands in a loop, to leave the cluster CPU time.
+    pub fn pace(&self) {
+        std::thread::sleep(self.machines.pause());
+    }
+
     /// The manager that ran `cluster init`.
     pub fn first_manager(&self) -> &Host {
         &self.managers[0]

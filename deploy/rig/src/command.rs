@@ -62,7 +62,7 @@ pub(crate) fn run(
     command.stdin(Stdio::null());
     command.stdout(stdout.writer().map_err(fail)?).stderr(stderr.writer().map_err(fail)?);
     let mut child = spawn(&mut command)?.map_err(fail)?;
-    let ended = poll::until(limit, || child.try_wait().transpose());
+    let ended = poll::until_exit(limit, || child.try_wait().transpose());
     let status = match ended {
         Some(status) => status.map_err(fail)?,
         None => {

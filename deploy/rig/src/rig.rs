@@ -225,7 +225,7 @@ impl Rig {
         timeout: Duration,
         check: impl FnMut() -> Option<T>,
     ) -> Result<T, RigError> {
-        poll::until(timeout, check).ok_or_else(|| RigError::TimedOut {
+        poll::with_backoff(timeout, check).ok_or_else(|| RigError::TimedOut {
             what: what.to_owned(),
             timeout,
             logs: self.log_tails(),

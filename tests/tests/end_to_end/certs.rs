@@ -83,6 +83,7 @@ fn calls(cluster: &Cluster, stop: &AtomicBool) -> (usize, Vec<String>) {
             let args: [&[&str]; 2] =
                 [&["node", "ls", "-q"], &["node", "update", manager.name(), "--label-add", &label]];
             for args in args {
+                cluster.pace();
                 match manager.weft(args) {
                     Ok(done) if done.success() && done.stderr.is_empty() => answered += 1,
                     Ok(done) => {

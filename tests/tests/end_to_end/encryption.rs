@@ -224,6 +224,7 @@ fn requests_stay_encrypted_while_keys_change_every_second_and_daemons_and_leader
             // The faults may be over within seconds, so continue until there are enough requests.
             while !stop.load(Ordering::Relaxed) || answered + failed.len() < MIN_REQUESTS {
                 for task in &asking {
+                    cluster.pace();
                     match request(&cluster, task, &vip) {
                         Ok(_) => answered += 1,
                         Err(error) => failed.push(format!("{task}: {error:#}")),

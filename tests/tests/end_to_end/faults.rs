@@ -60,6 +60,7 @@ fn no_request_fails_when_the_leaders_daemon_is_killed_and_it_returns_with_its_ta
             // The faults may be over within seconds, so continue until there are enough requests.
             while !stop.load(Ordering::Relaxed) || answered + failed.len() <= MIN_REQUESTS {
                 for node in &others {
+                    cluster.pace();
                     match cluster.get(node, 8000) {
                         Ok(_) => answered += 1,
                         Err(err) => failed.push(format!("{}: {err:#}", node.name())),

@@ -89,6 +89,7 @@ fn one_command_recovers_a_cluster_that_permanently_lost_two_of_three_managers() 
             while !stop.load(Ordering::Relaxed) {
                 for host in &stays {
                     count += u32::from(cluster.get(host, 8000).is_ok());
+                    cluster.pace();
                 }
             }
             count

@@ -120,7 +120,7 @@ pub(crate) fn run(host: &Host, job: &Job, limit: Duration) -> Result<Output, Rig
     };
     let handle = submit(host, job)?;
     let wait = |limit| {
-        let ended = poll::until(limit, || match handle.end() {
+        let ended = poll::until_exit(limit, || match handle.end() {
             Some(end) => Some(Ok(end)),
             // The guest may have powered off right after the job finished.
             None if !host.is_on() => Some(handle.end().ok_or_else(|| host.off())),
