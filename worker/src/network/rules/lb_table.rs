@@ -187,8 +187,9 @@ mod tests {
             let round = round(count, 3, of);
             let twice: Vec<_> = round.iter().chain(&round).copied().collect();
             for row in twice.windows(3 * count) {
-                let seen: BTreeSet<_> = row.iter().collect();
-                assert_eq!(seen.len(), count, "address {of}: {row:?}");
+                // One bit for each backend: a set for each of these rows would take many seconds.
+                let seen = row.iter().fold(0_usize, |seen, backend| seen | 1 << backend);
+                assert_eq!(seen, (1 << count) - 1, "address {of}: {row:?}");
             }
         }
     }
