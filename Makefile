@@ -26,7 +26,7 @@ GUESTS := binary(end_to_end) & test(/^(services|encryption|balancers|explain|doc
 	- test(requests_stay_encrypted)
 
 .DEFAULT_GOAL := help
-.PHONY: help deps demo demo-down demo-status package test reference verify fix bench sim chaos failover calm keys-soak http-soak fuzz cycles upgrade guests engines stacks console up check-deploy
+.PHONY: help deps demo demo-down demo-status package test test-matrix reference verify fix bench sim chaos failover calm keys-soak http-soak fuzz cycles upgrade guests engines stacks console up check-deploy
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | expand -t 14
@@ -59,8 +59,11 @@ up: package ## start five virtual machines with Debian, by Vagrant and Ansible
 check-deploy: ## install the checkers of Ansible, cloud-init and Vagrant, and run them on deploy/
 	@deploy/check-deploy.sh
 
-test: deps ## install, build and run every test; counts per ring at the end
+test: deps ## install, build and run the tests; counts per ring at the end
 	@PROFILE=$(PROFILE) CARGO="$(CARGO)" deploy/test.sh
+
+test-matrix: deps ## run the repetitions that `make test` leaves out: other kernels, engines and seeds
+	@PROFILE=$(PROFILE) CARGO="$(CARGO)" deploy/test.sh matrix
 
 guests: deps ## run the end-to-end tests of networking in virtual machines
 	@WEFT_UML_KERNEL=$$(deploy/build-uml-kernel.sh) WEFT_MACHINES=guests \

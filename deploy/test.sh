@@ -1,8 +1,35 @@
 #!/bin/sh
-# Runs every test and prints the counts and the time of each ring. Called by `make test`.
+# Runs the tests and prints the counts and the time of each ring. Called by `make test`, and with the argument `matrix`
+# by `make test-matrix`.
 set -u
 
 : "${CARGO:=cargo}" "${PROFILE:=default}"
+
+# Repetitions of what `make test` covers: on another kernel, on another engine, or with more seeds. `make test-matrix`
+# runs these, and `make test` all others.
+matrix='
+    test(guest::balancers_encryption_and_resolvers_work_on_a_distribution_kernel)
+    | binary(/^services_in_/) & (test(networks_do_not_reach_each_other) | test(a_cluster_with_custom_ports))
+    | binary(services_in_guests) & (test(every_node_serves_) | test(tasks_find_services_by_name))
+    | binary(/^services_in_(docker|podman)$/) & test(services_scale_update_and_leave_drained_nodes)
+    | binary(services_in_podman) & test(every_node_serves_a_published_port)
+    | binary(services_in_docker) & (
+        test(a_node_that_joins_runs_global_services)
+        | test(a_failed_update_rolls_back)
+        | test(a_cluster_keeps_its_state_across_a_full_shutdown)
+        | test(tasks_of_a_machine_that_dies_run_elsewhere)
+        | test(no_request_fails_when_the_leaders_daemon_is_killed)
+    )
+    | package(weft-sim) & test(/^seeds::seeds_from_(11|16|21|26)_/)'
+case ${1:-} in
+'') tests="not ($matrix)" ;;
+matrix) tests=$matrix ;;
+*)
+    echo "usage: test.sh [matrix]" >&2
+    exit 2
+    ;;
+esac
+
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
 failed=0
@@ -27,7 +54,7 @@ built=$(date +%s)
 threads=$((2 * $(nproc)))
 
 # The counts come from the JSON events on stdout; the readable output is on stderr.
-NEXTEST_EXPERIMENTAL_LIBTEST_JSON=1 $CARGO nextest run --workspace --locked --profile "$PROFILE" \
+NEXTEST_EXPERIMENTAL_LIBTEST_JSON=1 $CARGO nextest run --workspace --locked --profile "$PROFILE" -E "$tests" \
     --test-threads $threads --no-tests=pass --message-format libtest-json </dev/null >"$log" || failed=1
 $CARGO test --workspace --locked --doc -q </dev/null || failed=1
 # Built above; `cargo run` would build its libraries once more, with other features.

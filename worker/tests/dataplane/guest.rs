@@ -10,15 +10,17 @@ use weft_rig::guest::GuestConfig;
 use weft_rig::{Rig, guest};
 
 /// Timeout of the whole run in a guest, where starting a thread takes a hundred times as long.
-const TIMEOUT: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(900);
 
-/// The tests that depend on kernel modules. Running all tests under emulation would take too long.
-const SMOKE: [&str; 4] = [
-    "vip::",
+/// Tests that together make the kernel load its modules. Under emulation each takes many seconds.
+const SMOKE: [&str; 3] = [
+    "vip::connections_spread_over_both_backends",
     "encryption::lifecycle::nodes_with_different",
-    "encryption::wire::",
     "lifecycle::clearing_leaves_no_namespace",
 ];
+
+/// The other tests that depend on the kernel's version and modules.
+const KERNEL_DEPENDENT: [&str; 3] = ["vip::", "encryption::wire::", "resolver::"];
 
 #[test]
 fn all_other_tests_pass_in_a_guest() {
@@ -37,11 +39,20 @@ fn all_other_tests_pass_in_a_guest() {
 
 #[test]
 fn smoke_tests_pass_on_a_distribution_kernel_that_loads_modules() {
-    let rig = rig("distribution");
+    pass_on_a_distribution_kernel("distribution", &SMOKE);
+}
+
+#[test]
+fn balancers_encryption_and_resolvers_work_on_a_distribution_kernel() {
+    pass_on_a_distribution_kernel("distribution2", &KERNEL_DEPENDENT);
+}
+
+fn pass_on_a_distribution_kernel(name: &str, only: &[&str]) {
+    let rig = rig(name);
     let parts = GuestConfig::of_distribution(&init()).unwrap();
     let guest = rig.guest("n1", &parts).unwrap();
     let mut tests = tests("ipvs");
-    tests.args(SMOKE).env(PACE_VARIABLE, "20");
+    tests.args(only).env(PACE_VARIABLE, "20");
     let output = guest.run_within(TIMEOUT, tests).unwrap();
     assert!(output.success(), "{}", output.combined());
     println!("{}", output.stdout);
