@@ -1,7 +1,8 @@
 //! Links unoptimized builds of `weft` at a fixed address.
 //!
-//! They have half a million relocations, which take half of the time of a short command, and far
-//! more in a guest. Tests start thousands. Release builds stay position-independent.
+//! They have half a million relocations, which cause more than half of a short command's page
+//! faults, and those are slow in a guest. Tests start thousands of commands. Release builds stay
+//! position-independent.
 
 #[expect(clippy::disallowed_methods, reason = "Cargo names the profile only in this variable")]
 fn main() {
