@@ -101,6 +101,14 @@ impl<'a> Compiler<'a> {
             Expr::Counter => self.emit("counter", |_| {}),
             Expr::Notrack => self.emit("notrack", |_| {}),
             Expr::Verdict(verdict) => self.verdict(verdict),
+            Expr::AddToSet { key, set } => {
+                self.load(key);
+                self.emit("dynset", |wire| {
+                    wire.text(1, set);
+                    wire.number(3, 0); // add
+                    wire.number(4, FIRST);
+                });
+            }
             Expr::Impossible(why) => self.wire.fault(why.clone()),
         }
     }

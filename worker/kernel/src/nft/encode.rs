@@ -32,6 +32,7 @@ const DELETE_SET: u16 = 11;
 const NEW_ELEMENTS: u16 = 12;
 pub(super) const GET_ELEMENTS: u16 = 13;
 const DELETE_ELEMENTS: u16 = 14;
+pub(super) const GET_GENERATION: u16 = 16;
 
 /// Elements per message. An attribute holds at most 64 KiB, and the widest element here (a key
 /// and data of 64 bytes each, with their headers) takes under 160 bytes.
@@ -155,10 +156,10 @@ impl Encoder {
             Step::AddRule { table, chain, exprs, comment } => {
                 self.add_rule(table, chain, exprs, comment.as_deref());
             }
-            Step::AddSet(table, set) => {
+            Step::AddSet(table, set) | Step::AddDynamicSet(table, set) => {
                 self.set_id += 1;
-                let id = self.set_id;
-                self.message(NEW_SET, wire::CREATE, table, |wire| add_set(wire, set, id));
+                let (id, dynamic) = (self.set_id, matches!(step, Step::AddDynamicSet(..)));
+                self.message(NEW_SET, wire::CREATE, table, |wire| add_set(wire, set, id, dynamic));
             }
             Step::DeleteSet(table, set) => {
                 self.message(DELETE_SET, 0, table, |wire| wire.text(2, set));
@@ -261,9 +262,10 @@ fn key_shape(wire: &mut Wire, key: &[Field]) {
     wire.number(5, u32::try_from(field::width(key)).unwrap_or(u32::MAX));
 }
 
-fn add_set(wire: &mut Wire, set: &Set, id: u32) {
+fn add_set(wire: &mut Wire, set: &Set, id: u32, dynamic: bool) {
     wire.text(2, &set.name);
-    wire.number(3, if set.value.is_some() { 0x8 } else { 0 });
+    let map = if set.value.is_some() { 0x8 } else { 0 };
+    wire.number(3, map | if dynamic { 0x20 } else { 0 });
     key_shape(wire, &set.key);
     if let Some(value) = &set.value {
         wire.number(6, set_user_data::datatype(value));

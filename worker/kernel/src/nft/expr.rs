@@ -64,6 +64,14 @@ pub enum Expr {
     Notrack,
     /// Issues a verdict.
     Verdict(Verdict),
+    /// `add @set { key }`: adds the concatenated fields to a set made by
+    /// [`Step::AddDynamicSet`](super::Step::AddDynamicSet).
+    AddToSet {
+        /// One field per part of the set's key.
+        key: Vec<Field>,
+        /// The set's name.
+        set: String,
+    },
     /// Cannot be encoded; a batch that contains it is rejected before anything is sent.
     Impossible(String),
 }

@@ -1,7 +1,7 @@
 //! Talks to nftables over a netfilter socket in a network namespace.
 
 use super::batch::Batch;
-use super::encode::{SUBSYSTEM, encode};
+use super::encode::{GET_GENERATION, SUBSYSTEM, encode};
 use super::error::NftError;
 use super::wire;
 use super::wire::{Header, Message, Wire};
@@ -114,6 +114,32 @@ impl Nft {
             }
             None => Err(NftError::RefusedAll { steps, source }),
         }
+    }
+
+    /// Returns the generation of the namespace's ruleset. Every transaction that changes anything,
+    /// by any program, adds one to it.
+    pub fn generation(&mut self) -> Result<u32, NftError> {
+        let seq = self.seq;
+        self.seq = seq.wrapping_add(1);
+        let failed = |source| NftError::List { what: "the generation".to_owned(), source };
+        let (kind, flags) = (SUBSYSTEM << 8 | GET_GENERATION, wire::REQUEST);
+        let mut request = Wire::default();
+        request.message(Header { kind, flags, seq, family: 0, resource: 0 }, |_| {});
+        self.send(&request.finish().map_err(|_| failed(Errno::EINVAL))?)?;
+        let mut answer = Err(Errno::ENODATA);
+        self.receive(MsgFlags::MSG_DONTWAIT, |message| {
+            if message.seq != seq {
+                return true;
+            }
+            answer = if message.kind == wire::KIND_ERROR {
+                Err(Errno::from_raw(message.code().unwrap_or(0).saturating_neg()))
+            } else {
+                let id = message.object().and_then(|(_, attributes)| attributes.get(1));
+                id.and_then(|id| id.try_into().ok()).map(u32::from_be_bytes).ok_or(Errno::EBADMSG)
+            };
+            false
+        })?;
+        answer.map_err(failed)
     }
 
     /// Requests a dump and passes every object to `each`; restarts if the ruleset changed

@@ -32,6 +32,8 @@ pub enum Step {
     },
     /// Creates a set or map if it does not exist.
     AddSet(Table, Set),
+    /// Creates a set that rules add elements to, if it does not exist. It holds up to 65,535.
+    AddDynamicSet(Table, Set),
     /// Removes a set or map. Fails if a rule uses it or it does not exist.
     DeleteSet(Table, String),
     /// Removes all elements of a set or map.
@@ -53,7 +55,7 @@ impl fmt::Display for Step {
             Self::DeleteChain(table, chain) => write!(f, "delete chain {table} {chain}"),
             Self::FlushChain(table, chain) => write!(f, "flush chain {table} {chain}"),
             Self::AddRule { table, chain, .. } => write!(f, "add rule {table} {chain}"),
-            Self::AddSet(table, set) => {
+            Self::AddSet(table, set) | Self::AddDynamicSet(table, set) => {
                 let kind = if set.value.is_some() { "map" } else { "set" };
                 write!(f, "add {kind} {table} {}", set.name)
             }
