@@ -21,6 +21,7 @@ use crate::task::{
     Controller, DataGuard, HealthChecker, Job, NodeFacts, PortReadiness, TaskHealth, TaskStep,
     TaskView, add_hosts, launch, missing_file, next_step, rejected, set_dns_options, stop_policy,
 };
+use futures::FutureExt;
 use machine_stop::without_tasks;
 use problems::Problems;
 use std::collections::{BTreeMap, BTreeSet};
@@ -179,6 +180,11 @@ impl<N: Network> Reconciler<N> {
                 () = self.config.network.changed() => self.settled = None,
                 () = retry => {}
             }
+            // Each of these returns after one task, and a round looks at all: when hundreds start
+            // together, they must not cause a round each.
+            while self.controller.finished().now_or_never().is_some() {}
+            while self.health_checker.changed().now_or_never().is_some() {}
+            while self.port_readiness.changed().now_or_never().is_some() {}
         }
         self.config.network
     }

@@ -53,6 +53,8 @@ impl Network for FakeNetwork {
 struct SlowStops {
     inner: FakeRuntime,
     release: CancellationToken,
+    /// Calls of `observe`.
+    observed: Mutex<usize>,
 }
 
 #[async_trait::async_trait]
@@ -81,6 +83,7 @@ impl Runtime for SlowStops {
         self.inner.open_ports(task)
     }
     fn observe(&self) -> BTreeMap<TaskId, TaskObservation> {
+        *self.observed.lock() += 1;
         self.inner.observe()
     }
     fn changes(&self) -> watch::Receiver<u64> {
@@ -187,6 +190,23 @@ async fn a_task_is_run_and_its_exit_is_reported() {
     assert_eq!(status.error, "exit code 1");
     assert_eq!(status.exit_code, Some(1));
     world.until(|w| w.network.0.lock().active.is_empty()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn jobs_that_finish_together_do_not_cause_a_round_each() {
+    const TASKS: usize = 60;
+    let mut world = World::start_with(Arc::new(SlowStops::default()));
+    world.want(1, (1..).take(TASKS).map(task));
+    for _ in 0..TASKS {
+        while world.reports.recv().await.unwrap().status.state != TaskState::Running {}
+    }
+    world.want(2, []);
+    drop(world.applied.wait_for(|applied| *applied == 2).await.unwrap());
+    let before = *world.runtime.observed.lock();
+    world.runtime.release.cancel();
+    world.until(|w| w.runtime.inner.observe().is_empty()).await;
+    let observed = *world.runtime.observed.lock() - before;
+    assert!(observed < TASKS / 2, "{observed}");
 }
 
 #[tokio::test]
