@@ -3,7 +3,9 @@
 use crate::desired::Desired;
 use crate::network::dns::{DnsTable, DnsTableBuilder, InvalidName, NetworkNames};
 use crate::network::service_view;
-use crate::network::service_view::{Members, MembersOfServices, endpoints_of, virtual_addresses};
+use crate::network::service_view::{
+    Members, MembersOfServices, endpoints_of, services_of, virtual_addresses,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -21,12 +23,13 @@ pub(in crate::network) struct Names {
 
 /// Returns the names of a network. Service and task names take precedence: an alias or host name
 /// that collides with one is ignored. Services may share an alias and tasks a host name, which then
-/// resolves to all of them.
+/// resolves to all of them. `local` are the services with tasks on this node.
 pub(in crate::network) fn network_names(
     desired: &Desired,
     network: &NetworkRecord,
     networks: &BTreeMap<NetworkId, NetworkRecord>,
     members: &MembersOfServices,
+    local: &BTreeSet<ServiceId>,
 ) -> Names {
     let mut names = DnsTable::builder();
     names.own_subnet(network.subnet);
@@ -36,13 +39,10 @@ pub(in crate::network) fn network_names(
     // A shared alias leads to services without a ready task only if none has one.
     let (mut aliases, mut unready_aliases) = (DnsTable::builder(), DnsTable::builder());
     let none = Members::default();
-    let services: Vec<_> = desired
-        .services
-        .values()
-        .filter(|service| service.network == network.id)
+    let services: Vec<_> = services_of(desired, network.id)
         .map(|service| {
             let vips: Vec<_> = virtual_addresses(networks, service).collect();
-            (service, vips, members.get(&(network.id, service.service)).unwrap_or(&none))
+            (service, vips, members.get(&service.service).unwrap_or(&none))
         })
         .collect();
     for (service, vips, members) in &services {
@@ -61,7 +61,6 @@ pub(in crate::network) fn network_names(
             kept(hostnames.name(hostname, &addresses));
         }
     }
-    let local: BTreeSet<_> = desired.tasks.values().map(|task| task.service).collect();
     let of_members = services
         .iter()
         .filter(|(one, _, members)| !members.starting.is_empty() && local.contains(&one.service))

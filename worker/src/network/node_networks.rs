@@ -2,7 +2,8 @@
 //! Pure.
 
 use super::service_view::ServiceViews;
-use super::task::vip::Vips;
+pub use super::service_view::ViewCache;
+use super::task::vip::TaskVips;
 use super::{mac_of, service_view};
 use crate::desired::Desired;
 use crate::network::dns::DnsTable;
@@ -132,7 +133,7 @@ pub struct TaskNet {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ServiceView {
     /// Virtual IPs, each with the backends that accept new connections.
-    pub vips: Arc<Vips>,
+    pub vips: TaskVips,
     /// Names that it can resolve.
     pub names: Arc<DnsTable>,
 }
@@ -167,15 +168,16 @@ pub enum NotReady {
 /// Computes the needs of `tasks` on `networks`, given the endpoints and services of `desired`.
 ///
 /// Tasks and networks are passed separately from `desired`, because a task that is still stopping
-/// needs its network even when the cluster has deleted both.
+/// needs its network even when the cluster has deleted both. `cache` does not affect the result.
 pub fn node_networks(
     here: &LocalNode,
     tasks: &BTreeMap<TaskId, Task>,
     networks: &BTreeMap<NetworkId, NetworkRecord>,
     desired: &Desired,
+    cache: &mut ViewCache,
 ) -> NodeNetworks {
     let mut wanted = NodeNetworks::default();
-    let mut views = ServiceViews::new(desired, networks);
+    let mut views = ServiceViews::new(desired, networks).reusing(std::mem::take(cache));
     for task in tasks.values() {
         let net = links(here, task, networks, desired)
             .map(|links| task_net(task, links, networks, &mut views));
@@ -191,13 +193,16 @@ pub fn node_networks(
                     .overlays
                     .entry(network.id)
                     .or_insert_with(|| overlay(here, tunnel, network, desired));
-                let port = link.port;
-                overlay.remotes.retain(|_, remote| remote.mac != port.mac);
-                overlay.ports.insert(task.id, port);
+                overlay.ports.insert(task.id, link.port);
             }
         }
         wanted.tasks.insert(task.id, net);
     }
+    for overlay in wanted.overlays.values_mut() {
+        let local: BTreeSet<_> = overlay.ports.values().map(|port| port.mac).collect();
+        overlay.remotes.retain(|_, remote| !local.contains(&remote.mac));
+    }
+    *cache = views.into_cache();
     wanted
 }
 
@@ -309,7 +314,7 @@ fn task_net(
 
 #[cfg(test)]
 mod tests {
-    use super::super::task::vip::Vip;
+    use super::super::task::vip::{Vip, Vips};
     use super::*;
     use crate::network::fixture::{Cluster, data_addr, ip, network, node};
 
@@ -326,7 +331,7 @@ mod tests {
 
     fn wanted_at(here: &LocalNode, cluster: &Cluster) -> NodeNetworks {
         let desired = &cluster.desired;
-        node_networks(here, &desired.tasks, &desired.networks, desired)
+        node_networks(here, &desired.tasks, &desired.networks, desired, &mut ViewCache::default())
     }
 
     fn cluster() -> Cluster {
@@ -370,7 +375,7 @@ mod tests {
         let task = wanted.tasks[&cluster.task("ask.1")].clone().unwrap();
         let vip = Vip { backends: vec![ip("10.5.1.4")], ..Vip::default() };
         let seen = Vips::from([(ip("10.5.1.100"), vip)]);
-        assert_eq!(*task.services.vips, seen);
+        assert_eq!(*task.services.vips.shared, seen);
         assert!(task.resolves_external);
     }
 
@@ -456,7 +461,7 @@ mod tests {
             let task = wanted.tasks[&cluster.task("ask.1")].clone().unwrap();
             let link = task.links[1].clone();
             let own = link.addresses.iter().map(ToString::to_string);
-            let seen: Vec<_> = task.services.vips[&ip("10.5.1.100")].backends.clone();
+            let seen: Vec<_> = task.services.vips.shared[&ip("10.5.1.100")].backends.clone();
             let elsewhere =
                 wanted.overlays[&network(1)].remotes.keys().copied().collect::<Vec<_>>();
             (own.collect::<Vec<_>>(), seen.len(), elsewhere)

@@ -6,12 +6,12 @@ pub mod lb_table;
 mod maglev;
 mod table_sync;
 
-pub use table_sync::{TableChange, TableSync, installed, invalidate, remove, replace_elements};
+pub use table_sync::{TableChange, TableSync, installed, invalidate, remove, sync_table};
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use weft_kernel::nft::{Batch, Chain, Element, Expr, Set, Table, Value};
+use weft_kernel::nft::{Batch, Chain, Element, Expr, Set, Step, Table, Value};
 
 /// Prefix of the empty chain whose name carries the fingerprint of the table's rules.
 const FINGERPRINT_PREFIX: &str = "made_";
@@ -30,6 +30,8 @@ pub struct Ruleset {
     rules: Vec<(String, Vec<Expr>)>,
     /// Its sets and maps.
     pub sets: Vec<Set>,
+    /// Sets that its rules fill. They are neither read nor compared.
+    dynamic_sets: Vec<Set>,
     /// Elements of the sets and maps.
     contents: Contents,
     retained: BTreeSet<Value>,
@@ -43,6 +45,7 @@ impl Ruleset {
             chains: Vec::new(),
             rules: Vec::new(),
             sets: Vec::new(),
+            dynamic_sets: Vec::new(),
             contents: Contents::new(),
             retained: BTreeSet::new(),
         }
@@ -53,6 +56,11 @@ impl Ruleset {
         let elements = elements.into_iter().collect();
         self.contents.insert(set.name.clone(), elements);
         self.sets.push(set);
+    }
+
+    /// Adds a set that rules fill.
+    pub fn dynamic_set(&mut self, set: Set) {
+        self.dynamic_sets.push(set);
     }
 
     /// Adds elements to sets and maps that were added already.
@@ -96,6 +104,9 @@ impl Ruleset {
         for set in &self.sets {
             batch.add_set(&self.table, set);
         }
+        for set in &self.dynamic_sets {
+            batch.push(Step::AddDynamicSet(self.table.clone(), set.clone()));
+        }
         for chain in &self.chains {
             batch.add_chain(&self.table, chain.clone());
         }
@@ -138,7 +149,7 @@ fn pairs<'a>(elements: impl Iterator<Item = (&'a Vec<Value>, &'a Vec<Value>)>) -
 #[cfg(test)]
 mod tests {
     use super::*;
-    use weft_kernel::nft::{Family, Field, Step};
+    use weft_kernel::nft::{Family, Field};
 
     fn ports(of: &[(u16, u32)]) -> Ruleset {
         let mut ruleset = Ruleset::new(Table::new(Family::Inet, "weft"));

@@ -6,7 +6,7 @@
 
 use super::dns_records::{self, Names};
 use super::node_networks::{ServiceView, TaskLink};
-use super::task::vip::Vip;
+use super::task::vip::{TaskVips, Vip, Vips};
 use crate::desired::Desired;
 use crate::network::dns::DnsTable;
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,17 +32,44 @@ impl Members {
     }
 }
 
-/// The members of every service that has any.
-pub(super) type MembersOfServices = BTreeMap<(NetworkId, ServiceId), Members>;
+/// The members of every service on a network that has any.
+pub(super) type MembersOfServices = BTreeMap<ServiceId, Members>;
+
+/// The views of the last round. A view that has not changed stays the same object, so that each of
+/// the tasks that share it finds that out by comparing pointers.
+#[derive(Debug, Default)]
+pub struct ViewCache {
+    networks: BTreeMap<NetworkId, NetworkView>,
+    views: BTreeMap<Vec<NetworkId>, ServiceView>,
+}
+
+/// What tasks see of one network.
+#[derive(Debug)]
+struct NetworkView {
+    source: Source,
+    vips: Arc<Vips>,
+    names: Names,
+}
+
+/// Everything that the view of a network depends on.
+#[derive(Debug, PartialEq, Eq)]
+struct Source {
+    network: NetworkRecord,
+    /// Each service, and true if this node has one of its tasks.
+    services: Vec<(ServiceRecord, bool)>,
+    /// Each endpoint, and true if its node has IPv6.
+    endpoints: Vec<(EndpointRecord, bool)>,
+}
 
 /// Computes and caches service views.
 #[derive(Debug)]
 pub(super) struct ServiceViews<'a> {
     desired: &'a Desired,
     networks: &'a BTreeMap<NetworkId, NetworkRecord>,
-    members: MembersOfServices,
-    names: BTreeMap<NetworkId, Names>,
-    known: BTreeMap<Vec<NetworkId>, ServiceView>,
+    /// The services that have tasks on this node.
+    local: BTreeSet<ServiceId>,
+    earlier: ViewCache,
+    known: ViewCache,
 }
 
 impl<'a> ServiceViews<'a> {
@@ -50,16 +77,19 @@ impl<'a> ServiceViews<'a> {
         desired: &'a Desired,
         networks: &'a BTreeMap<NetworkId, NetworkRecord>,
     ) -> Self {
-        let mut members = MembersOfServices::new();
-        for endpoint in desired.endpoints.values().filter(|one| one.ready || one.starting) {
-            let Some(network) = networks.get(&endpoint.network) else {
-                continue;
-            };
-            let members = members.entry((endpoint.network, endpoint.service)).or_default();
-            let set = if endpoint.ready { &mut members.ready } else { &mut members.starting };
-            set.extend(addresses(desired, network, endpoint));
-        }
-        Self { desired, networks, members, names: BTreeMap::new(), known: BTreeMap::new() }
+        let local = desired.tasks.values().map(|task| task.service).collect();
+        let (earlier, known) = Default::default();
+        Self { desired, networks, local, earlier, known }
+    }
+
+    /// Takes what has not changed from an earlier round.
+    pub(super) fn reusing(self, earlier: ViewCache) -> Self {
+        Self { earlier, ..self }
+    }
+
+    /// Returns the views that were asked for, for the next round.
+    pub(super) fn into_cache(self) -> ViewCache {
+        self.known
     }
 
     /// Returns the view of a task with these links. It differs from that of its neighbours in its
@@ -74,7 +104,8 @@ impl<'a> ServiceViews<'a> {
         let service = |link: &TaskLink| self.desired.services.get(&(link.network, task.service));
         let vips = links.iter().filter_map(|link| service(link)?.vip);
         let calls_itself = task.is_starting() || task.checks_own_service(vips);
-        let names = || links.iter().filter_map(|link| self.names.get(&link.network));
+        let names =
+            || links.iter().filter_map(|link| Some(&self.known.networks.get(&link.network)?.names));
         if !calls_itself && !names().any(|names| names.of_members.contains_key(&task.service)) {
             return view;
         }
@@ -84,8 +115,9 @@ impl<'a> ServiceViews<'a> {
             let service = service(link).filter(|_| calls_itself);
             for addr in service.iter().flat_map(|one| virtual_addresses(self.networks, one)) {
                 own.push(addr);
-                if let Some(vip) = Arc::make_mut(&mut view.vips).get_mut(&addr) {
-                    vip.backends = link.port.ips().collect();
+                if let Some(shared) = view.vips.shared.get(&addr) {
+                    let itself = Vip { backends: link.port.ips().collect(), ..*shared };
+                    view.vips.own.insert(addr, itself);
                 }
             }
         }
@@ -98,35 +130,84 @@ impl<'a> ServiceViews<'a> {
 
     /// Returns what all tasks on these networks see. A name is answered from the first that has it.
     pub(super) fn of(&mut self, ids: Vec<NetworkId>) -> ServiceView {
-        if let Some(view) = self.known.get(&ids) {
+        if let Some(view) = self.known.views.get(&ids) {
             return view.clone();
         }
-        let vips = self
-            .desired
-            .services
-            .values()
-            .filter(|service| ids.contains(&service.network))
-            .flat_map(|service| {
-                let members = self.members.get(&(service.network, service.service));
-                let vip = Vip {
-                    scheduler: service.scheduler,
-                    backends: members.map(Members::backends).unwrap_or_default(),
-                };
-                virtual_addresses(self.networks, service).map(move |addr| (addr, vip.clone()))
-            });
-        let vips = Arc::new(vips.collect());
-        let names = ids.iter().filter_map(|id| Some(Arc::clone(&self.names_of(*id)?.common)));
-        let view = ServiceView { vips, names: Arc::new(DnsTable::in_order(names.collect())) };
-        self.known.insert(ids, view.clone());
+        ids.iter().for_each(|id| self.add_network(*id));
+        let parts: Vec<_> = ids.iter().filter_map(|id| self.known.networks.get(id)).collect();
+        let mut shared = match parts.as_slice() {
+            [only] => Arc::clone(&only.vips),
+            all => Arc::new(all.iter().flat_map(|part| Vips::clone(&part.vips)).collect()),
+        };
+        let names = parts.iter().map(|part| Arc::clone(&part.names.common)).collect();
+        let mut names = Arc::new(DnsTable::in_order(names));
+        if let Some(earlier) = self.earlier.views.get(&ids) {
+            reuse(&mut shared, &earlier.vips.shared);
+            reuse(&mut names, &earlier.names);
+        }
+        let view = ServiceView { vips: TaskVips { shared, own: Vips::new() }, names };
+        self.known.views.insert(ids, view.clone());
         view
     }
 
-    /// Returns the names of a network.
-    fn names_of(&mut self, id: NetworkId) -> Option<&Names> {
-        let network = self.networks.get(&id)?;
-        let names =
-            || dns_records::network_names(self.desired, network, self.networks, &self.members);
-        Some(self.names.entry(id).or_insert_with(names))
+    /// Makes the view of a network known. It is only built if its source has changed.
+    fn add_network(&mut self, id: NetworkId) {
+        let Some(network) =
+            self.networks.get(&id).filter(|_| !self.known.networks.contains_key(&id))
+        else {
+            return;
+        };
+        let desired = self.desired;
+        let source = Source {
+            network: network.clone(),
+            services: services_of(desired, id)
+                .map(|one| (one.clone(), self.local.contains(&one.service)))
+                .collect(),
+            endpoints: endpoints_of(desired, id)
+                .map(|one| (one.clone(), has_ipv6(desired, one.node)))
+                .collect(),
+        };
+        let view = match self.earlier.networks.remove(&id) {
+            Some(earlier) if earlier.source == source => earlier,
+            earlier => self.network_view(source, earlier.as_ref()),
+        };
+        self.known.networks.insert(id, view);
+    }
+
+    fn network_view(&self, source: Source, earlier: Option<&NetworkView>) -> NetworkView {
+        let (desired, network) = (self.desired, &source.network);
+        let mut members = MembersOfServices::new();
+        for endpoint in endpoints_of(desired, network.id).filter(|one| one.ready || one.starting) {
+            let members = members.entry(endpoint.service).or_default();
+            let set = if endpoint.ready { &mut members.ready } else { &mut members.starting };
+            set.extend(addresses(desired, network, endpoint));
+        }
+        let vips = services_of(desired, network.id).flat_map(|service| {
+            let vip = Vip {
+                scheduler: service.scheduler,
+                backends: members.get(&service.service).map(Members::backends).unwrap_or_default(),
+            };
+            virtual_addresses(self.networks, service).map(move |addr| (addr, vip.clone()))
+        });
+        let vips = Arc::new(vips.collect());
+        let mut names =
+            dns_records::network_names(desired, network, self.networks, &members, &self.local);
+        if let Some(earlier) = earlier {
+            reuse(&mut names.common, &earlier.names.common);
+            for (service, own) in &mut names.of_members {
+                if let Some(earlier) = earlier.names.of_members.get(service) {
+                    reuse(own, earlier);
+                }
+            }
+        }
+        NetworkView { source, vips, names }
+    }
+}
+
+/// Replaces a new object by an earlier one that is equal.
+fn reuse<T: Eq>(new: &mut Arc<T>, earlier: &Arc<T>) {
+    if new == earlier {
+        *new = Arc::clone(earlier);
     }
 }
 
@@ -157,8 +238,20 @@ pub fn derived_ipv6(
     node: NodeId,
     addr: IpAddr,
 ) -> Option<Ipv6Addr> {
-    let able = desired.peers.get(&node).is_some_and(|peer| peer.ipv6);
-    network.derived_ipv6(addr).filter(|_| able)
+    network.derived_ipv6(addr).filter(|_| has_ipv6(desired, node))
+}
+
+fn has_ipv6(desired: &Desired, node: NodeId) -> bool {
+    desired.peers.get(&node).is_some_and(|peer| peer.ipv6)
+}
+
+/// Returns the services of one network.
+pub(super) fn services_of(
+    desired: &Desired,
+    network: NetworkId,
+) -> impl Iterator<Item = &ServiceRecord> {
+    let all = desired.services.range((network, ServiceId::FIRST)..);
+    all.take_while(move |((of, _), _)| *of == network).map(|(_, service)| service)
 }
 
 /// Returns the endpoints of one network.

@@ -1,11 +1,13 @@
 //! Tests what tasks see of services whose tasks are not all ready.
 
 use crate::network::dns::Outcome;
-use crate::network::fixture::{Cluster, data_addr, ip, node};
-use crate::network::node_networks::{LocalNode, ServiceView, node_networks};
+use crate::network::fixture::{Cluster, data_addr, ip, network, node};
+use crate::network::node_networks::{LocalNode, ServiceView, ViewCache, node_networks};
 use hickory_proto::op::Query;
 use hickory_proto::rr::{Name, RecordType};
+use proptest::prelude::*;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 use weft_proto::spec::HealthCheck;
 
@@ -26,10 +28,14 @@ fn cluster(vip: Option<&str>, starting: &[&str]) -> Cluster {
 }
 
 fn view(cluster: &Cluster, task: &str) -> ServiceView {
+    cached_view(cluster, task, &mut ViewCache::default())
+}
+
+fn cached_view(cluster: &Cluster, task: &str, cache: &mut ViewCache) -> ServiceView {
     let tunnel = Err("no tunnels in this test".to_owned());
     let here = LocalNode { node: node(1), data_addr: data_addr(1), mtu: 1450, port: 4789, tunnel };
     let desired = &cluster.desired;
-    let wanted = node_networks(&here, &desired.tasks, &desired.networks, desired);
+    let wanted = node_networks(&here, &desired.tasks, &desired.networks, desired, cache);
     wanted.tasks[&cluster.task(task)].clone().unwrap().services
 }
 
@@ -38,7 +44,7 @@ fn host(addr: IpAddr) -> u8 {
 }
 
 fn backends(cluster: &Cluster, task: &str) -> Vec<u8> {
-    view(cluster, task).vips[&ip(VIP)].backends.iter().copied().map(host).collect()
+    view(cluster, task).vips.get(&ip(VIP)).unwrap().backends.iter().copied().map(host).collect()
 }
 
 fn lookup(cluster: &Cluster, task: &str, name: &str) -> Vec<u8> {
@@ -104,4 +110,68 @@ fn a_shared_alias_leads_others_to_ready_services_and_a_starting_task_to_itself_f
     assert_eq!(lookup(&cluster, "ask.1", "db"), [101]);
     assert_eq!(lookup(&cluster, "web.1", "db"), [100, 101]);
     assert_eq!(lookup(&cluster, "web.1", "ask"), [101], "a service's name wins");
+}
+
+/// Two clients on a network each, one on both, and a service on each network.
+fn two_networks() -> Cluster {
+    let mut cluster = Cluster::of(&[
+        ("ask.1", 1, &[(1, "10.5.1.2")]),
+        ("both.1", 1, &[(2, "10.5.2.3"), (1, "10.5.1.3")]),
+        ("other.1", 1, &[(2, "10.5.2.2")]),
+        ("web.1", 1, &[(1, "10.5.1.11")]),
+        ("web.2", 2, &[(1, "10.5.1.12")]),
+    ]);
+    cluster.serve("web", 1, Some(VIP));
+    cluster.serve("other", 2, Some("10.5.2.100"));
+    cluster
+}
+
+#[test]
+fn a_view_stays_the_same_object_unless_it_changes() {
+    let (mut cluster, mut cache) = (two_networks(), ViewCache::default());
+    let tasks = ["ask.1", "both.1", "other.1"];
+    let mut before = tasks.map(|task| cached_view(&cluster, task, &mut cache));
+    let mut kept = |cluster: &Cluster| {
+        let now = tasks.map(|task| cached_view(cluster, task, &mut cache));
+        let before = std::mem::replace(&mut before, now.clone());
+        [0, 1, 2].map(|n| {
+            let vips = Arc::ptr_eq(&before[n].vips.shared, &now[n].vips.shared);
+            (vips, Arc::ptr_eq(&before[n].names, &now[n].names))
+        })
+    };
+    cluster.endpoint("web.2").node_data_addr = data_addr(3);
+    assert_eq!(kept(&cluster), [(true, true); 3]);
+    cluster.alias("web", 1, "db");
+    assert_eq!(kept(&cluster), [(true, false), (true, false), (true, true)]);
+    cluster.endpoint("web.2").ready = false;
+    assert_eq!(kept(&cluster), [(false, false), (false, false), (true, true)]);
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(32))]
+
+    #[test]
+    fn views_from_the_cache_are_those_computed_anew(
+        steps in prop::collection::vec((0..7_u8, any::<bool>()), 1..12),
+    ) {
+        let (mut cluster, mut cache) = (two_networks(), ViewCache::default());
+        for (step, on) in steps {
+            let replica = if on { "web.1" } else { "web.2" };
+            match step {
+                0 => cluster.start(replica),
+                1 => cluster.endpoint(replica).ready ^= true,
+                2 => cluster.serve("web", 1, on.then_some(VIP)),
+                3 => cluster.alias("other", 2, if on { "web" } else { "db" }),
+                4 => cluster.with_ipv6(if on { &[1, 2] } else { &[1] }),
+                5 => cluster.endpoint(replica).hostname = Some("host".to_owned()),
+                _ => {
+                    let record = cluster.desired.networks.get_mut(&network(1)).unwrap();
+                    record.subnet6 = on.then(|| "fd05:1::/64".parse().unwrap());
+                }
+            }
+            for task in ["ask.1", "both.1", "web.1"] {
+                prop_assert_eq!(cached_view(&cluster, task, &mut cache), view(&cluster, task));
+            }
+        }
+    }
 }

@@ -93,7 +93,7 @@ async fn deleted_objects_are_restored() {
 async fn a_change_is_applied_after_its_map_was_flushed() {
     let mut world = world("192.168.50.").await;
     let (program, args): (_, &[&str]) = match vip_backend() {
-        VipBackend::Nftables => ("nft", &["flush", "map", "inet", "weft_task", "slots12_v4"]),
+        VipBackend::Nftables => ("nft", &["flush", "map", "inet", "weft_task", "slots1_v4"]),
         VipBackend::Ipvs => ("ipvsadm", &["--clear"]),
     };
     run_tool(&world.netns("ask.1"), program, args);

@@ -12,4 +12,5 @@ mod peers;
 mod resolver;
 mod traffic;
 mod vip;
+mod vip_changes;
 mod world;

@@ -1,7 +1,6 @@
 //! Sets up a client namespace with virtual IPs for many services, using the worker's own code.
 
 use crate::data_plane::{TempNetns, run};
-use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::Path;
 use std::sync::Arc;
@@ -10,8 +9,7 @@ use weft_proto::TaskId;
 use weft_proto::object::VipBackend;
 use weft_proto::spec::VipScheduler;
 use weft_worker::network::node_networks::{ServiceView, TaskNet};
-use weft_worker::network::task::attach;
-use weft_worker::network::task::vip::{Vip, Vips};
+use weft_worker::network::task::vip::{Balancer, Vip, Vips, update_balancers};
 
 /// Virtual IP of the first service; the others follow.
 const FIRST: Ipv4Addr = Ipv4Addr::new(10, 201, 0, 1);
@@ -21,7 +19,7 @@ const FIRST: Ipv4Addr = Ipv4Addr::new(10, 201, 0, 1);
 pub(crate) struct VipClient {
     space: TempNetns,
     net: TaskNet,
-    applied: Option<TaskNet>,
+    balancer: Balancer,
     number: u8,
     services: u32,
 }
@@ -35,6 +33,7 @@ impl VipClient {
         services: u32,
     ) -> anyhow::Result<VipClient> {
         let space = TempNetns::new(dir.join(format!("caller{number}")))?;
+        let balancer = Balancer::new(space.netns().clone(), VipBackend::Nftables);
         let mut caller = VipClient {
             space,
             net: TaskNet {
@@ -46,13 +45,13 @@ impl VipClient {
                 standalone: false,
                 own_firewall: false,
             },
-            applied: None,
+            balancer,
             number,
             services,
         };
         caller.connect_to(server)?;
         caller.see(false);
-        caller.program().await?;
+        caller.balancer.sync(&caller.net).await?;
         Ok(caller)
     }
 
@@ -102,15 +101,8 @@ impl VipClient {
 
     /// Programs the kernel, as the worker does after every change.
     pub(crate) async fn program(&mut self) -> anyhow::Result<()> {
-        attach(
-            self.space.netns(),
-            self.applied.as_ref(),
-            &self.net,
-            &BTreeMap::new(),
-            VipBackend::Nftables,
-        )
-        .await?;
-        self.applied = Some(self.net.clone());
+        update_balancers(vec![(&mut self.balancer, &self.net)]).await;
+        anyhow::ensure!(self.balancer.is_synced(), "the kernel refused the change");
         Ok(())
     }
 
@@ -138,6 +130,6 @@ impl VipClient {
                 vip.backends.truncate(2);
             }
         }
-        self.net.services.vips = Arc::new(vips);
+        self.net.services.vips.shared = Arc::new(vips);
     }
 }

@@ -2,9 +2,10 @@
 //! applied last.
 
 use crate::network::dns::Upstreams;
-use crate::network::node_networks::{Overlay, TaskNet};
+use crate::network::node_networks::{NodeNetworks, Overlay, TaskNet};
 use crate::network::overlay::OverlayDevices;
 use crate::network::task::Resolver;
+use crate::network::task::vip::{Balancer, update_balancers};
 use crate::network::{NetworkError, task};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,8 +26,34 @@ pub(super) struct TaskNetHandle {
     pub(super) resolver: Option<Resolver>,
     /// The configuration applied last; `None` after a partial failure, or when it may be stale.
     pub(super) applied: Option<TaskNet>,
-    /// True while removed backends are draining connections.
-    pub(super) draining: bool,
+    balancer: Balancer,
+}
+
+impl TaskNetHandle {
+    pub(super) fn new(netns: Netns, backend: VipBackend) -> Self {
+        let balancer = Balancer::new(netns.clone(), backend);
+        Self { netns, resolver: None, applied: None, balancer }
+    }
+
+    /// Returns true if nothing but services can differ from `net`. They change with each task that
+    /// starts or stops anywhere on its networks.
+    fn is_attached(&self, net: &TaskNet) -> bool {
+        self.balancer.is_synced() && self.applied.as_ref().is_some_and(|it| it.links == net.links)
+    }
+}
+
+/// Applies the changes of virtual IPs to all tasks together. Must precede [`attach`].
+pub(super) async fn update_vips(
+    tasks: &mut BTreeMap<TaskId, TaskNetHandle>,
+    wanted: &NodeNetworks,
+) {
+    let mut balancers = Vec::new();
+    for (id, held) in tasks {
+        if let Some(Ok(net)) = wanted.tasks.get(id) {
+            balancers.push((&mut held.balancer, net));
+        }
+    }
+    update_balancers(balancers).await;
 }
 
 /// Applies the desired configuration to one task's network namespace.
@@ -50,15 +77,12 @@ async fn apply(
     if let Some(resolver) = &mut held.resolver {
         resolver.update(net, upstreams);
     }
-    if held.draining || held.applied.as_ref() != Some(net) {
-        let before = held.applied.take();
-        held.draining = task::attach(&held.netns, before.as_ref(), net, overlays, backend).await?;
-        // An earlier daemon may have left anything there.
-        if before.is_none_or(|before| task::flows_may_be_stale(&before, net)) {
-            task::drop_stale_flows(&held.netns, net, backend).await?;
-        }
-        held.applied = Some(net.clone());
+    if !held.is_attached(net) {
+        held.applied = None;
+        // Boxed, because most calls do not get here, and the future is large.
+        Box::pin(task::attach(&held.netns, &mut held.balancer, net, overlays, backend)).await?;
     }
+    held.applied = Some(net.clone());
     if held.resolver.is_none() {
         held.resolver = Some(Resolver::start(&held.netns, net, upstreams)?);
     }

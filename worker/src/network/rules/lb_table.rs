@@ -43,12 +43,29 @@ const CANDIDATES: usize = 16;
 /// the slots left over by an uneven division. Together with `of`, the address or port as a number,
 /// it also seeds the order, so that a restarted daemon computes the same table.
 pub fn assign_slots<B: Copy + Hash>(backends: &[B], turn: usize, of: u128) -> Vec<(u32, B)> {
-    let seed = turn as u128 ^ of.rotate_left(64);
+    let seed = seed(turn, of);
     match backends.len() {
         0 => Vec::new(),
         few @ 1..=FEW => in_turn(backends, table_size(few), turn, generator(seed)).collect(),
         many => maglev::assign_slots(backends, table_size(many), seed),
     }
+}
+
+/// Adapts the `current` slots of the largest table to other backends, and moves as few as possible.
+/// `None` if the table is a smaller one, or if the backends are few enough for strict round-robin.
+pub fn reassign_slots<B: Copy + Hash + Eq>(
+    current: &[(u32, B)],
+    backends: &[B],
+    turn: usize,
+    of: u128,
+) -> Option<Vec<(u32, B)>> {
+    let [.., largest] = TABLE_SIZES;
+    let applies = backends.len() > FEW && current.len() == largest as usize;
+    applies.then(|| maglev::reassign_slots(current, backends, seed(turn, of)))
+}
+
+fn seed(turn: usize, of: u128) -> u128 {
+    turn as u128 ^ of.rotate_left(64)
 }
 
 /// Assigns each slot to the least recently used backend.

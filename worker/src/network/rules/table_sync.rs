@@ -101,7 +101,12 @@ pub async fn invalidate(netns: &Netns, table: &str) -> Result<(), NftError> {
     tokio::task::spawn_blocking(work).await.unwrap_or_else(|source| Err(NftError::Lost { source }))
 }
 
-fn sync_table(
+/// Applies the differences to `wanted` in one transaction, over a socket that the caller keeps. The
+/// elements are read unless they are `known`. Blocks.
+///
+/// # Errors
+/// Fails if the kernel cannot be read or rejects a change.
+pub fn sync_table(
     nft: &mut Nft,
     wanted: &Ruleset,
     known: Option<Contents>,
@@ -130,38 +135,6 @@ fn sync_table(
         // Another program changed its sets: recreate the table.
         Err(NftError::List { .. } | NftError::Shape { .. }) => recreate(nft),
         Err(error) => Err(error),
-    }
-}
-
-/// Replaces the elements of one ruleset by those of another with the same rules, in one
-/// transaction. Elements are not read first, so elements that both have in common may be left out
-/// of both. Returns false, and changes nothing, if the table is not as `from` describes it.
-///
-/// # Errors
-/// Fails if the kernel cannot be read or rejects a change.
-pub async fn replace_elements(netns: &Netns, from: Ruleset, to: Ruleset) -> Result<bool, NftError> {
-    let netns = netns.clone();
-    let work = move || {
-        let mut nft = Nft::open_in(netns.as_fd())?;
-        let replaced = replace_in_table(&mut nft, &from, &to)?;
-        Ok((replaced, nft))
-    };
-    let (replaced, nft) = tokio::task::spawn_blocking(work)
-        .await
-        .unwrap_or_else(|source| Err(NftError::Lost { source }))?;
-    close(nft);
-    Ok(replaced)
-}
-
-fn replace_in_table(nft: &mut Nft, from: &Ruleset, to: &Ruleset) -> Result<bool, NftError> {
-    let chains = nft.chains(&to.table)?;
-    if !to.expected_chains().all(|chain| chains.contains(&chain)) {
-        return Ok(false);
-    }
-    match nft.commit(&to.diff(&from.contents)) {
-        // Another program changed the elements.
-        Err(NftError::Refused { source: Errno::ENOENT | Errno::EEXIST, .. }) => Ok(false),
-        done => done.map(|()| true),
     }
 }
 

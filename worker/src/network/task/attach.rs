@@ -1,22 +1,17 @@
 //! Attaches a task's namespace to its networks: veth pairs, addresses and load balancing rules.
 
 use super::vip;
-use super::vip::{Caller, Vips};
+use super::vip::{Balancer, Vips};
 use crate::network::node_networks::{TaskLink, TaskNet};
 use crate::network::overlay::{OverlayDevices, alias, port_name};
-use crate::network::rules::TableSync;
-use crate::network::{NetnsPaths, NetworkError, rules};
+use crate::network::{NetnsPaths, NetworkError};
 use std::collections::BTreeMap;
-use std::io;
-use std::sync::Arc;
 use std::time::Duration;
-use weft_kernel::conntrack::{ConntrackError, Flow};
 use weft_kernel::netlink::{
     AddressOptions, Device, IfName, Netlink, NetlinkError, OperState, PortFlags, VethEnd,
 };
 use weft_kernel::netns::Netns;
-use weft_kernel::nft::NftError;
-use weft_kernel::{conntrack, sysctl};
+use weft_kernel::sysctl;
 use weft_proto::object::VipBackend;
 use weft_proto::{NetworkId, TaskId};
 
@@ -49,40 +44,22 @@ pub fn ensure_netns(paths: &NetnsPaths, task: TaskId) -> Result<Netns, NetworkEr
     Ok(netns)
 }
 
-/// Synchronizes the namespace's links, addresses and rules. `before` is its last applied state, if
-/// known. Returns true if removed backends are still draining: then call again.
+/// Synchronizes the namespace's links, addresses and rules.
 ///
 /// # Errors
 /// Fails if one of its networks is not there, or the kernel rejects the request.
 pub async fn attach(
     netns: &Netns,
-    before: Option<&TaskNet>,
+    balancer: &mut Balancer,
     net: &TaskNet,
     overlays: &BTreeMap<NetworkId, OverlayDevices>,
     backend: VipBackend,
-) -> Result<bool, NetworkError> {
+) -> Result<(), NetworkError> {
     let of = || format!("task {}", net.id);
-    let balancer = |cause| NetworkError::Balancer { of: of(), cause: Box::new(cause) };
     // Load balancing first, so that the first packet already reaches a backend.
-    let draining = match backend {
-        VipBackend::Nftables => false,
-        VipBackend::Ipvs => {
-            vip::sync_services(netns, &net.services.vips).await.map_err(balancer)?
-        }
-    };
-    sync_rules(netns, before, net, backend)
-        .await
-        .map_err(|cause| NetworkError::Rules { of: of(), cause })?;
-    if before.is_none() {
-        super::untracked_dns::sync(netns, net).await?;
-    }
+    super::untracked_dns::sync(netns, net).await?;
+    balancer.sync(net).await?;
     let failed = |cause| NetworkError::Link { of: of(), cause: Box::new(cause) };
-    let same_links = before.is_some_and(|before| before.links == net.links);
-    if same_links && backend == VipBackend::Nftables {
-        // Only services have changed, which happens with each task that starts or stops anywhere on
-        // these networks. Links that another program touched are not in `before`.
-        return Ok(draining);
-    }
     let inside = Netlink::open(netns).map_err(failed)?;
     for link in &net.links {
         let network = link.network;
@@ -93,76 +70,11 @@ pub async fn attach(
     let none = Vips::new();
     let routed = match backend {
         VipBackend::Nftables => vip::sync_local_routes(&inside, &none, &net.links).await,
-        VipBackend::Ipvs => vip::sync_local_routes(&inside, &net.services.vips, &net.links).await,
-    };
-    routed.map_err(balancer)?;
-    Ok(draining)
-}
-
-/// Synchronizes the rules. Elements applied before are not read again: with thousands of visible
-/// services, reading took as long as recreating them.
-async fn sync_rules(
-    netns: &Netns,
-    before: Option<&TaskNet>,
-    net: &TaskNet,
-    backend: VipBackend,
-) -> Result<(), NftError> {
-    let caller = Caller(caller_number(net.id));
-    // The marks of IPVS depend on all addresses together.
-    if let Some(before) = before.filter(|_| backend == VipBackend::Nftables) {
-        let [from, to] = vip::diff(&before.services.vips, &net.services.vips)
-            .map(|vips| vip::rules(backend, &vips, caller));
-        if rules::replace_elements(netns, from, to).await? {
-            return Ok(());
+        VipBackend::Ipvs => {
+            vip::sync_local_routes(&inside, &net.services.vips.shared, &net.links).await
         }
-    }
-    let rules = vip::rules(backend, &net.services.vips, caller);
-    TableSync::default().sync(netns, rules).await.map(drop)
-}
-
-/// Deletes conntrack entries that point to a different backend than a new packet to a virtual IP
-/// could get, so that the next packet is load balanced again. Established connections are kept.
-///
-/// # Errors
-/// Fails if the kernel rejects the request.
-pub async fn drop_stale_flows(
-    netns: &Netns,
-    net: &TaskNet,
-    backend: VipBackend,
-) -> Result<(), NetworkError> {
-    let of = || format!("task {}", net.id);
-    // Listing conntrack entries walks those of all namespaces; most tasks have none.
-    let count = sysctl::get(netns, "net/netfilter/nf_conntrack_count");
-    if count.is_ok_and(|count| count == "0") {
-        return Ok(());
-    }
-    let (netns, vips) = (netns.clone(), Arc::clone(&net.services.vips));
-    let stale = move |flow: &Flow| {
-        let vip = vips.get(&flow.destination);
-        vip.is_some_and(|vip| match backend {
-            VipBackend::Nftables => !vip.backends.contains(&flow.reply_source),
-            // IPVS chooses the backends, and conntrack only sees what was refused.
-            VipBackend::Ipvs => vip::was_refused(flow),
-        })
     };
-    let work = move || conntrack::delete_unconnected_flows(&netns, stale).map(drop);
-    tokio::task::spawn_blocking(work)
-        .await
-        .unwrap_or_else(|lost| Err(ConntrackError::Io(io::Error::other(lost))))
-        .map_err(|cause| NetworkError::Flows { of: of(), cause })
-}
-
-/// Returns true if existing flows may be stale: a backend no longer accepts new connections, or a
-/// virtual IP has gained its first backend. Pure.
-pub fn flows_may_be_stale(before: &TaskNet, now: &TaskNet) -> bool {
-    let (before, now) = (&before.services.vips, &now.services.vips);
-    let removed = before.iter().any(|(addr, vip)| {
-        let now = now.get(addr);
-        let stays = |backend| now.is_some_and(|now| now.backends.contains(backend));
-        !vip.backends.iter().all(stays)
-    });
-    let served = |vips: &Vips, addr| vips.get(addr).is_some_and(|vip| !vip.backends.is_empty());
-    removed || now.keys().any(|addr| served(now, addr) && !served(before, addr))
+    routed.map_err(|cause| NetworkError::Balancer { of: of(), cause: Box::new(cause) })
 }
 
 async fn attach_link(
@@ -256,9 +168,4 @@ async fn sync_addresses(eth: &Device, link: &TaskLink) -> Result<(), NetlinkErro
         eth.set_up().await?;
     }
     Ok(())
-}
-
-/// Derives a number that differs from task to task.
-fn caller_number(task: TaskId) -> usize {
-    task.as_str().bytes().map(usize::from).sum()
 }

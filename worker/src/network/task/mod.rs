@@ -6,6 +6,6 @@ pub mod standalone;
 mod untracked_dns;
 pub mod vip;
 
-pub use attach::{attach, drop_stale_flows, ensure_netns, flows_may_be_stale};
+pub use attach::{attach, ensure_netns};
 pub use resolver::Resolver;
 pub(super) use untracked_dns::may_have_firewall;

@@ -54,7 +54,9 @@ impl Resolver {
 
     /// Replaces the names and the forwarding.
     pub fn update(&mut self, net: &TaskNet, upstreams: &Arc<Upstreams>) {
-        if self.names == net.services.names && self.resolves_external == net.resolves_external {
+        // Comparing the contents would take every task as long as building them took once.
+        let same = Arc::ptr_eq(&self.names, &net.services.names);
+        if same && self.resolves_external == net.resolves_external {
             return;
         }
         let names = Arc::clone(&net.services.names);

@@ -5,7 +5,7 @@ mod invalidate;
 mod tunnel;
 
 use crate::desired::Desired;
-use crate::network::dataplane::handles::{OverlayHandle, TaskNetHandle, attach};
+use crate::network::dataplane::handles::{OverlayHandle, TaskNetHandle, attach, update_vips};
 use crate::network::dataplane::retained::RetainedTasks;
 use crate::network::dataplane::{
     DataPlaneConfig, IngressPlane, MeshUnderlay, Network, OpenError, ReconcileOutcome,
@@ -13,7 +13,7 @@ use crate::network::dataplane::{
 use crate::network::dns::{NamesOfTasks, Upstreams};
 use crate::network::drift::DriftMonitor;
 use crate::network::encryption::{Encryption, LocalNode, tunnel_mtu, tunnels};
-use crate::network::node_networks::{NodeNetworks, NotReady, TaskNet};
+use crate::network::node_networks::{NodeNetworks, NotReady, TaskNet, ViewCache};
 use crate::network::peers::{PeerHealth, Prober};
 use crate::network::{NetnsPaths, NetworkError, node_networks, overlay, peers, task};
 use futures::StreamExt;
@@ -64,6 +64,7 @@ pub struct DataPlane<I> {
     underlay_mtu: u32,
     ingress: I,
     retained: RetainedTasks,
+    views: ViewCache,
     overlays: BTreeMap<NetworkId, OverlayHandle>,
     tasks: BTreeMap<TaskId, TaskNetHandle>,
     /// Interval of full resyncs with the kernel.
@@ -108,6 +109,7 @@ impl<I: IngressPlane> DataPlane<I> {
             underlay_mtu: ETHERNET_MTU,
             ingress,
             retained: RetainedTasks::default(),
+            views: ViewCache::default(),
             overlays: BTreeMap::new(),
             tasks: BTreeMap::new(),
             check_every: config.check_every,
@@ -175,6 +177,7 @@ impl<I: IngressPlane> DataPlane<I> {
             &self.retained.tasks,
             &self.retained.networks,
             desired,
+            &mut self.views,
         );
         // Tasks that no manager has sent since the daemon started are left unchanged, and so are
         // their networks.
@@ -259,6 +262,7 @@ impl<I: IngressPlane> DataPlane<I> {
         }
         let joined: BTreeMap<_, _> =
             self.overlays.iter().map(|(id, held)| (*id, held.joined.clone())).collect();
+        update_vips(&mut self.tasks, wanted).await;
         let mut work = Vec::new();
         for (id, held) in &mut self.tasks {
             if let (Some(Ok(net)), Some(Ok(_))) = (wanted.tasks.get(id), results.get(id)) {
@@ -298,8 +302,7 @@ impl<I: IngressPlane> DataPlane<I> {
             } else {
                 task::ensure_netns(&self.paths, id)?
             };
-            let fresh = TaskNetHandle { netns, resolver: None, applied: None, draining: false };
-            self.tasks.insert(id, fresh);
+            self.tasks.insert(id, TaskNetHandle::new(netns, self.vip_backend));
         }
         Ok(())
     }

@@ -1,34 +1,25 @@
 //! Load balances virtual IPs with IPVS: an nftables rule marks packets to a virtual IP, and the
 //! IPVS service of that mark rewrites their destination to a backend.
 
-use super::marks::Traffic;
+use super::marks::{Marks, Traffic};
 use super::nftables::redirect_to_resolver;
-use super::plan::InstalledServices;
+use super::task_vips::VipChange;
 use super::{
-    ALL_VIPS, Vips, destination, marks, per_family, plan, redirect_unserved, reject_unserved,
-    same_family, table, to_vip,
+    ALL_VIPS, Vip, Vips, destination, is_served, per_family, redirect_unserved, reject_unserved,
+    table, to_vip,
 };
 use crate::network::node_networks::TaskLink;
-use crate::network::rules::{Contents, Ruleset};
+use crate::network::rules::{Contents, Elements, Ruleset};
 use ipnet::IpNet;
+use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::time::Duration;
-use weft_kernel::ipvs::{Change, Ipvs, IpvsError, Timeouts};
+use weft_kernel::ipvs::IpvsError;
 use weft_kernel::netlink::{
-    BadName, IfName, Netlink, NetlinkError, Route, RouteFilter, RouteKind, TABLE_LOCAL,
+    BadName, Device, IfName, Netlink, NetlinkError, Route, RouteFilter, RouteKind, TABLE_LOCAL,
 };
 use weft_kernel::netns::Netns;
-use weft_kernel::nft::{Chain, ChainType, Expr, Field, Hook, Set, Target, Value};
-use weft_kernel::sysctl;
+use weft_kernel::nft::{Batch, Chain, ChainType, Expr, Field, Hook, Set, Target, Value};
 use weft_kernel::sysctl::SysctlError;
-
-/// Idle timeouts. Five days for TCP, as in connection tracking: the kernel's default of 900 s would
-/// drop idle database connections.
-const TIMEOUTS: Timeouts = Timeouts {
-    tcp: Duration::from_secs(432_000),
-    tcp_fin: Duration::from_secs(120),
-    udp: Duration::from_secs(300),
-};
 
 /// Chain priority before destination NAT, so that the original destination is marked.
 const MARKING: i32 = -150;
@@ -51,9 +42,6 @@ pub enum IpvsFault {
     /// The name of the loopback is invalid.
     #[error(transparent)]
     Name(#[from] BadName),
-    /// The blocking thread panicked or was cancelled.
-    #[error("the IPVS thread panicked or was cancelled")]
-    Lost(#[source] tokio::task::JoinError),
 }
 
 /// Builds the rules that mark packets to served addresses and reject packets to the others.
@@ -107,58 +95,36 @@ fn mark_map(traffic: Traffic) -> &'static str {
     }
 }
 
-fn contents(vips: &Vips) -> Contents {
+pub(super) fn contents(vips: &Vips) -> Contents {
+    elements(vips.iter().map(|(addr, vip)| (*addr, vip)), &Marks::of(vips.keys()))
+}
+
+fn elements<'a>(vips: impl Iterator<Item = (IpAddr, &'a Vip)>, marks: &Marks) -> Contents {
     let mut contents = Contents::new();
-    let keys = marks::keys(vips.keys());
     for (addr, vip) in vips {
-        let v6 = addr.is_ipv6();
-        let key = || vec![Value::from(*addr)];
         let mut put = |set: &str, data: Vec<Value>| {
-            contents.entry(per_family(set, v6)).or_default().insert(key(), data);
+            let set = contents.entry(per_family(set, addr.is_ipv6())).or_default();
+            set.insert(vec![Value::from(addr)], data);
         };
         put(ALL_VIPS, Vec::new());
-        if same_family(*addr, &vip.backends).next().is_none() {
+        if !is_served(addr, vip) {
             continue;
         }
         put(SERVED, Vec::new());
-        for traffic in Traffic::ALL {
-            if let Some(service) = keys.get(&(*addr, traffic)) {
-                put(mark_map(traffic), vec![Value::Number(service.mark)]);
-            }
+        for service in marks.keys(addr) {
+            put(mark_map(Traffic::of(service.mark)), vec![Value::Number(service.mark)]);
         }
     }
     contents
 }
 
-/// Synchronizes the IPVS services of a namespace with `vips`. Returns true if removed backends are
-/// still draining: then call again.
-///
-/// # Errors
-/// Fails if the kernel rejects a change. Earlier changes stay.
-pub(in crate::network::task) async fn sync_services(
-    netns: &Netns,
-    vips: &Vips,
-) -> Result<bool, IpvsFault> {
-    let (netns, wanted) = (netns.clone(), plan::wanted_services(vips));
-    let work = move || {
-        let mut ipvs = Ipvs::open(&netns)?;
-        // A UDP flow to a removed backend goes to another one with its next packet.
-        sysctl::set(&netns, "net/ipv4/vs/expire_nodest_conn", "1")?;
-        if ipvs.timeouts()? != TIMEOUTS {
-            ipvs.apply(&Change::SetTimeouts(TIMEOUTS))?;
-        }
-        let mut found = InstalledServices::new();
-        for service in ipvs.services()? {
-            let backends = ipvs.backends(service.key)?;
-            found.insert(service.key, (service.scheduler, backends));
-        }
-        let plan = plan::plan(&wanted, &found);
-        for change in &plan.changes {
-            ipvs.apply(change)?;
-        }
-        Ok(plan.draining)
-    };
-    tokio::task::spawn_blocking(work).await.map_err(IpvsFault::Lost)?
+/// Returns the transaction that applies `changes` to the sets and maps.
+pub(super) fn transaction(changes: &[VipChange<'_>], [before, now]: &[Marks; 2]) -> Batch {
+    let found = elements(changes.iter().filter_map(|one| Some((one.addr, one.before?))), before);
+    let mut wanted = Ruleset::new(table());
+    wanted.fill(found.keys().map(|set| (set.clone(), Elements::new())).collect());
+    wanted.fill(elements(changes.iter().filter_map(|one| Some((one.addr, one.now?))), now));
+    wanted.diff(&found)
 }
 
 /// Synchronizes local routes for the virtual IPs. Without them, a connection that is balanced to
@@ -178,41 +144,65 @@ pub(in crate::network::task) async fn sync_local_routes(
         return Ok(());
     }
     let loopback = inside.device(&IfName::new("lo")?).await?;
-    let wanted: Vec<Route> = vips
-        .keys()
-        .filter_map(|vip| {
-            let (own, mtu) = links
-                .iter()
-                .flat_map(|link| link.addresses.iter().map(|net| (net, link.mtu)))
-                .find(|(net, _)| net.contains(vip))?;
-            Some(local_route(*vip, own.addr(), mtu).by(&loopback))
-        })
-        .collect();
-    let same = |one: &Route, other: &Route| {
-        let of = |route: &Route| (route.destination, route.source, route.mtu, route.link);
-        of(one) == of(other)
-    };
-    for route in &wanted {
-        if !found.iter().any(|found| same(found, route)) {
-            inside.replace_route(route).await?;
+    let route = |vip: &IpAddr| Some((IpNet::from(*vip), local_route(*vip, links)?.by(&loopback)));
+    let mut missing: BTreeMap<_, _> = vips.keys().filter_map(route).collect();
+    let stale: Vec<_> =
+        found.iter().filter(|route| !missing.contains_key(&route.destination)).collect();
+    for route in &found {
+        let of = |route: &Route| (route.source, route.mtu, route.link);
+        if missing.get(&route.destination).is_some_and(|wanted| of(wanted) == of(route)) {
+            missing.remove(&route.destination);
         }
     }
-    let wanted_to =
-        |route: &Route| wanted.iter().any(|wanted| wanted.destination == route.destination);
-    for route in found.iter().filter(|route| !wanted_to(route)) {
+    for route in missing.values() {
+        inside.replace_route(route).await?;
+    }
+    for route in stale {
         inside.delete_route(route).await?;
     }
     Ok(())
 }
 
-fn local_route(vip: IpAddr, source: IpAddr, mtu: u32) -> Route {
-    Route::to(IpNet::from(vip)).kind(RouteKind::Local).table(TABLE_LOCAL).source(source).mtu(mtu)
+/// Adds and deletes single local routes of a namespace, over a socket that stays open.
+#[derive(Debug)]
+pub(super) struct LocalRoutes {
+    inside: Netlink,
+    loopback: Device,
+}
+
+impl LocalRoutes {
+    pub(super) async fn open(netns: &Netns) -> Result<Self, IpvsFault> {
+        let inside = Netlink::open(netns)?;
+        Ok(Self { loopback: inside.device(&IfName::new("lo")?).await?, inside })
+    }
+
+    /// Adds the route of a virtual IP if it `exists`, or else deletes it.
+    pub(super) async fn set(
+        &self,
+        vip: IpAddr,
+        exists: bool,
+        links: &[TaskLink],
+    ) -> Result<(), NetlinkError> {
+        match local_route(vip, links).map(|route| route.by(&self.loopback)) {
+            Some(route) if exists => self.inside.replace_route(&route).await,
+            Some(route) => self.inside.delete_route(&route).await,
+            None => Ok(()),
+        }
+    }
+}
+
+fn local_route(vip: IpAddr, links: &[TaskLink]) -> Option<Route> {
+    let (own, mtu) = links
+        .iter()
+        .flat_map(|link| link.addresses.iter().map(|net| (net, link.mtu)))
+        .find(|(net, _)| net.contains(&vip))?;
+    let route = Route::to(IpNet::from(vip)).kind(RouteKind::Local).table(TABLE_LOCAL);
+    Some(route.source(own.addr()).mtu(mtu))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::network::task::vip::Vip;
 
     #[test]
     fn an_address_without_backends_is_known_and_not_marked() {

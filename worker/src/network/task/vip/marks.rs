@@ -29,6 +29,36 @@ impl Traffic {
     }
 }
 
+/// The keys of the services of a set of virtual IPs.
+#[derive(Debug)]
+pub(super) struct Marks {
+    keys: BTreeMap<(IpAddr, Traffic), ServiceKey>,
+    owners: BTreeMap<ServiceKey, IpAddr>,
+}
+
+impl Marks {
+    /// Assigns the marks of all addresses that a task can reach.
+    pub(super) fn of<'a>(vips: impl Iterator<Item = &'a IpAddr>) -> Self {
+        let keys = keys(vips);
+        Self { owners: keys.iter().map(|((addr, _), key)| (*key, *addr)).collect(), keys }
+    }
+
+    /// Returns the keys of an address's services.
+    pub(super) fn keys(&self, addr: IpAddr) -> impl Iterator<Item = ServiceKey> {
+        Traffic::ALL.into_iter().filter_map(move |traffic| self.keys.get(&(addr, traffic)).copied())
+    }
+
+    /// Returns the address that a key belongs to.
+    pub(super) fn owner(&self, key: ServiceKey) -> Option<IpAddr> {
+        self.owners.get(&key).copied()
+    }
+
+    /// Returns true if the addresses that both have get the same marks in both.
+    pub(super) fn agrees_with(&self, other: &Self) -> bool {
+        self.keys.iter().all(|(of, key)| other.keys.get(of).is_none_or(|other| other == key))
+    }
+}
+
 /// Returns the key of each address's services. Keys depend on the addresses alone, so that a
 /// restarted daemon finds its services. If two addresses collide, the later one takes the next free
 /// mark.

@@ -5,24 +5,34 @@
 //! There are two implementations, and the same tests cover both. [`nftables`] rewrites the
 //! destination by a map and needs nothing beyond what networks need anyway. [`ipvs`] uses the
 //! kernel's load balancer, if there is one, which offers more schedulers.
+//!
+//! A task's [`Balancer`] knows what it has programmed, and sends only the changes.
 
 mod backend;
+mod balancer;
 mod balancer_status;
+mod flows;
 mod ipvs;
+mod ipvs_services;
 mod marks;
 mod nftables;
 mod plan;
+mod programmed;
+mod task_vips;
 
 pub use backend::{NoBackend, VipChoice};
+pub use balancer::{Balancer, update_balancers};
 pub use balancer_status::balancer_status;
 pub use ipvs::IpvsFault;
-pub(super) use ipvs::{sync_local_routes, sync_services};
+pub(super) use ipvs::sync_local_routes;
+pub use task_vips::TaskVips;
 
 use crate::network::rules::Ruleset;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use weft_kernel::conntrack::Flow;
 use weft_kernel::nft::{Chain, ChainType, Expr, Family, Field, Hook, Reject, Set, Table, Value};
+use weft_proto::TaskId;
 use weft_proto::object::VipBackend;
 use weft_proto::spec::VipScheduler;
 
@@ -45,40 +55,35 @@ pub fn table() -> Table {
 
 /// Builds the ruleset of the caller's namespace: the redirect to its DNS resolver, the virtual IPs,
 /// and the refusal of those without backends.
-pub(super) fn rules(backend: VipBackend, vips: &Vips, caller: Caller) -> Ruleset {
-    match backend {
+fn rules(backend: VipBackend, vips: &Vips, caller: Caller) -> Ruleset {
+    let mut rules = match backend {
         VipBackend::Nftables => nftables::rules(vips, caller),
         VipBackend::Ipvs => ipvs::rules(vips),
-    }
+    };
+    flows::record_calls(&mut rules);
+    rules
 }
 
 /// Number that identifies the calling task in load balancing decisions. It differs from task to
 /// task and never changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Caller(pub(super) usize);
+struct Caller(usize);
 
-/// Returns the virtual IPs that differ, as they were before and as they are now.
-pub(super) fn diff(before: &Vips, now: &Vips) -> [Vips; 2] {
-    // Compares both in one pass: there may be thousands, and all but one are equal.
-    let unlike = |these: &Vips, others: &Vips| {
-        let mut others = others.iter().peekable();
-        these
-            .iter()
-            .filter(|(addr, vip)| {
-                while others.next_if(|(other, _)| other < addr).is_some() {}
-                let other = others.next_if(|(other, _)| other == addr);
-                other.is_none_or(|(_, other)| other != *vip)
-            })
-            .map(|(addr, vip)| (*addr, vip.clone()))
-            .collect()
-    };
-    [unlike(before, now), unlike(now, before)]
+impl Caller {
+    fn of(task: TaskId) -> Self {
+        Self(task.as_str().bytes().map(usize::from).sum())
+    }
 }
 
 /// Filters the backends of the same family: NAT cannot translate between IPv4 and IPv6.
 fn same_family(vip: IpAddr, backends: &[IpAddr]) -> impl Iterator<Item = IpAddr> + '_ {
     let alike = move |backend: &&IpAddr| backend.is_ipv6() == vip.is_ipv6();
     backends.iter().filter(alike).copied()
+}
+
+/// Returns true if a virtual IP has a backend to translate to.
+fn is_served(addr: IpAddr, vip: &Vip) -> bool {
+    same_family(addr, &vip.backends).next().is_some()
 }
 
 fn destination(v6: bool) -> Field {
@@ -98,7 +103,7 @@ const REFUSING: [IpAddr; 2] =
     [IpAddr::V4(Ipv4Addr::new(127, 0, 0, 12)), IpAddr::V6(Ipv6Addr::LOCALHOST)];
 
 /// Returns true if a flow to a virtual IP was refused, because the address had no backends.
-pub(super) fn was_refused(flow: &Flow) -> bool {
+fn was_refused(flow: &Flow) -> bool {
     REFUSING.contains(&flow.reply_source)
 }
 
@@ -147,17 +152,4 @@ fn reject_unserved(rules: &mut Ruleset, first: Vec<Vec<Expr>>) {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_added_removed_or_changed_vips_differ() {
-        let ip = |last: u8| IpAddr::from([10, 5, 0, last]);
-        let vip = |backend: u8| Vip { backends: vec![ip(backend)], ..Vip::default() };
-        let before = Vips::from([(ip(1), vip(11)), (ip(2), vip(12)), (ip(3), vip(13))]);
-        let now = Vips::from([(ip(1), vip(11)), (ip(2), vip(22)), (ip(4), vip(14))]);
-        let [was, is] = diff(&before, &now);
-        assert_eq!(was, Vips::from([(ip(2), vip(12)), (ip(3), vip(13))]));
-        assert_eq!(is, Vips::from([(ip(2), vip(22)), (ip(4), vip(14))]));
-    }
-}
+mod change_tests;

@@ -1,21 +1,29 @@
 //! Load balances virtual IPs with nftables: a map translates (address, slot) to a backend, and each
 //! new connection picks a slot. The number of slots depends on the number of backends, so there are
-//! three maps that are tried in turn. Pure.
+//! four maps that are tried in turn. Pure.
 //!
 //! Slots are picked round-robin, which implements `rr`, and `wrr` too, since backends have equal
 //! weights. `sh` gives all slots of a caller to one backend. Connections are not counted here: `lc`
 //! falls back to round-robin.
 
+use super::task_vips::VipChange;
 use super::{
     ALL_VIPS, Caller, Vip, Vips, destination, per_family, redirect_unserved, reject_unserved,
     same_family, table, to_vip,
 };
 use crate::network::dns::{ENGINE_CLIENT_ADDRESS, RESOLVER_ADDRESS, RESOLVER_PORT};
-use crate::network::rules::lb_table::{TABLE_SIZES, assign_slots, splitmix64, table_size};
+use crate::network::rules::lb_table::{
+    TABLE_SIZES, assign_slots, reassign_slots, splitmix64, table_size,
+};
 use crate::network::rules::{Contents, Ruleset};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
-use weft_kernel::nft::{Chain, ChainType, Expr, Field, Hook, Set, Value};
+use weft_kernel::nft::{Batch, Chain, ChainType, Element, Expr, Field, Hook, Set, Value};
 use weft_proto::spec::VipScheduler;
+
+/// Size of the map for addresses with one backend, as most have. Every element costs time in every
+/// task of the network.
+const ONE_SLOT: u32 = 1;
 
 /// Builds the ruleset of a task's namespace.
 pub(super) fn rules(vips: &Vips, caller: Caller) -> Ruleset {
@@ -23,7 +31,7 @@ pub(super) fn rules(vips: &Vips, caller: Caller) -> Ruleset {
     let mut rewrite = Vec::new();
     for v6 in [false, true] {
         let address = destination(v6);
-        for size in TABLE_SIZES {
+        for size in [ONE_SLOT].into_iter().chain(TABLE_SIZES) {
             let (key, name) = ([address, Field::Increment(size)], slot_map(v6, size));
             rules.set(Set::map(name.clone(), key, [address]), []);
             rewrite.push(vec![Expr::dnat_map(v6, key, name, false)]);
@@ -68,19 +76,92 @@ pub(super) fn contents(vips: &Vips, caller: Caller) -> Contents {
         let v6 = addr.is_ipv6();
         let known = contents.entry(per_family(ALL_VIPS, v6)).or_default();
         known.insert(vec![Value::from(*addr)], Vec::new());
-        let backends = backends(*addr, vip, caller);
-        if backends.is_empty() {
-            continue;
+        let Slots { size, backends } = Slots::of(*addr, vip, caller);
+        if !backends.is_empty() {
+            let slots = backends.into_iter().map(|slot| slot_element(*addr, slot));
+            let map = contents.entry(slot_map(v6, size)).or_default();
+            map.extend(slots.map(|element| (element.key, element.value)));
         }
-        let slots = contents.entry(slot_map(v6, table_size(backends.len())));
-        slots.or_default().extend(
-            assign_slots(&backends, caller.0, number(*addr)).into_iter().map(|(slot, backend)| {
-                let key = vec![Value::from(*addr), Value::Number(slot)];
-                (key, vec![Value::from(backend)])
-            }),
-        );
     }
     contents
+}
+
+/// The slots of those addresses whose slots were reassigned, and so no longer follow from their
+/// backends.
+#[derive(Debug, Default)]
+pub(super) struct Reassigned(BTreeMap<IpAddr, Slots>);
+
+/// Returns the transaction that applies `changes` to the sets and maps. Only slots that get another
+/// backend are in it.
+pub(super) fn transaction(
+    changes: &[VipChange<'_>],
+    caller: Caller,
+    reassigned: &mut Reassigned,
+) -> Batch {
+    let (mut removed, mut added) = (BTreeMap::new(), BTreeMap::new());
+    for VipChange { addr, before, now } in changes {
+        let v6 = addr.is_ipv6();
+        let anew = |vip: &Option<&Vip>| vip.map(|vip| Slots::of(*addr, vip, caller));
+        let was = reassigned.0.remove(addr).or_else(|| anew(before));
+        let adapted = was.as_ref().zip(*now).and_then(|(was, now)| was.adapted(*addr, now, caller));
+        let is_adapted = adapted.is_some();
+        let is = adapted.or_else(|| anew(now));
+        for (elements, these, others) in [(&mut removed, &was, &is), (&mut added, &is, &was)] {
+            let Some(these) = these else {
+                continue;
+            };
+            if others.is_none() {
+                let known: &mut Vec<_> = elements.entry(per_family(ALL_VIPS, v6)).or_default();
+                known.push(Element::key([Value::from(*addr)]));
+            }
+            let same_map = others.as_ref().filter(|others| others.size == these.size);
+            let differing = these.backends.iter().filter(|slot| {
+                same_map.is_none_or(|others| others.backends.get(slot.0 as usize) != Some(slot))
+            });
+            let map = elements.entry(slot_map(v6, these.size)).or_default();
+            map.extend(differing.map(|slot| slot_element(*addr, *slot)));
+        }
+        reassigned.0.extend(is.filter(|_| is_adapted).map(|slots| (*addr, slots)));
+    }
+    let (table, mut batch) = (table(), Batch::new());
+    for (set, elements) in removed {
+        batch.delete_elements(&table, &set, elements);
+    }
+    for (set, elements) in added {
+        batch.add_elements(&table, &set, elements);
+    }
+    batch
+}
+
+/// The slots of one address.
+#[derive(Debug)]
+struct Slots {
+    /// Size of the map that holds them.
+    size: u32,
+    /// Every slot with its backend, in order; none if the address has no backend.
+    backends: Vec<(u32, IpAddr)>,
+}
+
+impl Slots {
+    fn of(addr: IpAddr, vip: &Vip, caller: Caller) -> Self {
+        match backends(addr, vip, caller).as_slice() {
+            [only] => Self { size: ONE_SLOT, backends: vec![(0, *only)] },
+            all => Self {
+                size: table_size(all.len()),
+                backends: assign_slots(all, caller.0, number(addr)),
+            },
+        }
+    }
+
+    fn adapted(&self, addr: IpAddr, vip: &Vip, caller: Caller) -> Option<Self> {
+        let all = backends(addr, vip, caller);
+        let backends = reassign_slots(&self.backends, &all, caller.0, number(addr))?;
+        Some(Self { size: self.size, backends })
+    }
+}
+
+fn slot_element(addr: IpAddr, (slot, backend): (u32, IpAddr)) -> Element {
+    Element::pair([Value::from(addr), Value::Number(slot)], [Value::from(backend)])
 }
 
 /// Returns the backends that share the slots of an address.
@@ -117,7 +198,6 @@ fn number(addr: IpAddr) -> u128 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::collections::BTreeMap;
 
     fn ip(last: u8) -> IpAddr {
         IpAddr::from([10, 5, 0, last])
@@ -132,20 +212,6 @@ mod tests {
         let addr: IpAddr = "fd00::64".parse().unwrap();
         let found = contents(&Vips::from([(addr, Vip::default())]), Caller(0));
         assert_eq!(found.keys().collect::<Vec<_>>(), ["vips6"]);
-    }
-
-    #[test]
-    fn one_changed_service_touches_only_its_own_slots() {
-        let rr = |backends: &[u8]| vip(VipScheduler::Rr, backends);
-        let one = Vips::from([(ip(1), rr(&[11])), (ip(2), rr(&[12]))]);
-        let mut two = one.clone();
-        two.insert(ip(2), rr(&[12, 13]));
-        let batch = rules(&two, Caller(0)).diff(&contents(&one, Caller(0)));
-        let text = format!("{batch:?}");
-        assert!(!text.contains("10.5.0.1)"), "{text}");
-        // Half of the slots move to the other backend: deleted, and added again.
-        assert_eq!(batch.steps().len(), 2);
-        assert_eq!(text.matches("10.5.0.2)").count(), 12);
     }
 
     #[test]

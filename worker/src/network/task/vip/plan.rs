@@ -4,8 +4,9 @@
 //! first gets weight 0, and is deleted once a later round finds it without connections. UDP flows
 //! move with their next packet, so backends of UDP services are deleted immediately.
 
-use super::marks::Traffic;
-use super::{Vips, marks, same_family};
+use super::marks::{Marks, Traffic};
+use super::task_vips::VipChange;
+use super::{TaskVips, Vip, Vips, same_family};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use weft_kernel::ipvs::{Backend, Change, Scheduler, ServiceKey};
@@ -18,24 +19,56 @@ const WEIGHT: u32 = 1;
 pub(super) type WantedServices = BTreeMap<ServiceKey, (Scheduler, BTreeSet<IpAddr>)>;
 pub(super) type InstalledServices = BTreeMap<ServiceKey, (Option<Scheduler>, Vec<Backend>)>;
 
-/// Changes to apply, and true if backends are still draining.
+/// Changes to apply, and the services whose removed backends are still draining then.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Plan {
     pub(super) changes: Vec<Change>,
-    pub(super) draining: bool,
+    pub(super) draining: BTreeSet<ServiceKey>,
 }
 
 /// Returns the services that these virtual IPs need. An address without backends needs none:
 /// nftables rejects it.
 pub(super) fn wanted_services(vips: &Vips) -> WantedServices {
-    let keys = marks::keys(vips.keys());
-    let service = |((vip, _), key): (&(IpAddr, Traffic), &ServiceKey)| {
-        let vip_of = vips.get(vip)?;
-        let backends: BTreeSet<_> = same_family(*vip, &vip_of.backends).collect();
-        let scheduler = scheduler(vip_of.scheduler);
-        (!backends.is_empty()).then_some((*key, (scheduler, backends)))
+    let marks = Marks::of(vips.keys());
+    let services = |(addr, vip): (&IpAddr, &Vip)| {
+        let service = wanted_service(*addr, vip);
+        marks.keys(*addr).filter_map(move |key| Some((key, service.clone()?)))
     };
-    keys.iter().filter_map(service).collect()
+    vips.iter().flat_map(services).collect()
+}
+
+fn wanted_service(addr: IpAddr, vip: &Vip) -> Option<(Scheduler, BTreeSet<IpAddr>)> {
+    let backends: BTreeSet<_> = same_family(addr, &vip.backends).collect();
+    (!backends.is_empty()).then(|| (scheduler(vip.scheduler), backends))
+}
+
+/// Plans the step from the virtual IPs `before` to those `now`, and looks only at the services of
+/// `changes` and at those that are `draining`. Only the backends of the latter have to be read from
+/// the kernel: all others are as the last plan left them.
+pub(super) fn plan_changes(
+    [before, now]: [(&TaskVips, &Marks); 2],
+    changes: &[VipChange<'_>],
+    mut draining: BTreeMap<ServiceKey, Vec<Backend>>,
+) -> Plan {
+    let service = |(vips, marks): (&TaskVips, &Marks), key| {
+        let addr = marks.owner(key)?;
+        wanted_service(addr, vips.get(&addr)?)
+    };
+    let keys: BTreeSet<_> = changes
+        .iter()
+        .flat_map(|change| before.1.keys(change.addr).chain(now.1.keys(change.addr)))
+        .chain(draining.keys().copied())
+        .collect();
+    let (mut wanted, mut found) = (WantedServices::new(), InstalledServices::new());
+    for key in keys {
+        wanted.extend(service(now, key).map(|service| (key, service)));
+        let (scheduler, backends) = service(before, key).unzip();
+        let in_use = |addr| Backend { addr, weight: WEIGHT, connections: 0 };
+        let backends =
+            draining.remove(&key).or_else(|| Some(backends?.into_iter().map(in_use).collect()));
+        found.extend(backends.map(|backends| (key, (scheduler, backends))));
+    }
+    plan(&wanted, &found)
 }
 
 fn scheduler(requested: VipScheduler) -> Scheduler {
@@ -49,7 +82,7 @@ fn scheduler(requested: VipScheduler) -> Scheduler {
 
 /// Plans the changes from `found` to `wanted`.
 pub(super) fn plan(wanted: &WantedServices, found: &InstalledServices) -> Plan {
-    let mut plan = Plan { changes: Vec::new(), draining: false };
+    let mut plan = Plan { changes: Vec::new(), draining: BTreeSet::new() };
     let none = BTreeSet::new();
     for (key, (scheduler, backends)) in found {
         match wanted.get(key) {
@@ -77,9 +110,10 @@ pub(super) fn plan(wanted: &WantedServices, found: &InstalledServices) -> Plan {
 }
 
 fn plan_backends(plan: &mut Plan, key: ServiceKey, wanted: &BTreeSet<IpAddr>, found: &[Backend]) {
+    let by_address: BTreeMap<_, _> = found.iter().map(|backend| (backend.addr, backend)).collect();
     // Add before removing, so that the service is never without backends.
     for addr in wanted {
-        match found.iter().find(|backend| backend.addr == *addr) {
+        match by_address.get(addr) {
             None => plan.changes.push(Change::AddBackend(key, *addr, WEIGHT)),
             Some(backend) if backend.weight != WEIGHT => {
                 plan.changes.push(Change::SetBackend(key, *addr, WEIGHT));
@@ -92,7 +126,7 @@ fn plan_backends(plan: &mut Plan, key: ServiceKey, wanted: &BTreeSet<IpAddr>, fo
             plan.changes.push(Change::DeleteBackend(key, backend.addr));
             continue;
         }
-        plan.draining = true;
+        plan.draining.insert(key);
         if backend.weight != 0 {
             plan.changes.push(Change::SetBackend(key, backend.addr, 0));
         }
@@ -111,7 +145,7 @@ fn drained(key: ServiceKey, backend: &Backend) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::network::task::vip::Vip;
+    use crate::network::task::vip::marks;
 
     fn ip(last: u8) -> IpAddr {
         IpAddr::from([10, 5, 0, last])
@@ -146,7 +180,7 @@ mod tests {
         let wanted = wanted_services(&vips(&[2, 3]));
         let plan = plan(&wanted, &applied(&wanted, 5));
         assert_eq!(plan.changes, []);
-        assert!(!plan.draining);
+        assert!(plan.draining.is_empty());
     }
 
     #[test]
@@ -169,7 +203,7 @@ mod tests {
             Change::DeleteBackend(key(Traffic::Datagrams), ip(2)),
         ];
         assert_eq!(first.changes, expected);
-        assert!(first.draining);
+        assert!(!first.draining.is_empty());
 
         let mut found = applied(&now, 1);
         let mut drained = Backend { addr: ip(2), weight: 0, connections: 1 };
@@ -179,14 +213,14 @@ mod tests {
         };
         streams(&mut found, drained);
         let waiting = plan(&now, &found);
-        assert_eq!((waiting.changes.len(), waiting.draining), (0, true));
+        assert_eq!((waiting.changes.len(), !waiting.draining.is_empty()), (0, true));
 
         drained.connections = 0;
         let mut found = applied(&now, 1);
         streams(&mut found, drained);
         let last = plan(&now, &found);
         let gone = [Change::DeleteBackend(key(Traffic::Streams), ip(2))];
-        assert_eq!((last.changes.as_slice(), last.draining), (&gone[..], false));
+        assert_eq!((last.changes.as_slice(), !last.draining.is_empty()), (&gone[..], false));
     }
 
     #[test]
@@ -195,7 +229,7 @@ mod tests {
         let now = wanted_services(&vips(&[3]));
         let plan = plan(&now, &applied(&before, 0));
         let first = Change::SetBackend(key(Traffic::Streams), ip(2), 0);
-        assert!(plan.changes.contains(&first) && plan.draining);
+        assert!(plan.changes.contains(&first) && !plan.draining.is_empty());
     }
 
     #[test]
@@ -214,7 +248,7 @@ mod tests {
         found.get_mut(&key(Traffic::Streams)).unwrap().1[0].weight = 0;
         let last = plan(&nobody, &found);
         let gone = [Change::DeleteService(key(Traffic::Streams))];
-        assert_eq!((last.changes.as_slice(), last.draining), (&gone[..], false));
+        assert_eq!((last.changes.as_slice(), !last.draining.is_empty()), (&gone[..], false));
     }
 
     #[test]
@@ -224,6 +258,6 @@ mod tests {
         found.values_mut().for_each(|(_, backends)| backends[0].weight = 0);
         let plan = plan(&now, &found);
         let back = Change::SetBackend(key(Traffic::Streams), ip(2), 1);
-        assert!(plan.changes.contains(&back) && !plan.draining);
+        assert!(plan.changes.contains(&back) && plan.draining.is_empty());
     }
 }
