@@ -55,6 +55,8 @@ pub(crate) enum Metric {
     P25,
     /// Failed requests through HTTP routes while everything behind them changes.
     P26,
+    /// CPU time of a node with many tasks: for one small service, and at rest.
+    P27,
 }
 
 /// Benchmarks Weft against etcd and Swarm mode, and its networks against manually configured ones.
@@ -106,6 +108,9 @@ pub(crate) struct Options {
     /// P9, P10: numbers of services.
     #[arg(long, value_delimiter = ',', default_values_t = [10, 100, 1_000, 10_000])]
     pub(crate) services: Vec<u32>,
+    /// P27: numbers of tasks on the node, in ascending order. It also compares with `--builds`.
+    #[arg(long, value_delimiter = ',', default_values_t = [20, 200])]
+    pub(crate) tasks_on_node: Vec<usize>,
     /// P26: requests per second.
     #[arg(long, default_value_t = 1_500)]
     pub(crate) rate: usize,
@@ -133,7 +138,7 @@ pub(crate) struct Options {
     /// P5: replicas per service.
     #[arg(long, default_value_t = 1_000)]
     pub(crate) replicas: usize,
-    /// P5, P17, P18, P19: time limit for one size, or for all changes, in seconds.
+    /// P5, P17, P18, P19, P27: time limit for one size, or for all changes, in seconds.
     #[arg(long, default_value_t = 300)]
     pub(crate) ceiling: u64,
 }
@@ -152,6 +157,7 @@ impl Options {
             self.nodes = 5;
             self.agents = 5;
             self.services = vec![20];
+            self.tasks_on_node = vec![2];
             self.requests = 1_000;
             self.routes_in_memory = 20;
             self.routes = 20;

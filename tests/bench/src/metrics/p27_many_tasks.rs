@@ -1,0 +1,186 @@
+//! P27: measures the CPU time of a node with many tasks on one network: for one small service that
+//! is created and removed, for starting those tasks, and at rest.
+//!
+//! Each build runs a cluster of one node. Its CPU time is that of the daemon and of all its
+//! descendants, whether they run or have ended.
+
+use crate::data_plane::TestCluster;
+use crate::options::Options;
+use crate::peers::cpu;
+use crate::report::{Better, Measurement, Report};
+use anyhow::{Context, bail};
+use std::fs;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+use weft_kernel::netns::Netns;
+use weft_rig::DaemonState;
+use weft_worker::network::NetnsPaths;
+use weft_worker::network::dataplane::CHECK_EVERY;
+
+const NETWORK: &str = "shared";
+const MANY: &str = "many";
+const SMALL: &str = "small";
+
+/// Wait after a change for the work that follows it: the node checks its own deletions, and saves
+/// the names for the standby resolver, each after a second.
+const AFTERMATH: Duration = Duration::from_millis(1_500);
+
+/// Unit of the times in /proc (`USER_HZ`).
+const TICK: Duration = Duration::from_millis(10);
+
+/// The node of one build.
+struct Side {
+    name: String,
+    cluster: TestCluster,
+    daemon: i32,
+    timeout: Duration,
+}
+
+/// Measures each size with all builds in turns.
+pub(crate) fn run(options: &Options, report: &mut Report) -> anyhow::Result<()> {
+    let mut sides = vec![Side::start(String::new(), options)?];
+    for build in &options.builds {
+        let options = Options { weft: Some(build.clone()), ..options.clone() };
+        sides.push(Side::start(build.display().to_string(), &options)?);
+    }
+    let mut running = 0;
+    for &tasks in &options.tasks_on_node {
+        let what = format!("CPU time for scaling from {running} to {tasks} tasks");
+        let scaling = in_turns(&sides, 1, |side| side.scale(tasks))?;
+        add(report, &sides, (&what, "ms"), &scaling, None);
+        let what = format!("CPU time for creating and removing a service among {tasks} tasks");
+        let changes = in_turns(&sides, options.rounds, |side| side.create_and_remove(tasks))?;
+        let is_largest = options.tasks_on_node.last() == Some(&tasks);
+        add(report, &sides, (&what, "ms"), &changes, is_largest.then_some((0.25, 0.14)));
+        running = tasks;
+    }
+    // Long enough for exactly one periodic check.
+    let rest = if options.quick { options.time() } else { CHECK_EVERY };
+    let used = || sides.iter().map(Side::cpu).collect::<anyhow::Result<Vec<_>>>();
+    let (before, start) = (used()?, Instant::now());
+    sleep(rest);
+    let percent = |(after, before): (Duration, Duration)| {
+        vec![100.0 * after.saturating_sub(before).div_duration_f64(start.elapsed())]
+    };
+    let at_rest: Vec<_> = used()?.into_iter().zip(before).map(percent).collect();
+    let what = format!("CPU time at rest with {running} tasks, over {} s", rest.as_secs());
+    add(report, &sides, (&what, "% of a core"), &at_rest, None);
+    Ok(())
+}
+
+/// Returns, for each side, the milliseconds of CPU time that `work` took it in each round.
+fn in_turns(
+    sides: &[Side],
+    rounds: usize,
+    work: impl Fn(&Side) -> anyhow::Result<()>,
+) -> anyhow::Result<Vec<Vec<f64>>> {
+    let mut values = vec![Vec::new(); sides.len()];
+    for round in 0..rounds {
+        let mut turns: Vec<_> = sides.iter().zip(&mut values).collect();
+        if round % 2 == 1 {
+            turns.reverse();
+        }
+        for (side, values) in turns {
+            let before = side.cpu()?;
+            work(side)?;
+            values.push(side.cpu()?.saturating_sub(before).as_secs_f64() * 1e3);
+        }
+    }
+    Ok(values)
+}
+
+/// Reports the values of the first side, compared with each of the others.
+fn add(
+    report: &mut Report,
+    sides: &[Side],
+    (what, unit): (&str, &'static str),
+    values: &[Vec<f64>],
+    goal: Option<(f64, f64)>,
+) {
+    let ours = values.first().cloned().unwrap_or_default();
+    let ours = Measurement::new("P27", what, unit, Better::Less, ours);
+    for (side, values) in sides.iter().zip(values).skip(1) {
+        let compared = ours.clone().compared_with(&side.name, values.clone());
+        report.add(match goal {
+            Some((first, moonshot)) => compared.goal(first, moonshot),
+            None => compared,
+        });
+    }
+    if sides.len() == 1 {
+        report.add(ours);
+    }
+}
+
+impl Side {
+    fn start(name: String, options: &Options) -> anyhow::Result<Side> {
+        let cluster = TestCluster::start(options, 1, 0)?;
+        let DaemonState::Running(daemon) = cluster.first_manager().daemon() else {
+            bail!("the daemon does not run");
+        };
+        let timeout = Duration::from_secs(options.ceiling);
+        let side = Side { name, cluster, daemon: daemon.pid, timeout };
+        side.weft(&["network", "create", NETWORK])?;
+        side.create(MANY, 0)?;
+        Ok(side)
+    }
+
+    fn weft(&self, args: &[&str]) -> anyhow::Result<()> {
+        self.cluster.first_manager().weft_ok_within(self.timeout, args)?;
+        Ok(())
+    }
+
+    fn create(&self, name: &str, replicas: usize) -> anyhow::Result<()> {
+        let create = format!("service create --name {name} --network {NETWORK}");
+        let line = format!("{create} --replicas {replicas} -- sleep infinity");
+        self.weft(&line.split(' ').collect::<Vec<_>>())
+    }
+
+    fn scale(&self, tasks: usize) -> anyhow::Result<()> {
+        self.weft(&["service", "scale", &format!("{MANY}={tasks}")])?;
+        self.settle(tasks)
+    }
+
+    fn create_and_remove(&self, others: usize) -> anyhow::Result<()> {
+        self.create(SMALL, 1)?;
+        self.settle(others + 1)?;
+        self.weft(&["service", "rm", SMALL])?;
+        self.settle(others)
+    }
+
+    /// Waits until the node has this many tasks and is done with them. Asking the daemon would cost
+    /// it CPU time.
+    fn settle(&self, tasks: usize) -> anyhow::Result<()> {
+        let paths = NetnsPaths::below(&self.cluster.first_manager().run_dir());
+        self.cluster.inner.wait(&format!("the namespaces of {tasks} tasks"), || {
+            let found = Netns::list(paths.dir()).ok()?;
+            (found.iter().filter_map(|path| NetnsPaths::task_at(path)).count() == tasks)
+                .then_some(())
+        })?;
+        sleep(AFTERMATH);
+        Ok(())
+    }
+
+    fn cpu(&self) -> anyhow::Result<Duration> {
+        tree_cpu(self.daemon)
+    }
+}
+
+/// Reads the CPU time of a process, of the children that it has waited for, and of those that run.
+fn tree_cpu(pid: i32) -> anyhow::Result<Duration> {
+    let path = format!("/proc/{pid}/stat");
+    let stat = fs::read_to_string(&path).with_context(|| format!("read {path}"))?;
+    // `cutime` and `cstime` are the fields 16 and 17, and the second is a name that may have spaces.
+    let fields = stat.rsplit_once(')').with_context(|| format!("{path} has no name"))?.1;
+    let mut sum = cpu(pid)?;
+    for ticks in fields.split_whitespace().skip(13).take(2) {
+        sum += TICK * ticks.parse::<u32>()?;
+    }
+    for thread in fs::read_dir(format!("/proc/{pid}/task"))? {
+        // A thread may end meanwhile.
+        let children = fs::read_to_string(thread?.path().join("children")).unwrap_or_default();
+        for child in children.split_whitespace() {
+            sum += tree_cpu(child.parse()?)?;
+        }
+    }
+    Ok(sum)
+}
