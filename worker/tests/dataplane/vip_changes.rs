@@ -62,6 +62,22 @@ async fn a_service_with_one_task_takes_few_elements_in_its_clients() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn changes_do_not_read_what_they_do_not_touch() {
+    let mut world = world().await;
+    let netns = world.netns("ask.1");
+    // Whatever compared the table would delete this.
+    run_tool(&netns, "nft", &["add element inet weft_task vips4 { 10.5.1.200 }"]);
+    world.services.push(("one", 1, Some("10.5.1.103")));
+    world.tasks[1].ready = false;
+    world.reconcile().await;
+    world.services.retain(|(name, ..)| *name != "web");
+    world.reconcile().await;
+    let vips = run_tool(&netns, "nft", &["list set inet weft_task vips4"]);
+    let has = ["10.5.1.101", "10.5.1.103", "10.5.1.200"].map(|vip| vips.contains(vip));
+    assert_eq!(has, [false, true, true], "{vips}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_periodic_check_finds_an_element_that_another_program_added() {
     let mut world = world().await;
     world.check_every(Duration::ZERO).await;
