@@ -43,6 +43,8 @@ pub(crate) fn run(options: &Options, report: &mut Report) -> anyhow::Result<()> 
         let options = Options { weft: Some(build.clone()), ..options.clone() };
         sides.push(Side::start(build.display().to_string(), &options)?);
     }
+    // The node is also a manager, which has work at rest that does not depend on the tasks.
+    at_rest(report, &sides, 0, options.time())?;
     let mut running = 0;
     for &tasks in &options.tasks_on_node {
         let what = format!("CPU time for scaling from {running} to {tasks} tasks");
@@ -56,15 +58,25 @@ pub(crate) fn run(options: &Options, report: &mut Report) -> anyhow::Result<()> 
     }
     // Long enough for exactly one periodic check.
     let rest = if options.quick { options.time() } else { CHECK_EVERY };
+    at_rest(report, &sides, running, rest)
+}
+
+/// Measures all sides at the same time, while nothing changes.
+fn at_rest(
+    report: &mut Report,
+    sides: &[Side],
+    tasks: usize,
+    rest: Duration,
+) -> anyhow::Result<()> {
     let used = || sides.iter().map(Side::cpu).collect::<anyhow::Result<Vec<_>>>();
     let (before, start) = (used()?, Instant::now());
     sleep(rest);
     let percent = |(after, before): (Duration, Duration)| {
         vec![100.0 * after.saturating_sub(before).div_duration_f64(start.elapsed())]
     };
-    let at_rest: Vec<_> = used()?.into_iter().zip(before).map(percent).collect();
-    let what = format!("CPU time at rest with {running} tasks, over {} s", rest.as_secs());
-    add(report, &sides, (&what, "% of a core"), &at_rest, None);
+    let values: Vec<_> = used()?.into_iter().zip(before).map(percent).collect();
+    let what = format!("CPU time at rest with {tasks} tasks, over {} s", rest.as_secs());
+    add(report, sides, (&what, "% of a core"), &values, None);
     Ok(())
 }
 
