@@ -198,7 +198,8 @@ async fn waits(socket: &AsyncFd<Socket>) {
 
 fn drain(socket: &Socket, read: impl Fn(&[u8]) -> Option<KernelEvent>) -> Vec<KernelEvent> {
     let mut events = Vec::new();
-    let mut datagram = vec![0; DATAGRAM_MAX];
+    // On the stack: the allocator zeroes this size with a system call and page faults.
+    let mut datagram = [0; DATAGRAM_MAX];
     loop {
         match recv(socket.as_raw_fd(), &mut datagram, MsgFlags::MSG_DONTWAIT) {
             Ok(length) => {

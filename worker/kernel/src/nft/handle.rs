@@ -206,7 +206,8 @@ impl Nft {
         flags: MsgFlags,
         mut each: impl FnMut(Message<'_>) -> bool,
     ) -> Result<(), NftError> {
-        let mut datagram = vec![0; DATAGRAM_MAX];
+        // On the stack: the allocator zeroes this size with a system call and page faults.
+        let mut datagram = [0; DATAGRAM_MAX];
         loop {
             match recv(self.socket.as_raw_fd(), &mut datagram, flags) {
                 Ok(length) => {
