@@ -103,10 +103,12 @@ fix: ## format the code, and apply clippy's fixes
 	$(FMT)
 	$(CARGO) clippy --workspace --all-targets --fix --allow-dirty --allow-staged
 
-bench: ## benchmark against etcd, Swarm mode and hand-built networks: ONLY=p1,p6 ROUNDS=3 ARGS=--quick [PGO=1]
+bench: ## benchmark against etcd, Swarm mode and hand-built networks: ONLY=p1,p6 ROUNDS=3 ARGS=--quick [PGO=1] [FROM=COMMIT: beside its binary]
 	@deploy/install-deps.sh bench
 	$(if $(PGO),@CARGO="$(CARGO)" deploy/build-pgo.sh,$(CARGO) build --release --locked --bin weft --bin weft-bench --bin weft-rig-init)
-	@WEFT_UML_KERNEL=$$(deploy/build-uml-kernel.sh) $(RELEASE)/weft-bench $(ONLY) $(if $(ROUNDS),--rounds $(ROUNDS)) $(ARGS)
+	@old=$(if $(FROM),$$(CARGO="$(CARGO)" deploy/build-commit.sh "$(FROM)" release)) && \
+		WEFT_UML_KERNEL=$$(deploy/build-uml-kernel.sh) $(RELEASE)/weft-bench $(ONLY) \
+		$(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(FROM),--builds "$$old") $(ARGS)
 
 sim: ## simulate whole clusters in one process: SEEDS=200 [SEED=1] [SYNC=1000]
 	@RUSTFLAGS="--cfg tokio_unstable" $(CARGO) run --locked -q --profile sim --target-dir $(TARGET_DIR)/sim \
