@@ -2,6 +2,10 @@
 //! its entry is deleted. So does an unanswered connection attempt: each retry goes to the same
 //! backend.
 
+mod flush;
+
+pub use flush::{Translation, Transport, flush_translations};
+
 use crate::netns::{Netns, NetnsError};
 use crate::nft::wire;
 use crate::nft::wire::{Attributes, Header, Message, Wire};
@@ -147,13 +151,7 @@ fn delete(
     filter: impl Fn(&mut Wire),
     which: impl Fn(&Flow) -> bool,
 ) -> Result<usize, ConntrackError> {
-    let open = || {
-        let mut socket = Socket::new(NETLINK_NETFILTER)?;
-        socket.bind_auto()?;
-        Ok(socket)
-    };
-    let socket =
-        netns.run_in(open).map_err(ConntrackError::Namespace)?.map_err(ConntrackError::Open)?;
+    let socket = open_in(netns)?;
     let mut picked = Vec::new();
     for (seq, family) in (1..).zip(families) {
         send_request(&socket, GET, wire::DUMP, seq, *family, &filter, |message| {
@@ -180,6 +178,16 @@ fn delete(
         }
     }
     Ok(deleted)
+}
+
+fn open() -> io::Result<Socket> {
+    let mut socket = Socket::new(NETLINK_NETFILTER)?;
+    socket.bind_auto()?;
+    Ok(socket)
+}
+
+fn open_in(netns: &Netns) -> Result<Socket, ConntrackError> {
+    netns.run_in(open).map_err(ConntrackError::Namespace)?.map_err(ConntrackError::Open)
 }
 
 /// Writes the filter for flows of one kind.

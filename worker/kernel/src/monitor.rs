@@ -2,6 +2,10 @@
 //! monitor` and `nft monitor`: links, addresses, routes, rules, neighbours, forwarding entries and
 //! nftables. The kernel does not reliably report who made a change.
 
+mod set;
+
+pub use set::Monitors;
+
 use crate::netns::{Netns, NetnsError};
 use crate::nft::wire;
 use ipnet::IpNet;
@@ -124,25 +128,7 @@ impl Monitor {
     /// # Errors
     /// Fails if the namespace cannot be entered, or the kernel rejects the request.
     pub fn open(netns: &Netns) -> Result<Self, MonitorError> {
-        let subscribe = |protocol, groups: &[u32]| -> io::Result<Socket> {
-            let mut socket = Socket::new(protocol)?;
-            socket.bind_auto()?;
-            socket.set_non_blocking(true)?;
-            // If we may not exceed the system limit, that limit applies.
-            let _ = setsockopt(&socket, RcvBufForce, &RECEIVE_BUFFER);
-            for group in groups {
-                socket.add_membership(*group)?;
-            }
-            Ok(socket)
-        };
-        let both = || {
-            let route = subscribe(NETLINK_ROUTE, &ROUTE_GROUPS)?;
-            Ok((route, subscribe(NETLINK_NETFILTER, &[NFT_GROUP])?))
-        };
-        let (route, nft) = netns
-            .run_in(both)
-            .map_err(MonitorError::Namespace)?
-            .map_err(MonitorError::Subscribe)?;
+        let [route, nft] = subscribe_all(netns)?;
         Ok(Self {
             route: register(route).map_err(MonitorError::Subscribe)?,
             nft: register(nft).map_err(MonitorError::Subscribe)?,
@@ -152,9 +138,7 @@ impl Monitor {
     /// Takes all pending events without blocking. A change is reported before the system call that
     /// made it returns.
     pub fn take(&mut self) -> Vec<KernelEvent> {
-        let mut events = drain(self.route.get_ref(), route);
-        events.extend(drain(self.nft.get_ref(), nft));
-        events
+        take_from(self.route.get_ref(), self.nft.get_ref())
     }
 
     /// Waits until an event is pending. Cancel-safe.
@@ -166,16 +150,44 @@ impl Monitor {
     }
 }
 
+/// Opens a socket for these multicast groups in the calling thread's namespace.
+pub(crate) fn subscribe(protocol: isize, groups: &[u32]) -> io::Result<Socket> {
+    let mut socket = Socket::new(protocol)?;
+    socket.bind_auto()?;
+    socket.set_non_blocking(true)?;
+    // If we may not exceed the system limit, that limit applies.
+    let _ = setsockopt(&socket, RcvBufForce, &RECEIVE_BUFFER);
+    for group in groups {
+        socket.add_membership(*group)?;
+    }
+    Ok(socket)
+}
+
+/// Opens the sockets for rtnetlink and for nftables.
+fn subscribe_all(netns: &Netns) -> Result<[Socket; 2], MonitorError> {
+    let both = || {
+        let route = subscribe(NETLINK_ROUTE, &ROUTE_GROUPS)?;
+        Ok([route, subscribe(NETLINK_NETFILTER, &[NFT_GROUP])?])
+    };
+    netns.run_in(both).map_err(MonitorError::Namespace)?.map_err(MonitorError::Subscribe)
+}
+
+fn take_from(route_socket: &Socket, nft_socket: &Socket) -> Vec<KernelEvent> {
+    let mut events = drain(route_socket, route);
+    events.extend(drain(nft_socket, nft));
+    events
+}
+
 #[expect(
     deprecated,
     reason = "the replacement is unsafe; the socket owns its descriptor, so this is sound"
 )]
-fn register(socket: Socket) -> io::Result<AsyncFd<Socket>> {
+fn register<S: AsRawFd>(socket: S) -> io::Result<AsyncFd<S>> {
     AsyncFd::with_interest(socket, Interest::READABLE)
 }
 
 /// Waits until a socket is readable.
-async fn waits(socket: &AsyncFd<Socket>) {
+async fn waits<S: AsRawFd>(socket: &AsyncFd<S>) {
     loop {
         let Ok(mut ready) = socket.readable().await else {
             // The runtime is shutting down.
@@ -340,7 +352,7 @@ mod tests {
     use std::process::Command;
     use std::time::Duration;
 
-    fn run(netns: &Netns, line: &str) {
+    pub(super) fn run(netns: &Netns, line: &str) {
         let mut command = Command::new("sh");
         command.args(["-ec", line]);
         let status = netns.run_in(|| command.status()).unwrap().unwrap();

@@ -3,6 +3,7 @@
 //! object succeeds.
 
 mod address;
+mod address_cache;
 mod bridge_port;
 mod create;
 mod device;
@@ -27,6 +28,7 @@ use tokio::task::AbortHandle;
 use crate::netns::Netns;
 
 pub use address::{Address, AddressOptions};
+pub use address_cache::AddressCache;
 pub use bridge_port::PortFlags;
 pub use create::{BridgeSpec, VethEnd, VxlanSpec, vxlan_overhead};
 pub use device::Device;

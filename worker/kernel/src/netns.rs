@@ -17,7 +17,7 @@ use std::fs::{File, OpenOptions};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::{fmt, fs, io, thread};
 
 use nix::errno::Errno;
@@ -58,7 +58,19 @@ pub struct NetnsId {
 #[derive(Clone, Debug)]
 pub struct Netns {
     location: NetnsLocation,
-    handle: Arc<OwnedFd>,
+    handle: Arc<Handle>,
+}
+
+#[derive(Debug)]
+struct Handle {
+    fd: OwnedFd,
+    id: OnceLock<NetnsId>,
+}
+
+impl Handle {
+    fn of(file: File) -> Arc<Self> {
+        Arc::new(Self { fd: file.into(), id: OnceLock::new() })
+    }
 }
 
 impl Netns {
@@ -69,7 +81,7 @@ impl Netns {
     pub fn current() -> Result<Self, NetnsError> {
         let path = Path::new("/proc/self/ns/net");
         let file = File::open(path).map_err(|cause| open_failed(path, cause))?;
-        Ok(Self { location: NetnsLocation::Process, handle: Arc::new(file.into()) })
+        Ok(Self { location: NetnsLocation::Process, handle: Handle::of(file) })
     }
 
     /// Creates a namespace, mounts it at `path` and brings its loopback up. The parent directory
@@ -105,7 +117,7 @@ impl Netns {
     pub fn mount_at(&self, path: impl AsRef<Path>) -> Result<(), NetnsError> {
         let path = path.as_ref();
         File::create(path).map_err(|cause| NetnsError::PreparePath { path: path.into(), cause })?;
-        let source = format!("/proc/self/fd/{}", self.handle.as_raw_fd());
+        let source = format!("/proc/self/fd/{}", self.handle.fd.as_raw_fd());
         mount(Some(source.as_str()), path, None::<&str>, MsFlags::MS_BIND, None::<&str>)
             .map_err(|cause| NetnsError::Create { path: path.into(), cause })
     }
@@ -131,7 +143,7 @@ impl Netns {
         if kind.filesystem_type() != NSFS_MAGIC {
             return Err(NetnsError::NotANamespace { path: path.into() });
         }
-        Ok(Self { location: NetnsLocation::Path(path.into()), handle: Arc::new(file.into()) })
+        Ok(Self { location: NetnsLocation::Path(path.into()), handle: Handle::of(file) })
     }
 
     /// Unmounts and removes `path`. Idempotent. The namespace itself is destroyed when its last
@@ -169,6 +181,17 @@ impl Netns {
     /// # Errors
     /// Fails if the directory cannot be read.
     pub fn list(dir: impl AsRef<Path>) -> Result<Vec<PathBuf>, NetnsError> {
+        Self::list_where(dir, |_| true)
+    }
+
+    /// Like [`Netns::list`], but inspects only the paths that `select` accepts.
+    ///
+    /// # Errors
+    /// Fails if the directory cannot be read.
+    pub fn list_where(
+        dir: impl AsRef<Path>,
+        select: impl Fn(&Path) -> bool,
+    ) -> Result<Vec<PathBuf>, NetnsError> {
         let dir = dir.as_ref();
         let failed = |cause| NetnsError::List { dir: dir.into(), cause };
         let entries = match fs::read_dir(dir) {
@@ -178,7 +201,7 @@ impl Netns {
         let mut found = Vec::new();
         for entry in entries {
             let path = entry.map_err(failed)?.path();
-            if Self::exists(&path) {
+            if select(&path) && Self::exists(&path) {
                 found.push(path);
             }
         }
@@ -212,15 +235,18 @@ impl Netns {
     /// # Errors
     /// Fails if the handle cannot be inspected.
     pub fn id(&self) -> Result<NetnsId, NetnsError> {
+        if let Some(id) = self.handle.id.get() {
+            return Ok(*id);
+        }
         let stat = fstat(self)
             .map_err(|cause| NetnsError::Identify { location: self.location.clone(), cause })?;
-        Ok(NetnsId { device: stat.st_dev, inode: stat.st_ino })
+        Ok(*self.handle.id.get_or_init(|| NetnsId { device: stat.st_dev, inode: stat.st_ino }))
     }
 }
 
 impl AsFd for Netns {
     fn as_fd(&self) -> BorrowedFd<'_> {
-        self.handle.as_fd()
+        self.handle.fd.as_fd()
     }
 }
 
@@ -235,6 +261,12 @@ fn make_here(path: &Path) -> Result<(), NetnsError> {
     loopback::bring_up().map_err(|cause| NetnsError::Loopback { path: path.into(), cause })?;
     mount(Some("/proc/thread-self/ns/net"), path, None::<&str>, MsFlags::MS_BIND, None::<&str>)
         .map_err(made)
+}
+
+/// Runs `work` in a new namespace, which lasts as long as the sockets that it opens.
+pub(crate) fn run_in_new<T: Send>(work: impl FnOnce() -> T + Send) -> io::Result<T> {
+    let enter = || unshare(CloneFlags::CLONE_NEWNET).map(|()| work());
+    Ok(on_own_thread(enter).map_err(io::Error::other)??)
 }
 
 fn on_own_thread<T: Send>(work: impl FnOnce() -> T + Send) -> Result<T, NetnsError> {

@@ -64,3 +64,48 @@ fn unanswered_connections_are_deleted_and_established_ones_are_kept() {
     assert_eq!(forgotten, 1);
     drop(open);
 }
+
+#[test]
+fn a_flush_deletes_only_the_unconnected_flows_of_its_backend() {
+    use conntrack::{Translation, Transport};
+    let net = Net::new();
+    net.load(
+        "table inet t {\nchain c {\ntype nat hook output priority 0\n\
+         ip daddr 127.0.0.2 dnat ip to 127.0.0.3\nip daddr 127.0.0.4 dnat ip to 127.0.0.5\n}\n\
+         chain i {\ntype filter hook input priority 0\ntcp dport 7009 drop\n}\n}\n",
+    );
+    let (open, here) = net.run(|| {
+        let udp = UdpSocket::bind("127.0.0.1:0").unwrap();
+        // To the backend, to another one, to another port, and to the backend without NAT.
+        for to in ["127.0.0.2:7001", "127.0.0.4:7001", "127.0.0.2:7002"] {
+            udp.send_to(b"x", to).unwrap();
+        }
+        let direct = UdpSocket::bind("127.0.0.1:0").unwrap();
+        direct.send_to(b"x", "127.0.0.3:7001").unwrap();
+        let listener = TcpListener::bind("127.0.0.3:7008").unwrap();
+        let stream = TcpStream::connect("127.0.0.2:7008").unwrap();
+        let timeout = std::time::Duration::from_millis(1);
+        TcpStream::connect_timeout(&"127.0.0.2:7009".parse().unwrap(), timeout).unwrap_err();
+        ((udp, direct, listener, stream), Netns::open("/proc/thread-self/ns/net").unwrap())
+    });
+    let count = || weft_kernel::sysctl::get(&here, "net/netfilter/nf_conntrack_count").unwrap();
+    assert_eq!(count(), "6");
+    let selected = [(Transport::Udp, 7001), (Transport::Tcp, 7008), (Transport::Tcp, 7009)].map(
+        |(transport, port)| Translation { transport, port, backend: ([127, 0, 0, 3], port).into() },
+    );
+    let flushed = conntrack::flush_translations(&here, &selected).unwrap();
+    // A kernel that cannot select flows must not delete any.
+    assert_eq!(count(), if flushed { "4" } else { "6" });
+    let left = Mutex::new(Vec::new());
+    let note = |flow: &conntrack::Flow| {
+        left.lock().unwrap().push(format!("{}:{}", flow.destination, flow.destination_port));
+        false
+    };
+    conntrack::delete_unconnected_flows(&here, note).unwrap();
+    let mut left = left.into_inner().unwrap();
+    left.sort();
+    if flushed {
+        assert_eq!(left, ["127.0.0.2:7002", "127.0.0.3:7001", "127.0.0.4:7001"]);
+    }
+    drop(open);
+}
