@@ -31,6 +31,7 @@ pub(crate) const WORKER: &[Layer] = &[
             "network::encryption",
             "network::peers",
             "network::drift",
+            "network::rules",
         ],
         NO_CLUSTER_OR_RUNTIME,
     ),

@@ -16,12 +16,24 @@ pub fn diff<K: Ord + Copy, V: PartialEq + Copy>(
     wanted: &BTreeMap<K, V>,
     found: &BTreeMap<K, V>,
 ) -> Diff<K, V> {
-    let removed = found.keys().filter(|key| !wanted.contains_key(key));
-    let changed = wanted.iter().filter(|(key, value)| found.get(key) != Some(value));
+    let removed = unlike(found, wanted).map(|(key, _)| *key);
     Diff {
-        removed: removed.copied().collect(),
-        changed: changed.map(|(key, value)| (*key, *value)).collect(),
+        removed: removed.filter(|key| !wanted.contains_key(key)).collect(),
+        changed: unlike(wanted, found).map(|(key, value)| (*key, *value)).collect(),
     }
+}
+
+/// Returns the entries of `these` that `others` lacks, or has with another value. Takes one pass:
+/// there may be thousands, and all but one are equal.
+pub fn unlike<'a, K: Ord, V: PartialEq>(
+    these: &'a BTreeMap<K, V>,
+    others: &'a BTreeMap<K, V>,
+) -> impl Iterator<Item = (&'a K, &'a V)> {
+    let mut others = others.iter().peekable();
+    these.iter().filter(move |(key, value)| {
+        while others.next_if(|(other, _)| other < key).is_some() {}
+        others.next_if(|(other, _)| other == key).is_none_or(|(_, other)| other != *value)
+    })
 }
 
 #[cfg(test)]

@@ -120,6 +120,11 @@ impl Ruleset {
         batch
     }
 
+    /// Returns the changes from the elements of an `earlier` ruleset to those of this one.
+    pub fn changes_since(&self, earlier: &Ruleset) -> Batch {
+        self.diff(&earlier.contents)
+    }
+
     /// Returns the changes from the installed elements to the wanted ones; an empty batch when they
     /// are equal.
     pub fn diff(&self, found: &Contents) -> Batch {

@@ -3,6 +3,7 @@
 
 use crate::traffic::{TIMEOUT, ask, connect, run_tool, serve};
 use crate::world::{World, ip, placed};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use weft_kernel::netns::Netns;
 use weft_worker::network::dataplane::Network;
@@ -74,4 +75,32 @@ async fn the_daemons_own_changes_cause_no_repairs_and_settle() {
     }
     rounds_until_quiet(&mut world).await;
     assert_eq!(*world.repairs[0].borrow(), 0);
+}
+
+/// A round that read the network would find the stray entry, and delete it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn endpoints_come_and_go_without_a_read_of_their_network_then_or_later() {
+    let mut world = world().await;
+    let network = world.network_netns(1, 1);
+    let stray = ["neigh", "add", "10.5.1.99", "lladdr", "02:00:00:00:00:99", "dev", "br0"];
+    run_tool(&network, "ip", &stray);
+    let state = || {
+        run_tool(&network, "ip", &["neigh", "show", "nud", "permanent"])
+            + &run_tool(&network, "bridge", &["fdb", "show"])
+            + &run_tool(&network, "nft", &["list", "ruleset"])
+    };
+    let sorted =
+        |state: String| state.split([',', '\n']).map(str::trim).map(str::to_owned).collect();
+    let before: BTreeSet<_> = sorted(state());
+    world.tasks.push(placed("web.2", 2, &[(1, "10.5.1.4")]));
+    world.tasks.push(placed("more.1", 1, &[(1, "10.5.1.5")]));
+    world.reconcile().await;
+    assert!(["10.5.1.4", "10.5.1.5", "10.5.1.99"].iter().all(|ip| state().contains(ip)));
+    world.tasks.truncate(2);
+    world.reconcile().await;
+    rounds_until_quiet(&mut world).await;
+    assert_eq!(sorted(state()), before);
+    world.check_every(Duration::ZERO).await;
+    world.reconcile().await;
+    assert!(!state().contains("10.5.1.99"));
 }

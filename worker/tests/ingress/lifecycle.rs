@@ -12,7 +12,7 @@ use crate::traffic::{SHORT_TIMEOUT, call, call_within, serve, to};
 use crate::world::{A, B, C, World, ip, run_tool};
 
 /// Returns everything that `ip` and `nft` report of a namespace, without counters and lifetimes.
-fn dump(netns: &Netns) -> String {
+pub(crate) fn dump(netns: &Netns) -> String {
     let questions = [
         "link show",
         "addr show",

@@ -10,5 +10,6 @@ mod lifecycle;
 mod load_balancing;
 mod node_access;
 mod published_ports;
+mod small_changes;
 mod traffic;
 mod world;

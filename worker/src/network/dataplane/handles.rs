@@ -4,9 +4,10 @@
 use crate::network::dns::Upstreams;
 use crate::network::node_networks::{NodeNetworks, Overlay, TaskNet};
 use crate::network::overlay::OverlayDevices;
+use crate::network::rules::TableSync;
 use crate::network::task::Resolver;
 use crate::network::task::vip::{Balancer, update_balancers};
-use crate::network::{NetworkError, task};
+use crate::network::{NetworkError, overlay, task};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use weft_kernel::netns::Netns;
@@ -18,6 +19,31 @@ pub(super) struct OverlayHandle {
     pub(super) joined: OverlayDevices,
     /// The configuration applied last; `None` after a partial failure, or when it may be stale.
     pub(super) applied: Option<Overlay>,
+    /// True if the network may also have ports of tasks that no manager had sent.
+    pub(super) has_unknown: bool,
+    guard: TableSync,
+}
+
+impl OverlayHandle {
+    pub(super) fn new(joined: OverlayDevices, applied: Option<Overlay>, has_unknown: bool) -> Self {
+        Self { joined, applied, has_unknown, guard: TableSync::default() }
+    }
+
+    /// Applies what differs from the last configuration. Returns false if the network has to be
+    /// read instead, which also reports an error that persists.
+    pub(super) async fn update(&mut self, wanted: &Overlay) -> bool {
+        let Some(applied) = self.applied.take().filter(|_| !self.has_unknown) else {
+            return false;
+        };
+        let updated = overlay::update(&self.joined, &mut self.guard, &applied, wanted).await;
+        self.applied = updated.unwrap_or(false).then(|| wanted.clone());
+        self.applied.is_some()
+    }
+
+    /// Returns the configuration applied last, if the network has nothing else.
+    pub(super) fn exactly(&self) -> Option<&Overlay> {
+        self.applied.as_ref().filter(|_| !self.has_unknown)
+    }
 }
 
 #[derive(Debug)]

@@ -2,9 +2,11 @@
 //! outbound traffic.
 
 use crate::desired::Desired;
+use crate::network::drift::ManagedNetns;
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::net::IpAddr;
+use weft_kernel::monitor::KernelObject;
 use weft_kernel::netlink::Netlink;
 use weft_kernel::netns::Netns;
 use weft_proto::{NodeId, TaskId};
@@ -44,6 +46,11 @@ pub trait IngressPlane: Send {
 
     /// Marks the configuration as stale: the next round compares it with the kernel.
     fn invalidate(&mut self) {}
+
+    /// Returns false if an object is certainly not part of the configuration applied last.
+    fn needs(&self, _netns: ManagedNetns, _object: &KernelObject) -> bool {
+        true
+    }
 
     /// Returns the network namespace of the routing mesh, if it exists.
     fn netns(&self) -> Option<Netns> {

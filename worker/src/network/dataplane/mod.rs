@@ -11,6 +11,7 @@ pub use config::{CHECK_EVERY, DataPlaneConfig, OpenError};
 pub use ingress::{IngressPlane, MeshUnderlay, NoIngress, TunnelUnderlay};
 pub use reconcile::DataPlane;
 
+pub use crate::network::drift::ManagedNetns;
 pub use crate::network::task::vip::{NoBackend, VipChoice};
 
 use crate::desired::Desired;

@@ -20,7 +20,11 @@ impl RetainedTasks {
         self.tasks.retain(|id, _| active.contains(id));
         let previous =
             desired.tasks.iter().chain(&desired.attachments).filter(|(id, _)| active.contains(id));
-        self.tasks.extend(previous.map(|(id, task)| (*id, task.clone())));
+        for (id, task) in previous {
+            if self.tasks.get(id) != Some(task) {
+                self.tasks.insert(*id, task.clone());
+            }
+        }
         let needed: BTreeSet<_> = self
             .tasks
             .values()

@@ -3,14 +3,12 @@
 use super::ManagedNetns;
 use super::repair_tracker::{Repair, RepairTracker, Round};
 use crate::network::rules::invalidate;
-use futures::future::select_all;
-use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tracing::warn;
-use weft_kernel::monitor::{KernelObject, Monitor};
-use weft_kernel::netns::{Netns, NetnsId};
+use weft_kernel::monitor::{KernelEvent, KernelObject, Monitors};
+use weft_kernel::netns::Netns;
 
 /// Maximum number of objects named in one log line.
 const LOGGED_OBJECTS_MAX: usize = 4;
@@ -18,25 +16,20 @@ const LOGGED_OBJECTS_MAX: usize = 4;
 /// Detects objects that other programs deleted, and counts repairs.
 #[derive(Debug)]
 pub struct DriftMonitor {
-    monitors: BTreeMap<ManagedNetns, NetnsMonitor>,
+    monitored: BTreeMap<ManagedNetns, Netns>,
+    monitors: Monitors<ManagedNetns>,
     tracker: RepairTracker,
     /// Namespaces that the current round rechecks.
     checking: BTreeSet<ManagedNetns>,
     repairs: watch::Sender<u64>,
 }
 
-#[derive(Debug)]
-struct NetnsMonitor {
-    netns: Netns,
-    id: NetnsId,
-    events: Monitor,
-}
-
 impl DriftMonitor {
     /// Starts without any namespace to monitor. Increments `repairs` with every repair.
     pub fn new(repairs: watch::Sender<u64>) -> Self {
         Self {
-            monitors: BTreeMap::new(),
+            monitored: BTreeMap::new(),
+            monitors: Monitors::default(),
             tracker: RepairTracker::default(),
             checking: BTreeSet::new(),
             repairs,
@@ -50,8 +43,8 @@ impl DriftMonitor {
         for (netns, things) in &due {
             let tables = things.iter().filter_map(table);
             for table in tables.collect::<BTreeSet<_>>() {
-                if let Some(monitor) = self.monitors.get(netns)
-                    && let Err(error) = invalidate(&monitor.netns, table).await
+                if let Some(handle) = self.monitored.get(netns)
+                    && let Err(error) = invalidate(handle, table).await
                 {
                     warn!(%error, corner = %netns, "cannot invalidate a changed nftables table; it may not be restored");
                 }
@@ -63,56 +56,65 @@ impl DriftMonitor {
 
     /// Ends a reconcile round, and monitors `managed` from now on. Notifications since
     /// [`begin`](Self::begin) were caused by the round itself. `desired_changed` is true if the
-    /// desired state differed from that of the previous round.
-    pub fn end(&mut self, managed: BTreeMap<ManagedNetns, Netns>, desired_changed: bool) {
+    /// desired state differed from that of the previous round. Deleted objects that are not `needed`
+    /// cause no check: whoever deleted them, there is nothing to restore.
+    pub fn end(
+        &mut self,
+        managed: BTreeMap<ManagedNetns, Netns>,
+        desired_changed: bool,
+        needed: impl Fn(ManagedNetns, &KernelObject) -> bool,
+    ) {
         let now = Instant::now();
-        for (netns, monitor) in &mut self.monitors {
-            let round = Round { checked: self.checking.contains(netns), desired_changed };
-            let repair = self.tracker.record_own(*netns, monitor.events.take(), round, now);
-            if let Some(repair) = repair {
+        let mut all = self.monitors.take();
+        for netns in &self.checking {
+            all.entry(*netns).or_default();
+        }
+        for (netns, mut events) in all {
+            events.retain(|event| match event {
+                KernelEvent::Added(_) => true,
+                KernelEvent::Removed(object) => needed(netns, object),
+            });
+            let round = Round { checked: self.checking.contains(&netns), desired_changed };
+            if let Some(repair) = self.tracker.record_own(netns, events, round, now) {
                 self.repairs.send_modify(|repairs| *repairs += 1);
                 log_repair(&repair);
             }
         }
         self.checking.clear();
         self.tracker.retain(|netns| managed.contains_key(netns));
-        self.monitors.retain(|key, monitor| {
-            let netns = managed.get(key);
-            netns.and_then(|netns| netns.id().ok()) == Some(monitor.id)
-        });
-        for (key, netns) in managed {
-            if let Entry::Vacant(free) = self.monitors.entry(key) {
-                match NetnsMonitor::open(netns) {
-                    Ok(monitor) => _ = free.insert(monitor),
-                    Err(error) => {
-                        warn!(corner = %key, error, "cannot monitor this namespace; deleted configuration is restored only by the periodic check")
-                    }
-                }
+        self.monitor(managed);
+    }
+
+    fn monitor(&mut self, mut managed: BTreeMap<ManagedNetns, Netns>) {
+        let mut before = std::mem::take(&mut self.monitored);
+        managed.retain(|key, netns| {
+            let id = netns.id().ok();
+            if id.is_some() && before.remove(key).is_some_and(|old| old.id().ok() == id) {
+                return true;
             }
+            let opened = self.monitors.insert(*key, netns);
+            if let Err(error) = &opened {
+                warn!(corner = %key, %error, "cannot monitor this namespace; deleted configuration is restored only by the periodic check");
+            }
+            opened.is_ok()
+        });
+        for key in before.keys().filter(|key| !managed.contains_key(key)) {
+            self.monitors.remove(key);
         }
+        self.monitored = managed;
     }
 
     /// Returns when a round should check for deleted objects. Cancel-safe.
     pub async fn changed(&mut self) {
         loop {
             self.collect_events();
-            let next_check = self.tracker.next_check();
-            let told: Vec<_> =
-                self.monitors.values().map(|monitor| Box::pin(monitor.events.readable())).collect();
-            let told = async {
-                if told.is_empty() {
-                    std::future::pending().await
-                } else {
-                    drop(select_all(told).await);
-                }
-            };
-            let Some(at) = next_check else {
-                told.await;
+            let Some(at) = self.tracker.next_check() else {
+                self.monitors.readable().await;
                 continue;
             };
             tokio::select! {
                 () = tokio::time::sleep_until(at.into()) => return,
-                () = told => {}
+                () = self.monitors.readable() => {}
             }
         }
     }
@@ -120,22 +122,9 @@ impl DriftMonitor {
     /// Records the notifications that arrived outside of a round.
     fn collect_events(&mut self) {
         let now = Instant::now();
-        for (netns, monitor) in &mut self.monitors {
-            let events = monitor.events.take();
-            if !events.is_empty() {
-                self.tracker.record_foreign(*netns, events, now);
-            }
+        for (netns, events) in self.monitors.take() {
+            self.tracker.record_foreign(netns, events, now);
         }
-    }
-}
-
-impl NetnsMonitor {
-    fn open(netns: Netns) -> Result<Self, String> {
-        Ok(Self {
-            id: netns.id().map_err(|error| error.to_string())?,
-            events: Monitor::open(&netns).map_err(|error| error.to_string())?,
-            netns,
-        })
     }
 }
 

@@ -1,8 +1,8 @@
 //! Tracks deleted objects and their repairs, with backoff against programs that keep deleting them.
 //! Pure: notifications and time are passed in.
 //!
-//! Deletions during a round are mostly the daemon's own. They are checked a little later, in case
-//! another program deleted something at the same moment.
+//! Deletions during a round are mostly the daemon's own. Those that it cannot account for are checked
+//! a little later, in case another program deleted something at the same moment.
 
 use super::ManagedNetns;
 use std::collections::{BTreeMap, BTreeSet};

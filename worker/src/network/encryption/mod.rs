@@ -261,6 +261,14 @@ impl Encryption {
         Ok((netlink, problems))
     }
 
+    /// Returns true if a round is needed even if the desired state is the same: there are new keys,
+    /// or the WireGuard process is gone.
+    pub fn needs_round(&self) -> bool {
+        let backend = self.tunnel.as_ref().and_then(|tunnel| tunnel.backend.as_ref());
+        matches!(backend, Some(WireguardBackend::Process(process)) if !process.is_connected())
+            || self.config.keys.has_changed().unwrap_or(false)
+    }
+
     /// Marks the configuration as stale, so that the next round applies it again. The kernel does
     /// not notify when another program removes a peer: that node just becomes unresponsive.
     pub fn invalidate(&mut self) {

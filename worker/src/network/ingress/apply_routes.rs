@@ -1,8 +1,9 @@
 //! Applies the routes, neighbours and VXLAN forwarding entries (FDB) of the routing mesh.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use weft_kernel::netlink::{FdbVia, Netlink, NetlinkError, RouteFilter};
+use weft_kernel::netlink::{FdbVia, Mac, Netlink, NetlinkError, RouteFilter, Rule};
 
 use crate::network::diff::diff;
 
@@ -12,34 +13,98 @@ use super::reply_routing::ReplyRouting;
 use super::routes;
 use super::routes::{MeshLinks, Routes, by_destination};
 
-/// Synchronizes the routes of the host's and of the ingress namespace.
-pub(super) async fn apply(
-    devices: &IngressDevices,
-    mesh: &Mesh,
-    links: &MeshLinks,
-    replies: ReplyRouting,
-    data_addr: IpAddr,
-) -> Result<(), NetlinkError> {
-    let (host, inner) = (devices.weft0.netlink(), devices.vxi.netlink());
-    let by_weft0 = RouteFilter { link: Some(devices.weft0.index()), ..RouteFilter::default() };
-    sync_neighbours(devices, mesh).await?;
-    sync_fdb(devices, mesh, data_addr).await?;
-    sync_routes(inner, &RouteFilter::default(), &routes::inner_routes(mesh, links, replies))
-        .await?;
-    for rule in replies.rules(mesh) {
-        inner.add_rule(&rule).await?;
+/// Everything that directs the mesh's packets to a link or a node.
+#[derive(Debug)]
+pub(super) struct Forwarding {
+    /// Routes of the host's namespace.
+    pub(super) host: Routes,
+    /// Routes of the ingress namespace.
+    pub(super) inner: Routes,
+    /// Neighbours of the VXLAN device.
+    pub(super) neighbours: BTreeMap<IpAddr, Mac>,
+    /// Forwarding entries of the VXLAN device.
+    pub(super) fdb: BTreeMap<Mac, IpAddr>,
+    /// Policy routing rules of the ingress namespace.
+    rules: Vec<Rule>,
+}
+
+impl Forwarding {
+    /// Computes the wanted state.
+    pub(super) fn of(
+        devices: &IngressDevices,
+        mesh: &Mesh,
+        links: &MeshLinks,
+        replies: ReplyRouting,
+        data_addr: IpAddr,
+    ) -> Self {
+        Self {
+            host: routes::host_routes(mesh, devices.weft0.index()),
+            inner: routes::inner_routes(mesh, links, replies),
+            neighbours: routes::neighbours(mesh),
+            fdb: routes::fdb(mesh, data_addr),
+            rules: replies.rules(mesh),
+        }
     }
-    let wanted = routes::host_routes(mesh, devices.weft0.index());
-    sync_routes(host, &by_weft0, &wanted).await
+
+    /// Reads the installed state, without the policy routing rules: adding one twice has no effect.
+    pub(super) async fn read(devices: &IngressDevices) -> Result<Self, NetlinkError> {
+        let by_weft0 = RouteFilter { link: Some(devices.weft0.index()), ..RouteFilter::default() };
+        let neighbours = devices.vxi.neighbours().await?;
+        let permanent = neighbours
+            .iter()
+            .filter(|neighbour| neighbour.permanent)
+            .filter_map(|neighbour| Some((neighbour.ip, neighbour.mac?)));
+        let fdb = devices.vxi.fdb().await?;
+        let tunnel_entries = fdb.iter().filter_map(|entry| match entry.via {
+            FdbVia::Tunnel(to) => Some((entry.mac, to)),
+            FdbVia::Port | FdbVia::Learnt | FdbVia::Own => None,
+        });
+        Ok(Self {
+            neighbours: permanent.collect(),
+            fdb: tunnel_entries.collect(),
+            host: by_destination(devices.weft0.netlink().routes(&by_weft0).await?),
+            inner: by_destination(devices.vxi.netlink().routes(&RouteFilter::default()).await?),
+            rules: Vec::new(),
+        })
+    }
+
+    /// Installs this state in place of the one `found`.
+    pub(super) async fn apply(
+        &self,
+        devices: &IngressDevices,
+        found: &Forwarding,
+    ) -> Result<(), NetlinkError> {
+        let (host, vxi) = (devices.weft0.netlink(), &devices.vxi);
+        let neighbours = diff(&self.neighbours, &found.neighbours);
+        for ip in neighbours.removed {
+            vxi.delete_neighbour(ip).await?;
+        }
+        for (ip, mac) in neighbours.changed {
+            vxi.set_neighbour(ip, mac).await?;
+        }
+        let fdb = diff(&self.fdb, &found.fdb);
+        for mac in fdb.removed {
+            vxi.delete_tunnel_entry(mac).await?;
+        }
+        for (mac, to) in fdb.changed {
+            vxi.set_tunnel_entry(mac, to).await?;
+        }
+        sync_routes(vxi.netlink(), &self.inner, &found.inner).await?;
+        for rule in &self.rules {
+            if !found.rules.contains(rule) {
+                vxi.netlink().add_rule(rule).await?;
+            }
+        }
+        sync_routes(host, &self.host, &found.host).await
+    }
 }
 
 async fn sync_routes(
     netlink: &Netlink,
-    of: &RouteFilter,
     wanted: &Routes,
+    found: &Routes,
 ) -> Result<(), NetlinkError> {
-    let found = by_destination(netlink.routes(of).await?);
-    let diff = diff(wanted, &found);
+    let diff = diff(wanted, found);
     let mut set: Vec<_> = diff.changed.into_iter().map(|(_, route)| route).collect();
     // Directly connected routes first: gateways of the others may be reached through them.
     set.sort_by_key(|route| route.gateway.is_some());
@@ -49,42 +114,6 @@ async fn sync_routes(
     // Last, since an old route may cover the destinations of the new ones.
     for route in diff.removed.iter().filter_map(|key| found.get(key)) {
         netlink.delete_route(route).await?;
-    }
-    Ok(())
-}
-
-async fn sync_neighbours(devices: &IngressDevices, mesh: &Mesh) -> Result<(), NetlinkError> {
-    let installed = devices.vxi.neighbours().await?;
-    let permanent = installed
-        .iter()
-        .filter(|neighbour| neighbour.permanent)
-        .filter_map(|neighbour| Some((neighbour.ip, neighbour.mac?)));
-    let diff = diff(&routes::neighbours(mesh), &permanent.collect());
-    for ip in diff.removed {
-        devices.vxi.delete_neighbour(ip).await?;
-    }
-    for (ip, mac) in diff.changed {
-        devices.vxi.set_neighbour(ip, mac).await?;
-    }
-    Ok(())
-}
-
-async fn sync_fdb(
-    devices: &IngressDevices,
-    mesh: &Mesh,
-    data_addr: IpAddr,
-) -> Result<(), NetlinkError> {
-    let installed = devices.vxi.fdb().await?;
-    let tunnel_entries = installed.iter().filter_map(|entry| match entry.via {
-        FdbVia::Tunnel(to) => Some((entry.mac, to)),
-        FdbVia::Port | FdbVia::Learnt | FdbVia::Own => None,
-    });
-    let diff = diff(&routes::fdb(mesh, data_addr), &tunnel_entries.collect());
-    for mac in diff.removed {
-        devices.vxi.delete_tunnel_entry(mac).await?;
-    }
-    for (mac, to) in diff.changed {
-        devices.vxi.set_tunnel_entry(mac, to).await?;
     }
     Ok(())
 }

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use ipnet::IpNet;
 use weft_kernel::netlink::{
-    AddressOptions, Alias, Device, Family, IfName, Netlink, NetlinkError, OperState, VethEnd, Vni,
-    VxlanSpec, vxlan_overhead,
+    AddressCache, AddressOptions, Alias, Device, Family, IfName, Netlink, NetlinkError, OperState,
+    VethEnd, Vni, VxlanSpec, vxlan_overhead,
 };
 use weft_kernel::netns::Netns;
 use weft_kernel::sysctl;
@@ -28,7 +28,7 @@ const CARRIER_POLLS: u32 = 600;
 const CARRIER_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Network devices of the routing mesh.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct IngressDevices {
     /// The host's end of the pair.
     pub(super) weft0: Device,
@@ -57,16 +57,17 @@ pub(super) struct VxlanUnderlay {
 /// Returns the unencrypted underlay at this address and port of the host.
 pub(super) async fn host_underlay(
     host: &Netlink,
+    addresses: &mut AddressCache,
     data_addr: IpAddr,
     port: u16,
 ) -> Result<VxlanUnderlay, MeshError> {
-    let link = host.owner_of(data_addr).await?.ok_or(MeshError::NoUnderlay(data_addr))?;
+    let mtu = addresses.mtu_at(data_addr).await?.ok_or(MeshError::NoUnderlay(data_addr))?;
     let overhead = vxlan_overhead(Family::of(data_addr));
     Ok(VxlanUnderlay {
         netlink: host.clone(),
         local: data_addr,
         port,
-        mtu: link.mtu.min(MAX_PACKET).saturating_sub(overhead),
+        mtu: mtu.min(MAX_PACKET).saturating_sub(overhead),
     })
 }
 

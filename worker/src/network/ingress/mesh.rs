@@ -1,5 +1,7 @@
 //! Computes the wanted state of the routing mesh on this node from the node's assignments. Pure.
 
+mod changes;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddrV4};
 
@@ -168,11 +170,6 @@ impl Mesh {
         };
         let problems = mesh.add_tasks(desired, active);
         Ok((mesh, problems))
-    }
-
-    /// Returns the mesh as it is without published ports.
-    pub(super) fn without_ports(&self) -> Mesh {
-        Mesh { ports: BTreeMap::new(), restricted: BTreeMap::new(), ..self.clone() }
     }
 
     /// Returns the fewest networks that cover exactly the slices of all nodes.
@@ -350,27 +347,6 @@ mod tests {
         let me = desired.peers.get_mut(&node(1)).unwrap();
         me.number = 256.try_into().unwrap();
         assert!(matches!(mesh(&desired, &[]), Err(NoMesh::PoolTooSmall { .. })));
-    }
-
-    #[test]
-    fn devices_and_routes_are_the_same_whatever_ports_are_published() {
-        let (mut desired, before) = (desired(&[1, 2]), mesh(&desired(&[1, 2]), &[]).unwrap());
-        let port = PublishedRecord {
-            protocol: Protocol::Tcp,
-            port: 8080,
-            service_name: "web".parse().unwrap(),
-            target: Some(80),
-            address: Some("192.0.2.0/24".parse().unwrap()),
-            more_addresses: Vec::new(),
-            backends: Vec::new(),
-        };
-        desired.published.insert((port.protocol, port.port), port);
-        let after = mesh(&desired, &[]).unwrap();
-        assert_ne!(after, before);
-        assert_eq!(after.without_ports(), before.without_ports());
-        desired.peers.remove(&node(2));
-        let alone = mesh(&desired, &[]).unwrap();
-        assert_ne!(alone.without_ports(), before.without_ports());
     }
 
     #[test]

@@ -9,8 +9,10 @@
 //! which node the connection came through, and sends the replies back there.
 //!
 //! Pure functions compute the wanted state (`mesh`, `host_rules`, `netns_rules`, `node_access`,
-//! `routes`); the other modules apply the differences to the kernel.
+//! `routes`); the other modules apply the differences to the kernel. They read its state only after
+//! a start, a failure or drift, and otherwise go by what they applied last (`applied`).
 
+mod applied;
 mod apply_routes;
 mod devices;
 mod error;
@@ -37,23 +39,26 @@ use std::path::PathBuf;
 
 use nix::errno::Errno;
 use tracing::warn;
-use weft_kernel::netlink::{IfName, Netlink};
+use weft_kernel::monitor::KernelObject;
+use weft_kernel::netlink::{AddressCache, IfName, Netlink};
 use weft_kernel::netns::{Netns, NetnsId};
-use weft_kernel::nft::{Batch, Nft};
+use weft_kernel::nft::{Batch, Nft, NftError};
 use weft_proto::defaults::VXLAN_PORT;
 use weft_proto::error_chain::error_chain;
 use weft_proto::{NodeId, TaskId};
 
 use crate::desired::Desired;
-use crate::network::dataplane::{IngressPlane, MeshUnderlay};
+use crate::network::dataplane::{IngressPlane, ManagedNetns, MeshUnderlay};
 use crate::network::router_ports;
-use crate::network::rules::{TableChange, TableSync};
+use crate::network::rules::{Ruleset, TableChange, TableSync};
 
 pub use error::OpenError;
 pub use path_check::{MeshPath, PathEnd, check_path};
 pub use port_status::{PortStatus, port_status};
 pub use traffic::traffic;
 
+use applied::{Applied, Paths};
+use apply_routes::Forwarding;
 use devices::VxlanUnderlay;
 use error::MeshError;
 use host_ports::HostPorts;
@@ -62,7 +67,7 @@ use names::{WEFT0, netns_path};
 use port_conflicts::PortConflicts;
 use reply_routing::ReplyRouting;
 use routes::MeshLinks;
-use stale_flows::FlowTargets;
+use stale_flows::{FlowTargets, Stale};
 use task_veths::TaskVeths;
 use topology::Topology;
 
@@ -85,13 +90,14 @@ pub struct IngressConfig {
 pub struct Ingress {
     config: IngressConfig,
     host: Netlink,
+    addresses: AddressCache,
     host_rules: TableSync,
     host_ports: HostPorts,
     port_conflicts: PortConflicts,
     /// What the tracked flows were last checked against; `None` if they have to be checked.
     flow_targets: Option<FlowTargets>,
-    /// The topology that devices and routes were set up for; `None` if they may differ from it.
-    topology: Option<Topology>,
+    /// `None` if the kernel may differ from what was applied last.
+    applied: Option<Applied>,
     inner: Option<IngressNetns>,
 }
 
@@ -125,12 +131,13 @@ impl Ingress {
         let host = Netlink::open(&netns).map_err(|cause| OpenError::Connect { cause })?;
         Ok(Ingress {
             config,
+            addresses: AddressCache::new(host.clone()),
             host,
             host_rules: TableSync::default(),
             host_ports: HostPorts::default(),
             port_conflicts: PortConflicts::default(),
             flow_targets: None,
-            topology: None,
+            applied: None,
             inner: None,
         })
     }
@@ -141,7 +148,7 @@ impl Ingress {
         tasks: &BTreeMap<TaskId, Netns>,
         underlay_kind: &MeshUnderlay,
     ) -> Result<BTreeMap<TaskId, String>, MeshError> {
-        let addresses = self.host.addresses().await?;
+        let addresses = self.addresses.addresses().await?;
         let own: Vec<_> = addresses
             .iter()
             .map(|address| address.net.addr())
@@ -165,55 +172,90 @@ impl Ingress {
             mesh.reach_through_tunnel(desired, &tunnel.nodes);
         }
         problems.extend(taken);
+        problems.extend(self.apply(mesh, &underlay, tasks).await?);
+        Ok(problems)
+    }
+
+    /// Applies a mesh. Returns the problems of tasks whose veth pair is not finished.
+    async fn apply(
+        &mut self,
+        mesh: Mesh,
+        underlay: &VxlanUnderlay,
+        tasks: &BTreeMap<TaskId, Netns>,
+    ) -> Result<BTreeMap<TaskId, String>, MeshError> {
+        let applied = self.applied.take();
         let inner = self.ensure_netns().await?;
-        let (netlink, id) = (inner.netlink.clone(), inner.id);
+        let topology = Topology::of(&mesh, inner.id, underlay).map_err(MeshError::Namespace)?;
+        let applied = applied.filter(|applied| applied.topology == topology);
+        let change = applied.as_ref().and_then(|applied| applied.mesh.differences(&mesh));
+        let change = change.as_ref();
         // Install the filter before the rules and devices that let packets in.
-        inner
-            .rules
-            .sync(netlink.netns(), netns_rules::rules(&mesh))
+        sync_rules(&mut inner.rules, &inner.netlink, netns_rules::rules, change, &mesh)
             .await
             .map_err(MeshError::NetnsRules)?;
-        let changed = self
-            .host_rules
-            .sync(self.host.netns(), host_rules::rules(&mesh))
-            .await
-            .map_err(MeshError::HostRules)?;
+        let changed =
+            sync_rules(&mut self.host_rules, &self.host, host_rules::rules, change, &mesh)
+                .await
+                .map_err(MeshError::HostRules)?;
         self.drop_stale_flows(changed, FlowTargets::of(&mesh)).await;
-        let topology = Topology::of(&mesh, id, &underlay, tasks);
-        if topology.is_some() && self.topology == topology {
-            return Ok(problems);
-        }
-        self.topology = None;
-        let devices = devices::ensure(&self.host, &netlink, &mesh, &underlay).await?;
+        let before = applied.map(|applied| applied.paths);
+        let (paths, unfinished) = self.apply_paths(before, change, &mesh, underlay, tasks).await?;
+        self.applied = unfinished.is_empty().then_some(Applied { mesh, topology, paths });
+        Ok(unfinished)
+    }
+
+    /// Applies devices, veth pairs and routes, in place of those applied `before` if they are known.
+    async fn apply_paths(
+        &mut self,
+        before: Option<Paths>,
+        change: Option<&[Mesh; 2]>,
+        mesh: &Mesh,
+        underlay: &VxlanUnderlay,
+        tasks: &BTreeMap<TaskId, Netns>,
+    ) -> Result<(Paths, BTreeMap<TaskId, String>), MeshError> {
+        let host = self.host.clone();
         let inner = self.ensure_netns().await?;
-        let reply_rules = netns_rules::reply_rules(&mesh);
-        let synced = inner.reply_rules.sync(netlink.netns(), reply_rules).await;
-        let replies = match synced {
-            Ok(_) => ReplyRouting::MacRewrite,
-            Err(error) if error.errno() == Some(Errno::EOPNOTSUPP) => ReplyRouting::PolicyRouting,
-            Err(error) => return Err(MeshError::NetnsRules(error)),
+        let netlink = inner.netlink.clone();
+        let devices = match &before {
+            Some(before) => before.devices.clone(),
+            None => {
+                // Their chain goes with the VXLAN device, which nftables counts as no transaction.
+                inner.reply_rules = TableSync::default();
+                devices::ensure(&host, &netlink, mesh, underlay).await?
+            }
         };
-        let unfinished = inner.veths.sync(&netlink, &mesh, devices.mtu, tasks).await?;
+        let rerouted = change.is_none_or(|both| both.iter().any(Mesh::has_routed_members));
+        let replies = match &before {
+            Some(before) if !rerouted => before.replies,
+            Some(_) | None => inner.sync_reply_rules(change, mesh).await?,
+        };
+        let intact = before.is_some();
+        let unfinished = inner.veths.sync(&netlink, mesh, devices.mtu, tasks, intact).await?;
         let links = MeshLinks {
             host0: devices.host0.index(),
             vxi: devices.vxi.index(),
             ports: inner.veths.links(),
         };
-        apply_routes::apply(&devices, &mesh, &links, replies, underlay.local).await?;
-        self.topology = topology.filter(|_| unfinished.is_empty());
-        problems.extend(unfinished);
-        Ok(problems)
+        let found = match before {
+            Some(before) if !rerouted && before.links == links => return Ok((before, unfinished)),
+            Some(before) => before.forwarding,
+            None => Forwarding::read(&devices).await?,
+        };
+        let forwarding = Forwarding::of(&devices, mesh, &links, replies, underlay.local);
+        forwarding.apply(&devices, &found).await?;
+        Ok((Paths { devices, replies, links, forwarding }, unfinished))
     }
 
     /// Returns the underlay of the VXLAN device.
     async fn underlay(
-        &self,
+        &mut self,
         underlay_kind: &MeshUnderlay,
         port: u16,
     ) -> Result<VxlanUnderlay, MeshError> {
         match underlay_kind {
             MeshUnderlay::Direct => {
-                devices::host_underlay(&self.host, self.config.data_addr, port).await
+                let data_addr = self.config.data_addr;
+                devices::host_underlay(&self.host, &mut self.addresses, data_addr, port).await
             }
             MeshUnderlay::Tunnel(tunnel) => Ok(VxlanUnderlay {
                 netlink: tunnel.netlink.clone(),
@@ -228,11 +270,9 @@ impl Ingress {
     /// that the next packet picks a backend from the new ones. A failure only affects old flows.
     async fn drop_stale_flows(&mut self, changed: TableChange, targets: FlowTargets) {
         let before = self.flow_targets.take();
-        if before.is_some_and(|before| !before.leaves_stale_flows(changed, &targets)) {
-            self.flow_targets = Some(targets);
-            return;
-        }
-        self.flow_targets = match stale_flows::drop_stale_flows(self.host.netns(), &targets).await {
+        let stale = before.map_or(Stale::Any, |before| before.stale_flows(changed, &targets));
+        let dropped = stale_flows::drop_stale_flows(self.host.netns(), stale, &targets).await;
+        self.flow_targets = match dropped {
             Ok(()) => Some(targets),
             Err(error) => {
                 warn!(
@@ -268,7 +308,7 @@ impl Ingress {
 
     /// Removes everything, continuing after each failure, and returns the failures.
     async fn remove(&mut self) -> Vec<MeshError> {
-        (self.inner, self.topology) = (None, None);
+        (self.inner, self.applied) = (None, None);
         self.host_rules = TableSync::default();
         self.flow_targets = None;
         let mut failures = Vec::new();
@@ -306,6 +346,36 @@ impl Ingress {
     }
 }
 
+impl IngressNetns {
+    /// Applies the rules for replies if the kernel supports them, and returns how replies are routed.
+    async fn sync_reply_rules(
+        &mut self,
+        change: Option<&[Mesh; 2]>,
+        mesh: &Mesh,
+    ) -> Result<ReplyRouting, MeshError> {
+        let rules = netns_rules::reply_rules;
+        match sync_rules(&mut self.reply_rules, &self.netlink, rules, change, mesh).await {
+            Ok(_) => Ok(ReplyRouting::MacRewrite),
+            Err(error) if error.errno() == Some(Errno::EOPNOTSUPP) => {
+                Ok(ReplyRouting::PolicyRouting)
+            }
+            Err(error) => Err(MeshError::NetnsRules(error)),
+        }
+    }
+}
+
+/// Synchronizes a table with the `rules` of a mesh; of its `change` alone, if that is known.
+async fn sync_rules(
+    table: &mut TableSync,
+    netlink: &Netlink,
+    rules: fn(&Mesh) -> Ruleset,
+    change: Option<&[Mesh; 2]>,
+    mesh: &Mesh,
+) -> Result<TableChange, NftError> {
+    let change = change.map(|both| both.each_ref().map(rules));
+    table.sync_change(netlink.netns(), change, || rules(mesh)).await
+}
+
 impl IngressPlane for Ingress {
     async fn reconcile(
         &mut self,
@@ -328,7 +398,15 @@ impl IngressPlane for Ingress {
     }
 
     fn invalidate(&mut self) {
-        self.topology = None;
+        self.applied = None;
+    }
+
+    fn needs(&self, netns: ManagedNetns, object: &KernelObject) -> bool {
+        self.applied.as_ref().is_none_or(|applied| match netns {
+            ManagedNetns::Host => applied.host_needs(object),
+            ManagedNetns::Ingress => applied.inner_needs(object),
+            ManagedNetns::Encryption | ManagedNetns::Network(_) | ManagedNetns::Task(_) => true,
+        })
     }
 
     fn netns(&self) -> Option<Netns> {

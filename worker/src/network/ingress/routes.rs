@@ -78,7 +78,7 @@ pub(super) fn net_in_mesh(net: Ipv4Net) -> Ipv6Net {
 }
 
 /// Links of the ingress namespace.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct MeshLinks {
     /// Veth pair to the host.
     pub(super) host0: LinkIndex,

@@ -1,22 +1,38 @@
 //! Deletes conntrack entries that point to a different destination than a new packet would get. A
 //! UDP flow has no end, so it would stick to a removed task for as long as its client keeps
 //! sending, or to the host itself if it predates the published port. The same applies to unanswered
-//! connection attempts: the client's next retry then reaches a live task.
+//! connection attempts to a removed task: the client's next retry then reaches a live one. An attempt
+//! from before the port had a task is left alone, like the connections of that time.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, Ipv4Addr, SocketAddrV4};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4};
 
 use ipnet::{IpNet, Ipv4Net};
-use weft_kernel::conntrack::{Flow, FlowKind};
+use weft_kernel::conntrack::{Flow, FlowKind, Translation, Transport};
 use weft_kernel::netns::Netns;
 use weft_kernel::{conntrack, sysctl};
 use weft_proto::ipv6::of_mesh;
 use weft_proto::spec::Protocol;
 
+use crate::network::diff::unlike;
 use crate::network::rules::TableChange;
 
 use super::error::MeshError;
 use super::mesh::{Mesh, addresses_in};
+use super::routes::derived_ipv6;
+
+/// The flows that a change has made stale.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Stale {
+    /// Those of these translations; often there are none.
+    Only(Vec<Translation>),
+    /// Any flow may be.
+    Any,
+}
+
+/// Up to this many translations, having the kernel walk its table for each is cheaper than reading
+/// it.
+const FEW_TRANSLATIONS: usize = 16;
 
 /// What tracked flows are checked against: the published ports, the addresses where this node
 /// serves them, and their backends.
@@ -26,6 +42,7 @@ pub(super) struct FlowTargets {
     ports: BTreeMap<(Protocol, u16), Vec<SocketAddrV4>>,
     restricted: BTreeMap<(Protocol, u16), Vec<IpNet>>,
     own: BTreeSet<IpAddr>,
+    ipv6: bool,
 }
 
 impl FlowTargets {
@@ -36,31 +53,43 @@ impl FlowTargets {
             ports: mesh.ports.clone(),
             restricted: mesh.restricted.clone(),
             own: mesh.own.clone(),
+            ipv6: mesh.has_ipv6(),
         }
     }
 
-    /// Returns true if flows that match these targets may be stale under `next`, given how the
-    /// rules `changed`. Most changes only add a backend to existing ones, which affects no flow.
-    pub(super) fn leaves_stale_flows(&self, changed: TableChange, next: &FlowTargets) -> bool {
-        match changed {
-            TableChange::None => self != next,
-            // If the targets are unchanged, another program deleted the elements in the meantime.
-            TableChange::Elements => self == next || !self.only_gains_tasks(next),
-            TableChange::Whole => true,
+    /// Returns which of the flows that match these targets are stale under `next`, given how the
+    /// rules `changed`.
+    pub(super) fn stale_flows(&self, changed: TableChange, next: &FlowTargets) -> Stale {
+        let planned = matches!(changed, TableChange::None | TableChange::Elements);
+        let mut restricted = unlike(&self.restricted, &next.restricted)
+            .chain(unlike(&next.restricted, &self.restricted));
+        let moved = restricted
+            .any(|(port, _)| self.ports.contains_key(port) && next.ports.contains_key(port));
+        // Until a port has a task, packets go to the host itself.
+        let taken_over = unlike(&next.ports, &self.ports).any(|(port, _)| {
+            port.0 == Protocol::Udp && self.ports.get(port).is_none_or(Vec::is_empty)
+        });
+        let same_node = (&self.pool, &self.own, self.ipv6) == (&next.pool, &next.own, next.ipv6);
+        if !planned || moved || taken_over || !same_node {
+            return Stale::Any;
         }
-    }
-
-    fn only_gains_tasks(&self, next: &FlowTargets) -> bool {
-        let stays = |(port, before): (&(Protocol, u16), &Vec<SocketAddrV4>)| {
-            next.ports.get(port).is_some_and(|now| {
-                // Without any task, packets may have gone to the host itself.
-                (!before.is_empty() || now.is_empty()) && before.iter().all(|to| now.contains(to))
-            })
-        };
-        let same = (&self.pool, &self.restricted, &self.own);
-        same == (&next.pool, &next.restricted, &next.own)
-            && self.ports.len() == next.ports.len()
-            && self.ports.iter().all(stays)
+        let mut lost = Vec::new();
+        for (key @ (protocol, port), backends) in unlike(&self.ports, &next.ports) {
+            let staying: BTreeSet<_> = next.ports.get(key).into_iter().flatten().collect();
+            for to in backends.iter().filter(|to| !staying.contains(to)) {
+                let transport = match protocol {
+                    Protocol::Tcp => Transport::Tcp,
+                    Protocol::Udp => Transport::Udp,
+                    Protocol::Sctp => return Stale::Any,
+                };
+                let ipv4 = IpAddr::V4(*to.ip());
+                for ip in [ipv4].into_iter().chain(self.ipv6.then(|| derived_ipv6(ipv4))) {
+                    let backend = SocketAddr::new(ip, to.port());
+                    lost.push(Translation { transport, port: *port, backend });
+                }
+            }
+        }
+        if lost.len() > FEW_TRANSLATIONS { Stale::Any } else { Stale::Only(lost) }
     }
 
     /// Returns true if a new packet from the flow's client would go elsewhere.
@@ -110,9 +139,21 @@ impl FlowTargets {
 const FEW: usize = 10_000;
 
 /// Drops the host's stale flows. Their next packets are load balanced again, or refused.
-pub(super) async fn drop_stale_flows(host: &Netns, by: &FlowTargets) -> Result<(), MeshError> {
+pub(super) async fn drop_stale_flows(
+    host: &Netns,
+    stale: Stale,
+    by: &FlowTargets,
+) -> Result<(), MeshError> {
+    if stale == Stale::Only(Vec::new()) {
+        return Ok(());
+    }
     let (host, by) = (host.clone(), by.clone());
     let work = move || {
+        if let Stale::Only(lost) = stale
+            && conntrack::flush_translations(&host, &lost)?
+        {
+            return Ok(());
+        }
         let count = sysctl::get(&host, "net/netfilter/nf_conntrack_count").ok();
         match count.and_then(|count| count.parse::<usize>().ok()) {
             Some(0) => return Ok(()),
@@ -160,6 +201,7 @@ mod tests {
             ports: [(port, backends.collect())].into(),
             restricted: address.map(|net| (port, vec![net.parse().unwrap()])).into_iter().collect(),
             own: ["192.0.2.1", "10.255.1.254", "fd00::1"].map(ip).into(),
+            ipv6: false,
         }
     }
 
@@ -204,27 +246,58 @@ mod tests {
         assert!(!loopback.is_stale(Protocol::Udp, &elsewhere), "a program of the host has it");
     }
 
+    const ONE: &str = "10.255.2.10:9000";
+    const OTHER: &str = "10.255.3.10:9000";
+
+    fn only(transport: Transport, backends: &[&str]) -> Stale {
+        let of = |to: &&str| Translation { transport, port: 514, backend: to.parse().unwrap() };
+        Stale::Only(backends.iter().map(of).collect())
+    }
+
+    fn with_protocol(protocol: Protocol, backends: &[&str]) -> FlowTargets {
+        let udp = targets(None, backends);
+        let ports = udp.ports.values().map(|to| ((protocol, 514), to.clone())).collect();
+        FlowTargets { ports, ..udp }
+    }
+
     #[test]
-    fn flows_are_checked_unless_a_port_only_gains_tasks() {
-        let [none, one, two, other] = [
-            &[][..],
-            &["10.255.2.10:9000"],
-            &["10.255.2.10:9000", "10.255.3.10:9000"],
-            &["10.255.3.10:9000"],
-        ]
-        .map(|backends| targets(None, backends));
-        let looks = |before: &FlowTargets, changed, after: &FlowTargets| {
-            before.leaves_stale_flows(changed, after)
+    fn only_the_flows_of_a_lost_task_are_stale() {
+        let stale = |before, after| {
+            targets(None, before).stale_flows(TableChange::Elements, &targets(None, after))
         };
-        assert!(!looks(&one, TableChange::Elements, &two));
-        assert!(!looks(&one, TableChange::None, &one));
-        assert!(looks(&none, TableChange::Elements, &one));
-        assert!(looks(&two, TableChange::Elements, &one));
-        assert!(looks(&one, TableChange::Elements, &other));
-        assert!(looks(&one, TableChange::Elements, &one), "somebody took them away");
-        assert!(looks(&one, TableChange::Whole, &two));
-        let mut here_only = two.clone();
-        here_only.own.clear();
-        assert!(looks(&one, TableChange::Elements, &here_only));
+        assert_eq!(stale(&[ONE], &[ONE, OTHER]), only(Transport::Udp, &[]));
+        assert_eq!(stale(&[ONE], &[ONE]), only(Transport::Udp, &[]));
+        assert_eq!(stale(&[ONE, OTHER], &[ONE]), only(Transport::Udp, &[OTHER]));
+        assert_eq!(stale(&[ONE], &[OTHER]), only(Transport::Udp, &[ONE]));
+        assert_eq!(stale(&[ONE], &[]), only(Transport::Udp, &[ONE]));
+    }
+
+    #[test]
+    fn a_new_tcp_port_makes_no_flow_stale_and_its_removal_those_of_both_families() {
+        let port = FlowTargets { ipv6: true, ..with_protocol(Protocol::Tcp, &[ONE]) };
+        let none = FlowTargets { ports: BTreeMap::new(), ..port.clone() };
+        assert_eq!(none.stale_flows(TableChange::Elements, &port), only(Transport::Tcp, &[]));
+        let both = only(Transport::Tcp, &[ONE, "[fd78:4ae5:347b::aff:20a]:9000"]);
+        assert_eq!(port.stale_flows(TableChange::Elements, &none), both);
+    }
+
+    #[test]
+    fn all_flows_are_checked_when_the_stale_ones_cannot_be_named() {
+        let all = |before: &FlowTargets, changed, after: &FlowTargets| {
+            before.stale_flows(changed, after) == Stale::Any
+        };
+        let (empty, one) = (targets(None, &[]), targets(None, &[ONE]));
+        let unpublished = FlowTargets { ports: BTreeMap::new(), ..one.clone() };
+        assert!(all(&unpublished, TableChange::Elements, &one));
+        assert!(all(&empty, TableChange::Elements, &one));
+        assert!(all(&one, TableChange::Corrected, &one), "somebody took them away");
+        assert!(all(&one, TableChange::Whole, &one));
+        assert!(all(&one, TableChange::Elements, &targets(Some("127.0.0.0/8"), &[ONE])));
+        assert!(all(&one, TableChange::None, &FlowTargets { own: BTreeSet::new(), ..one.clone() }));
+        let [before, after] = [&[ONE][..], &[]].map(|to| with_protocol(Protocol::Sctp, to));
+        assert!(all(&before, TableChange::Elements, &after));
+        let many: Vec<_> = (0..=FEW_TRANSLATIONS).map(|n| format!("10.255.{n}.10:9000")).collect();
+        let many: Vec<_> = many.iter().map(String::as_str).collect();
+        assert!(all(&targets(None, &many), TableChange::Elements, &empty));
     }
 }

@@ -53,15 +53,15 @@ impl TaskVeths {
     }
 
     /// Creates, repairs and removes veth pairs. Returns the problems of tasks whose pair is not
-    /// finished.
+    /// finished. If the last call finished all, and they are still `intact`, no links are read.
     pub(super) async fn sync(
         &mut self,
         inner: &Netlink,
         mesh: &Mesh,
         mtu: u32,
         tasks: &BTreeMap<TaskId, Netns>,
+        intact: bool,
     ) -> Result<BTreeMap<TaskId, String>, MeshError> {
-        let links = inner.links().await?;
         let mut problems = BTreeMap::new();
         let whole = |offset: u8, port: &TaskEndpoint| {
             let attached = self.attached.get(&offset);
@@ -78,7 +78,11 @@ impl TaskVeths {
                 *attached == wanted && Some(attached.netns) == netns
             })
         };
-        let steps = plan(&mesh.tasks, &links, whole);
+        let steps = if intact {
+            self.plan_changes(&mesh.tasks, whole)?
+        } else {
+            plan(&mesh.tasks, &inner.links().await?, whole)
+        };
         self.attached.retain(|offset, _| mesh.tasks.contains_key(offset));
         for step in steps {
             match step {
@@ -96,6 +100,23 @@ impl TaskVeths {
             }
         }
         Ok(problems)
+    }
+
+    /// Like [`plan`], with the pairs that were attached in place of the kernel's links.
+    fn plan_changes(
+        &self,
+        wanted: &BTreeMap<u8, TaskEndpoint>,
+        whole: impl Fn(u8, &TaskEndpoint) -> bool,
+    ) -> Result<Vec<Step>, MeshError> {
+        let mut steps = Vec::new();
+        for (offset, attached) in &self.attached {
+            if wanted.get(offset).is_none_or(|port| port.task != attached.task) {
+                steps.push(Step::Remove(port_name(*offset)?));
+            }
+        }
+        let missing = wanted.iter().filter(|(offset, port)| !whole(**offset, port));
+        steps.extend(missing.map(|(offset, port)| Step::Attach(*offset, *port)));
+        Ok(steps)
     }
 }
 

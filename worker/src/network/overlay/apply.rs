@@ -138,14 +138,23 @@ pub async fn sync_forwarding(
     let failed =
         |cause| NetworkError::Link { of: format!("network {}", wanted.id), cause: Box::new(cause) };
     let seen = read_forwarding(devices).await.map_err(failed)?;
+    apply_all(devices, stale_ports(&seen, wanted, keep), plan(&seen, wanted)).await.map_err(failed)
+}
+
+/// Deletes these ports and takes these steps. Continues after a failure, and returns the first.
+pub(super) async fn apply_all(
+    devices: &OverlayDevices,
+    stale_ports: Vec<IfName>,
+    steps: Vec<Step>,
+) -> Result<(), NetlinkError> {
     let mut result = Ok(());
-    for port in stale_ports(&seen, wanted, keep) {
+    for port in stale_ports {
         result = result.and(devices.netlink.delete_link(&port).await);
     }
-    for step in plan(&seen, wanted) {
+    for step in steps {
         result = result.and(apply(devices, step).await);
     }
-    result.map_err(failed)
+    result
 }
 
 async fn apply(devices: &OverlayDevices, step: Step) -> Result<(), NetlinkError> {

@@ -8,10 +8,12 @@ mod apply;
 mod observe;
 mod path_check;
 mod plan;
+mod update;
 
 pub use apply::{OverlayDevices, delete_tunnel, ensure, remove, sync_forwarding};
 pub use observe::{attached_tasks, open, traffic};
 pub use path_check::{PathEnd, missing_path_elements};
+pub use update::{needs, update};
 
 use weft_kernel::netlink::{BadName, IfName};
 use weft_proto::TaskId;

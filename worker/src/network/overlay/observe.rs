@@ -2,6 +2,7 @@
 
 use super::apply::OverlayDevices;
 use super::{TUNNEL, alias};
+use crate::network::node_networks::Overlay;
 use crate::network::{NetnsPaths, NetworkError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -20,6 +21,19 @@ pub(super) struct ForwardingState {
     pub(super) neighbours: BTreeMap<IpAddr, Mac>,
     /// Bridge ports of tasks.
     pub(super) ports: BTreeMap<IfName, TaskId>,
+}
+
+impl ForwardingState {
+    /// Returns the entries for the remote endpoints of an overlay.
+    pub(super) fn of(overlay: &Overlay) -> Self {
+        let remotes = &overlay.remotes;
+        Self {
+            tunnels: remotes.values().map(|remote| (remote.mac, remote.node)).collect(),
+            behind_tunnel: remotes.values().map(|remote| remote.mac).collect(),
+            neighbours: remotes.iter().map(|(ip, remote)| (*ip, remote.mac)).collect(),
+            ports: BTreeMap::new(),
+        }
+    }
 }
 
 /// Reads the forwarding state.

@@ -2,7 +2,7 @@
 //! ones. Pure.
 
 use super::observe::ForwardingState;
-use crate::network::diff::diff;
+use crate::network::diff::{diff, unlike};
 use crate::network::node_networks::Overlay;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -28,14 +28,11 @@ pub(super) enum Step {
 /// Plans the changes. Removals come first, so that an address can move. The neighbour entry comes
 /// last, so that the path is complete before the address can be resolved.
 pub(super) fn plan(known: &ForwardingState, wanted: &Overlay) -> Vec<Step> {
-    let remotes = &wanted.remotes;
-    let by_ip = remotes.iter().map(|(ip, remote)| (*ip, remote.mac));
-    let by_mac = remotes.values().map(|remote| (remote.mac, remote.node));
-    let neighbours = diff(&by_ip.collect(), &known.neighbours);
-    let tunnels = diff(&by_mac.collect(), &known.tunnels);
-    let macs: BTreeSet<Mac> = remotes.values().map(|remote| remote.mac).collect();
-    let stale = known.behind_tunnel.difference(&macs).copied();
-    let missing = macs.difference(&known.behind_tunnel).copied();
+    let wanted = ForwardingState::of(wanted);
+    let neighbours = diff(&wanted.neighbours, &known.neighbours);
+    let tunnels = diff(&wanted.tunnels, &known.tunnels);
+    let stale = known.behind_tunnel.difference(&wanted.behind_tunnel).copied();
+    let missing = wanted.behind_tunnel.difference(&known.behind_tunnel).copied();
     let removals = neighbours
         .removed
         .into_iter()
@@ -49,6 +46,30 @@ pub(super) fn plan(known: &ForwardingState, wanted: &Overlay) -> Vec<Step> {
         .chain(missing.map(Step::SetPortEntry))
         .chain(neighbours.changed.into_iter().map(|(ip, mac)| Step::SetNeighbour(ip, mac)));
     removals.chain(additions).collect()
+}
+
+/// Returns two states of a network without the endpoints that they have in common; `None` if more
+/// than endpoints differs.
+pub(super) fn differences(before: &Overlay, after: &Overlay) -> Option<[Overlay; 2]> {
+    let bare = |overlay: &Overlay| {
+        let (ports, remotes, nodes) = Default::default();
+        Overlay { ports, remotes, nodes, ..*overlay }
+    };
+    if bare(before) != bare(after) {
+        return None;
+    }
+    // The addresses of an endpoint share its forwarding entries.
+    let changed =
+        unlike(&before.remotes, &after.remotes).chain(unlike(&after.remotes, &before.remotes));
+    let macs: BTreeSet<Mac> = changed.map(|(_, remote)| remote.mac).collect();
+    Some([(before, after), (after, before)].map(|(one, other)| {
+        let remotes = one.remotes.iter().filter(|(_, remote)| macs.contains(&remote.mac));
+        Overlay {
+            ports: unlike(&one.ports, &other.ports).map(|(task, port)| (*task, *port)).collect(),
+            remotes: remotes.map(|(ip, remote)| (*ip, *remote)).collect(),
+            ..bare(one)
+        }
+    }))
 }
 
 /// Returns the bridge ports of tasks that are not attached anymore.
@@ -70,6 +91,7 @@ mod tests {
     use super::*;
     use crate::network::mac_of;
     use crate::network::node_networks::Remote;
+    use proptest::prelude::*;
     use std::collections::BTreeMap;
     use weft_proto::NetworkId;
 
@@ -125,6 +147,31 @@ mod tests {
             assert_eq!(known.neighbours.len(), wanted.remotes.len());
         }
         assert_eq!(known, ForwardingState::default());
+    }
+
+    /// Up to six endpoints, each on one of two nodes, and with or without an IPv6 address.
+    fn overlays() -> impl Strategy<Value = Overlay> {
+        prop::collection::btree_map(2..8_u8, (2..4_u8, any::<bool>()), 0..6).prop_map(|all| {
+            let mut overlay = overlay(&[]);
+            for (n, (node, ipv6)) in all {
+                let ipv4 = IpAddr::from([10, 5, 0, n]);
+                let remote = Remote { mac: mac_of(ipv4), node: [192, 168, 50, node].into() };
+                overlay.remotes.insert(ipv4, remote);
+                overlay.remotes.extend(ipv6.then(|| (ip(&format!("fd05::{n}")), remote)));
+            }
+            overlay
+        })
+    }
+
+    proptest! {
+        #[test]
+        fn the_differences_take_the_same_steps_as_the_whole_networks(
+            before in overlays(), after in overlays(),
+        ) {
+            let [from, to] = differences(&before, &after).unwrap();
+            let whole = plan(&ForwardingState::of(&before), &after);
+            prop_assert_eq!(plan(&ForwardingState::of(&from), &to), whole);
+        }
     }
 
     #[test]

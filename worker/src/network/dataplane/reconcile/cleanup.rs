@@ -6,7 +6,7 @@ use crate::network::node_networks::NodeNetworks;
 use crate::network::task::standalone;
 use crate::network::{NetnsPaths, overlay};
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use weft_kernel::netns::Netns;
 use weft_proto::error_chain::error_chain;
 use weft_proto::{NetworkId, TaskId};
@@ -18,10 +18,8 @@ impl<I: IngressPlane> DataPlane<I> {
         problems: &mut Vec<String>,
     ) {
         self.tasks.retain(|id, _| active.contains(id));
-        for path in self.list_namespaces(problems) {
-            let Some(id) = NetnsPaths::task_at(&path).filter(|id| !active.contains(id)) else {
-                continue;
-            };
+        let unused = |path: &Path| NetnsPaths::task_at(path).filter(|id| !active.contains(id));
+        for (id, path) in self.list_namespaces(unused, problems) {
             if let Err(error) = standalone::give_back(&self.paths, id).await {
                 problems.push(error_chain(&error));
                 continue;
@@ -38,13 +36,10 @@ impl<I: IngressPlane> DataPlane<I> {
         unknown: &BTreeSet<TaskId>,
         problems: &mut Vec<String>,
     ) {
-        for path in self.list_namespaces(problems) {
-            let Some(id) = NetnsPaths::network_at(&path) else {
-                continue;
-            };
-            if wanted.overlays.contains_key(&id) {
-                continue;
-            }
+        let unused = |path: &Path| {
+            NetnsPaths::network_at(path).filter(|id| !wanted.overlays.contains_key(id))
+        };
+        for (id, _) in self.list_namespaces(unused, problems) {
             match self.leave_overlay(id, unknown).await {
                 Ok(()) => {}
                 Err(problem) => problems.push(problem),
@@ -71,10 +66,14 @@ impl<I: IngressPlane> DataPlane<I> {
         overlay::remove(&self.paths, id).await.map_err(|error| error_chain(&error))
     }
 
-    pub(super) fn list_namespaces(&self, problems: &mut Vec<String>) -> Vec<PathBuf> {
-        Netns::list(self.paths.dir()).unwrap_or_else(|error| {
-            problems.push(error_chain(&error));
-            Vec::new()
-        })
+    /// Lists the namespaces for whose path `owner` returns one.
+    fn list_namespaces<T>(
+        &self,
+        owner: impl Fn(&Path) -> Option<T>,
+        problems: &mut Vec<String>,
+    ) -> Vec<(T, PathBuf)> {
+        let paths = Netns::list_where(self.paths.dir(), |path| owner(path).is_some());
+        let paths = paths.map_err(|error| problems.push(error_chain(&error))).unwrap_or_default();
+        paths.into_iter().filter_map(|path| Some((owner(&path)?, path))).collect()
     }
 }

@@ -2,16 +2,20 @@
 
 use super::DataPlane;
 use crate::network::dataplane::IngressPlane;
+use crate::network::dataplane::handles::{OverlayHandle, TaskNetHandle};
 use crate::network::drift::ManagedNetns;
 use crate::network::node_networks::TaskNet;
 use crate::network::overlay;
 use std::collections::{BTreeMap, BTreeSet};
 use weft_kernel::monitor::KernelObject;
+use weft_kernel::netlink::{PROTOCOL_OURS, TABLE_LOCAL};
 use weft_kernel::netns::Netns;
+use weft_proto::{NetworkId, TaskId};
 
 impl<I: IngressPlane> DataPlane<I> {
     /// Marks everything as stale.
     pub(super) fn invalidate_all(&mut self) {
+        self.settled = None;
         self.overlays.values_mut().for_each(|overlay| overlay.applied = None);
         self.tasks.values_mut().for_each(|task| task.applied = None);
         self.ingress.invalidate();
@@ -21,6 +25,11 @@ impl<I: IngressPlane> DataPlane<I> {
     /// Marks the owners of deleted objects as stale.
     pub(super) fn invalidate(&mut self, missing: &BTreeMap<ManagedNetns, BTreeSet<KernelObject>>) {
         for (netns, things) in missing {
+            let needed = |thing| needs(&self.overlays, &self.tasks, &self.ingress, *netns, thing);
+            if !things.iter().any(needed) {
+                continue;
+            }
+            self.settled = None;
             match netns {
                 ManagedNetns::Network(id) => {
                     if let Some(overlay) = self.overlays.get_mut(id) {
@@ -49,7 +58,11 @@ impl<I: IngressPlane> DataPlane<I> {
                         task.applied = None;
                     }
                     // Each task has a link to the routing mesh.
-                    self.ingress.invalidate();
+                    let may_be_link =
+                        |thing| matches!(thing, &KernelObject::Link(_) | &KernelObject::Unknown);
+                    if things.iter().any(may_be_link) {
+                        self.ingress.invalidate();
+                    }
                 }
                 ManagedNetns::Host | ManagedNetns::Ingress | ManagedNetns::Encryption => {
                     // The mesh's packets may go through the tunnel.
@@ -60,8 +73,16 @@ impl<I: IngressPlane> DataPlane<I> {
         }
     }
 
+    /// Ends a round for the drift monitor.
+    pub(super) fn monitor_drift(&mut self, desired_changed: bool) {
+        let managed = self.managed_namespaces();
+        self.drift.end(managed, desired_changed, |netns, object| {
+            needs(&self.overlays, &self.tasks, &self.ingress, netns, object)
+        });
+    }
+
     /// Lists the network namespaces that exist now.
-    pub(super) fn managed_namespaces(&self) -> BTreeMap<ManagedNetns, Netns> {
+    fn managed_namespaces(&self) -> BTreeMap<ManagedNetns, Netns> {
         let overlays = self
             .overlays
             .iter()
@@ -72,5 +93,28 @@ impl<I: IngressPlane> DataPlane<I> {
         let tunnel = self.encryption.netns().map(|netns| (ManagedNetns::Encryption, netns));
         let host = (ManagedNetns::Host, self.host.netns().clone());
         [Some(host), ingress, tunnel].into_iter().flatten().chain(overlays).chain(tasks).collect()
+    }
+}
+
+/// Returns false if an object is certainly not part of the configuration applied last.
+fn needs(
+    overlays: &BTreeMap<NetworkId, OverlayHandle>,
+    tasks: &BTreeMap<TaskId, TaskNetHandle>,
+    ingress: &impl IngressPlane,
+    netns: ManagedNetns,
+    object: &KernelObject,
+) -> bool {
+    match (netns, object) {
+        (ManagedNetns::Network(id), _) => {
+            let applied = overlays.get(&id).and_then(OverlayHandle::exactly);
+            applied.is_none_or(|applied| overlay::needs(applied, object))
+        }
+        // With IPVS, each virtual IP has a local route.
+        (ManagedNetns::Task(id), KernelObject::Route(TABLE_LOCAL, to, PROTOCOL_OURS)) => {
+            let applied = tasks.get(&id).and_then(|task| task.applied.as_ref());
+            applied.is_none_or(|net| net.services.vips.contains_key(&to.addr()))
+        }
+        (ManagedNetns::Host | ManagedNetns::Ingress, _) => ingress.needs(netns, object),
+        (ManagedNetns::Task(_) | ManagedNetns::Encryption, _) => true,
     }
 }

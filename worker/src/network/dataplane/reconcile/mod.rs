@@ -2,6 +2,7 @@
 
 mod cleanup;
 mod invalidate;
+mod settled;
 mod tunnel;
 
 use crate::desired::Desired;
@@ -17,6 +18,7 @@ use crate::network::node_networks::{NodeNetworks, NotReady, TaskNet, ViewCache};
 use crate::network::peers::{PeerHealth, Prober};
 use crate::network::{NetnsPaths, NetworkError, node_networks, overlay, peers, task};
 use futures::StreamExt;
+use settled::{Change, Request, Settled};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -25,7 +27,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tunnel::{needs_encryption, tunnel};
-use weft_kernel::netlink::{Family, Netlink, vxlan_overhead};
+use weft_kernel::netlink::{AddressCache, Family, Netlink, vxlan_overhead};
 use weft_kernel::netns::Netns;
 use weft_proto::error_chain::error_chain;
 use weft_proto::object::{DataPorts, VipBackend};
@@ -49,6 +51,7 @@ pub struct DataPlane<I> {
     upstreams: Arc<Upstreams>,
     vip_backend: VipBackend,
     host: Netlink,
+    addresses: AddressCache,
     encryption: Encryption,
     /// Detects unresponsive nodes.
     prober: Prober,
@@ -72,7 +75,11 @@ pub struct DataPlane<I> {
     /// Time of the next resync; `None` before the first round, which compares everything anyway.
     check_at: Option<Instant>,
     /// The arguments of the last round.
-    last_request: Option<(Desired, BTreeSet<TaskId>)>,
+    last_request: Request,
+    /// The nodes that were unresponsive in the last round.
+    unresponsive: Arc<BTreeSet<NodeId>>,
+    /// `None` if the next round has to look at more than the routing mesh.
+    settled: Option<Settled>,
 }
 
 impl<I: IngressPlane> DataPlane<I> {
@@ -100,6 +107,7 @@ impl<I: IngressPlane> DataPlane<I> {
             paths,
             upstreams: Arc::new(Upstreams::new(config.resolv_conf)),
             vip_backend: config.vip_backend,
+            addresses: AddressCache::new(host.clone()),
             host,
             prober: Prober::default(),
             peers: config.peers,
@@ -114,7 +122,9 @@ impl<I: IngressPlane> DataPlane<I> {
             tasks: BTreeMap::new(),
             check_every: config.check_every,
             check_at: None,
-            last_request: None,
+            last_request: Request::default(),
+            unresponsive: Arc::default(),
+            settled: None,
         };
         // Every round repeats this, and reports its errors.
         plane.update_underlay_mtu(&mut Vec::new()).await;
@@ -124,8 +134,8 @@ impl<I: IngressPlane> DataPlane<I> {
     /// Updates the MTU of the underlay, and `ipv4_only`. If it cannot be read, the last one stays:
     /// packets that are suddenly too large for the underlay would vanish.
     async fn update_underlay_mtu(&mut self, problems: &mut Vec<String>) {
-        let mtu = match self.host.owner_of(self.data_addr).await {
-            Ok(Some(link)) => link.mtu,
+        let mtu = match self.addresses.mtu_at(self.data_addr).await {
+            Ok(Some(mtu)) => mtu,
             Ok(None) => {
                 let addr = self.data_addr;
                 problems.push(format!("no link of this node has address {addr}"));
@@ -141,7 +151,9 @@ impl<I: IngressPlane> DataPlane<I> {
         let ipv4_only = inside < IPV6_MIN_MTU;
         self.ipv4_only
             .send_if_modified(|previous| std::mem::replace(previous, ipv4_only) != ipv4_only);
-        self.underlay_mtu = mtu;
+        if std::mem::replace(&mut self.underlay_mtu, mtu) != mtu {
+            self.settled = None;
+        }
     }
 
     async fn round(&mut self, desired: &Desired, active: &BTreeSet<TaskId>) -> ReconcileOutcome {
@@ -153,12 +165,19 @@ impl<I: IngressPlane> DataPlane<I> {
         }
         let nodes = peers::backend_nodes(desired);
         let unresponsive = self.prober.unresponsive();
-        if !unresponsive.is_empty() {
+        if !unresponsive.is_subset(&self.unresponsive) {
             self.encryption.invalidate();
         }
+        if unresponsive != self.unresponsive {
+            (self.settled, self.unresponsive) = (None, Arc::clone(&unresponsive));
+        }
         let desired = &*peers::eject(desired, &unresponsive);
-        self.retained.update(desired, active);
         self.update_underlay_mtu(&mut problems).await;
+        let holds = problems.is_empty() && !self.encryption.needs_round();
+        if let Some(settled) = self.settled.take().filter(|_| holds) {
+            return self.round_of_mesh(settled, desired, nodes).await;
+        }
+        self.retained.update(desired, active);
         let underlay_mtu = self.underlay_mtu;
         let tunnels = tunnels(desired, self.me, underlay_mtu, self.data_addr);
         let supported = self.encryption.supported();
@@ -185,17 +204,18 @@ impl<I: IngressPlane> DataPlane<I> {
             active.iter().filter(|id| !wanted.tasks.contains_key(id)).copied().collect();
         let secure = self.apply_encryption(desired, &wanted, &tunnels, mesh, &mut problems).await;
         if let (Ok(tunnels), Ok(inside)) = (&tunnels, &secure) {
-            self.probe_peers(nodes, &unresponsive, desired, tunnels, inside);
+            self.probe_peers(nodes.clone(), &unresponsive, desired, tunnels, inside);
         }
         self.join_overlays(&wanted, &unknown, secure.as_ref(), &mut problems).await;
         let mut tasks = self.attach_tasks(&wanted, &unknown).await;
         self.fail_tasks_without_tunnel(&wanted, &secure, &mut tasks);
-        match self.mesh_underlay(mesh, &tunnels, &secure).await {
-            Ok(underlay_kind) => self.publish(desired, &underlay_kind, &mut tasks).await,
+        let underlay_kind = self.mesh_underlay(mesh, &tunnels, &secure).await;
+        match &underlay_kind {
+            Ok(underlay_kind) => self.publish(desired, underlay_kind, &mut tasks).await,
             // A task must not start without outbound connectivity.
             Err(problem) => {
                 tasks.values_mut().for_each(|task| *task = Err(problem.clone()));
-                problems.push(problem);
+                problems.push(problem.clone());
             }
         }
         self.remove_unused_tasks(active, &mut problems).await;
@@ -203,6 +223,15 @@ impl<I: IngressPlane> DataPlane<I> {
         self.remove_unused_overlays(&wanted, &unknown, &mut problems).await;
         if unknown.is_empty() && !mesh && !needs_encryption(&wanted) {
             self.remove_encryption(&mut problems).await;
+        }
+        let works = problems.is_empty() && unknown.is_empty() && tasks.values().all(Result::is_ok);
+        if works && !self.tasks.values().any(|task| task.draining) {
+            self.settled = underlay_kind.ok().map(|underlay_kind| Settled {
+                tasks: tasks.clone(),
+                underlay_kind,
+                tunnel: tunnels.ok().zip(secure.ok()),
+                probed: nodes,
+            });
         }
         ReconcileOutcome { tasks, problems }
     }
@@ -225,7 +254,13 @@ impl<I: IngressPlane> DataPlane<I> {
                 Ok(secure) => secure,
                 Err(_) => continue,
             };
-            if let Some(held) = held.filter(|_| !Netns::exists(self.paths.network(*id)))
+            let exists = Netns::exists(self.paths.network(*id));
+            if let Some(held) = self.overlays.get_mut(id).filter(|_| exists && unknown.is_empty())
+                && held.update(overlay).await
+            {
+                continue;
+            }
+            if let Some(held) = self.overlays.get(id).filter(|_| !exists)
                 && let Err(error) = overlay::delete_tunnel(&held.joined).await
             {
                 problems.push(error_chain(&error));
@@ -243,7 +278,7 @@ impl<I: IngressPlane> DataPlane<I> {
                 .map_err(|error| problems.push(error_chain(&error)))
                 .ok()
                 .map(|()| overlay.clone());
-            self.overlays.insert(*id, OverlayHandle { joined, applied });
+            self.overlays.insert(*id, OverlayHandle::new(joined, applied, !unknown.is_empty()));
         }
     }
 
@@ -349,15 +384,12 @@ impl<I: IngressPlane> Network for DataPlane<I> {
     ) -> ReconcileOutcome {
         let missing = self.drift.begin().await;
         self.invalidate(&missing);
-        let round = self.round(desired, active).await;
-        let same = |(previous, of): &(Desired, BTreeSet<TaskId>)| {
-            previous.is_like(desired) && of == active
-        };
-        let news = !self.last_request.as_ref().is_some_and(same);
-        if news {
-            self.last_request = Some((desired.clone(), active.clone()));
+        let change = self.last_request.update(desired, active);
+        if change == Change::Networks {
+            self.settled = None;
         }
-        self.drift.end(self.managed_namespaces(), news);
+        let round = self.round(desired, active).await;
+        self.monitor_drift(change != Change::None);
         round
     }
 
@@ -371,7 +403,7 @@ impl<I: IngressPlane> Network for DataPlane<I> {
         };
         tokio::select! {
             () = check => {}
-            () = self.encryption.changed() => {}
+            () = self.encryption.changed() => self.settled = None,
             () = self.prober.changed() => {}
             () = self.drift.changed() => {}
         }
@@ -379,7 +411,8 @@ impl<I: IngressPlane> Network for DataPlane<I> {
 
     async fn clear(&mut self) -> Vec<String> {
         let mut problems = Vec::new();
-        self.drift.end(BTreeMap::new(), true);
+        self.settled = None;
+        self.drift.end(BTreeMap::new(), true, |_, _| true);
         self.ingress.clear().await;
         self.retained = RetainedTasks::default();
         self.remove_unused_tasks(&BTreeSet::new(), &mut problems).await;
