@@ -419,6 +419,14 @@ impl Host {
         self.forget_daemon()
     }
 
+    /// Lists the running processes of this host: the daemon, its helpers and its tasks.
+    ///
+    /// # Errors
+    /// [`RigError::File`] if /proc cannot be read.
+    pub fn processes(&self) -> Result<Vec<process::ProcessId>, RigError> {
+        Ok(process::owned(&self.owner()?)?.into_iter().map(|process| process.id).collect())
+    }
+
     /// Identifies the processes of this host.
     fn owner(&self) -> Result<Owner, RigError> {
         let mut netns = BTreeSet::from([self.netns().inode()?]);

@@ -21,7 +21,7 @@ pub(crate) enum Metric {
     P6,
     /// Time until traffic avoids a failed node.
     P7,
-    /// Time until a change of endpoints is on the last node.
+    /// CPU time of a published port on each node, and time until it is on the last one.
     P8,
     /// New connections per second by number of services.
     P9,
@@ -120,7 +120,7 @@ pub(crate) struct Options {
     /// P22: number of HTTP routes whose memory is measured.
     #[arg(long, default_value_t = 5_000)]
     pub(crate) routes_in_memory: usize,
-    /// P22: other builds of `weft` to compare with [default: the same, which shows the noise]
+    /// P8, P22: other builds of `weft` to compare with [default in P22: the same, to show the noise]
     #[arg(long, value_delimiter = ',')]
     pub(crate) builds: Vec<PathBuf>,
     /// P23: number of HTTP routes besides the one that changes.
@@ -164,6 +164,13 @@ impl Options {
             self.ceiling = 30;
         }
         self
+    }
+
+    /// Returns the options for each of the other builds, with its name in the results.
+    pub(crate) fn other_builds(&self) -> impl Iterator<Item = (String, Options)> {
+        self.builds.iter().map(|build| {
+            (build.display().to_string(), Options { weft: Some(build.clone()), ..self.clone() })
+        })
     }
 
     /// Duration of one round.

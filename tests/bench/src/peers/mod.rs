@@ -10,7 +10,7 @@ mod swarm_service;
 mod weft;
 
 pub(crate) use etcd::Etcd;
-pub(crate) use process::{cpu, memory};
+pub(crate) use process::{cpu, cpu_with_children, memory};
 pub(crate) use socket::connect;
 pub(crate) use swarm::Swarm;
 pub(crate) use swarm_service::{SERVICE_NAME, SwarmService, SwarmTask};
