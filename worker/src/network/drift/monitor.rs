@@ -104,6 +104,11 @@ impl DriftMonitor {
         self.monitored = managed;
     }
 
+    /// Returns true if objects were deleted that no round has checked yet.
+    pub fn is_pending(&self) -> bool {
+        self.tracker.next_check().is_some()
+    }
+
     /// Returns when a round should check for deleted objects. Cancel-safe.
     pub async fn changed(&mut self) {
         loop {

@@ -385,7 +385,8 @@ impl<I: IngressPlane> Network for DataPlane<I> {
         let missing = self.drift.begin().await;
         self.invalidate(&missing);
         let change = self.last_request.update(desired, active);
-        if change == Change::Networks {
+        // A deleted filter of the tunnel is restored at once, without waiting for its check.
+        if change == Change::Networks || self.drift.is_pending() {
             self.settled = None;
         }
         let round = self.round(desired, active).await;
