@@ -108,7 +108,7 @@ pub(crate) struct Options {
     /// P9, P10: numbers of services.
     #[arg(long, value_delimiter = ',', default_values_t = [10, 100, 1_000, 10_000])]
     pub(crate) services: Vec<u32>,
-    /// P27: numbers of tasks on the node, in ascending order. It also compares with `--builds`.
+    /// P27: numbers of tasks on the node, in ascending order.
     #[arg(long, value_delimiter = ',', default_values_t = [20, 200])]
     pub(crate) tasks_on_node: Vec<usize>,
     /// P26: requests per second.
@@ -120,7 +120,7 @@ pub(crate) struct Options {
     /// P22: number of HTTP routes whose memory is measured.
     #[arg(long, default_value_t = 5_000)]
     pub(crate) routes_in_memory: usize,
-    /// P8, P22: other builds of `weft` to compare with [default in P22: the same, to show the noise]
+    /// P8, P22, P27: other builds of `weft` to compare with [default in P22: the same, to show the noise]
     #[arg(long, value_delimiter = ',')]
     pub(crate) builds: Vec<PathBuf>,
     /// P23: number of HTTP routes besides the one that changes.

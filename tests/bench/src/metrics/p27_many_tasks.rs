@@ -39,9 +39,8 @@ struct Side {
 /// Measures each size with all builds in turns.
 pub(crate) fn run(options: &Options, report: &mut Report) -> anyhow::Result<()> {
     let mut sides = vec![Side::start(String::new(), options)?];
-    for build in &options.builds {
-        let options = Options { weft: Some(build.clone()), ..options.clone() };
-        sides.push(Side::start(build.display().to_string(), &options)?);
+    for (name, options) in options.other_builds() {
+        sides.push(Side::start(name, &options)?);
     }
     // The node is also a manager, which has work at rest that does not depend on the tasks.
     at_rest(report, &sides, 0, options.time())?;

@@ -15,7 +15,6 @@ use std::thread;
 
 /// Netfilter's number among the netlink protocols.
 const NETLINK_NETFILTER: isize = 12;
-/// Message type of the request for the generation (`NFT_MSG_GETGEN`).
 /// Receive buffer size in bytes, enough for tens of thousands of error messages.
 const RECEIVE_BUFFER: usize = 8 << 20;
 /// Upper bound on the size of one datagram of a dump (the kernel uses 32 KiB).

@@ -52,7 +52,7 @@ pub(super) struct TaskNetHandle {
     pub(super) resolver: Option<Resolver>,
     /// The configuration applied last; `None` after a partial failure, or when it may be stale.
     pub(super) applied: Option<TaskNet>,
-    balancer: Balancer,
+    pub(super) balancer: Balancer,
 }
 
 impl TaskNetHandle {

@@ -112,7 +112,7 @@ fn needs(
         // With IPVS, each virtual IP has a local route.
         (ManagedNetns::Task(id), KernelObject::Route(TABLE_LOCAL, to, PROTOCOL_OURS)) => {
             let applied = tasks.get(&id).and_then(|task| task.applied.as_ref());
-            applied.is_none_or(|net| net.services.vips.contains_key(&to.addr()))
+            applied.is_none_or(|net| net.services.vips.shared.contains_key(&to.addr()))
         }
         (ManagedNetns::Host | ManagedNetns::Ingress, _) => ingress.needs(netns, object),
         (ManagedNetns::Task(_) | ManagedNetns::Encryption, _) => true,

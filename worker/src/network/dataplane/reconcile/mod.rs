@@ -225,7 +225,7 @@ impl<I: IngressPlane> DataPlane<I> {
             self.remove_encryption(&mut problems).await;
         }
         let works = problems.is_empty() && unknown.is_empty() && tasks.values().all(Result::is_ok);
-        if works && !self.tasks.values().any(|task| task.draining) {
+        if works && self.tasks.values().all(|task| task.balancer.is_settled()) {
             self.settled = underlay_kind.ok().map(|underlay_kind| Settled {
                 tasks: tasks.clone(),
                 underlay_kind,

@@ -45,6 +45,11 @@ impl Balancer {
         self.programmed.is_some()
     }
 
+    /// Returns true if nothing is left to do until the virtual IPs change.
+    pub fn is_settled(&self) -> bool {
+        self.programmed.as_ref().is_some_and(|programmed| !programmed.is_draining())
+    }
+
     /// Compares the namespace's rules, services and flows with `net`, and changes what differs. The
     /// local routes of IPVS follow once the task has its addresses.
     ///

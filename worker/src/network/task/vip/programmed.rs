@@ -89,7 +89,12 @@ impl Programmed {
 
     /// Returns true if an [`update`](Self::update) to `vips` may have something to do.
     pub(super) fn is_behind(&self, vips: &TaskVips) -> bool {
-        !self.vips.is_same(vips) || self.services.as_ref().is_some_and(IpvsServices::is_draining)
+        !self.vips.is_same(vips) || self.is_draining()
+    }
+
+    /// Returns true if removed backends wait for their connections to end.
+    pub(super) fn is_draining(&self) -> bool {
+        self.services.as_ref().is_some_and(IpvsServices::is_draining)
     }
 
     /// Applies what differs in `vips`, without reading what stays. Leaves the routes to the caller.
