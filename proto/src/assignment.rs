@@ -4,11 +4,11 @@
 use crate::addr::{NodeNumber, Vni};
 use crate::defaults;
 use crate::id::{NetworkId, NodeId, SecretOrConfigId, ServiceId, TaskId};
-use crate::ipv6::derived_ipv6;
 use crate::key::{SecretKey, TunnelKey};
 use crate::name::{DnsName, Name};
 use crate::object::{AcmeChallenge, Data, DataPorts, Task};
 use crate::spec::{Labels, Protocol, SecretOrConfigKind, SecretOrConfigName, VipScheduler};
+use crate::subnets::Subnets;
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -107,6 +107,8 @@ pub struct NetworkRecord {
     pub subnet: IpNet,
     /// Subnet of the derived IPv6 addresses; `None`: IPv4 only.
     pub subnet6: Option<Ipv6Net>,
+    /// The subnets that it has grown by, oldest first.
+    pub added_subnets: Vec<Ipv4Net>,
     /// Its tasks have no access to networks outside of the cluster.
     pub internal: bool,
     /// Encrypted between nodes. A node without encryption support must not attach tasks to it.
@@ -114,9 +116,14 @@ pub struct NetworkRecord {
 }
 
 impl NetworkRecord {
+    /// Its subnets of both address families.
+    pub fn subnets(&self) -> Subnets<'_> {
+        Subnets { first: self.subnet, added: &self.added_subnets, ipv6: self.subnet6 }
+    }
+
     /// The IPv6 address that belongs to this IPv4 address on the network.
     pub fn derived_ipv6(&self, addr: IpAddr) -> Option<Ipv6Addr> {
-        derived_ipv6(self.subnet, self.subnet6?, addr)
+        self.subnets().derived_ipv6(addr)
     }
 }
 

@@ -171,6 +171,7 @@ pub fn network(n: u8) -> Network {
         vni: Vni::try_from(4096 + u32::from(n)).unwrap(),
         subnet: format!("10.0.{n}.0/24").parse().unwrap(),
         subnet6: None,
+        added_subnets: Vec::new(),
     }
 }
 

@@ -31,6 +31,7 @@ mod role;
 mod secret_text;
 mod shared;
 pub mod spec;
+pub mod subnets;
 pub mod task_state;
 pub mod template;
 pub mod time;

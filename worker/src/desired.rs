@@ -325,6 +325,7 @@ mod tests {
             name: format!("net{n}").parse().unwrap(),
             vni: n.try_into().unwrap(),
             subnet: "10.0.1.0/24".parse().unwrap(),
+            added_subnets: Vec::new(),
             subnet6: None,
             internal: false,
             encrypted: false,

@@ -24,7 +24,7 @@ mod tests;
 
 pub use images::may_use_shared_logins;
 pub use names::check_name;
-pub use networks::check_network;
+pub use networks::{check_network, check_subnet};
 pub use refusal::Refusal;
 pub use volumes::check_volume;
 

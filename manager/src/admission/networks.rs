@@ -18,14 +18,25 @@ use weft_proto::template::{Field, Template, TemplateContext};
 /// Its name or its addresses are those of others.
 pub fn check_network(state: &State, scope: &Scope, spec: &NetworkSpec) -> Result<(), Refusal> {
     check_name(state, scope, "network", spec.name.as_str(), &spec.labels)?;
+    let mut subnets = spec.subnet.into_iter().chain(spec.subnet6.map(IpNet::V6));
+    subnets.try_for_each(|net| check_subnet(state, scope, net, "omit --subnet to get a free one"))
+}
+
+/// Checks a subnet that a user chooses for a network.
+///
+/// # Errors
+/// Its addresses are those of others.
+pub fn check_subnet(
+    state: &State,
+    scope: &Scope,
+    subnet: IpNet,
+    remedy: &'static str,
+) -> Result<(), Refusal> {
     let Some(team) = Team::of(state, scope) else {
         return Ok(());
     };
-    let mut subnets = spec.subnet.into_iter().chain(spec.subnet6.map(IpNet::V6));
-    let found =
-        subnets.find_map(|subnet| Some(format!("subnet {subnet}, {},", taken(&team, subnet)?)));
-    found.map_or(Ok(()), |what| {
-        Err(team.refuse(Reach::with_remedy(what, "omit --subnet to get a free one")))
+    taken(&team, subnet).map_or(Ok(()), |why| {
+        Err(team.refuse(Reach::with_remedy(format!("subnet {subnet}, {why},"), remedy)))
     })
 }
 

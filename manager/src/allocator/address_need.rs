@@ -1,54 +1,61 @@
 //! Compares the addresses that a service needs with the capacity of its networks.
 
+use crate::allocator::GrowthError;
+use crate::allocator::growth::next_subnet;
 use crate::allocator::ipam::room;
 use crate::store::State;
+use std::borrow::Cow;
 use weft_proto::Name;
 use weft_proto::object::{Network, NodeState};
 use weft_proto::spec::{EndpointMode, Mode, ServiceSpec};
 
-/// Address demand and capacity on one network.
+/// A demand for addresses that a network cannot meet.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AddressNeed {
+pub struct Shortage {
     /// The network's name.
     pub network: Name,
     /// Number of addresses in the network, shared by all services.
     pub room: u128,
-    /// How many the service needs for its tasks and its virtual IP.
+    /// The demand.
     pub needed: u128,
+    /// Why the network does not grow enough.
+    pub why: GrowthError,
 }
 
-/// Returns what a service with this spec needs on each of its networks.
-pub fn address_need<'a>(
-    state: &'a State,
-    spec: &'a ServiceSpec,
-) -> impl Iterator<Item = AddressNeed> + 'a {
-    spec.task.networks.iter().filter_map(|net| state.network(net.id)).map(move |network| {
-        AddressNeed {
-            network: network.spec.name.clone(),
-            room: room(network),
-            needed: needed(state, spec),
+/// Checks whether a network has the `needed` addresses, or would grow until it has them.
+pub fn shortage(state: &State, network: &Network, needed: u128) -> Option<Shortage> {
+    let mut grown = Cow::Borrowed(network);
+    while let missing @ 1.. = needed.saturating_sub(room(&grown)) {
+        match next_subnet(state, &grown, missing, std::iter::empty()) {
+            Ok(subnet) => grown.to_mut().added_subnets.push(subnet),
+            Err(why) => {
+                let (network, room) = (network.spec.name.clone(), room(network));
+                return Some(Shortage { network, room, needed, why });
+            }
         }
-    })
+    }
+    None
 }
 
 /// Returns what all services on a network need at least. Jobs and stopped services count with their
 /// virtual IPs only, since tasks that have ended hold no address.
-pub fn network_demand(state: &State, network: &Network) -> AddressNeed {
-    let needed = state
+pub fn network_demand(state: &State, network: &Network) -> u128 {
+    state
         .services()
         .filter(|service| service.spec.task.networks.iter().any(|net| net.id == network.id))
         .map(|service| {
             if service.stopped || service.spec.mode.is_job() {
                 u128::from(service.spec.endpoint_mode == EndpointMode::Vip)
             } else {
-                needed(state, &service.spec)
+                service_demand(state, &service.spec)
             }
         })
-        .sum();
-    AddressNeed { network: network.spec.name.clone(), room: room(network), needed }
+        .sum()
 }
 
-fn needed(state: &State, spec: &ServiceSpec) -> u128 {
+/// Returns what a service with this spec needs on each of its networks, for its tasks and its
+/// virtual IP.
+pub fn service_demand(state: &State, spec: &ServiceSpec) -> u128 {
     let tasks = match spec.mode {
         Mode::Replicated { replicas } => replicas.into(),
         Mode::ReplicatedJob { completions, max_concurrent: 0 } => completions.into(),

@@ -7,34 +7,32 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use weft_proto::Name;
 use weft_proto::defaults::SUBNET6_PREFIX;
-use weft_proto::ipv6::{MESH, has_room, unique_local};
+use weft_proto::ipv6::{MESH, unique_local};
 use weft_proto::object::{ClusterSettings, Network};
 use weft_proto::spec::NetworkSpec;
+use weft_proto::subnets::Subnets;
 
 /// Returns a free address of a network, not in `also_taken` (allocated in the same transaction).
 ///
-/// Starts after the highest address in use and wraps around, so that a released address is reused
-/// as late as possible.
-pub fn choose_address(
+/// Starts after the highest address in use in the newest subnet that has one, and wraps around, so
+/// that a released address is reused as late as possible.
+pub(super) fn choose_address(
     state: &State,
     network: &Network,
     also_taken: &BTreeSet<IpAddr>,
-) -> Result<IpAddr, AllocateError> {
+) -> Option<IpAddr> {
     choose_address_after(state, network, also_taken, None)
 }
 
 /// Validates a requested address of a service: in the network's range, not reserved, not in use.
 pub fn check_address(state: &State, network: &Network, addr: IpAddr) -> Result<(), AllocateError> {
     let name = || network.spec.name.clone();
-    let (first, last) = usable(network.subnet);
-    let inside = network.subnet.contains(&addr) && (first..=last).contains(&to_number(&addr));
-    if !inside {
-        return Err(AllocateError::NoSuchAddress {
-            addr,
-            network: name(),
-            first: from_number(network.subnet, first),
-            last: from_number(network.subnet, last),
-        });
+    let ranges = network.subnets().allocated().map(|subnet| addresses(subnet, usable(subnet)));
+    if !ranges.clone().any(|(first, last)| (first..=last).contains(&addr)) {
+        let ranges: Vec<_> =
+            ranges.map(|(first, last)| format!("from {first} to {last}")).collect();
+        let ranges = ranges.join(", or ");
+        return Err(AllocateError::NoSuchAddress { addr, network: name(), ranges });
     }
     if let Some(holder) = reserved(network, addr) {
         return Err(AllocateError::AddressReserved {
@@ -59,32 +57,35 @@ pub(super) fn choose_address_after(
     network: &Network,
     also_taken: &BTreeSet<IpAddr>,
     last: Option<IpAddr>,
-) -> Result<IpAddr, AllocateError> {
-    let free = |addr: &IpAddr| {
-        !also_taken.contains(addr)
-            && reserved(network, *addr).is_none()
-            && state.holder(&Claim::Address(network.id, *addr)).is_none()
+) -> Option<IpAddr> {
+    let ranges: Vec<_> =
+        automatic_ranges(network).map(|range| addresses(network.subnet, range)).collect();
+    let greatest = |&(first, end): &(IpAddr, IpAddr)| {
+        let given = also_taken.range(first..=end).next_back().copied();
+        state.greatest_address(network.id, first, end).max(given)
     };
-    let (first, end) = automatic_range(network);
-    let greatest = || {
-        let used = state.greatest_address(network.id);
-        used.max(also_taken.last().copied())
-    };
-    let start = last
-        .filter(|last| network.subnet.contains(last))
-        .or_else(greatest)
-        .map_or(first, |last| to_number(&last) + 1);
-    let behind = start.clamp(first, end + 1)..=end;
-    let choices =
-        behind.chain(first..=end).map(|number| from_number(network.subnet, number)).filter(free);
+    let last = last.or_else(|| ranges.iter().rev().find_map(greatest));
+    // The rest of the range with the last address, the ranges after it, and then all of them.
+    let has_last = |(first, end): &&(IpAddr, IpAddr)| (Some(*first)..=Some(*end)).contains(&last);
+    let mut behind = ranges.iter().skip_while(|range| !has_last(range));
+    let rest = last
+        .zip(behind.next())
+        .map(|(last, (_, end))| (from_number(network.subnet, to_number(&last) + 1), *end));
+    let mut choices = rest
+        .into_iter()
+        .chain(behind.chain(&ranges).copied())
+        .flat_map(|(first, end)| state.free_addresses(network.id, first, end))
+        .filter(|addr| !also_taken.contains(addr) && reserved(network, *addr).is_none());
     // Quarantined addresses, which a removed node may still use, come last.
     let rests = |addr: &IpAddr| state.is_quarantined(network.id, *addr);
-    choices.clone().find(|addr| !rests(addr)).or_else(|| choices.clone().next()).ok_or_else(|| {
-        AllocateError::Addresses {
-            network: network.spec.name.clone(),
-            subnet: network.spec.ip_range.map_or(network.subnet, IpNet::V4),
-        }
-    })
+    choices.clone().find(|addr| !rests(addr)).or_else(|| choices.next())
+}
+
+/// Lists the subnets, or parts of them, that addresses are allocated from.
+pub(super) fn describe_ranges(network: &Network) -> String {
+    let first = network.spec.ip_range.map_or(network.subnet, IpNet::V4);
+    let all = Subnets { first, ..network.subnets() }.allocated();
+    all.map(|subnet| subnet.to_string()).collect::<Vec<_>>().join(", ")
 }
 
 /// Returns the name that an address is reserved for.
@@ -95,22 +96,29 @@ fn reserved(network: &Network, addr: IpAddr) -> Option<&Name> {
     }
 }
 
-/// Returns the range for automatic addresses.
-fn automatic_range(network: &Network) -> (u128, u128) {
-    let (first, last) = usable(network.subnet);
-    let Some(range) = network.spec.ip_range.map(IpNet::V4) else {
-        return (first, last);
-    };
-    (first.max(to_number(&range.network())), last.min(to_number(&range.broadcast())))
+/// Returns the ranges for automatic addresses, one for each subnet.
+fn automatic_ranges(network: &Network) -> impl Iterator<Item = (u128, u128)> {
+    let (mut first, mut last) = usable(network.subnet);
+    if let Some(range) = network.spec.ip_range.map(IpNet::V4) {
+        first = first.max(to_number(&range.network()));
+        last = last.min(to_number(&range.broadcast()));
+    }
+    let added = network.added_subnets.iter().map(|subnet| usable(IpNet::V4(*subnet)));
+    [(first, last)].into_iter().chain(added).filter(|(first, last)| first <= last)
 }
 
 /// Returns the number of addresses available for automatic allocation.
 pub(super) fn room(network: &Network) -> u128 {
-    let (first, last) = automatic_range(network);
-    let inside = |addr: &&Ipv4Addr| (first..=last).contains(&u128::from(u32::from(**addr)));
-    let reserved = network.spec.reserved.keys().filter(inside).count();
-    let reserved = u128::try_from(reserved).unwrap_or(u128::MAX);
-    (last + 1).saturating_sub(first).saturating_sub(reserved)
+    let of_range = |(first, last): (u128, u128)| {
+        let inside = |addr: &&Ipv4Addr| (first..=last).contains(&u128::from(u32::from(**addr)));
+        let reserved = network.spec.reserved.keys().filter(inside).count();
+        (last - first + 1).saturating_sub(u128::try_from(reserved).unwrap_or(u128::MAX))
+    };
+    automatic_ranges(network).map(of_range).sum()
+}
+
+fn addresses(subnet: IpNet, (first, last): (u128, u128)) -> (IpAddr, IpAddr) {
+    (from_number(subnet, first), from_number(subnet, last))
 }
 
 /// Returns the range that tasks and services can use. Excludes the network and broadcast addresses,
@@ -232,8 +240,13 @@ fn check_subnet(
 }
 
 fn is_free(state: &State, settings: &ClusterSettings, subnet: IpNet) -> bool {
-    let mut taken = state.networks().flat_map(|network| network.subnets());
+    let mut taken = state.networks().flat_map(|network| network.subnets().all());
     !taken.any(|taken| overlap(subnet, taken)) && check_subnet(state, settings, subnet).is_ok()
+}
+
+/// Checks that `subnet6` has an address for every address of `subnet`.
+fn has_room(subnet: IpNet, subnet6: Ipv6Net) -> bool {
+    Subnets { first: subnet, added: &[], ipv6: Some(subnet6) }.fit_ipv6()
 }
 
 fn overlap(a: IpNet, b: IpNet) -> bool {

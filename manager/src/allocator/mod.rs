@@ -4,6 +4,7 @@
 //! the store's unique claims let one of them win, and the other retries (optimistic concurrency).
 
 mod address_need;
+mod growth;
 mod ipam;
 mod number;
 mod plan;
@@ -13,10 +14,13 @@ mod service;
 mod vip;
 
 #[cfg(test)]
+mod growth_tests;
+#[cfg(test)]
 mod tests;
 
-pub use address_need::{AddressNeed, address_need, network_demand};
-pub use ipam::{check_address, choose_address, choose_subnet, choose_subnet6};
+pub use address_need::{Shortage, network_demand, service_demand, shortage};
+pub use growth::{Growth, GrowthError, MAX_ADDED_SUBNETS, check_growth};
+pub use ipam::{check_address, choose_subnet, choose_subnet6};
 pub use number::{choose_node_number, choose_vni};
 pub use plan::{Allocator, plan, plan_services};
 pub use port::{GivenPorts, check_host_ports, choose_ports};
@@ -31,28 +35,25 @@ use weft_proto::spec::Protocol;
 /// Reason why an allocation failed, for users.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AllocateError {
-    /// Every address of a network is in use.
-    #[error(
-        "network {network} ({subnet}) has no free address left: remove tasks or services from it, \
-         or create a larger network (--subnet, --ip-range)"
-    )]
+    /// Every address of a network is in use, and it does not grow.
+    #[error("network {network} ({ranges}) has no free address left: {why}")]
     Addresses {
         /// The network's name.
         network: Name,
-        /// Its subnet, or the range that addresses are allocated from.
-        subnet: IpNet,
+        /// Its subnets, or the range that addresses are allocated from.
+        ranges: String,
+        /// Why it does not grow.
+        why: GrowthError,
     },
-    /// The requested address is outside the range of the network.
-    #[error("invalid address {addr} for network {network}: expected one from {first} to {last}")]
+    /// The requested address is outside the ranges of the network.
+    #[error("invalid address {addr} for network {network}: expected one {ranges}")]
     NoSuchAddress {
         /// The address.
         addr: IpAddr,
         /// The network's name.
         network: Name,
-        /// First address of the range.
-        first: IpAddr,
-        /// Last address of the range.
-        last: IpAddr,
+        /// The first and the last address of each subnet.
+        ranges: String,
     },
     /// The requested address is in use.
     #[error(

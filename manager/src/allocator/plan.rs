@@ -2,15 +2,15 @@
 
 use crate::allocator::ipam::choose_address_after;
 use crate::allocator::service::{is_incomplete, step};
-use crate::allocator::{AllocateError, GivenPorts, check_address};
+use crate::allocator::{AllocateError, GivenPorts, Growth, check_address};
 use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use weft_proto::command::Change;
-use weft_proto::object::{Network, ObjectKey, Service, Task};
+use weft_proto::object::{Feature, Network, ObjectKey, Service, Task};
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
-use weft_proto::{NetworkId, ServiceId, TaskId};
+use weft_proto::{NetworkId, NodeId, ServiceId, TaskId};
 
 /// Moves the new tasks of a state to pending, with an address on each of their networks, or records
 /// why there is none. One-shot form of [`Allocator`].
@@ -18,7 +18,7 @@ pub fn plan(state: &State, now: Timestamp) -> Vec<Change> {
     let mut allocator = Allocator::default();
     allocator.sync(state, None);
     let tasks = allocator.plan(Vec::new(), &BTreeSet::new(), now);
-    tasks.into_iter().map(Change::update).collect()
+    allocator.growth().chain(tasks.into_iter().map(Change::update)).collect()
 }
 
 /// Allocates the missing addresses and ports of services. Unavailable ones stay missing until the
@@ -27,7 +27,7 @@ pub fn plan_services(state: &State) -> Vec<Change> {
     let mut allocator = Allocator::default();
     allocator.sync(state, None);
     let services = allocator.plan_services(&BTreeSet::new());
-    services.into_iter().map(Change::update).collect()
+    allocator.growth().chain(services.into_iter().map(Change::update)).collect()
 }
 
 /// Allocates incrementally, and remembers its position in each network between plans.
@@ -43,6 +43,8 @@ pub struct Allocator {
     /// Services that may lack something.
     services: BTreeSet<ServiceId>,
     networks: BTreeMap<NetworkId, Pool>,
+    /// Networks that the plans since the last sync found full.
+    growth: Growth,
 }
 
 /// Allocations from one network.
@@ -52,8 +54,27 @@ struct Pool {
     last: Option<IpAddr>,
     /// Allocated, but not in the state yet.
     given: BTreeSet<IpAddr>,
+    /// Number of tasks in the current plan that ask for an address.
+    asked: u128,
     /// Set if the network has no free address in this state.
-    exhausted: Option<AllocateError>,
+    exhausted: Option<Wait>,
+}
+
+/// Reason why a task gets no addresses in this plan.
+#[derive(Clone, Debug)]
+enum Wait {
+    /// A network is full and grows. Its new addresses are used only once that is committed, since
+    /// the changes of a plan are not committed as a whole. The task reports nothing, or an update
+    /// would stop its predecessor to free an address.
+    Growth,
+    /// It has to report this.
+    Because(String),
+}
+
+impl From<AllocateError> for Wait {
+    fn from(error: AllocateError) -> Self {
+        Wait::Because(error.to_string())
+    }
 }
 
 impl Allocator {
@@ -64,6 +85,7 @@ impl Allocator {
         for pool in self.networks.values_mut() {
             pool.given.clear();
         }
+        self.growth = Growth::default();
         match changed {
             None => {
                 let tasks = state.tasks().filter(|task| self::is_new(task));
@@ -99,6 +121,11 @@ impl Allocator {
                             self.room = true;
                             self.services.insert(*id);
                         }
+                        // A full network may be able to grow now.
+                        ObjectKey::Node(id) => {
+                            self.room |=
+                                limits_growth(&self.seen, *id) != limits_growth(state, *id);
+                        }
                         _ => {}
                     }
                 }
@@ -112,6 +139,11 @@ impl Allocator {
         self.room = true;
     }
 
+    /// Returns the changes that add subnets to the networks which the plans found full.
+    pub fn growth(&mut self) -> impl Iterator<Item = Change> + use<> {
+        std::mem::take(&mut self.growth).changes()
+    }
+
     /// Returns services with their missing addresses and ports allocated. `others` are services
     /// that the same transaction already changes.
     pub fn plan_services(&mut self, others: &BTreeSet<ServiceId>) -> Vec<Service> {
@@ -119,7 +151,7 @@ impl Allocator {
         self.services.retain(|id| state.service(*id).is_some_and(|service| is_incomplete(service)));
         let ready: Vec<_> =
             self.services.difference(others).filter_map(|id| state.service(*id)).collect();
-        let networks = &mut self.networks;
+        let (networks, growth) = (&mut self.networks, &mut self.growth);
         let mut give = |network: &Network, requested: Option<IpAddr>| {
             let pool = networks.entry(network.id).or_default();
             let addr = match requested {
@@ -128,9 +160,12 @@ impl Allocator {
                     check_address(&state, network, requested).ok().map(|()| requested)?
                 }
                 None => {
-                    let addr =
-                        choose_address_after(&state, network, &pool.given, pool.last).ok()?;
-                    *pool.last.insert(addr)
+                    let addr = choose_address_after(&state, network, &pool.given, pool.last);
+                    if addr.is_none() {
+                        // The service waits, whether or not the network grows.
+                        drop(growth.grow(&state, network, 1));
+                    }
+                    *pool.last.insert(addr?)
                 }
             };
             pool.given.insert(addr);
@@ -170,6 +205,10 @@ impl Allocator {
             .collect();
         // While its predecessor serves, a replacement can wait for a scarce address.
         tasks.sort_by_key(|task| task.replaces.is_some());
+        self.networks.values_mut().for_each(|pool| pool.asked = 0);
+        for attachment in tasks.iter().flat_map(|task| &task.spec.networks) {
+            self.networks.entry(attachment.id).or_default().asked += 1;
+        }
         tasks.into_iter().filter_map(|task| self.step(&state, task, now)).collect()
     }
 
@@ -182,8 +221,9 @@ impl Allocator {
                 task.status.message = "waiting for a node".to_owned();
                 Some(task)
             }
-            Err(reason) if reason == task.status.message => None,
-            Err(reason) => {
+            Err(Wait::Growth) => None,
+            Err(Wait::Because(reason)) if reason == task.status.message => None,
+            Err(Wait::Because(reason)) => {
                 task.status.message = reason;
                 Some(task)
             }
@@ -195,28 +235,28 @@ impl Allocator {
         &mut self,
         state: &State,
         task: &Task,
-    ) -> Result<BTreeMap<NetworkId, IpAddr>, String> {
+    ) -> Result<BTreeMap<NetworkId, IpAddr>, Wait> {
         let mut chosen = BTreeMap::new();
         for attachment in &task.spec.networks {
             let id = attachment.id;
-            let network = state.network(id).ok_or_else(|| format!("network {id} is gone"))?;
+            let gone = || Wait::Because(format!("network {id} is gone"));
+            let network = state.network(id).ok_or_else(gone)?;
             let pool = self.networks.entry(id).or_default();
             if let Some(exhausted) = &pool.exhausted {
-                return Err(exhausted.to_string());
+                return Err(exhausted.clone());
             }
-            match choose_address_after(state, network, &pool.given, pool.last) {
-                Ok(addr) => chosen.insert(id, addr),
-                Err(exhausted) => {
-                    let reason = exhausted.to_string();
-                    pool.exhausted = Some(exhausted);
-                    return Err(reason);
-                }
+            let Some(addr) = choose_address_after(state, network, &pool.given, pool.last) else {
+                let grown = self.growth.grow(state, network, pool.asked);
+                let wait = grown.map_or_else(Wait::from, |_| Wait::Growth);
+                return Err(pool.exhausted.insert(wait).clone());
             };
+            chosen.insert(id, addr);
         }
         for (network, addr) in &chosen {
             let pool = self.networks.entry(*network).or_default();
             pool.given.insert(*addr);
             pool.last = Some(*addr);
+            pool.asked = pool.asked.saturating_sub(1);
         }
         Ok(chosen)
     }
@@ -224,6 +264,13 @@ impl Allocator {
 
 fn is_new(task: &Task) -> bool {
     task.status.state == TaskState::New && task.desired == DesiredState::Running
+}
+
+/// Returns what about a node can keep networks from growing.
+fn limits_growth(state: &State, node: NodeId) -> Option<impl PartialEq> {
+    let node = state.node(node)?;
+    let grows = node.description.features.contains(&Feature::NetworkGrowth);
+    Some((grows, node.data_addr, &node.description.ipv4_nets))
 }
 
 fn holds(state: &State, task: TaskId) -> bool {

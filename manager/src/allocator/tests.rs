@@ -1,3 +1,4 @@
+use crate::allocator::ipam::choose_address;
 use crate::allocator::*;
 use crate::fixture::*;
 use crate::store::State;
@@ -56,7 +57,7 @@ fn released_address_is_not_reused_until_the_subnet_wraps() {
     last.addresses.insert(network_id(1), "10.0.1.254".parse().unwrap());
     let state = state(vec![network(1).into(), web.into(), last.into()]);
     let chosen = choose_address(&state, &network(1), &BTreeSet::new());
-    assert_eq!(chosen, Ok("10.0.1.2".parse().unwrap()));
+    assert_eq!(chosen, Some("10.0.1.2".parse().unwrap()));
 }
 
 #[test]
@@ -64,6 +65,7 @@ fn task_reports_an_exhausted_network() {
     let web = attached(1);
     let mut small = network(1);
     small.subnet = "10.0.1.0/30".parse().unwrap();
+    small.spec.subnet = Some(small.subnet);
     let mut first = task(1, &web).state(TaskState::Running);
     first.addresses.insert(network_id(1), "10.0.1.2".parse().unwrap());
     let start =
@@ -241,11 +243,11 @@ fn addresses_come_from_the_range_and_skip_reserved_ones() {
     let mut given = BTreeSet::new();
     for expected in ["10.0.1.8", "10.0.1.10", "10.0.1.11"] {
         let chosen = choose_address(&state, &ranged, &given);
-        assert_eq!(chosen, Ok(expected.parse().unwrap()));
+        assert_eq!(chosen, Some(expected.parse().unwrap()));
         given.extend(chosen);
     }
-    let full = choose_address(&state, &ranged, &given).unwrap_err();
-    assert!(full.to_string().contains("10.0.1.8/30"), "{full}");
+    assert_eq!(choose_address(&state, &ranged, &given), None);
+    assert_eq!(ipam::describe_ranges(&ranged), "10.0.1.8/30");
 
     let requested = |addr: &str| check_address(&state, &ranged, addr.parse().unwrap());
     assert_eq!(requested("10.0.1.100"), Ok(()));
@@ -263,7 +265,7 @@ fn range_at_the_edge_of_the_subnet_yields_only_usable_addresses() {
         ranged.spec.ip_range = Some(range.parse().unwrap());
         let state = state(vec![ranged.clone().into()]);
         let mut given = BTreeSet::new();
-        while let Ok(addr) = choose_address(&state, &ranged, &given) {
+        while let Some(addr) = choose_address(&state, &ranged, &given) {
             given.insert(addr);
         }
         let addresses = addresses.iter().map(|addr| addr.parse().unwrap());

@@ -1,8 +1,8 @@
 //! Allocates the virtual IPs of a service.
 
-use crate::allocator::{AllocateError, check_address, choose_address};
+use crate::allocator::{AllocateError, Growth, check_address};
 use crate::store::State;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use weft_proto::NetworkId;
 use weft_proto::spec::{EndpointMode, ServiceSpec};
@@ -11,8 +11,13 @@ use weft_proto::spec::{EndpointMode, ServiceSpec};
 pub type Vips = BTreeMap<NetworkId, IpAddr>;
 
 /// Allocates a virtual IP on each network, unless the service uses DNS round robin. Addresses in
-/// `keep` stay.
-pub fn choose_vips(state: &State, spec: &ServiceSpec, keep: &Vips) -> Result<Vips, AllocateError> {
+/// `keep` stay. `growth` gets the networks that were full.
+pub fn choose_vips(
+    state: &State,
+    spec: &ServiceSpec,
+    keep: &Vips,
+    growth: &mut Growth,
+) -> Result<Vips, AllocateError> {
     match spec.endpoint_mode {
         EndpointMode::Dnsrr => {
             let mut requested = spec.task.networks.iter().filter_map(|net| net.address);
@@ -33,7 +38,7 @@ pub fn choose_vips(state: &State, spec: &ServiceSpec, keep: &Vips) -> Result<Vip
             (Some(kept), ..) => kept,
             // The networks were resolved against this state, so they exist.
             (None, _, None) => continue,
-            (None, None, Some(network)) => choose_address(state, network, &BTreeSet::new())?,
+            (None, None, Some(network)) => growth.choose_address(state, network)?,
             (None, Some(requested), Some(network)) => {
                 check_address(state, network, requested)?;
                 requested

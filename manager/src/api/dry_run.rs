@@ -1,7 +1,7 @@
 //! Applies the requests of a deployment to a copy of the state, with the functions that decide the
 //! real ones. So a deployment learns of every refusal before its first change. Pure.
 
-use crate::allocator::network_demand;
+use crate::allocator::{network_demand, shortage};
 use crate::api::error::ApiError;
 use crate::api::{network, registry_login, secret_or_config, service};
 use crate::request_context::Scope;
@@ -116,17 +116,18 @@ impl DryRun {
     }
 }
 
-/// Refuses a service that asks for more addresses than its networks have left. The copy of the state
-/// gets no tasks, which in the real one take addresses between two requests.
+/// Refuses a service that asks for more addresses than its networks have left or can grow by.
+/// The copy of the state gets no tasks, which in the real one take addresses between two requests.
 fn check_addresses(before: &State, after: &State, service: &Service) -> Result<(), Status> {
     for attachment in &service.spec.task.networks {
         let Some(network) = after.network(attachment.id) else { continue };
-        let demand = network_demand(after, network);
-        if demand.needed > demand.room && demand.needed > network_demand(before, network).needed {
+        let needed = network_demand(after, network);
+        let short = shortage(after, network, needed);
+        if let Some(short) = short.filter(|_| needed > network_demand(before, network)) {
             return Err(Status::resource_exhausted(format!(
-                "network {} has {} addresses, and its services would need {} for their tasks and \
-                 virtual IPs: use fewer replicas or several networks, or give it a larger subnet",
-                demand.network, demand.room, demand.needed
+                "network {} has {} addresses, and its services would need {needed} for their tasks \
+                 and virtual IPs: {}",
+                short.network, short.room, short.why
             )));
         }
     }

@@ -76,11 +76,10 @@ pub(super) enum ApiError {
     LoginRefused { registry: String, why: String },
     #[error("{kind} {name} already exists: choose another name, or remove it first")]
     NameTaken { kind: &'static str, name: Name },
-    #[error(
-        "subnet {subnet} overlaps {theirs} of network {network}: choose another --subnet, or omit \
-         it to get a free one"
-    )]
-    SubnetOverlaps { subnet: IpNet, theirs: IpNet, network: Name },
+    #[error("subnet {subnet} overlaps {theirs} of network {network}: {remedy}")]
+    SubnetOverlaps { subnet: IpNet, theirs: IpNet, network: Name, remedy: &'static str },
+    #[error("cannot add subnet {subnet} to network {network}: {why}")]
+    CannotGrow { network: Name, subnet: IpNet, why: crate::allocator::GrowthError },
     #[error(
         "subnet {subnet} belonged to a removed network, and tasks on {} may still use it: start \
          the node again, remove it with \"weft node rm --force\", or choose another --subnet",
@@ -293,6 +292,7 @@ impl From<ApiError> for Status {
                 Refusal::ForeignHost(_) | Refusal::AnyHost(_) | Refusal::VolumeTaken { .. },
             ) => Status::already_exists(text),
             ApiError::NetworkUsed { .. }
+            | ApiError::CannotGrow { .. }
             | ApiError::NameTooNew { .. }
             | ApiError::OptionTooNew { .. }
             | ApiError::ConstraintTooNew { .. }

@@ -1,20 +1,21 @@
-//! Creates, lists and removes networks.
+//! Creates, extends, lists and removes networks.
 
 use crate::admission;
-use crate::allocator::{choose_subnet, choose_subnet6, choose_vni};
+use crate::allocator::{check_growth, choose_subnet, choose_subnet6, choose_vni};
 use crate::api::error::ApiError;
 use crate::api::{feature_gate, lookup};
 use crate::orchestrator::lost_with;
 use crate::propose::retry::Decision;
 use crate::request_context::Scope;
 use crate::store::{Claim, State};
-use ipnet::IpNet;
+use ipnet::{IpNet, Ipv4Net};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use weft_proto::attachment::REMOVAL_REMEDY;
 use weft_proto::command::Change;
 use weft_proto::object::{Meta, Network, ObjectKey};
 use weft_proto::spec::NetworkSpec;
+use weft_proto::subnets::size;
 use weft_proto::{NetworkId, wire};
 
 /// Validates a spec. Older clients send an IPv6 subnet in the field for IPv4.
@@ -64,23 +65,59 @@ pub(super) fn create(
         vni: choose_vni(state)?,
         subnet,
         subnet6: choose_subnet6(state, spec, subnet)?,
+        added_subnets: Vec::new(),
     };
     // Only a subnet that the user chose can overlap.
-    for other in state.networks() {
-        let overlap = network.overlap(other);
-        if let Some((subnet, _)) = overlap.filter(|_| other.is_removed()) {
-            let nodes = down_nodes_with_tasks(state, other.id);
-            return Err(ApiError::SubnetQuarantined { subnet, nodes });
-        }
-        if let Some((subnet, theirs)) = overlap {
-            return Err(ApiError::SubnetOverlaps {
-                subnet,
-                theirs,
-                network: other.spec.name.clone(),
-            });
-        }
-    }
+    check_overlap(state, &network, "choose another --subnet, or omit it to get a free one")?;
     Ok(Decision { changes: vec![Change::create(network.clone())], outcome: network })
+}
+
+/// Adds the subnets that a network does not have yet.
+pub(super) fn add_subnets(
+    state: &State,
+    scope: &Scope,
+    target: &str,
+    subnets: &[Ipv4Net],
+) -> Result<Decision<Network>, ApiError> {
+    const REMEDY: &str = "choose another subnet";
+    let old = lookup::network(state, scope, target)?;
+    let mut network = Network::clone(&old);
+    for added in subnets {
+        let (subnet, name) = (IpNet::V4(*added), network.spec.name.clone());
+        let overlaps = |own: &IpNet| own.contains(&subnet) || subnet.contains(own);
+        match network.subnets().allocated().find(overlaps) {
+            Some(own) if own == subnet => continue,
+            Some(theirs) => {
+                let remedy = REMEDY;
+                return Err(ApiError::SubnetOverlaps { subnet, theirs, network: name, remedy });
+            }
+            None => {}
+        }
+        admission::check_subnet(state, scope, subnet, REMEDY)?;
+        check_growth(state, &network, size(subnet)).map_err(|why| ApiError::CannotGrow {
+            network: name,
+            subnet,
+            why,
+        })?;
+        choose_subnet(state, Some(subnet))?;
+        network.added_subnets.push(*added);
+    }
+    check_overlap(state, &network, REMEDY)?;
+    let changes = if network == *old { Vec::new() } else { vec![Change::update(network.clone())] };
+    Ok(Decision { changes, outcome: network })
+}
+
+/// Rejects a network that overlaps another one.
+fn check_overlap(state: &State, network: &Network, remedy: &'static str) -> Result<(), ApiError> {
+    for other in state.networks().filter(|other| other.id != network.id) {
+        let Some((subnet, theirs)) = network.overlap(other) else { continue };
+        return Err(if other.is_removed() {
+            ApiError::SubnetQuarantined { subnet, nodes: down_nodes_with_tasks(state, other.id) }
+        } else {
+            ApiError::SubnetOverlaps { subnet, theirs, network: other.spec.name.clone(), remedy }
+        });
+    }
+    Ok(())
 }
 
 /// Lists one network, or all of them by name when `target` is empty.

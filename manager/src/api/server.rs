@@ -64,6 +64,13 @@ impl Control for ControlService {
         network::list(self, request).await
     }
 
+    async fn update_network(
+        &self,
+        request: Request<wire::UpdateNetworkRequest>,
+    ) -> RpcResult<wire::UpdateNetworkResponse> {
+        network::update(self, request).await
+    }
+
     async fn remove_network(
         &self,
         request: Request<wire::RemoveNetworkRequest>,

@@ -1,6 +1,6 @@
 //! Creates, updates, rolls back, rebalances and removes services.
 
-use crate::allocator::{GivenPorts, Vips, check_host_ports, choose_ports, choose_vips};
+use crate::allocator::{GivenPorts, Growth, Vips, check_host_ports, choose_ports, choose_vips};
 use crate::api::error::ApiError;
 use crate::api::{
     feature_gate, file_refs, http_routes, image_digest, lookup, mode_validation, port_validation,
@@ -68,7 +68,9 @@ fn create_as(
     unrunnable_specs::check(state, None, spec)?;
     check_host_ports(state, id, &spec.task.host_ports)?;
     let mut changes = guards(state, spec);
-    service.vips = choose_vips(state, spec, &Vips::new())?;
+    let mut growth = Growth::default();
+    service.vips = choose_vips(state, spec, &Vips::new(), &mut growth)?;
+    changes.extend(growth.changes());
     service.ports = choose_ports(state, id, &spec.ports, &[], &GivenPorts::new())?;
     service.routes = http_routes::check(state, scope, id, None, spec)?;
     changes.push(Change::create(service.clone()));
@@ -201,7 +203,9 @@ fn write(
 ) -> Result<Decision<Service>, ApiError> {
     check_host_ports(state, old.id, &service.spec.task.host_ports)?;
     let mut changes = guards(state, &service.spec);
-    service.vips = choose_vips(state, &service.spec, &old.vips)?;
+    let mut growth = Growth::default();
+    service.vips = choose_vips(state, &service.spec, &old.vips, &mut growth)?;
+    changes.extend(growth.changes());
     let (requested, given) = (&service.spec.ports, GivenPorts::new());
     service.ports = choose_ports(state, old.id, requested, &old.ports, &given)?;
     service.routes = http_routes::check(state, scope, old.id, Some(old), &service.spec)?;

@@ -1,7 +1,7 @@
 //! Rejects settings with which no task can ever run. Settings that an earlier release accepted are
 //! tolerated until they are changed.
 
-use crate::allocator::{AddressNeed, address_need};
+use crate::allocator::{Shortage, service_demand, shortage};
 use crate::api::error::ApiError;
 use crate::store::State;
 use weft_proto::spec::{Constraint, NODE_ACCESS_LABEL, Resources, ServiceSpec};
@@ -50,10 +50,10 @@ pub(super) enum InfeasibleError {
     NodeAccessValue(String),
     #[error(
         "network {} has {} addresses, and the service needs {} for its tasks and its virtual IP: \
-         use fewer replicas, or create a larger network, e.g. with --subnet 10.9.0.0/16",
-        .0.network, .0.room, .0.needed
+         {}",
+        .0.network, .0.room, .0.needed, .0.why
     )]
-    Addresses(AddressNeed),
+    Addresses(Box<Shortage>),
 }
 
 fn cpus(nano: u64) -> String {
@@ -92,9 +92,10 @@ pub(super) fn check(
     }
     let asks = |spec: &ServiceSpec| (spec.mode, spec.task.networks.clone());
     if old.map(asks) != Some(asks(spec)) {
-        let mut needs = address_need(state, spec);
-        if let Some(need) = needs.find(|need| need.needed > need.room) {
-            return Err(InfeasibleError::Addresses(need).into());
+        let mut networks = spec.task.networks.iter().filter_map(|net| state.network(net.id));
+        let short = networks.find_map(|net| shortage(state, net, service_demand(state, spec)));
+        if let Some(short) = short {
+            return Err(InfeasibleError::Addresses(Box::new(short)).into());
         }
     }
     Ok(())
@@ -164,7 +165,9 @@ mod tests {
     }
 
     fn refused(old: Option<&ServiceSpec>, change: impl FnOnce(&mut ServiceSpec)) -> String {
-        let state = state(vec![cluster().into(), node(1).into(), network(1).into()]);
+        let mut chosen = network(1);
+        chosen.spec.subnet = Some(chosen.subnet);
+        let state = state(vec![cluster().into(), node(1).into(), chosen.into()]);
         let mut spec = old.cloned().unwrap_or(service(1, 1).spec);
         change(&mut spec);
         check(&state, old, &spec).map_or_else(|error| error.to_string(), |()| String::new())
@@ -229,5 +232,6 @@ mod tests {
         assert_eq!(requested(252), "");
         let many = requested(253);
         assert!(many.contains("net1 has 253 addresses") && many.contains("needs 254"), "{many}");
+        assert!(many.contains("weft network update --subnet-add CIDR net1"), "{many}");
     }
 }

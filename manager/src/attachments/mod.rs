@@ -3,9 +3,9 @@
 //! An attachment is a task that is created as running on its node. It belongs to no service, and
 //! has a service ID of its own, under which agents get its names.
 
-use crate::allocator::{AllocateError, choose_address};
+use crate::allocator::{AllocateError, Growth};
 use crate::store::{Claim, State};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use weft_proto::attachment::{AttachmentSpec, MAX_ATTACHMENTS};
 use weft_proto::command::{Change, Precondition};
@@ -120,11 +120,12 @@ pub fn attach(
         earlier.into_iter().map(|(task, _)| Change::remove(Task::clone(task))).collect();
     let live = known.filter(|task| task.is_wanted());
     let (mut networks, mut addresses) = (Vec::new(), BTreeMap::new());
+    let mut growth = Growth::default();
     for (name, aliases) in &spec.networks {
         let network = attachable_network(state, node, name.as_str())?;
         let addr = match live.and_then(|task| task.addresses.get(&network.id)) {
             Some(addr) => *addr,
-            None => choose_address(state, network, &BTreeSet::new())?,
+            None => growth.choose_address(state, network)?,
         };
         // Names ignore case, so two may mean one network.
         if addresses.insert(network.id, addr).is_none() {
@@ -135,6 +136,7 @@ pub fn attach(
             changes.push(Change::Guard { key: ObjectKey::Network(network.id), expect });
         }
     }
+    changes.extend(growth.changes());
     let hostname = spec.hostname.as_ref().and_then(|name| name.as_str().parse().ok());
     // Every spec needs a command.
     let task_spec = TaskSpec { networks, hostname, ..TaskSpec::of(["true"]) };

@@ -143,3 +143,14 @@ fn attachments_and_older_managers_exclude_each_other() {
     let refused = attached(&world(vec![older.into()]), 7, 1, &["net1"]).unwrap_err();
     assert!(refused.to_string().starts_with("manager n3 runs release"), "{refused}");
 }
+
+#[test]
+fn a_full_network_grows_for_a_container() {
+    let mut small = network(4);
+    (small.subnet, small.spec.attachable) = ("10.0.4.0/29".parse().unwrap(), true);
+    let attach = |state, n: u16| attached(&state, n.into(), n, &["net4"]).unwrap();
+    let state = (1..=6).fold(world(vec![small.into()]), attach);
+    let addr = state.task(task_id(6)).unwrap().addresses[&network_id(4)];
+    let subnet = state.network(network_id(4)).unwrap().subnets().with_prefix(addr);
+    assert_eq!(subnet, "10.127.255.2/24".parse().ok());
+}

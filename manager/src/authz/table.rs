@@ -69,6 +69,7 @@ pub(super) const TABLE: &[Rpc] = &[
     rpc("/weft.v1.Control/RemoveNode", ADMINS).cli("node rm"),
     rpc("/weft.v1.Control/CreateNetwork", OPERATORS).in_stack().cli("network create"),
     rpc("/weft.v1.Control/ListNetworks", VIEWERS).in_stack().cli("network ls"),
+    rpc("/weft.v1.Control/UpdateNetwork", OPERATORS).in_stack().cli("network update"),
     rpc("/weft.v1.Control/RemoveNetwork", OPERATORS).in_stack().cli("network rm"),
     rpc("/weft.v1.Control/CreateVolume", OPERATORS).in_stack().cli("volume create"),
     rpc("/weft.v1.Control/ListVolumes", VIEWERS).in_stack().cli("volume ls"),

@@ -36,6 +36,7 @@ const CONTROL: &[(&str, For)] = &[
     ("RemoveNode", For::Admins),
     ("CreateNetwork", For::Operators),
     ("ListNetworks", For::Viewers),
+    ("UpdateNetwork", For::Operators),
     ("RemoveNetwork", For::Operators),
     ("CreateVolume", For::Operators),
     ("ListVolumes", For::Viewers),

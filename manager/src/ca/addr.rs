@@ -70,7 +70,7 @@ pub(super) fn check_ingress(addr: IpAddr, pool: Ipv4Net) -> Result<(), AddressEr
 /// Rejects an address inside the subnet of a network: tasks would look for it there.
 pub(super) fn check_networks(state: &State, addr: IpAddr) -> Result<(), AddressError> {
     for network in state.networks() {
-        if let Some(subnet) = network.subnets().find(|subnet| subnet.contains(&addr)) {
+        if let Some(subnet) = network.subnets().containing(addr) {
             return Err(AddressError::InNetwork {
                 addr,
                 subnet,

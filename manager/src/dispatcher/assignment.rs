@@ -193,6 +193,7 @@ pub(super) fn network(view: &State, id: NetworkId) -> Option<Assignment> {
         vni: network.vni,
         subnet: network.subnet,
         subnet6: network.subnet6,
+        added_subnets: network.added_subnets.clone(),
         internal: network.spec.internal,
         encrypted: network.spec.encrypted,
     }))

@@ -174,7 +174,7 @@ impl NodeHello {
         let of_tasks = pool.is_some_and(|pool| IpNet::V4(pool).contains(&addr))
             || view
                 .networks()
-                .flat_map(|network| network.subnets())
+                .flat_map(|network| network.subnets().all())
                 .any(|subnet| subnet.contains(&addr));
         if addr != node.data_addr && (theirs.is_some() || of_tasks) {
             let holder = theirs.map(|other| other.id);

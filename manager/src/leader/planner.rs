@@ -90,6 +90,7 @@ impl Planner {
         // After the tasks, which do not depend on them.
         changes.extend(complete.into_iter().map(Change::update));
         changes.iter_mut().for_each(|change| keep_spec_version(state, change));
+        changes.extend(self.allocator.growth());
         // Until then, no other network gets their subnets.
         changes.extend(unused_removed_networks(state));
         // Not urgent: a full resync is often enough.
@@ -128,6 +129,10 @@ mod tests;
 #[cfg(test)]
 #[path = "planner_volume_tests.rs"]
 mod volume_tests;
+
+#[cfg(test)]
+#[path = "planner_growth_tests.rs"]
+mod growth_tests;
 
 #[cfg(test)]
 #[path = "planner_data_tests.rs"]

@@ -125,6 +125,7 @@ fn a_pending_task_that_is_ended_in_the_same_round_is_not_placed() {
 fn task_stays_new_with_a_reason_until_addresses_are_available() {
     let mut small = network(1);
     small.subnet = "10.0.1.0/29".parse().unwrap();
+    small.spec.subnet = Some(small.subnet);
     let mut rig =
         Rig::new(vec![cluster().into(), small.into(), node(1).into(), attached(6).into()]);
     let changes = rig.round();

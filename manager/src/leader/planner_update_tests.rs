@@ -175,6 +175,7 @@ fn an_update_to_volumes_on_different_nodes_stops_nothing() {
 fn on_small_network(replicas: u32) -> UpdateRig {
     let mut small = network(1);
     small.subnet = "10.0.1.0/29".parse().unwrap();
+    small.spec.subnet = Some(small.subnet);
     let mut web = service(1, replicas);
     web.spec.task.networks = vec![NetworkRef { id: small.id, aliases: vec![], address: None }];
     (web.spec.endpoint_mode, web.spec.update.parallelism) = (EndpointMode::Dnsrr, 2);
@@ -196,6 +197,19 @@ fn without_a_spare_address_the_old_task_stops_first() {
     rig.update(force);
     completes(&mut rig, 5);
     pauses(&mut rig, |spec| spec.task.constraints.push("node.labels.a==b".parse().unwrap()));
+}
+
+#[test]
+fn a_full_network_grows_for_an_update_and_no_task_stops_early() {
+    for order in [UpdateOrder::StopFirst, UpdateOrder::StartFirst] {
+        let small = Network { subnet: "10.0.1.0/29".parse().unwrap(), ..network(1) };
+        let mut web = service(1, 5);
+        web.spec.task.networks = vec![NetworkRef { id: small.id, aliases: vec![], address: None }];
+        (web.spec.endpoint_mode, web.spec.update.order) = (EndpointMode::Dnsrr, order);
+        let mut rig = UpdateRig::new(vec![node(1).into(), small.into(), web.into()]);
+        rig.update(force);
+        completes(&mut rig, 5);
+    }
 }
 
 #[test]

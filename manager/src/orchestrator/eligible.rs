@@ -5,6 +5,7 @@ use crate::volumes;
 use std::sync::Arc;
 use weft_proto::object::{Feature, Node, NodeState, Task};
 use weft_proto::spec::{Availability, TaskSpec};
+use weft_proto::task_state::TaskState;
 
 /// Reason to replace a task on its node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,7 +40,12 @@ pub(super) fn eviction(state: &State, task: &Task) -> Option<Eviction> {
             Availability::Drain => Some(Eviction::MustMove("its node is drained".to_owned())),
             Availability::Active | Availability::Pause => {
                 let requested = task.moving.then_some(Eviction::Rebalanced);
+                // It was downgraded, and would not route the added subnets.
+                let older = !node.description.features.contains(&Feature::NetworkGrowth)
+                    && task.status.state >= TaskState::Assigned
+                    && state.is_on_grown_network(&task.spec);
                 spec_mismatch(node, &task.spec)
+                    .or_else(|| older.then(|| "its node runs an older release".to_owned()))
                     .or_else(|| volumes::misplaced(state, task))
                     .map(Eviction::MustMove)
                     .or(requested)

@@ -73,6 +73,10 @@ fn detail(old: &Item, new: &Object) -> String {
         (Item::Node(old), Object::Node(new)) => of_node(old, new),
         (Item::Service(old), Object::Service(new)) => of_service(old, new),
         (Item::User(old), Object::User(new)) => of_user(old, new),
+        (Item::Network(old), Object::Network(new)) => {
+            let added = new.added_subnets.iter().skip(old.added_subnets.len());
+            added.map(|subnet| format!("subnet {subnet}")).collect()
+        }
         _ => Vec::new(),
     };
     if summary_parts.is_empty() {

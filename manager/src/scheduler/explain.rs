@@ -24,6 +24,7 @@ enum Kind {
     Release,
     NodeAccess,
     PreparedTasks,
+    NetworkGrowth,
     Encryption,
     OldVolume(String),
     Constraint(usize),
@@ -143,6 +144,7 @@ fn split(rejection: &FilterFailure) -> (Kind, Option<u64>) {
         FilterFailure::Release => (Kind::Release, None),
         FilterFailure::NodeAccess => (Kind::NodeAccess, None),
         FilterFailure::PreparedTasks => (Kind::PreparedTasks, None),
+        FilterFailure::NetworkGrowth => (Kind::NetworkGrowth, None),
         FilterFailure::Encryption => (Kind::Encryption, None),
         FilterFailure::OldVolume(name) => (Kind::OldVolume(name.clone()), None),
         FilterFailure::Constraint(at) => (Kind::Constraint(*at), None),
@@ -193,6 +195,7 @@ fn state(kind: &Kind, spec: &TaskSpec) -> String {
         Kind::Release => "of an older release, without mounts and container options".to_owned(),
         Kind::NodeAccess => "of an older release, without host-gateway and node access".to_owned(),
         Kind::PreparedTasks => "of an older release, unable to prepare tasks".to_owned(),
+        Kind::NetworkGrowth => "of an older release, without added subnets".to_owned(),
         Kind::Encryption => "unable to encrypt".to_owned(),
         Kind::OldVolume(name) => format!("about to delete an older volume {name}"),
         Kind::Constraint(at) => {
@@ -226,6 +229,7 @@ fn wanted(kind: &Kind, spec: &TaskSpec) -> String {
         | Kind::Release
         | Kind::NodeAccess
         | Kind::PreparedTasks
+        | Kind::NetworkGrowth
         | Kind::Encryption
         | Kind::OldVolume(_)
         | Kind::Constraint(_)
@@ -249,6 +253,7 @@ fn amount(kind: &Kind, number: u64) -> String {
         | Kind::Release
         | Kind::NodeAccess
         | Kind::PreparedTasks
+        | Kind::NetworkGrowth
         | Kind::Encryption
         | Kind::OldVolume(_)
         | Kind::Constraint(_)

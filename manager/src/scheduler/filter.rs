@@ -25,6 +25,8 @@ pub(super) enum FilterFailure {
     NodeAccess,
     /// Its release would start a replacement that is only to be prepared.
     PreparedTasks,
+    /// Its release would not route the added subnets of a network.
+    NetworkGrowth,
     /// The task is on an encrypted network, which the node does not support.
     Encryption,
     /// It still has to delete an older volume of this name.

@@ -267,6 +267,7 @@ impl Round<'_> {
             service: task.service,
             spec: task.spec.clone(),
             encrypted: self.is_encrypted(task),
+            grown: self.state.is_on_grown_network(&task.spec),
             single: (!self.pending_removals.is_empty()).then(|| task.clone()),
             home,
             unsupported_archs: self.index.unsupported_archs(task),

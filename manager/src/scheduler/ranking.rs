@@ -21,6 +21,8 @@ pub(super) struct TaskGroup {
     pub(super) spec: Shared<TaskSpec>,
     /// Whether one of their networks is encrypted.
     pub(super) encrypted: bool,
+    /// Whether one of their networks has added subnets.
+    pub(super) grown: bool,
     /// The group's only task, if its volumes matter.
     pub(super) single: Option<Task>,
     /// Nodes that have its volumes; `None`: any node will do.
@@ -44,7 +46,9 @@ impl TaskGroup {
         let wrong = self.unsupported_archs.contains(arch);
         let features = &info.node.description.features;
         let older = self.prepared_first && !features.contains(&Feature::PreparedTasks);
+        let one_subnet = self.grown && !features.contains(&Feature::NetworkGrowth);
         filter_node(info, &self.spec, self.encrypted)
+            .or_else(|| one_subnet.then_some(FilterFailure::NetworkGrowth))
             .or_else(|| older.then_some(FilterFailure::PreparedTasks))
             .or_else(|| wrong.then_some(FilterFailure::Architecture))
             .or_else(|| filter_volumes(info, self.single.as_ref()?))

@@ -31,6 +31,7 @@ pub fn misplaced(state: &State, service: &Service, now: Timestamp) -> Vec<Arc<Ta
         service: service.id,
         spec: spec.clone(),
         encrypted: encrypted.any(|network| spec.networks.iter().any(|n| n.id == network.id)),
+        grown: state.is_on_grown_network(spec),
         single: None,
         home: None,
         unsupported_archs: BTreeSet::new(),

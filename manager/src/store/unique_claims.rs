@@ -44,27 +44,6 @@ pub enum Claim {
     TunnelKey(TunnelKey),
 }
 
-impl Claim {
-    /// Returns the address, if it is one on a network.
-    pub(super) fn address(&self) -> Option<IpAddr> {
-        match self {
-            Claim::Address(_, addr) => Some(*addr),
-            Claim::NetworkName(_)
-            | Claim::ServiceName(_)
-            | Claim::UserName(_)
-            | Claim::PublishedPort(..)
-            | Claim::HostPort(..)
-            | Claim::Vni(_)
-            | Claim::NodeNumber(_)
-            | Claim::RaftId(_)
-            | Claim::IngressAddress(_)
-            | Claim::SecretOrConfigName(..)
-            | Claim::VolumeName(_)
-            | Claim::TunnelKey(_) => None,
-        }
-    }
-}
-
 impl fmt::Display for Claim {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -111,6 +111,14 @@ fn reserved(subnet: Option<IpNet>) -> BTreeMap<Ipv4Addr, Name> {
         .collect()
 }
 
+pub(super) fn added_subnets() -> impl Strategy<Value = Vec<Ipv4Net>> {
+    let ipv4 = |net| match net {
+        IpNet::V4(net) => Some(net),
+        IpNet::V6(_) => None,
+    };
+    vec(subnet(), 0..4).prop_map(move |nets| nets.into_iter().filter_map(ipv4).collect())
+}
+
 /// None for IPv4-only networks.
 pub(super) fn subnet6() -> impl Strategy<Value = Option<Ipv6Net>> {
     subnet().prop_map(|net| match net {
@@ -418,9 +426,17 @@ pub(super) fn network_spec() -> impl Strategy<Value = NetworkSpec> {
 }
 
 pub(super) fn network() -> impl Strategy<Value = Network> {
-    let subnets = (subnet(), subnet6());
+    let subnets = (subnet(), subnet6(), added_subnets());
     (meta(), network_id(), network_spec(), vni(), subnets).prop_map(
-        |(meta, id, spec, vni, (subnet, subnet6))| Network { meta, id, spec, vni, subnet, subnet6 },
+        |(meta, id, spec, vni, (subnet, subnet6, added_subnets))| Network {
+            meta,
+            id,
+            spec,
+            vni,
+            subnet,
+            subnet6,
+            added_subnets,
+        },
     )
 }
 

@@ -222,14 +222,15 @@ pub(super) fn snapshot() -> impl Strategy<Value = StoreSnapshot> {
 
 fn network_record() -> impl Strategy<Value = NetworkRecord> {
     let kind = (any::<bool>(), any::<bool>());
-    let subnets = (subnet(), subnet6());
+    let subnets = (subnet(), subnet6(), super::arbitrary::added_subnets());
     (network_id(), name(), vni(), subnets, kind).prop_map(
-        |(id, name, vni, (subnet, subnet6), (internal, encrypted))| NetworkRecord {
+        |(id, name, vni, (subnet, subnet6, added_subnets), (internal, encrypted))| NetworkRecord {
             id,
             name,
             vni,
             subnet,
             subnet6,
+            added_subnets,
             internal,
             encrypted,
         },

@@ -5,7 +5,7 @@ use crate::assignment::{
     Backend, EndpointRecord, NetworkRecord, PeerRecord, PublishedRecord, ServiceRecord,
 };
 use crate::convert::cluster::read_ingress_pool;
-use crate::convert::network::read_vni;
+use crate::convert::network::{added_subnets, read_vni};
 use crate::convert::node::read_number;
 use crate::convert::{ConvertError, field, try_from_wire};
 use crate::name::DnsName;
@@ -24,6 +24,7 @@ impl From<&NetworkRecord> for wire::NetworkRecord {
             internal: record.internal,
             encrypted: record.encrypted,
             subnet6: field::shown_or_empty(record.subnet6),
+            added_subnets: field::texts(&record.added_subnets),
         }
     }
 }
@@ -37,6 +38,7 @@ pub(super) fn read_network(wire: wire::NetworkRecord) -> Result<NetworkRecord, C
         internal: wire.internal,
         encrypted: wire.encrypted,
         subnet6: field::optional("subnet6", &wire.subnet6, field::subnet6)?,
+        added_subnets: added_subnets("added_subnets", &wire.added_subnets)?,
     })
 }
 

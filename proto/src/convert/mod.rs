@@ -74,6 +74,7 @@ pub use limits::{
     MAX_STOP_GRACE, SUBNET_PREFIXES_V4, SUBNET_PREFIXES_V6,
 };
 pub use log_codec::Decoder;
+pub use network::added_subnets;
 pub use service::resolve_networks;
 pub use signal::{signal_name, signal_number};
 pub use snapshot_stream::SnapshotError;

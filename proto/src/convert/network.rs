@@ -21,6 +21,7 @@ impl From<&Network> for wire::Network {
             vni: network.vni.get(),
             subnet: network.subnet.to_string(),
             subnet6: field::shown_or_empty(network.subnet6),
+            added_subnets: field::texts(&network.added_subnets),
         }
     }
 }
@@ -34,7 +35,25 @@ pub(super) fn read(wire: wire::Network) -> Result<Network, ConvertError> {
         vni: read_vni(wire.vni)?,
         subnet: field::subnet("subnet", &wire.subnet)?,
         subnet6: field::optional("subnet6", &wire.subnet6, field::subnet6)?,
+        added_subnets: added_subnets("added_subnets", &wire.added_subnets)?,
     })
+}
+
+/// Reads the subnets that a network grows by.
+///
+/// # Errors
+/// One of them cannot be the IPv4 subnet of a network.
+pub fn added_subnets(field: &str, texts: &[String]) -> Result<Vec<Ipv4Net>, ConvertError> {
+    let read = |text: &String| match field::subnet(field, text)? {
+        IpNet::V4(subnet) => Ok(subnet),
+        IpNet::V6(subnet) => Err(ConvertError::at(
+            field,
+            format!(
+                "{subnet} is not an IPv4 subnet: IPv6 addresses are derived from the IPv4 addresses"
+            ),
+        )),
+    };
+    texts.iter().map(read).collect()
 }
 
 /// Reads the field `vni` of a network or its record.

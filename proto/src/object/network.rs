@@ -2,10 +2,10 @@
 
 use crate::addr::Vni;
 use crate::id::NetworkId;
-use crate::ipv6::derived_ipv6;
 use crate::object::Meta;
 use crate::spec::NetworkSpec;
-use ipnet::{IpNet, Ipv6Net};
+use crate::subnets::Subnets;
+use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use serde::{Deserialize, Serialize};
 use std::net::{IpAddr, Ipv6Addr};
 
@@ -20,11 +20,14 @@ pub struct Network {
     pub spec: NetworkSpec,
     /// VXLAN network identifier.
     pub vni: Vni,
-    /// Subnet of its task addresses and virtual IPs.
+    /// The first subnet of its task addresses and virtual IPs.
     pub subnet: IpNet,
     /// Subnet of the derived IPv6 addresses; `None`: IPv4 only.
     #[serde(default)]
     pub subnet6: Option<Ipv6Net>,
+    /// The subnets that it has grown by, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub added_subnets: Vec<Ipv4Net>,
 }
 
 impl Network {
@@ -45,21 +48,21 @@ impl Network {
         self.spec.name.as_str() == removed_name(self.id)
     }
 
-    /// Its subnets: one, or one of each address family (dual stack).
-    pub fn subnets(&self) -> impl Iterator<Item = IpNet> {
-        [self.subnet].into_iter().chain(self.subnet6.map(IpNet::V6))
+    /// Its subnets of both address families.
+    pub fn subnets(&self) -> Subnets<'_> {
+        Subnets { first: self.subnet, added: &self.added_subnets, ipv6: self.subnet6 }
     }
 
     /// Finds overlapping subnets: one of this network, one of the other.
     pub fn overlap(&self, other: &Network) -> Option<(IpNet, IpNet)> {
-        let mut pairs =
-            self.subnets().flat_map(|own| other.subnets().map(move |theirs| (own, theirs)));
+        let (own, theirs) = (self.subnets(), other.subnets());
+        let mut pairs = own.all().flat_map(|own| theirs.all().map(move |theirs| (own, theirs)));
         pairs.find(|(own, theirs)| own.contains(theirs) || theirs.contains(own))
     }
 
     /// The IPv6 address that belongs to this IPv4 address on the network.
     pub fn derived_ipv6(&self, addr: IpAddr) -> Option<Ipv6Addr> {
-        derived_ipv6(self.subnet, self.subnet6?, addr)
+        self.subnets().derived_ipv6(addr)
     }
 }
 

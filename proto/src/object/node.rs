@@ -150,11 +150,13 @@ pub enum Feature {
     Attachments,
     /// Templates with conditions, and the other options that Compose files need.
     ComposeOptions,
+    /// Networks with several IPv4 subnets.
+    NetworkGrowth,
 }
 
 impl Feature {
     /// All features, which this release supports.
-    pub const ALL: [Self; 19] = [
+    pub const ALL: [Self; 20] = [
         Self::TaskOptions,
         Self::Names,
         Self::AddressConstraints,
@@ -174,6 +176,7 @@ impl Feature {
         Self::NodeAccess,
         Self::Attachments,
         Self::ComposeOptions,
+        Self::NetworkGrowth,
     ];
 
     /// Its name.
@@ -198,6 +201,7 @@ impl Feature {
             Self::NodeAccess => "node-access",
             Self::Attachments => "attachments",
             Self::ComposeOptions => "compose-options",
+            Self::NetworkGrowth => "network-growth",
         }
     }
 
@@ -225,6 +229,7 @@ impl Feature {
             Self::NodeAccess => "access to the nodes' addresses and host-gateway",
             Self::Attachments => "standalone containers on overlay networks",
             Self::ComposeOptions => "templates with conditions and newer Compose options",
+            Self::NetworkGrowth => "networks with added subnets",
         }
     }
 }

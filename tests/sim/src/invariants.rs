@@ -29,7 +29,7 @@ pub fn broken(state: &State) -> Option<String> {
     for network in state.networks() {
         let who = network.id.to_string();
         hold(format!("VNI {}", network.vni), who.clone());
-        for subnet in network.subnets() {
+        for subnet in network.subnets().all() {
             hold(format!("subnet {subnet}"), who.clone());
         }
         hold(format!("network name {}", network.spec.name), who);

@@ -87,6 +87,7 @@ fn standalone_containers_join_attachable_networks() -> anyhow::Result<()> {
     let world = World::start()?;
     the_first_request_of_a_container_reaches_a_service(&world)?;
     a_container_is_known_by_its_names_and_keeps_its_local_network(&world)?;
+    a_running_container_reaches_a_subnet_that_is_added(&world)?;
     containers_stay_connected_and_are_freed_while_the_daemon_is_down(&world)?;
     a_disconnected_container_gets_the_resolver_of_its_engine_back(&world)?;
     world.docker("rm -f app side")?;
@@ -107,6 +108,22 @@ fn the_first_request_of_a_container_reaches_a_service(world: &World) -> anyhow::
         let refusal = world.refusal(&format!("run --rm {options} site:1 id"))?;
         assert!(refusal.contains(reason), "{refusal}");
     }
+    Ok(())
+}
+
+fn a_running_container_reaches_a_subnet_that_is_added(world: &World) -> anyhow::Result<()> {
+    for line in [
+        "network update --subnet-add 10.78.8.0/23 net",
+        "service create --name far --network name=net,ip=10.78.9.9 --constraint node.hostname==n1 \
+         -- weft whoami",
+    ] {
+        world.cluster.first_manager().weft_ok(&line.split(' ').collect::<Vec<_>>())?;
+    }
+    let get = || world.docker("exec app wget -qO- -T 2 http://far:8000/").ok();
+    world.cluster.wait("the added subnet", get)?;
+    let subnets = world.docker("network inspect -f {{.IPAM.Config}} net")?;
+    assert!(subnets.contains("10.78.1.0/24") && subnets.contains("10.78.8.0/23"), "{subnets}");
+    world.cluster.first_manager().weft_ok(&["service", "rm", "far"])?;
     Ok(())
 }
 

@@ -35,6 +35,7 @@ mod invalid_input;
 mod keys;
 mod membership;
 mod metrics;
+mod network_growth;
 mod node_access;
 mod orchestration;
 mod package;

@@ -2,7 +2,6 @@
 
 use crate::desired::Desired;
 use crate::network::{derived_ipv6, mac_of};
-use ipnet::IpNet;
 use weft_proto::TaskId;
 use weft_proto::attachment::{Attachment, AttachmentSpec, Interface, StandaloneContainer};
 use weft_proto::object::Task;
@@ -32,9 +31,8 @@ pub(super) fn spec_of(desired: &Desired, task: &Task) -> Option<AttachmentSpec> 
 pub(super) fn attachment(desired: &Desired, task: &Task) -> Option<Attachment> {
     let interfaces = task.addresses.iter().filter_map(|(id, ip)| {
         let network = desired.networks.get(id)?;
-        let ip6 = derived_ipv6(desired, network, task.node?, *ip).zip(network.subnet6);
-        let ip6 = ip6.map(|(ip, subnet)| IpNet::new(ip.into(), subnet.prefix_len()));
-        let addresses = [IpNet::new(*ip, network.subnet.prefix_len())].into_iter().chain(ip6);
+        let ip6 = derived_ipv6(desired, network, task.node?, *ip).map(Into::into);
+        let addresses = [*ip].into_iter().chain(ip6).map(|ip| network.subnets().with_prefix(ip));
         let interface = Interface {
             network: *id,
             addresses: addresses.flatten().collect(),

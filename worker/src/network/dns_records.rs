@@ -32,9 +32,8 @@ pub(in crate::network) fn network_names(
     local: &BTreeSet<ServiceId>,
 ) -> Names {
     let mut names = DnsTable::builder();
-    names.own_subnet(network.subnet);
-    if let Some(subnet) = network.subnet6 {
-        names.own_subnet(subnet.into());
+    for subnet in network.subnets().all() {
+        names.own_subnet(subnet);
     }
     // A shared alias leads to services without a ready task only if none has one.
     let (mut aliases, mut unready_aliases) = (DnsTable::builder(), DnsTable::builder());

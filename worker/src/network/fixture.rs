@@ -53,6 +53,7 @@ impl Cluster {
                 name: format!("net{n}").parse().unwrap(),
                 vni: Vni::try_from(4096 + u32::from(n)).unwrap(),
                 subnet: format!("10.5.{n}.0/24").parse().unwrap(),
+                added_subnets: Vec::new(),
                 subnet6: None,
                 internal: false,
                 encrypted: false,

@@ -104,10 +104,22 @@ pub struct TaskLink {
     pub index: usize,
     /// Addresses, each with the subnet reached by this link.
     pub addresses: Vec<IpNet>,
+    /// The IPv4 subnets of the network that its address is not in.
+    pub other_subnets: Vec<IpNet>,
     /// The same endpoint, as the network sees it.
     pub port: Port,
     /// Largest packet in bytes.
     pub mtu: u32,
+}
+
+impl TaskLink {
+    /// Returns the address from which it reaches `to`; `None` if that is not on its network.
+    pub fn source_for(&self, to: IpAddr) -> Option<IpAddr> {
+        let own = self.addresses.iter().find(|net| net.contains(&to)).map(IpNet::addr);
+        own.or_else(|| {
+            self.other_subnets.iter().any(|net| net.contains(&to)).then_some(self.port.ip)
+        })
+    }
 }
 
 /// A task's namespace.
@@ -265,7 +277,10 @@ fn links(
             let ip = *task.addresses.get(&id).ok_or(NotReady::Address(id))?;
             let network = networks.get(&id).ok_or(NotReady::Network(id))?;
             let tunnel = tunnel_for(here, network)?;
-            if !network.subnet.contains(&ip) {
+            let subnets = network.subnets();
+            let (own, other_subnets): (Vec<_>, _) =
+                subnets.allocated().partition(|net| net.contains(&ip));
+            if own.is_empty() {
                 return Err(NotReady::Foreign(id, ip));
             }
             let port = Port {
@@ -273,15 +288,11 @@ fn links(
                 ip6: service_view::derived_ipv6(desired, network, here.node, ip),
                 mac: mac_of(ip),
             };
-            let subnets = [Some(network.subnet), network.subnet6.map(IpNet::V6)];
-            let addresses = port
-                .ips()
-                .zip(subnets.into_iter().flatten())
-                .filter_map(|(ip, net)| IpNet::new(ip, net.prefix_len()).ok());
             Ok(TaskLink {
                 network: id,
                 index: if task.standalone.is_some() { network.vni.get() as usize } else { index },
-                addresses: addresses.collect(),
+                addresses: port.ips().filter_map(|ip| subnets.with_prefix(ip)).collect(),
+                other_subnets,
                 port,
                 mtu: tunnel.map_or(here.mtu, |tunnel| tunnel.mtu),
             })
@@ -475,6 +486,23 @@ mod tests {
         assert_eq!(elsewhere, [ip("10.5.1.4"), ip("fd05:1::4")]);
         cluster.with_ipv6(&[1]);
         assert_eq!(ips(&cluster).2, [ip("10.5.1.4")]);
+    }
+
+    #[test]
+    fn a_task_keeps_its_address_and_reaches_the_other_subnets_of_its_network() {
+        let mut cluster = cluster();
+        let record = cluster.desired.networks.get_mut(&network(1)).unwrap();
+        record.added_subnets = vec!["10.9.0.0/23".parse().unwrap()];
+        let new = cluster.task("web.1");
+        let task = cluster.desired.tasks.get_mut(&new).unwrap();
+        task.addresses.insert(network(1), ip("10.9.1.7"));
+        let wanted = wanted_of(&cluster);
+        let link = |task| {
+            let link = wanted.tasks[&task].clone().unwrap().links.pop().unwrap();
+            format!("{:?} {:?}", link.addresses, link.other_subnets)
+        };
+        assert_eq!(link(cluster.task("ask.1")), "[10.5.1.2/24] [10.9.0.0/23]");
+        assert_eq!(link(new), "[10.9.1.7/23] [10.5.1.0/24]");
     }
 
     #[test]

@@ -354,6 +354,7 @@ impl World {
                 name: format!("net{n}").parse().unwrap(),
                 vni: Vni::try_from(4096 + u32::from(n)).unwrap(),
                 subnet: (self.subnets)(n).parse().unwrap(),
+                added_subnets: Vec::new(),
                 subnet6: self.ipv6.then(|| format!("fd05:{n}::/64").parse().unwrap()),
                 internal: self.internal,
                 encrypted: self.encrypted,

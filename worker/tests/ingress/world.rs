@@ -152,6 +152,7 @@ impl World {
             name: format!("net{n}").parse().unwrap(),
             vni: (5000 + n).try_into().unwrap(),
             subnet: "10.0.1.0/24".parse().unwrap(),
+            added_subnets: Vec::new(),
             subnet6: None,
             internal,
             encrypted: false,

@@ -27,6 +27,8 @@ pub(crate) enum NetworkCommand {
     Ls(ListArgs),
     /// Display detailed information on one or more networks
     Inspect(InspectArgs),
+    /// Add subnets to a network while its tasks keep running
+    Update(UpdateArgs),
     /// Remove one or more networks
     Rm(RmArgs),
 }
@@ -41,7 +43,7 @@ pub(crate) struct CreateArgs {
     #[arg(value_name = "NAME")]
     name: Name,
     /// Subnet in CIDR format, at most one each for IPv4 and IPv6 (repeatable) [default: a free /24
-    /// and /64 from the cluster's address pools]
+    /// and /64 from the cluster's address pools, and more when the network is full]
     #[arg(long, value_name = "CIDR")]
     subnet: Vec<IpNet>,
     /// Allocate IPv4 addresses from a sub-range; services can still request addresses outside it
@@ -86,6 +88,18 @@ pub(crate) struct InspectArgs {
     details: DetailArgs,
     #[command(flatten)]
     read: ReadArgs,
+}
+
+/// Options of `weft network update`.
+#[derive(Debug, Args)]
+#[command(after_help = "Example: weft network update --subnet-add 10.1.8.0/22 backend")]
+pub(crate) struct UpdateArgs {
+    /// Network name, ID or unique ID prefix
+    #[arg(value_name = "NETWORK")]
+    target: String,
+    /// Add an IPv4 subnet in CIDR format; it cannot be removed again (repeatable)
+    #[arg(long, value_name = "CIDR", required = true)]
+    subnet_add: Vec<IpNet>,
 }
 
 /// Options of `weft network rm`.
@@ -140,6 +154,7 @@ pub(super) async fn run(context: &CliContext, command: NetworkCommand) -> anyhow
             list.print(rows, render::table)
         }
         NetworkCommand::Inspect(args) => inspect(context, &args).await,
+        NetworkCommand::Update(args) => update(context, args).await,
         NetworkCommand::Rm(args) => rm(context, args).await,
     }
 }
@@ -207,6 +222,18 @@ async fn inspect(context: &CliContext, args: &InspectArgs) -> anyhow::Result<()>
     .await;
     args.details.print(&networks, render::inspect)?;
     missing
+}
+
+async fn update(context: &CliContext, args: UpdateArgs) -> anyhow::Result<()> {
+    let client = context.connect().await?;
+    let add_subnets = args.subnet_add.iter().map(IpNet::to_string).collect();
+    let request = wire::UpdateNetworkRequest { target: args.target, add_subnets };
+    let update = |mut control: Control| {
+        let request = request.clone();
+        async move { control.update_network(request).await }
+    };
+    let network = client.retry(update).await?.network;
+    output::text(&network.unwrap_or_default().id)
 }
 
 async fn rm(context: &CliContext, args: RmArgs) -> anyhow::Result<()> {

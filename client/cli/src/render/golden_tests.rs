@@ -257,6 +257,9 @@ fn networks_show_their_subnets() {
     let rows = network::rows(std::slice::from_ref(&network));
     assert_eq!(network::table(&rows), NETWORKS);
     assert!(network::inspect(&network).contains("Internal:        yes"));
+    let grown = Network { added_subnets: vec!["10.9.0.0/23".parse().unwrap()], ..network };
+    assert!(network::inspect(&grown).contains("Subnet:          10.0.0.0/24, 10.9.0.0/23\n"));
+    assert!(network::table(&network::rows(&[grown])).contains(" 10.0.0.0/24 +1 "));
 }
 
 #[test]

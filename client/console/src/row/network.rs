@@ -13,7 +13,7 @@ pub struct NetworkRow {
     pub name: String,
     /// Stack name; empty if there is none.
     pub stack: String,
-    /// The IPv4 subnet, and the IPv6 subnet if there is one.
+    /// The IPv4 subnets, and the IPv6 subnet if there is one.
     pub subnets: Vec<String>,
     /// Traffic between nodes is encrypted.
     pub encrypted: bool,
@@ -24,7 +24,8 @@ pub struct NetworkRow {
 impl NetworkRow {
     pub(crate) fn new(network: &wire::Network) -> Self {
         let spec = network.spec.clone().unwrap_or_default();
-        let subnets = [&network.subnet, &network.subnet6].into_iter();
+        let subnets =
+            [&network.subnet].into_iter().chain(&network.added_subnets).chain([&network.subnet6]);
         NetworkRow {
             id: network.id.clone(),
             stack: stack(&spec.labels),

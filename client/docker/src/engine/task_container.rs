@@ -119,7 +119,8 @@ impl TaskContainer {
         let Some(&addr) = self.task.addresses.get(&network.id) else {
             return Addresses::default();
         };
-        let own = Some((addr, network.subnet.prefix_len()));
+        let subnet = network.subnets().containing(addr).unwrap_or(network.subnet);
+        let own = Some((addr, subnet.prefix_len()));
         if addr.is_ipv6() {
             return Addresses { v4: None, v6: own };
         }

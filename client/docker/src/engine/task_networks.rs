@@ -66,6 +66,7 @@ fn describe(record: &NetworkRecord) -> Value {
         id: record.id.to_string(),
         subnet: record.subnet.to_string(),
         subnet6: record.subnet6.map(|subnet| subnet.to_string()).unwrap_or_default(),
+        added_subnets: record.added_subnets.iter().map(ToString::to_string).collect(),
         spec: Some(wire::NetworkSpec {
             name: record.name.to_string(),
             internal: record.internal,

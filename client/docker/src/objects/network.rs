@@ -80,9 +80,11 @@ impl From<wire::Network> for Network {
             auxiliary_addresses: reserved,
             unknown: Unknown::default(),
         };
-        let second = Pool { subnet: network.subnet6, ..Pool::default() };
+        // Clients expect the first IPv4 and IPv6 subnets in the first two places.
+        let others = [network.subnet6].into_iter().chain(network.added_subnets);
+        let others = others.map(|subnet| Pool { subnet, ..Pool::default() });
         let config: Vec<_> =
-            [first, second].into_iter().filter(|pool| !pool.subnet.is_empty()).collect();
+            [first].into_iter().chain(others).filter(|pool| !pool.subnet.is_empty()).collect();
         let has = |colon| config.iter().any(|pool| pool.subnet.contains(':') == colon);
         let encrypted = (ENCRYPTED.to_owned(), String::new());
         Network {

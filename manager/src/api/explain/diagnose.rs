@@ -4,7 +4,6 @@ use crate::api::explain::backends::{Backend, addresses_on, backends};
 use crate::api::explain::resolve::{ResolvedTarget, networks_of};
 use crate::api::explain::{kernel, node_access};
 use crate::store::State;
-use ipnet::IpNet;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use weft_proto::NetworkId;
@@ -309,10 +308,8 @@ fn check_dns(facts: &Facts<'_>) -> Option<Finding> {
 /// Returns the network that contains one of these unassigned addresses.
 fn unassigned_network(facts: &Facts<'_>, addrs: &[IpAddr]) -> Option<String> {
     let mut networks = facts.state.networks();
-    let network = networks.find(|network| {
-        let subnets = [Some(network.subnet), network.subnet6.map(IpNet::V6)];
-        subnets.into_iter().flatten().any(|subnet| addrs.iter().any(|addr| subnet.contains(addr)))
-    });
+    let network = networks
+        .find(|network| addrs.iter().any(|addr| network.subnets().containing(*addr).is_some()));
     network.map(|network| network.spec.name.to_string())
 }
 

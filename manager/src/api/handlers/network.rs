@@ -1,4 +1,4 @@
-//! Handles the RPCs that create, list and remove networks.
+//! Handles the RPCs that create, update, list and remove networks.
 
 use crate::api::control_service::{ControlService, RpcResult, removed_id};
 use crate::api::error::ApiError;
@@ -9,7 +9,7 @@ use crate::request_context::Scope;
 use crate::store::State;
 use std::sync::Arc;
 use tonic::{Request, Response};
-use weft_proto::{NetworkId, wire};
+use weft_proto::{NetworkId, convert, wire};
 
 /// Creates a network.
 pub(in crate::api) async fn create(
@@ -47,6 +47,21 @@ pub(in crate::api) async fn list(
         shown: api.shown(&view),
         networks: networks.iter().map(|network| (&**network).into()).collect(),
     }))
+}
+
+/// Adds subnets to a network.
+pub(in crate::api) async fn update(
+    api: &ControlService,
+    request: Request<wire::UpdateNetworkRequest>,
+) -> RpcResult<wire::UpdateNetworkResponse> {
+    let wire::UpdateNetworkRequest { target, add_subnets } = request.into_inner();
+    let subnets = convert::added_subnets("add_subnets", &add_subnets).map_err(ApiError::Field)?;
+    let scope = Scope::current();
+    let update = |state: &State| network::add_subnets(state, &scope, &target, &subnets);
+    let done = api.transact(update).await?;
+    let stored = done.view.as_ref().and_then(|view| view.network(done.outcome.id));
+    let network = stored.map_or(&done.outcome, |stored| stored);
+    Ok(Response::new(wire::UpdateNetworkResponse { network: Some(network.into()) }))
 }
 
 /// Removes a network that is not in use.

@@ -55,6 +55,16 @@ fn the_tasks_of_earlier_services_count_against_a_network() {
     let refusals = refusals([network("10.9.0.0/28")].into_iter().chain(services));
     assert_eq!(refusals[..4], ["", "", "", ""]);
     assert!(refusals[4].contains("would need 16"), "{refusals:?}");
+    assert!(refusals[4].contains("network update --subnet-add CIDR new"), "{refusals:?}");
+}
+
+#[test]
+fn a_deployment_may_need_more_than_a_network_has_if_that_grows() {
+    let services = (1..=3).map(|n| {
+        let replicated = Some(wire::ReplicatedMode { replicas: 1_000 });
+        create(wire::ServiceSpec { replicated, ..spec(n, &["new"], &[]) })
+    });
+    assert_eq!(refusals([network("")].into_iter().chain(services)), [""; 4]);
 }
 
 #[tokio::test]

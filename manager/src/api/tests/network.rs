@@ -199,3 +199,58 @@ async fn network_attached_concurrently_is_not_removed() {
         assert_eq!(there.spec, network(1).spec);
     }
 }
+
+fn add(subnets: &[&str]) -> Request<wire::UpdateNetworkRequest> {
+    let add_subnets = subnets.iter().map(|subnet| (*subnet).to_owned()).collect();
+    Request::new(wire::UpdateNetworkRequest { target: "net1".to_owned(), add_subnets })
+}
+
+#[tokio::test]
+async fn an_added_subnet_is_reserved_and_leaves_the_spec_as_it_is() {
+    let harness = harness(vec![network(1).into(), node(1).into()]);
+    for _ in 0..2 {
+        let grown = harness.control.update_network(add(&["10.0.2.0/23"])).await.unwrap();
+        let grown = grown.into_inner().network.unwrap();
+        assert_eq!(grown.added_subnets, ["10.0.2.0/23"]);
+        assert_eq!(grown.spec, Some((&network(1).spec).into()));
+    }
+    assert_eq!(harness.fake.proposals(), 1);
+    assert_eq!(harness.create_network("next", "").await.unwrap().subnet, "10.0.4.0/24");
+    let inside = harness.create_network("inside", "10.0.3.0/24").await;
+    refused(inside, Code::InvalidArgument, &["overlaps 10.0.2.0/23 of network net1"]);
+}
+
+#[tokio::test]
+async fn an_invalid_subnet_is_not_added() {
+    let mut dual = network(1);
+    dual.subnet6 = Some("fd00:1::/119".parse().unwrap());
+    let harness = harness(vec![dual.into(), network(2).into(), node(1).into()]);
+    for (subnets, reason) in [
+        (["10.0.2.0/24"].as_slice(), "overlaps 10.0.2.0/24 of network net2"),
+        (&["10.0.1.128/25"], "overlaps 10.0.1.0/24 of network net1"),
+        (&["10.9.0.0/26", "10.9.0.0/25"], "overlaps 10.9.0.0/26 of network net1"),
+        (&["192.0.2.0/24"], "node n1"),
+        (&["10.255.3.0/24"], "ingress pool"),
+        (&["10.9.0.1/24"], "did you mean 10.9.0.0/24"),
+        (&["10.9.0.0/30"], "prefix length"),
+        (&["fd00:2::/64"], "not an IPv4 subnet"),
+    ] {
+        refused(
+            harness.control.update_network(add(subnets)).await,
+            Code::InvalidArgument,
+            &[reason],
+        );
+    }
+    let large = harness.control.update_network(add(&["10.9.0.0/23"])).await;
+    refused(large, Code::FailedPrecondition, &["fd00:1::/119 is too small"]);
+    assert_eq!(harness.fake.proposals(), 0);
+}
+
+#[tokio::test]
+async fn no_subnet_is_added_while_a_node_runs_an_older_release() {
+    let mut older = node(2);
+    older.description.features.remove(&weft_proto::object::Feature::NetworkGrowth);
+    let harness = harness(vec![network(1).into(), node(1).into(), older.into()]);
+    let early = harness.control.update_network(add(&["10.9.0.0/24"])).await;
+    refused(early, Code::FailedPrecondition, &["node n2", "older release"]);
+}

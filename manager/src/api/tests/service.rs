@@ -160,12 +160,30 @@ async fn invalid_service_is_rejected_before_it_is_proposed() {
 async fn exhausted_network_is_reported() {
     let mut small = network(1);
     small.subnet = "10.0.1.0/29".parse().unwrap();
+    small.spec.subnet = Some(small.subnet);
     let harness = harness(vec![small.into()]);
     for n in 1..=5 {
         harness.create(spec(n, &["net1"], &[])).await.unwrap();
     }
     let full = harness.create(spec(6, &["net1"], &[])).await;
-    refused(full, Code::ResourceExhausted, &["net1", "no free address"]);
+    refused(full, Code::ResourceExhausted, &["no free address", "--subnet-add CIDR net1"]);
+}
+
+#[tokio::test]
+async fn full_networks_grow_with_the_service_that_needs_a_virtual_ip() {
+    let small = [1, 2].map(|n| {
+        let subnet = format!("10.0.{n}.0/29").parse().unwrap();
+        weft_proto::object::Network { subnet, ..network(n) }.into()
+    });
+    let harness = harness(small.into());
+    for n in 1..=6 {
+        harness.create(spec(n, &["net1", "net2"], &[])).await.unwrap();
+    }
+    let view = harness.fake.view();
+    let last = view.services().find(|service| service.spec.name.as_str() == "svc6").unwrap();
+    let vips: Vec<_> = last.vips.values().map(ToString::to_string).collect();
+    assert_eq!(vips, ["10.127.255.2", "10.127.254.2"]);
+    assert!(view.networks().all(|network| network.added_subnets.len() == 1));
 }
 
 #[tokio::test]

@@ -56,6 +56,7 @@ const CHANGES: &[(&str, &str)] = &[
     ("Control/RollbackService", "changed service svc1: tasks"),
     ("Control/StopService", "changed service svc1: stopped"),
     ("Control/RemoveService", "removed service svc1"),
+    ("Control/UpdateNetwork", "changed network net7: subnet 10.77.0.0/24"),
     ("Control/RemoveNetwork", "removed network net7"),
     ("Control/CreateStoppedService", "created service svc1"),
     ("Control/StartService", "changed service svc1: started"),
@@ -212,6 +213,9 @@ async fn change_everything(world: &World) {
     let service = wire::RemoveServiceRequest { target, request_id: String::new() };
     socket.remove_service(service).await.unwrap();
     let target = "net7".to_owned();
+    let add_subnets = vec!["10.77.0.0/24".to_owned()];
+    let grow = wire::UpdateNetworkRequest { target: target.clone(), add_subnets };
+    socket.update_network(grow).await.unwrap();
     let network = wire::RemoveNetworkRequest { target, request_id: String::new() };
     socket.remove_network(network).await.unwrap();
     socket.create_stopped_service(stopped).await.unwrap();

@@ -15,6 +15,7 @@ impl State {
         self.release(key, &claims);
         for claim in claims {
             if self.holder(&claim) != Some(key) {
+                self.address_runs.insert(&claim);
                 self.claims.insert_mut(claim, key);
             }
         }
@@ -102,6 +103,7 @@ impl State {
         };
         for claim in claims_of(&item) {
             if !keep.contains(&claim) && self.holder(&claim) == Some(key) {
+                self.address_runs.remove(&claim);
                 self.claims.remove_mut(&claim);
             }
         }

@@ -1,6 +1,7 @@
 //! Stores the tables and indexes of the state in persistent maps, which share structure between
 //! versions.
 
+mod address_runs;
 mod change;
 mod confined_stacks;
 mod data_sources;
@@ -64,6 +65,7 @@ pub struct State {
     leaving: RedBlackTreeSetSync<TaskId>,
     claims: RedBlackTreeMapSync<Claim, ObjectKey>,
     recent: recent_commands::RecentCommands,
+    address_runs: address_runs::AddressRuns,
     removed: RedBlackTreeMapSync<NodeId, Arc<RemovedNode>>,
     removed_order: QueueSync<NodeId>,
     quarantined: RedBlackTreeMapSync<(NetworkId, IpAddr), NodeId>,
@@ -248,13 +250,6 @@ impl State {
         let claim = |service| Claim::HostPort(protocol, port, service);
         let all = claim(ServiceId::FIRST)..=claim(ServiceId::LAST);
         self.claims.range(all).map(|(_, holder)| *holder)
-    }
-
-    /// Returns the highest address in use on a network.
-    pub fn greatest_address(&self, network: NetworkId) -> Option<IpAddr> {
-        let (first, last) = addresses(network);
-        let mut held = self.claims.range(first..=last);
-        held.next_back().and_then(|(claim, _)| claim.address())
     }
 
     /// Returns the tasks that hold an address on a network, by address. Ended tasks hold none.

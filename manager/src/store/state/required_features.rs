@@ -40,10 +40,22 @@ impl State {
                 | Feature::LabelUnits
                 | Feature::PreparedTasks
                 | Feature::ComposeOptions
+                | Feature::NetworkGrowth
                 | Feature::ScopedLogins => true,
             })
             .filter(|feature| !known.contains(feature))
             .find(|feature| self.uses(*feature))
+    }
+
+    /// Checks whether a network has added subnets.
+    pub fn has_grown_network(&self) -> bool {
+        self.networks().any(|network| !network.added_subnets.is_empty())
+    }
+
+    /// Checks whether tasks with this spec need [`Feature::NetworkGrowth`] on their node.
+    pub fn is_on_grown_network(&self, spec: &TaskSpec) -> bool {
+        let mut networks = spec.networks.iter().filter_map(|net| self.network(net.id));
+        networks.any(|network| !network.added_subnets.is_empty())
     }
 
     fn uses_new_guards(&self) -> bool {
@@ -113,6 +125,7 @@ impl State {
                     || self.users().any(|user| !user.allow.is_empty())
                     || services().any(|spec| spec.task.has_confined_image())
             }
+            Feature::NetworkGrowth => self.has_grown_network(),
             Feature::Attachments => self.tasks().any(|task| task.standalone.is_some()),
             // A manager that drops this would start them.
             Feature::StoppedServices => self.services().any(|service| service.stopped),

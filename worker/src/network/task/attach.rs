@@ -1,6 +1,6 @@
 //! Attaches a task's namespace to its networks: veth pairs, addresses and load balancing rules.
 
-use super::vip;
+use super::{subnet_routes, untracked_dns, vip};
 use super::vip::{Balancer, Vips};
 use crate::network::node_networks::{TaskLink, TaskNet};
 use crate::network::overlay::{OverlayDevices, alias, port_name};
@@ -56,8 +56,9 @@ pub async fn attach(
     backend: VipBackend,
 ) -> Result<(), NetworkError> {
     let of = || format!("task {}", net.id);
+    subnet_routes::add_to_running(netns, net).await?;
+    untracked_dns::sync(netns, net).await?;
     // Load balancing first, so that the first packet already reaches a backend.
-    super::untracked_dns::sync(netns, net).await?;
     balancer.sync(net).await?;
     let failed = |cause| NetworkError::Link { of: of(), cause: Box::new(cause) };
     let inside = Netlink::open(netns).map_err(failed)?;
@@ -97,6 +98,7 @@ async fn attach_link(
     let (port, eth) = ensure_veth(devices, inside, &port, &eth).await.map_err(failed)?;
     attach_to_bridge(&port, devices, link).await.map_err(failed)?;
     sync_addresses(&eth, link).await.map_err(failed)?;
+    subnet_routes::add(&eth, link).await.map_err(failed)?;
     for device in [port, eth] {
         if !wait_for_carrier(&device).await.map_err(failed)? {
             return Err(NetworkError::NoCarrier { of: of() });

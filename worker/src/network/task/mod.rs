@@ -4,6 +4,7 @@ mod attach;
 mod resolver;
 pub mod standalone;
 mod untracked_dns;
+mod subnet_routes;
 pub mod vip;
 
 pub use attach::{attach, ensure_netns};

@@ -192,12 +192,9 @@ impl LocalRoutes {
 }
 
 fn local_route(vip: IpAddr, links: &[TaskLink]) -> Option<Route> {
-    let (own, mtu) = links
-        .iter()
-        .flat_map(|link| link.addresses.iter().map(|net| (net, link.mtu)))
-        .find(|(net, _)| net.contains(&vip))?;
+    let (own, mtu) = links.iter().find_map(|link| Some((link.source_for(vip)?, link.mtu)))?;
     let route = Route::to(IpNet::from(vip)).kind(RouteKind::Local).table(TABLE_LOCAL);
-    Some(route.source(own.addr()).mtu(mtu))
+    Some(route.source(own).mtu(mtu))
 }
 
 #[cfg(test)]
