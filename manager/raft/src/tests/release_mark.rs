@@ -1,8 +1,8 @@
 //! Tests that older releases refuse a marked log, and that this one opens it.
 
 use super::mem_disk::MemDisk;
-use crate::disk::Disk;
-use crate::release_mark::{GENERATION, NUMBER, mark};
+use crate::disk::{Disk, read_all};
+use crate::release_mark::{GENERATION, Generation, NUMBER, mark};
 use crate::seal::Sealing;
 use crate::tests::power_failure::open;
 use crate::{RecordError, segment};
@@ -12,7 +12,7 @@ fn the_release_that_marked_a_log_opens_it_and_a_newer_mark_is_refused() {
     let disk = MemDisk::default();
     drop(open(&disk, &Sealing::default()).unwrap());
     for _ in 0..2 {
-        mark(&disk).unwrap();
+        mark(&disk, Generation::Third).unwrap();
     }
     let names = disk.names().unwrap();
     let marks = names.iter().filter(|name| name.starts_with("00000000"));
@@ -31,4 +31,15 @@ fn a_release_that_reads_the_mark_as_a_segment_reports_that_it_is_too_old() {
     let mark = segment::encode_mark(GENERATION);
     let refused = segment::decode(NUMBER, &mark).unwrap_err();
     assert_eq!(refused, RecordError::Version { found: GENERATION });
+}
+
+#[test]
+fn a_mark_rises_and_never_falls() {
+    let disk = MemDisk::default();
+    let marked = [Generation::Second, Generation::Third, Generation::Second].map(|generation| {
+        mark(&disk, generation).unwrap();
+        let file = disk.open(&segment::name(NUMBER)).unwrap();
+        segment::decode_mark(&read_all(file.as_ref()).unwrap()).unwrap()
+    });
+    assert_eq!(marked, [2, 3, 3]);
 }
