@@ -166,6 +166,9 @@ impl NodeHello {
     /// node's traffic.
     fn address(&self, view: &State, node: &Node) -> IpAddr {
         let addr = self.data_addr;
+        if addr == node.data_addr {
+            return addr;
+        }
         let theirs = view.nodes().find(|other| {
             let lives = other.status.state != NodeState::Down;
             other.id != node.id && other.data_addr == addr && lives
@@ -176,7 +179,7 @@ impl NodeHello {
                 .networks()
                 .flat_map(|network| network.subnets().all())
                 .any(|subnet| subnet.contains(&addr));
-        if addr != node.data_addr && (theirs.is_some() || of_tasks) {
+        if theirs.is_some() || of_tasks {
             let holder = theirs.map(|other| other.id);
             tracing::warn!(node = %node.id, %addr, ?holder, "node reported an address that cannot be its own; keeping the old one");
             return node.data_addr;
@@ -301,7 +304,7 @@ async fn overwritten(
 }
 
 fn has_older_manager(view: &State) -> bool {
-    view.nodes()
+    view.managers()
         .filter(|node| node.manager.is_some())
         .any(|manager| manager.description.features.len() < Feature::ALL.len())
 }

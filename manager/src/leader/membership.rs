@@ -33,7 +33,7 @@ pub enum MembershipStep {
 /// Returns the next membership change. One at a time, since each changes the quorum.
 pub fn plan(state: &State, raft: &RaftStatus, now: Instant) -> Option<MembershipStep> {
     let managers: Vec<(&Node, ManagerStatus)> =
-        state.nodes().filter_map(|node| Some((&**node, node.manager?))).collect();
+        state.managers().filter_map(|node| Some((&**node, node.manager?))).collect();
     let wanted: BTreeMap<RaftId, Member> = managers
         .iter()
         .filter(|(node, _)| node.spec.role == Role::Manager)

@@ -79,7 +79,7 @@ fn managers(state: &State) -> Vec<Manager> {
             drains: node.spec.availability == Availability::Drain,
         })
     };
-    state.nodes().filter_map(manager).collect()
+    state.managers().filter_map(manager).collect()
 }
 
 #[derive(Debug, Default)]

@@ -1,7 +1,7 @@
 //! Marks this manager's log once the state uses a feature that an earlier release lacks: an older
 //! binary would skip such entries, and lead the cluster without them.
 
-use crate::store::{State, Store};
+use crate::store::{ChangeSet, State, Store};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -9,10 +9,10 @@ use std::time::Duration;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use weft_proto::Role;
-use weft_proto::object::Feature;
+use weft_proto::object::{Feature, ObjectKey};
 use weft_raft::Generation;
 
-/// Minimum interval between checks, which scan all services and tasks.
+/// Minimum interval between checks.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// Returns when the log has the newest mark, or at `stop`. Until then the binary can be downgraded.
@@ -20,9 +20,14 @@ pub(super) async fn follow(store: Arc<Store>, dir: PathBuf, stop: CancellationTo
     let mut views = store.subscribe();
     let work = async {
         let mut marked = None;
+        // The last revision that used no such feature.
+        let mut checked = None;
         loop {
             let view = views.borrow_and_update().clone();
-            if let Some((generation, feature)) = next_mark(&view, marked) {
+            let changed = checked.and_then(|revision| store.changes_since(revision).ok());
+            let needed = next_mark(&view, changed.as_deref(), marked);
+            checked = needed.is_none().then(|| view.revision());
+            if let Some((generation, feature)) = needed {
                 let dir = dir.clone();
                 let mark = move || weft_raft::refuse_older_releases(&dir, generation);
                 match tokio::task::spawn_blocking(mark).await {
@@ -49,10 +54,49 @@ pub(super) async fn follow(store: Arc<Store>, dir: PathBuf, stop: CancellationTo
 }
 
 /// Returns the mark that the state needs beyond `marked`, and the feature that needs it.
-fn next_mark(state: &State, marked: Option<Generation>) -> Option<(Generation, Feature)> {
+fn next_mark(
+    state: &State,
+    changed: Option<&[Arc<ChangeSet>]>,
+    marked: Option<Generation>,
+) -> Option<(Generation, Feature)> {
     if state.has_grown_network() {
         return Some((Generation::Third, Feature::NetworkGrowth));
     }
-    let feature = marked.is_none().then(|| state.missing_feature(&BTreeSet::new(), Role::Manager));
+    let feature = marked.is_none().then(|| newer_feature(state, changed));
     Some((Generation::Second, feature.flatten()?))
+}
+
+/// Returns a feature in use that the first release lacks. `changed`: the changes since a state
+/// without one. Most are of tasks, services and nodes, which need a feature by themselves or not at
+/// all, so the others are not scanned again.
+fn newer_feature(state: &State, changed: Option<&[Arc<ChangeSet>]>) -> Option<Feature> {
+    let by_itself = |key: &ObjectKey| {
+        matches!(key, ObjectKey::Task(_) | ObjectKey::Service(_) | ObjectKey::Node(_))
+    };
+    let keys: Option<BTreeSet<ObjectKey>> =
+        changed.map(|sets| sets.iter().flat_map(|set| &set.changed).copied().collect());
+    let excerpt = keys.filter(|keys| keys.iter().all(by_itself)).map(|keys| state.excerpt(keys));
+    excerpt.as_ref().unwrap_or(state).missing_feature(&BTreeSet::new(), Role::Manager)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture::{cluster, service, service_id, state};
+
+    #[test]
+    fn only_changed_services_are_checked_unless_something_else_changed() {
+        let mut stopped = service(1, 1);
+        stopped.stopped = true;
+        let state = state(vec![cluster().into(), stopped.into(), service(2, 1).into()]);
+        let after = |key| {
+            let set = ChangeSet { revision: 1, changed: vec![key] };
+            newer_feature(&state, Some(&[Arc::new(set)]))
+        };
+        let found = Some(Feature::StoppedServices);
+        assert_eq!(after(ObjectKey::Service(service_id(2))), None);
+        assert_eq!(after(ObjectKey::Service(service_id(1))), found);
+        assert_eq!(after(ObjectKey::Cluster), found);
+        assert_eq!(newer_feature(&state, None), found);
+    }
 }

@@ -19,6 +19,7 @@ impl State {
                 self.claims.insert_mut(claim, key);
             }
         }
+        self.index_lookups(&item, true);
         match item {
             Item::Cluster(cluster) => self.put_cluster(cluster),
             Item::Node(node) => self.put_node(node),
@@ -69,6 +70,7 @@ impl State {
     pub(in crate::store) fn delete(&mut self, key: ObjectKey) -> Option<Item> {
         let item = self.item(key)?;
         self.release(key, &[]);
+        self.index_lookups(&item, false);
         match &item {
             Item::Cluster(_) => self.cluster = None,
             Item::Node(node) => self.remove_node(node.id),

@@ -7,6 +7,7 @@ mod confined_stacks;
 mod data_sources;
 mod https_settings;
 mod image_ports;
+mod lookups;
 mod node_access;
 mod node_index;
 mod recent_commands;
@@ -63,6 +64,7 @@ pub struct State {
     tasks_by_service: RedBlackTreeSetSync<(ServiceId, TaskId)>,
     tasks_by_node: RedBlackTreeSetSync<(NodeId, TaskId)>,
     leaving: RedBlackTreeSetSync<TaskId>,
+    lookups: lookups::Lookups,
     claims: RedBlackTreeMapSync<Claim, ObjectKey>,
     recent: recent_commands::RecentCommands,
     address_runs: address_runs::AddressRuns,

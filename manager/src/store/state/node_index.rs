@@ -28,6 +28,11 @@ impl NodeIndex {
 }
 
 impl State {
+    /// Returns the number of nodes.
+    pub fn count_nodes(&self) -> usize {
+        self.nodes.size()
+    }
+
     /// Returns the nodes that are managers, or are about to be, by ID.
     pub fn managers(&self) -> impl Iterator<Item = &Arc<Node>> {
         self.node_index.managers.iter().filter_map(|id| self.node(*id))
