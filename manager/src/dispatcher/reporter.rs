@@ -66,12 +66,15 @@ impl Reporter {
     pub(super) fn report(&self, node: NodeId, session: u64, reports: Vec<(TaskId, TaskStatus)>) {
         let mut waiting = self.waiting.lock();
         let mut awaited = false;
+        let mut of_node = waiting.range((node, TaskId::FIRST)..=(node, TaskId::LAST)).count();
         for (task, status) in reports {
             let key = (node, task);
-            let of_node = (node, TaskId::FIRST)..=(node, TaskId::LAST);
-            if !waiting.contains_key(&key) && waiting.range(of_node).count() >= MAX_WAITING {
-                tracing::warn!(%node, %task, "too many pending reports from one node; dropping this one");
-                continue;
+            if !waiting.contains_key(&key) {
+                if of_node >= MAX_WAITING {
+                    tracing::warn!(%node, %task, "too many pending reports from one node; dropping this one");
+                    continue;
+                }
+                of_node += 1;
             }
             awaited |= is_awaited(status.state);
             keep_newer(&mut waiting, key, Report { session, status });
@@ -130,13 +133,16 @@ impl Reporter {
                 batch
             }
             Err(ProposeError::Behind | ProposeError::Stopping) => batch,
-            Err(ProposeError::TooLarge(_)) if batch.len() > 1 => {
+            // A conflict on one task must not block the others, nor cost each a proposal of its own.
+            Err(ProposeError::Conflict(_) | ProposeError::TooLarge(_)) if batch.len() > 1 => {
+                if self.proposer.fresh_view().await.is_err() {
+                    return batch;
+                }
                 let (first, second) = halves(batch);
                 let mut rest = Box::pin(self.commit(first)).await;
                 rest.extend(Box::pin(self.commit(second)).await);
                 rest
             }
-            // A conflict on one task must not block the others.
             Err(ProposeError::Conflict(_) | ProposeError::TooLarge(_)) => {
                 let mut rest = Reports::new();
                 for (key, report) in batch {

@@ -33,7 +33,8 @@ const MAX_PAUSE: Duration = Duration::from_millis(250);
 /// After a round without result, the planner pauses for this many times its duration
 /// (backpressure).
 const YIELD_FACTOR: u32 = 4;
-/// Rounds with more changed objects than this run on a blocking thread.
+/// Rounds with more changed objects than this, or on a state with more tasks, run on a blocking
+/// thread: one change can concern a service with a task on every node.
 const OFFLOAD_ABOVE: usize = 1_000;
 /// Period of the node liveness check.
 const LIVENESS: Duration = Duration::from_millis(250);
@@ -217,10 +218,8 @@ impl LeaderTerm {
     ) -> Result<(Planner, Round), JoinError> {
         let (view, now, entropy) =
             (view.clone(), self.loops.clock.timestamp(), self.loops.entropy.clone());
-        let long = match &changed {
-            Some(sets) => sets.iter().map(|set| set.changed.len()).sum::<usize>() > OFFLOAD_ABOVE,
-            None => view.tasks().nth(OFFLOAD_ABOVE).is_some(),
-        };
+        let objects: usize = changed.iter().flatten().map(|set| set.changed.len()).sum();
+        let long = objects.max(view.count_tasks()) > OFFLOAD_ABOVE;
         let work = move || {
             let mut new_id = || TaskId::from_entropy(entropy.bits());
             let round = planner.round(&view, changed.as_deref(), now, &mut new_id);

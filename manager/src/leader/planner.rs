@@ -100,7 +100,7 @@ impl Planner {
         Round { changes, wake_at: [plan.wake_at, placed.wake_at].into_iter().flatten().min() }
     }
 
-    /// Plans for everything next time: the last round was not committed, or not as a whole.
+    /// Repeats the work of the last round next time: it was not committed, or not as a whole.
     pub fn resync(&mut self) {
         self.orchestrator.resync();
         self.allocator.resync();

@@ -20,6 +20,8 @@ pub struct Orchestrator {
     dirty: Dirty,
     /// Services that did not fit into the last plan; first in the next, so that none starves.
     left: Vec<ServiceId>,
+    /// Services of the last plan.
+    planned: Dirty,
     timers: RequeueTimers,
 }
 
@@ -29,6 +31,7 @@ impl Default for Orchestrator {
             seen: State::default(),
             dirty: Dirty::everything(),
             left: Vec::new(),
+            planned: Dirty::default(),
             timers: RequeueTimers::default(),
         }
     }
@@ -56,14 +59,15 @@ impl Orchestrator {
         dirty.merge(first.into_iter().collect());
         let (mut plan, left) = plan_some(&self.seen, services, MAX_CHANGES, now, new_id);
         self.timers.planned(&dirty, &plan);
-        self.left = left;
+        (self.left, self.planned) = (left, dirty);
         plan.wake_at = self.timers.next();
         plan
     }
 
-    /// Marks all services dirty: a plan was not committed, or not as a whole.
+    /// Marks the services of the last plan dirty again: it was not committed, or not as a whole.
+    /// That is common, since plans race with the reports of agents.
     pub fn resync(&mut self) {
-        self.dirty = Dirty::everything();
+        self.dirty.merge(std::mem::take(&mut self.planned));
         self.left.clear();
     }
 }
@@ -72,6 +76,20 @@ impl Orchestrator {
 mod tests {
     use super::*;
     use crate::fixture::{service, state};
+
+    #[test]
+    fn a_plan_that_was_not_committed_is_repeated_without_the_other_services() {
+        let state = state((1..=50).map(|n| service(n, 1).into()).collect());
+        let (now, mut id) = (Timestamp::from_millis(1), || TaskId::from_entropy(1));
+        let mut orchestrator = Orchestrator::default();
+        orchestrator.sync(&state, None);
+        assert_eq!(orchestrator.plan(now, &mut id).changes.len(), 50);
+        orchestrator.sync(&state, Some(&[ObjectKey::Service(service(7, 1).id)]));
+        for _ in 0..3 {
+            assert_eq!(orchestrator.plan(now, &mut id).changes.len(), 1);
+            orchestrator.resync();
+        }
+    }
 
     #[test]
     fn services_that_do_not_fit_into_a_plan_are_in_the_next() {

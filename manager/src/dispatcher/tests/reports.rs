@@ -230,6 +230,22 @@ async fn conflict_on_one_task_does_not_block_others() {
 }
 
 #[tokio::test]
+async fn conflict_in_a_batch_does_not_cost_each_report_a_proposal() {
+    let (fake, sessions, reporter) = world(64);
+    let handle = sessions.register(node_id(1), 0);
+    fake.rival(|state| vec![Change::update(Task::clone(state.task(task_id(1)).unwrap()))]);
+    let reports = (1..=64).map(|n| (task_id(n), status(TaskState::Running)));
+    reporter.report(node_id(1), handle.session, reports.collect());
+    let all = async {
+        for n in 1..=64 {
+            until_running(&fake, n).await;
+        }
+    };
+    tokio::select! { () = reporter.run() => {}, () = all => {} }
+    assert_eq!(fake.proposals(), 3);
+}
+
+#[tokio::test]
 async fn oversized_batch_of_reports_is_halved() {
     let (fake, sessions, reporter) = world(64);
     let handle = sessions.register(node_id(1), 0);
