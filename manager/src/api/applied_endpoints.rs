@@ -5,7 +5,7 @@ use crate::api::lookup;
 use crate::drain::TrafficSources;
 use crate::request_context::Scope;
 use crate::store::State;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use weft_proto::{NodeId, wire};
 
 /// Lists the nodes that are behind. `applied` is the revision that each node's kernel has applied.
@@ -20,12 +20,8 @@ pub(super) fn behind(
     let tasks = state.tasks_of_service(service.id).filter(|task| task.is_wanted());
     // Use the newer revision: that of the service, with its ports and addresses, or that of the
     // task.
-    let behind: BTreeSet<NodeId> = tasks
-        .flat_map(|task| {
-            let revision = task.meta.version.max(service.meta.version);
-            audience.behind(task, revision)
-        })
-        .collect();
+    let behind =
+        audience.behind(tasks.map(|task| (&**task, task.meta.version.max(service.meta.version))));
     let nodes = behind.iter().filter_map(|id| state.node(*id));
     Ok(wire::GetProgrammedResponse {
         behind_node_ids: behind.iter().map(ToString::to_string).collect(),

@@ -115,7 +115,7 @@ fn a_service_with_routes_is_reached_from_every_node_that_serves_them() {
     assert_eq!(world.plan([0, 0, 0]).0, [world.leaving.id]);
     let state = world.state();
     let applied = world.nodes.iter().map(|node| (node.id, 0)).collect();
-    let behind = TrafficSources::new(&state, &applied).behind(&world.other, 1);
+    let behind = TrafficSources::new(&state, &applied).behind([(&world.other, 1)]);
     assert!(behind.contains(&world.nodes[2].id), "{behind:?}");
 
     let label = (NODE_LABEL.to_owned(), "eu".to_owned());
@@ -133,7 +133,7 @@ fn a_node_that_is_down_or_has_not_appeared_yet_is_not_waited_for() {
         let state = world.state();
         let task = state.task(world.other.id).unwrap();
         let heard = world.nodes[..2].iter().map(|node| (node.id, 9)).collect();
-        let behind = TrafficSources::new(&state, &heard).behind(task, 9);
+        let behind = TrafficSources::new(&state, &heard).behind([(&**task, 9)]);
         assert!(behind.is_empty(), "{behind:?}");
     }
 }
@@ -165,7 +165,7 @@ fn lagging_nodes_are_named() {
     let version = task.meta.version;
     let [a, b, c] = [0, 1, 2].map(|n: usize| world.nodes[n].id);
     let applied = BTreeMap::from([(a, version), (b, version - 1)]);
-    let behind = TrafficSources::new(&state, &applied).behind(task, version);
+    let behind = TrafficSources::new(&state, &applied).behind([(&**task, version)]);
     assert_eq!(behind, [b, c].into());
 }
 

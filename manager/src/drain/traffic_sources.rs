@@ -55,16 +55,28 @@ impl<'a> TrafficSources<'a> {
         slowest.into_iter().chain(ports.flatten()).chain(routes).min()
     }
 
-    /// Returns the nodes that send to a task and have not reached `revision`.
-    pub fn behind(&self, task: &Task, revision: u64) -> BTreeSet<NodeId> {
-        let on_networks = task.addresses.keys().flat_map(|id| nodes_on(self.state, *id));
-        let all = self.answers_for(task.service);
-        let everywhere = self.state.nodes().filter(|_| all).map(|node| node.id);
-        let clusters = http_routing::clusters_of(self.state, task.service);
-        let router_nodes =
-            clusters.iter().flat_map(|cluster| http_routing::router_nodes(self.state, cluster));
-        let late = |id: &NodeId| self.progress(*id).is_some_and(|at| at < revision);
-        on_networks.chain(everywhere).chain(router_nodes).filter(late).collect()
+    /// Returns the nodes that send to one of these tasks and have not reached the revision next to
+    /// it. Looks at the nodes once for each network and service, not for each task.
+    pub fn behind<'t>(&self, tasks: impl IntoIterator<Item = (&'t Task, u64)>) -> BTreeSet<NodeId> {
+        let (mut networks, mut services) = (BTreeMap::new(), BTreeMap::new());
+        for (task, revision) in tasks {
+            let raise = |newest: &mut u64| *newest = revision.max(*newest);
+            raise(services.entry(task.service).or_default());
+            task.addresses.keys().for_each(|id| raise(networks.entry(*id).or_default()));
+        }
+        let mut senders: Vec<(NodeId, u64)> = Vec::new();
+        for (network, revision) in networks {
+            senders.extend(nodes_on(self.state, network).into_iter().map(|id| (id, revision)));
+        }
+        for (service, revision) in services {
+            let all = self.answers_for(service).then(|| self.state.nodes().map(|node| node.id));
+            let clusters = http_routing::clusters_of(self.state, service);
+            let routers = clusters.iter().flat_map(|of| http_routing::router_nodes(self.state, of));
+            senders.extend(all.into_iter().flatten().chain(routers).map(|id| (id, revision)));
+        }
+        let late =
+            |(id, revision): &(NodeId, u64)| self.progress(*id).is_some_and(|at| at < *revision);
+        senders.into_iter().filter(late).map(|(id, _)| id).collect()
     }
 
     /// Returns true if the service has published ports, which every node serves.

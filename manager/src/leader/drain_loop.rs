@@ -7,6 +7,8 @@ use tokio::time::sleep;
 
 /// Poll period while tasks drain: short compared to the time a node takes to program its kernel.
 const POLL: Duration = Duration::from_millis(20);
+/// The same for each node of a large cluster, since a poll looks at all of them.
+const POLL_EACH: Duration = Duration::from_micros(25);
 
 impl LeaderTerm {
     /// Compares the revisions that nodes have programmed with those that removed a task from load
@@ -23,7 +25,8 @@ impl LeaderTerm {
             }
             let plan = drain::plan(&view, &self.loops.liveness.applied());
             if self.propose("drains", &view, plan.changes).await != Outcome::Committed {
-                sleep(POLL).await;
+                let nodes = u32::try_from(view.count_nodes()).unwrap_or(u32::MAX);
+                sleep(POLL.max(POLL_EACH.saturating_mul(nodes))).await;
             }
         }
     }

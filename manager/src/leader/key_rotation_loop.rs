@@ -22,7 +22,9 @@ impl LeaderTerm {
         loop {
             let view = views.borrow_and_update().clone();
             let now = self.loops.clock.timestamp();
-            let held = self.loops.liveness.held();
+            // They matter only while a key is being distributed, and most changes come at other times.
+            let distributing = view.key_ring().and_then(|ring| ring.distributing());
+            let held = distributing.map(|_| self.loops.liveness.held()).unwrap_or_default();
             let heard = KeyHolders { held: &held, listened: started.elapsed() };
             let new_key = || {
                 let (high, low) = (self.loops.entropy.bits(), self.loops.entropy.bits());

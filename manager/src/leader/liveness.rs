@@ -25,7 +25,9 @@ pub(crate) const DOWN_AFTER: Duration = Duration::from_secs(5);
 pub(crate) const AWAY_FOR: Duration = Duration::from_secs(15);
 /// Time without a heartbeat after which the machine itself is probed: two periods.
 const PROBE_AFTER: Duration = Duration::from_secs(2);
-/// How long a successful probe counts; probes are repeated continuously.
+/// Pause after a successful probe.
+const PROBE_AGAIN_AFTER: Duration = Duration::from_secs(1);
+/// How long a successful probe counts.
 const PROBE_VALID_FOR: Duration = Duration::from_secs(3);
 
 /// Last heartbeat of each node, with any manager. In memory: a new leader starts with a grace
@@ -122,7 +124,8 @@ impl Liveness {
             .filter(|n| n.status.state == NodeState::Ready)
             .filter(|node| {
                 let seen = seen.get(&node.id).copied().unwrap_or_default();
-                seen.silent_for(since, now) >= PROBE_AFTER
+                let recent = |at| now.saturating_duration_since(at) < PROBE_AGAIN_AFTER;
+                seen.silent_for(since, now) >= PROBE_AFTER && !seen.answered.is_some_and(recent)
             })
             .map(|node| (node.id, node.data_addr))
             .collect()
@@ -136,9 +139,9 @@ impl Liveness {
 
     /// Returns the progress of all nodes in `state`. On the leader.
     pub fn progress(&self, state: &State) -> Progress {
-        let applied = self.applied();
-        let all = applied.values().max().copied().unwrap_or(0);
-        let of = |node: &Arc<Node>| (node.id, applied.get(&node.id).copied().unwrap_or(0));
+        let seen = self.seen.lock();
+        let all = seen.values().map(|seen| seen.applied).max().unwrap_or(0);
+        let of = |node: &Arc<Node>| (node.id, seen.get(&node.id).map_or(0, |seen| seen.applied));
         let behind = state.nodes().map(of).filter(|(_, at)| *at < all).collect();
         Progress { all, behind }
     }

@@ -3,7 +3,7 @@
 
 use crate::leader::liveness::Liveness;
 use futures::future::BoxFuture;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io::ErrorKind;
 use std::net::IpAddr;
@@ -70,8 +70,9 @@ impl MachineProbes {
 
     /// Probes the machines of these nodes.
     pub(super) fn ask(&mut self, nodes: Vec<(NodeId, IpAddr)>) {
+        let mut in_flight: BTreeSet<NodeId> = self.asked.values().copied().collect();
         for (node, addr) in nodes {
-            if !self.asked.values().any(|requested| *requested == node) {
+            if in_flight.insert(node) {
                 let handle = self.asking.spawn(self.probe.answers(addr));
                 self.asked.insert(handle.id(), node);
             }

@@ -23,6 +23,9 @@ const COALESCE: Duration = Duration::from_millis(10);
 /// The same per connected agent, when no task is draining: commands wait until every node knows a
 /// new task, and with thousands of agents a report is large.
 const COALESCE_EACH: Duration = Duration::from_micros(500);
+/// The same per node of the cluster, when someone waits: the response may list every node, and must
+/// not keep the leader busy.
+const COALESCE_AWAITED_EACH: Duration = Duration::from_micros(25);
 /// Timeout of a report.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -129,14 +132,17 @@ impl PresenceReporter {
     /// draining tasks and commands wait for, or when a local caller requests the progress of the
     /// other nodes.
     async fn progress_counts(&self) {
-        tokio::select! {
-            () = self.presence.progressed() => {}
-            () = self.liveness.progress_wanted() => return sleep(COALESCE).await,
-        }
-        let drains = self.store.view().leaving().next().is_some();
-        let agents = u32::try_from(self.presence.count()).unwrap_or(u32::MAX);
-        sleep(if drains { COALESCE } else { COALESCE.max(COALESCE_EACH.saturating_mul(agents)) })
-            .await;
+        let wanted = tokio::select! {
+            () = self.presence.progressed() => false,
+            () = self.liveness.progress_wanted() => true,
+        };
+        let view = self.store.view();
+        let (each, count) = if wanted || view.leaving().next().is_some() {
+            (COALESCE_AWAITED_EACH, view.count_nodes())
+        } else {
+            (COALESCE_EACH, self.presence.count())
+        };
+        sleep(COALESCE.max(each.saturating_mul(u32::try_from(count).unwrap_or(u32::MAX)))).await;
     }
 
     /// Probes which members are up, since no leader reports it. Returns `None` if a leader is
