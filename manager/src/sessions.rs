@@ -55,6 +55,7 @@ struct Entry {
     replaced: CancellationToken,
     messages: mpsc::Sender<ToAgent>,
     asked: Option<Instant>,
+    wake: Arc<Notify>,
     duplicate: CancellationToken,
     ended: CancellationToken,
 }
@@ -90,6 +91,8 @@ pub(crate) struct SessionHandle {
     pub(crate) messages: mpsc::Receiver<ToAgent>,
     /// Cancelled when the agent is rejected because of a duplicate identity.
     pub(crate) duplicate: CancellationToken,
+    /// Notified when the state has changed in a way that concerns the node.
+    pub(crate) wake: Arc<Notify>,
     /// Notifies callers that wait for a response.
     _ended: DropGuard,
 }
@@ -173,6 +176,17 @@ impl SessionRegistry {
         }
     }
 
+    /// Wakes the sessions of the nodes that a change concerns, and returns their number.
+    pub(crate) fn wake(&self, concerns: impl Fn(NodeId) -> bool) -> usize {
+        let sessions = self.sessions.lock();
+        let concerned = sessions.active.iter().filter(|(node, _)| concerns(**node));
+        let woken: Vec<_> = concerned.map(|(_, entry)| Arc::clone(&entry.wake)).collect();
+        // The sessions need the lock.
+        drop(sessions);
+        woken.iter().for_each(|wake| wake.notify_one());
+        woken.len()
+    }
+
     /// Returns true if this session of the node is still connected.
     pub(crate) fn is_live(&self, node: NodeId, session: u64) -> bool {
         let sessions = self.sessions.lock();
@@ -229,6 +243,7 @@ impl SessionRegistry {
     pub(crate) fn register(self: &Arc<Self>, node: NodeId, instance: u64) -> SessionHandle {
         let [replaced, duplicate, ended] = [(); 3].map(|()| CancellationToken::new());
         let (sender, messages) = mpsc::channel(MAX_QUEUED);
+        let wake = Arc::new(Notify::new());
         let mut sessions = self.sessions.lock();
         sessions.last += 1;
         let session = sessions.last;
@@ -241,6 +256,7 @@ impl SessionRegistry {
             replaced: replaced.clone(),
             messages: sender,
             asked: None,
+            wake: Arc::clone(&wake),
             duplicate: duplicate.clone(),
             ended: ended.clone(),
         };
@@ -256,6 +272,7 @@ impl SessionRegistry {
             replaced,
             messages,
             duplicate,
+            wake,
             _ended: ended.drop_guard(),
         }
     }

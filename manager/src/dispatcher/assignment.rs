@@ -1,6 +1,7 @@
 //! Computes the assignments of a node: the part of the state that it needs to know, and nothing
 //! else (least privilege). Pure.
 
+use crate::dispatcher::encoded::upserts;
 use crate::dispatcher::http_routes;
 use crate::dispatcher::http_routes::ClusterRoutes;
 use crate::dispatcher::route_sync::RouteSync;
@@ -8,6 +9,7 @@ use crate::http_routing::{ServiceCluster, cluster_of_router};
 use crate::keys::Tunnels;
 use crate::store::{Claim, State};
 use crate::{registry_logins, volumes};
+use bytes::Bytes;
 use ipnet::Ipv4Net;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -53,7 +55,7 @@ pub fn assignments_for(view: &State, node: NodeId) -> BTreeMap<AssignmentKey, As
 
 /// Returns the managers' addresses, ordered by node id.
 pub(super) fn managers(view: &State) -> Vec<SocketAddr> {
-    view.nodes().filter_map(|node| node.manager.map(|manager| manager.addr)).collect()
+    view.managers().filter_map(|node| node.manager.map(|manager| manager.addr)).collect()
 }
 
 /// Returns the assignments to upsert and the keys to remove to get from `old` to `new`.
@@ -157,7 +159,7 @@ pub(super) fn takes_its_ports(view: &State, service: ServiceId) -> bool {
 /// Returns a network with all its endpoints and services.
 pub(super) fn of_network(view: &State, id: NetworkId) -> impl Iterator<Item = Assignment> {
     let endpoints = view.tasks_of_network(id).filter_map(move |task| endpoint(view, task, id));
-    let services = view.services().filter_map(move |found| service(found, id));
+    let services = view.services_of_network(id).filter_map(move |found| service(found, id));
     let containers = view.tasks_of_network(id).filter_map(move |task| container_names(task, id));
     network(view, id).into_iter().chain(endpoints).chain(services).chain(containers)
 }
@@ -166,14 +168,14 @@ pub(super) fn of_network(view: &State, id: NetworkId) -> impl Iterator<Item = As
 #[derive(Debug)]
 pub(super) struct CommonAssignments {
     /// Sent to every node.
-    pub(super) all: Vec<Assignment>,
+    pub(super) all: Bytes,
     /// Sent to the nodes that route HTTP requests, by service cluster.
     pub(super) routes: BTreeMap<ServiceCluster, ClusterRoutes>,
 }
 
 impl CommonAssignments {
     pub(super) fn of(view: &State) -> Self {
-        CommonAssignments { all: common(view).collect(), routes: ClusterRoutes::all(view) }
+        CommonAssignments { all: upserts(common(view)), routes: ClusterRoutes::all(view) }
     }
 }
 

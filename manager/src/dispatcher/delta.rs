@@ -99,6 +99,13 @@ impl AssignmentDelta {
         builder.delta
     }
 
+    /// Returns true if a node's session has to compute assignments of its own from the state.
+    pub(super) fn rebuilds(&self, node: NodeId) -> bool {
+        self.reattached.contains(&node)
+            || self.tunnels.contains(node)
+            || self.routers.contains(node)
+    }
+
     /// Returns the number of changed assignments.
     pub(super) fn len(&self) -> usize {
         let networks = self.networks.values().map(Vec::len).sum::<usize>();
@@ -279,7 +286,13 @@ impl DeltaBuilder<'_> {
     /// Adds the tasks whose access to nodes changed with a setting, an allowance or their stack.
     fn node_access(&mut self, changed: &BTreeSet<ObjectKey>) {
         let (old, new) = (self.old, self.new);
-        let concerns_all = |key: &ObjectKey| matches!(key, ObjectKey::Cluster | ObjectKey::User(_));
+        let rules = |state: &State| {
+            state.cluster().map(|cluster| (cluster.settings.clone(), cluster.former_stacks.clone()))
+        };
+        let concerns_all = |key: &ObjectKey| {
+            matches!(key, ObjectKey::User(_))
+                || (*key == ObjectKey::Cluster && rules(old) != rules(new))
+        };
         let mut tasks: Vec<&Arc<Task>> = Vec::new();
         if changed.iter().any(concerns_all) {
             tasks.extend(new.tasks());

@@ -1,16 +1,22 @@
 //! Keeps the latest deltas in a ring buffer that all sessions share.
 
-use crate::dispatcher::assignment::CommonAssignments;
+use crate::dispatcher::audience::Audience;
 use crate::dispatcher::delta::AssignmentDelta;
+use crate::dispatcher::encoded::Changes;
 use crate::dispatcher::pacer::Pacer;
+use crate::dispatcher::snapshot::SnapshotParts;
+use crate::http_routing::ServiceCluster;
+use crate::sessions::SessionRegistry;
 use crate::store::{Store, View};
 use parking_lot::Mutex;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep_until};
 use weft_proto::object::ObjectKey;
+use weft_proto::{NetworkId, NodeId};
 
 /// Maximum number of deltas kept: ten seconds of full load. A session that is further behind
 /// compares its state with the newest one.
@@ -20,6 +26,14 @@ const MAX_CHANGES: usize = 65_536;
 /// Cost of a delta, as a multiple of its computation time: under load, 90% of the time is left for
 /// other work.
 const COST_FACTOR: u32 = 10;
+/// Cost of waking a session: a few times that of a message and the agent's response to it. Changes
+/// that concern thousands of nodes thus come in fewer deltas.
+const COST_OF_WAKING: Duration = Duration::from_micros(200);
+/// Longest pause after a delta. With longer ones, the store would drop changes that are not in a
+/// delta yet.
+const MAX_COST: Duration = Duration::from_secs(1);
+/// Deltas of more changed objects than this are computed on a blocking thread.
+const OFFLOAD_ABOVE: usize = 200;
 
 /// Transition from one state to a later one.
 #[derive(Debug)]
@@ -28,29 +42,83 @@ pub(super) struct DeltaEntry {
     pub(super) new: View,
     /// `None` if the changed objects are unknown.
     pub(super) delta: Option<AssignmentDelta>,
+    /// Those of its changes that many nodes get, encoded.
+    pub(super) common: Changes,
+    pub(super) networks: BTreeMap<NetworkId, Changes>,
+    pub(super) routes: BTreeMap<ServiceCluster, Changes>,
+    audience: Audience,
+    /// Number of changed assignments.
+    size: usize,
 }
 
-/// Assignments that many nodes have at a revision, computed once.
-type Common = (u64, Arc<CommonAssignments>);
+impl DeltaEntry {
+    /// `changed` has every object that differs between the states; `None` if they are unknown.
+    pub(super) fn new(old: View, new: View, changed: Option<&BTreeSet<ObjectKey>>) -> DeltaEntry {
+        let delta = changed.map(|changed| AssignmentDelta::of(&old, &new, changed));
+        let audience = changed
+            .zip(delta.as_ref())
+            .map_or(Audience::All, |(changed, delta)| Audience::of(&old, &new, changed, delta));
+        let networks = delta.iter().flat_map(|delta| &delta.networks);
+        let routes = delta.iter().flat_map(|delta| &delta.routes);
+        DeltaEntry {
+            common: delta.as_ref().map(|delta| Changes::of(&delta.common)).unwrap_or_default(),
+            networks: networks.map(|(id, changes)| (*id, Changes::of(changes))).collect(),
+            routes: routes.map(|(of, its)| (of.clone(), Changes::of(&its.services))).collect(),
+            size: delta.as_ref().map_or(0, AssignmentDelta::len),
+            audience,
+            old,
+            new,
+            delta,
+        }
+    }
+
+    /// Returns true if the session of this node must be woken.
+    pub(super) fn concerns(&self, node: NodeId) -> bool {
+        self.delta.as_ref().is_none_or(|delta| self.audience.includes(delta, node))
+    }
+
+    /// Returns true if that session has to compute assignments of its own from the state.
+    pub(super) fn rebuilds(&self, node: NodeId) -> bool {
+        self.delta.as_ref().is_none_or(|delta| delta.rebuilds(node))
+    }
+
+    /// Returns the shared parts of the new state's snapshots, given those of the old one.
+    pub(super) fn advance(&self, parts: &SnapshotParts) -> SnapshotParts {
+        let new = Arc::clone(&self.new);
+        match &self.delta {
+            Some(delta) => parts.after(delta, new),
+            None => SnapshotParts::of(new),
+        }
+    }
+}
 
 /// Computes deltas of the state once for all sessions. Each session picks those of its node.
 #[derive(Debug)]
 pub(super) struct DeltaLog {
     store: Arc<Store>,
     steps: Mutex<VecDeque<Arc<DeltaEntry>>>,
-    newest: watch::Sender<View>,
-    common: Mutex<Option<Common>>,
+    newest: watch::Sender<SnapshotParts>,
 }
 
 impl DeltaLog {
     pub(super) fn new(store: Arc<Store>) -> DeltaLog {
-        let newest = watch::Sender::new(store.view());
-        DeltaLog { store, steps: Mutex::default(), newest, common: Mutex::default() }
+        let newest = watch::Sender::new(SnapshotParts::of(store.view()));
+        DeltaLog { store, steps: Mutex::default(), newest }
     }
 
     /// Returns the newest state to which all deltas are known.
-    pub(super) fn subscribe(&self) -> watch::Receiver<View> {
-        self.newest.subscribe()
+    pub(super) fn view(&self) -> View {
+        Arc::clone(&self.newest.borrow().view)
+    }
+
+    /// Returns that state with the shared parts of its snapshots.
+    pub(super) fn snapshot_parts(&self) -> SnapshotParts {
+        self.newest.borrow().clone()
+    }
+
+    /// Waits until that state has a revision.
+    pub(super) async fn reached(&self, revision: u64) {
+        drop(self.newest.subscribe().wait_for(|parts| parts.view.revision() >= revision).await);
     }
 
     /// Returns the deltas after a revision, in order; `None` if they are no longer retained.
@@ -63,37 +131,24 @@ impl DeltaLog {
             }
             Some(_) => None,
             None => {
-                let last = self.newest.borrow().revision();
+                let last = self.view().revision();
                 (last == revision).then(Vec::new)
             }
         }
     }
 
-    /// Returns the assignments that many nodes have.
-    pub(super) fn common(&self, view: &View) -> Arc<CommonAssignments> {
-        // Locked while it is computed: a thousand agents that connect at once wait for one
-        // computation (singleflight).
-        let mut known = self.common.lock();
-        match &*known {
-            Some((revision, common)) if *revision == view.revision() => Arc::clone(common),
-            Some(_) | None => {
-                let created = Arc::new(CommonAssignments::of(view));
-                *known = Some((view.revision(), Arc::clone(&created)));
-                created
-            }
-        }
-    }
-
-    /// Computes deltas for as long as it is polled: immediately when idle, and `interval` apart
-    /// under load.
-    pub(super) async fn run(&self, interval: Duration) {
+    /// Computes deltas and wakes the sessions that they concern, for as long as it is polled:
+    /// immediately when idle, and at least `interval` apart under load.
+    pub(super) async fn run(&self, interval: Duration, sessions: &SessionRegistry) {
         let mut views = self.store.subscribe();
         let mut pacer = Pacer::new(interval, Instant::now());
         loop {
             let view = views.borrow_and_update().clone();
             let started = Instant::now();
-            self.step(view);
-            pacer.record(started, started.elapsed() * COST_FACTOR);
+            let step = self.step(view).await;
+            let woken = step.map_or(0, |step| sessions.wake(|node| step.concerns(node)));
+            let waking = COST_OF_WAKING.saturating_mul(u32::try_from(woken).unwrap_or(u32::MAX));
+            pacer.record(started, waking.max(started.elapsed() * COST_FACTOR).min(MAX_COST));
             sleep_until(pacer.next()).await;
             if views.changed().await.is_err() {
                 return;
@@ -101,30 +156,33 @@ impl DeltaLog {
         }
     }
 
-    fn step(&self, new: View) {
-        let old = self.newest.borrow().clone();
+    async fn step(&self, new: View) -> Option<Arc<DeltaEntry>> {
+        let old = self.view();
         if new.revision() == old.revision() {
-            return;
+            return None;
         }
         // Read after the view was taken: it may contain more than the view, never less.
-        let changed = self.store.changes_since(old.revision()).ok();
-        let forwards = new.revision() > old.revision();
-        let delta = changed.filter(|_| forwards).map(|sets| {
-            let keys: BTreeSet<ObjectKey> =
-                sets.iter().flat_map(|set| &set.changed).copied().collect();
-            AssignmentDelta::of(&old, &new, &keys)
-        });
-        let step = DeltaEntry { old, new: Arc::clone(&new), delta };
+        let sets = self.store.changes_since(old.revision()).ok();
+        let changed: Option<BTreeSet<ObjectKey>> = sets
+            .filter(|_| new.revision() > old.revision())
+            .map(|sets| sets.iter().flat_map(|set| &set.changed).copied().collect());
+        let step = match changed {
+            Some(changed) if changed.len() > OFFLOAD_ABOVE => {
+                let (from, to) = (Arc::clone(&old), Arc::clone(&new));
+                let computed = spawn_blocking(move || DeltaEntry::new(from, to, Some(&changed)));
+                computed.await.unwrap_or_else(|_| DeltaEntry::new(old, new, None))
+            }
+            changed => DeltaEntry::new(old, new, changed.as_ref()),
+        };
+        let (parts, step) = (step.advance(&self.snapshot_parts()), Arc::new(step));
         let mut steps = self.steps.lock();
-        steps.push_back(Arc::new(step));
-        let size = |step: &Arc<DeltaEntry>| step.delta.as_ref().map_or(0, AssignmentDelta::len);
-        let mut pieces: usize = steps.iter().map(size).sum();
-        while steps.len() > MAX_ENTRIES || pieces > MAX_CHANGES {
-            let Some(dropped) = steps.pop_front() else {
-                break;
-            };
-            pieces -= size(&dropped);
+        steps.push_back(Arc::clone(&step));
+        let mut pieces: usize = steps.iter().map(|step| step.size).sum();
+        // The newest one stays: without it, every session would compare the whole states.
+        while steps.len() > MAX_ENTRIES || (pieces > MAX_CHANGES && steps.len() > 1) {
+            pieces -= steps.pop_front().map_or(0, |dropped| dropped.size);
         }
-        self.newest.send_replace(new);
+        self.newest.send_replace(parts);
+        Some(step)
     }
 }

@@ -4,11 +4,13 @@
 
 use crate::dispatcher::assignment::{Version, backend};
 use crate::dispatcher::delta::AssignmentChange;
+use crate::dispatcher::encoded::upserts;
 use crate::http_routing::{
     ServiceCluster, called_by, challenges, cluster_of_router, clusters_of, find_secret,
     named_secrets, offered,
 };
 use crate::store::{ServiceRoutes, State};
+use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use weft_proto::assignment::{
@@ -111,14 +113,14 @@ pub(super) fn secrets(view: &State, cluster: &ServiceCluster) -> BTreeSet<Versio
 /// The assignments of the nodes of one service cluster.
 #[derive(Debug)]
 pub(super) struct ClusterRoutes {
-    pub(super) services: Vec<Assignment>,
+    pub(super) services: Bytes,
     pub(super) secrets: Arc<BTreeSet<Version>>,
 }
 
 impl ClusterRoutes {
     fn of(view: &State, cluster: &ServiceCluster) -> Self {
         ClusterRoutes {
-            services: services(view, cluster).collect(),
+            services: upserts(services(view, cluster)),
             secrets: Arc::new(secrets(view, cluster)),
         }
     }

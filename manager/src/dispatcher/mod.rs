@@ -6,18 +6,23 @@
 
 mod assignment;
 mod attachment_calls;
+mod audience;
 mod certificates;
 mod data_requests;
 mod delta;
 mod delta_log;
 mod duplicate_identity;
+mod encoded;
+mod feed;
 mod http_routes;
 mod needed_images;
 mod node_hello;
 mod node_role;
+mod offload;
 mod pacer;
 mod report;
 mod reporter;
+mod response_body;
 mod route_sync;
 mod server;
 mod session;
@@ -29,6 +34,7 @@ mod volume_removals;
 pub(crate) mod tests;
 
 pub use assignment::{assignments_for, diff};
+pub use response_body::DispatcherService;
 pub use server::{Dispatcher, DispatcherConfig};
 
 use std::time::Duration;
@@ -44,8 +50,9 @@ pub struct SessionTimings {
     /// Interval between deltas under load, for all sessions: a burst of changes becomes one delta.
     /// After an idle period the first few are sent immediately.
     pub delta_interval: Duration,
-    /// Maximum delay before a node is sent a revision that changes nothing for it; shorter with few
-    /// agents. Callers that wait for all nodes to reach a revision wait this long.
+    /// Maximum delay before a node is sent a revision that changes nothing for it, but that a
+    /// command or a draining task may wait for; shorter with few agents. Other such revisions follow
+    /// the node's next heartbeat.
     pub progress: Duration,
     /// Interval between proposals of task statuses under load. After an idle period the first few
     /// are proposed immediately.

@@ -3,14 +3,16 @@
 use crate::dispatcher::assignment::Version;
 use crate::dispatcher::delta::AssignmentDelta;
 use crate::dispatcher::delta_log::DeltaEntry;
+use crate::dispatcher::encoded::{Changes, upserts};
 use crate::dispatcher::http_routes;
 use crate::dispatcher::http_routes::ClusterRoutes;
 use crate::http_routing::{ServiceCluster, cluster_of_router};
 use crate::store::State;
+use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use weft_proto::NodeId;
-use weft_proto::assignment::{Assignment, AssignmentKey};
+use weft_proto::assignment::AssignmentKey;
 
 /// The part of a session that is about HTTP routes.
 #[derive(Debug, Default)]
@@ -34,12 +36,12 @@ impl RouteSync {
         view: &State,
         node: NodeId,
         all: &BTreeMap<ServiceCluster, ClusterRoutes>,
-    ) -> (Self, Vec<Assignment>) {
+    ) -> (Self, Vec<Bytes>) {
         let cluster = cluster_of_router(view, node);
         let routes = cluster.as_ref().and_then(|cluster| all.get(cluster));
-        let services = routes.into_iter().flat_map(|routes| &routes.services);
-        let router = http_routes::router(view, node);
-        let assignments = router.into_iter().chain(services.cloned()).collect();
+        let services = routes.map(|routes| routes.services.clone());
+        let router = upserts(http_routes::router(view, node));
+        let assignments = [router].into_iter().chain(services).collect();
         let secrets = routes.map(|routes| Arc::clone(&routes.secrets)).unwrap_or_default();
         (RouteSync { cluster, secrets }, assignments)
     }
@@ -50,13 +52,13 @@ impl RouteSync {
         node: NodeId,
         step: &DeltaEntry,
         delta: &AssignmentDelta,
-        pending: &mut BTreeMap<AssignmentKey, Option<Assignment>>,
+        pending: &mut Changes,
     ) -> bool {
         if delta.routers.contains(node) {
             let (was, is) = (&step.old, &step.new);
             let (was, is) = (http_routes::router(was, node), http_routes::router(is, node));
             if was != is {
-                pending.insert(AssignmentKey::HttpRouter, is);
+                pending.extend([(AssignmentKey::HttpRouter, is)]);
             }
             let cluster = cluster_of_router(&step.new, node);
             if cluster != self.cluster {
@@ -76,7 +78,9 @@ impl RouteSync {
         else {
             return false;
         };
-        pending.extend(changes.services.iter().cloned());
+        if let Some(encoded) = self.cluster.as_ref().and_then(|cluster| step.routes.get(cluster)) {
+            pending.share(encoded);
+        }
         if let Some(secrets) = &changes.secrets {
             self.secrets = Arc::clone(secrets);
         }

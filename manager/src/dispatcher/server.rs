@@ -2,9 +2,11 @@
 
 use crate::access::{AccessBroker, Frames};
 use crate::dispatcher::delta_log::DeltaLog;
+use crate::dispatcher::offload::Offload;
 use crate::dispatcher::reporter::Reporter;
+use crate::dispatcher::response_body::DispatcherService;
 use crate::dispatcher::session::removed;
-use crate::dispatcher::{SessionTimings, attachment_calls, session};
+use crate::dispatcher::{SessionTimings, attachment_calls, response_body, session};
 use crate::logs::LogBroker;
 use crate::propose::Proposer;
 use crate::sessions::SessionRegistry;
@@ -13,8 +15,7 @@ use crate::trace::TraceBroker;
 use futures::StreamExt;
 use std::fmt;
 use std::sync::Arc;
-use tokio::sync::{Mutex, Semaphore, mpsc};
-use tokio_stream::wrappers::ReceiverStream;
+use tokio::sync::{Mutex, Semaphore};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::{Request, Response, Status, Streaming};
@@ -69,6 +70,7 @@ pub(super) struct Shared {
     pub(super) reporter: Reporter,
     pub(super) delta_log: DeltaLog,
     pub(super) snapshot_permits: Semaphore,
+    pub(super) offload: Offload,
     /// Held while a container is attached.
     pub(super) attaching: Mutex<()>,
     tasks: TaskTracker,
@@ -77,7 +79,7 @@ pub(super) struct Shared {
 /// Serves sessions with agents. Clones share them.
 #[derive(Clone)]
 pub struct Dispatcher {
-    shared: Arc<Shared>,
+    pub(super) shared: Arc<Shared>,
 }
 
 impl fmt::Debug for Dispatcher {
@@ -113,6 +115,7 @@ impl Dispatcher {
                 reporter,
                 delta_log,
                 snapshot_permits: Semaphore::new(MAX_SNAPSHOTS),
+                offload: Offload::new(),
                 attaching: Mutex::default(),
                 tasks: TaskTracker::new(),
             }),
@@ -124,15 +127,15 @@ impl Dispatcher {
         tokio::select! {
             () = self.shared.shutdown.cancelled() => {}
             () = self.shared.reporter.run() => {}
-            () = self.shared.delta_log.run(self.shared.timings.delta_interval) => {}
+            () = self.shared.delta_log.run(self.shared.timings.delta_interval, &self.shared.sessions) => {}
         }
         self.shared.tasks.close();
         self.shared.tasks.wait().await;
     }
 
     /// Returns the gRPC service for the control port.
-    pub fn service(&self) -> dispatcher_server::DispatcherServer<Dispatcher> {
-        dispatcher_server::DispatcherServer::new(self.clone())
+    pub fn service(&self) -> DispatcherService {
+        DispatcherService(dispatcher_server::DispatcherServer::new(self.clone()))
     }
 
     /// Rejects agents whose node is not in the cluster.
@@ -164,7 +167,8 @@ fn caller<T>(request: &Request<T>) -> Result<NodeId, Status> {
 
 #[tonic::async_trait]
 impl dispatcher_server::Dispatcher for Dispatcher {
-    type SessionStream = ReceiverStream<Result<wire::ManagerMessage, Status>>;
+    // The messages are in the body that is attached to the response.
+    type SessionStream = tokio_stream::Empty<Result<wire::ManagerMessage, Status>>;
 
     async fn session(
         &self,
@@ -175,11 +179,13 @@ impl dispatcher_server::Dispatcher for Dispatcher {
             return Err(Status::unavailable("this manager is stopping"));
         }
         self.admit(node).await?;
-        let (outbound, messages) = mpsc::channel(OUTBOX);
+        let (outbound, body) = response_body::channel(OUTBOX);
         let session =
             session::serve(Arc::clone(&self.shared), node, request.into_inner(), outbound);
         self.shared.tasks.spawn(session);
-        Ok(Response::new(ReceiverStream::new(messages)))
+        let mut response = Response::new(tokio_stream::empty());
+        response.extensions_mut().insert(body);
+        Ok(response)
     }
 
     type AccessStream = Frames;

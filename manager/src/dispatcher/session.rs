@@ -1,23 +1,20 @@
-//! Runs one agent's session: sends assignments, receives heartbeats and reports.
+//! Runs one agent's session: receives heartbeats and reports, while its [`Feed`] sends assignments.
 
-use crate::dispatcher::data_requests::SentDataRequests;
+use crate::dispatcher::assignment::managers;
 use crate::dispatcher::duplicate_identity::{already_connected, wait_for_takeover};
+use crate::dispatcher::encoded::Update;
+use crate::dispatcher::feed::Feed;
 use crate::dispatcher::node_hello::NodeHello;
-use crate::dispatcher::node_role::SentRole;
+use crate::dispatcher::response_body::Outbound;
 use crate::dispatcher::server::Shared;
-use crate::dispatcher::snapshot::send_snapshot;
-use crate::dispatcher::sync_state::AgentSyncState;
-use crate::dispatcher::volume_removals::SentRemovals;
 use crate::dispatcher::{certificates, needed_images, node_hello, report};
 use crate::sessions::SessionHandle;
-use crate::store::{State, View};
-use std::net::SocketAddr;
+use crate::store::State;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 use tonic::{Status, Streaming};
-use weft_proto::assignment::Assignments;
 use weft_proto::time::Timestamp;
 use weft_proto::wire::agent_message::Kind as FromAgent;
 use weft_proto::wire::manager_message::Kind as ToAgent;
@@ -27,8 +24,6 @@ use weft_proto::{NodeId, wire};
 const MAX_MISSED_HEARTBEATS: u32 = 3;
 /// Maximum number of reports in one message: more than a node can have tasks.
 const MAX_REPORTS: usize = 16_384;
-
-pub(super) type Outbound = mpsc::Sender<Result<wire::ManagerMessage, Status>>;
 
 /// Serves a session until it ends, and sends the agent the reason. The agent then connects to
 /// another manager, or again to this one.
@@ -67,24 +62,21 @@ async fn run_session(
     node_hello::withdraw_features(&hello, &*shared.proposer, node, &shared.timings).await;
     let handle = shared.sessions.register(node, instance);
     tracing::info!(%node, session = handle.session, "session started");
-    let mut views = shared.delta_log.subscribe();
-    let Some(sync_state) = send_snapshot(shared, node, &mut views, outbound).await else {
+    // First, so that the agent knows which managers there are.
+    if outbound.send(Ok(welcome(shared).into())).await.is_err() {
         return gone();
-    };
+    }
+    let (sent, certificate) = (watch::Sender::default(), watch::Sender::default());
     let session = Session {
         shared,
         node,
-        said: Instant::now(),
-        sync_state,
-        standing: SentRole::default(),
-        removals: SentRemovals::default(),
-        data_requests: SentDataRequests::default(),
-        certificate: certificates::ReportedCertificate::default(),
-        policy: certificates::Policy::default(),
+        sent: &sent,
+        certificate: &certificate,
+        answered: None,
         handle,
         outbound,
     };
-    session.run(inbound, views, hello).await
+    session.run(inbound, hello).await
 }
 
 async fn read_hello(
@@ -113,39 +105,36 @@ async fn read_hello(
 struct Session<'a> {
     shared: &'a Arc<Shared>,
     node: NodeId,
-    /// When the last delta was sent.
-    said: Instant,
-    sync_state: AgentSyncState,
-    standing: SentRole,
-    removals: SentRemovals,
-    data_requests: SentDataRequests,
-    certificate: certificates::ReportedCertificate,
-    policy: certificates::Policy,
+    /// The last update without its changes; `None` before the snapshot.
+    sent: &'a watch::Sender<Option<Update>>,
+    certificate: &'a certificates::ReportedCertificate,
+    /// When a heartbeat was last answered.
+    answered: Option<Instant>,
     handle: SessionHandle,
     outbound: &'a Outbound,
 }
 
 impl Session<'_> {
-    async fn run(
-        mut self,
-        mut inbound: Streaming<wire::AgentMessage>,
-        mut views: watch::Receiver<View>,
-        hello: NodeHello,
-    ) -> Status {
-        let silence = self.shared.timings.heartbeat * MAX_MISSED_HEARTBEATS;
-        let shared = Arc::clone(self.shared);
+    async fn run(mut self, mut inbound: Streaming<wire::AgentMessage>, hello: NodeHello) -> Status {
+        let Session { shared, node, sent, certificate, outbound, .. } = self;
+        let period = shared.timings.heartbeat;
+        let silence = period * MAX_MISSED_HEARTBEATS;
         let (introduced, itself) = watch::channel(hello);
-        let recording = node_hello::record(itself, &*shared.proposer, self.node, &shared.timings);
+        let recording = node_hello::record(itself, &*shared.proposer, node, &shared.timings);
         let mut recording = Box::pin(recording);
-        let reported = self.certificate.subscribe();
-        let retry = shared.timings.retry;
-        let certificate = certificates::record(reported, &*shared.proposer, self.node, retry);
+        let wake = Arc::clone(&self.handle.wake);
+        let mut feed = Box::pin(Feed { shared, node, outbound, wake, certificate, sent }.run());
+        let (reported, retry) = (certificate.subscribe(), shared.timings.retry);
+        let certificate = certificates::record(reported, &*shared.proposer, node, retry);
         let mut certificate = Box::pin(certificate);
         let mut silent_at = Instant::now() + silence;
-        // The state may have changed since the snapshot.
-        let mut look_at = Some(Instant::now() + self.shared.timings.delta_interval);
         let mut request = None;
         loop {
+            // Requests are about tasks, which the agent must know first.
+            let room_after_snapshot = async {
+                drop(sent.subscribe().wait_for(Option::is_some).await);
+                outbound.reserve().await
+            };
             // Every arm is cancel-safe: a partly read message stays in the stream's buffer, and
             // cancelling a pending reservation loses no permit.
             tokio::select! {
@@ -154,108 +143,64 @@ impl Session<'_> {
                 }
                 () = self.handle.duplicate.cancelled() => return already_connected(),
                 () = sleep_until(silent_at) => {
-                    return Status::deadline_exceeded(format!("no heartbeat for {silence:?}"));
+                    if silent_at.elapsed() < period / 2 {
+                        return Status::deadline_exceeded(format!("no heartbeat for {silence:?}"));
+                    }
+                    // This manager was stalled, and has not read the heartbeats yet.
+                    silent_at = Instant::now() + period;
                 }
                 never = &mut recording => match never {},
                 never = &mut certificate => match never {},
+                Err(ended) = &mut feed => return ended,
                 message = inbound.message() => {
-                    match message {
-                        Ok(Some(message)) => {
-                            let beat = matches!(message.kind, Some(FromAgent::Heartbeat(_)));
-                            if let Some(FromAgent::Hello(hello)) = &message.kind
-                                && let Ok(hello) = NodeHello::read(hello.clone())
-                            {
-                                // The node's description has changed.
-                                introduced.send_replace(hello);
-                            }
-                            if matches!(message.kind, Some(FromAgent::Certificate(_))) {
-                                look_at = Some(Instant::now());
-                            }
-                            self.handle_message(message);
-                            // An agent too slow for this has other messages to read.
-                            if beat && let Ok(permit) = self.outbound.try_reserve() {
-                                permit.send(Ok(assignments(&self.sync_state.empty_delta())));
-                            }
-                        }
+                    let message = match message {
+                        Ok(Some(message)) => message,
                         Ok(None) => return gone(),
                         Err(broken) => return broken,
+                    };
+                    if let Some(FromAgent::Hello(hello)) = &message.kind
+                        && let Ok(hello) = NodeHello::read(hello.clone())
+                    {
+                        // The node's description has changed.
+                        introduced.send_replace(hello);
                     }
+                    self.handle_message(message);
                     silent_at = Instant::now() + silence;
                 }
-                changed = views.changed() => {
-                    if changed.is_err() {
-                        return Status::unavailable("this manager is stopping");
-                    }
-                    // The delta log paces all sessions.
-                    look_at = Some(Instant::now());
-                }
                 next = self.handle.messages.recv(), if request.is_none() => request = next,
-                permit = self.outbound.reserve(), if request.is_some() => match permit {
+                permit = room_after_snapshot, if request.is_some() => match permit {
                     Ok(permit) => {
                         let kind = request.take();
-                        permit.send(Ok(wire::ManagerMessage { kind }));
+                        permit.send(Ok(wire::ManagerMessage { kind }.into()));
                     }
                     Err(_) => return gone(),
                 },
-                // Backpressure: a slow agent gets fewer and larger deltas.
-                permit = reserve_at(self.outbound, look_at), if look_at.is_some() => {
-                    let Ok(permit) = permit else { return gone() };
-                    let view = views.borrow_and_update().clone();
-                    let Some(node) = view.node(self.node) else {
-                        return removed(&view, self.node);
-                    };
-                    let news = self
-                        .standing
-                        .changed(node)
-                        .or_else(|| self.removals.changed(node))
-                        .or_else(|| self.data_requests.changed(&view, node));
-                    if let Some(news) = news {
-                        permit.send(Ok(news));
-                        look_at = Some(Instant::now());
-                        continue;
-                    }
-                    // Only agents that report their certificate understand the policy.
-                    let says = self.certificate.borrow().is_some();
-                    if says && let Some(policy) = self.policy.changed(&view) {
-                        permit.send(Ok(policy));
-                        look_at = Some(Instant::now());
-                        continue;
-                    }
-                    if let Some(delta) = self.next_delta(view) {
-                        permit.send(Ok(assignments(&delta)));
-                    }
-                    // A revision that changes nothing is sent later, to report progress.
-                    look_at = (self.sync_state.sent() < self.sync_state.seen())
-                        .then(|| self.said + self.progress_interval());
-                }
             }
         }
     }
 
-    fn progress_interval(&self) -> Duration {
-        let agents = self.shared.sessions.count();
-        self.shared.timings.progress_among(agents)
-    }
-
-    fn next_delta(&mut self, view: View) -> Option<Assignments> {
-        let now = Instant::now();
-        // Read after the view was taken: the deltas may go beyond it, and the state then advances
-        // with them.
-        let steps = self.shared.delta_log.since(self.sync_state.seen());
-        let progress = now >= self.said + self.progress_interval();
-        let delta = self.sync_state.next_delta(&view, steps.as_deref(), progress);
-        if delta.is_some() {
-            self.said = now;
+    /// Answers a heartbeat with an empty delta, so that the agent can detect an unresponsive
+    /// manager, and catches up with the revisions that did not concern the node. Agents also send a
+    /// heartbeat for every delta that they have applied, which needs neither.
+    fn answer(&mut self) {
+        if self.answered.is_some_and(|at| at.elapsed() < self.shared.timings.heartbeat / 2) {
+            return;
         }
-        delta
+        let Some(empty) = self.sent.borrow().clone() else { return };
+        self.answered = Some(Instant::now());
+        // An agent too slow for this has other messages to read.
+        let _ = self.outbound.try_send(Ok(empty.into()));
+        self.handle.wake.notify_one();
     }
 
-    fn handle_message(&self, message: wire::AgentMessage) {
+    fn handle_message(&mut self, message: wire::AgentMessage) {
         let mut applied = None;
         match message.kind {
             Some(FromAgent::Heartbeat(beat)) => {
                 // An agent cannot have applied what was not sent.
-                applied = Some(beat.applied_revision.min(self.sync_state.sent()));
+                let sent = self.sent.borrow().as_ref().map_or(0, |sent| sent.revision);
+                applied = Some(beat.applied_revision.min(sent));
+                self.answer();
             }
             Some(FromAgent::Status(report)) => self.report(report),
             Some(FromAgent::Log(chunk)) => {
@@ -267,6 +212,7 @@ impl Session<'_> {
             Some(FromAgent::Certificate(reported)) => match certificates::read(reported) {
                 Some(reported) => {
                     self.certificate.send_replace(Some(reported));
+                    self.handle.wake.notify_one();
                 }
                 None => tracing::warn!(node = %self.node, "malformed certificate"),
             },
@@ -274,7 +220,7 @@ impl Session<'_> {
             Some(FromAgent::ImageQuestion(query)) => {
                 let response = needed_images::answer(&self.shared.store.view(), self.node, query);
                 // An agent too slow for this repeats its request.
-                let _ = self.outbound.try_send(Ok(response));
+                let _ = self.outbound.try_send(Ok(response.into()));
             }
             // Unknown messages of another version do not end the session.
             Some(FromAgent::Hello(_)) | None => {}
@@ -298,15 +244,8 @@ impl Session<'_> {
     }
 }
 
-async fn reserve_at(
-    outbound: &Outbound,
-    at: Option<Instant>,
-) -> Result<mpsc::Permit<'_, Result<wire::ManagerMessage, Status>>, mpsc::error::SendError<()>> {
-    sleep_until(at.unwrap_or_else(Instant::now)).await;
-    outbound.reserve().await
-}
-
-pub(super) fn welcome(shared: &Shared, managers: &[SocketAddr]) -> wire::ManagerMessage {
+fn welcome(shared: &Shared) -> wire::ManagerMessage {
+    let managers = managers(&shared.store.view());
     let welcome = wire::Welcome {
         heartbeat_period_ms: u64::try_from(shared.timings.heartbeat.as_millis())
             .unwrap_or(u64::MAX),
@@ -315,11 +254,7 @@ pub(super) fn welcome(shared: &Shared, managers: &[SocketAddr]) -> wire::Manager
     wire::ManagerMessage { kind: Some(ToAgent::Welcome(welcome)) }
 }
 
-pub(super) fn assignments(step: &Assignments) -> wire::ManagerMessage {
-    wire::ManagerMessage { kind: Some(ToAgent::Assignments(step.into())) }
-}
-
-fn gone() -> Status {
+pub(super) fn gone() -> Status {
     Status::cancelled("the agent ended the session")
 }
 

@@ -1,37 +1,52 @@
-//! Sends an agent its full state, to a limited number of agents at a time.
+//! Keeps the parts of snapshots that many nodes have in common: each is encoded when a session
+//! first needs it, and stays until a change touches it.
 
-use crate::dispatcher::assignment::managers;
-use crate::dispatcher::server::{OUTBOX, Shared};
-use crate::dispatcher::session::{Outbound, assignments, welcome};
-use crate::dispatcher::sync_state::AgentSyncState;
+use crate::dispatcher::assignment::{CommonAssignments, of_network};
+use crate::dispatcher::delta::AssignmentDelta;
+use crate::dispatcher::encoded::upserts;
 use crate::store::View;
-use tokio::sync::watch;
-use weft_proto::NodeId;
+use bytes::Bytes;
+use rpds::RedBlackTreeMapSync;
+use std::sync::{Arc, OnceLock};
+use weft_proto::NetworkId;
 
-/// Sends the snapshot; `None` if the agent is gone. A limited number of sessions do this at a time,
-/// each until its snapshot is on the wire: a thousand agents that connect at once (thundering herd)
-/// are served in turn, in little memory, without timing out.
-pub(super) async fn send_snapshot(
-    shared: &Shared,
-    node: NodeId,
-    views: &mut watch::Receiver<View>,
-    outbound: &Outbound,
-) -> Option<AgentSyncState> {
-    // First, so that the agent knows which managers there are.
-    let managers = managers(&views.borrow());
-    outbound.send(Ok(welcome(shared, &managers))).await.ok()?;
-    let started = tokio::select! {
-        started = shared.snapshot_permits.acquire() => started.ok()?,
-        () = outbound.closed() => return None,
-    };
-    let known = shared.store.view().revision();
-    let view = views.wait_for(|view| view.revision() >= known).await.ok()?.clone();
-    let (sync_state, snapshot) =
-        AgentSyncState::snapshot(node, view.clone(), &shared.delta_log.common(&view));
-    outbound.send(Ok(assignments(&snapshot))).await.ok()?;
-    // A slow agent must not block others for long.
-    let sent = tokio::time::timeout(shared.timings.hello, outbound.reserve_many(OUTBOX));
-    drop(sent.await);
-    drop(started);
-    Some(sync_state)
+/// A state, and the shared parts of its snapshots. States in which a part is equal share its cell.
+#[derive(Clone, Debug)]
+pub(super) struct SnapshotParts {
+    pub(super) view: View,
+    common: Arc<OnceLock<CommonAssignments>>,
+    networks: RedBlackTreeMapSync<NetworkId, Arc<OnceLock<Bytes>>>,
+}
+
+impl SnapshotParts {
+    pub(super) fn of(view: View) -> SnapshotParts {
+        let networks = view.networks().map(|network| (network.id, Arc::default())).collect();
+        SnapshotParts { view, common: Arc::default(), networks }
+    }
+
+    /// Returns the parts of the state that `delta` leads to.
+    pub(super) fn after(&self, delta: &AssignmentDelta, view: View) -> SnapshotParts {
+        let mut next = SnapshotParts { view, ..self.clone() };
+        if !delta.common.is_empty() || !delta.routes.is_empty() {
+            next.common = Arc::default();
+        }
+        for id in delta.networks.keys() {
+            match next.view.network(*id) {
+                Some(_) => next.networks.insert_mut(*id, Arc::default()),
+                None => _ = next.networks.remove_mut(id),
+            }
+        }
+        next
+    }
+
+    /// Returns the assignments of all nodes, and those of the nodes that route HTTP requests.
+    pub(super) fn common(&self) -> &CommonAssignments {
+        self.common.get_or_init(|| CommonAssignments::of(&self.view))
+    }
+
+    /// Returns a network with its endpoints and services.
+    pub(super) fn network(&self, id: NetworkId) -> Bytes {
+        let encode = || upserts(of_network(&self.view, id));
+        self.networks.get(&id).map_or_else(encode, |cell| cell.get_or_init(encode).clone())
+    }
 }

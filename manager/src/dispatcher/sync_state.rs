@@ -1,18 +1,19 @@
 //! Tracks which assignments an agent has received, and computes the next delta. Pure.
 
 use crate::dispatcher::assignment::{
-    CommonAssignments, Version, assignments_for, diff, managers, networks_of, of_network,
-    secret_or_config, secrets_and_configs_of, tasks,
+    Version, assignments_for, diff, managers, networks_of, of_network, secret_or_config,
+    secrets_and_configs_of, tasks,
 };
-use crate::dispatcher::delta::AssignmentChange;
 use crate::dispatcher::delta_log::DeltaEntry;
+use crate::dispatcher::encoded::{Changes, Update, upserts};
 use crate::dispatcher::route_sync::RouteSync;
+use crate::dispatcher::snapshot::SnapshotParts;
 use crate::keys::Tunnels;
 use crate::store::{State, View};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use weft_proto::assignment::{Assignment, AssignmentKey, Assignments};
+use weft_proto::assignment::AssignmentKey;
 use weft_proto::{NetworkId, NodeId};
 
 /// Sync state of one session. Keeps no copy of the assignments: they follow from the state last
@@ -34,31 +35,25 @@ pub(super) struct AgentSyncState {
 }
 
 impl AgentSyncState {
-    /// Returns the first, complete assignments. `common`: those that many nodes have at this state.
-    pub(super) fn snapshot(
-        node: NodeId,
-        view: View,
-        common: &CommonAssignments,
-    ) -> (AgentSyncState, Assignments) {
+    /// Returns the first, complete assignments.
+    pub(super) fn snapshot(node: NodeId, parts: &SnapshotParts) -> (AgentSyncState, Update) {
+        let (view, common) = (Arc::clone(&parts.view), parts.common());
         let networks = networks_of(&view, node);
         let managers = managers(&view);
         let (routes, served) = RouteSync::snapshot(&view, node, &common.routes);
         let secrets_and_configs = used_secrets_and_configs(&view, node, &routes);
         let used = secrets_and_configs.iter().filter_map(|of| secret_or_config(&view, *of));
-        let own = networks.iter().flat_map(|id| of_network(&view, *id));
         let tunnels = Tunnels::of(&view, node);
-        let snapshot = Assignments {
+        let own = tasks(&view, node).chain(used).chain(tunnels.iter().flat_map(Tunnels::all));
+        let snapshot = Update {
             revision: view.revision(),
             snapshot: true,
-            upserts: tasks(&view, node)
-                .chain(own)
-                .chain(used)
-                .chain(common.all.iter().cloned())
-                .chain(served)
-                .chain(tunnels.iter().flat_map(Tunnels::all))
-                .collect(),
-            removals: Vec::new(),
             managers: managers.clone(),
+            parts: [upserts(own), common.all.clone()]
+                .into_iter()
+                .chain(networks.iter().map(|id| parts.network(*id)))
+                .chain(served)
+                .collect(),
         };
         let sent = view.revision();
         let state = AgentSyncState {
@@ -85,14 +80,9 @@ impl AgentSyncState {
 
     /// Returns an empty delta. It acknowledges a heartbeat, so that an agent can detect an
     /// unresponsive manager.
-    pub(super) fn empty_delta(&self) -> Assignments {
-        Assignments {
-            revision: self.sent,
-            snapshot: false,
-            upserts: Vec::new(),
-            removals: Vec::new(),
-            managers: self.managers.clone(),
-        }
+    pub(super) fn empty_delta(&self) -> Update {
+        let managers = self.managers.clone();
+        Update { revision: self.sent, snapshot: false, managers, parts: Vec::new() }
     }
 
     /// Returns the delta to a newer state, if there is anything to send. `steps` lead there from
@@ -103,8 +93,8 @@ impl AgentSyncState {
         view: &View,
         steps: Option<&[Arc<DeltaEntry>]>,
         progress: bool,
-    ) -> Option<Assignments> {
-        let mut pending = BTreeMap::new();
+    ) -> Option<Update> {
+        let mut pending = Changes::default();
         let before = self.managers.clone();
         match steps {
             Some(steps) => {
@@ -121,27 +111,10 @@ impl AgentSyncState {
             return None;
         }
         self.sent = revision;
-        let (mut upserts, mut removals) = (Vec::new(), Vec::new());
-        for (key, piece) in pending {
-            match piece {
-                Some(piece) => upserts.push(piece),
-                None => removals.push(key),
-            }
-        }
-        Some(Assignments {
-            revision,
-            snapshot: false,
-            upserts,
-            removals,
-            managers: self.managers.clone(),
-        })
+        Some(Update { parts: pending.into_parts(), ..self.empty_delta() })
     }
 
-    fn take(
-        &mut self,
-        step: &DeltaEntry,
-        pending: &mut BTreeMap<AssignmentKey, Option<Assignment>>,
-    ) {
+    fn take(&mut self, step: &DeltaEntry, pending: &mut Changes) {
         let Some(delta) = &step.delta else {
             return self.compare(&step.new, pending);
         };
@@ -158,18 +131,18 @@ impl AgentSyncState {
             }
             // Changes on gained networks are in their snapshot already.
             let kept = self.networks.intersection(&networks);
-            pending.extend(kept.flat_map(|id| pieces(delta.networks.get(id))));
+            kept.filter_map(|id| step.networks.get(id)).for_each(|ours| pending.share(ours));
             self.networks = networks;
-        } else {
+        } else if !step.networks.is_empty() {
             let kept = self.networks.iter();
-            pending.extend(kept.flat_map(|id| pieces(delta.networks.get(id))));
+            kept.filter_map(|id| step.networks.get(id)).for_each(|ours| pending.share(ours));
         }
         let rerouted = self.routes.take(self.node, step, delta, pending);
         if reattached || rerouted {
             self.take_secrets_and_configs(&step.new, pending);
         }
-        pending.extend(pieces(delta.nodes.get(&self.node)));
-        pending.extend(delta.common.iter().cloned());
+        pending.extend(delta.nodes.get(&self.node).into_iter().flatten().cloned());
+        pending.share(&step.common);
         // Computed for this node alone, and not cached.
         if delta.tunnels.contains(self.node) {
             let (old, new) = (&step.old, &step.new);
@@ -183,11 +156,7 @@ impl AgentSyncState {
     }
 
     /// Adds the secrets and configs that the node starts or stops using.
-    fn take_secrets_and_configs(
-        &mut self,
-        view: &View,
-        pending: &mut BTreeMap<AssignmentKey, Option<Assignment>>,
-    ) {
+    fn take_secrets_and_configs(&mut self, view: &View, pending: &mut Changes) {
         let used = used_secrets_and_configs(view, self.node, &self.routes);
         let gone = self
             .secrets_and_configs
@@ -201,7 +170,7 @@ impl AgentSyncState {
     }
 
     /// Compares the whole states, when the deltas between them are unknown.
-    fn compare(&mut self, view: &View, pending: &mut BTreeMap<AssignmentKey, Option<Assignment>>) {
+    fn compare(&mut self, view: &View, pending: &mut Changes) {
         let known = assignments_for(&self.seen, self.node);
         let (upserts, removals) = diff(&known, &assignments_for(view, self.node));
         pending.extend(upserts.into_iter().map(|piece| (piece.key(), Some(piece))));
@@ -219,8 +188,4 @@ fn used_secrets_and_configs(view: &State, node: NodeId, routes: &RouteSync) -> B
     let mut used = secrets_and_configs_of(view, node);
     used.extend(routes.secrets.iter());
     used
-}
-
-fn pieces(pieces: Option<&Vec<AssignmentChange>>) -> impl Iterator<Item = AssignmentChange> {
-    pieces.into_iter().flatten().cloned()
 }

@@ -1,4 +1,5 @@
 mod assignments;
+mod cost;
 mod http_routes;
 mod reports;
 mod sessions;

@@ -109,11 +109,17 @@ async fn a_secret_travels_to_the_nodes_of_its_tasks_and_to_no_other() {
 }
 
 #[tokio::test]
-async fn revisions_without_changes_are_sent_too() {
+async fn revisions_without_changes_follow_a_heartbeat() {
     let bed = TestBed::new(world()).await;
     let (mut agent, ..) = bed.session(&node(2)).await;
     bed.fake.store.advance(9);
-    let step = agent.assignments().await;
+    let step = loop {
+        agent.say(beat(1)).await;
+        let next = tokio::time::timeout(Duration::from_millis(100), agent.assignments());
+        if let Some(step) = next.await.ok().filter(|step| step.revision > 1) {
+            break step;
+        }
+    };
     assert_eq!(step.revision, 9);
     assert!(step.upserts.is_empty() && step.removals.is_empty());
 }

@@ -117,6 +117,7 @@ pub(crate) struct TestBed {
     pub(crate) traces: TraceBroker,
     pub(crate) shutdown: CancellationToken,
     pub(crate) run: Option<tokio::task::JoinHandle<()>>,
+    pub(crate) dispatcher: Dispatcher,
     addr: SocketAddr,
     _end: DropGuard,
 }
@@ -156,7 +157,8 @@ impl TestBed {
         let incoming = TcpListenerStream::new(listener);
         let server = tonic::transport::Server::builder().add_service(service);
         tokio::spawn(server.serve_with_incoming_shutdown(incoming, ended));
-        let run = tokio::spawn(async move { dispatcher.run().await });
+        let running = dispatcher.clone();
+        let run = tokio::spawn(async move { running.run().await });
         TestBed {
             fake,
             sessions,
@@ -164,6 +166,7 @@ impl TestBed {
             traces,
             shutdown,
             run: Some(run),
+            dispatcher,
             addr,
             _end: end.drop_guard(),
         }

@@ -1,8 +1,9 @@
 //! Tests deltas against whole snapshots.
 
-use crate::dispatcher::assignment::{CommonAssignments, assignments_for};
-use crate::dispatcher::delta::AssignmentDelta;
+use crate::dispatcher::assignment::assignments_for;
 use crate::dispatcher::delta_log::DeltaEntry;
+use crate::dispatcher::encoded::Update;
+use crate::dispatcher::snapshot::SnapshotParts;
 use crate::dispatcher::sync_state::AgentSyncState;
 use crate::fixture::*;
 use crate::http_routing::NODE_LABEL;
@@ -25,6 +26,7 @@ use weft_proto::{CommandId, NodeId};
 struct World {
     store: Store,
     seen: View,
+    parts: SnapshotParts,
     steps: Vec<Arc<DeltaEntry>>,
 }
 
@@ -33,7 +35,7 @@ impl World {
         let store = Store::default();
         write(&store, objects.into_iter().map(Change::create).collect());
         let seen = store.view();
-        World { store, seen, steps: Vec::new() }
+        World { store, parts: SnapshotParts::of(seen.clone()), seen, steps: Vec::new() }
     }
 
     /// One step over everything that was written since the last one.
@@ -41,20 +43,21 @@ impl World {
         let new = self.store.view();
         let sets = self.store.changes_since(self.seen.revision()).unwrap();
         let keys = sets.iter().flat_map(|set| set.changed.iter().copied()).collect();
-        let delta = Some(AssignmentDelta::of(&self.seen, &new, &keys));
         let old = std::mem::replace(&mut self.seen, Arc::clone(&new));
-        self.steps.push(Arc::new(DeltaEntry { old, new, delta }));
+        let step = DeltaEntry::new(old, new, Some(&keys));
+        self.parts = step.advance(&self.parts);
+        self.steps.push(Arc::new(step));
     }
 
     fn agent(&self, node: NodeId) -> (AgentSyncState, Assignments) {
-        let common = CommonAssignments::of(&self.seen);
-        AgentSyncState::snapshot(node, self.seen.clone(), &common)
+        let (agent, snapshot) = AgentSyncState::snapshot(node, &self.parts);
+        (agent, snapshot.decode())
     }
 
     fn look(&self, agent: &mut AgentSyncState, progress: bool) -> Option<Assignments> {
         let after = |step: &&Arc<DeltaEntry>| step.old.revision() >= agent.seen();
         let steps: Vec<_> = self.steps.iter().filter(after).cloned().collect();
-        agent.next_delta(&self.seen, Some(&steps), progress)
+        agent.next_delta(&self.seen, Some(&steps), progress).map(Update::decode)
     }
 }
 
@@ -115,7 +118,7 @@ fn when_steps_are_no_longer_kept_everything_is_compared() {
     let (mut agent, _) = world.agent(node_id(1));
     write(&world.store, vec![Change::create(node(2))]);
     world.step();
-    let delta = agent.next_delta(&world.seen, None, false).unwrap();
+    let delta = agent.next_delta(&world.seen, None, false).unwrap().decode();
     assert_eq!(delta.upserts.len(), 1);
     assert!(!delta.snapshot);
 }
@@ -372,6 +375,7 @@ fn change_of_references(view: &View, n: u8, what: u8) -> Option<Change> {
     service.spec.labels =
         labels.into_iter().map(|(key, value)| (key.into(), value.into())).collect();
     service.spec.task.image = Some(Image::of("app:1".parse().unwrap()));
+    service.spec.task.runtime = weft_proto::spec::Runtime::Container;
     Some(Change::update(service))
 }
 
@@ -396,7 +400,9 @@ fn changes(view: &View, event: &Event, next: &mut u8) -> Vec<Change> {
             }
             for version in 1..=2 {
                 if networks & (version << 2) != 0 {
-                    task.spec.files.push(file(&secret(1, 2), version.into()));
+                    let mut file = file(&secret(1, 2), version.into());
+                    file.target = format!("/run/secrets/{version}");
+                    task.spec.files.push(file);
                 }
             }
             task.ingress_addr = Some(Ipv4Addr::new(10, 255, 1, *next));
@@ -492,7 +498,19 @@ proptest! {
         let all = events.into_iter().chain([Event::Step]).chain((0..4).map(Event::Look));
         for event in all {
             match event {
-                Event::Step => world.step(),
+                Event::Step => {
+                    world.step();
+                    let step = world.steps.last().unwrap();
+                    for (node, ..) in &agents {
+                        let now = assignments_for(&step.new, *node);
+                        let same = assignments_for(&step.old, *node) == now;
+                        prop_assert!(same || step.concerns(*node), "{node} is not woken");
+                        // Shared parts must not outlive what they were made of.
+                        let mut newcomer = BTreeMap::new();
+                        apply(&mut newcomer, world.agent(*node).1);
+                        prop_assert_eq!(newcomer, now);
+                    }
+                }
                 Event::Look(n) => {
                     let (node, agent, known) = &mut agents[usize::from(n) % 4];
                     if let Some(told) = world.look(agent, false) {
