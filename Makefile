@@ -13,6 +13,7 @@ BUILD_WEFT := $(CARGO) build --locked --profile test --workspace --bin weft --ex
 RUN := $(CARGO) run --locked -q --profile test
 # Incremental compilation slows down the first build.
 export CARGO_INCREMENTAL ?= 0
+comma := ,
 PROFILE := $(if $(CI),ci,default)
 # Where `make bench` and `make package` find the binaries that they build.
 RELEASE := $(TARGET_DIR)/$(if $(PGO),pgo/)release
@@ -109,6 +110,10 @@ bench: ## benchmark against etcd, Swarm mode and hand-built networks: ONLY=p1,p6
 	@old=$(if $(FROM),$$(CARGO="$(CARGO)" deploy/build-commit.sh "$(FROM)" release)) && \
 		WEFT_UML_KERNEL=$$(deploy/build-uml-kernel.sh) $(RELEASE)/weft-bench $(ONLY) \
 		$(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(FROM),--builds "$$old") $(ARGS)
+
+.PHONY: scale
+scale: ## measure three managers with [NODES=200,2000] simulated agents, with 50 tasks each
+	@$(MAKE) bench ONLY=p28 ARGS="--fleet $(or $(NODES),200$(comma)2000) $(ARGS)"
 
 sim: ## simulate whole clusters in one process: SEEDS=200 [SEED=1] [SYNC=1000]
 	@RUSTFLAGS="--cfg tokio_unstable" $(CARGO) run --locked -q --profile sim --target-dir $(TARGET_DIR)/sim \

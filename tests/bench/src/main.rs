@@ -7,6 +7,7 @@
 
 mod comparison;
 mod data_plane;
+mod fleet;
 mod hardware_baseline;
 mod http;
 mod load;

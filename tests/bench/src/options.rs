@@ -57,6 +57,8 @@ pub(crate) enum Metric {
     P26,
     /// CPU time of a node with many tasks: for one small service, and at rest.
     P27,
+    /// Cost of thousands of nodes for the managers.
+    P28,
 }
 
 /// Benchmarks Weft against etcd and Swarm mode, and its networks against manually configured ones.
@@ -129,6 +131,10 @@ pub(crate) struct Options {
     /// P8: number of nodes, with a daemon each.
     #[arg(long, default_value_t = 100)]
     pub(crate) agents: usize,
+    /// P28: numbers of simulated agents, one cluster for each.
+    #[arg(long, value_delimiter = ',', default_values_t = [200])]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..))]
+    pub(crate) fleet: Vec<u16>,
     /// P5: number of simulated nodes.
     #[arg(long, default_value_t = 1_000)]
     pub(crate) nodes: u16,
@@ -138,7 +144,8 @@ pub(crate) struct Options {
     /// P5: replicas per service.
     #[arg(long, default_value_t = 1_000)]
     pub(crate) replicas: usize,
-    /// P5, P17, P18, P19, P27: time limit for one size, or for all changes, in seconds.
+    /// P5, P17, P18, P19, P27: time limit for one size, or for all changes, in seconds. P28: for one
+    /// step with up to 1,000 nodes.
     #[arg(long, default_value_t = 300)]
     pub(crate) ceiling: u64,
 }
@@ -155,6 +162,7 @@ impl Options {
             self.state = vec![10];
             self.tasks = vec![20];
             self.nodes = 5;
+            self.fleet = vec![3];
             self.agents = 5;
             self.services = vec![20];
             self.tasks_on_node = vec![2];

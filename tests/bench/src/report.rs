@@ -156,6 +156,8 @@ pub(crate) struct Report {
     pub(crate) surroundings: Environment,
     /// Measurements, in order.
     pub(crate) findings: Vec<Measurement>,
+    /// Tables of metrics that have a form of their own, in Markdown.
+    pub(crate) tables: Vec<String>,
     /// Notes for the reader: slopes, and what could not be measured and why.
     pub(crate) notes: Vec<String>,
 }
@@ -189,6 +191,7 @@ impl Report {
         ];
         lines.extend(self.findings.iter().map(Measurement::row));
         lines.push(String::new());
+        lines.extend(self.tables.iter().map(|table| format!("{table}\n")));
         lines.extend(self.notes.iter().map(|note| format!("- {note}")));
         lines.push(String::new());
         lines.join("\n")

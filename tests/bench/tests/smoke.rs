@@ -30,6 +30,20 @@ fn a_quick_run_measures_weft_and_leaves_nothing() -> anyhow::Result<()> {
     Ok(())
 }
 
+#[test]
+fn simulated_agents_join_run_their_tasks_and_outlive_the_leader() -> anyhow::Result<()> {
+    let out = tempfile::tempdir()?;
+    let ended = Command::new(env!("CARGO_BIN_EXE_weft-bench"))
+        .args("p28 --fleet 3 --rounds 1 --seconds 0.1 --out".split(' '))
+        .arg(out.path())
+        .output()?;
+    anyhow::ensure!(ended.status.success(), "{}", String::from_utf8_lossy(&ended.stderr));
+    let table = std::fs::read_to_string(out.path().join("results.md"))?;
+    let unharmed = table.lines().filter(|line| line.contains("leaders elected | 0 / 0 / "));
+    assert_eq!(unharmed.count(), 3, "{table}");
+    Ok(())
+}
+
 /// The load generator is custom, so check that it works with three different servers.
 #[test]
 fn all_http_proxies_serve_the_load_in_each_protocol_and_pace() -> anyhow::Result<()> {

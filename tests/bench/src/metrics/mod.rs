@@ -16,6 +16,7 @@ pub(crate) mod p24_scrape;
 pub(crate) mod p25_container_start;
 pub(crate) mod p26_route_soak;
 pub(crate) mod p27_many_tasks;
+pub(crate) mod p28_scale;
 pub(crate) mod p2_write_latency;
 pub(crate) mod p3_tail_latency;
 pub(crate) mod p4_linearizable_reads;
