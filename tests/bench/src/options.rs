@@ -162,7 +162,7 @@ impl Options {
             self.state = vec![10];
             self.tasks = vec![20];
             self.nodes = 5;
-            self.fleet = vec![3];
+            self.fleet = vec![2];
             self.agents = 5;
             self.services = vec![20];
             self.tasks_on_node = vec![2];

@@ -186,11 +186,13 @@ impl Report {
             "Values are medians with quartiles; ratios are Weft to peer, computed per round."
                 .to_owned(),
             String::new(),
-            "| metric | what | weft | peer | ratio | goal: first / moonshot | verdict |".to_owned(),
-            "|---|---|---|---|---|---|---|".to_owned(),
         ];
-        lines.extend(self.findings.iter().map(Measurement::row));
-        lines.push(String::new());
+        if !self.findings.is_empty() {
+            let head = "| metric | what | weft | peer | ratio | goal: first / moonshot | verdict |";
+            lines.extend([head, "|---|---|---|---|---|---|---|"].map(str::to_owned));
+            lines.extend(self.findings.iter().map(Measurement::row));
+            lines.push(String::new());
+        }
         lines.extend(self.tables.iter().map(|table| format!("{table}\n")));
         lines.extend(self.notes.iter().map(|note| format!("- {note}")));
         lines.push(String::new());

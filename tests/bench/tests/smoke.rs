@@ -34,7 +34,7 @@ fn a_quick_run_measures_weft_and_leaves_nothing() -> anyhow::Result<()> {
 fn simulated_agents_join_run_their_tasks_and_outlive_the_leader() -> anyhow::Result<()> {
     let out = tempfile::tempdir()?;
     let ended = Command::new(env!("CARGO_BIN_EXE_weft-bench"))
-        .args("p28 --fleet 3 --rounds 1 --seconds 0.1 --out".split(' '))
+        .args("p28 --fleet 2 --rounds 1 --seconds 0.1 --out".split(' '))
         .arg(out.path())
         .output()?;
     anyhow::ensure!(ended.status.success(), "{}", String::from_utf8_lossy(&ended.stderr));

@@ -25,7 +25,8 @@ const MANAGERS: usize = 3;
 const INIT_OPTIONS: &[&str] = &["--ingress-addr-pool", "100.64.0.0/10"];
 /// Maximum number of rounds of each change.
 const MAX_ROUNDS: usize = 5;
-/// Time after an event for the work that it leaves behind: more than a heartbeat period.
+/// Time after an event for the work that it leaves behind: more than a heartbeat period, unless
+/// rounds are shorter.
 const SETTLE: Duration = Duration::from_millis(1_500);
 /// Poll period for the state of the agents, and the same for each of them.
 const POLL: Duration = Duration::from_millis(1);
@@ -51,9 +52,9 @@ pub(crate) async fn run(options: &Options, report: &mut Report) -> anyhow::Resul
     }
     report.tables.push(table(&columns));
     report.note(
-        "P28: CPU time is that of all managers together. For changes and events, CPU time and bytes \
-         are those beyond the cost at rest. Bytes are those of gRPC messages to agents. Changes are \
-         medians",
+        "P28: CPU time is that of all managers together. After the measurement at rest, CPU time \
+         and bytes are those beyond the cost at rest. Bytes are those of gRPC messages to agents. \
+         Changes are medians",
     );
     result
 }
@@ -84,11 +85,12 @@ async fn measure(
     let fleet = block_in_place(|| Fleet::new(&rig, &hosts, nodes))?;
     let workload = Workload { nodes };
     let addresses = fleet.addresses();
-    report.note(format!("P28: {nodes} agents, from {addresses} addresses, with {workload}"));
+    report.note(format!("P28: {nodes} agents (source addresses: {addresses}) with {workload}"));
     let mut trial = Trial {
         control: weft.control(0).await?,
         pids: weft.pids()?,
         limit: Duration::from_secs(options.ceiling * nodes.div_ceil(1_000) as u64),
+        settle: SETTLE.min(options.time()),
         at_rest: Usage::default(),
         weft: &weft,
         hosts,
@@ -146,6 +148,7 @@ struct Trial<'a> {
     nodes: usize,
     /// Time limit of each step.
     limit: Duration,
+    settle: Duration,
     /// Usage per second.
     at_rest: Usage,
     figures: &'a mut Figures,
@@ -172,7 +175,7 @@ impl Trial<'_> {
         // The scheduler would prefer those that are ready first.
         while self.nodes().await?.iter().any(|node| state(node) != wire::NodeState::Ready) {
             ensure!(start.0.elapsed() < self.limit, "some nodes are not ready");
-            sleep(SETTLE).await;
+            sleep(self.settle).await;
         }
         Ok(())
     }
@@ -365,7 +368,7 @@ impl Trial<'_> {
     /// Returns the duration of an event that has just ended, and its cost beyond that at rest.
     async fn finish(&self, (at, before): (Instant, Usage)) -> anyhow::Result<(Duration, Usage)> {
         let took = at.elapsed();
-        sleep(SETTLE).await;
+        sleep(self.settle).await;
         let (used, seconds) = (self.usage()?.zip(before, |a, b| a - b), at.elapsed().as_secs_f64());
         Ok((took, used.zip(self.at_rest, |used, rate| (used - rate * seconds).max(0.0))))
     }
