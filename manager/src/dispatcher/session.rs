@@ -143,10 +143,11 @@ impl Session<'_> {
                 }
                 () = self.handle.duplicate.cancelled() => return already_connected(),
                 () = sleep_until(silent_at) => {
-                    if silent_at.elapsed() < period / 2 {
+                    // A stalled manager has not read the heartbeats yet, and a session that waits
+                    // for its snapshot would lose its place in the queue.
+                    if silent_at.elapsed() < period / 2 && sent.borrow().is_some() {
                         return Status::deadline_exceeded(format!("no heartbeat for {silence:?}"));
                     }
-                    // This manager was stalled, and has not read the heartbeats yet.
                     silent_at = Instant::now() + period;
                 }
                 never = &mut recording => match never {},
