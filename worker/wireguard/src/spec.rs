@@ -12,8 +12,28 @@ pub struct DeviceSpec {
     pub private_key: Secret,
     /// The peers.
     pub peers: Vec<PeerSpec>,
-    /// Peers at these addresses stay as they are: the caller no longer has their keys.
+    /// Peers at these addresses stay as they are: they have not changed, or the caller no longer has
+    /// their keys.
     pub keep: BTreeSet<IpAddr>,
+}
+
+impl DeviceSpec {
+    /// Returns a configuration with the same effect on a device that has `applied`, which has only
+    /// the peers that differ.
+    pub fn changes_since(&self, applied: &DeviceSpec) -> DeviceSpec {
+        if self.private_key != applied.private_key {
+            return self.clone();
+        }
+        let before: BTreeMap<_, _> =
+            applied.peers.iter().map(|peer| (peer.address, peer)).collect();
+        let (same, changed): (Vec<_>, Vec<_>) =
+            self.peers.iter().partition(|peer| before.get(&peer.address) == Some(peer));
+        DeviceSpec {
+            private_key: self.private_key.clone(),
+            peers: changed.into_iter().cloned().collect(),
+            keep: same.iter().map(|peer| peer.address).chain(self.keep.iter().copied()).collect(),
+        }
+    }
 }
 
 /// The configuration of a peer. A pre-shared key is mandatory: nothing is sent without one.

@@ -25,7 +25,7 @@ use boringtun::x25519;
 use parking_lot::RwLock;
 use peer::Peer;
 use serde::{Deserialize, Serialize};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -42,6 +42,10 @@ pub const TICK: Duration = Duration::from_millis(250);
 /// (cookie reply): a core handles about 1,500, and all peers of a large cluster may connect at
 /// once.
 const HANDSHAKES_PER_SECOND: u64 = 512;
+
+/// Maximum number of handshakes that a new key epoch starts in one tick. Thousands at once would
+/// hold up packets for a second; the previous key serves meanwhile.
+const REKEYS_PER_TICK: usize = 16;
 
 /// Receives the output of an engine.
 pub trait Sink {
@@ -93,6 +97,18 @@ pub struct PeerStatus {
     /// Time since the handshake of the session used for sending; older processes do not report it.
     #[serde(default)]
     pub since_handshake: Option<Duration>,
+    /// Its traffic; older processes do not report it.
+    #[serde(default)]
+    pub traffic: Option<Traffic>,
+}
+
+/// The traffic with a peer since it was configured.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Traffic {
+    /// Bytes for the peer. This grows even while no handshake succeeds.
+    pub sent: u64,
+    /// Authenticated bytes from the peer.
+    pub received: u64,
 }
 
 /// The device's own key pair.
@@ -162,7 +178,7 @@ impl Engine {
     }
 
     /// Configures the peers. Sessions of those that stay continue; a new key epoch starts a
-    /// handshake immediately where a session is in use.
+    /// handshake where a session is in use, immediately unless there are many.
     pub fn configure<S: Sink>(
         &self,
         spec: &DeviceSpec,
@@ -183,25 +199,25 @@ impl Engine {
             .filter(|peer| peer.active_key().is_some())
             .map(|peer| (peer.public_key, peer))
             .collect();
+        let taken: HashSet<_> = wanted.values().map(|peer| peer.address).collect();
         let gone: Vec<_> = table
             .by_key
             .iter()
             .filter(|(key, peer)| {
                 let address = peer.address();
-                let taken = wanted
-                    .values()
-                    .any(|other| other.address == address && other.public_key != **key);
-                !wanted.contains_key(key) && (taken || !spec.keep.contains(&address))
+                let kept = spec.keep.contains(&address) && !taken.contains(&address);
+                !wanted.contains_key(key) && !kept
             })
             .map(|(key, _)| *key)
             .collect();
         for key in gone {
             if let Some(peer) = table.by_key.remove(&key) {
-                self.indices.write().retain(|_, other| !Arc::ptr_eq(other, &peer));
+                peer.unregister(&self.indices);
             }
         }
+        let mut rekeys = REKEYS_PER_TICK;
         for (key, peer) in wanted {
-            let known = table.by_key.entry(key).or_insert_with(|| Arc::new(Peer::new(&me, peer)));
+            let known = table.by_key.entry(key).or_insert_with(|| Arc::new(Peer::new(peer)));
             let mut context = Context {
                 me: &me,
                 indices: &self.indices,
@@ -210,7 +226,7 @@ impl Engine {
                 buffer,
                 out,
             };
-            Peer::update(known, peer, &mut context);
+            Peer::update(known, peer, &mut rekeys, &mut context);
         }
         let by_address = table.by_key.values();
         table.by_address = by_address.map(|peer| (peer.address(), Arc::clone(peer))).collect();
@@ -304,7 +320,8 @@ impl Engine {
     pub fn tick<S: Sink>(&self, now: Instant, buffer: &mut [u8], out: &mut S) {
         let table = self.table.read();
         table.limiter.reset_count();
-        for peer in table.by_key.values() {
+        let mut rekeys = REKEYS_PER_TICK;
+        for peer in self.peers_with_sessions() {
             let mut context = Context {
                 me: &table.me,
                 indices: &self.indices,
@@ -313,8 +330,16 @@ impl Engine {
                 buffer,
                 out,
             };
-            Peer::tick(peer, &mut context);
+            Peer::tick(&peer, &mut rekeys, &mut context);
         }
+    }
+
+    /// Lists the peers that have timers. In a large cluster most have none.
+    fn peers_with_sessions(&self) -> Vec<Arc<Peer>> {
+        let mut peers: Vec<_> = self.indices.read().values().cloned().collect();
+        peers.sort_unstable_by_key(Arc::as_ptr);
+        peers.dedup_by_key(|peer| Arc::as_ptr(peer));
+        peers
     }
 
     /// Returns the status of all peers.

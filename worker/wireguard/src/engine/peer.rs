@@ -1,7 +1,7 @@
 //! Manages one peer: its keys, its sessions, and which session is used for sending.
 
 use super::session::{EpochKey, HandshakeRole, Session, tunn};
-use super::{Context, DeviceKeys, PeerStatus, Sink, count};
+use super::{Context, PeerStatus, SessionIndices, Sink, Traffic, count};
 use crate::key::{PublicKey, Secret};
 use crate::spec::PeerSpec;
 use boringtun::noise::{Tunn, TunnResult};
@@ -35,15 +35,17 @@ struct State {
     keys: BTreeMap<u64, Secret>,
     active: u64,
     active_since: Instant,
-    /// Only detects replayed handshake initiations; its replies are discarded.
-    replay_guard: Box<Tunn>,
+    /// Only detects replayed handshake initiations; its replies are discarded. Created with the
+    /// first of them, since that takes a key agreement.
+    replay_guard: Option<Box<Tunn>>,
+    traffic: Traffic,
     sessions: Vec<Session>,
     /// Index of the session used for sending.
     sending: Option<u32>,
 }
 
 impl Peer {
-    pub(super) fn new(me: &DeviceKeys, spec: &PeerSpec) -> Peer {
+    pub(super) fn new(spec: &PeerSpec) -> Peer {
         Peer {
             key: spec.public_key,
             state: Mutex::new(State {
@@ -52,7 +54,8 @@ impl Peer {
                 keys: spec.keys.clone(),
                 active: spec.active,
                 active_since: Instant::now(),
-                replay_guard: Box::new(tunn(me, spec.public_key, None, 0)),
+                replay_guard: None,
+                traffic: Traffic::default(),
                 sessions: Vec::new(),
                 sending: None,
             }),
@@ -74,11 +77,24 @@ impl Peer {
             since_handshake: state
                 .sending()
                 .and_then(|session| session.tunn.time_since_last_handshake()),
+            traffic: Some(state.traffic),
         }
     }
 
-    /// Applies a new configuration.
-    pub(super) fn update<S: Sink>(this: &Arc<Peer>, spec: &PeerSpec, cx: &mut Context<'_, S>) {
+    /// Frees the indices of its sessions, when it is removed.
+    pub(super) fn unregister(&self, indices: &SessionIndices) {
+        for session in &self.state.lock().sessions {
+            indices.write().remove(&session.index);
+        }
+    }
+
+    /// Applies a new configuration. `rekeys`: how many handshakes new epochs may still start.
+    pub(super) fn update<S: Sink>(
+        this: &Arc<Peer>,
+        spec: &PeerSpec,
+        rekeys: &mut usize,
+        cx: &mut Context<'_, S>,
+    ) {
         let mut state = this.state.lock();
         state.endpoint = spec.endpoint;
         state.address = spec.address;
@@ -95,14 +111,13 @@ impl Peer {
         }
         state.active = spec.active;
         state.active_since = cx.now;
-        if state.sending().is_some_and(|session| session.is_initiator()) {
-            state.start_handshake(this, cx);
-        }
+        state.follow_epoch(this, rekeys, cx);
     }
 
     pub(super) fn send<S: Sink>(this: &Arc<Peer>, packet: &[u8], cx: &mut Context<'_, S>) {
         let mut state = this.state.lock();
         let endpoint = state.endpoint;
+        state.traffic.sent += packet.len() as u64;
         let session = match state.sending_index() {
             Some(at) => state.sessions.get_mut(at),
             None => state.pending_session(this, cx),
@@ -154,6 +169,9 @@ impl Peer {
                 (false, None)
             }
         };
+        if confirmed || delivered.is_some() {
+            state.traffic.received += datagram.len() as u64;
+        }
         if confirmed {
             state.switch_to(index, now);
         }
@@ -172,7 +190,11 @@ impl Peer {
         cx: &mut Context<'_, S>,
     ) {
         let mut state = this.state.lock();
-        let fresh = state.replay_guard.decapsulate(None, datagram, cx.buffer);
+        let guard =
+            state.replay_guard.get_or_insert_with(|| Box::new(tunn(cx.me, this.key, None, 0)));
+        // Only resets its rate limiter; its messages are never sent.
+        let _discarded = guard.update_timers(cx.buffer);
+        let fresh = guard.decapsulate(None, datagram, cx.buffer);
         if !matches!(fresh, TunnResult::WriteToNetwork(_)) {
             count(&cx.counters.refused);
             return;
@@ -206,11 +228,9 @@ impl Peer {
         });
     }
 
-    pub(super) fn tick<S: Sink>(this: &Arc<Peer>, cx: &mut Context<'_, S>) {
+    pub(super) fn tick<S: Sink>(this: &Arc<Peer>, rekeys: &mut usize, cx: &mut Context<'_, S>) {
         let mut state = this.state.lock();
         let state = &mut *state;
-        // Only resets its rate limiter; its messages are never sent.
-        let _discarded = state.replay_guard.update_timers(cx.buffer);
         let sending = state.sending;
         for session in &mut state.sessions {
             let due = match session.tunn.update_timers(cx.buffer) {
@@ -237,10 +257,7 @@ impl Peer {
         state.drop_sessions(cx, |session| {
             session.is_finished(now, keys.contains_key(&session.epoch))
         });
-        let waited = now.saturating_duration_since(state.active_since) >= INITIATOR_HEAD_START;
-        if waited && state.needs_new_epoch() {
-            state.start_handshake(this, cx);
-        }
+        state.follow_epoch(this, rekeys, cx);
     }
 }
 
@@ -265,20 +282,24 @@ impl State {
         }
     }
 
-    /// Returns true if the session used for sending has another key epoch than it should.
-    fn needs_new_epoch(&self) -> bool {
-        self.sending().is_some_and(|session| session.epoch != self.active)
-    }
-
-    /// Starts a handshake in the active key epoch, unless one is in progress.
-    fn start_handshake<S: Sink>(&mut self, this: &Arc<Peer>, cx: &mut Context<'_, S>) {
+    /// Starts a handshake in the active key epoch if the session used for sending has another one,
+    /// unless one is in progress or has to wait.
+    fn follow_epoch<S: Sink>(
+        &mut self,
+        this: &Arc<Peer>,
+        rekeys: &mut usize,
+        cx: &mut Context<'_, S>,
+    ) {
         let active = self.active;
+        let waited = cx.now.saturating_duration_since(self.active_since) >= INITIATOR_HEAD_START;
+        let due = |session: &Session| session.epoch != active && (session.is_initiator() || waited);
         let begun = |session: &Session| {
             session.is_initiator() && session.confirmed.is_none() && session.epoch == active
         };
-        if self.sessions.iter().any(begun) {
+        if *rekeys == 0 || !self.sending().is_some_and(due) || self.sessions.iter().any(begun) {
             return;
         }
+        *rekeys -= 1;
         let endpoint = self.endpoint;
         if let Some(session) = self.add_initiated(this, cx)
             && let TunnResult::WriteToNetwork(message) =

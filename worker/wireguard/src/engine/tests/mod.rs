@@ -2,6 +2,7 @@
 
 mod epochs;
 mod hostile;
+mod many_peers;
 mod sessions;
 
 use super::*;
