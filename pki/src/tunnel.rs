@@ -12,6 +12,8 @@ use zeroize::Zeroizing;
 
 /// Domain separation from all other keys that are derived from an epoch's key.
 const PURPOSE: &[u8] = b"weft pair of nodes 1";
+const EPOCH_PURPOSE: &[u8] = b"weft secret of an epoch 1";
+const DERIVED_PURPOSE: &[u8] = b"weft derived key of a pair 1";
 
 /// Errors of generating or reading a key.
 #[derive(Debug, thiserror::Error)]
@@ -89,9 +91,24 @@ pub fn pair_key(
         second.1.as_bytes(),
         &number,
     ];
-    let prk = Salt::new(HKDF_SHA256, PURPOSE).extract(epoch_key.expose());
+    hkdf(PURPOSE, epoch_key, &info)
+}
+
+/// Derives the secret of an epoch that all nodes receive. It reveals nothing about the epoch's key.
+pub fn epoch_secret(epoch_key: &SecretKey) -> Option<SecretKey> {
+    hkdf(EPOCH_PURPOSE, epoch_key, &[])
+}
+
+/// Derives a pair's key of an epoch from that epoch's secret and the pair's key of an earlier one.
+/// It takes both: other nodes lack the pair's key, and whoever has only old keys lacks the secret.
+pub fn derived_pair_key(pair_key: &SecretKey, epoch_secret: &SecretKey) -> Option<SecretKey> {
+    hkdf(epoch_secret.expose(), pair_key, &[DERIVED_PURPOSE])
+}
+
+fn hkdf(salt: &[u8], secret: &SecretKey, info: &[&[u8]]) -> Option<SecretKey> {
+    let prk = Salt::new(HKDF_SHA256, salt).extract(secret.expose());
     let mut key = Zeroizing::new([0; KEY_LEN]);
-    prk.expand(&info, HKDF_SHA256).ok()?.fill(&mut *key).ok()?;
+    prk.expand(info, HKDF_SHA256).ok()?.fill(&mut *key).ok()?;
     SecretKey::from_slice(&*key)
 }
 
@@ -124,6 +141,17 @@ mod tests {
     fn node(n: u8) -> (NodeId, TunnelKey) {
         let key = TunnelKey::try_from([n; 32].as_slice()).unwrap();
         (NodeId::from_entropy(n.into()), key)
+    }
+
+    #[test]
+    fn a_derived_key_depends_on_the_pair_and_on_the_epoch() {
+        let key = |n: u8| SecretKey::new([n; 32]);
+        let secret = |n: u8| epoch_secret(&key(n)).unwrap();
+        let derived = derived_pair_key(&key(1), &secret(7)).unwrap();
+        assert_ne!(Some(&derived), derived_pair_key(&key(2), &secret(7)).as_ref());
+        assert_ne!(Some(&derived), derived_pair_key(&key(1), &secret(8)).as_ref());
+        assert!(![key(1), key(7), secret(7)].contains(&derived));
+        assert_ne!(secret(7), key(7));
     }
 
     #[test]

@@ -279,12 +279,25 @@ pub struct TunnelRecord {
 }
 
 /// The key epochs that all tunnels of a node use.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EpochsRecord {
     /// Epoch of new handshakes.
     pub active: u64,
     /// Newest epoch: the active one, or the one being distributed.
     pub newest: u64,
+    /// Keys of earlier epochs are no longer accepted; 0 from a manager that removes them itself.
+    pub oldest: u64,
+    /// Epochs whose keys the node derives itself, by number.
+    pub derived: BTreeMap<u64, DerivedEpoch>,
+}
+
+/// Turns each pair's key of an earlier epoch into that of a later one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DerivedEpoch {
+    /// The earlier epoch.
+    pub base: u64,
+    /// The same for all nodes, and useless without a pair's key.
+    pub secret: SecretKey,
 }
 
 /// Settings of a node's HTTP router.

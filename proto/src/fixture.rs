@@ -159,6 +159,7 @@ pub fn key_ring(epochs: &[(u8, KeyPhase)]) -> KeyRing {
         born: Timestamp::default(),
         phase: *phase,
         since: Timestamp::default(),
+        base: None,
     };
     KeyRing { meta: Meta::default(), epochs: epochs.iter().map(epoch).collect() }
 }

@@ -58,6 +58,7 @@ pub(super) fn epochs(ring: &KeyRing) -> Vec<wire::KeyEpoch> {
             born_at_ms: epoch.born.as_millis(),
             phase: wire::key_epoch::Phase::from(epoch.phase).into(),
             since_ms: epoch.since.as_millis(),
+            base: None,
         })
         .collect()
 }

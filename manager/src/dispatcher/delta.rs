@@ -1,15 +1,15 @@
 //! Computes how a change of the state changes the nodes' assignments, once for all sessions. Pure.
 
 use crate::dispatcher::assignment::{
-    Version, assigned_node, backend, container_names, endpoint, managers, network, networks_of,
-    peer, published, service, takes_its_ports, versions_of,
+    Version, assigned_node, backend, container_names, endpoint, managers, network, peer, published,
+    service, takes_its_ports, versions_of,
 };
 use crate::dispatcher::http_routes::RoutesDelta;
 use crate::dispatcher::{assignment, http_routes};
 use crate::http_routing::{
     ServiceCluster, called_by, challenges, cluster_of_router, users_of_certificate, users_of_secret,
 };
-use crate::keys::{encrypts_mesh, nodes_on};
+use crate::keys::TunnelDelta;
 use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -32,8 +32,8 @@ pub(super) struct AssignmentDelta {
     pub(super) nodes: BTreeMap<NodeId, Vec<AssignmentChange>>,
     /// Nodes whose tasks may have other networks, secrets or configs than before.
     pub(super) reattached: BTreeSet<NodeId>,
-    /// Nodes whose tunnels may have other peers or keys than before.
-    pub(super) tunnels: AffectedNodes,
+    /// For nodes with tunnels.
+    pub(super) tunnels: TunnelDelta,
     /// For nodes that route HTTP requests, by the service cluster whose routes they serve.
     pub(super) routes: BTreeMap<ServiceCluster, RoutesDelta>,
     /// Nodes whose router settings may have changed.
@@ -64,15 +64,12 @@ impl AssignmentDelta {
             delta: AssignmentDelta::default(),
             services: BTreeSet::new(),
             tasks: BTreeSet::new(),
-            attached: BTreeSet::new(),
-            ends: BTreeSet::new(),
         };
         for key in changed {
             match key {
                 ObjectKey::Task(id) => builder.task(*id),
                 ObjectKey::Node(id) => builder.node(*id),
                 ObjectKey::Network(id) => {
-                    builder.attached.insert(*id);
                     builder.network_piece(*id, AssignmentKey::Network(*id), |state| {
                         network(state, *id)
                     });
@@ -88,13 +85,14 @@ impl AssignmentDelta {
                 // Their options travel with the tasks that mount them.
                 ObjectKey::Volume(_) => {}
                 ObjectKey::SecretOrConfig(_, id) => builder.secret_or_config(*id),
-                ObjectKey::KeyRing => builder.delta.tunnels.all = true,
+                // Part of the tunnels.
+                ObjectKey::KeyRing => {}
             }
         }
         builder.node_access(changed);
         builder.endpoints();
         builder.services();
-        builder.tunnels();
+        builder.delta.tunnels = TunnelDelta::of(old, new, changed);
         builder.delta.managers = managers(old) != managers(new);
         builder.delta
     }
@@ -122,10 +120,6 @@ struct DeltaBuilder<'a> {
     services: BTreeSet<ServiceId>,
     /// Tasks whose endpoints may have changed.
     tasks: BTreeSet<TaskId>,
-    /// Networks that may be on other nodes than before.
-    attached: BTreeSet<NetworkId>,
-    /// Nodes whose tunnel address or key changed.
-    ends: BTreeSet<NodeId>,
 }
 
 impl DeltaBuilder<'_> {
@@ -145,8 +139,6 @@ impl DeltaBuilder<'_> {
         }
         if attached(self.old, old) != attached(self.new, new) {
             self.delta.reattached.extend(was.into_iter().chain(is));
-            let both = old.into_iter().chain(new);
-            self.attached.extend(both.flat_map(|task| task.addresses.keys().copied()));
         }
         self.tasks.insert(id);
         self.backend(old, new);
@@ -221,10 +213,6 @@ impl DeltaBuilder<'_> {
         self.common_piece(AssignmentKey::Peer(id), |state| peer(state, id));
         let seen = |node: &Node| (node.data_addr, node.status.state == NodeState::Down);
         let (old, new) = (self.old.node(id), self.new.node(id));
-        let end = |node: &Node| (node.data_addr, node.tunnel_key);
-        if old.map(|node| end(node)) != new.map(|node| end(node)) {
-            self.ends.insert(id);
-        }
         if cluster_of_router(self.old, id) != cluster_of_router(self.new, id) {
             self.delta.routers.nodes.insert(id);
         }
@@ -267,7 +255,6 @@ impl DeltaBuilder<'_> {
     }
 
     fn cluster(&mut self) {
-        self.delta.tunnels.all |= encrypts_mesh(self.old) != encrypts_mesh(self.new);
         let routing = |state: &State| Some(state.cluster()?.settings.http.clone());
         self.delta.routers.all |= routing(self.old) != routing(self.new);
         // Settings are part of the context of routes.
@@ -354,30 +341,6 @@ impl DeltaBuilder<'_> {
             self.common_piece(AssignmentKey::Published(protocol, number), |state| {
                 published(state, protocol, number)
             });
-        }
-    }
-}
-
-impl DeltaBuilder<'_> {
-    /// Finds nodes with changed tunnels. A task that comes to a node which is on the network
-    /// already adds no tunnel; a node whose address or key changed affects all that share an
-    /// encrypted network with it.
-    fn tunnels(&mut self) {
-        for network in std::mem::take(&mut self.attached) {
-            let (was, is) = (nodes_on(self.old, network), nodes_on(self.new, network));
-            if was != is {
-                self.delta.tunnels.nodes.extend(was.union(&is));
-            }
-        }
-        // All nodes are on the mesh, so each has a tunnel to each other.
-        self.delta.tunnels.all |= !self.ends.is_empty() && encrypts_mesh(self.new);
-        for node in std::mem::take(&mut self.ends) {
-            for state in [self.old, self.new] {
-                for network in networks_of(state, node) {
-                    self.delta.tunnels.nodes.extend(nodes_on(state, network));
-                }
-            }
-            self.delta.tunnels.nodes.insert(node);
         }
     }
 }

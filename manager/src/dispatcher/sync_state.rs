@@ -143,12 +143,7 @@ impl AgentSyncState {
         }
         pending.extend(delta.nodes.get(&self.node).into_iter().flatten().cloned());
         pending.share(&step.common);
-        // Computed for this node alone, and not cached.
-        if delta.tunnels.contains(self.node) {
-            let (old, new) = (&step.old, &step.new);
-            let (old, new) = (Tunnels::of(old, self.node), Tunnels::of(new, self.node));
-            pending.extend(Tunnels::changes(old.as_ref(), new.as_ref()));
-        }
+        pending.extend(delta.tunnels.for_node(&step.old, &step.new, self.node));
         if delta.managers {
             self.managers = managers(&step.new);
         }

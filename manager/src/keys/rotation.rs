@@ -1,13 +1,14 @@
 //! Plans key rotation: creates, activates and retires epochs of the key ring.
 
-use crate::keys::tunnels::{encrypts_mesh, nodes_on};
+use crate::keys::tunnels::{End, encrypts_mesh};
 use crate::store::State;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
+use weft_pki::RootDigest;
 use weft_proto::NodeId;
 use weft_proto::command::Change;
 use weft_proto::key::SecretKey;
-use weft_proto::object::{KeyEpoch, KeyPhase, KeyRing, Node, NodeState};
+use weft_proto::object::{Feature, Fingerprint, KeyBase, KeyEpoch, KeyPhase, KeyRing, NodeState};
 use weft_proto::time::Timestamp;
 
 /// Maximum wait for nodes that are up but do not confirm a new key. Confirmation normally takes
@@ -22,6 +23,8 @@ pub const RETIRED_FOR: Duration = Duration::from_secs(180);
 /// Maximum retired keys kept, however fast keys rotate. One would suffice for nodes that see every
 /// rotation, since a key becomes active only when all hold it.
 pub const MAX_RETIRED: usize = 2;
+/// Up to this many nodes, every epoch has independent keys for all pairs: 65,000 records.
+const SMALL_CLUSTER: usize = 255;
 
 /// Key confirmations that the leader has received.
 #[derive(Clone, Copy, Debug)]
@@ -61,7 +64,7 @@ pub fn plan(
             || state.networks().any(|network| network.spec.encrypted);
         // The first key replaces none, so it needs no distribution phase.
         let first = || KeyRing {
-            epochs: vec![epoch(1, new_key(), KeyPhase::Active, now)],
+            epochs: vec![KeyEpoch { phase: KeyPhase::Active, ..next_epoch(state, new_key(), now) }],
             ..KeyRing::default()
         };
         return Plan {
@@ -77,17 +80,23 @@ pub fn plan(
             let late =
                 distance(now, next.born) >= DISTRIBUTION_TIMEOUT && heard.listened >= LEADER_GRACE;
             let holds = |id: &NodeId| heard.held.get(id).is_some_and(|held| *held >= next.number);
-            awaited = tunnel_nodes(state).filter(|id| !holds(id)).collect();
+            awaited = state
+                .nodes()
+                .filter(|node| node.status.state == NodeState::Ready && !holds(&node.id))
+                .map(|node| node.id)
+                .filter(|node| End::of(state, *node).is_some())
+                .collect();
             if awaited.is_empty() || late {
                 activate(&mut ring, now);
             }
         }
         None => {
-            let old_enough =
-                |newest: &KeyEpoch| distance(now, newest.born) >= cluster.settings.key_rotation;
-            if wanted > ring.newest() || ring.epochs.last().is_none_or(old_enough) {
-                let next = epoch(ring.newest() + 1, new_key(), KeyPhase::Distributing, now);
-                ring.epochs.push(next);
+            let due = |newest: &KeyEpoch| {
+                distance(now, newest.born) >= cluster.settings.key_rotation
+                    || has_wrong_base(state, newest)
+            };
+            if wanted > ring.newest() || ring.epochs.last().is_none_or(due) {
+                ring.epochs.push(next_epoch(state, new_key(), now));
             }
         }
     }
@@ -96,8 +105,34 @@ pub fn plan(
     Plan { changes: changed.then(|| Change::update(ring)).into_iter().collect(), awaited, wake_at }
 }
 
-fn epoch(number: u64, key: SecretKey, phase: KeyPhase, now: Timestamp) -> KeyEpoch {
-    KeyEpoch { number, key, born: now, phase, since: now }
+/// Creates the epoch that follows the newest one.
+fn next_epoch(state: &State, key: SecretKey, now: Timestamp) -> KeyEpoch {
+    let newest = state.key_ring().and_then(|ring| ring.epochs.last());
+    let number = newest.map_or(1, |newest| newest.number + 1);
+    let base = base_root(state).map(|root| {
+        let kept = newest.and_then(|newest| newest.base.clone()).filter(|base| base.root == root);
+        kept.unwrap_or_else(|| KeyBase { epoch: number, key: key.clone(), root })
+    });
+    KeyEpoch { number, key, born: now, phase: KeyPhase::Distributing, since: now, base }
+}
+
+/// Returns the root CA that a base must belong to; `None` if keys are not to be derived. A new root
+/// is the remedy for a stolen manager or backup, so it replaces the base as well.
+fn base_root(state: &State) -> Option<Fingerprint> {
+    let large = state.nodes().nth(SMALL_CLUSTER).is_some();
+    let derives = large && state.manager_without(Feature::DerivedKeys).is_none();
+    let root = state.cluster().filter(|_| derives)?.root_certificate.as_slice();
+    Some(RootDigest::of(&root.into()).into())
+}
+
+/// Returns true if an epoch must be replaced at once. The first base is cheapest to send while the
+/// cluster has only just become large, and a manager that was downgraded derives no keys.
+fn has_wrong_base(state: &State, epoch: &KeyEpoch) -> bool {
+    match (base_root(state), &epoch.base) {
+        (Some(root), base) => base.as_ref().is_none_or(|base| base.root != root),
+        (None, Some(_)) => state.manager_without(Feature::DerivedKeys).is_some(),
+        (None, None) => false,
+    }
 }
 
 /// Returns the difference of two times in either direction, so that a clock set back does not keep
@@ -127,18 +162,6 @@ fn activate(ring: &mut KeyRing, now: Timestamp) {
         };
         epoch.since = now;
     }
-}
-
-/// Returns the nodes that are up and have tunnels, or will have them once others do.
-fn tunnel_nodes(state: &State) -> impl Iterator<Item = NodeId> {
-    let mesh = encrypts_mesh(state);
-    let nodes: BTreeSet<NodeId> = state
-        .networks()
-        .flat_map(|network| nodes_on(state, network.id))
-        .chain(state.nodes().filter(|_| mesh).map(|node| node.id))
-        .collect();
-    let up = |node: &Node| node.status.state == NodeState::Ready && node.tunnel_key.is_some();
-    nodes.into_iter().filter(move |id| state.node(*id).is_some_and(|node| up(node)))
 }
 
 fn wake_at(ring: &KeyRing, rotation: Duration) -> Option<Timestamp> {

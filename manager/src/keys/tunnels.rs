@@ -3,120 +3,207 @@
 use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::sync::Arc;
-use weft_pki::tunnel::pair_key;
-use weft_proto::assignment::{Assignment, AssignmentKey, EpochsRecord, TunnelRecord};
+use weft_pki::tunnel::{derived_pair_key, epoch_secret, pair_key};
+use weft_proto::assignment::{Assignment, AssignmentKey, DerivedEpoch, EpochsRecord, TunnelRecord};
 use weft_proto::key::{SecretKey, TunnelKey};
-use weft_proto::object::{KeyRing, Task};
+use weft_proto::object::{Feature, KeyBase, KeyEpoch, KeyRing, Task};
 use weft_proto::task_state::TaskState;
 use weft_proto::{ClusterId, NetworkId, NodeId};
 
 /// An assignment to upsert, or to remove if `None`.
 pub type AssignmentChange = (AssignmentKey, Option<Assignment>);
 
-/// Tunnels of one node. Keys are derived only for those that are sent.
-#[derive(Clone, Debug)]
-pub struct Tunnels {
-    cluster: ClusterId,
-    ring: Arc<KeyRing>,
-    me: (NodeId, TunnelKey),
-    /// Public key and address of each peer.
-    peers: BTreeMap<NodeId, (TunnelKey, IpAddr)>,
+/// The public key and the address of a peer.
+type Contact = (TunnelKey, IpAddr);
+
+/// A node as one end of tunnels.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct End {
+    key: TunnelKey,
+    addr: IpAddr,
+    /// Whether it derives keys itself.
+    derives: bool,
+    reach: Reach,
 }
 
-impl Tunnels {
+/// The nodes that a node has tunnels to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Reach {
+    /// All, since the routing mesh is encrypted.
+    All,
+    /// Those on these encrypted networks.
+    Networks(BTreeSet<NetworkId>),
+}
+
+impl End {
+    /// `None` if the node has reported no public key, or is on nothing that is encrypted.
+    pub(super) fn of(state: &State, node: NodeId) -> Option<End> {
+        let node = state.node(node)?;
+        let key = node.tunnel_key?;
+        let reach = if encrypts_mesh(state) {
+            Reach::All
+        } else {
+            let networks: BTreeSet<NetworkId> = state
+                .tasks_of_node(node.id)
+                .filter(|task| live_node(task).is_some())
+                .flat_map(|task| task.addresses.keys().copied())
+                .filter(|id| is_encrypted(state, *id))
+                .collect();
+            (!networks.is_empty()).then_some(Reach::Networks(networks))?
+        };
+        let derives = node.description.features.contains(&Feature::DerivedKeys);
+        Some(End { key, addr: node.data_addr, derives, reach })
+    }
+
+    /// Returns how to contact `other`, if there is a tunnel between the two.
+    fn contact(&self, other: Option<&End>) -> Option<Contact> {
+        let shares = |other: &&End| match (&self.reach, &other.reach) {
+            (Reach::Networks(own), Reach::Networks(theirs)) => !own.is_disjoint(theirs),
+            (Reach::All, _) | (_, Reach::All) => true,
+        };
+        other.filter(shares).map(|other| (other.key, other.addr))
+    }
+}
+
+/// What one key in each of a node's tunnel records is made from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct KeySource<'a> {
+    epoch: u64,
+    key: &'a SecretKey,
+    /// Set if the manager derives the key, for a node that cannot.
+    base: Option<&'a KeyBase>,
+}
+
+/// Tunnels of one node. Peers are listed and keys are derived only for what is sent.
+#[derive(Clone, Debug)]
+pub struct Tunnels<'a> {
+    state: &'a State,
+    cluster: ClusterId,
+    ring: &'a KeyRing,
+    node: NodeId,
+    end: End,
+    sources: Vec<KeySource<'a>>,
+}
+
+impl<'a> Tunnels<'a> {
     /// Returns the tunnels of `node`: to every node that shares an encrypted network with it, and
     /// to all nodes if the routing mesh is encrypted. `None` if it shares none, has reported no
     /// public key, or there are no keys yet.
-    pub fn of(state: &State, node: NodeId) -> Option<Tunnels> {
-        let ring = state.key_ring()?.clone();
-        let own: BTreeSet<NetworkId> = state
-            .tasks_of_node(node)
-            .filter(|task| live_node(task).is_some())
-            .flat_map(|task| task.addresses.keys().copied())
-            .filter(|id| is_encrypted(state, *id))
-            .collect();
-        let mesh = encrypts_mesh(state);
-        if own.is_empty() && !mesh {
-            return None;
-        }
-        let meshed = state.nodes().filter(|_| mesh).map(|node| node.id);
-        let nodes: BTreeSet<NodeId> =
-            own.iter().flat_map(|id| nodes_on(state, *id)).chain(meshed).collect();
-        let peer = |id: NodeId| {
-            let node = state.node(id)?;
-            Some((id, (node.tunnel_key?, node.data_addr)))
+    pub fn of(state: &'a State, node: NodeId) -> Option<Tunnels<'a>> {
+        let ring = &**state.key_ring()?;
+        let end = End::of(state, node)?;
+        let source = |epoch: &'a KeyEpoch| match epoch.derived_from() {
+            Some(base) if end.derives => {
+                KeySource { epoch: base.epoch, key: &base.key, base: None }
+            }
+            base => KeySource { epoch: epoch.number, key: &epoch.key, base },
         };
-        Some(Tunnels {
-            cluster: state.cluster()?.id,
-            ring,
-            me: (node, state.node(node)?.tunnel_key?),
-            peers: nodes.into_iter().filter(|id| *id != node).filter_map(peer).collect(),
-        })
+        let mut sources: Vec<_> = ring.epochs.iter().map(source).collect();
+        sources.dedup();
+        Some(Tunnels { state, cluster: state.cluster()?.id, ring, node, end, sources })
     }
 
     /// Returns all assignments for these tunnels.
-    pub fn all(&self) -> impl Iterator<Item = Assignment> + '_ {
-        let tunnels = self.peers.keys().filter_map(|peer| self.tunnel(*peer));
+    pub fn all(&self) -> impl Iterator<Item = Assignment> {
+        let tunnels = self.peers().into_iter().map(|(peer, contact)| self.tunnel(peer, contact));
         [Assignment::Epochs(self.epochs())].into_iter().chain(tunnels)
     }
 
-    /// Returns the assignments that differ between `old` and `new`.
-    pub fn changes(old: Option<&Tunnels>, new: Option<&Tunnels>) -> Vec<AssignmentChange> {
+    /// Returns the assignments that differ between `old` and `new`. `ends` has every node that
+    /// differs as an end of tunnels, before and after: other peers are looked at only if the node's
+    /// own networks or keys have changed.
+    pub(super) fn changes(
+        old: Option<&Tunnels<'_>>,
+        new: Option<&Tunnels<'_>>,
+        ends: &BTreeMap<NodeId, [Option<End>; 2]>,
+    ) -> Vec<AssignmentChange> {
         let mut pieces = Vec::new();
-        if old.map(Tunnels::epochs) != new.map(Tunnels::epochs) {
-            let now = new.map(|new| Assignment::Epochs(new.epochs()));
-            pieces.push((AssignmentKey::Epochs, now));
-        }
-        let peers = |of: Option<&Tunnels>| -> BTreeSet<NodeId> {
-            of.map(|tunnels| tunnels.peers.keys().copied()).into_iter().flatten().collect()
-        };
-        let kept = old.zip(new).filter(|(old, new)| old.same_keys(new));
-        for peer in peers(old).union(&peers(new)) {
-            if kept.is_some_and(|(old, new)| old.peers.get(peer) == new.peers.get(peer)) {
-                continue;
+        let kept = old.zip(new).filter(|(old, new)| new.has_keys_of(old));
+        if kept.is_none_or(|(old, new)| old.ring != new.ring) {
+            let now = new.map(Tunnels::epochs);
+            if old.map(Tunnels::epochs) != now {
+                pieces.push((AssignmentKey::Epochs, now.map(Assignment::Epochs)));
             }
-            let now = new.and_then(|new| new.tunnel(*peer));
-            pieces.push((AssignmentKey::Tunnel(*peer), now));
+        }
+        let mut compare = |peer: NodeId, was: Option<Contact>, is: Option<Contact>| {
+            if was != is || kept.is_none() {
+                let now = new.zip(is).map(|(new, contact)| new.tunnel(peer, contact));
+                pieces.push((AssignmentKey::Tunnel(peer), now));
+            }
+        };
+        if let Some((old, new)) = kept.filter(|(old, new)| old.end.reach == new.end.reach) {
+            for (peer, [was, is]) in ends.iter().filter(|(peer, _)| **peer != new.node) {
+                compare(*peer, old.end.contact(was.as_ref()), new.end.contact(is.as_ref()));
+            }
+        } else {
+            let was = old.map(Tunnels::peers).unwrap_or_default();
+            let is = new.map(Tunnels::peers).unwrap_or_default();
+            for peer in was.keys().chain(is.keys().filter(|peer| !was.contains_key(peer))) {
+                compare(*peer, was.get(peer).copied(), is.get(peer).copied());
+            }
         }
         pieces
     }
 
+    fn peers(&self) -> BTreeMap<NodeId, Contact> {
+        let nodes: Vec<_> = match &self.end.reach {
+            Reach::All => self.state.nodes().collect(),
+            Reach::Networks(own) => {
+                let ids: BTreeSet<_> =
+                    own.iter().flat_map(|id| nodes_on(self.state, *id)).collect();
+                ids.into_iter().filter_map(|id| self.state.node(id)).collect()
+            }
+        };
+        nodes
+            .into_iter()
+            .filter(|node| node.id != self.node)
+            .filter_map(|node| Some((node.id, (node.tunnel_key?, node.data_addr))))
+            .collect()
+    }
+
     fn epochs(&self) -> EpochsRecord {
+        let derived = |epoch: &KeyEpoch| {
+            let base = epoch.derived_from().filter(|_| self.end.derives)?.epoch;
+            Some((epoch.number, DerivedEpoch { base, secret: epoch_secret(&epoch.key)? }))
+        };
         EpochsRecord {
             active: self.ring.active().map_or(0, |epoch| epoch.number),
             newest: self.ring.newest(),
+            oldest: self.ring.epochs.first().map_or(0, |epoch| epoch.number),
+            derived: self.ring.epochs.iter().filter_map(derived).collect(),
         }
     }
 
-    /// Returns true if unchanged pairs have the same keys in both.
-    fn same_keys(&self, other: &Tunnels) -> bool {
-        fn keys(ring: &KeyRing) -> impl Iterator<Item = (u64, &SecretKey)> {
-            ring.epochs.iter().map(|epoch| (epoch.number, &epoch.key))
-        }
-        self.me == other.me
-            && self.cluster == other.cluster
-            && (Arc::ptr_eq(&self.ring, &other.ring) || keys(&self.ring).eq(keys(&other.ring)))
+    /// Returns true if the records that were sent for `old` still serve for unchanged pairs.
+    fn has_keys_of(&self, old: &Tunnels<'_>) -> bool {
+        // In a large cluster, the node drops expired keys itself.
+        let drops =
+            self.end.derives && self.ring.epochs.last().is_some_and(|epoch| epoch.base.is_some());
+        (self.cluster, self.end.key, self.end.derives)
+            == (old.cluster, old.end.key, old.end.derives)
+            && (self.sources == old.sources || drops && old.sources.ends_with(&self.sources))
     }
 
-    fn tunnel(&self, peer: NodeId) -> Option<Assignment> {
-        let (public_key, data_addr) = *self.peers.get(&peer)?;
-        let epochs = self.ring.epochs.iter();
-        let key = |number, key| {
-            let key = pair_key(key, number, self.cluster, self.me, (peer, public_key))?;
-            Some((number, key))
+    fn tunnel(&self, peer: NodeId, (public_key, data_addr): Contact) -> Assignment {
+        let of_pair = |key: &SecretKey, epoch| {
+            pair_key(key, epoch, self.cluster, (self.node, self.end.key), (peer, public_key))
         };
-        Some(Assignment::Tunnel(TunnelRecord {
-            node: peer,
-            public_key,
-            data_addr,
-            keys: epochs.filter_map(|epoch| key(epoch.number, &epoch.key)).collect(),
-        }))
+        let key = |source: &KeySource<'_>| {
+            let key = match source.base {
+                Some(base) => {
+                    derived_pair_key(&of_pair(&base.key, base.epoch)?, &epoch_secret(source.key)?)
+                }
+                None => of_pair(source.key, source.epoch),
+            };
+            Some((source.epoch, key?))
+        };
+        let keys = self.sources.iter().filter_map(key).collect();
+        Assignment::Tunnel(TunnelRecord { node: peer, public_key, data_addr, keys })
     }
 }
 
 /// Returns the nodes with tasks on an encrypted network; none if it is not encrypted.
-pub fn nodes_on(state: &State, network: NetworkId) -> BTreeSet<NodeId> {
+pub(super) fn nodes_on(state: &State, network: NetworkId) -> BTreeSet<NodeId> {
     if !is_encrypted(state, network) {
         return BTreeSet::new();
     }
@@ -125,18 +212,18 @@ pub fn nodes_on(state: &State, network: NetworkId) -> BTreeSet<NodeId> {
 }
 
 /// Returns true if traffic of the routing mesh is encrypted.
-pub fn encrypts_mesh(state: &State) -> bool {
+pub(super) fn encrypts_mesh(state: &State) -> bool {
     let cluster = state.cluster();
     cluster.is_some_and(|cluster| cluster.settings.ingress_encrypted)
 }
 
-fn is_encrypted(state: &State, network: NetworkId) -> bool {
+pub(super) fn is_encrypted(state: &State, network: NetworkId) -> bool {
     let network = state.network(network);
     network.is_some_and(|network| network.spec.encrypted)
 }
 
 /// Returns the node that a task runs on.
-fn live_node(task: &Task) -> Option<NodeId> {
+pub(super) fn live_node(task: &Task) -> Option<NodeId> {
     let state = task.status.state;
     task.node.filter(|_| state >= TaskState::Assigned && !state.is_terminal())
 }

@@ -309,16 +309,21 @@ pub(super) fn tunnel_key() -> impl Strategy<Value = TunnelKey> {
 }
 
 pub(super) fn key_ring() -> impl Strategy<Value = KeyRing> {
-    let epochs = btree_map(any::<u64>(), (secret_key(), at(), at()), 1..5);
+    let base = (any::<u64>(), secret_key(), any::<[u8; 32]>()).prop_map(|(epoch, key, root)| {
+        crate::object::KeyBase { epoch, key, root: Fingerprint::from_bytes(root) }
+    });
+    let epoch = (secret_key(), at(), at(), proptest::option::of(base));
+    let epochs = btree_map(any::<u64>(), epoch, 1..5);
     (meta(), epochs, any::<bool>()).prop_map(|(meta, epochs, distributing)| {
         let last = epochs.len() - 1;
         let active = last - usize::from(distributing && last > 0);
         let epochs = epochs.into_iter().enumerate();
-        let epoch = |(n, (number, (key, born, since))): (usize, (u64, _))| KeyEpoch {
+        let epoch = |(n, (number, (key, born, since, base))): (usize, (u64, _))| KeyEpoch {
             number,
             key,
             born,
             since,
+            base,
             phase: match n.cmp(&active) {
                 std::cmp::Ordering::Less => KeyPhase::Retired,
                 std::cmp::Ordering::Equal => KeyPhase::Active,

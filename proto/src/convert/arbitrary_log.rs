@@ -371,6 +371,14 @@ fn tunnel_record() -> impl Strategy<Value = TunnelRecord> {
     })
 }
 
+fn epochs_record() -> impl Strategy<Value = EpochsRecord> {
+    let derived = (any::<u64>(), secret_key())
+        .prop_map(|(base, secret)| crate::assignment::DerivedEpoch { base, secret });
+    (any::<[u64; 3]>(), btree_map(any::<u64>(), derived, 0..4)).prop_map(
+        |([active, newest, oldest], derived)| EpochsRecord { active, newest, oldest, derived },
+    )
+}
+
 pub(super) fn assignment() -> impl Strategy<Value = Assignment> {
     prop_oneof![
         task().prop_map(|task| Assignment::Task(Box::new(task))),
@@ -381,8 +389,7 @@ pub(super) fn assignment() -> impl Strategy<Value = Assignment> {
         peer_record().prop_map(Assignment::Peer),
         secret_or_config_record().prop_map(Assignment::SecretOrConfig),
         tunnel_record().prop_map(Assignment::Tunnel),
-        (any::<u64>(), any::<u64>())
-            .prop_map(|(active, newest)| Assignment::Epochs(EpochsRecord { active, newest })),
+        epochs_record().prop_map(Assignment::Epochs),
         http_router_record().prop_map(Assignment::HttpRouter),
         http_service_record().prop_map(Assignment::HttpService),
     ]

@@ -83,7 +83,9 @@ fn read_one(wire: wire::Assignment) -> Result<Assignment, ConvertError> {
         Kind::Tunnel(wire) => {
             key_ring::read_tunnel(wire).map(Assignment::Tunnel).map_err(|e| e.within("tunnel"))
         }
-        Kind::Epochs(wire) => Ok(Assignment::Epochs(wire.into())),
+        Kind::Epochs(wire) => {
+            key_ring::read_epochs(wire).map(Assignment::Epochs).map_err(|e| e.within("epochs"))
+        }
         Kind::HttpRouter(wire) => http_routing::read_router(wire)
             .map(Assignment::HttpRouter)
             .map_err(|e| e.within("http_router")),

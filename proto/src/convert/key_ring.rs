@@ -1,9 +1,9 @@
 //! Converts the key ring and the tunnel keys of the data plane.
 
-use crate::assignment::{EpochsRecord, TunnelRecord};
+use crate::assignment::{DerivedEpoch, EpochsRecord, TunnelRecord};
 use crate::convert::{ConvertError, field, try_from_wire};
 use crate::key::{KEY_LEN, SecretKey, TunnelKey};
-use crate::object::{KeyEpoch, KeyPhase, KeyRing};
+use crate::object::{Fingerprint, KeyBase, KeyEpoch, KeyPhase, KeyRing};
 use crate::time::Timestamp;
 use crate::wire;
 use std::collections::BTreeMap;
@@ -47,6 +47,11 @@ impl From<&KeyEpoch> for wire::KeyEpoch {
             born_at_ms: epoch.born.as_millis(),
             phase: wire::key_epoch::Phase::from(epoch.phase).into(),
             since_ms: epoch.since.as_millis(),
+            base: epoch.base.as_ref().map(|base| wire::KeyBase {
+                epoch: base.epoch,
+                key: base.key.expose().to_vec(),
+                root: base.root.as_bytes().to_vec(),
+            }),
         }
     }
 }
@@ -58,6 +63,17 @@ fn read_epoch(wire: wire::KeyEpoch) -> Result<KeyEpoch, ConvertError> {
         born: Timestamp::from_millis(wire.born_at_ms),
         phase: field::enumeration::<wire::key_epoch::Phase, KeyPhase>("phase", wire.phase)?,
         since: Timestamp::from_millis(wire.since_ms),
+        base: wire.base.map(read_base).transpose().map_err(|error| error.within("base"))?,
+    })
+}
+
+fn read_base(wire: wire::KeyBase) -> Result<KeyBase, ConvertError> {
+    let root =
+        wire.root.try_into().map_err(|_| ConvertError::at("root", "is not 32 bytes long"))?;
+    Ok(KeyBase {
+        epoch: wire.epoch,
+        key: secret("key", wire.key)?,
+        root: Fingerprint::from_bytes(root),
     })
 }
 
@@ -102,12 +118,28 @@ try_from_wire!(TunnelRecord => TunnelRecord, read_tunnel, "tunnel");
 
 impl From<&EpochsRecord> for wire::EpochsRecord {
     fn from(record: &EpochsRecord) -> Self {
-        wire::EpochsRecord { active: record.active, newest: record.newest }
+        let derived = |(epoch, derived): (&u64, &DerivedEpoch)| wire::DerivedEpoch {
+            epoch: *epoch,
+            base: derived.base,
+            secret: derived.secret.expose().to_vec(),
+        };
+        wire::EpochsRecord {
+            active: record.active,
+            newest: record.newest,
+            oldest: record.oldest,
+            derived: record.derived.iter().map(derived).collect(),
+        }
     }
 }
 
-impl From<wire::EpochsRecord> for EpochsRecord {
-    fn from(wire: wire::EpochsRecord) -> Self {
-        EpochsRecord { active: wire.active, newest: wire.newest }
-    }
+pub(super) fn read_epochs(wire: wire::EpochsRecord) -> Result<EpochsRecord, ConvertError> {
+    let derived = field::list("derived", wire.derived, |one| {
+        Ok((one.epoch, DerivedEpoch { base: one.base, secret: secret("secret", one.secret)? }))
+    })?;
+    Ok(EpochsRecord {
+        active: wire.active,
+        newest: wire.newest,
+        oldest: wire.oldest,
+        derived: BTreeMap::from_iter(derived),
+    })
 }

@@ -2,7 +2,7 @@
 //! nodes.
 
 use crate::key::SecretKey;
-use crate::object::Meta;
+use crate::object::{Fingerprint, Meta};
 use crate::time::Timestamp;
 use std::fmt;
 
@@ -30,6 +30,28 @@ pub struct KeyEpoch {
     pub phase: KeyPhase,
     /// Time at which this phase started.
     pub since: Timestamp,
+    /// In a large cluster, the epoch that this one is derived from, or this one itself if later
+    /// ones may be derived from it.
+    pub base: Option<KeyBase>,
+}
+
+/// An epoch from whose pair keys nodes derive those of later epochs, so that managers need not send
+/// a key for every pair again. It outlives its place in the ring.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KeyBase {
+    /// Its number.
+    pub epoch: u64,
+    /// Its key.
+    pub key: SecretKey,
+    /// The root CA when it began. Whoever had that root's key may have this key too.
+    pub root: Fingerprint,
+}
+
+impl KeyEpoch {
+    /// The earlier epoch that this one is derived from, if any.
+    pub fn derived_from(&self) -> Option<&KeyBase> {
+        self.base.as_ref().filter(|base| base.epoch != self.number)
+    }
 }
 
 /// Phase of a key in a rotation.

@@ -35,7 +35,7 @@ pub use cluster::{Cluster, ClusterSettings, DataPorts, HttpSettings, RouteSettin
 pub use data::{Content, DataChoice, DataCopy, DataEpoch, DataMount, DataReport, Replica};
 pub use hostname_template::HOSTNAME_MAX;
 pub use join_token::{IssuedToken, PendingNode};
-pub use key_ring::{KeyEpoch, KeyPhase, KeyRing};
+pub use key_ring::{KeyBase, KeyEpoch, KeyPhase, KeyRing};
 pub use network::Network;
 pub use node::{
     AGENT_AWAY, Feature, ManagerStatus, Node, NodeDescription, NodeState, NodeStatus, VipBackend,

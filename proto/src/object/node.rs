@@ -152,6 +152,8 @@ pub enum Feature {
     ComposeOptions,
     /// Networks with several IPv4 subnets.
     NetworkGrowth,
+    /// Data-plane keys that nodes derive from those of an earlier epoch.
+    DerivedKeys,
 }
 
 impl Feature {
@@ -177,6 +179,7 @@ impl Feature {
         Self::Attachments,
         Self::ComposeOptions,
         Self::NetworkGrowth,
+        Self::DerivedKeys,
     ];
 
     /// Its name.
@@ -202,6 +205,7 @@ impl Feature {
             Self::Attachments => "attachments",
             Self::ComposeOptions => "compose-options",
             Self::NetworkGrowth => "network-growth",
+            Self::DerivedKeys => "derived-keys",
         }
     }
 
@@ -230,6 +234,7 @@ impl Feature {
             Self::Attachments => "standalone containers on overlay networks",
             Self::ComposeOptions => "templates with conditions and newer Compose options",
             Self::NetworkGrowth => "networks with added subnets",
+            Self::DerivedKeys => "the key rotation of large clusters",
         }
     }
 }

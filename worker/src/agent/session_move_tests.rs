@@ -96,7 +96,7 @@ async fn keys_received_during_a_handover_are_kept() {
     let mut two = FakeManager::start().await;
     let mut node = Node::start(Some(one.addr), vec![one.addr, two.addr]);
     let tell = |revision, snapshot, newest| {
-        let record = EpochsRecord { active: 1, newest };
+        let record = EpochsRecord { active: 1, newest, ..EpochsRecord::default() };
         let step = Assignments {
             revision,
             snapshot,

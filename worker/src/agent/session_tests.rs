@@ -174,7 +174,7 @@ fn keys(snapshot: bool, active: u64, newest: u64) -> Assignments {
     Assignments {
         snapshot,
         upserts: vec![
-            Assignment::Epochs(EpochsRecord { active, newest }),
+            Assignment::Epochs(EpochsRecord { active, newest, ..EpochsRecord::default() }),
             Assignment::Tunnel(TunnelRecord {
                 node: NodeId::from_entropy(2),
                 public_key: tunnel_key(2),

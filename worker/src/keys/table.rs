@@ -1,6 +1,7 @@
 //! Tracks the public keys and pre-shared keys of peer nodes, by key epoch.
 
 use std::collections::BTreeMap;
+use weft_pki::tunnel::derived_pair_key;
 use weft_proto::NodeId;
 use weft_proto::assignment::{Assignment, AssignmentKey, Assignments, EpochsRecord, TunnelRecord};
 use weft_proto::key::SecretKey;
@@ -11,7 +12,8 @@ use weft_proto::key::SecretKey;
 pub struct KeyTable {
     /// The active and the newest key epoch.
     pub epochs: EpochsRecord,
-    /// The peers, by node.
+    /// The peers, by node, with the keys that managers sent and those derived from them. A key from
+    /// before the oldest epoch only serves to derive others.
     pub peers: BTreeMap<NodeId, TunnelRecord>,
 }
 
@@ -44,7 +46,7 @@ impl KeyTable {
         for piece in &step.upserts {
             match piece {
                 Assignment::Tunnel(tunnel) => _ = next.peers.insert(tunnel.node, tunnel.clone()),
-                Assignment::Epochs(epochs) => next.epochs = *epochs,
+                Assignment::Epochs(epochs) => next.epochs = epochs.clone(),
                 Assignment::Task(_)
                 | Assignment::Network(_)
                 | Assignment::Endpoint(_)
@@ -56,6 +58,10 @@ impl KeyTable {
                 | Assignment::Peer(_) => {}
             }
         }
+        let renewed = step.snapshot || next.epochs.derived != self.epochs.derived;
+        for tunnel in next.peers.values_mut() {
+            update_keys(tunnel, &next.epochs, renewed);
+        }
         (next != *self).then_some(next)
     }
 
@@ -63,6 +69,19 @@ impl KeyTable {
     pub fn active(&self, peer: NodeId) -> Option<&SecretKey> {
         self.peers.get(&peer)?.keys.get(&self.epochs.active)
     }
+}
+
+/// Adds the derived keys that a pair lacks, or all if they are `renewed`, and drops expired ones.
+fn update_keys(tunnel: &mut TunnelRecord, epochs: &EpochsRecord, renewed: bool) {
+    for (epoch, derived) in &epochs.derived {
+        if renewed || !tunnel.keys.contains_key(epoch) {
+            let base = tunnel.keys.get(&derived.base);
+            let key = base.and_then(|base| derived_pair_key(base, &derived.secret));
+            tunnel.keys.extend(key.map(|key| (*epoch, key)));
+        }
+    }
+    let is_base = |epoch: &u64| epochs.derived.values().any(|derived| derived.base == *epoch);
+    tunnel.keys.retain(|epoch, _| *epoch >= epochs.oldest || is_base(epoch));
 }
 
 fn concerned(step: &Assignments) -> bool {
@@ -76,6 +95,7 @@ fn concerned(step: &Assignments) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use weft_proto::assignment::DerivedEpoch;
     use weft_proto::key::TunnelKey;
 
     fn peer(n: u8) -> NodeId {
@@ -93,7 +113,7 @@ mod tests {
     }
 
     fn epochs(active: u64, newest: u64) -> Assignment {
-        Assignment::Epochs(EpochsRecord { active, newest })
+        Assignment::Epochs(EpochsRecord { active, newest, ..EpochsRecord::default() })
     }
 
     fn step(snapshot: bool, upserts: Vec<Assignment>, removals: Vec<AssignmentKey>) -> Assignments {
@@ -111,6 +131,33 @@ mod tests {
         assert_eq!(table.epochs.active, 1);
         let table = table.after(&step(false, vec![epochs(2, 2)], vec![])).unwrap();
         assert_eq!(table.active(peer(2)), table.peers[&peer(2)].keys.get(&2));
+    }
+
+    #[test]
+    fn keys_are_derived_from_the_base_which_outlives_its_epoch() {
+        let secret = |epoch: u8| SecretKey::new([100 + epoch; 32]);
+        let ring = |oldest: u8, active: u8| {
+            let derived = (oldest.max(3)..=active)
+                .map(|epoch| (epoch.into(), DerivedEpoch { base: 2, secret: secret(epoch) }));
+            let (oldest, active, derived) = (oldest.into(), active.into(), derived.collect());
+            Assignment::Epochs(EpochsRecord { active, newest: active, oldest, derived })
+        };
+        let mut table = KeyTable::default();
+        let mut apply = |snapshot, upserts| {
+            table = table.after(&step(snapshot, upserts, vec![])).unwrap();
+            table.clone()
+        };
+        apply(true, vec![ring(1, 2), tunnel(2, &[1, 2])]);
+        apply(false, vec![ring(2, 3)]);
+        apply(false, vec![ring(4, 5)]);
+        let table = apply(false, vec![tunnel(3, &[2])]);
+        for n in [2, 3] {
+            let expected = derived_pair_key(&SecretKey::new([n; 32]), &secret(5)).unwrap();
+            assert_eq!(table.active(peer(n)), Some(&expected));
+            assert_eq!(table.peers[&peer(n)].keys.keys().collect::<Vec<_>>(), [&2, &4, &5]);
+        }
+        let snapshot = vec![ring(4, 5), tunnel(2, &[2]), tunnel(3, &[2])];
+        assert_eq!(table.after(&step(true, snapshot, vec![])), None);
     }
 
     #[test]

@@ -230,7 +230,11 @@ impl World {
             keys: epochs.iter().map(key).collect(),
         };
         let table = KeyTable {
-            epochs: EpochsRecord { active, newest: *epochs.last().unwrap() },
+            epochs: EpochsRecord {
+                active,
+                newest: *epochs.last().unwrap(),
+                ..EpochsRecord::default()
+            },
             peers: BTreeMap::from([(record.node, record)]),
         };
         self.keys[node - 1].send_replace(Arc::new(table));

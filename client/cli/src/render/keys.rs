@@ -113,6 +113,7 @@ mod tests {
             born_at_ms: NOW - ago_ms,
             phase: phase.into(),
             since_ms: NOW - ago_ms / 2,
+            base: None,
         }
     }
 

@@ -450,6 +450,11 @@ fn changes(view: &View, event: &Event, next: &mut u8) -> Vec<Change> {
                 network.spec.encrypted = !network.spec.encrypted;
                 Change::update(network)
             }
+            _ if what % 8 == 2 => {
+                let mut cluster = Cluster::clone(view.cluster().unwrap());
+                cluster.settings.ingress_encrypted ^= true;
+                Change::update(cluster)
+            }
             None => Change::create(key_ring(&[(1, KeyPhase::Active)])),
             Some(old) => {
                 let number = u8::try_from(old.newest()).unwrap() + 1;

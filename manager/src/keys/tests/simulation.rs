@@ -220,7 +220,7 @@ impl World {
         let mut now = BTreeSet::new();
         for network in self.state.networks() {
             let nodes: Vec<NodeId> =
-                crate::keys::nodes_on(&self.state, network.id).into_iter().collect();
+                crate::keys::tunnels::nodes_on(&self.state, network.id).into_iter().collect();
             for one in 1..=NODES {
                 for other in one + 1..=NODES {
                     let is_on = |n: u16| nodes.contains(&node_id(n.into()));
@@ -266,13 +266,14 @@ impl World {
             if late {
                 continue;
             }
-            let new = Tunnels::of(&self.state, id);
             let pieces = match node.seen.take() {
-                Some(old) => Tunnels::changes(Tunnels::of(&old, id).as_ref(), new.as_ref()),
+                Some(old) if old.revision() == self.state.revision() => Vec::new(),
+                Some(old) => delta(&old, &self.state).for_node(&old, &self.state, id),
                 None => {
                     node.peers.clear();
                     node.epochs = EpochsRecord::default();
-                    new.iter()
+                    Tunnels::of(&self.state, id)
+                        .iter()
                         .flat_map(Tunnels::all)
                         .map(|piece| (piece.key(), Some(piece)))
                         .collect()
@@ -282,7 +283,7 @@ impl World {
             for (key, piece) in pieces {
                 match (key, &piece) {
                     (AssignmentKey::Epochs, Some(Assignment::Epochs(epochs))) => {
-                        node.epochs = *epochs;
+                        node.epochs = epochs.clone();
                     }
                     (AssignmentKey::Epochs, None) => node.epochs = EpochsRecord::default(),
                     (AssignmentKey::Tunnel(_), Some(Assignment::Tunnel(tunnel))) => {

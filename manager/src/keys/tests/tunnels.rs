@@ -1,8 +1,9 @@
 //! Tests which tunnel keys a node receives.
 
 use crate::fixture::*;
+use crate::keys::Tunnels;
 use crate::keys::tests::*;
-use crate::keys::{Tunnels, nodes_on};
+use crate::keys::tunnels::nodes_on;
 use crate::store::State;
 use std::collections::BTreeSet;
 use weft_proto::NodeId;
@@ -120,8 +121,7 @@ fn tunnels_are_removed_when_no_longer_needed() {
 fn only_changes_are_sent_again() {
     let old = world(|_| {});
     let keys = |new: &State, node: u128| -> Vec<AssignmentKey> {
-        let of = |state| Tunnels::of(state, node_id(node));
-        let pieces = Tunnels::changes(of(&old).as_ref(), of(new).as_ref());
+        let pieces = delta(&old, new).for_node(&old, new, node_id(node));
         pieces.into_iter().map(|(key, _)| key).collect()
     };
     let tunnel = |n| AssignmentKey::Tunnel(node_id(n));

@@ -28,6 +28,7 @@ impl State {
                 | Feature::ClusterCertificates
                 | Feature::StrictAccess
                 | Feature::FileTrees
+                | Feature::DerivedKeys
                 | Feature::Attachments => role == Role::Manager,
                 // An older worker would keep its tasks from the nodes, despite the setting.
                 Feature::NodeAccess => role == Role::Manager || self.opens_nodes(),
@@ -126,6 +127,10 @@ impl State {
                     || services().any(|spec| spec.task.has_confined_image())
             }
             Feature::NetworkGrowth => self.has_grown_network(),
+            // An older manager would send its agents other keys than the rest have.
+            Feature::DerivedKeys => {
+                self.key_ring().is_some_and(|ring| ring.epochs.iter().any(|one| one.base.is_some()))
+            }
             Feature::Attachments => self.tasks().any(|task| task.standalone.is_some()),
             // A manager that drops this would start them.
             Feature::StoppedServices => self.services().any(|service| service.stopped),
