@@ -33,6 +33,8 @@ const PEER_PRESHARED_KEY: u16 = 2;
 const PEER_FLAGS: u16 = 3;
 const PEER_ENDPOINT: u16 = 4;
 const PEER_LAST_HANDSHAKE: u16 = 6;
+const PEER_RX_BYTES: u16 = 7;
+const PEER_TX_BYTES: u16 = 8;
 const PEER_ALLOWED: u16 = 9;
 const PEER_REMOVE: u32 = 1;
 const PEER_REPLACE_ALLOWED: u32 = 2;
@@ -96,7 +98,7 @@ impl std::fmt::Debug for Peer<'_> {
 }
 
 /// Installed state of a peer.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PeerState {
     /// Public key that identifies the peer.
     pub public_key: [u8; KEY_LEN],
@@ -104,6 +106,10 @@ pub struct PeerState {
     pub addresses: Vec<IpAddr>,
     /// Time of the last handshake; `None` before the first.
     pub last_handshake: Option<SystemTime>,
+    /// Authenticated bytes from the peer.
+    pub rx_bytes: u64,
+    /// Bytes sent to the peer, including handshakes and keepalives.
+    pub tx_bytes: u64,
 }
 
 /// The kernel's WireGuard in one namespace. Calls block, for microseconds.
@@ -354,10 +360,13 @@ fn read_peer(peer: Attributes<'_>) -> Option<PeerState> {
         .into_iter()
         .flatten()
         .filter_map(|(_, one)| address(attributes(one).get(ALLOWED_ADDRESS)?));
+    let count = |kind| Some(u64::from_ne_bytes(peer.get(kind)?.try_into().ok()?));
     Some(PeerState {
         public_key,
         addresses: addresses.collect(),
         last_handshake: peer.get(PEER_LAST_HANDSHAKE).and_then(time),
+        rx_bytes: count(PEER_RX_BYTES).unwrap_or(0),
+        tx_bytes: count(PEER_TX_BYTES).unwrap_or(0),
     })
 }
 
@@ -420,7 +429,7 @@ mod tests {
     fn a_peer_round_trips_and_its_address_is_optional() {
         let address = IpAddr::from([169, 254, 0, 9]);
         let known = |addresses| {
-            Some(PeerState { public_key: [1; KEY_LEN], addresses, last_handshake: None })
+            Some(PeerState { public_key: [1; KEY_LEN], addresses, ..PeerState::default() })
         };
         assert_eq!(written(Some(address)), known(vec![address]));
         assert_eq!(written(None), known(Vec::new()));

@@ -1,7 +1,7 @@
 //! Writes the metrics of the agent and the reconciler.
 
 use crate::desired::Desired;
-use crate::network::peers::PeerHealth;
+use crate::network::peers::{PeerHealth, SMALL_CLUSTER};
 use crate::reconciler::RoundCounts;
 use futures::future::{BoxFuture, ready};
 use std::sync::Arc;
@@ -110,7 +110,9 @@ impl AgentMetrics {
             "Whether a peer node with backends for this one is reachable; if not, it gets no new \
              connections.",
         );
-        for (node, peer) in &*self.peers.borrow() {
+        // A series for every pair of nodes would be millions.
+        let all = self.desired.borrow().peers.len() <= SMALL_CLUSTER;
+        for (node, peer) in self.peers.borrow().iter().filter(|(_, peer)| all || !peer.answers) {
             let labels = [("peer", peer.hostname.as_str()), ("peer_id", node.as_str())];
             peers.sample(&labels, peer.answers);
         }

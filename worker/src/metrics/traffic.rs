@@ -3,6 +3,7 @@
 
 use crate::desired::Desired;
 use crate::network::encryption::{tunnel_address, tunnel_peers};
+use crate::network::peers::SMALL_CLUSTER;
 use crate::network::{NetnsPaths, ingress, overlay};
 use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
@@ -10,6 +11,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::watch;
 use tracing::debug;
 use weft_kernel::netlink::Counters;
@@ -23,6 +25,9 @@ const CONCURRENT_NETWORKS: usize = 8;
 
 /// Name of the routing mesh among the networks, as in Swarm.
 const MESH: &str = "ingress";
+
+/// Maximum lifetime of a WireGuard session.
+const SESSION_LIFETIME: Duration = Duration::from_secs(180);
 
 /// Metrics of the traffic between this node and others.
 #[derive(Debug)]
@@ -99,8 +104,11 @@ impl TrafficMetrics {
             "weft_tunnel_last_handshake_timestamp_seconds",
             "Time of the last handshake with another node, which traffic causes every two minutes.",
         );
+        // In a large cluster, a series for every pair that ever had traffic would be millions.
+        let all = nodes.len() <= SMALL_CLUSTER;
         for peer in peers {
-            if let (Some(node), Some(at)) = (nodes.get(&peer.address), peer.last_handshake(now)) {
+            let at = peer.last_handshake(now).filter(|at| all || *at + SESSION_LIFETIME > now);
+            if let (Some(node), Some(at)) = (nodes.get(&peer.address), at) {
                 let id = node.node.as_str();
                 family.sample(&[("peer", &node.hostname), ("peer_id", id)], at);
             }

@@ -1,7 +1,7 @@
 //! Configures the kernel's WireGuard device.
 
 use super::EncryptionError;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use weft_kernel::netlink::IfName;
 use weft_kernel::netns::Netns;
@@ -40,23 +40,11 @@ impl KernelDevice {
         let known = self.kernel.peers(name)?;
         let peers_to_remove = peers_to_remove(&known, spec);
         self.kernel.remove_peers(name, &peers_to_remove)?;
-        let news = spec.peers.iter().filter(|peer| {
-            let before = applied.into_iter().flat_map(|applied| &applied.peers);
-            let same = |before: &&PeerSpec| {
-                before.public_key == peer.public_key
-                    && before.endpoint == peer.endpoint
-                    && before.address == peer.address
-                    && before.active_key() == peer.active_key()
-            };
-            // Another program may have removed it: the kernel does not notify about peers.
-            let there = known.iter().any(|known| known.public_key == peer.public_key.0);
-            !there || !before.into_iter().any(|before| same(&before))
-        });
-        let peers: Vec<_> = news.filter_map(|spec| peer(spec, &known)).collect();
-        self.kernel.set_peers(name, &peers)?;
+        self.kernel.set_peers(name, &peers_to_set(&known, applied, spec))?;
+        let removed = BTreeSet::from_iter(peers_to_remove);
         Ok(known
             .iter()
-            .filter(|peer| !peers_to_remove.contains(&peer.public_key))
+            .filter(|peer| !removed.contains(&peer.public_key))
             .flat_map(|peer| &peer.addresses)
             .copied()
             .chain(spec.peers.iter().map(|peer| peer.address))
@@ -64,26 +52,46 @@ impl KernelDevice {
     }
 }
 
-fn peer<'a>(spec: &'a PeerSpec, known: &[PeerState]) -> Option<Peer<'a>> {
-    let is = |known: &PeerState| {
-        known.public_key == spec.public_key.0 && known.addresses == [spec.address]
+/// Lists the peers that are new or have changed.
+fn peers_to_set<'a>(
+    known: &[PeerState],
+    applied: Option<&DeviceSpec>,
+    spec: &'a DeviceSpec,
+) -> Vec<Peer<'a>> {
+    let known: BTreeMap<_, _> = known.iter().map(|peer| (&peer.public_key, peer)).collect();
+    let applied = applied.into_iter().flat_map(|applied| &applied.peers);
+    let applied: BTreeMap<_, _> = applied.map(|peer| (&peer.public_key, peer)).collect();
+    let change = |peer: &'a PeerSpec| {
+        let same = applied.get(&peer.public_key).is_some_and(|before| {
+            before.endpoint == peer.endpoint
+                && before.address == peer.address
+                && before.active_key() == peer.active_key()
+        });
+        // Another program may have removed it: the kernel does not notify about peers.
+        let there = known.get(&peer.public_key.0);
+        if same && there.is_some() {
+            return None;
+        }
+        let has_address = there.is_some_and(|there| there.addresses == [peer.address]);
+        Some(Peer {
+            public_key: &peer.public_key.0,
+            preshared_key: peer.active_key()?.expose(),
+            endpoint: peer.endpoint,
+            address: (!has_address).then_some(peer.address),
+        })
     };
-    Some(Peer {
-        public_key: &spec.public_key.0,
-        preshared_key: spec.active_key()?.expose(),
-        endpoint: spec.endpoint,
-        address: (!known.iter().any(is)).then_some(spec.address),
-    })
+    spec.peers.iter().filter_map(change).collect()
 }
 
 /// Lists the peers to remove: those that are neither wanted nor kept, or whose address now belongs
 /// to another one.
 fn peers_to_remove(known: &[PeerState], spec: &DeviceSpec) -> Vec<[u8; 32]> {
+    let wanted: BTreeSet<_> = spec.peers.iter().map(|peer| &peer.public_key.0).collect();
+    let taken: BTreeSet<_> = spec.peers.iter().map(|peer| peer.address).collect();
     let goes = |known: &&PeerState| {
-        let wanted = spec.peers.iter().any(|peer| peer.public_key.0 == known.public_key);
         let kept = known.addresses.iter().any(|ip| spec.keep.contains(ip));
-        let taken = |ip: &IpAddr| spec.peers.iter().any(|peer| peer.address == *ip);
-        !wanted && (!kept || known.addresses.iter().any(taken))
+        let taken = known.addresses.iter().any(|ip| taken.contains(ip));
+        !wanted.contains(&known.public_key) && (!kept || taken)
     };
     known.iter().filter(goes).map(|peer| peer.public_key).collect()
 }
@@ -91,7 +99,6 @@ fn peers_to_remove(known: &[PeerState], spec: &DeviceSpec) -> Vec<[u8; 32]> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::collections::BTreeMap;
     use std::net::SocketAddr;
     use weft_wireguard::key::PublicKey;
 
@@ -102,7 +109,7 @@ mod tests {
             .map(|n| PeerState {
                 public_key: [n; 32],
                 addresses: vec![ip(n)],
-                last_handshake: None,
+                ..PeerState::default()
             })
             .collect();
         let peer = |key: u8, address: u8| PeerSpec {
@@ -119,5 +126,35 @@ mod tests {
             keep: BTreeSet::from([ip(2), ip(3)]),
         };
         assert_eq!(peers_to_remove(&known, &spec), [[3; 32], [4; 32]]);
+    }
+
+    #[test]
+    fn only_peers_that_are_new_changed_or_missing_are_set() {
+        for count in [100_u16, 2_000] {
+            let peer = |n: u16| PeerSpec {
+                public_key: PublicKey([n.to_be_bytes(); 16].concat().try_into().unwrap()),
+                endpoint: SocketAddr::from(([192, 0, 2, 1], n)),
+                address: IpAddr::V4(u32::from(n).into()),
+                keys: BTreeMap::from([(1, Secret::new([1; 32])), (2, Secret::new([2; 32]))]),
+                active: 1,
+            };
+            let spec = |count| DeviceSpec {
+                private_key: Secret::new([9; 32]),
+                peers: (0..count).map(peer).collect(),
+                keep: BTreeSet::new(),
+            };
+            let (applied, mut spec) = (spec(count), spec(count + 1));
+            spec.peers[5].active = 2;
+            let state = |peer: &PeerSpec| PeerState {
+                public_key: peer.public_key.0,
+                addresses: vec![peer.address],
+                ..PeerState::default()
+            };
+            let known: Vec<_> = applied.peers.iter().skip(1).map(state).collect();
+            let set = peers_to_set(&known, Some(&applied), &spec);
+            let set: Vec<_> =
+                set.iter().map(|peer| (peer.endpoint.port(), peer.address.is_some())).collect();
+            assert_eq!(set, [(0, true), (5, false), (count, true)]);
+        }
     }
 }

@@ -36,7 +36,8 @@ use addresses::{NETNS, POOL, WG0};
 use ipnet::IpNet;
 use kernel::KernelDevice;
 use nix::errno::Errno;
-use std::net::SocketAddr;
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::{Notify, watch};
@@ -45,8 +46,10 @@ use weft_kernel::netlink::{
 };
 use weft_kernel::netns::{Netns, NetnsId};
 use weft_proto::NodeId;
+use weft_proto::error_chain::error_chain;
 use weft_proto::key::SecretKey;
 use weft_proto::object::WireguardKind;
+use weft_wireguard::engine::Traffic;
 use weft_wireguard::spec::DeviceSpec;
 use wireguard_process::WireguardProcess;
 
@@ -164,6 +167,15 @@ impl Encryption {
         Ok(tunnel.netlink.clone())
     }
 
+    /// Returns a function that reads the traffic with each peer, from any thread.
+    pub fn traffic_reader(
+        &self,
+    ) -> impl Fn() -> Result<Option<BTreeMap<Ipv4Addr, Traffic>>, String> + Send + use<> {
+        let run_dir = self.node.run_dir.clone();
+        let with = self.config.with.clone();
+        move || peers::traffic(&run_dir, with.clone()?).map_err(|error| error_chain(&error))
+    }
+
     /// Returns the network namespace if it is open.
     pub fn netns(&self) -> Option<Netns> {
         let tunnel = self.tunnel.as_ref()?;
@@ -238,13 +250,19 @@ impl Encryption {
                 WireguardBackend::Kernel(kernel) => {
                     kernel.configure(&name, tunnel.applied.as_ref(), &spec)?
                 }
-                WireguardBackend::Process(process) => process.configure(spec.clone()).await?,
+                WireguardBackend::Process(process) => {
+                    // After an error it is unknown what the process has.
+                    let applied = tunnel.applied.take().filter(|_| !stale);
+                    let changes = applied.map(|applied| spec.changes_since(&applied));
+                    process.configure(changes.unwrap_or_else(|| spec.clone())).await?
+                }
             };
+            let needed = plan::needed(tunnels, shared);
             let absent: Vec<_> = spec
                 .keep
                 .iter()
                 .filter(|address| !there.contains(address))
-                .filter(|address| plan::is_needed(address, tunnels, shared))
+                .filter(|address| needed.contains(address))
                 .map(ToString::to_string)
                 .collect();
             if absent.is_empty() {

@@ -1,16 +1,19 @@
-//! Reads the peers of the tunnel from either WireGuard backend, for diagnosis and metrics.
+//! Reads the peers of the tunnel from either WireGuard backend, for diagnosis, metrics and failure
+//! detection.
 
 use super::EncryptionError;
 use super::addresses::{NETNS, WG0};
 use super::encryptor::SOCKET;
-use std::collections::BTreeSet;
-use std::net::IpAddr;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 use weft_kernel::netlink::{IfName, LinkKind, Netlink};
 use weft_kernel::netns::Netns;
 use weft_kernel::wireguard::Wireguard;
+use weft_proto::object::WireguardKind;
 use weft_wireguard::control::Client;
+use weft_wireguard::engine::Traffic;
 
 /// A peer of the tunnel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,4 +84,33 @@ pub async fn tunnel_peers(run_dir: &Path) -> Result<Vec<TunnelPeer>, EncryptionE
             handshake: peer.since_handshake.map(Handshake::Ago),
         })
         .collect())
+}
+
+/// Reads the traffic with each peer; `None` if the process is of a release that does not count it.
+/// Blocks.
+pub(super) fn traffic(
+    run_dir: &Path,
+    with: WireguardKind,
+) -> Result<Option<BTreeMap<Ipv4Addr, Traffic>>, EncryptionError> {
+    let peers: Option<Vec<(IpAddr, Traffic)>> = match with {
+        WireguardKind::Kernel => {
+            let path = run_dir.join("netns").join(NETNS);
+            let netns = Netns::open(&path).map_err(EncryptionError::Namespace)?;
+            let known = Wireguard::open_in(&netns)?.peers(&IfName::new(WG0)?)?;
+            let peers = known.iter().filter_map(|peer| {
+                let traffic = Traffic { sent: peer.tx_bytes, received: peer.rx_bytes };
+                Some((*peer.addresses.first()?, traffic))
+            });
+            Some(peers.collect())
+        }
+        WireguardKind::Userspace => {
+            let status = Client::connect(&run_dir.join("encryption").join(SOCKET))?.status()?;
+            status.peers.iter().map(|peer| Some((peer.address, peer.traffic?))).collect()
+        }
+    };
+    let ipv4 = |(address, traffic)| match address {
+        IpAddr::V4(address) => Some((address, traffic)),
+        IpAddr::V6(_) => None,
+    };
+    Ok(peers.map(|peers| peers.into_iter().filter_map(ipv4).collect()))
 }

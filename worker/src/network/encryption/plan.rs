@@ -62,13 +62,14 @@ pub fn tunnel_mtu(underlay_mtu: u32, data_addr: IpAddr) -> u32 {
     })
 }
 
-/// Returns true if the node with this tunnel address shares an overlay network with this one. The
-/// routing mesh does not count: it includes all nodes, even those that were never reachable.
-pub(super) fn is_needed(address: &IpAddr, tunnels: &Tunnels, shared: &SharedNetworks) -> bool {
+/// Lists the tunnel addresses of the nodes that share an overlay network with this one. The routing
+/// mesh does not count: it includes all nodes, even those that were never reachable.
+pub(super) fn needed(tunnels: &Tunnels, shared: &SharedNetworks) -> BTreeSet<IpAddr> {
     shared
         .iter()
         .filter(|(_, networks)| networks.iter().any(|vni| *vni != Vni::INGRESS))
-        .any(|(node, _)| tunnels.nodes.get(node).copied().map(IpAddr::V4) == Some(*address))
+        .filter_map(|(node, _)| tunnels.nodes.get(node).copied().map(IpAddr::V4))
+        .collect()
 }
 
 /// Builds the WireGuard configuration. A node whose keys are unknown, such as after a restart while
@@ -99,7 +100,7 @@ pub(super) fn spec(
                 address,
                 keys: record
                     .keys
-                    .iter()
+                    .range(keys.epochs.oldest..)
                     .map(|(epoch, key)| (*epoch, Secret::new(*key.expose())))
                     .collect(),
                 active: keys.epochs.active,
@@ -145,7 +146,7 @@ mod tests {
             (record.node, record)
         };
         KeyTable {
-            epochs: EpochsRecord { active, newest: active },
+            epochs: EpochsRecord { active, newest: active, ..EpochsRecord::default() },
             peers: of.iter().map(tunnel).collect(),
         }
     }
@@ -178,6 +179,14 @@ mod tests {
             assert_eq!(spec.peers, []);
             assert_eq!(spec.keep.len(), 1);
         }
+    }
+
+    #[test]
+    fn a_key_that_only_serves_to_derive_others_is_not_accepted() {
+        let mut keys = keys(&[2], &[1, 5, 6], 6);
+        keys.epochs.oldest = 5;
+        let (spec, _) = spec_of(&[1, 2], &keys, &[2]);
+        assert_eq!(spec.peers[0].keys.keys().collect::<Vec<_>>(), [&5, &6]);
     }
 
     #[test]

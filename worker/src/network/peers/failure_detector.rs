@@ -9,9 +9,14 @@
 //! The total probe rate is limited. A node with many peers probes each of them less often, but so
 //! do all other nodes, and probes carry the list of suspected peers (gossip): the first node that
 //! notices makes all others check.
+//!
+//! In a large cluster, a node probes only its neighbors all the time, and any other peer when it is
+//! suspected. It tells its neighbors at once when a reply is overdue, but only by its own probes: a
+//! suspicion spreads exactly as far as it is true.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::Ipv4Addr;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Interval of [`FailureDetector::tick`]. It delays detection by this much at most.
@@ -25,6 +30,18 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// at the full rate. At most half of them go to suspected peers.
 const PROBES_PER_TICK: usize = 10;
 
+/// In a large cluster, maximum number of further probes per tick that check or report suspicions.
+const URGENT_PER_TICK: usize = 60;
+
+/// In a large cluster, a suspicion is reported after this long. Every receiver then needs a
+/// handshake, so the retry of a single lost probe gets one tick to be answered.
+const REPORT_AFTER: Duration = Duration::from_millis(150);
+
+/// How long a peer that is no neighbor is remembered after it was suspected, so that the same news
+/// does not go round again; and the interval of its probes while it is unresponsive.
+const CHECK_MEMORY: Duration = Duration::from_secs(60);
+const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
+
 /// A peer is unresponsive when this many consecutive probes are unanswered, and the first of them
 /// is older than the timeout.
 const MIN_UNANSWERED: usize = 3;
@@ -37,8 +54,9 @@ const STALL_MEMORY: Duration = Duration::from_secs(60);
 /// The same for a peer that has just come up, whose stall may have been the tunnel's setup.
 const STALL_MEMORY_NEW_PEER: Duration = Duration::from_secs(2);
 
-/// Maximum number of suspected peers listed in one probe.
-const GOSSIP_MAX: usize = 16;
+/// Maximum number of suspected peers listed in one probe: a rack of them, and within the 512 bytes
+/// that receivers read.
+const GOSSIP_MAX: usize = 100;
 
 /// Maximum number of remembered unanswered probes per peer.
 const UNANSWERED_MAX: usize = 64;
@@ -54,11 +72,24 @@ pub(super) struct Probe {
     pub(super) suspects: Vec<Ipv4Addr>,
 }
 
+/// The peers of a node in a large cluster, which are probed only when they are suspected.
+#[derive(Clone, Debug)]
+pub(super) struct Others {
+    /// All that it has a tunnel to.
+    pub(super) peers: Arc<BTreeSet<Ipv4Addr>>,
+    /// Those that it may open connections to.
+    pub(super) backends: Arc<BTreeSet<Ipv4Addr>>,
+}
+
 /// The state of one peer. Durations only count the time that this node was running.
 #[derive(Clone, Debug)]
 struct Peer {
-    /// True once it has replied. A peer that never did may be unable to, and is never unresponsive.
+    /// True once it has replied. A peer that never did may be unable to, and is never unresponsive,
     answered: bool,
+    /// unless it was suspected in a large cluster, where most peers are never probed before that.
+    checked: bool,
+    /// When to forget it; `None` for a peer that is probed all the time.
+    until: Option<Instant>,
     unresponsive: bool,
     /// Sequence numbers and times of the probes since the last answered one.
     unanswered: VecDeque<(u16, Duration)>,
@@ -78,6 +109,10 @@ struct Peer {
 #[derive(Clone, Debug)]
 pub(super) struct FailureDetector {
     peers: BTreeMap<Ipv4Addr, Peer>,
+    /// `None` in a small cluster.
+    others: Option<Others>,
+    /// The suspicions that the last tick reported.
+    reported: BTreeSet<Ipv4Addr>,
     last_tick: Instant,
     /// Total time that this node was running, excluding its own stalls.
     awake: Duration,
@@ -86,14 +121,40 @@ pub(super) struct FailureDetector {
 impl FailureDetector {
     /// Starts without peers.
     pub(super) fn new(now: Instant) -> Self {
-        Self { peers: BTreeMap::new(), last_tick: now, awake: Duration::ZERO }
+        Self {
+            peers: BTreeMap::new(),
+            others: None,
+            reported: BTreeSet::new(),
+            last_tick: now,
+            awake: Duration::ZERO,
+        }
     }
 
     /// Sets the peers to probe. Keeps the state of those that stay.
     pub(super) fn set_peers(&mut self, peers: &BTreeSet<Ipv4Addr>, now: Instant) {
-        self.peers.retain(|peer, _| peers.contains(peer));
-        for peer in peers {
-            self.peers.entry(*peer).or_insert_with(|| Peer::new(now));
+        self.others = None;
+        self.watch(peers, now);
+    }
+
+    /// The same in a large cluster, where only `neighbors` are probed all the time.
+    pub(super) fn set_neighbors(
+        &mut self,
+        neighbors: &BTreeSet<Ipv4Addr>,
+        others: Others,
+        now: Instant,
+    ) {
+        self.others = Some(others);
+        self.watch(neighbors, now);
+    }
+
+    fn watch(&mut self, watched: &BTreeSet<Ipv4Addr>, now: Instant) {
+        let others = self.others.as_ref();
+        self.peers.retain(|address, peer| {
+            peer.until.get_or_insert(now + CHECK_MEMORY);
+            watched.contains(address) || others.is_some_and(|others| others.peers.contains(address))
+        });
+        for address in watched {
+            self.peers.entry(*address).or_insert_with(|| Peer::new(now)).until = None;
         }
     }
 
@@ -105,11 +166,21 @@ impl FailureDetector {
         }
     }
 
-    /// Records suspicions of another node. They only trigger a probe: this node judges by its own
+    /// Records suspicions of another node, or from unanswered traffic. They only trigger a probe: this node judges by its own
     /// probes, and passes the suspicion on if it gets no reply either.
     pub(super) fn record_suspects(&mut self, suspects: &[Ipv4Addr], now: Instant) {
-        for peer in suspects {
-            if let Some(peer) = self.peers.get_mut(peer) {
+        for address in suspects {
+            if self.others.as_ref().is_some_and(|others| others.peers.contains(address)) {
+                let new = || Peer { until: Some(now), ..Peer::new(now) };
+                let peer = self.peers.entry(*address).or_insert_with(new);
+                peer.until = peer.until.map(|_| now + CHECK_MEMORY);
+                peer.checked = true;
+                // It is being probed already.
+                if !peer.unanswered.is_empty() {
+                    continue;
+                }
+            }
+            if let Some(peer) = self.peers.get_mut(address) {
                 let rested = peer.last_sent.map_or(now, |sent| sent + RETRY_INTERVAL);
                 peer.due = peer.due.min(rested.max(now));
                 peer.urgent = true;
@@ -125,21 +196,20 @@ impl FailureDetector {
         self.awake += TICK.saturating_sub(late);
         self.update_unresponsive(now);
         let awake = self.awake;
-        let suspects: BTreeSet<_> = self
-            .peers
-            .iter()
-            .filter(|(_, peer)| peer.is_suspect(awake))
-            .map(|(peer, _)| *peer)
-            .collect();
+        let (suspects, urgent_max, total_max) = if self.others.is_some() {
+            (self.spread_suspicions(now), URGENT_PER_TICK, URGENT_PER_TICK + PROBES_PER_TICK)
+        } else {
+            (self.list(|peer| peer.is_suspect(awake)), PROBES_PER_TICK / 2, PROBES_PER_TICK)
+        };
         let (mut urgent, mut others): (Vec<_>, Vec<_>) = self
             .peers
             .iter()
-            .filter(|(_, peer)| peer.due <= now)
-            .partition(|(to, peer)| peer.urgent || suspects.contains(to));
+            .filter(|(_, peer)| peer.is_due(now))
+            .partition(|(_, peer)| peer.urgent || peer.is_suspect(awake));
         urgent.sort_by_key(|(_, peer)| peer.due);
-        others.sort_by_key(|(_, peer)| peer.due);
-        let chosen =
-            urgent.into_iter().take(PROBES_PER_TICK / 2).chain(others).take(PROBES_PER_TICK);
+        others.sort_by_key(|(_, peer)| (peer.until.is_some(), peer.due));
+        let others = others.into_iter().take(PROBES_PER_TICK);
+        let chosen = urgent.into_iter().take(urgent_max).chain(others).take(total_max);
         let probe = |(to, peer): (&Ipv4Addr, &Peer)| {
             let others = suspects.iter().filter(|other| *other != to);
             Probe {
@@ -149,6 +219,27 @@ impl FailureDetector {
             }
         };
         chosen.map(probe).collect()
+    }
+
+    /// In a large cluster: forgets old suspicions, hurries the probes that check the others and
+    /// that tell the neighbors of new ones, and returns those to report.
+    fn spread_suspicions(&mut self, now: Instant) -> BTreeSet<Ipv4Addr> {
+        let (awake, others) = (self.awake, self.others.as_ref());
+        self.peers.retain(|address, peer| {
+            let is_backend = || others.is_some_and(|others| others.backends.contains(address));
+            peer.until.is_none_or(|until| now < until) || peer.unresponsive && is_backend()
+        });
+        let overdue = self.list(|peer| peer.is_overdue(awake, now));
+        let news = !overdue.is_subset(&self.reported);
+        for peer in self.peers.values_mut() {
+            if peer.is_suspect(awake) {
+                peer.due = peer.due.min(peer.last_sent.map_or(now, |sent| sent + RETRY_INTERVAL));
+            } else if news && peer.until.is_none() && peer.answered && !peer.unresponsive {
+                (peer.due, peer.urgent) = (peer.due.min(now), true);
+            }
+        }
+        self.reported.clone_from(&overdue);
+        overdue
     }
 
     /// Records a sent probe. One that could not be sent is repeated at the next tick and does not
@@ -163,24 +254,34 @@ impl FailureDetector {
             peer.next_number = probe.number.wrapping_add(1);
             peer.last_sent = Some(now);
             peer.urgent = false;
-            let pause = if peer.is_suspect(awake) { RETRY_INTERVAL } else { PROBE_INTERVAL };
+            let pause = if peer.is_suspect(awake) {
+                RETRY_INTERVAL
+            } else if peer.unresponsive && peer.until.is_some() {
+                RECHECK_INTERVAL
+            } else {
+                PROBE_INTERVAL
+            };
             peer.due = now + pause;
         }
     }
 
     /// Lists the unresponsive peers.
     pub(super) fn unresponsive(&self) -> BTreeSet<Ipv4Addr> {
-        self.peers.iter().filter(|(_, peer)| peer.unresponsive).map(|(peer, _)| *peer).collect()
+        self.list(|peer| peer.unresponsive)
+    }
+
+    fn list(&self, wanted: impl Fn(&Peer) -> bool) -> BTreeSet<Ipv4Addr> {
+        self.peers.iter().filter(|(_, peer)| wanted(peer)).map(|(address, _)| *address).collect()
     }
 
     fn update_unresponsive(&mut self, now: Instant) {
         let awake = self.awake;
-        let known = || self.peers.values().filter(|peer| peer.answered);
+        let known = || self.peers.values().filter(|peer| peer.answered && peer.until.is_none());
         // If no peer replies, it is more likely that this node is partitioned or its tunnel is
         // stuck.
         let alone = known().count() > 1 && known().all(|peer| peer.age(awake) > RETRY_INTERVAL);
         let factor = if alone { 2 } else { 1 };
-        for peer in self.peers.values_mut().filter(|peer| peer.answered) {
+        for peer in self.peers.values_mut().filter(|peer| peer.should_answer()) {
             let timeout = peer.timeout(now) * factor;
             peer.unresponsive |=
                 peer.unanswered.len() >= MIN_UNANSWERED && peer.age(awake) >= timeout;
@@ -192,6 +293,8 @@ impl Peer {
     fn new(now: Instant) -> Self {
         Self {
             answered: false,
+            checked: false,
+            until: None,
             unresponsive: false,
             unanswered: VecDeque::new(),
             next_number: 0,
@@ -203,6 +306,14 @@ impl Peer {
         }
     }
 
+    fn should_answer(&self) -> bool {
+        self.answered || self.checked
+    }
+
+    fn is_due(&self, now: Instant) -> bool {
+        self.due <= now && (self.until.is_none() || self.urgent || !self.unanswered.is_empty())
+    }
+
     /// Returns how long the oldest unanswered probe has been waiting.
     fn age(&self, awake: Duration) -> Duration {
         self.unanswered.front().map_or(Duration::ZERO, |(_, asked)| awake.saturating_sub(*asked))
@@ -210,13 +321,22 @@ impl Peer {
 
     /// Returns true if a reply is overdue, but the peer may still be alive.
     fn is_suspect(&self, awake: Duration) -> bool {
-        self.answered && !self.unresponsive && self.age(awake) > RETRY_INTERVAL
+        self.should_answer() && !self.unresponsive && self.age(awake) > RETRY_INTERVAL
+    }
+
+    /// Returns true if neither one lost probe nor its usual delay explains the suspicion.
+    fn is_overdue(&self, awake: Duration, now: Instant) -> bool {
+        self.is_suspect(awake)
+            && self.unanswered.len() > 1
+            && self.age(awake) > REPORT_AFTER.max(self.recent_stall(now) * 3 / 2)
     }
 
     fn timeout(&self, now: Instant) -> Duration {
-        self.stall
-            .filter(|(_, until)| now < *until)
-            .map_or(PROBE_TIMEOUT, |(length, _)| PROBE_TIMEOUT.max(length * 2))
+        PROBE_TIMEOUT.max(self.recent_stall(now) * 2)
+    }
+
+    fn recent_stall(&self, now: Instant) -> Duration {
+        self.stall.filter(|(_, until)| now < *until).map_or(Duration::ZERO, |(length, _)| length)
     }
 
     fn record_reply(&mut self, number: u16, awake: Duration, now: Instant) {

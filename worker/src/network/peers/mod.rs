@@ -11,15 +11,22 @@
 //! network could spoof replies for a dead node.
 //!
 //! - `failure_detector` (pure): decides which peers to probe, and which are unresponsive.
+//! - `neighbors`, `traffic` (pure): in a large cluster, choose the peers to probe always, and those
+//!   whose traffic asks for a probe.
 //! - `ejection` (pure): removes backends on unresponsive nodes from the desired state.
 //! - `prober`: the thread that sends the probes.
 //! - `peer_health`: reachability of each peer, for metrics.
 
 mod ejection;
 mod failure_detector;
+#[cfg(test)]
+mod large_cluster_tests;
+mod neighbors;
 mod peer_health;
 mod prober;
+mod traffic;
 
 pub use ejection::{backend_nodes, eject};
+pub use neighbors::{Group, SMALL_CLUSTER, groups};
 pub use peer_health::{PeerHealth, PeerState};
-pub use prober::{Peer, Prober};
+pub use prober::{Peer, Prober, Targets};

@@ -3,7 +3,10 @@
 //! The thread has ordinary priority: the daemon's own work does not delay it. A busy machine does,
 //! but that delays the tunnel as well, and the late ticks let the failure detector compensate.
 
-use super::failure_detector::{FailureDetector, TICK};
+use super::failure_detector::{FailureDetector, Others, TICK};
+use super::neighbors::{Group, neighbors};
+use super::traffic;
+use super::traffic::Counters;
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +17,7 @@ use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
-use tracing::{info, warn};
+use tracing::{debug, info, warn};
 use weft_kernel::echo::{Echo, EchoSocket};
 use weft_kernel::netns::{Netns, NetnsId};
 use weft_proto::NodeId;
@@ -34,6 +37,22 @@ pub struct Peer {
 /// Peers by tunnel address.
 type Peers = BTreeMap<Ipv4Addr, Peer>;
 
+/// What a node probes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Targets {
+    /// Its own tunnel address.
+    pub me: Ipv4Addr,
+    /// The nodes that it may open connections to.
+    pub backends: Peers,
+    /// In a large cluster, the groups that its neighbors are chosen from.
+    pub groups: Option<Vec<Group>>,
+}
+
+/// Reads the tunnel's counters; `None` if it has none.
+pub trait ReadTraffic: Fn() -> Result<Option<Counters>, String> + Send + 'static {}
+
+impl<F: Fn() -> Result<Option<Counters>, String> + Send + 'static> ReadTraffic for F {}
+
 /// Probes peers on a thread that exits when this is dropped.
 #[derive(Debug)]
 pub struct Prober {
@@ -48,8 +67,8 @@ pub struct Prober {
 #[derive(Debug)]
 struct ProberThread {
     netns: NetnsId,
-    peers: Peers,
-    sender: mpsc::Sender<Peers>,
+    targets: Arc<Targets>,
+    sender: mpsc::Sender<Arc<Targets>>,
 }
 
 impl Default for Prober {
@@ -62,8 +81,8 @@ impl Default for Prober {
 impl Prober {
     /// Sets the peers to probe, by their addresses in the namespace `inside`. After an error, which
     /// is logged, no node counts as unresponsive.
-    pub fn set_peers(&mut self, inside: &Netns, peers: Peers) {
-        if let Err(why) = self.try_set_peers(inside, peers) {
+    pub fn set_peers(&mut self, inside: &Netns, targets: Targets, read: impl ReadTraffic) {
+        if let Err(why) = self.try_set_peers(inside, Arc::new(targets), read) {
             self.stop();
             if self.failed.as_ref() != Some(&why) {
                 warn!(%why, "cannot probe other nodes; only managers detect node failures");
@@ -72,25 +91,34 @@ impl Prober {
         }
     }
 
-    fn try_set_peers(&mut self, inside: &Netns, peers: Peers) -> Result<(), String> {
+    fn try_set_peers(
+        &mut self,
+        inside: &Netns,
+        targets: Arc<Targets>,
+        read: impl ReadTraffic,
+    ) -> Result<(), String> {
         let netns = inside.id().map_err(|error| error.to_string())?;
         if self.thread.as_ref().is_some_and(|thread| thread.netns != netns) {
             self.stop();
         }
         if let Some(thread) = &mut self.thread {
-            if thread.peers != peers {
-                thread.peers.clone_from(&peers);
-                thread.sender.send(peers).map_err(|_| "the prober thread has exited".to_owned())?;
+            if thread.targets != targets {
+                thread.targets = Arc::clone(&targets);
+                thread
+                    .sender
+                    .send(targets)
+                    .map_err(|_| "the prober thread has exited".to_owned())?;
             }
             return Ok(());
         }
         // Only replies to this process count.
         let identifier = u16::try_from(std::process::id() & 0xffff).unwrap_or_default();
         let socket = EchoSocket::open(inside, identifier).map_err(|error| error.to_string())?;
-        let (sender, targets) = mpsc::channel();
+        let (sender, updates) = mpsc::channel();
         let unresponsive = self.unresponsive.clone();
+        let watch = Watch::new(Arc::clone(&targets), read, Instant::now());
         let work = move || {
-            if let Err(error) = run(&socket, &targets, &unresponsive) {
+            if let Err(error) = run(&socket, watch, &updates, &unresponsive) {
                 warn!(%error, "stopped probing other nodes");
                 unresponsive.send_replace(Arc::default());
             }
@@ -99,9 +127,7 @@ impl Prober {
             .name("peers".to_owned())
             .spawn(work)
             .map_err(|error| error.to_string())?;
-        // The thread has just started to receive.
-        let _ = sender.send(peers.clone());
-        self.thread = Some(ProberThread { netns, peers, sender });
+        self.thread = Some(ProberThread { netns, targets, sender });
         Ok(())
     }
 
@@ -124,32 +150,103 @@ impl Prober {
     }
 }
 
+/// The failure detector, and what decides which peers it probes.
+struct Watch<R> {
+    detector: FailureDetector,
+    targets: Arc<Targets>,
+    read: R,
+    /// The last reading. `None` if the tunnel has no counters, since its process is of an older
+    /// release: then only probes to all backends find a broken path.
+    counters: Option<Counters>,
+    read_at: Instant,
+}
+
+impl<R: ReadTraffic> Watch<R> {
+    fn new(targets: Arc<Targets>, read: R, now: Instant) -> Self {
+        let (detector, counters) = (FailureDetector::new(now), Some(Counters::new()));
+        let mut watch = Watch { detector, targets, read, counters, read_at: now };
+        watch.choose_peers(now);
+        watch
+    }
+
+    fn is_idle(&self) -> bool {
+        self.targets.backends.is_empty() && self.targets.groups.is_none()
+    }
+
+    fn choose_peers(&mut self, now: Instant) {
+        let Targets { me, backends, groups } = &*self.targets;
+        let backends = backends.keys().copied().collect();
+        let Some(groups) = groups.as_ref().filter(|_| self.counters.is_some()) else {
+            return self.detector.set_peers(&backends, now);
+        };
+        let neighbors = groups.iter().flat_map(|group| neighbors(*me, group)).collect();
+        let peers = Arc::new(groups.iter().flatten().copied().collect());
+        self.detector.set_neighbors(
+            &neighbors,
+            Others { peers, backends: Arc::new(backends) },
+            now,
+        );
+    }
+
+    /// In a large cluster, suspects the backends whose traffic was not answered.
+    fn check_traffic(&mut self, now: Instant) {
+        if self.targets.groups.is_none() || now < self.read_at {
+            return;
+        }
+        match (self.read)() {
+            Ok(counters) => match (std::mem::replace(&mut self.counters, counters), &self.counters)
+            {
+                (Some(before), Some(counters)) => {
+                    let suspects: Vec<_> = traffic::unanswered(&before, counters)
+                        .filter(|peer| self.targets.backends.contains_key(peer))
+                        .collect();
+                    self.detector.record_suspects(&suspects, now);
+                }
+                (None, None) => {}
+                (None, Some(_)) | (Some(_), None) => self.choose_peers(now),
+            },
+            // The data plane repairs the tunnel.
+            Err(why) => debug!(%why, "cannot read the traffic of the tunnel's peers"),
+        }
+        let peers = self.targets.groups.iter().flatten().map(Group::len).max().unwrap_or(0);
+        self.read_at = now + traffic::pause(self.counters.as_ref().map_or(peers, Counters::len));
+    }
+
+    /// Lists the unresponsive backends. Other nodes are only probed on behalf of the neighbors.
+    fn unresponsive(&self) -> BTreeSet<Ipv4Addr> {
+        let mut peers = self.detector.unresponsive();
+        peers.retain(|peer| self.targets.backends.contains_key(peer));
+        peers
+    }
+}
+
 /// Sends probes until the handle is dropped.
 fn run(
     socket: &EchoSocket,
-    targets: &mpsc::Receiver<Peers>,
+    mut watch: Watch<impl ReadTraffic>,
+    updates: &mpsc::Receiver<Arc<Targets>>,
     unresponsive: &watch::Sender<Arc<BTreeSet<NodeId>>>,
 ) -> Result<(), Errno> {
-    let mut peers = Peers::new();
     let mut next = Instant::now();
-    let mut detector = FailureDetector::new(next);
     let mut known = BTreeSet::new();
     loop {
-        let new_targets = if peers.is_empty() {
-            targets.recv().map_err(|_| TryRecvError::Disconnected)
+        let update = if watch.is_idle() && known.is_empty() {
+            updates.recv().map_err(|_| TryRecvError::Disconnected)
         } else {
-            targets.try_recv()
+            updates.try_recv()
         };
-        match new_targets {
-            Ok(new) => {
-                detector.set_peers(&new.keys().copied().collect(), Instant::now());
-                peers = new;
+        match update {
+            Ok(targets) => {
+                watch.targets = updates.try_iter().last().unwrap_or(targets);
+                watch.choose_peers(Instant::now());
             }
             Err(TryRecvError::Empty) => {}
             Err(TryRecvError::Disconnected) => return Ok(()),
         }
+        watch.check_traffic(Instant::now());
+        let detector = &mut watch.detector;
         wait(socket, next)?;
-        receive(socket, &mut detector)?;
+        receive(socket, detector)?;
         let now = Instant::now();
         if now < next {
             continue;
@@ -164,9 +261,9 @@ fn run(
                 Err(_) => {}
             }
         }
-        let now_unresponsive = detector.unresponsive();
+        let (now_unresponsive, peers) = (watch.unresponsive(), &watch.targets.backends);
         if now_unresponsive != known {
-            log_changes(&peers, &known, &now_unresponsive);
+            log_changes(peers, &known, &now_unresponsive);
             let nodes = now_unresponsive.iter().filter_map(|peer| peers.get(peer));
             publish(unresponsive, nodes.map(|peer| peer.node).collect());
             known = now_unresponsive;
@@ -237,6 +334,47 @@ fn publish(unresponsive: &watch::Sender<Arc<BTreeSet<NodeId>>>, nodes: BTreeSet<
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Runs a node of a cluster of 2,000 for 12 s, in which only `dead` does not reply. Returns how
+    /// many peers it has probed, and the unresponsive ones.
+    fn probed(dead: Ipv4Addr, read: impl ReadTraffic) -> (usize, BTreeSet<Ipv4Addr>) {
+        let group: Group = (1..=2_000).map(Ipv4Addr::from_bits).collect();
+        let peer = Peer { node: NodeId::from_entropy(1), hostname: String::new() };
+        let backends = group.iter().skip(1).map(|address| (*address, peer.clone())).collect();
+        let targets = Targets { me: Ipv4Addr::from_bits(1), backends, groups: Some(vec![group]) };
+        let mut now = Instant::now();
+        let (mut watch, mut probed) = (Watch::new(Arc::new(targets), read, now), BTreeSet::new());
+        for _ in 0..240 {
+            now += TICK;
+            watch.check_traffic(now);
+            for probe in watch.detector.tick(now) {
+                watch.detector.record_sent(&probe, now);
+                probed.insert(probe.to);
+                if probe.to != dead {
+                    watch.detector.record_reply(probe.to, probe.number, now);
+                }
+            }
+        }
+        (probed.len(), watch.unresponsive())
+    }
+
+    #[test]
+    fn a_backend_that_is_no_neighbor_is_ejected_when_its_traffic_gets_no_answer() {
+        let (dead, sent) = (Ipv4Addr::from_bits(77), std::cell::Cell::new(0));
+        let read = move || {
+            sent.set(sent.get() + 148);
+            let traffic = weft_wireguard::engine::Traffic { sent: sent.get(), received: 0 };
+            Ok(Some(Counters::from([(dead, traffic)])))
+        };
+        let (idle, _) = probed(dead, || Ok(Some(Counters::new())));
+        assert!(idle <= 20, "{idle}");
+        assert_eq!(probed(dead, read), (idle + 1, BTreeSet::from([dead])));
+    }
+
+    #[test]
+    fn all_backends_are_probed_if_the_tunnel_has_no_counters() {
+        assert_eq!(probed(Ipv4Addr::UNSPECIFIED, || Ok(None)), (1_999, BTreeSet::new()));
+    }
 
     #[test]
     fn suspects_round_trip_and_other_pings_carry_none() {

@@ -6,7 +6,7 @@ use crate::network::NetworkError;
 use crate::network::dataplane::{IngressPlane, MeshUnderlay, TunnelUnderlay};
 use crate::network::encryption::{SharedNetworks, Tunnels};
 use crate::network::node_networks::{NodeNetworks, Overlay, Tunnel};
-use crate::network::peers::{Peer, PeerHealth, PeerState};
+use crate::network::peers::{Peer, PeerHealth, PeerState, Targets, groups};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use weft_kernel::netlink::{Family, Netlink, vxlan_overhead};
@@ -80,7 +80,9 @@ impl<I: IngressPlane> DataPlane<I> {
             (peer.node, state)
         });
         self.peers.send_replace(states.collect());
-        self.prober.set_peers(inside.netns(), others);
+        let groups = groups(desired, self.me, &tunnels.nodes);
+        let targets = Targets { me: tunnels.local, backends: others, groups };
+        self.prober.set_peers(inside.netns(), targets, self.encryption.traffic_reader());
     }
 
     /// Returns the underlay of the routing mesh. With encryption its device is in the tunnel's
