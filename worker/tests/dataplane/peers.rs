@@ -9,13 +9,15 @@ use std::time::{Duration, Instant};
 use weft_kernel::echo::{Echo, EchoSocket};
 use weft_kernel::netlink::IfName;
 use weft_kernel::wireguard::Wireguard;
+use weft_proto::NodeId;
+use weft_proto::assignment::PeerRecord;
 use weft_proto::object::WireguardKind;
 use weft_wireguard::key::Secret;
 use weft_wireguard::spec::DeviceSpec;
 use weft_worker::network::dataplane::Network;
 
 /// A caller and a backend on node 1, a backend and the only task of another service on node 2.
-async fn world() -> World {
+async fn unreconciled() -> World {
     let tasks = vec![
         placed("ask.1", 1, &[(1, "10.5.1.2")]),
         placed("web.1", 1, &[(1, "10.5.1.3")]),
@@ -23,7 +25,12 @@ async fn world() -> World {
         placed("far.1", 2, &[(1, "10.5.1.5")]),
     ];
     let services = vec![("web", 1, Some("10.5.1.101")), ("far", 1, Some("10.5.1.102"))];
-    let mut world = World::new(tasks, services).await.encrypting();
+    World::new(tasks, services).await.encrypting()
+}
+
+/// The same, once node 2 has replied to a probe.
+async fn world() -> World {
+    let mut world = unreconciled().await;
     world.reconcile().await;
     for name in ["web.1", "web.2", "far.1"] {
         serve(&world.netns(name), name);
@@ -137,5 +144,36 @@ async fn a_peer_that_is_removed_from_the_tunnel_is_restored() {
         let waited = tokio::time::timeout(6 * TIMEOUT, changed).await;
         assert!(waited.is_ok(), "nobody saw that it is missing");
         world.reconcile_on(1).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn in_a_large_cluster_a_node_that_is_no_neighbor_is_ejected_when_traffic_gets_no_answer() {
+    let mut world = unreconciled().await;
+    let (mut desired, active) = (world.desired(1), world.active(1));
+    // Nothing is sent to these nodes, since they have no keys.
+    for n in 3..=300_u16 {
+        let node = NodeId::from_entropy(n.into());
+        let peer = PeerRecord::at(node, format!("n{n}"), n.try_into().unwrap(), world.data_addr(2));
+        desired.peers.insert(node, peer);
+    }
+    desired.peers.values_mut().for_each(|peer| peer.encrypted = true);
+    world.reconcile_on(2).await;
+    world.planes[0].reconcile(&desired, &active).await;
+    let from = world.netns("ask.1");
+    serve(&world.netns("web.2"), "web.2");
+    assert_eq!(ask(&mut connect(&from, ip("10.5.1.4")).unwrap()), "web.2 10.5.1.2");
+
+    let client = from.run_in(|| UdpSocket::bind("0.0.0.0:0")).unwrap().unwrap();
+    for (cable, tasks) in [("down", &["10.5.1.3"][..]), ("up", &["10.5.1.3", "10.5.1.4"])] {
+        run_tool(&world.host(2), "ip", &["link", "set", "eth0", cable]);
+        let started = Instant::now();
+        while dig(&from, &["tasks.web"]) != tasks {
+            assert!(started.elapsed() < 6 * TIMEOUT, "node 1 missed that the cable is {cable}");
+            client.send_to(b"anybody there?", "10.5.1.4:7000").unwrap();
+            let changed = world.planes[0].changed();
+            drop(tokio::time::timeout(Duration::from_millis(200), changed).await);
+            world.planes[0].reconcile(&desired, &active).await;
+        }
     }
 }
