@@ -39,7 +39,8 @@ impl From<AllocateError> for Status {
             | AllocateError::Subnets { .. }
             | AllocateError::Vnis
             | AllocateError::Ports
-            | AllocateError::Nodes { .. } => Status::resource_exhausted(text),
+            | AllocateError::NodesOfOlderRelease { .. }
+            | AllocateError::Nodes => Status::resource_exhausted(text),
             AllocateError::NoSuchAddress { .. }
             | AllocateError::AddressReserved { .. }
             | AllocateError::NoVirtualAddress { .. }

@@ -54,7 +54,7 @@ impl fmt::Display for Vni {
     }
 }
 
-/// Selects the /24 of the ingress pool that a node owns: node 7 owns `10.255.7.0/24` of the default
+/// Selects a /24 of the ingress pool that a node owns: node 7 owns `10.255.7.0/24` of the default
 /// pool. Zero is never issued.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(into = "u16", try_from = "u16")]
@@ -91,7 +91,7 @@ impl fmt::Display for NodeNumber {
     }
 }
 
-/// The /24 of the ingress pool that one node owns. Its tasks get their ingress address from it.
+/// A /24 of the ingress pool that one node owns. Its tasks get their ingress address from it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct IngressSlice(Ipv4Net);
 
@@ -100,7 +100,10 @@ impl IngressSlice {
     /// the last ones for its gateway and broadcast.
     pub const TASK_OFFSETS: std::ops::RangeInclusive<u8> = 10..=250;
 
-    /// The slice of a node; `None` if its number does not fit into the pool.
+    /// Number of tasks that a slice has addresses for.
+    pub const TASKS: usize = (*Self::TASK_OFFSETS.end() - *Self::TASK_OFFSETS.start()) as usize + 1;
+
+    /// The slice of a number in the pool's first range; `None` if it does not fit there.
     pub fn of(pool: Ipv4Net, number: NodeNumber) -> Option<Self> {
         let first = u32::from(pool.network()).checked_add(u32::from(number.get()) << 8)?;
         let net = Ipv4Net::new(Ipv4Addr::from(first), 24).ok()?;

@@ -1,7 +1,7 @@
 //! Defines assignments: the part of the cluster's state that managers send to a node's agent,
 //! limited to what its tasks need (need to know).
 
-use crate::addr::{NodeNumber, Vni};
+use crate::addr::{IngressSlice, NodeNumber, Vni};
 use crate::defaults;
 use crate::id::{NetworkId, NodeId, SecretOrConfigId, ServiceId, TaskId};
 use crate::key::{SecretKey, TunnelKey};
@@ -210,8 +210,10 @@ pub struct PeerRecord {
     pub number: NodeNumber,
     /// Address at which it receives VXLAN packets.
     pub data_addr: IpAddr,
-    /// Ingress pool that its /24 is part of.
+    /// First range of the ingress pool.
     pub ingress_pool: Ipv4Net,
+    /// Its /24s besides the one that its number selects in that range; see [`PeerRecord::slices`].
+    pub extra_slices: Vec<IngressSlice>,
     /// The routing mesh is encrypted between nodes; there is no fallback to clear text.
     pub encrypted: bool,
     /// Its tasks have IPv6 addresses where their networks do.
@@ -237,6 +239,7 @@ impl PeerRecord {
             number,
             data_addr,
             ingress_pool: defaults::ingress_pool(),
+            extra_slices: Vec::new(),
             encrypted: false,
             ipv6: true,
             data_ports: DataPorts::default(),

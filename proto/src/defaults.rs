@@ -111,7 +111,7 @@ pub fn address_pools() -> Vec<IpNet> {
     vec![IpNet::V4(Ipv4Net::new_assert(Ipv4Addr::new(10, 0, 0, 0), 9))]
 }
 
-/// Ingress pool, of which each node owns one /24: up to 255 nodes.
+/// First range of the ingress pool. A new cluster adds those that its first machine has free.
 pub fn ingress_pool() -> Ipv4Net {
     Ipv4Net::new_assert(Ipv4Addr::new(10, 255, 0, 0), 16)
 }
@@ -122,6 +122,7 @@ pub fn settings() -> ClusterSettings {
         address_pools: address_pools(),
         subnet_prefix: SUBNET_PREFIX,
         ingress_pool: ingress_pool(),
+        ingress_ranges: Vec::new(),
         certificate_ttl: CERTIFICATE_TTL,
         certificates: crate::object::CertificateSettings::default(),
         key_rotation: KEY_ROTATION,

@@ -142,6 +142,7 @@ pub fn node(n: u16) -> Node {
         tunnel_key: None,
         volume_removals: BTreeMap::new(),
         data_choices: BTreeMap::new(),
+        extra_numbers: Vec::new(),
         spec_version: None,
     }
 }

@@ -18,6 +18,7 @@ pub mod finding;
 pub mod fixture;
 mod hex;
 mod id;
+pub mod ingress_pool;
 pub mod ipv6;
 pub mod key;
 pub mod log_order;

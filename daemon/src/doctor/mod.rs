@@ -9,6 +9,7 @@ mod daemon;
 mod disk;
 mod firewall;
 mod ingress_pool;
+mod ingress_room;
 mod kernel;
 mod managers;
 mod path_mtu;
@@ -98,6 +99,7 @@ pub(crate) async fn run_checks(facts: &NodeFacts) -> Findings {
             found.extend(quorum::observe(client).await.map(quorum::evaluate));
             found.extend(strict_data::observe(client).await.and_then(strict_data::evaluate));
             found.extend(strict_access::observe(client).await.and_then(strict_access::evaluate));
+            found.extend(ingress_room::check(client).await);
             others.extend(path_mtu::nodes(client).await);
         }
         others.remove(&file.data_addr);

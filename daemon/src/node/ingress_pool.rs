@@ -6,26 +6,35 @@ use std::net::Ipv4Addr;
 use weft_proto::defaults;
 use weft_worker::network::host_network::{HostNetwork, overlap};
 
-/// Returns the default pool, or another private /16 if the machine uses part of that one.
-pub(super) fn choose(host: &HostNetwork, address_pools: &[IpNet]) -> anyhow::Result<Ipv4Net> {
+/// Number of /16s in a new cluster's pool: 16,383 slices, for as many nodes, or for 3,276 full ones.
+const DEFAULT_SIZE: usize = 64;
+
+/// Returns the first range of a new cluster's pool and those that continue it: the default, and the
+/// private /16s below it that the machine does not use.
+pub(super) fn choose(
+    host: &HostNetwork,
+    address_pools: &[IpNet],
+) -> anyhow::Result<(Ipv4Net, Vec<Ipv4Net>)> {
     let usual = defaults::ingress_pool();
-    let Some(used) = overlaps(host, usual) else {
-        return Ok(usual);
-    };
     // Docker takes 172.17 and those after it in order, and AWS uses 172.31.
-    let prefixes = (128..255).rev().map(|n| [10, n]).chain((24..31).rev().map(|n| [172, n]));
-    let free =
-        prefixes.map(|[a, b]| Ipv4Net::new_assert(Ipv4Addr::new(a, b, 0, 0), 16)).find(|net| {
-            let of_networks = address_pools.iter().any(|pool| overlap(*pool, IpNet::V4(*net)));
-            !of_networks && overlaps(host, *net).is_none()
-        });
-    let Some(free) = free else {
+    let prefixes = (128..=255).rev().map(|n| [10, n]).chain((20..31).rev().map(|n| [172, n]));
+    let free: Vec<_> = prefixes
+        .map(|[a, b]| Ipv4Net::new_assert(Ipv4Addr::new(a, b, 0, 0), 16))
+        .filter(|net| !address_pools.iter().any(|pool| overlap(*pool, IpNet::V4(*net))))
+        .filter(|net| overlaps(host, *net).is_none())
+        .take(DEFAULT_SIZE)
+        .collect();
+    let Some(&first) = free.first() else {
+        let used = overlaps(host, usual).unwrap_or_else(|| "an address pool".to_owned());
         bail!(
             "the default ingress pool {usual} overlaps {used} of this machine, and the other \
              candidates are in use too: choose a free range with --ingress-addr-pool"
         );
     };
-    Ok(free)
+    let mut ranges = Ipv4Net::aggregate(&free);
+    ranges.retain(|range| *range != first);
+    ranges.sort_by_key(|range| free.iter().position(|net| range.contains(net)));
+    Ok((first, ranges))
 }
 
 /// Returns a warning about the pool of a new cluster; `given` is true if the user chose it.
@@ -72,7 +81,23 @@ mod tests {
     }
 
     fn chosen(routes: &[&str], address_pool: &str) -> anyhow::Result<String> {
-        Ok(choose(&routing(routes), &[address_pool.parse()?])?.to_string())
+        Ok(choose(&routing(routes), &[address_pool.parse()?])?.0.to_string())
+    }
+
+    #[test]
+    fn a_new_cluster_has_room_for_thousands_of_nodes_apart_from_the_routes_of_the_machine() {
+        let address_pools = defaults::address_pools();
+        let (_, usual) = choose(&routing(&[]), &address_pools).unwrap();
+        assert_eq!(usual, ["10.192.0.0/10".parse().unwrap()]);
+        for (route, slices) in
+            [("10.244.0.0/16", 16_383), ("10.255.77.0/24", 16_383), ("10.0.0.0/8", 2_815)]
+        {
+            let host = routing(&[route]);
+            let (first, added) = choose(&host, &address_pools).unwrap();
+            let pool = weft_proto::ingress_pool::IngressPool { first, added: &added };
+            assert_eq!(pool.capacity(), slices, "{route}");
+            assert!(pool.ranges().all(|range| overlaps(&host, range).is_none()), "{added:?}");
+        }
     }
 
     #[test]

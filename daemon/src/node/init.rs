@@ -32,7 +32,8 @@ impl NodeHandle {
         let host = HostNetwork::read().await.context("cannot read the routes of this machine")?;
         let mut settings = settings(&request)?;
         if request.ingress_pool.is_empty() {
-            settings.ingress_pool = ingress_pool::choose(&host, &settings.address_pools)?;
+            (settings.ingress_pool, settings.ingress_ranges) =
+                ingress_pool::choose(&host, &settings.address_pools)?;
         }
         let given = !request.ingress_pool.is_empty();
         let warnings = ingress_pool::check_created(&host, settings.ingress_pool, given);

@@ -16,7 +16,7 @@ pub(super) fn node_network(
 ) -> Option<wire::NodeNetwork> {
     let this = desired.peers.get(&me)?;
     let peers = desired.peers.values();
-    let slices = peers.clone().filter_map(|peer| IngressSlice::of(peer.ingress_pool, peer.number));
+    let slices = peers.clone().flat_map(|peer| peer.slices());
     let routed = Ipv4Net::aggregate(&slices.map(IngressSlice::net).collect());
     let published = published(desired);
     let http_ports = desired.http_ports().into_iter().flatten();

@@ -225,7 +225,8 @@ fn check_subnet(
     settings: &ClusterSettings,
     subnet: IpNet,
 ) -> Result<(), AllocateError> {
-    let pools = [IpNet::V4(settings.ingress_pool), IpNet::V6(MESH)];
+    let ingress = state.ingress_overlap(subnet).unwrap_or(settings.ingress_pool);
+    let pools = [IpNet::V4(ingress), IpNet::V6(MESH)];
     if let Some(pool) = pools.into_iter().find(|pool| overlap(subnet, *pool)) {
         return Err(AllocateError::SubnetInIngress { subnet, pool });
     }

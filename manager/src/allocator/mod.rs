@@ -21,7 +21,7 @@ mod tests;
 pub use address_need::{Shortage, network_demand, service_demand, shortage};
 pub use growth::{Growth, GrowthError, MAX_ADDED_SUBNETS, check_growth};
 pub use ipam::{check_address, choose_subnet, choose_subnet6};
-pub use number::{choose_node_number, choose_vni};
+pub use number::{choose_node_number, choose_vni, extra_slices};
 pub use plan::{Allocator, plan, plan_services};
 pub use port::{GivenPorts, check_host_ports, choose_ports};
 pub use removed_network::unused_removed_networks;
@@ -146,14 +146,18 @@ pub enum AllocateError {
     Ports,
     /// All slices of the ingress pool are in use.
     #[error(
-        "the ingress pool {pool} has room for {room} nodes, and is fully allocated: remove unused \
-         nodes (weft node rm)"
+        "the ingress pool has no free /24 for another node: add a range with \"weft cluster update \
+         --ingress-addr-pool-add CIDR\", or remove unused nodes (weft node rm)"
     )]
-    Nodes {
-        /// The pool.
-        pool: ipnet::Ipv4Net,
-        /// Number of nodes that fit.
-        room: u32,
+    Nodes,
+    /// Only slices that a node of an older release would not route are free.
+    #[error(
+        "the first range of the ingress pool has no free /24 for another node, and {node} runs an \
+         older release, which knows no other range: upgrade it, or remove unused nodes (weft node rm)"
+    )]
+    NodesOfOlderRelease {
+        /// Host name of that node.
+        node: String,
     },
     /// Nothing can be allocated before the cluster exists.
     #[error("the cluster has no state yet")]

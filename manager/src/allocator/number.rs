@@ -1,10 +1,17 @@
 //! Allocates VXLAN network identifiers (VNI) and node numbers.
 
 use crate::allocator::AllocateError;
-use crate::store::{Claim, State};
-use std::collections::BTreeMap;
-use weft_proto::addr::{IngressSlice, NodeNumber, Vni};
-use weft_proto::time::Timestamp;
+use crate::store::{Claim, NoSlice, State};
+use std::net::IpAddr;
+use weft_proto::NodeId;
+use weft_proto::addr::{NodeNumber, Vni};
+use weft_proto::command::Change;
+use weft_proto::object::{Node, NodeDescription};
+
+/// Size of the nodes that one transaction writes, and of a node without volumes, in volumes of about
+/// 100 bytes.
+const MAX_WEIGHT: usize = 2_000;
+const NODE_WEIGHT: usize = 20;
 
 /// Returns the lowest free VXLAN identifier.
 pub fn choose_vni(state: &State) -> Result<Vni, AllocateError> {
@@ -13,19 +20,43 @@ pub fn choose_vni(state: &State) -> Result<Vni, AllocateError> {
         .ok_or(AllocateError::Vnis)
 }
 
-/// Returns the lowest free node number that has a slice of the ingress pool. Numbers of removed
-/// nodes come last, the longest removed first, since their tasks may still use them.
-pub fn choose_node_number(state: &State) -> Result<NodeNumber, AllocateError> {
-    let pool = state.cluster().ok_or(AllocateError::NoCluster)?.settings.ingress_pool;
-    let rests: BTreeMap<NodeNumber, Timestamp> =
-        state.removed_nodes().map(|node| (node.number, node.at)).collect();
-    (1..=u16::MAX)
-        .filter_map(|number| NodeNumber::try_from(number).ok())
-        .take_while(|number| IngressSlice::of(pool, *number).is_some())
-        .filter(|number| state.holder(&Claim::NodeNumber(*number)).is_none())
-        .min_by_key(|number| rests.get(number).copied())
-        .ok_or(AllocateError::Nodes {
-            pool,
-            room: (1u32 << 24u8.saturating_sub(pool.prefix_len())).saturating_sub(1),
-        })
+/// Returns the number of a new node, whose machine has this description and data path address.
+/// Commit it with [`State::guard_ingress_ranges`].
+pub fn choose_node_number(
+    state: &State,
+    description: &NodeDescription,
+    data_addr: IpAddr,
+) -> Result<NodeNumber, AllocateError> {
+    let free = state.free_numbers(Some((description, data_addr)));
+    free.ok_or(AllocateError::NoCluster)?.take_first().map_err(|none| match none {
+        NoSlice::Full => AllocateError::Nodes,
+        NoSlice::OlderNode(node) => AllocateError::NodesOfOlderRelease { node },
+    })
 }
+
+/// Gives the first of these nodes a further slice of the ingress pool each, as far as any are free,
+/// and as one transaction holds. The others follow in the next rounds.
+pub fn extra_slices(state: &State, nodes: &[NodeId]) -> Vec<Change> {
+    let Some(mut free) = nodes.first().and_then(|_| state.free_numbers(None)) else {
+        return Vec::new();
+    };
+    let (mut numbers, mut changes) = (Vec::new(), Vec::new());
+    let mut weight = 0;
+    for node in nodes.iter().filter_map(|id| state.node(*id)) {
+        weight += NODE_WEIGHT + node.description.volumes.len() + node.description.data.copies.len();
+        if weight > MAX_WEIGHT && !changes.is_empty() {
+            break;
+        }
+        let Ok(number) = free.take_extra() else { break };
+        let mut node = Node::clone(node);
+        node.extra_numbers.push(number);
+        numbers.push(number);
+        changes.push(Change::update(node));
+    }
+    changes.extend(state.guard_ingress_ranges(&numbers));
+    changes
+}
+
+#[cfg(test)]
+#[path = "number_tests.rs"]
+mod tests;

@@ -175,7 +175,10 @@ fn automatic_ports_skip_what_is_taken_and_stay_when_the_service_changes() {
 #[test]
 fn node_numbers_and_vnis_are_the_lowest_free_ones() {
     let state = state(vec![cluster().into(), node(1).into(), node(3).into(), network(1).into()]);
-    assert_eq!(choose_node_number(&state).unwrap().get(), 2);
+    assert_eq!(
+        choose_node_number(&state, &node(9).description, node(9).data_addr).unwrap().get(),
+        2
+    );
     assert_eq!(choose_vni(&state).unwrap().get(), 4098);
 }
 

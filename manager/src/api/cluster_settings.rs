@@ -1,7 +1,7 @@
 //! Updates the cluster's settings, such as the certificate lifetime and HTTP routing.
 
 use crate::api::error::ApiError;
-use crate::api::{certificate_settings, cluster, feature_gate, http_routes};
+use crate::api::{certificate_settings, cluster, feature_gate, http_routes, ingress_ranges};
 use crate::propose::retry::Decision;
 use crate::store::State;
 use ipnet::IpNet;
@@ -33,6 +33,7 @@ pub(super) fn update(
     if let Some(encrypted) = request.ingress_encrypted {
         cluster.settings.ingress_encrypted = encrypted;
     }
+    ingress_ranges::update(state, &mut cluster.settings, request)?;
     if let Some(strict) = request.strict_data {
         feature_gate::check_data_identity(state)?;
         cluster.settings.strict_data = strict;
@@ -112,7 +113,8 @@ pub(super) fn summary(request: &wire::UpdateClusterRequest) -> String {
         .node_access
         .map(|open| format!("turned node access {}", if open { "on" } else { "off" }));
     let certificates = request.certificates.as_ref().map(certificate_settings::summary);
-    let parts = [life, mesh, routes, named, data, access, nodes, metrics, certificates];
+    let pool = ingress_ranges::summary(request);
+    let parts = [life, mesh, pool, routes, named, data, access, nodes, metrics, certificates];
     let parts: Vec<_> = parts.into_iter().flatten().collect();
     if parts.is_empty() {
         return "changed nothing".to_owned();

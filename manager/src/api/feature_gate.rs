@@ -108,6 +108,11 @@ pub(super) fn check_data_identity(state: &State) -> Result<(), ApiError> {
     check_managers(state, Feature::DataIdentity)
 }
 
+/// Rejects changes to the ranges of the ingress pool while a manager would drop them.
+pub(super) fn check_ingress_ranges(state: &State) -> Result<(), ApiError> {
+    check_managers(state, Feature::IngressGrowth)
+}
+
 /// Rejects the setting `strict_access` while a manager would not enforce it.
 pub(super) fn check_strict_access(state: &State) -> Result<(), ApiError> {
     check_managers(state, Feature::StrictAccess)

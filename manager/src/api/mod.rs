@@ -34,6 +34,7 @@ mod http_routes;
 mod idempotency;
 mod image_digest;
 mod image_volumes;
+mod ingress_ranges;
 mod join_token;
 mod key_rotation;
 mod logs;

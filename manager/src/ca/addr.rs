@@ -67,8 +67,12 @@ pub(super) fn check_ingress(addr: IpAddr, pool: Ipv4Net) -> Result<(), AddressEr
     Ok(())
 }
 
-/// Rejects an address inside the subnet of a network: tasks would look for it there.
+/// Rejects an address inside the ingress pool or the subnet of a network: tasks would look for it
+/// there.
 pub(super) fn check_networks(state: &State, addr: IpAddr) -> Result<(), AddressError> {
+    if let Some(pool) = state.ingress_overlap(addr.into()) {
+        return check_ingress(addr, pool);
+    }
     for network in state.networks() {
         if let Some(subnet) = network.subnets().containing(addr) {
             return Err(AddressError::InNetwork {

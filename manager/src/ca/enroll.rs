@@ -119,7 +119,6 @@ pub(super) fn enroll(
     let JoiningNode { id, description, data_addr, advertise_addr, labels, availability } = joining;
     let role = advertise_addr.map_or(Role::Worker, |_| Role::Manager);
     check_release(state, description, role)?;
-    addr::check_ingress(*data_addr, cluster.settings.ingress_pool)?;
     addr::check_networks(state, *data_addr)?;
     let earlier =
         addr::earlier_attempts(state, &description.hostname, *data_addr, *advertise_addr)?;
@@ -131,7 +130,9 @@ pub(super) fn enroll(
         cluster.next_raft_id += 1;
         changes.push(Change::update(cluster));
     }
-    let number = choose_node_number(state)?;
+    let number = choose_node_number(state, description, *data_addr)?;
+    // A manager's transaction writes the cluster anyway.
+    changes.extend(state.guard_ingress_ranges(&[number]).filter(|_| manager.is_none()));
     let mut node = new_node(*id, description.clone(), number, *data_addr, manager, now);
     node.spec.labels = labels.clone();
     node.spec.availability = *availability;
@@ -166,6 +167,7 @@ pub(crate) fn new_node(
             since: now,
         },
         number,
+        extra_numbers: Vec::new(),
         data_addr,
         manager,
         certificate: None,

@@ -302,6 +302,7 @@ pub(super) fn peer(view: &State, id: NodeId) -> Option<Assignment> {
         number: node.number,
         data_addr: node.data_addr,
         ingress_pool: settings.ingress_pool,
+        extra_slices: settings.ingress().extra_slices_of(node).collect(),
         encrypted: settings.ingress_encrypted,
         data_ports: settings.data_ports,
         ipv6: node.description.ipv6,

@@ -3,7 +3,6 @@
 use crate::dispatcher::SessionTimings;
 use crate::propose::{ProposeError, Proposer};
 use crate::store::{Claim, State};
-use ipnet::IpNet;
 use std::convert::Infallible;
 use std::net::IpAddr;
 use tokio::sync::watch;
@@ -107,6 +106,18 @@ impl NodeHello {
         })
     }
 
+    /// Rejects a downgraded agent that would send connections to slices which it does not route.
+    pub(super) fn check_release(&self, view: &State) -> Result<(), Status> {
+        let feature = Feature::IngressGrowth;
+        if self.description.features.contains(&feature) || !view.uses_extra_slices() {
+            return Ok(());
+        }
+        Err(Status::failed_precondition(format!(
+            "the cluster uses {}, which this node's release does not support: upgrade it",
+            feature.description()
+        )))
+    }
+
     /// Returns true if this may be a different machine than the node that is currently ready.
     fn is_another(&self, view: &State, node: NodeId) -> bool {
         view.node(node).is_some_and(|node| {
@@ -173,8 +184,7 @@ impl NodeHello {
             let lives = other.status.state != NodeState::Down;
             other.id != node.id && other.data_addr == addr && lives
         });
-        let pool = view.cluster().map(|cluster| cluster.settings.ingress_pool);
-        let of_tasks = pool.is_some_and(|pool| IpNet::V4(pool).contains(&addr))
+        let of_tasks = view.ingress_overlap(addr.into()).is_some()
             || view
                 .networks()
                 .flat_map(|network| network.subnets().all())

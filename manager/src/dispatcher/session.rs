@@ -52,6 +52,9 @@ async fn run_session(
         Ok(hello) => hello,
         Err(refused) => return refused,
     };
+    if let Err(refused) = hello.check_release(&shared.proposer.local_view()) {
+        return refused;
+    }
     // Two heartbeat periods: one heartbeat may be late on a busy machine, and a second machine with
     // its identity would take over. An agent waits three periods for the welcome.
     let max_wait = shared.timings.heartbeat * 5 / 2;

@@ -33,6 +33,8 @@ impl AtomicUnit {
             Change::Put { object: Object::Volume(volume), .. } => {
                 return AtomicUnit::of_volume(state, volume);
             }
+            // A node's further slices are committed with the ranges that they come from.
+            Change::Put { object: Object::Node(_), .. } => ObjectKey::Cluster,
             Change::Put { object, .. } => object.key(),
             Change::Delete { key, .. } | Change::Guard { key, .. } => *key,
         };

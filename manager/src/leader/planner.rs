@@ -5,7 +5,7 @@
 //! A task gets its addresses and node in the round that creates it. That costs the log one change
 //! instead of three, and saves the latency of two commits.
 
-use crate::allocator::{Allocator, unused_removed_networks};
+use crate::allocator::{Allocator, extra_slices, unused_removed_networks};
 use crate::orchestrator::Orchestrator;
 use crate::scheduler::Scheduler;
 use crate::store::{ChangeSet, State, keep_spec_version};
@@ -89,6 +89,7 @@ impl Planner {
         changes.extend(volumes.into_values().map(volumes::put));
         // After the tasks, which do not depend on them.
         changes.extend(complete.into_iter().map(Change::update));
+        changes.extend(extra_slices(state, &placed.short_of_addresses));
         changes.iter_mut().for_each(|change| keep_spec_version(state, change));
         changes.extend(self.allocator.growth());
         // Until then, no other network gets their subnets.
@@ -141,3 +142,7 @@ mod data_tests;
 #[cfg(test)]
 #[path = "planner_update_tests.rs"]
 mod update_tests;
+
+#[cfg(test)]
+#[path = "planner_ingress_tests.rs"]
+mod ingress_tests;

@@ -216,8 +216,21 @@ fn a_full_network_grows_for_an_update_and_no_task_stops_early() {
 fn on_a_node_without_a_spare_ingress_address_the_old_task_stops_first() {
     let others = weft_proto::addr::IngressSlice::TASK_OFFSETS.count() - 1;
     let others = service(2, others.try_into().unwrap());
-    let mut rig = UpdateRig::new(vec![node(1).into(), service(1, 1).into(), others.into()]);
+    let mut older = node(1);
+    older.description.features.remove(&weft_proto::object::Feature::IngressGrowth);
+    let mut rig = UpdateRig::new(vec![older.into(), service(1, 1).into(), others.into()]);
     rig.may_stop_early = true;
+    rig.update(force);
+    rig.finish();
+    assert_eq!(rig.service().update.unwrap().state, UpdateState::Completed);
+}
+
+#[test]
+fn replacements_that_fill_a_node_wait_for_its_next_slice_and_stop_no_task_early() {
+    let others = service(2, (weft_proto::addr::IngressSlice::TASKS - 4).try_into().unwrap());
+    let mut web = service(1, 3);
+    web.spec.update.parallelism = 0;
+    let mut rig = UpdateRig::new(vec![node(1).into(), web.into(), others.into()]);
     rig.update(force);
     rig.finish();
     assert_eq!(rig.service().update.unwrap().state, UpdateState::Completed);

@@ -9,6 +9,7 @@ use crate::store::State;
 use std::sync::Arc;
 use std::time::Duration;
 use weft_proto::addr::IngressSlice;
+use weft_proto::ingress_pool::MAX_NODE_TASKS;
 use weft_proto::object::{Node, Task};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
@@ -59,12 +60,16 @@ pub(super) fn started(new: &Task, now: Timestamp) -> Task {
 }
 
 /// Returns true if a replacement cannot be prepared until the old task frees an address: the last
-/// one of a network, or the last ingress address of its node.
+/// one of a network, or the last that its node can have.
 pub(super) fn needs_address_of(state: &State, old: &Task, new: &Task) -> bool {
     let fits = |node: &Arc<Node>| node_eligibility(node, &new.spec) == NodeEligibility::Run;
     let is_full = |node: &Arc<Node>| {
-        let holds = |task: &&Arc<Task>| holds_addresses(task) && task.ingress_addr.is_some();
-        state.tasks_of_node(node.id).filter(holds).count() >= IngressSlice::TASK_OFFSETS.count()
+        let held = || state.tasks_of_node(node.id).filter(|task| holds_addresses(task));
+        let addresses = node.numbers().count() * IngressSlice::TASKS;
+        let gets_more = || state.free_numbers(None).is_some_and(|mut it| it.take_extra().is_ok());
+        held().count() >= MAX_NODE_TASKS
+            || held().filter(|task| task.ingress_addr.is_some()).count() >= addresses
+                && !gets_more()
     };
     let starved = || {
         if new.status.state == TaskState::New {

@@ -119,7 +119,7 @@ fn node(state: &State, recovering: &RecoveringNode, raft_id: u64) -> Result<Node
         let mut node = new_node(
             recovering.node,
             recovering.description.clone(),
-            choose_node_number(state)?,
+            choose_node_number(state, &recovering.description, recovering.data_addr)?,
             recovering.data_addr,
             manager,
             recovering.at,

@@ -3,6 +3,7 @@
 use crate::scheduler::attribute;
 use crate::scheduler::filter::FilterFailure;
 use std::collections::BTreeMap;
+use weft_proto::ingress_pool::MAX_NODE_TASKS;
 use weft_proto::spec::{Protocol, TaskSpec};
 
 /// Counts of rejections by reason.
@@ -33,6 +34,7 @@ enum Kind {
     Memory,
     Generic(String),
     HostPort(Protocol, u16),
+    MaxTasks,
     IngressAddresses,
 }
 
@@ -153,6 +155,7 @@ fn split(rejection: &FilterFailure) -> (Kind, Option<u64>) {
         FilterFailure::Memory { free } => (Kind::Memory, Some(*free)),
         FilterFailure::Generic { name, free } => (Kind::Generic(name.clone()), Some(*free)),
         FilterFailure::HostPort(protocol, port) => (Kind::HostPort(*protocol, *port), None),
+        FilterFailure::MaxTasks => (Kind::MaxTasks, None),
         FilterFailure::IngressAddresses => (Kind::IngressAddresses, None),
     }
 }
@@ -207,7 +210,12 @@ fn state(kind: &Kind, spec: &TaskSpec) -> String {
         },
         Kind::Cpu | Kind::Memory | Kind::Generic(_) => format!("short of {}", wanted(kind, spec)),
         Kind::HostPort(protocol, port) => format!("with port {port}/{protocol} in use by a task"),
-        Kind::IngressAddresses => "without a free ingress address".to_owned(),
+        Kind::MaxTasks => format!("with {MAX_NODE_TASKS} tasks, the most per node"),
+        Kind::IngressAddresses => {
+            "without a free ingress address (more come once all nodes are upgraded and the pool \
+             has room: weft cluster update --ingress-addr-pool-add)"
+                .to_owned()
+        }
     }
 }
 
@@ -235,6 +243,7 @@ fn wanted(kind: &Kind, spec: &TaskSpec) -> String {
         | Kind::Constraint(_)
         | Kind::MaxPerNode
         | Kind::HostPort(..)
+        | Kind::MaxTasks
         | Kind::IngressAddresses => String::new(),
     }
 }
@@ -260,6 +269,7 @@ fn amount(kind: &Kind, number: u64) -> String {
         | Kind::MaxPerNode
         | Kind::Generic(_)
         | Kind::HostPort(..)
+        | Kind::MaxTasks
         | Kind::IngressAddresses => number.to_string(),
     }
 }

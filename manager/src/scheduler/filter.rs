@@ -47,6 +47,8 @@ pub(super) enum FilterFailure {
     },
     /// Another task on it uses this host port.
     HostPort(Protocol, u16),
+    /// It has as many tasks as a node can have.
+    MaxTasks,
     IngressAddresses,
 }
 
@@ -137,5 +139,8 @@ pub(super) fn filter_capacity(
     if let Some((protocol, port)) = ports.find(|port| info.has_port(*port)) {
         return Some(FilterFailure::HostPort(protocol, port));
     }
-    info.ingress_addr().is_none().then_some(FilterFailure::IngressAddresses)
+    if info.has_most_tasks() {
+        return Some(FilterFailure::MaxTasks);
+    }
+    info.lacks_ingress_addr().then_some(FilterFailure::IngressAddresses)
 }

@@ -2,11 +2,10 @@
 
 use crate::scheduler::node_info::NodeInfo;
 use crate::store::State;
-use ipnet::Ipv4Net;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use weft_proto::NodeId;
-use weft_proto::addr::IngressSlice;
+use weft_proto::ingress_pool::IngressPool;
 use weft_proto::object::{Node, ObjectKey, Task};
 
 /// Nodes by ID.
@@ -50,7 +49,7 @@ impl NodeIndex {
             room = true;
             match (old.node(*id), new.node(*id), self.nodes.get_mut(id)) {
                 (_, None, _) => _ = self.nodes.remove(id),
-                (Some(before), Some(node), Some(info)) if before.number == node.number => {
+                (Some(before), Some(node), Some(info)) if before.numbers().eq(node.numbers()) => {
                     info.describe(Arc::clone(node));
                 }
                 (_, Some(node), _) => _ = self.nodes.insert(*id, info(new, node)),
@@ -98,14 +97,13 @@ impl NodeIndex {
 }
 
 fn info(state: &State, node: &Arc<Node>) -> NodeInfo {
-    let slice = pool(state).and_then(|pool| IngressSlice::of(pool, node.number));
-    let mut info = NodeInfo::new(Arc::clone(node), slice);
+    let mut info = NodeInfo::new(Arc::clone(node), state.ingress_slices(node));
     for task in state.tasks_of_node(node.id) {
         info.add(task);
     }
     info
 }
 
-fn pool(state: &State) -> Option<Ipv4Net> {
-    state.cluster().map(|cluster| cluster.settings.ingress_pool)
+fn pool(state: &State) -> Option<IngressPool<'_>> {
+    state.cluster().map(|cluster| cluster.settings.ingress())
 }

@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use weft_proto::addr::IngressSlice;
+use weft_proto::ingress_pool::MAX_NODE_TASKS;
 use weft_proto::object::{Node, Task};
 use weft_proto::spec::{GenericResources, Protocol, Resources, TaskSpec, WRONG_ARCHITECTURE};
 use weft_proto::task_state::TaskState;
@@ -38,15 +39,19 @@ pub(super) struct NodeInfo {
     /// What the fields above count twice.
     handovers: Handovers,
     failures: BTreeMap<ServiceId, Vec<Failure>>,
-    slice: Option<IngressSlice>,
+    /// Ordered by address.
+    slices: Vec<IngressSlice>,
     taken: BTreeSet<Ipv4Addr>,
+    /// Number of tasks that have not ended, and of standalone containers.
+    held: usize,
     /// Number of tasks per host port: one, except while a task is being replaced.
     ports: BTreeMap<(Protocol, u16), usize>,
 }
 
 impl NodeInfo {
     /// Creates a node without tasks.
-    pub(super) fn new(node: Arc<Node>, slice: Option<IngressSlice>) -> NodeInfo {
+    pub(super) fn new(node: Arc<Node>, mut slices: Vec<IngressSlice>) -> NodeInfo {
+        slices.sort();
         NodeInfo {
             node,
             reserved: Resources::default(),
@@ -55,7 +60,8 @@ impl NodeInfo {
             total: 0,
             handovers: Handovers::default(),
             failures: BTreeMap::new(),
-            slice,
+            slices,
+            held: 0,
             taken: BTreeSet::new(),
             ports: BTreeMap::new(),
         }
@@ -78,6 +84,7 @@ impl NodeInfo {
         }
         if NodeInfo::holds(task) {
             self.taken.extend(task.ingress_addr);
+            self.held += 1;
         }
         self.reserve(task);
     }
@@ -113,6 +120,7 @@ impl NodeInfo {
         if let Some(addr) = task.ingress_addr.filter(|_| NodeInfo::holds(task)) {
             self.taken.remove(&addr);
         }
+        self.held = self.held.saturating_sub(NodeInfo::holds(task).into());
         self.unreserve(task);
     }
 
@@ -203,13 +211,26 @@ impl NodeInfo {
 
     /// Returns a free ingress address. Reuses released ones as late as possible.
     pub(super) fn ingress_addr(&self) -> Option<Ipv4Addr> {
-        let slice = self.slice?;
         let greatest = self.taken.last().copied();
-        let all = || IngressSlice::TASK_OFFSETS.map(|offset| slice.at(offset));
+        let addresses =
+            |slice: IngressSlice| IngressSlice::TASK_OFFSETS.map(move |at| slice.at(at));
+        let all = || self.slices.iter().copied();
         all()
-            .filter(|addr| greatest.is_none_or(|greatest| *addr > greatest))
-            .chain(all())
+            .filter(|slice| Some(slice.host()) > greatest)
+            .flat_map(addresses)
+            .filter(|addr| Some(*addr) > greatest)
+            .chain(all().flat_map(addresses))
             .find(|addr| !self.taken.contains(addr))
+    }
+
+    /// Returns true if it has as many tasks as a node can have.
+    pub(super) fn has_most_tasks(&self) -> bool {
+        self.held >= MAX_NODE_TASKS
+    }
+
+    /// Returns true if tasks have all addresses of its slices.
+    pub(super) fn lacks_ingress_addr(&self) -> bool {
+        self.taken.len() >= self.slices.len() * IngressSlice::TASKS
     }
 
     /// Returns the number of tasks that are to run.

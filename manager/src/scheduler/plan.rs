@@ -38,6 +38,8 @@ pub struct Placement {
     pub tasks: Vec<Task>,
     /// New and changed volumes that they use.
     pub volumes: BTreeMap<VolumeId, Volume>,
+    /// Nodes that need a further slice of the ingress pool for their next task.
+    pub short_of_addresses: Vec<NodeId>,
     /// When to plan again even if nothing changes, to update a rate-limited message.
     pub wake_at: Option<Timestamp>,
 }
@@ -128,7 +130,7 @@ impl Scheduler {
         tasks.sort_by_key(|task| key(task));
         // Tasks that were not processed now keep their recheck time.
         let later = self.recheck.filter(|_| !self.room && !due);
-        self.room = false;
+        let had_room = std::mem::take(&mut self.room);
         self.fresh.clear();
         let mounting = std::mem::take(&mut self.mounting);
         let with_data =
@@ -166,6 +168,11 @@ impl Scheduler {
         placement.volumes = round.volumes.map(VolumeTable::into_drafts).unwrap_or_default();
         let placed = placement.tasks.iter().filter(|task| NodeInfo::holds(task));
         self.tentative.extend(placed.cloned());
+        if had_room || !self.tentative.is_empty() {
+            let short = |info: &&NodeInfo| info.lacks_ingress_addr() && !info.has_most_tasks();
+            placement.short_of_addresses =
+                self.index.iter().filter(short).map(|info| info.node.id).collect();
+        }
         placement.wake_at = [placement.wake_at, later].into_iter().flatten().min();
         self.recheck = placement.wake_at;
         placement

@@ -24,8 +24,8 @@ pub use history::{ChangeSet, Delta, Lagged};
 pub use item::Item;
 pub use spec_version::{keep_spec_version, status_update};
 pub use state::{
-    DataSources, ServiceRoutes, State, address_constraint, is_template_program,
-    new_name_of_network, new_name_of_service,
+    DataSources, FreeNumbers, NoSlice, ServiceRoutes, State, address_constraint,
+    is_template_program, new_name_of_network, new_name_of_service,
 };
 pub use unique_claims::Claim;
 pub use watch::Store;

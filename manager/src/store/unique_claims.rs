@@ -30,7 +30,7 @@ pub enum Claim {
     Vni(Vni),
     /// Address on a network: of a task, or a service's virtual IP.
     Address(NetworkId, IpAddr),
-    /// Number of a node, which selects its slice of the ingress pool.
+    /// Number of a node, which selects one of its slices of the ingress pool.
     NodeNumber(NodeNumber),
     /// Raft ID of a manager.
     RaftId(u64),
@@ -71,8 +71,8 @@ pub(super) fn claims_of(item: &Item) -> Vec<Claim> {
         Item::Cluster(_) | Item::KeyRing(_) | Item::JoinToken(_) => Vec::new(),
         Item::Node(node) => {
             let raft = node.manager.map(|manager| Claim::RaftId(manager.raft_id));
-            [Claim::NodeNumber(node.number)]
-                .into_iter()
+            node.numbers()
+                .map(Claim::NodeNumber)
                 .chain(raft)
                 .chain(node.tunnel_key.map(Claim::TunnelKey))
                 .collect()

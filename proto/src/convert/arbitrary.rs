@@ -161,6 +161,9 @@ pub(super) fn settings() -> impl Strategy<Value = ClusterSettings> {
                 address_pools,
                 subnet_prefix,
                 ingress_pool: Ipv4Net::new(Ipv4Addr::from_bits(bits), prefix).unwrap().trunc(),
+                ingress_ranges: Vec::from_iter(
+                    Ipv4Net::new(Ipv4Addr::from_bits(!bits), prefix).ok().map(|net| net.trunc()),
+                ),
                 certificate_ttl,
                 certificates: certificate_settings(ingress_encrypted),
                 key_rotation,
@@ -360,6 +363,7 @@ pub(super) fn node() -> impl Strategy<Value = Node> {
             tunnel_key: rest.1,
             volume_removals: rest.2,
             data_choices: Default::default(),
+            extra_numbers: vec![number; usize::from(number.get() % 3)],
             spec_version: Some(meta.version / 2).filter(|version| version % 2 == 1),
         },
     )

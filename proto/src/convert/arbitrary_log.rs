@@ -307,6 +307,12 @@ fn peer_record() -> impl Strategy<Value = PeerRecord> {
             number,
             data_addr,
             ingress_pool: settings.ingress_pool,
+            extra_slices: Vec::from_iter(
+                settings
+                    .ingress_ranges
+                    .first()
+                    .map(|it| crate::addr::IngressSlice::around(it.addr())),
+            ),
             encrypted: settings.ingress_encrypted,
             data_ports: settings.data_ports,
             docker_port: settings.node_access.then_some(2376),

@@ -1,10 +1,11 @@
 //! Converts the records that assignments consist of: networks, endpoints, services, ports and
 //! peers.
 
+use crate::addr::IngressSlice;
 use crate::assignment::{
     Backend, EndpointRecord, NetworkRecord, PeerRecord, PublishedRecord, ServiceRecord,
 };
-use crate::convert::cluster::read_ingress_pool;
+use crate::convert::cluster::{read_ingress_pool, read_ingress_range};
 use crate::convert::network::{added_subnets, read_vni};
 use crate::convert::node::read_number;
 use crate::convert::{ConvertError, field, try_from_wire};
@@ -166,6 +167,7 @@ impl From<&PeerRecord> for wire::PeerRecord {
             number: record.number.get().into(),
             data_addr: record.data_addr.to_string(),
             ingress_pool: record.ingress_pool.to_string(),
+            extra_slices: record.extra_slices.iter().map(|it| it.net().to_string()).collect(),
             encrypted: record.encrypted,
             data_ports: Some(record.data_ports.into()),
             ipv6: record.ipv6,
@@ -187,6 +189,9 @@ pub(super) fn read_peer(wire: wire::PeerRecord) -> Result<PeerRecord, ConvertErr
         number: read_number(wire.number)?,
         data_addr: field::ip("data_addr", &wire.data_addr)?,
         ingress_pool: read_ingress_pool(&wire.ingress_pool)?,
+        extra_slices: field::list("extra_slices", wire.extra_slices, |slice| {
+            read_ingress_range("", &slice).map(|net| IngressSlice::around(net.network()))
+        })?,
         encrypted: wire.encrypted,
         data_ports: DataPorts::try_from(wire.data_ports.unwrap_or_default())?,
         ipv6: wire.ipv6,

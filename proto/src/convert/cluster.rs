@@ -80,6 +80,7 @@ impl From<&ClusterSettings> for wire::ClusterSettings {
             address_pools: settings.address_pools.iter().map(IpNet::to_string).collect(),
             subnet_prefix: settings.subnet_prefix.into(),
             ingress_pool: settings.ingress_pool.to_string(),
+            ingress_ranges: field::texts(&settings.ingress_ranges),
             certificate_ttl_ms: field::millis(settings.certificate_ttl),
             certificates: super::certificate_settings::write(&settings.certificates),
             key_rotation_ms: field::millis(settings.key_rotation),
@@ -123,6 +124,9 @@ fn read_settings(wire: wire::ClusterSettings) -> Result<ClusterSettings, Convert
         })?,
         subnet_prefix,
         ingress_pool: read_ingress_pool(&wire.ingress_pool)?,
+        ingress_ranges: field::list("ingress_ranges", wire.ingress_ranges, |range| {
+            read_ingress_range("", &range)
+        })?,
         certificate_ttl: Duration::from_millis(wire.certificate_ttl_ms),
         certificates: super::certificate_settings::read(wire.certificates.unwrap_or_default())?,
         key_rotation: read_key_rotation(wire.key_rotation_ms)?,
@@ -196,10 +200,18 @@ fn read_key_rotation(millis: u64) -> Result<Duration, ConvertError> {
 }
 
 pub(super) fn read_ingress_pool(text: &str) -> Result<Ipv4Net, ConvertError> {
-    match field::cidr("ingress_pool", text)? {
+    read_ingress_range("ingress_pool", text)
+}
+
+/// Reads a range of the ingress pool from the field `name`.
+///
+/// # Errors
+/// Fails unless it is an IPv4 network of an allowed size.
+pub fn read_ingress_range(name: &str, text: &str) -> Result<Ipv4Net, ConvertError> {
+    match field::cidr(name, text)? {
         IpNet::V4(net) if INGRESS_PREFIXES.contains(&net.prefix_len()) => Ok(net),
         net @ (IpNet::V4(_) | IpNet::V6(_)) => Err(ConvertError::at(
-            "ingress_pool",
+            name,
             format!(
                 "{net} cannot be the ingress pool: use an IPv4 prefix length of {} to {}",
                 INGRESS_PREFIXES.start(),

@@ -36,5 +36,5 @@ pub(super) const MAX_RANGE_PREFIX: u8 = 30;
 pub const SUBNET_PREFIXES_V6: RangeInclusive<u8> = 8..=120;
 /// Maximum number of addresses per node and family: every node stores those of all others.
 pub(super) const MAX_ADDRS: usize = 32;
-/// Prefix lengths of the ingress pool: each node owns one /24 of it.
+/// Prefix lengths of a range of the ingress pool, of which nodes own /24s.
 pub const INGRESS_PREFIXES: RangeInclusive<u8> = 8..=24;

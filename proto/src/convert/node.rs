@@ -20,6 +20,7 @@ impl From<&Node> for wire::Node {
             description: Some((&node.description).into()),
             status: Some((&node.status).into()),
             number: node.number.get().into(),
+            extra_numbers: node.extra_numbers.iter().map(|number| number.get().into()).collect(),
             data_addr: node.data_addr.to_string(),
             manager: node.manager.as_ref().map(Into::into),
             certificate: node.certificate.as_ref().map(Into::into),
@@ -49,6 +50,7 @@ pub(super) fn read(wire: wire::Node) -> Result<Node, ConvertError> {
         description: description.into(),
         status: read_status(status).map_err(|e| e.within("status"))?,
         number: read_number(wire.number)?,
+        extra_numbers: field::list("extra_numbers", wire.extra_numbers, read_number)?,
         data_addr: field::ip("data_addr", &wire.data_addr)?,
         manager: wire.manager.map(read_manager).transpose().map_err(|e| e.within("manager"))?,
         certificate: wire

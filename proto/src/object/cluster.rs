@@ -65,8 +65,11 @@ pub struct ClusterSettings {
     pub address_pools: Vec<IpNet>,
     /// Prefix length of an allocated subnet.
     pub subnet_prefix: u8,
-    /// Pool of ingress addresses; each node owns one /24 of it for its tasks.
+    /// First range of the pool of ingress addresses, of which nodes own /24s for their tasks.
     pub ingress_pool: Ipv4Net,
+    /// Further ranges of that pool; see [`IngressPool`](crate::ingress_pool::IngressPool).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ingress_ranges: Vec<Ipv4Net>,
     /// Validity of node certificates.
     pub certificate_ttl: Duration,
     /// Rotation interval of the data-plane keys.

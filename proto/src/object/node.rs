@@ -30,6 +30,9 @@ pub struct Node {
     pub status: NodeStatus,
     /// Number that selects its /24 of the ingress pool.
     pub number: NodeNumber,
+    /// Numbers that select its further /24s, in the order in which it got them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub extra_numbers: Vec<NodeNumber>,
     /// Underlay address for its VXLAN packets.
     pub data_addr: IpAddr,
     /// Raft membership; managers only.
@@ -146,6 +149,8 @@ pub enum Feature {
     FileTrees,
     /// Tasks that may connect to the addresses of nodes, and `host-gateway`.
     NodeAccess,
+    /// Several slices of the ingress pool for one node, and several ranges of that pool.
+    IngressGrowth,
     /// Standalone containers on attachable networks.
     Attachments,
     /// Templates with conditions, and the other options that Compose files need.
@@ -176,6 +181,7 @@ impl Feature {
         Self::SpecVersions,
         Self::FileTrees,
         Self::NodeAccess,
+        Self::IngressGrowth,
         Self::Attachments,
         Self::ComposeOptions,
         Self::NetworkGrowth,
@@ -202,6 +208,7 @@ impl Feature {
             Self::SpecVersions => "spec-versions",
             Self::FileTrees => "file-trees",
             Self::NodeAccess => "node-access",
+            Self::IngressGrowth => "ingress-growth",
             Self::Attachments => "attachments",
             Self::ComposeOptions => "compose-options",
             Self::NetworkGrowth => "network-growth",
@@ -231,6 +238,7 @@ impl Feature {
             Self::SpecVersions => "versions of specs",
             Self::FileTrees => "files that are deployed with a stack, and newer mount options",
             Self::NodeAccess => "access to the nodes' addresses and host-gateway",
+            Self::IngressGrowth => "added ranges of the ingress pool, and over 241 tasks on a node",
             Self::Attachments => "standalone containers on overlay networks",
             Self::ComposeOptions => "templates with conditions and newer Compose options",
             Self::NetworkGrowth => "networks with added subnets",

@@ -13,14 +13,14 @@ impl Task {
         self.desired == DesiredState::Running && self.status.state < TaskState::Running
     }
 
-    /// Returns the address of an entry of its `/etc/hosts`; `None` until it has a node.
-    pub fn host_address(&self, addr: HostAddress) -> Option<IpAddr> {
+    /// Returns the address of an entry of its `/etc/hosts`. `node` is the first slice of its node.
+    pub fn host_address(&self, addr: HostAddress, node: Option<IngressSlice>) -> Option<IpAddr> {
         match addr {
             HostAddress::Ip(addr) => Some(addr),
             HostAddress::Gateway if self.spec.options.host_network => {
                 Some(Ipv4Addr::LOCALHOST.into())
             }
-            HostAddress::Gateway => Some(IngressSlice::around(self.ingress_addr?).host().into()),
+            HostAddress::Gateway => Some(node?.host().into()),
         }
     }
 

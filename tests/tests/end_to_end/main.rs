@@ -31,6 +31,7 @@ mod http_clients;
 mod http_load;
 mod http_routing;
 mod http_shared;
+mod ingress_pool;
 mod invalid_input;
 mod keys;
 mod membership;

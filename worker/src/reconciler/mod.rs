@@ -504,7 +504,8 @@ fn complete(launch: &mut TaskLaunch, task: &Task, desired: &Desired, node: &Reso
     if let Some(files) = task_files(desired, task.id, &launch.hostname, node) {
         (launch.hosts, launch.resolv_conf) = (files.hosts, files.resolv_conf);
     }
-    add_hosts(&mut launch.hosts, task);
+    let this = task.node.and_then(|id| desired.peers.get(&id));
+    add_hosts(&mut launch.hosts, task, this.and_then(|this| this.slices().next()));
     set_dns_options(&mut launch.resolv_conf, task);
     if let Some(container) = &mut launch.image {
         container.logins = desired.registry_logins(task.service, &container.image);

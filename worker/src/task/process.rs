@@ -3,6 +3,7 @@
 use crate::task::NodeFacts;
 use std::fmt::Write;
 use std::path::PathBuf;
+use weft_proto::addr::IngressSlice;
 use weft_proto::object::Task;
 use weft_proto::spec::{
     BindSource, ContainerOptions, MountSource, Propagation, TmpfsSource, VolumeSource,
@@ -149,10 +150,10 @@ fn unsupported(options: &ContainerOptions) -> Option<&'static str> {
     .find_map(|(asked, name)| asked.then_some(name))
 }
 
-/// Adds the spec's own entries to a hosts file.
-pub fn add_hosts(hosts: &mut String, task: &Task) {
+/// Adds the spec's own entries to a hosts file. `node` is this node's first slice of the mesh.
+pub fn add_hosts(hosts: &mut String, task: &Task, node: Option<IngressSlice>) {
     for host in &task.spec.options.extra_hosts {
-        if let Some(addr) = task.host_address(host.addr) {
+        if let Some(addr) = task.host_address(host.addr, node) {
             // Writing to a String does not fail.
             let _ = writeln!(hosts, "{addr}\t{}", host.name);
         }

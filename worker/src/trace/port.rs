@@ -153,11 +153,9 @@ fn location(desired: &Desired, me: NodeId, task: TaskId, to: SocketAddrV4) -> Op
     if desired.tasks.contains_key(&task) {
         return Some(Location::Local(task));
     }
-    let pool = desired.peers.get(&me)?.ingress_pool;
-    let peer = desired.peers.values().find(|peer| {
-        let slice = IngressSlice::of(pool, peer.number);
-        slice.is_some_and(|slice| slice.net().contains(to.ip()))
-    })?;
+    desired.peers.get(&me)?;
+    let slice = IngressSlice::around(*to.ip());
+    let peer = desired.peers.values().find(|peer| peer.slices().any(|own| own == slice))?;
     Some(if peer.encrypted {
         Location::Tunnel(peer.node, encryption::tunnel_address(peer.number).into())
     } else {

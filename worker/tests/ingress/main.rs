@@ -2,6 +2,7 @@
 //! behind the hosts, all in network namespaces.
 #![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
 
+mod growth;
 mod guest;
 mod host_routes;
 mod ipv6;

@@ -43,6 +43,9 @@ pub(crate) struct ClusterState {
     pub(crate) address_pools: Vec<String>,
     pub(crate) subnet_prefix: u32,
     pub(crate) ingress_pool: String,
+    /// The ranges that continue the ingress pool.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) ingress_ranges: Vec<String>,
     /// UDP port of unencrypted networks.
     pub(crate) vxlan_port: u16,
     /// UDP port of encrypted networks.
@@ -202,6 +205,7 @@ pub(crate) fn info(
                 address_pools: settings.address_pools,
                 subnet_prefix: settings.subnet_prefix,
                 ingress_pool: settings.ingress_pool,
+                ingress_ranges: settings.ingress_ranges,
                 vxlan_port: ports.vxlan,
                 wireguard_port: ports.wireguard,
                 https: settings.certificates.unwrap_or_default().into(),
@@ -258,7 +262,8 @@ pub(crate) fn text(info: &ClusterInfo) -> String {
             "Address pools",
             format!("{} (subnets of /{})", cluster.address_pools.join(", "), cluster.subnet_prefix),
         ));
-        rows.push(("Ingress pool", cluster.ingress_pool.clone()));
+        let ranges = [std::slice::from_ref(&cluster.ingress_pool), &cluster.ingress_ranges];
+        rows.push(("Ingress pool", ranges.concat().join(", then ")));
         rows.push((
             "Data ports",
             format!(

@@ -55,7 +55,9 @@ pub(super) async fn connection(
     // Programs read `/etc/hosts` before they ask the resolver.
     let mut hosts = source.spec.options.extra_hosts.iter();
     let entry = hosts.find(|host| host.name.eq_ignore_ascii_case(&query.name));
-    if let Some(addr) = entry.and_then(|host| source.host_address(host.addr)) {
+    if let Some(addr) =
+        entry.and_then(|host| source.host_address(host.addr, view.gateway_slice(source)))
+    {
         query.name = addr.to_string();
     }
     let target = resolve(&view, &scope, source, &query.name);

@@ -81,7 +81,8 @@ fn is_control_port(state: &State, port: u16) -> bool {
 /// Returns the node that has one of these addresses. An address that several nodes report, such as
 /// that of Docker's bridge, leads to the task's own node or to none.
 fn node_at<'a>(facts: &Facts<'a>, addrs: &[IpAddr]) -> Option<&'a Node> {
-    let gateway = facts.source.host_address(HostAddress::Gateway);
+    let gateway =
+        facts.source.host_address(HostAddress::Gateway, facts.state.gateway_slice(facts.source));
     let is_own = |node: &Node| facts.source.node == Some(node.id);
     let has_address = |node: &&Node| {
         let reported = &node.description;

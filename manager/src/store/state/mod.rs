@@ -8,6 +8,7 @@ mod data_sources;
 mod https_settings;
 mod image_ports;
 mod lookups;
+mod ingress_slices;
 mod node_access;
 mod node_index;
 mod recent_commands;
@@ -18,6 +19,7 @@ mod snapshot;
 mod tombstones;
 
 pub use data_sources::DataSources;
+pub use ingress_slices::{FreeNumbers, NoSlice};
 pub use required_features::{
     address_constraint, is_template_program, new_name_of_network, new_name_of_service,
 };

@@ -38,6 +38,7 @@ impl State {
                 Feature::SpecVersions => false,
                 Feature::Names
                 | Feature::AddressConstraints
+                | Feature::IngressGrowth
                 | Feature::LabelUnits
                 | Feature::PreparedTasks
                 | Feature::ComposeOptions
@@ -100,6 +101,7 @@ impl State {
                 self.secrets_and_configs().any(|secret| secret.is_scoped_login())
             }
             Feature::NodeAccess => self.uses_node_access(),
+            Feature::IngressGrowth => self.uses_extra_slices(),
             Feature::ClusterCertificates => {
                 self.cluster().is_some_and(|cluster| !cluster.settings.certificates.is_default())
             }

@@ -174,25 +174,32 @@ fn to_http_router(rules: &mut Ruleset, mesh: &Mesh) -> Vec<Vec<Expr>> {
 }
 
 fn masquerades(mesh: &Mesh) -> Vec<Vec<Expr>> {
-    let slice = mesh.slice.net();
     let loopback4 = Ipv4Net::new_assert(Ipv4Addr::LOCALHOST, 8);
     let loopback6 = Ipv6Net::new_assert(Ipv6Addr::LOCALHOST, 128);
-    let by_ipv4 = [loopback4, slice].map(IpNet::V4);
-    let by_ipv6 = [loopback6, net_in_mesh(slice)].map(IpNet::V6);
-    [masquerades_of(Field::Ip4Source, by_ipv4), masquerades_of(Field::Ip6Source, by_ipv6)].concat()
+    let by_ipv4 = mesh.own_slices().map(IpNet::V4);
+    let by_ipv6 = mesh.own_slices().map(net_in_mesh).map(IpNet::V6);
+    masquerades_of(Field::Ip4Source, loopback4.into(), by_ipv4)
+        .chain(masquerades_of(Field::Ip6Source, loopback6.into(), by_ipv6))
+        .collect()
 }
 
-fn masquerades_of(source: Field, [loopback, slice]: [IpNet; 2]) -> [Vec<Expr>; 3] {
-    let from = |net: IpNet| Expr::in_network(source, net.network(), net.prefix_len());
-    [
-        // Only loopback clients are masqueraded, since their address is meaningless elsewhere.
-        vec![from(loopback), Expr::oifname(WEFT0), Expr::Masquerade],
-        // A task that calls a published port of its own node: without masquerading the reply would
-        // not return through this node.
-        vec![Expr::was_redirected(), Expr::oifname(WEFT0), from(slice), Expr::Masquerade],
-        // Egress of tasks.
-        vec![from(slice), Expr::oifname_not(WEFT0), Expr::Masquerade],
-    ]
+fn masquerades_of(
+    source: Field,
+    loopback: IpNet,
+    slices: impl Iterator<Item = IpNet>,
+) -> impl Iterator<Item = Vec<Expr>> {
+    let from = move |net: IpNet| Expr::in_network(source, net.network(), net.prefix_len());
+    // Only loopback clients are masqueraded, since their address is meaningless elsewhere.
+    let of_host = vec![from(loopback), Expr::oifname(WEFT0), Expr::Masquerade];
+    [of_host].into_iter().chain(slices.flat_map(move |slice| {
+        [
+            // A task that calls a published port of its own node: without masquerading the reply
+            // would not return through this node.
+            vec![Expr::was_redirected(), Expr::oifname(WEFT0), from(slice), Expr::Masquerade],
+            // Egress of tasks.
+            vec![from(slice), Expr::oifname_not(WEFT0), Expr::Masquerade],
+        ]
+    }))
 }
 
 /// Rejects packets to published ports without tasks; otherwise a program on the host that listens

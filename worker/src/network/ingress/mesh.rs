@@ -24,10 +24,12 @@ const DOCKER_PLAIN_PORT: u16 = 2375;
 pub(super) struct Mesh {
     /// This node's number.
     pub(super) number: NodeNumber,
-    /// Address pool of the mesh, divided into one slice per node.
+    /// First range of the mesh's address pool.
     pub(super) pool: Ipv4Net,
-    /// This node's slice.
+    /// This node's first slice, which has its own addresses.
     pub(super) slice: IngressSlice,
+    /// The slices that nodes got after their first, each node's in that order.
+    pub(super) further: BTreeMap<NodeNumber, Vec<IngressSlice>>,
     /// The slices of all nodes: the only part of the pool that the mesh takes from the host.
     pub(super) slices: BTreeSet<Ipv4Net>,
     /// The other nodes.
@@ -40,8 +42,8 @@ pub(super) struct Mesh {
     http: BTreeSet<u16>,
     /// This node's own addresses, without loopback.
     pub(super) own: BTreeSet<IpAddr>,
-    /// This node's tasks, by their offset in the slice.
-    pub(super) tasks: BTreeMap<u8, TaskEndpoint>,
+    /// This node's tasks, by their offset in its slices.
+    pub(super) tasks: BTreeMap<u16, TaskEndpoint>,
     /// Addresses of all nodes. Tasks without access to them reach only published ports there.
     pub(super) nodes: BTreeSet<IpAddr>,
     /// Ports that the daemon of any node listens on, except that of health checks and metrics.
@@ -59,7 +61,7 @@ pub(super) struct Mesh {
 pub(super) struct Peer {
     /// Address at which the node receives VXLAN packets.
     pub(super) data_addr: IpAddr,
-    /// Slice of the pool that belongs to the node.
+    /// The node's first slice of the pool.
     pub(super) slice: IngressSlice,
 }
 
@@ -96,9 +98,9 @@ impl Mesh {
     ) -> Result<(Mesh, BTreeMap<TaskId, String>), NoMesh> {
         let this = desired.peers.get(&me).ok_or(NoMesh::NoNumber)?;
         let (pool, number) = (this.ingress_pool, this.number);
-        let slice = IngressSlice::of(pool, number).ok_or(NoMesh::PoolTooSmall { pool, number })?;
+        let slice = this.slices().next().ok_or(NoMesh::PoolTooSmall { pool, number })?;
         let peers = desired.peers.values().filter(|peer| peer.node != me).filter_map(|peer| {
-            let slice = IngressSlice::of(pool, peer.number)?;
+            let slice = peer.slices().next()?;
             let data_addr = peer.data_addr;
             Some((peer.number, Peer { data_addr, slice }))
         });
@@ -111,9 +113,8 @@ impl Mesh {
                 .chain(ipv6.copied().map(IpAddr::V6))
                 .chain(ipv4.copied().map(IpAddr::V4))
         });
-        let slice_of = |peer: &PeerRecord| IngressSlice::of(pool, peer.number);
         let slices: BTreeSet<_> =
-            desired.peers.values().filter_map(slice_of).map(IngressSlice::net).collect();
+            desired.peers.values().flat_map(PeerRecord::slices).map(IngressSlice::net).collect();
         // Ports are never published on mesh addresses, including this node's own.
         let in_mesh = |addr: &IpAddr| match addr {
             IpAddr::V4(addr) => slices.contains(&Ipv4Net::new_assert(*addr, 24).trunc()),
@@ -154,6 +155,7 @@ impl Mesh {
             number,
             pool,
             slice,
+            further: further_slices(desired),
             peers: peers.collect(),
             ports: ports.collect(),
             restricted: restricted.collect(),
@@ -162,7 +164,7 @@ impl Mesh {
             tasks: BTreeMap::new(),
             nodes: nodes.collect(),
             control: control.collect(),
-            with_ipv6: with_ipv6.filter_map(|peer| Some(slice_of(peer)?.net())).collect(),
+            with_ipv6: with_ipv6.flat_map(PeerRecord::slices).map(IngressSlice::net).collect(),
             reached_by_ipv6: global
                 .any(|addr| !addr.is_unicast_link_local() && !MESH.contains(addr)),
             vxlan_port: this.data_ports.vxlan,
@@ -175,6 +177,28 @@ impl Mesh {
     /// Returns the fewest networks that cover exactly the slices of all nodes.
     pub(super) fn routed(&self) -> Vec<Ipv4Net> {
         Ipv4Net::aggregate(&self.slices.iter().copied().collect())
+    }
+
+    /// Lists the slices of this node.
+    pub(super) fn own_slices(&self) -> impl Iterator<Item = Ipv4Net> {
+        self.slices_of(self.number, self.slice)
+    }
+
+    /// Lists the slices of the node with this number and first slice.
+    pub(super) fn slices_of(
+        &self,
+        number: NodeNumber,
+        first: IngressSlice,
+    ) -> impl Iterator<Item = Ipv4Net> {
+        let further = self.further.get(&number).into_iter().flatten().copied();
+        [first].into_iter().chain(further).map(IngressSlice::net)
+    }
+
+    /// Returns the other node that has an address.
+    pub(super) fn peer_with(&self, addr: Ipv4Addr) -> Option<(&NodeNumber, &Peer)> {
+        self.peers.iter().find(|(number, peer)| {
+            self.slices_of(**number, peer.slice).any(|slice| slice.contains(&addr))
+        })
     }
 
     /// Returns true if this node's mesh is dual-stack.
@@ -252,9 +276,10 @@ impl Mesh {
                 continue;
             };
             let Some(offset) = self.offset_of(addr) else {
-                let slice = self.slice.net();
+                let slices: Vec<_> = self.own_slices().map(|slice| slice.to_string()).collect();
+                let slices = slices.join(" or ");
                 let problem =
-                    format!("its ingress address {addr} is not a task address of {slice}");
+                    format!("its ingress address {addr} is not a task address of {slices}");
                 problems.insert(task.id, problem);
                 continue;
             };
@@ -273,11 +298,19 @@ impl Mesh {
         problems
     }
 
-    fn offset_of(&self, addr: Ipv4Addr) -> Option<u8> {
-        let [.., offset] = addr.octets();
-        let inside = self.slice.net().contains(&addr);
-        (inside && IngressSlice::TASK_OFFSETS.contains(&offset)).then_some(offset)
+    /// Counts through this node's slices. It names a task's link, and stays the same when the node
+    /// gets another slice.
+    fn offset_of(&self, addr: Ipv4Addr) -> Option<u16> {
+        let [.., host] = addr.octets();
+        let slice = self.own_slices().position(|slice| slice.contains(&addr))?;
+        let offset = u16::from_be_bytes([slice.try_into().ok()?, host]);
+        IngressSlice::TASK_OFFSETS.contains(&host).then_some(offset)
     }
+}
+
+fn further_slices(desired: &Desired) -> BTreeMap<NodeNumber, Vec<IngressSlice>> {
+    let of = |peer: &PeerRecord| (peer.number, peer.slices().skip(1).collect::<Vec<_>>());
+    desired.peers.values().map(of).filter(|(_, slices)| !slices.is_empty()).collect()
 }
 
 /// Returns the node's addresses, loopback included, that are in a network.

@@ -60,19 +60,19 @@ pub(super) fn host_macs(number: NodeNumber) -> (Mac, Mac) {
 }
 
 /// Returns the Ethernet addresses of a task's veth pair: our end, and the task's.
-pub(super) fn port_macs(number: NodeNumber, offset: u8) -> (Mac, Mac) {
-    let [high, low] = number.get().to_be_bytes();
-    let mac = |end| Mac([2, 0xff, end, high, low, offset]);
+pub(super) fn port_macs(number: NodeNumber, offset: u16) -> (Mac, Mac) {
+    let ([high, low], [slice, host]) = (number.get().to_be_bytes(), offset.to_be_bytes());
+    let mac = |end| Mac([2, 0xff, slice << 4 | end, high, low, host]);
     (mac(1), mac(2))
 }
 
 /// Returns the name of our end of a task's veth pair.
-pub(super) fn port_name(offset: u8) -> Result<IfName, BadName> {
+pub(super) fn port_name(offset: u16) -> Result<IfName, BadName> {
     IfName::new(format!("t{offset}"))
 }
 
 /// Returns that name as an element of an nftables set.
-pub(super) fn task_link(offset: u8) -> Value {
+pub(super) fn task_link(offset: u16) -> Value {
     Value::Ifname(format!("t{offset}"))
 }
 

@@ -164,11 +164,11 @@ fn egress(rules: &mut Ruleset, mesh: &Mesh) {
     );
     let to_nodes = NODES.map(|(name, to, _)| Expr::in_set([to], name));
     // Packets for the slices of other nodes do not get here: they are not routed to the host.
-    let pools = [IpNet::V4(mesh.slice.net()), IpNet::V6(MESH)];
-    let to_mesh = NODES
-        .iter()
-        .zip(pools)
-        .map(|((_, to, _), pool)| Expr::in_network(*to, pool.network(), pool.prefix_len()));
+    let to_mesh = mesh
+        .own_slices()
+        .map(|slice| (Field::Ip4Destination, IpNet::V4(slice)))
+        .chain([(Field::Ip6Destination, IpNet::V6(MESH))])
+        .map(|(to, pool)| Expr::in_network(to, pool.network(), pool.prefix_len()));
     let published = |to| vec![to, Expr::in_set(SERVICE, "pub"), Expr::accept()];
     // First, since a port that is published at some addresses only is not taken over at the others.
     let control = |to| vec![to, node_access::to_control_port(), refuse()];

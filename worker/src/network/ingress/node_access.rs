@@ -43,7 +43,7 @@ fn add_control_ports(rules: &mut Ruleset, mesh: &Mesh) {
     rules.set(Set::new(CONTROL, SERVICE), ports);
 }
 
-fn with_access(mesh: &Mesh, access: NodeAccess) -> impl Iterator<Item = (&u8, &TaskEndpoint)> {
+fn with_access(mesh: &Mesh, access: NodeAccess) -> impl Iterator<Item = (&u16, &TaskEndpoint)> {
     mesh.tasks.iter().filter(move |(_, task)| task.node_access >= access)
 }
 

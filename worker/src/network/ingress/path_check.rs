@@ -9,6 +9,7 @@ use ipnet::IpNet;
 use tracing::warn;
 use weft_kernel::netlink::{FdbVia, IfName, Link, Netlink, OperState, RouteFilter};
 use weft_kernel::netns::Netns;
+use weft_proto::addr::IngressSlice;
 use weft_proto::error_chain::error_chain;
 use weft_proto::trace::PathElement;
 use weft_proto::{NodeId, TaskId};
@@ -97,8 +98,7 @@ async fn check(
         }
         PathEnd::Remote(node) => {
             missing.extend(missing_entries(&netlink, mesh, to, node).await?);
-            let peer = mesh.peers.values().find(|peer| peer.slice.net().contains(&to));
-            peer.map(|peer| IpNet::V4(peer.slice.net()))
+            mesh.peer_with(to).map(|_| IpNet::V4(IngressSlice::around(to).net()))
         }
     };
     let routes = netlink.routes(&RouteFilter::default()).await?;
@@ -130,8 +130,7 @@ async fn missing_entries(
     to: Ipv4Addr,
     node: IpAddr,
 ) -> Result<Vec<PathElement>, MeshError> {
-    let Some((number, peer)) = mesh.peers.iter().find(|(_, peer)| peer.slice.net().contains(&to))
-    else {
+    let Some((number, peer)) = mesh.peer_with(to) else {
         return Ok(vec![PathElement::Neighbour, PathElement::Forwarding]);
     };
     let vxi = netlink.device(&IfName::new(VXI)?).await?;

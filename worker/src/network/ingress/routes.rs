@@ -84,8 +84,8 @@ pub(super) struct MeshLinks {
     pub(super) host0: LinkIndex,
     /// VXLAN device.
     pub(super) vxi: LinkIndex,
-    /// Tasks' veth pairs by their offset in the slice.
-    pub(super) ports: BTreeMap<u8, LinkIndex>,
+    /// Tasks' veth pairs by their offset in the node's slices.
+    pub(super) ports: BTreeMap<u16, LinkIndex>,
 }
 
 /// Returns the routes of the ingress namespace: to each task, to each other node, to the outside,
@@ -98,8 +98,9 @@ pub(super) fn inner_routes(mesh: &Mesh, links: &MeshLinks, replies: ReplyRouting
         .onlink()
         .source(IpAddr::V4(mesh.slice.router()));
     let replies = replies.routes(mesh, links.vxi);
-    let peers = mesh.peers.values().map(|peer| {
-        by(links.vxi, IpNet::V4(peer.slice.net())).via(IpAddr::V4(peer.slice.router())).onlink()
+    let peers = mesh.peers.iter().flat_map(|(number, peer)| {
+        let to = move |net| by(links.vxi, IpNet::V4(net)).via(peer.slice.router().into()).onlink();
+        mesh.slices_of(*number, peer.slice).map(to)
     });
     let tasks = mesh.tasks.iter().filter_map(|(offset, port)| {
         let link = links.ports.get(offset)?;

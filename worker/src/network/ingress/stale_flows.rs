@@ -38,7 +38,8 @@ const FEW_TRANSLATIONS: usize = 16;
 /// serves them, and their backends.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct FlowTargets {
-    pool: Ipv4Net,
+    /// The pool's first range, and the slices of nodes outside it.
+    pool: Vec<Ipv4Net>,
     ports: BTreeMap<(Protocol, u16), Vec<SocketAddrV4>>,
     restricted: BTreeMap<(Protocol, u16), Vec<IpNet>>,
     own: BTreeSet<IpAddr>,
@@ -49,7 +50,7 @@ impl FlowTargets {
     /// Copies the targets out of a mesh.
     pub(super) fn of(mesh: &Mesh) -> Self {
         Self {
-            pool: mesh.pool,
+            pool: Ipv4Net::aggregate(&mesh.slices.iter().copied().chain([mesh.pool]).collect()),
             ports: mesh.ports.clone(),
             restricted: mesh.restricted.clone(),
             own: mesh.own.clone(),
@@ -129,7 +130,7 @@ impl FlowTargets {
             IpAddr::V4(addr) => addr,
             IpAddr::V6(addr) => of_mesh(addr)?,
         };
-        self.pool.contains(&addr).then_some(addr)
+        self.pool.iter().any(|net| net.contains(&addr)).then_some(addr)
     }
 }
 
@@ -197,7 +198,7 @@ mod tests {
         let port = (Protocol::Udp, 514);
         let backends = backends.iter().map(|to| to.parse().unwrap());
         FlowTargets {
-            pool: "10.255.0.0/16".parse().unwrap(),
+            pool: vec!["10.255.0.0/16".parse().unwrap()],
             ports: [(port, backends.collect())].into(),
             restricted: address.map(|net| (port, vec![net.parse().unwrap()])).into_iter().collect(),
             own: ["192.0.2.1", "10.255.1.254", "fd00::1"].map(ip).into(),

@@ -33,7 +33,7 @@ pub(super) struct AttachedVeth {
 /// Veth pairs of this node's tasks.
 #[derive(Debug, Default)]
 pub(super) struct TaskVeths {
-    attached: BTreeMap<u8, AttachedVeth>,
+    attached: BTreeMap<u16, AttachedVeth>,
 }
 
 /// One change of a veth pair.
@@ -42,12 +42,12 @@ enum Step {
     /// Deletes the pair.
     Remove(IfName),
     /// Creates or repairs the pair.
-    Attach(u8, TaskEndpoint),
+    Attach(u16, TaskEndpoint),
 }
 
 impl TaskVeths {
     /// Returns our ends of the finished pairs.
-    pub(super) fn links(&self) -> BTreeMap<u8, LinkIndex> {
+    pub(super) fn links(&self) -> BTreeMap<u16, LinkIndex> {
         let attached = self.attached.iter();
         attached.map(|(offset, attached)| (*offset, attached.link)).collect()
     }
@@ -63,7 +63,7 @@ impl TaskVeths {
         intact: bool,
     ) -> Result<BTreeMap<TaskId, String>, MeshError> {
         let mut problems = BTreeMap::new();
-        let whole = |offset: u8, port: &TaskEndpoint| {
+        let whole = |offset: u16, port: &TaskEndpoint| {
             let attached = self.attached.get(&offset);
             let netns = tasks.get(&port.task).and_then(|netns| netns.id().ok());
             attached.is_some_and(|attached| {
@@ -123,14 +123,14 @@ impl TaskVeths {
 /// Plans the changes. Removals come first, so that the offset of a removed task is free for another
 /// one.
 fn plan(
-    wanted: &BTreeMap<u8, TaskEndpoint>,
+    wanted: &BTreeMap<u16, TaskEndpoint>,
     links: &[Link],
-    whole: impl Fn(u8, &TaskEndpoint) -> bool,
+    whole: impl Fn(u16, &TaskEndpoint) -> bool,
 ) -> Vec<Step> {
     let mut steps = Vec::new();
     let mut kept = BTreeMap::new();
     for link in links {
-        let offset = link.name.as_str().strip_prefix('t').map(str::parse::<u8>);
+        let offset = link.name.as_str().strip_prefix('t').map(str::parse::<u16>);
         let Some(Ok(offset)) = offset else {
             continue;
         };
@@ -155,7 +155,7 @@ async fn attach(
     inner: &Netlink,
     netns: &Netns,
     mesh: &Mesh,
-    offset: u8,
+    offset: u16,
     port: TaskEndpoint,
     mtu: u32,
 ) -> Result<AttachedVeth, MeshError> {

@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use weft_proto::NodeId;
-use weft_proto::addr::IngressSlice;
 
 /// Lists the nodes that this one may open connections to: those with tasks on its networks, and
 /// those with tasks behind published ports and HTTP routes.
@@ -60,15 +59,12 @@ pub fn eject<'a>(desired: &'a Desired, unresponsive: &BTreeSet<NodeId>) -> Cow<'
     Cow::Owned(next)
 }
 
-/// Maps the first address of each node's slice of the routing mesh to the node.
+/// Maps the first address of each node's slices of the routing mesh to the node.
 fn slices(desired: &Desired) -> BTreeMap<Ipv4Addr, NodeId> {
     desired
         .peers
         .values()
-        .filter_map(|peer| {
-            let slice = IngressSlice::of(peer.ingress_pool, peer.number)?;
-            Some((slice.net().network(), peer.node))
-        })
+        .flat_map(|peer| peer.slices().map(|slice| (slice.net().network(), peer.node)))
         .collect()
 }
 

@@ -19,8 +19,8 @@ pub(crate) struct InitArgs {
     /// cluster-specific IPv6 prefix]
     #[arg(long, value_name = "CIDR")]
     default_addr_pool: Vec<IpNet>,
-    /// Address pool for ingress traffic, with a /24 per node [default: 10.255.0.0/16, or another
-    /// /16 if this machine uses that one]
+    /// Address pool for ingress traffic, with a /24 per node and 241 tasks [default: 10.255.0.0/16
+    /// and then the rest of 10.192.0.0/10, or other ranges if this machine uses those]
     #[arg(long, value_name = "CIDR")]
     ingress_addr_pool: Option<IpNet>,
     /// UDP port for unencrypted networks (VXLAN) on every node; must differ from the VXLAN port of

@@ -32,6 +32,13 @@ pub(crate) struct UpdateArgs {
     /// the mesh
     #[arg(long, value_name = "true|false")]
     ingress_encrypted: Option<bool>,
+    /// Add a range to the ingress pool, for more nodes and for nodes with over 241 tasks, e.g.
+    /// 10.192.0.0/10; it may contain the present ranges (repeatable)
+    #[arg(long, value_name = "CIDR")]
+    ingress_addr_pool_add: Vec<IpNet>,
+    /// Remove an added range of the ingress pool that no node uses (repeatable)
+    #[arg(long, value_name = "CIDR")]
+    ingress_addr_pool_rm: Vec<IpNet>,
     /// Keep tasks with their data in writable bind mounts and in volumes that images declare, as
     /// with named volumes (on in a new cluster)
     #[arg(long, value_name = "true|false")]
@@ -152,6 +159,7 @@ fn change<T: Clone + PartialEq>(list: &mut Vec<T>, add: &[T], remove: &[T]) {
 fn request(args: &UpdateArgs) -> Option<wire::UpdateClusterRequest> {
     let asked = args.cert_ttl.is_some()
         || args.ingress_encrypted.is_some()
+        || args.ingress_addr_pool_add.len() + args.ingress_addr_pool_rm.len() > 0
         || args.strict_data.is_some()
         || args.strict_access.is_some()
         || args.node_access.is_some()
@@ -163,6 +171,8 @@ fn request(args: &UpdateArgs) -> Option<wire::UpdateClusterRequest> {
         certificate_ttl_ms: args.cert_ttl,
         development: args.development,
         ingress_encrypted: args.ingress_encrypted,
+        ingress_ranges_add: texts(&args.ingress_addr_pool_add),
+        ingress_ranges_rm: texts(&args.ingress_addr_pool_rm),
         strict_data: args.strict_data,
         strict_access: args.strict_access,
         node_access: args.node_access,
@@ -239,6 +249,14 @@ pub(super) async fn run(context: &CliContext, args: &UpdateArgs) -> anyhow::Resu
         }
         if let Some(request) = request {
             update(context, &client, request).await?;
+        }
+        if !args.ingress_addr_pool_add.is_empty() {
+            let is_on = |settings: wire::ClusterSettings| !settings.ingress_ranges.is_empty();
+            confirm(&client, "--ingress-addr-pool-add", is_on).await?;
+            eprintln!(
+                "Note: nodes in an added range send HTTP requests to tasks from there. Add it \
+                 wherever applications trust the ingress pool as their proxy."
+            );
         }
         if args.strict_data == Some(true) {
             confirm(&client, "--strict-data", |settings| settings.strict_data).await?;

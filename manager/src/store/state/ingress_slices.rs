@@ -1,0 +1,176 @@
+//! Finds the slices of the ingress pool that nodes hold, and those that they can get.
+
+use crate::store::state::State;
+use ipnet::{IpNet, Ipv4Net};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use weft_proto::addr::{IngressSlice, NodeNumber};
+use weft_proto::command::{Change, Precondition};
+use weft_proto::ingress_pool::IngressPool;
+use weft_proto::object::{Cluster, Feature, Node, NodeDescription, ObjectKey, Task};
+use weft_proto::time::Timestamp;
+
+impl State {
+    /// Lists the slices of a node. The first has its own addresses.
+    pub fn ingress_slices(&self, node: &Node) -> Vec<IngressSlice> {
+        self.cluster().iter().flat_map(|it| it.settings.ingress().slices_of(node)).collect()
+    }
+
+    /// Returns the first slice of a task's node.
+    pub fn gateway_slice(&self, task: &Task) -> Option<IngressSlice> {
+        self.cluster()?.settings.ingress().slice(self.node(task.node?)?.number)
+    }
+
+    /// Returns a part of the pool that `net` must not overlap, and does. The first range is
+    /// reserved as a whole, since 0.2.0 routes all of it. Added ranges give way to what was there
+    /// first.
+    pub fn ingress_overlap(&self, net: IpNet) -> Option<Ipv4Net> {
+        let pool = self.cluster()?.settings.ingress();
+        let overlaps =
+            |part: &Ipv4Net| net.contains(&IpNet::V4(*part)) || IpNet::V4(*part).contains(&net);
+        if pool.ranges().find(overlaps)? == pool.first {
+            return Some(pool.first);
+        }
+        self.nodes().flat_map(|node| pool.slices_of(node)).map(IngressSlice::net).find(overlaps)
+    }
+
+    /// Checks whether a node holds a slice that an older release would not route.
+    pub fn uses_extra_slices(&self) -> bool {
+        self.cluster().is_some_and(|cluster| {
+            let pool = cluster.settings.ingress();
+            self.nodes().any(|node| pool.extra_slices_of(node).next().is_some())
+        })
+    }
+
+    /// Returns the change to commit together with new numbers, if they are in added ranges. It keeps
+    /// those from being removed meanwhile. The first use of a range writes the cluster again: while
+    /// it was unused, an older manager may have dropped it from its replica.
+    pub fn guard_ingress_ranges(&self, numbers: &[NodeNumber]) -> Option<Change> {
+        let cluster = self.cluster()?;
+        let pool = cluster.settings.ingress();
+        let range = |number: NodeNumber| {
+            let slice = pool.slice(number)?.net();
+            pool.ranges().find(|range| range.contains(&slice)).filter(|range| *range != pool.first)
+        };
+        let ranges: BTreeSet<_> = numbers.iter().copied().filter_map(range).collect();
+        let is_used = |it: &Ipv4Net| {
+            self.nodes().flat_map(|node| node.numbers()).any(|number| range(number) == Some(*it))
+        };
+        if !ranges.iter().all(is_used) {
+            return Some(Change::update(Cluster::clone(cluster)));
+        }
+        let expect = Precondition::Version(cluster.meta.version);
+        (!ranges.is_empty()).then_some(Change::Guard { key: ObjectKey::Cluster, expect })
+    }
+
+    /// Returns the numbers that can be given out; `None` without a cluster. `joining` describes a
+    /// machine that is about to become a node, with its data path address.
+    pub fn free_numbers(
+        &self,
+        joining: Option<(&NodeDescription, IpAddr)>,
+    ) -> Option<FreeNumbers<'_>> {
+        let cluster = self.cluster()?;
+        let mut held = vec![false; usize::from(u16::MAX) + 1];
+        for number in self.nodes().flat_map(|node| node.numbers()) {
+            held[usize::from(number.get())] = true;
+        }
+        let machines = || self.nodes().map(|it| (&it.description, it.data_addr)).chain(joining);
+        let addresses = machines().map(|(_, addr)| IpNet::from(addr));
+        let subnets = self.networks().flat_map(|network| network.subnets());
+        let attached = machines().flat_map(|(it, _)| &it.ipv4_nets).map(|net| IpNet::V4(*net));
+        let pool = cluster.settings.ingress();
+        Some(FreeNumbers {
+            pool,
+            held,
+            removed: self.removed_nodes().map(|node| (node.number, node.at)).collect(),
+            in_use: Networks::within(pool, addresses.chain(subnets)),
+            attached: Networks::within(pool, attached),
+            older: machines()
+                .find(|(it, _)| !it.features.contains(&Feature::IngressGrowth))
+                .map(|(it, _)| it.hostname.clone()),
+        })
+    }
+}
+
+/// Why no slice can be given out.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum NoSlice {
+    /// None is free.
+    Full,
+    /// The node with this host name would not route it.
+    OlderNode(String),
+}
+
+/// The numbers that no node holds.
+#[derive(Debug)]
+pub struct FreeNumbers<'a> {
+    pool: IngressPool<'a>,
+    /// By number.
+    held: Vec<bool>,
+    /// When the last holder of a number was removed.
+    removed: BTreeMap<NodeNumber, Timestamp>,
+    /// Addresses of nodes and subnets of overlay networks.
+    in_use: Networks,
+    /// Networks that nodes are attached to, whose other machines a slice would hide.
+    attached: Networks,
+    /// Host name of a node that knows only one slice per node, in the first range.
+    older: Option<String>,
+}
+
+impl FreeNumbers<'_> {
+    /// Takes the number of a new node.
+    pub fn take_first(&mut self) -> Result<NodeNumber, NoSlice> {
+        let pool = self.pool;
+        // The lowest number, but apart from the nodes' networks, and in the first range, which
+        // trusted-proxy settings tend to name. Numbers of removed nodes come late, the longest
+        // removed first, since their tasks may still use them.
+        let mut best = None;
+        for number in pool.numbers().filter(|number| !self.held[usize::from(number.get())]) {
+            let Some(slice) = pool.slice(number).filter(|it| !self.in_use.overlap(*it)) else {
+                continue;
+            };
+            let is_added = !pool.first.contains(&slice.net());
+            let (hides, removed) = (self.attached.overlap(slice), self.removed.get(&number));
+            if let Some(older) = self.older.as_ref().filter(|_| is_added) {
+                best.ok_or_else(|| NoSlice::OlderNode(older.clone()))?;
+                break;
+            }
+            let rank = (hides, is_added, removed, number);
+            best = Some(best.map_or(rank, |best| rank.min(best)));
+            if !hides && removed.is_none() {
+                break;
+            }
+        }
+        let (.., number) = best.ok_or(NoSlice::Full)?;
+        self.held[usize::from(number.get())] = true;
+        Ok(number)
+    }
+
+    /// Takes a further number for a node.
+    pub fn take_extra(&mut self) -> Result<NodeNumber, NoSlice> {
+        self.older.clone().map_or_else(|| self.take_first(), |node| Err(NoSlice::OlderNode(node)))
+    }
+}
+
+/// Disjoint networks, in order.
+#[derive(Debug)]
+struct Networks(Vec<Ipv4Net>);
+
+impl Networks {
+    /// Collects those that overlap the pool: usually none.
+    fn within(pool: IngressPool<'_>, nets: impl Iterator<Item = IpNet>) -> Self {
+        let overlapping = nets.filter_map(|net| match net.trunc() {
+            IpNet::V4(net) => {
+                pool.ranges().any(|it| it.contains(&net) || net.contains(&it)).then_some(net)
+            }
+            IpNet::V6(_) => None,
+        });
+        Self(Ipv4Net::aggregate(&overlapping.collect()))
+    }
+
+    fn overlap(&self, slice: IngressSlice) -> bool {
+        let slice = slice.net();
+        let next = self.0.partition_point(|net| net.broadcast() < slice.network());
+        self.0.get(next).is_some_and(|net| net.network() <= slice.broadcast())
+    }
+}
