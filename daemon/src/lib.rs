@@ -13,6 +13,7 @@ mod docker_api;
 mod doctor;
 mod http_client;
 mod image_registry;
+mod kernel_limits;
 mod logging;
 mod node;
 mod open_files;

@@ -11,6 +11,7 @@ mod firewall;
 mod ingress_pool;
 mod ingress_room;
 mod kernel;
+mod kernel_limits;
 mod managers;
 mod path_mtu;
 mod ports;
@@ -105,6 +106,7 @@ pub(crate) async fn run_checks(facts: &NodeFacts) -> Findings {
         others.remove(&file.data_addr);
         found.extend(path_mtu::evaluate(&path_mtu::observe(file.data_addr, &others).await));
     }
+    found.extend(kernel_limits::check());
     found.extend(check_host_network(info, file.as_ref()).await);
     // The daemon monitors the engine and reports its status. Older daemons do not.
     let containers = info.and_then(|info| info.containers.clone());

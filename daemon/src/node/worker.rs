@@ -1,8 +1,8 @@
 //! Builds, starts and stops the worker of this daemon.
 
-use crate::image_registry;
 use crate::node::handle::NodeHandle;
 use crate::node::node_file::NodeFile;
+use crate::{image_registry, kernel_limits};
 use anyhow::Context;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -102,6 +102,7 @@ impl NodeHandle {
         credentials: Option<Arc<LiveCredentials>>,
     ) -> anyhow::Result<Worker> {
         let paths = &self.config.paths;
+        kernel_limits::raise(kernel_limits::SYSCTLS.as_ref());
         let (runtime, engine) = self.open_runtimes(&identity).await?;
         let resolvers = NodeResolvers::read(RESOLV_CONF);
         let tunnel_key =

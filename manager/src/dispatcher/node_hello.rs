@@ -25,10 +25,10 @@ const MAX_GENERIC: usize = 64;
 const MAX_ADDRS: usize = 64;
 
 /// Maximum volumes per node; its agent has the same limit.
-const MAX_VOLUMES: usize = 1_000;
+const MAX_VOLUMES: usize = 4_000;
 
 /// Maximum size of a node's report on its data: several times what its volumes need.
-const MAX_DATA_REPORT: usize = 512 << 10;
+const MAX_DATA_REPORT: usize = 2 << 20;
 
 /// Validated hello of an agent.
 #[derive(Clone, Debug, PartialEq, Eq)]

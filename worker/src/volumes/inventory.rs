@@ -18,8 +18,8 @@ use weft_proto::{NodeId, TaskId};
 use weft_runtime::TaskObservation;
 
 /// Maximum number of reported volumes, and of reported bind mounts. The managers keep every node's
-/// report in memory.
-const MAX_REPORTED: usize = 1_000;
+/// report in memory. Enough for a full node whose tasks have several each.
+const MAX_REPORTED: usize = 4_000;
 
 /// Precision of reported times, in milliseconds. Each change of a report is a write to the
 /// cluster's state.
