@@ -182,6 +182,12 @@ cycles: ## create and remove networks, services and tasks [CYCLES=200] times, an
 	$(CARGO) build --release --locked --bin weft
 	$(CARGO) run --release --locked -q -p weft-chaos --example chaos -- cycles --cycles $(or $(CYCLES),200)
 
+.PHONY: full-node
+
+full-node: ## run [TASKS=1000] on one node with default settings, and reach every one
+	$(CARGO) build --release --locked --bin weft
+	$(RUN) --example full_node -- "$(TARGET_DIR)/release/weft" $(or $(TASKS),1000)
+
 upgrade: ## upgrade a cluster under load, node by node, from the binary of FROM=COMMIT [ARGS=--workers-first]
 	$(BUILD_WEFT)
 	old=$$(CARGO="$(CARGO)" deploy/build-commit.sh "$(FROM)") && \
