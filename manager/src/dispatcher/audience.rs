@@ -29,6 +29,7 @@ impl Audience {
     ) -> Audience {
         if !delta.common.is_empty()
             || !delta.routes.is_empty()
+            || !delta.tunnels.is_empty()
             || delta.managers
             || changed.contains(&ObjectKey::Cluster)
             || !old.data_sources().is_same(new.data_sources())

@@ -100,7 +100,7 @@ impl AssignmentDelta {
     /// Returns true if a node's session has to compute assignments of its own from the state.
     pub(super) fn rebuilds(&self, node: NodeId) -> bool {
         self.reattached.contains(&node)
-            || self.tunnels.contains(node)
+            || self.tunnels.may_change_all_of(node)
             || self.routers.contains(node)
     }
 

@@ -54,6 +54,11 @@ impl TunnelDelta {
         !self.ring && self.ends.is_empty()
     }
 
+    /// Returns true if [`TunnelDelta::for_node`] may have to look at every peer of `node`.
+    pub fn may_change_all_of(&self, node: NodeId) -> bool {
+        self.ring || self.ends.contains_key(&node)
+    }
+
     /// Returns the assignments of `node` that differ between the states of [`TunnelDelta::of`].
     pub fn for_node(&self, old: &State, new: &State, node: NodeId) -> Vec<AssignmentChange> {
         if self.is_empty() {

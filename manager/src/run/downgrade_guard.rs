@@ -12,6 +12,10 @@ use weft_proto::Role;
 use weft_proto::object::{Feature, ObjectKey};
 use weft_raft::Generation;
 
+/// Features whose fields a manager of release 0.2.0 would drop from its state.
+const THIRD_GENERATION: [Feature; 3] =
+    [Feature::NetworkGrowth, Feature::IngressGrowth, Feature::DerivedKeys];
+
 /// Minimum interval between checks.
 const PAUSE: Duration = Duration::from_secs(1);
 
@@ -59,8 +63,8 @@ fn next_mark(
     changed: Option<&[Arc<ChangeSet>]>,
     marked: Option<Generation>,
 ) -> Option<(Generation, Feature)> {
-    if state.has_grown_network() {
-        return Some((Generation::Third, Feature::NetworkGrowth));
+    if let Some(feature) = THIRD_GENERATION.into_iter().find(|feature| state.uses(*feature)) {
+        return Some((Generation::Third, feature));
     }
     let feature = marked.is_none().then(|| newer_feature(state, changed));
     Some((Generation::Second, feature.flatten()?))

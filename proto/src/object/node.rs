@@ -163,7 +163,7 @@ pub enum Feature {
 
 impl Feature {
     /// All features, which this release supports.
-    pub const ALL: [Self; 20] = [
+    pub const ALL: [Self; 22] = [
         Self::TaskOptions,
         Self::Names,
         Self::AddressConstraints,

@@ -50,7 +50,7 @@ impl State {
     }
 
     /// Checks whether a network has added subnets.
-    pub fn has_grown_network(&self) -> bool {
+    fn has_grown_network(&self) -> bool {
         self.networks().any(|network| !network.added_subnets.is_empty())
     }
 
@@ -66,7 +66,7 @@ impl State {
     }
 
     /// Checks whether an object needs a feature.
-    fn uses(&self, feature: Feature) -> bool {
+    pub fn uses(&self, feature: Feature) -> bool {
         let services = || self.services().flat_map(|service| service_specs(service));
         match feature {
             Feature::TaskOptions => {

@@ -105,8 +105,8 @@ impl TaskVeths {
     /// Like [`plan`], with the pairs that were attached in place of the kernel's links.
     fn plan_changes(
         &self,
-        wanted: &BTreeMap<u8, TaskEndpoint>,
-        whole: impl Fn(u8, &TaskEndpoint) -> bool,
+        wanted: &BTreeMap<u16, TaskEndpoint>,
+        whole: impl Fn(u16, &TaskEndpoint) -> bool,
     ) -> Result<Vec<Step>, MeshError> {
         let mut steps = Vec::new();
         for (offset, attached) in &self.attached {

@@ -22,6 +22,7 @@ impl Mesh {
             http: self.http.clone(),
             own: self.own.clone(),
             control: self.control.clone(),
+            further: self.further.clone(),
             ..*self
         }
     }
