@@ -21,8 +21,6 @@ use weft_proto::wire::control_client::ControlClient;
 use weft_rig::{Host, contract};
 
 const MANAGERS: usize = 3;
-/// Options of `weft cluster init`: an ingress pool with room for all nodes.
-const INIT_OPTIONS: &[&str] = &["--ingress-addr-pool", "100.64.0.0/10"];
 /// Maximum number of rounds of each change.
 const MAX_ROUNDS: usize = 5;
 /// Time after an event for the work that it leaves behind: more than a heartbeat period, unless
@@ -80,7 +78,7 @@ async fn measure(
     report: &mut Report,
 ) -> anyhow::Result<()> {
     let rig = block_in_place(|| rig(options))?;
-    let weft = block_in_place(|| Weft::start_with(&rig, MANAGERS, INIT_OPTIONS))?;
+    let weft = block_in_place(|| Weft::start(&rig, MANAGERS))?;
     let hosts: Vec<&Host> = (0..MANAGERS).map(|n| weft.manager(n)).collect::<Result<_, _>>()?;
     let fleet = block_in_place(|| Fleet::new(&rig, &hosts, nodes))?;
     let workload = Workload { nodes };

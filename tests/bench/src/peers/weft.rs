@@ -32,11 +32,6 @@ pub(crate) struct WeftClient {
 impl Weft {
     /// Starts a cluster of `count` voting managers.
     pub(crate) fn start(rig: &Rig, count: usize) -> anyhow::Result<Weft> {
-        Weft::start_with(rig, count, &[])
-    }
-
-    /// Like [`Weft::start`], with options of `weft cluster init`.
-    pub(crate) fn start_with(rig: &Rig, count: usize, options: &[&str]) -> anyhow::Result<Weft> {
         let host = |n| rig.host(&format!("weft{n}"));
         let managers: Vec<Host> = (1..=count).map(host).collect::<Result<_, _>>()?;
         for host in &managers {
@@ -47,9 +42,7 @@ impl Weft {
         }
         let weft = Weft { managers };
         let (first_manager, others) = weft.managers.split_first().context("no manager")?;
-        let mut init = contract::init(&first_manager.addr().to_string());
-        init.extend(options.iter().map(ToString::to_string));
-        first_manager.weft_ok(&init)?;
+        first_manager.weft_ok(&contract::init(&first_manager.addr().to_string()))?;
         for host in others {
             weft.join(host, "manager")?;
         }
