@@ -76,7 +76,7 @@ impl State {
         }
         let machines = || self.nodes().map(|it| (&it.description, it.data_addr)).chain(joining);
         let addresses = machines().map(|(_, addr)| IpNet::from(addr));
-        let subnets = self.networks().flat_map(|network| network.subnets());
+        let subnets = self.networks().flat_map(|network| network.subnets().all());
         let attached = machines().flat_map(|(it, _)| &it.ipv4_nets).map(|net| IpNet::V4(*net));
         let pool = cluster.settings.ingress();
         Some(FreeNumbers {
