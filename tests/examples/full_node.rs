@@ -19,7 +19,6 @@ const SLOTS: usize = 840;
 /// Requests per run of curl, which must end within the rig's timeout for a command.
 const BATCH: usize = 100;
 
-#[expect(clippy::disallowed_methods, reason = "this is the program's command line")]
 fn main() -> anyhow::Result<()> {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let [weft, count] = args.as_slice() else { anyhow::bail!("usage: full_node WEFT TASKS") };

@@ -119,7 +119,7 @@ fn a_running_container_reaches_a_subnet_that_is_added(world: &World) -> anyhow::
     ] {
         world.cluster.first_manager().weft_ok(&line.split(' ').collect::<Vec<_>>())?;
     }
-    let get = || world.docker("exec app wget -qO- -T 2 http://far:8000/").ok();
+    let get = || world.docker("exec app wget -qO- http://far:8000/").ok();
     world.cluster.wait("the added subnet", get)?;
     let subnets = world.docker("network inspect -f {{.IPAM.Config}} net")?;
     assert!(subnets.contains("10.78.1.0/24") && subnets.contains("10.78.8.0/23"), "{subnets}");

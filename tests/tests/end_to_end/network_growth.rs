@@ -1,6 +1,5 @@
 //! Networks that get more subnets while their tasks run.
 
-use anyhow::Context;
 use weft_tests::{Cluster, Whoami};
 
 fn weft(cluster: &Cluster, line: &str) -> anyhow::Result<String> {
@@ -71,9 +70,7 @@ fn a_full_network_grows_and_its_running_tasks_reach_the_new_ones() -> anyhow::Re
 
     // A route that another program deletes comes back.
     let first = cluster.first_manager();
-    let tasks = first.weft_json(&["service", "ps", "old"])?;
-    let task = tasks[0]["id"].as_str().context("no task")?;
-    let netns = format!("--net={}/netns/task-{task}", first.run_dir().display());
+    let netns = format!("--net={}/netns/task-{}", first.run_dir().display(), old.trim());
     let deleted = first.sh(&["nsenter", &netns, "ip", "route", "del", "10.127.255.0/24"])?;
     assert!(deleted.success(), "{}", deleted.combined());
     let routes = || cluster.in_task_ok("old.1", &["ip", "route", "show", "10.127.255.0/24"]).ok();
