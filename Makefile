@@ -111,7 +111,13 @@ bench: ## benchmark against etcd, Swarm mode and hand-built networks: ONLY=p1,p6
 		WEFT_UML_KERNEL=$$(deploy/build-uml-kernel.sh) $(RELEASE)/weft-bench $(ONLY) \
 		$(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(FROM),--builds "$$old") $(ARGS)
 
-.PHONY: scale
+.PHONY: cost scale
+
+cost: ## count the instructions of one write, one placement and one endpoint change, against their budgets
+	@deploy/install-deps.sh bench
+	$(CARGO) build --release --locked --bin weft --bin weft-bench --bin weft-rig-init
+	@$(TARGET_DIR)/release/weft-bench --cost
+
 scale: ## measure three managers with [NODES=200,2000] simulated agents, with 50 tasks each
 	@$(MAKE) bench ONLY=p28 ARGS="--fleet $(or $(NODES),200$(comma)2000) $(ARGS)"
 

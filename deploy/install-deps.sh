@@ -73,6 +73,7 @@ wireguard-go  wireguard-go
 wg            wireguard-tools
 unbound       unbound
 h2load        nghttp2-client
+valgrind      valgrind
 "
 
 PATH=$PATH:/usr/local/sbin:/usr/sbin:/sbin:${CARGO_HOME:-$HOME/.cargo}/bin

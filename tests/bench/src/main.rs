@@ -6,6 +6,7 @@
 #![forbid(unsafe_code)]
 
 mod comparison;
+mod cost;
 mod data_plane;
 mod fleet;
 mod hardware_baseline;
@@ -29,7 +30,12 @@ static ALLOCATOR: Jemalloc = Jemalloc;
 
 fn main() -> ExitCode {
     let options = options::Options::parse().for_smoke_test();
-    match run::run(&options) {
+    let done = match (options.cost, options.inside) {
+        (true, true) => cost::make_changes(),
+        (true, false) => cost::check(),
+        (false, _) => run::run(&options),
+    };
+    match done {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("weft-bench: {error:#}");

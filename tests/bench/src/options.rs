@@ -92,7 +92,10 @@ pub(crate) struct Options {
     /// Measures Weft only, without peers.
     #[arg(long)]
     pub(crate) no_peers: bool,
-    /// P13: set inside the virtual machine.
+    /// Counts the instructions of some changes instead, and compares them with their budgets.
+    #[arg(long)]
+    pub(crate) cost: bool,
+    /// Set inside the virtual machine of P13, and inside callgrind.
     #[arg(long, hide = true)]
     pub(crate) inside: bool,
     /// Path of `weft` [default: next to this binary]

@@ -4,7 +4,6 @@
 use crate::simulated::objects;
 use anyhow::{Context, ensure};
 use hyper_util::rt::TokioIo;
-use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,15 +15,14 @@ use tokio_util::sync::CancellationToken;
 use tonic::transport::{Channel, Endpoint};
 use tower::service_fn;
 use weft_manager::acme::NoAuthorities;
-use weft_manager::ca::{BootstrapParams, bootstrap};
 use weft_manager::consensus::StoreMachine;
 use weft_manager::leader::{ControlLoops, Liveness, LoopCounts, NoMachines};
 use weft_manager::store::Store;
 use weft_proto::command::{Change, Command, CommandResult};
 use weft_proto::convert::decode_result;
-use weft_proto::object::{Node, NodeDescription, Object};
+use weft_proto::object::Node;
 use weft_proto::time::{Clock, SystemClock};
-use weft_proto::{ClusterId, CommandId, NodeId, defaults, wire};
+use weft_proto::{ClusterId, CommandId, NodeId, wire};
 use weft_raft::{Dialer, Member, ProposeError, RaftConfig, RaftId, RaftNode};
 
 /// Timeout for forming the cluster.
@@ -70,44 +68,15 @@ impl Dialer for Sockets {
 impl Managers {
     /// Starts `count` voting managers with their logs below `dir`.
     pub(crate) async fn start(dir: &Path, count: u16) -> anyhow::Result<Managers> {
-        let mut settings = defaults::settings();
-        // Large enough for thousands of nodes, each with a /24.
-        settings.ingress_pool = "100.64.0.0/10".parse()?;
-        let founding = bootstrap(BootstrapParams {
-            unlock_key: None,
-            settings,
-            description: NodeDescription::from(wire::NodeDescription {
-                hostname: "sim-1".to_owned(),
-                os: "linux".to_owned(),
-                arch: "x86_64".to_owned(),
-                version: "0.1.0".to_owned(),
-                resources: Some(wire::Resources {
-                    nano_cpus: 64_000_000_000,
-                    memory_bytes: 256 << 30,
-                }),
-                runtimes: vec!["process".to_owned()],
-                ..Default::default()
-            }),
-            data_addr: IpAddr::V4(objects::address(1)),
-            advertise_addr: (objects::address(1), 2377).into(),
-            now: SystemClock.now(),
-            cluster: rand::random(),
-            node: 1,
-        })?;
-        let cluster = founding.credentials.identity().cluster;
-        let first_manager = founding.changes.iter().find_map(|change| match change {
-            Change::Put { object: Object::Node(node), .. } => Some(node.clone()),
-            Change::Put { .. } | Change::Delete { .. } | Change::Guard { .. } => None,
-        });
-        let first_manager = first_manager.context("the initial state has no node")?;
+        let founding = objects::founding()?;
         let mut managers = Managers {
             members: Vec::new(),
-            first_manager: objects::worker(&first_manager, 1, Some(1))?,
+            first_manager: objects::worker(&founding.manager, 1, Some(1))?,
             stop: CancellationToken::new(),
             tasks: JoinSet::new(),
         };
         for number in 1..=count {
-            managers.add(dir, cluster, number).await?;
+            managers.add(dir, founding.cluster, number).await?;
         }
         managers.member(0)?.raft.bootstrap().await?;
         // The first manager's record is immediately replaced by a drained one.

@@ -8,5 +8,5 @@ mod progress;
 
 pub(crate) use managers::Managers;
 pub(crate) use nodes::Nodes;
-pub(crate) use objects::{service, worker};
+pub(crate) use objects::{founding, service, worker};
 pub(crate) use progress::{Mark, Progress};

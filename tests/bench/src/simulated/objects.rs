@@ -3,15 +3,62 @@
 //! Uses the gRPC messages, whose defaults apply to fields that are added later.
 
 use anyhow::Context;
-use std::net::Ipv4Addr;
-use weft_proto::object::{Node, Service};
-use weft_proto::{NodeId, ServiceId, wire};
+use std::net::{IpAddr, Ipv4Addr};
+use weft_manager::ca::{BootstrapParams, bootstrap};
+use weft_proto::command::Change;
+use weft_proto::object::{Feature, Node, NodeDescription, Object, Service};
+use weft_proto::time::{Clock, SystemClock};
+use weft_proto::{ClusterId, NodeId, ServiceId, defaults, wire};
 
 /// Address of a simulated machine, in the range reserved for benchmarks (RFC 2544). Nothing is ever
 /// sent to it.
 pub(crate) fn address(number: u16) -> Ipv4Addr {
     let [high, low] = number.to_be_bytes();
     Ipv4Addr::new(198, 18, high, low)
+}
+
+/// The beginning of a cluster.
+pub(crate) struct Founding {
+    pub(crate) cluster: ClusterId,
+    /// Its first transaction.
+    pub(crate) changes: Vec<Change>,
+    /// The node in it, which has the number 1.
+    pub(crate) manager: Node,
+}
+
+pub(crate) fn founding() -> anyhow::Result<Founding> {
+        let mut settings = defaults::settings();
+        // Large enough for thousands of nodes, each with a /24.
+        settings.ingress_pool = "100.64.0.0/10".parse()?;
+        let founding = bootstrap(BootstrapParams {
+            unlock_key: None,
+            settings,
+            description: NodeDescription::from(wire::NodeDescription {
+                hostname: "sim-1".to_owned(),
+                os: "linux".to_owned(),
+                arch: "x86_64".to_owned(),
+                version: "0.1.0".to_owned(),
+                resources: Some(wire::Resources {
+                    nano_cpus: 64_000_000_000,
+                    memory_bytes: 256 << 30,
+                }),
+                features: Feature::ALL.map(|feature| feature.name().to_owned()).into(),
+                runtimes: vec!["process".to_owned()],
+                ..Default::default()
+            }),
+            data_addr: IpAddr::V4(address(1)),
+            advertise_addr: (address(1), 2377).into(),
+            now: SystemClock.now(),
+            cluster: rand::random(),
+            node: 1,
+        })?;
+        let cluster = founding.credentials.identity().cluster;
+        let manager = founding.changes.iter().find_map(|change| match change {
+            Change::Put { object: Object::Node(node), .. } => Some(node.clone()),
+            Change::Put { .. } | Change::Delete { .. } | Change::Guard { .. } => None,
+        });
+        let manager = manager.context("the initial state has no node")?;
+    Ok(Founding { cluster, changes: founding.changes, manager })
 }
 
 /// A node like `first`, with another number; a manager if it has a Raft ID.
