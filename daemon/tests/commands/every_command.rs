@@ -26,7 +26,7 @@ const NOT_RUN: [&str; 9] = [
 ];
 
 /// The arguments of commands for which `web` as every operand is not enough.
-const ARGUMENTS: [(&str, &str); 18] = [
+const ARGUMENTS: [(&str, &str); 19] = [
     ("cluster join", "--token web web"),
     ("cluster join-token create", "--role worker"),
     ("cluster update", "--cert-ttl 2h"),
@@ -35,6 +35,7 @@ const ARGUMENTS: [(&str, &str); 18] = [
     ("events", "--since 1 --until 2"),
     ("explain", "web.1 web"),
     ("join", "--token web web"),
+    ("network update", "--subnet-add 10.9.0.0/24 web"),
     ("node demote", "--detach web"),
     ("node update", "--label-add a=b web"),
     ("registry login", "--credential-helper web"),

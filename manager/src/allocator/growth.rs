@@ -9,6 +9,7 @@ use crate::store::State;
 use ipnet::{IpNet, Ipv4Net, Ipv4Subnets, Ipv6Net};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
+use weft_proto::addr::IngressSlice;
 use weft_proto::command::Change;
 use weft_proto::convert::SUBNET_PREFIXES_V4;
 use weft_proto::object::{ClusterSettings, Feature, Network};
@@ -149,6 +150,7 @@ pub(super) fn next_subnet<'a>(
         .chain(state.nodes().map(|node| IpNet::from(node.data_addr)))
         .filter_map(ipv4)
         .chain([settings.ingress_pool])
+        .chain(state.nodes().flat_map(|node| state.ingress_slices(node)).map(IngressSlice::net))
         .collect();
     let around: BTreeSet<Ipv4Net> = state
         .nodes()

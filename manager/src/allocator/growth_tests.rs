@@ -57,6 +57,17 @@ fn growth_avoids_the_networks_of_nodes_unless_the_network_is_in_one_already() {
 }
 
 #[test]
+fn growth_avoids_the_slices_that_nodes_have_in_added_ranges_of_the_ingress_pool() {
+    let (mut cluster, mut node) = (cluster(), node(1));
+    cluster.settings.address_pools = vec![net("10.0.0.0/9").into()];
+    cluster.settings.ingress_ranges = vec![net("10.127.0.0/16")];
+    node.extra_numbers = vec![256.try_into().unwrap()];
+    let state = state(vec![cluster.into(), node.into()]);
+    let next = next_subnet(&state, &network(1), 1, std::iter::empty());
+    assert_eq!(next, Ok(net("10.127.254.0/24")));
+}
+
+#[test]
 fn growth_ends_where_the_ipv6_subnet_does() {
     let (state, mut network) = (world(&["10.0.0.0/9"], &[], vec![]), network(1));
     let subnet6 = "fd00::/118".parse().unwrap();
