@@ -44,7 +44,7 @@ fn smoke_tests_pass_on_a_distribution_kernel_that_loads_modules() {
 
 #[test]
 fn balancers_encryption_and_resolvers_work_on_a_distribution_kernel() {
-    pass_on_a_distribution_kernel("distribution2", &KERNEL_DEPENDENT);
+    pass_on_a_distribution_kernel("distro-more", &KERNEL_DEPENDENT);
 }
 
 fn pass_on_a_distribution_kernel(name: &str, only: &[&str]) {
