@@ -31,7 +31,7 @@ impl State {
 
     /// Updates the indexes for an object that is about to be written, or to be deleted.
     pub(super) fn index_lookups(&mut self, item: &Item, stays: bool) {
-if let Item::Service(service) = item {
+        if let Item::Service(service) = item {
             let was = self.services.get(&service.id).map_or(&[][..], |old| &old.spec.task.networks);
             let is = if stays { &service.spec.task.networks[..] } else { &[] };
             if was != is {

@@ -78,7 +78,8 @@ impl Cluster {
         let view = cluster.replicas.store.view();
         cluster.replicas.propose(view.tasks().map(|task| running(task)).collect()).await?;
         let dispatcher = dispatcher(&cluster.replicas);
-        for node in view.tasks_of_service(cluster.service).filter_map(|task| view.node(task.node?)) {
+        for node in view.tasks_of_service(cluster.service).filter_map(|task| view.node(task.node?))
+        {
             cluster.agents.push(Agent::connect(&dispatcher, founding.cluster, node).await?);
         }
         ensure!(cluster.agents.len() == usize::try_from(REPLICAS)?, "tasks were not placed");

@@ -27,37 +27,34 @@ pub(crate) struct Founding {
 }
 
 pub(crate) fn founding() -> anyhow::Result<Founding> {
-        let mut settings = defaults::settings();
-        // Large enough for thousands of nodes, each with a /24.
-        settings.ingress_pool = "100.64.0.0/10".parse()?;
-        let founding = bootstrap(BootstrapParams {
-            unlock_key: None,
-            settings,
-            description: NodeDescription::from(wire::NodeDescription {
-                hostname: "sim-1".to_owned(),
-                os: "linux".to_owned(),
-                arch: "x86_64".to_owned(),
-                version: "0.1.0".to_owned(),
-                resources: Some(wire::Resources {
-                    nano_cpus: 64_000_000_000,
-                    memory_bytes: 256 << 30,
-                }),
-                features: Feature::ALL.map(|feature| feature.name().to_owned()).into(),
-                runtimes: vec!["process".to_owned()],
-                ..Default::default()
-            }),
-            data_addr: IpAddr::V4(address(1)),
-            advertise_addr: (address(1), 2377).into(),
-            now: SystemClock.now(),
-            cluster: rand::random(),
-            node: 1,
-        })?;
-        let cluster = founding.credentials.identity().cluster;
-        let manager = founding.changes.iter().find_map(|change| match change {
-            Change::Put { object: Object::Node(node), .. } => Some(node.clone()),
-            Change::Put { .. } | Change::Delete { .. } | Change::Guard { .. } => None,
-        });
-        let manager = manager.context("the initial state has no node")?;
+    let mut settings = defaults::settings();
+    // Large enough for thousands of nodes, each with a /24.
+    settings.ingress_pool = "100.64.0.0/10".parse()?;
+    let founding = bootstrap(BootstrapParams {
+        unlock_key: None,
+        settings,
+        description: NodeDescription::from(wire::NodeDescription {
+            hostname: "sim-1".to_owned(),
+            os: "linux".to_owned(),
+            arch: "x86_64".to_owned(),
+            version: "0.1.0".to_owned(),
+            resources: Some(wire::Resources { nano_cpus: 64_000_000_000, memory_bytes: 256 << 30 }),
+            features: Feature::ALL.map(|feature| feature.name().to_owned()).into(),
+            runtimes: vec!["process".to_owned()],
+            ..Default::default()
+        }),
+        data_addr: IpAddr::V4(address(1)),
+        advertise_addr: (address(1), 2377).into(),
+        now: SystemClock.now(),
+        cluster: rand::random(),
+        node: 1,
+    })?;
+    let cluster = founding.credentials.identity().cluster;
+    let manager = founding.changes.iter().find_map(|change| match change {
+        Change::Put { object: Object::Node(node), .. } => Some(node.clone()),
+        Change::Put { .. } | Change::Delete { .. } | Change::Guard { .. } => None,
+    });
+    let manager = manager.context("the initial state has no node")?;
     Ok(Founding { cluster, changes: founding.changes, manager })
 }
 

@@ -1,7 +1,7 @@
 //! Attaches a task's namespace to its networks: veth pairs, addresses and load balancing rules.
 
-use super::{subnet_routes, untracked_dns, vip};
 use super::vip::{Balancer, Vips};
+use super::{subnet_routes, untracked_dns, vip};
 use crate::network::node_networks::{TaskLink, TaskNet};
 use crate::network::overlay::{OverlayDevices, alias, port_name};
 use crate::network::{NetnsPaths, NetworkError};

@@ -3,8 +3,8 @@
 mod attach;
 mod resolver;
 pub mod standalone;
-mod untracked_dns;
 mod subnet_routes;
+mod untracked_dns;
 pub mod vip;
 
 pub use attach::{attach, ensure_netns};

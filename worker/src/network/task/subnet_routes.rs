@@ -16,10 +16,7 @@ pub(super) async fn add(eth: &Device, link: &TaskLink) -> Result<(), NetlinkErro
 
 /// Adds new routes to the links that a running task has. This comes before its load balancing
 /// rules: a packet for a backend without a route would take the default route.
-pub(super) async fn add_to_running(
-    netns: &Netns,
-    net: &TaskNet,
-) -> Result<(), NetworkError> {
+pub(super) async fn add_to_running(netns: &Netns, net: &TaskNet) -> Result<(), NetworkError> {
     let failed =
         |cause| NetworkError::Link { of: format!("task {}", net.id), cause: Box::new(cause) };
     for link in net.links.iter().filter(|link| !link.other_subnets.is_empty()) {
