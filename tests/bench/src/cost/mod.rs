@@ -29,9 +29,9 @@ enum Change {
 }
 
 const BUDGETS: [Budget; 3] = [
-    Budget { change: Change::Write, what: "one write", instructions: 0 },
-    Budget { change: Change::Placement, what: "one placement", instructions: 0 },
-    Budget { change: Change::Endpoint, what: "one endpoint change", instructions: 0 },
+    Budget { change: Change::Write, what: "one write", instructions: 4_100_000 },
+    Budget { change: Change::Placement, what: "one placement", instructions: 23_500_000 },
+    Budget { change: Change::Endpoint, what: "one endpoint change", instructions: 25_400_000 },
 ];
 
 /// Callgrind writes its counters to a new file whenever this function of the C library is called.
