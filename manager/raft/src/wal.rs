@@ -239,8 +239,7 @@ impl Wal {
             bytes.resize(usize::try_from(size - from).map_err(io::Error::other)?, 0);
             self.active.size = size;
         }
-        let mut pieces = (from..).step_by(WRITE_BYTES).zip(bytes.chunks(WRITE_BYTES));
-        pieces.try_for_each(|(at, piece)| self.active.file.write_at(at, piece))
+        write_in_pieces(self.active.file.as_ref(), from, &bytes)
     }
 
     fn track(&mut self, op: Op) {
@@ -371,11 +370,16 @@ fn create(
     let size = (end + sizes.ahead).next_multiple_of(sizes.ahead.max(1));
     bytes.resize(usize::try_from(size).map_err(io::Error::other)?, 0);
     let file = disk.create(&segment::unfinished(number))?;
-    file.write_at(0, &bytes)?;
+    write_in_pieces(file.as_ref(), 0, &bytes)?;
     file.sync()?;
     disk.rename(&segment::unfinished(number), &segment::name(number))?;
     disk.sync_names()?;
     Ok(Active { segment: Segment { number, last_entry: None }, file, end, size })
+}
+
+fn write_in_pieces(file: &dyn DiskFile, offset: u64, bytes: &[u8]) -> io::Result<()> {
+    let mut pieces = (offset..).step_by(WRITE_BYTES).zip(bytes.chunks(WRITE_BYTES));
+    pieces.try_for_each(|(at, piece)| file.write_at(at, piece))
 }
 
 fn sealed_frame(
