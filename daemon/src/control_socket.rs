@@ -1,7 +1,11 @@
 //! Serves the daemon's control socket, a Unix socket that only root can open.
 
+mod connection;
+
+use crate::control_socket::connection::Connection;
 use anyhow::Context;
 use arc_swap::ArcSwapOption;
+use futures::TryStreamExt;
 use std::convert::Infallible;
 use std::fs;
 use std::fs::Permissions;
@@ -17,7 +21,6 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::metadata::MetadataValue;
-use tonic::server::NamedService;
 use tonic::transport::Server;
 use tower::Service;
 use weft_docker::NOT_A_MANAGER;
@@ -58,15 +61,20 @@ impl std::fmt::Debug for Refusal {
     }
 }
 
-/// The `Control` service, which delegates to the switch.
-#[derive(Clone, Debug)]
-struct Control(Arc<ControlSwitch>);
-
-impl NamedService for Control {
-    const NAME: &'static str = "weft.v1.Control";
+/// Serves `Control` through the switch, and `Local`. tonic's router would match each
+/// path against patterns and box the call several times.
+struct Services<L> {
+    control: Arc<ControlSwitch>,
+    local: LocalServer<L>,
 }
 
-impl Service<http::Request<Body>> for Control {
+impl<L> Clone for Services<L> {
+    fn clone(&self) -> Self {
+        Services { control: Arc::clone(&self.control), local: self.local.clone() }
+    }
+}
+
+impl<L: Local> Service<http::Request<Body>> for Services<L> {
     type Response = http::Response<Body>;
     type Error = Infallible;
     type Future = Pin<Box<dyn Future<Output = Result<Self::Response, Infallible>> + Send>>;
@@ -76,11 +84,14 @@ impl Service<http::Request<Body>> for Control {
     }
 
     fn call(&mut self, request: http::Request<Body>) -> Self::Future {
-        if let Some(manager) = &*self.0.manager.load() {
+        if !request.uri().path().starts_with("/weft.v1.Control/") {
+            return self.local.call(request);
+        }
+        if let Some(manager) = &*self.control.manager.load() {
             return ControlEndpoint::clone(manager).call(request);
         }
         let reason = self
-            .0
+            .control
             .refusal
             .load_full()
             .map_or_else(|| "this node is not part of a cluster".to_owned(), |reason| (reason.0)());
@@ -117,14 +128,15 @@ pub(crate) fn serve(
     control: Arc<ControlSwitch>,
     stop: CancellationToken,
 ) -> anyhow::Result<tokio::task::JoinHandle<()>> {
-    let listener = listen(path)?;
-    let serving = Server::builder()
-        .layer(AuthorizeLayer::local())
-        .add_service(LocalServer::new(local))
-        .add_service(Control(control))
-        .serve_with_incoming_shutdown(UnixListenerStream::new(listener), async move {
+    let connections = UnixListenerStream::new(listen(path)?).map_ok(Connection::new);
+    let services = Services { control, local: LocalServer::new(local) };
+    let serving = Server::builder().layer(AuthorizeLayer::local()).serve_with_incoming_shutdown(
+        services,
+        connections,
+        async move {
             stop.cancelled().await;
-        });
+        },
+    );
     Ok(tokio::spawn(async move {
         if let Err(err) = serving.await {
             tracing::error!(%err, "the control socket server failed");
