@@ -43,11 +43,10 @@ fn step(state: &State, change: &Change) -> Option<String> {
                 let known = state.cluster().is_some();
                 return Some(if known { CLUSTER } else { "created the cluster" }.to_owned());
             }
-            let name = name(&Item::from(object.clone()));
             let kind = kind(key);
             match state.item(key) {
-                None => Some(format!("created {kind} {name}")),
-                Some(old) => Some(format!("changed {kind} {name}{}", detail(&old, object))),
+                None => Some(format!("created {kind} {}", name(&Item::from(object.clone())))),
+                Some(old) => Some(format!("changed {kind} {}{}", name(&old), detail(&old, object))),
             }
         }
     }
