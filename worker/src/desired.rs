@@ -70,6 +70,14 @@ impl Desired {
         next
     }
 
+    /// Returns true if this is an empty delta that does not even advance the revision.
+    pub fn is_unchanged_by(&self, step: &Assignments) -> bool {
+        !step.snapshot
+            && step.upserts.is_empty()
+            && step.removals.is_empty()
+            && (step.revision, &step.managers) == (self.revision, &self.managers)
+    }
+
     /// Applies a delta in place.
     pub fn apply(&mut self, delta: Assignments) {
         self.revision = delta.revision;

@@ -38,7 +38,7 @@ pub(crate) const WORKER: &[Layer] = &[
     layer("network::drift", &["network::rules"], NO_CLUSTER_OR_RUNTIME),
     layer("network::firewall", &["network::host_network"], NO_CLUSTER_OR_RUNTIME),
     layer("network::host_network", &[], NO_CLUSTER_OR_RUNTIME),
-    layer("network::peers", &["desired"], NO_CLUSTER_OR_RUNTIME),
+    layer("network::peers", &["desired", "network::rules"], NO_CLUSTER_OR_RUNTIME),
     // Its process runs alongside the task supervisors, so it needs the runtime.
     layer("network::encryption", &["desired", "keys", "network", "network::rules"], NO_CLUSTER),
     layer(

@@ -413,6 +413,11 @@ impl<'a> Session<'a> {
                 warn!(theirs = step.revision, ours = present.revision, "ignored a stale delta");
                 Ok(())
             }
+            // Every heartbeat is answered like this, and the state may have thousands of nodes.
+            RevisionCheck::Accept if present.is_unchanged_by(&step) => {
+                self.answers = true;
+                Ok(())
+            }
             RevisionCheck::Accept => {
                 self.synced = true;
                 // Publish keys first: consumers of the assignments need them.

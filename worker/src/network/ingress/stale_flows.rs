@@ -70,8 +70,10 @@ impl FlowTargets {
         let taken_over = unlike(&next.ports, &self.ports).any(|(port, _)| {
             port.0 == Protocol::Udp && self.ports.get(port).is_none_or(Vec::is_empty)
         });
-        let same_node = (&self.pool, &self.own, self.ipv6) == (&next.pool, &next.own, next.ipv6);
-        if !planned || moved || taken_over || !same_node {
+        let same_node = (&self.own, self.ipv6) == (&next.own, next.ipv6);
+        // No flow was sent to the slice of a node that has just joined.
+        let shrunk = self.pool.iter().any(|net| !next.pool.iter().any(|kept| kept.contains(net)));
+        if !planned || moved || taken_over || !same_node || shrunk {
             return Stale::Any;
         }
         let mut lost = Vec::new();
@@ -280,6 +282,15 @@ mod tests {
         assert_eq!(none.stale_flows(TableChange::Elements, &port), only(Transport::Tcp, &[]));
         let both = only(Transport::Tcp, &[ONE, "[fd78:4ae5:347b::aff:20a]:9000"]);
         assert_eq!(port.stale_flows(TableChange::Elements, &none), both);
+    }
+
+    #[test]
+    fn a_new_slice_makes_no_flow_stale_and_a_removed_one_any() {
+        let before = targets(None, &[ONE]);
+        let mut after = before.clone();
+        after.pool.push("10.192.0.0/24".parse().unwrap());
+        assert_eq!(before.stale_flows(TableChange::Elements, &after), only(Transport::Udp, &[]));
+        assert_eq!(after.stale_flows(TableChange::Elements, &before), Stale::Any);
     }
 
     #[test]

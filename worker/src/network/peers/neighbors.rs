@@ -6,6 +6,7 @@
 //! hops.
 
 use crate::desired::Desired;
+use crate::network::rules::lb_table::splitmix64;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use weft_proto::{NetworkId, NodeId};
@@ -59,8 +60,5 @@ pub(super) fn neighbors(me: Ipv4Addr, group: &Group) -> BTreeSet<Ipv4Addr> {
 /// Returns a node's position in a ring: the finalizer of SplitMix64, which has no collisions. All
 /// releases must agree on it.
 pub(super) fn position(ring: u32, node: Ipv4Addr) -> u64 {
-    let mut bits = u64::from(ring) << 32 | u64::from(node.to_bits());
-    bits = (bits ^ bits >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    bits = (bits ^ bits >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
-    bits ^ bits >> 31
+    splitmix64(u64::from(ring) << 32 | u64::from(node.to_bits()))
 }
