@@ -129,6 +129,11 @@ impl SessionRegistry {
         self.sessions.lock().active.len()
     }
 
+    /// Returns the revision that all connected agents have applied; `None` without any.
+    pub(crate) fn oldest_applied(&self) -> Option<u64> {
+        self.sessions.lock().active.values().map(|entry| entry.applied).min()
+    }
+
     /// Returns true if a node's agent is connected here.
     pub fn holds(&self, node: NodeId) -> bool {
         self.sessions.lock().active.contains_key(&node)

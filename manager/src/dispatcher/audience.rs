@@ -2,12 +2,15 @@
 //!
 //! These are the nodes with other assignments than before, and those that a command or a draining
 //! task may wait for. Every session also catches up at its agent's next heartbeat, so this decides
-//! only when a node learns of a revision, not what it learns.
+//! only when a node learns of a revision, not what it learns. In a large cluster, that is soon
+//! enough for a node that is joining: it has no tasks yet.
 
 use crate::dispatcher::delta::AssignmentDelta;
 use crate::http_routing::clusters_of;
+use crate::keys::SMALL_CLUSTER;
 use crate::store::State;
 use std::collections::BTreeSet;
+use weft_proto::assignment::AssignmentKey;
 use weft_proto::object::{ObjectKey, Task};
 use weft_proto::task_state::TaskState;
 use weft_proto::{NetworkId, NodeId, ServiceId};
@@ -27,9 +30,17 @@ impl Audience {
         changed: &BTreeSet<ObjectKey>,
         delta: &AssignmentDelta,
     ) -> Audience {
-        if !delta.common.is_empty()
+        // Waking every node for each one that joins would cost the square of their number.
+        let can_wait = |id: NodeId| {
+            new.count_nodes() > SMALL_CLUSTER
+                && new.node(id).is_some()
+                && old.node(id).is_none_or(|node| node.tunnel_key.is_none())
+        };
+        let is_new_peer =
+            |key: &AssignmentKey| matches!(key, AssignmentKey::Peer(id) if can_wait(*id));
+        if !delta.common.iter().all(|(key, _)| is_new_peer(key))
             || !delta.routes.is_empty()
-            || !delta.tunnels.is_empty()
+            || !delta.tunnels.changes_only(can_wait)
             || delta.managers
             || changed.contains(&ObjectKey::Cluster)
             || !old.data_sources().is_same(new.data_sources())

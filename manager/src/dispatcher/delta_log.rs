@@ -18,17 +18,19 @@ use tokio::time::{Instant, sleep_until};
 use weft_proto::object::ObjectKey;
 use weft_proto::{NetworkId, NodeId};
 
-/// Maximum number of deltas kept: ten seconds of full load. A session that is further behind
-/// compares its state with the newest one.
+/// Maximum number of deltas kept for a slow agent: ten seconds of full load. A session that is
+/// further behind compares its state with the newest one.
 const MAX_ENTRIES: usize = 512;
-/// Maximum number of changed assignments kept in total: at most some tens of MB.
+/// Maximum number of changed objects and assignments kept in total.
 const MAX_CHANGES: usize = 65_536;
 /// Cost of a delta, as a multiple of its computation time: under load, 90% of the time is left for
 /// other work.
 const COST_FACTOR: u32 = 10;
 /// Cost of waking a session: a few times that of a message and the agent's response to it. Changes
 /// that concern thousands of nodes thus come in fewer deltas.
-const COST_OF_WAKING: Duration = Duration::from_micros(200);
+const COST_OF_WAKING: Duration = Duration::from_micros(500);
+/// Such cost that causes no pause after an idle period: a command's few deltas to all sessions.
+const WAKING_CREDIT: Duration = Duration::from_secs(2);
 /// Longest pause after a delta. With longer ones, the store would drop changes that are not in a
 /// delta yet.
 const MAX_COST: Duration = Duration::from_secs(1);
@@ -47,7 +49,7 @@ pub(super) struct DeltaEntry {
     pub(super) networks: BTreeMap<NetworkId, Changes>,
     pub(super) routes: BTreeMap<ServiceCluster, Changes>,
     audience: Audience,
-    /// Number of changed assignments.
+    /// Number of changed objects, whose old versions it keeps in memory, and assignments.
     size: usize,
 }
 
@@ -64,7 +66,7 @@ impl DeltaEntry {
             common: delta.as_ref().map(|delta| Changes::of(&delta.common)).unwrap_or_default(),
             networks: networks.map(|(id, changes)| (*id, Changes::of(changes))).collect(),
             routes: routes.map(|(of, its)| (of.clone(), Changes::of(&its.services))).collect(),
-            size: delta.as_ref().map_or(0, AssignmentDelta::len),
+            size: changed.map_or(0, BTreeSet::len) + delta.as_ref().map_or(0, AssignmentDelta::len),
             audience,
             old,
             new,
@@ -142,14 +144,17 @@ impl DeltaLog {
     pub(super) async fn run(&self, interval: Duration, sessions: &SessionRegistry) {
         let mut views = self.store.subscribe();
         let mut pacer = Pacer::new(interval, Instant::now());
+        let mut waking = Pacer::with_credit(WAKING_CREDIT, Instant::now());
         loop {
             let view = views.borrow_and_update().clone();
             let started = Instant::now();
             let step = self.step(view).await;
             let woken = step.map_or(0, |step| sessions.wake(|node| step.concerns(node)));
-            let waking = COST_OF_WAKING.saturating_mul(u32::try_from(woken).unwrap_or(u32::MAX));
-            pacer.record(started, waking.max(started.elapsed() * COST_FACTOR).min(MAX_COST));
-            sleep_until(pacer.next()).await;
+            self.trim(sessions.oldest_applied());
+            let woken = u32::try_from(woken).unwrap_or(u32::MAX);
+            waking.record(started, COST_OF_WAKING.saturating_mul(woken).min(MAX_COST));
+            pacer.record(started, (started.elapsed() * COST_FACTOR).min(MAX_COST));
+            sleep_until(pacer.next().max(waking.next())).await;
             if views.changed().await.is_err() {
                 return;
             }
@@ -177,12 +182,24 @@ impl DeltaLog {
         let (parts, step) = (step.advance(&self.snapshot_parts()), Arc::new(step));
         let mut steps = self.steps.lock();
         steps.push_back(Arc::clone(&step));
-        let mut pieces: usize = steps.iter().map(|step| step.size).sum();
-        // The newest one stays: without it, every session would compare the whole states.
-        while steps.len() > MAX_ENTRIES || (pieces > MAX_CHANGES && steps.len() > 1) {
-            pieces -= steps.pop_front().map_or(0, |dropped| dropped.size);
-        }
         self.newest.send_replace(parts);
         Some(step)
+    }
+
+    /// Drops the deltas that every agent has `applied`, and those beyond the limits. Each holds a
+    /// state, and so an old version of every object that has changed since.
+    fn trim(&self, applied: Option<u64>) {
+        let mut steps = self.steps.lock();
+        let mut size: usize = steps.iter().map(|step| step.size).sum();
+        // The newest one stays: without it, every session would compare the whole states.
+        while steps.len() > 1
+            && let Some(oldest) = steps.front()
+            && (applied.is_none_or(|applied| applied >= oldest.new.revision())
+                || steps.len() > MAX_ENTRIES
+                || size > MAX_CHANGES)
+        {
+            size -= oldest.size;
+            steps.pop_front();
+        }
     }
 }

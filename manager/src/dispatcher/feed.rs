@@ -80,9 +80,9 @@ impl Feed<'_> {
     /// thousand agents that connect at once (thundering herd) are served in turn, in little memory.
     async fn send_snapshot(&self) -> Result<AgentSyncState, Status> {
         let (shared, node) = (Arc::clone(self.shared), self.node);
-        let _turn = self.shared.snapshot_permits.acquire().await;
         let view = shared.store.view();
         shared.delta_log.reached(view.revision()).await;
+        let _turn = self.shared.snapshot_permits.acquire().await;
         let compute = move || AgentSyncState::snapshot(node, &shared.delta_log.snapshot_parts());
         let (sync_state, snapshot) = self.shared.offload.run(&view, compute).await?;
         self.outbound.send(Ok(snapshot.into())).await.map_err(|_| gone())?;

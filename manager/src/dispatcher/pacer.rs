@@ -12,19 +12,25 @@ const BURST: u32 = 4;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Pacer {
     interval: Duration,
+    /// How far the rounds may be ahead of their pace.
+    credit: Duration,
     /// When the rounds so far would have finished if they had been one interval apart.
     paid_until: Instant,
 }
 
 impl Pacer {
     pub(super) fn new(interval: Duration, now: Instant) -> Self {
-        Pacer { interval, paid_until: now }
+        Pacer { interval, credit: interval * (BURST - 1), paid_until: now }
+    }
+
+    /// Creates a pacer that only counts the cost of rounds, and lets this much of it pass at once.
+    pub(super) fn with_credit(credit: Duration, now: Instant) -> Self {
+        Pacer { interval: Duration::ZERO, credit, paid_until: now }
     }
 
     /// Returns when the next round may start; a time in the past means now.
     pub(super) fn next(&self) -> Instant {
-        let credit = self.interval * (BURST - 1);
-        self.paid_until.checked_sub(credit).unwrap_or(self.paid_until)
+        self.paid_until.checked_sub(self.credit).unwrap_or(self.paid_until)
     }
 
     /// Records a round that starts now. One that costs more than an interval delays the next ones
@@ -41,9 +47,9 @@ mod tests {
     const INTERVAL: Duration = Duration::from_millis(20);
 
     /// Returns the start times, in milliseconds, of `count` rounds that are all requested at once.
-    fn begun(cost: Duration, count: usize) -> Vec<u128> {
+    fn begun(new: fn(Duration, Instant) -> Pacer, cost: Duration, count: usize) -> Vec<u128> {
         let start = Instant::now();
-        let (mut pacer, mut now) = (Pacer::new(INTERVAL, start), start);
+        let (mut pacer, mut now) = (new(INTERVAL, start), start);
         let next = |_| {
             now = now.max(pacer.next());
             pacer.record(now, cost);
@@ -54,12 +60,18 @@ mod tests {
 
     #[test]
     fn burst_starts_immediately_and_later_rounds_an_interval_apart() {
-        assert_eq!(begun(Duration::ZERO, 7), [0, 0, 0, 0, 20, 40, 60]);
+        assert_eq!(begun(Pacer::new, Duration::ZERO, 7), [0, 0, 0, 0, 20, 40, 60]);
     }
 
     #[test]
     fn expensive_rounds_leave_time_to_others() {
-        assert_eq!(begun(INTERVAL * 10, 4), [0, 140, 340, 540]);
+        assert_eq!(begun(Pacer::new, INTERVAL * 10, 4), [0, 140, 340, 540]);
+    }
+
+    #[test]
+    fn rounds_within_the_credit_start_immediately_and_later_ones_wait_for_their_cost() {
+        assert_eq!(begun(Pacer::with_credit, Duration::ZERO, 5), [0; 5]);
+        assert_eq!(begun(Pacer::with_credit, INTERVAL / 2, 5), [0, 0, 0, 10, 20]);
     }
 
     #[test]

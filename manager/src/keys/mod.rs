@@ -17,6 +17,8 @@ mod tunnels;
 #[cfg(test)]
 mod tests;
 
-pub use rotation::{DISTRIBUTION_TIMEOUT, KeyHolders, MAX_RETIRED, Plan, RETIRED_FOR, plan};
+pub use rotation::{
+    DISTRIBUTION_TIMEOUT, KeyHolders, MAX_RETIRED, Plan, RETIRED_FOR, SMALL_CLUSTER, plan,
+};
 pub use tunnel_delta::TunnelDelta;
 pub use tunnels::{AssignmentChange, Tunnels};

@@ -24,7 +24,7 @@ pub const RETIRED_FOR: Duration = Duration::from_secs(180);
 /// rotation, since a key becomes active only when all hold it.
 pub const MAX_RETIRED: usize = 2;
 /// Up to this many nodes, every epoch has independent keys for all pairs: 65,000 records.
-const SMALL_CLUSTER: usize = 255;
+pub const SMALL_CLUSTER: usize = 255;
 
 /// Key confirmations that the leader has received.
 #[derive(Clone, Copy, Debug)]

@@ -54,6 +54,11 @@ impl TunnelDelta {
         !self.ring && self.ends.is_empty()
     }
 
+    /// Returns true if the change concerns only the tunnels to such nodes.
+    pub fn changes_only(&self, such: impl Fn(NodeId) -> bool) -> bool {
+        !self.ring && self.ends.keys().copied().all(such)
+    }
+
     /// Returns true if [`TunnelDelta::for_node`] may have to look at every peer of `node`.
     pub fn may_change_all_of(&self, node: NodeId) -> bool {
         self.ring || self.ends.contains_key(&node)

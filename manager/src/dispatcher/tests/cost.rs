@@ -1,14 +1,16 @@
 //! Tests that the work of the dispatcher follows the change, not the size of the cluster.
 
-use super::support::{Fake, TestBed, eventually, hello};
+use super::support::{Agent, Fake, TestBed, eventually, hello, worker};
 use crate::dispatcher::delta_log::DeltaEntry;
 use crate::dispatcher::snapshot::SnapshotParts;
 use crate::dispatcher::sync_state::AgentSyncState;
 use crate::fixture::*;
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
+use std::sync::Arc;
 use weft_proto::command::Change;
-use weft_proto::object::{Object, ObjectKey, Service, Task};
+use weft_proto::key::TunnelKey;
+use weft_proto::object::{Node, Object, ObjectKey, Service, Task};
 use weft_proto::spec::{Port, Protocol};
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::wire;
@@ -57,6 +59,54 @@ fn a_draining_task_wakes_all_nodes_that_it_waits_for_even_if_it_was_never_a_back
         vec![Port { protocol: Protocol::Tcp, target: 80, published: Some(80), address: None }];
     let world = world(5, published);
     assert_eq!(woken(&change_task(&world, 1, |task| task.desired = DesiredState::Shutdown)), 5);
+}
+
+#[test]
+fn in_a_large_cluster_a_node_that_joins_wakes_no_other_and_one_that_leaves_wakes_all() {
+    for (others, woken_by_join) in [(5, 6), (300, 1)] {
+        let nodes = (1..=others).map(|n| worker(n).into());
+        let world = Fake::new(nodes.chain([cluster().into()]).collect());
+        let id = worker(others + 1).id;
+        let woken_by = |change| {
+            let old = world.store.view();
+            world.write(vec![change]);
+            woken(&DeltaEntry::new(old, world.store.view(), Some(&[ObjectKey::Node(id)].into())))
+        };
+        let with_key = |byte| Node {
+            tunnel_key: Some(TunnelKey::try_from(&[byte; 32][..]).unwrap()),
+            ..Node::clone(world.store.view().node(id).unwrap())
+        };
+        assert_eq!(woken_by(Change::create(worker(others + 1))), woken_by_join);
+        assert_eq!(woken_by(Change::update(with_key(1))), woken_by_join);
+        assert_eq!(woken_by(Change::update(with_key(2))), usize::from(others) + 1);
+        assert_eq!(woken_by(Change::remove(with_key(2))), usize::from(others));
+    }
+}
+
+#[tokio::test]
+async fn old_versions_stay_in_memory_only_until_the_agents_have_applied_newer_ones() {
+    let bed = TestBed::new(vec![cluster().into(), node(1).into(), service(1, 0).into()]).await;
+    let (mut agent, ..) = bed.session(&node(1)).await;
+    let stored = || Arc::clone(bed.fake.store.view().service(service_id(1)).unwrap());
+    let update = async |agent: &mut Agent| {
+        let changed = Service { stopped: !stored().stopped, ..Service::clone(&stored()) };
+        bed.fake.write(vec![Change::update(changed)]);
+        let revision = bed.fake.store.view().revision();
+        loop {
+            agent.say(FromAgent::Heartbeat(wire::Heartbeat { applied_revision: 0 })).await;
+            if agent.assignments().await.revision == revision {
+                return revision;
+            }
+        }
+    };
+    let first = Arc::downgrade(&bed.dispatcher.shared.delta_log.view());
+    update(&mut agent).await;
+    let applied_revision = update(&mut agent).await;
+    assert!(first.upgrade().is_some(), "a slow agent may need it");
+    agent.say(FromAgent::Heartbeat(wire::Heartbeat { applied_revision })).await;
+    eventually("it has applied", || bed.sessions.oldest_applied() == Some(applied_revision)).await;
+    bed.fake.write(vec![Change::remove(Service::clone(&stored()))]);
+    eventually("the first state is freed", || first.upgrade().is_none()).await;
 }
 
 #[test]

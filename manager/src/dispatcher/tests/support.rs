@@ -299,3 +299,13 @@ pub(crate) async fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
     };
     tokio::time::timeout(CEILING, wait).await.expect(what);
 }
+
+/// A node of a cluster that may have more than 255.
+pub(crate) fn worker(n: u16) -> Node {
+    let mut worker = node(1);
+    worker.id = node_id(u128::from(n));
+    worker.number = n.try_into().unwrap();
+    let [high, low] = n.to_be_bytes();
+    worker.data_addr = [192, 0, high, low].into();
+    worker
+}

@@ -1,28 +1,17 @@
 //! Tests many agents connecting at once (thundering herd).
 
-use crate::dispatcher::tests::support::{TestBed, eventually};
+use crate::dispatcher::tests::support::{TestBed, eventually, worker};
 use crate::fixture::*;
-use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tonic::Status;
-use weft_proto::addr::NodeNumber;
 use weft_proto::object::*;
 use weft_proto::task_state::TaskState;
 use weft_proto::wire;
 use weft_proto::wire::manager_message::Kind as ToAgent;
 
 const AGENTS: u16 = 1_000;
-
-fn worker(n: u16) -> Node {
-    let mut worker = node(1);
-    worker.id = node_id(u128::from(n));
-    worker.number = NodeNumber::try_from(n).unwrap();
-    let [high, low] = n.to_be_bytes();
-    worker.data_addr = IpAddr::V4(Ipv4Addr::new(192, 0, high, low));
-    worker
-}
 
 /// A thousand agents that lost their manager connect to this one at the same moment, and each
 /// receives all its assignments.
