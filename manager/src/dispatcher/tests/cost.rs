@@ -65,7 +65,9 @@ fn a_draining_task_wakes_all_nodes_that_it_waits_for_even_if_it_was_never_a_back
 fn in_a_large_cluster_a_node_that_joins_wakes_no_other_and_one_that_leaves_wakes_all() {
     for (others, woken_by_join) in [(5, 6), (300, 1)] {
         let nodes = (1..=others).map(|n| worker(n).into());
-        let world = Fake::new(nodes.chain([cluster().into()]).collect());
+        let mut cluster = cluster();
+        cluster.settings.ingress_encrypted = true;
+        let world = Fake::new(nodes.chain([cluster.into()]).collect());
         let id = worker(others + 1).id;
         let woken_by = |change| {
             let old = world.store.view();
@@ -85,27 +87,19 @@ fn in_a_large_cluster_a_node_that_joins_wakes_no_other_and_one_that_leaves_wakes
 
 #[tokio::test]
 async fn old_versions_stay_in_memory_only_until_the_agents_have_applied_newer_ones() {
-    let bed = TestBed::new(vec![cluster().into(), node(1).into(), service(1, 0).into()]).await;
+    let bed = TestBed::new(vec![cluster().into(), node(1).into()]).await;
     let (mut agent, ..) = bed.session(&node(1)).await;
-    let stored = || Arc::clone(bed.fake.store.view().service(service_id(1)).unwrap());
-    let update = async |agent: &mut Agent| {
-        let changed = Service { stopped: !stored().stopped, ..Service::clone(&stored()) };
-        bed.fake.write(vec![Change::update(changed)]);
-        let revision = bed.fake.store.view().revision();
-        loop {
-            agent.say(FromAgent::Heartbeat(wire::Heartbeat { applied_revision: 0 })).await;
-            if agent.assignments().await.revision == revision {
-                return revision;
-            }
-        }
+    let add_node = async |agent: &mut Agent, n| {
+        bed.fake.write(vec![Change::create(node(n))]);
+        agent.news().await.revision
     };
     let first = Arc::downgrade(&bed.dispatcher.shared.delta_log.view());
-    update(&mut agent).await;
-    let applied_revision = update(&mut agent).await;
+    add_node(&mut agent, 2).await;
+    let applied_revision = add_node(&mut agent, 3).await;
     assert!(first.upgrade().is_some(), "a slow agent may need it");
     agent.say(FromAgent::Heartbeat(wire::Heartbeat { applied_revision })).await;
     eventually("it has applied", || bed.sessions.oldest_applied() == Some(applied_revision)).await;
-    bed.fake.write(vec![Change::remove(Service::clone(&stored()))]);
+    add_node(&mut agent, 4).await;
     eventually("the first state is freed", || first.upgrade().is_none()).await;
 }
 

@@ -2,6 +2,7 @@
 
 use crate::access::AccessBroker;
 use crate::dispatcher::{Dispatcher, DispatcherConfig, SessionTimings};
+use crate::fixture::{node, node_id};
 use crate::logs::LogBroker;
 use crate::propose::{BoxFuture, ProposeError, Proposer};
 use crate::sessions::SessionRegistry;
