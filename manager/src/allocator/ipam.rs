@@ -1,7 +1,7 @@
 //! IP address management (IPAM): addresses of tasks and services, subnets of networks.
 
 use crate::allocator::AllocateError;
-use crate::store::{Claim, State};
+use crate::store::{Claim, State, SubnetSet};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -158,6 +158,7 @@ pub fn choose_subnet(state: &State, requested: Option<IpNet>) -> Result<IpNet, A
     if let Some(subnet) = requested {
         return check_subnet(state, settings, subnet).map(|()| subnet);
     }
+    let is_free = free_check(state, settings);
     let free = || {
         settings
             .address_pools
@@ -168,15 +169,12 @@ pub fn choose_subnet(state: &State, requested: Option<IpNet>) -> Result<IpNet, A
             })
             .flatten()
             .map(IpNet::V4)
-            .filter(|subnet| is_free(state, settings, *subnet))
+            .filter(|subnet| is_free(*subnet))
     };
-    let around: BTreeSet<Ipv4Net> = state
-        .nodes()
-        .flat_map(|node| node.description.ipv4_nets.iter().map(Ipv4Net::trunc))
-        .collect();
-    let is_around = |subnet| around.iter().any(|net| overlap(subnet, IpNet::V4(*net)));
+    let around = state.nodes().flat_map(|node| &node.description.ipv4_nets);
+    let around: SubnetSet = around.copied().map(IpNet::V4).collect();
     free()
-        .find(|subnet| !is_around(*subnet))
+        .find(|subnet| !around.overlaps(*subnet))
         .or_else(|| free().next())
         .ok_or(AllocateError::Subnets { prefix: settings.subnet_prefix })
 }
@@ -211,10 +209,11 @@ pub fn choose_subnet6(
     if pools.is_empty() {
         pools.push(unique_local(cluster.id));
     }
+    let is_free = free_check(state, settings);
     pools
         .into_iter()
         .flat_map(subnets6)
-        .find(|one| has_room(subnet, *one) && is_free(state, settings, IpNet::V6(*one)))
+        .find(|one| has_room(subnet, *one) && is_free(IpNet::V6(*one)))
         .map(Some)
         .ok_or(AllocateError::Subnets6)
 }
@@ -225,9 +224,7 @@ fn check_subnet(
     settings: &ClusterSettings,
     subnet: IpNet,
 ) -> Result<(), AllocateError> {
-    let ingress = state.ingress_overlap(subnet).unwrap_or(settings.ingress_pool);
-    let pools = [IpNet::V4(ingress), IpNet::V6(MESH)];
-    if let Some(pool) = pools.into_iter().find(|pool| overlap(subnet, *pool)) {
+    if let Some(pool) = ingress_overlap(state, settings, subnet) {
         return Err(AllocateError::SubnetInIngress { subnet, pool });
     }
     match state.nodes().find(|node| subnet.contains(&node.data_addr)) {
@@ -240,9 +237,17 @@ fn check_subnet(
     }
 }
 
-fn is_free(state: &State, settings: &ClusterSettings, subnet: IpNet) -> bool {
-    let mut taken = state.networks().flat_map(|network| network.subnets().all());
-    !taken.any(|taken| overlap(subnet, taken)) && check_subnet(state, settings, subnet).is_ok()
+fn ingress_overlap(state: &State, settings: &ClusterSettings, subnet: IpNet) -> Option<IpNet> {
+    let ingress = state.ingress_overlap(subnet).unwrap_or(settings.ingress_pool);
+    [IpNet::V4(ingress), IpNet::V6(MESH)].into_iter().find(|pool| overlap(subnet, *pool))
+}
+
+/// Returns a check for free subnets that is fast enough to try thousands.
+fn free_check(state: &State, settings: &ClusterSettings) -> impl Fn(IpNet) -> bool {
+    let networks = state.networks().flat_map(|network| network.subnets().all());
+    let taken: SubnetSet =
+        networks.chain(state.nodes().map(|node| node.data_addr.into())).collect();
+    move |subnet| !taken.overlaps(subnet) && ingress_overlap(state, settings, subnet).is_none()
 }
 
 /// Checks that `subnet6` has an address for every address of `subnet`.

@@ -85,7 +85,9 @@ pub enum AllocateError {
         addr: IpAddr,
     },
     /// No subnet of this size is free.
-    #[error("no free /{prefix} is left in the cluster's address pools: specify a --subnet")]
+    #[error(
+        "no free /{prefix} is left in the cluster's address pools: specify a subnet outside them (--subnet, or ipam in a stack file)"
+    )]
     Subnets {
         /// Prefix length.
         prefix: u8,

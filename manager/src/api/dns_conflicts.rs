@@ -61,7 +61,7 @@ fn on_network(
 ) -> Vec<String> {
     let on = named(state, network);
     let own = service.spec.name.as_str();
-    let others = state.services().filter(|other| other.id != service.id);
+    let others = state.services_of_network(network).filter(|other| other.id != service.id);
     let shadowed: BTreeSet<_> = others
         .filter(|other| aliases(other, network).any(|alias| alias == folded(own)))
         .map(|other| other.id)
@@ -99,8 +99,7 @@ fn on_network(
 
 /// Returns the names of the services on a network.
 fn names_on(state: &State, network: NetworkId) -> Names {
-    let on = |service: &Service| service.spec.task.networks.iter().any(|on| on.id == network);
-    let services = || state.services().filter(|service| on(service));
+    let services = || state.services_of_network(network);
     let mut names = Names::new();
     for service in services() {
         for alias in aliases(service, network) {

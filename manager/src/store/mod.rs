@@ -12,6 +12,7 @@ mod item;
 mod route_conflicts;
 mod spec_version;
 mod state;
+mod subnet_set;
 mod unique_claims;
 mod watch;
 
@@ -27,6 +28,7 @@ pub use state::{
     DataSources, FreeNumbers, NoSlice, ServiceRoutes, State, address_constraint,
     is_template_program, new_name_of_network, new_name_of_service,
 };
+pub use subnet_set::SubnetSet;
 pub use unique_claims::Claim;
 pub use watch::Store;
 

@@ -1,5 +1,6 @@
 //! Finds the slices of the ingress pool that nodes hold, and those that they can get.
 
+use crate::store::SubnetSet;
 use crate::store::state::State;
 use ipnet::{IpNet, Ipv4Net};
 use std::collections::{BTreeMap, BTreeSet};
@@ -79,12 +80,16 @@ impl State {
         let subnets = self.networks().flat_map(|network| network.subnets().all());
         let attached = machines().flat_map(|(it, _)| &it.ipv4_nets).map(|net| IpNet::V4(*net));
         let pool = cluster.settings.ingress();
+        // Usually none is.
+        let in_pool = |net: &IpNet| {
+            pool.ranges().map(IpNet::V4).any(|range| range.contains(net) || net.contains(&range))
+        };
         Some(FreeNumbers {
             pool,
             held,
             removed: self.removed_nodes().map(|node| (node.number, node.at)).collect(),
-            in_use: Networks::within(pool, addresses.chain(subnets)),
-            attached: Networks::within(pool, attached),
+            in_use: addresses.chain(subnets).filter(in_pool).collect(),
+            attached: attached.filter(in_pool).collect(),
             older: machines()
                 .find(|(it, _)| !it.features.contains(&Feature::IngressGrowth))
                 .map(|(it, _)| it.hostname.clone()),
@@ -110,9 +115,9 @@ pub struct FreeNumbers<'a> {
     /// When the last holder of a number was removed.
     removed: BTreeMap<NodeNumber, Timestamp>,
     /// Addresses of nodes and subnets of overlay networks.
-    in_use: Networks,
+    in_use: SubnetSet,
     /// Networks that nodes are attached to, whose other machines a slice would hide.
-    attached: Networks,
+    attached: SubnetSet,
     /// Host name of a node that knows only one slice per node, in the first range.
     older: Option<String>,
 }
@@ -126,11 +131,14 @@ impl FreeNumbers<'_> {
         // removed first, since their tasks may still use them.
         let mut best = None;
         for number in pool.numbers().filter(|number| !self.held[usize::from(number.get())]) {
-            let Some(slice) = pool.slice(number).filter(|it| !self.in_use.overlap(*it)) else {
+            let Some(slice) =
+                pool.slice(number).filter(|it| !self.in_use.overlaps(it.net().into()))
+            else {
                 continue;
             };
             let is_added = !pool.first.contains(&slice.net());
-            let (hides, removed) = (self.attached.overlap(slice), self.removed.get(&number));
+            let (hides, removed) =
+                (self.attached.overlaps(slice.net().into()), self.removed.get(&number));
             if let Some(older) = self.older.as_ref().filter(|_| is_added) {
                 best.ok_or_else(|| NoSlice::OlderNode(older.clone()))?;
                 break;
@@ -149,28 +157,5 @@ impl FreeNumbers<'_> {
     /// Takes a further number for a node.
     pub fn take_extra(&mut self) -> Result<NodeNumber, NoSlice> {
         self.older.clone().map_or_else(|| self.take_first(), |node| Err(NoSlice::OlderNode(node)))
-    }
-}
-
-/// Disjoint networks, in order.
-#[derive(Debug)]
-struct Networks(Vec<Ipv4Net>);
-
-impl Networks {
-    /// Collects those that overlap the pool: usually none.
-    fn within(pool: IngressPool<'_>, nets: impl Iterator<Item = IpNet>) -> Self {
-        let overlapping = nets.filter_map(|net| match net.trunc() {
-            IpNet::V4(net) => {
-                pool.ranges().any(|it| it.contains(&net) || net.contains(&it)).then_some(net)
-            }
-            IpNet::V6(_) => None,
-        });
-        Self(Ipv4Net::aggregate(&overlapping.collect()))
-    }
-
-    fn overlap(&self, slice: IngressSlice) -> bool {
-        let slice = slice.net();
-        let next = self.0.partition_point(|net| net.broadcast() < slice.network());
-        self.0.get(next).is_some_and(|net| net.network() <= slice.broadcast())
     }
 }
