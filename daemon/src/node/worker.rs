@@ -20,7 +20,7 @@ use weft_runtime::engine::{
 use weft_runtime::{ProcessRuntime, ProcessRuntimeConfig, Runtime, Runtimes};
 use weft_worker::db::Db;
 use weft_worker::describe::describe;
-use weft_worker::desired::Desired;
+use weft_worker::desired::{Desired, DesiredView};
 use weft_worker::keys::own_key;
 use weft_worker::network::dataplane::{CHECK_EVERY, DataPlaneConfig};
 use weft_worker::network::dns::NodeResolvers;
@@ -41,6 +41,7 @@ pub(crate) struct Worker {
     engine: Option<Arc<EngineRuntime>>,
     data_plane: DataPlaneFactory,
     db: Db,
+    desired: DesiredView,
     known: Vec<SocketAddr>,
 }
 
@@ -186,6 +187,7 @@ impl NodeHandle {
             engine,
             data_plane,
             db,
+            desired: self.assignments.clone(),
             known: file.managers.clone(),
         })
     }
@@ -220,10 +222,10 @@ impl NodeHandle {
 impl Worker {
     /// Latest known addresses of the managers.
     pub(crate) fn managers(&self) -> Vec<SocketAddr> {
-        match self.db.load() {
-            Ok(Some(desired)) if !desired.managers.is_empty() => desired.managers,
-            Ok(_) | Err(_) => self.known.clone(),
-        }
+        // This is called every two seconds, and the saved assignments may have megabytes.
+        let desired = self.desired.current().or_else(|| self.assignments().map(Arc::new));
+        let named = desired.map(|desired| desired.managers.clone());
+        named.filter(|managers| !managers.is_empty()).unwrap_or_else(|| self.known.clone())
     }
 
     /// Reports whether this node can run containers; `None` if they are disabled.
