@@ -1,7 +1,7 @@
 //! Tests name resolution from inside tasks.
 
 use crate::traffic::{TIMEOUT, dig, run_tool};
-use crate::world::{World, placed};
+use crate::world::{World, ip, placed};
 use nix::sys::socket::{setsockopt, sockopt};
 use std::net::{TcpListener, UdpSocket};
 use weft_kernel::netns::Netns;
@@ -159,4 +159,22 @@ async fn responses_pass_the_stateful_firewall_of_a_task() {
         ct state established accept; ip daddr 127.0.0.11 accept; }; }";
     run_tool(&netns, "nft", &[firewall]);
     assert_resolves_web(&client(&netns));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_task_can_name_a_service_on_its_network_as_its_dns_server() {
+    let mut world = two_tasks().await;
+    world.internal = false;
+    world.tasks[0].dns = vec![ip("10.5.1.101")];
+    world.reconcile().await;
+    let server = udp_socket(&world.netns("web.1"), "0.0.0.0:53");
+    std::thread::spawn(move || {
+        let mut message = [0; 512];
+        while let Ok((length, from)) = server.recv_from(&mut message) {
+            // The query, marked as a response without records.
+            message[2] |= 0x80;
+            server.send_to(&message[..length], from).unwrap();
+        }
+    });
+    assert_eq!(status(&world, "own.test"), "NOERROR");
 }

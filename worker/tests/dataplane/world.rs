@@ -51,10 +51,12 @@ pub(crate) struct TestTask {
     pub(crate) ready: bool,
     /// It has not been ready yet.
     pub(crate) starting: bool,
+    /// Its own DNS servers.
+    pub(crate) dns: Vec<IpAddr>,
 }
 
 pub(crate) fn placed(name: &'static str, node: usize, at: &[(u8, &'static str)]) -> TestTask {
-    TestTask { name, node, at: at.to_vec(), ready: true, starting: false }
+    TestTask { name, node, at: at.to_vec(), ready: true, starting: false, dns: Vec::new() }
 }
 
 impl TestTask {
@@ -69,13 +71,15 @@ impl TestTask {
     }
 
     fn task(&self) -> Task {
+        let mut spec = spec(self.at.iter().map(|(network, _)| *network));
+        spec.options.dns.servers.clone_from(&self.dns);
         Task {
             id: self.id(),
             service: service_id(self.service()),
             service_name: self.service().parse().unwrap(),
             slot: self.name.split_once('.').unwrap().1.parse().unwrap(),
             node: Some(node_id(self.node)),
-            spec: spec(self.at.iter().map(|(network, _)| *network)).into(),
+            spec: spec.into(),
             addresses: self
                 .at
                 .iter()

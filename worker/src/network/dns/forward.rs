@@ -20,6 +20,7 @@ use weft_kernel::netns::Netns;
 use super::RESOLVER_ADDRESS;
 use super::origin::Origin;
 use super::resolv_conf::{DNS_PORT, ResolvConf};
+use super::table::DnsTable;
 
 /// Timeouts of a forwarded query.
 #[derive(Clone, Copy, Debug)]
@@ -92,6 +93,12 @@ impl Upstreams {
         let nameservers = servers.into_iter().map(|server| (server, DNS_PORT).into());
         let conf = ResolvConf { nameservers: nameservers.collect(), ..ResolvConf::default() };
         Self::new(watch::Sender::new(conf).subscribe())
+    }
+
+    /// Uses the resolvers that a task names, which may be services on its networks in `names`.
+    pub fn of_task(servers: Vec<IpAddr>, names: &DnsTable, netns: Netns) -> Self {
+        let on_overlay = servers.iter().copied().filter(|it| names.is_on_networks(*it)).collect();
+        Self { origin: Origin::Task(netns, on_overlay), ..Self::fixed(servers) }
     }
 
     /// Uses the resolver that Docker runs in the namespace of a standalone container. It knows the
@@ -209,7 +216,8 @@ async fn exchange_udp(
 ) -> io::Result<UpstreamAnswer> {
     let socket = origin.udp(server).await?;
     let (id, ours) = with_fresh_id(packet);
-    let mut buffer = vec![0; usize::from(u16::MAX)];
+    // Not initialized, so that a thousand pending queries touch little memory.
+    let mut buffer = Vec::with_capacity(usize::from(u16::MAX));
     loop {
         socket.send(&ours).await?;
         match timeout(resend, receive(&socket, &mut buffer, id, question)).await {
@@ -221,14 +229,15 @@ async fn exchange_udp(
 
 async fn receive(
     socket: &UdpSocket,
-    buffer: &mut [u8],
+    buffer: &mut Vec<u8>,
     id: u16,
     question: &Query,
 ) -> io::Result<UpstreamAnswer> {
     loop {
-        let length = socket.recv(buffer).await?;
+        buffer.clear();
+        socket.recv_buf(buffer).await?;
         // Anything else on this port is spoofed or late; keep listening.
-        if let Some(answer) = accept(&buffer[..length], id, question) {
+        if let Some(answer) = accept(buffer, id, question) {
             return Ok(answer);
         }
     }

@@ -15,25 +15,24 @@ pub(super) enum Origin {
     Node,
     /// The namespace of a standalone container, the only place where its engine's resolver listens.
     Container(Netns),
+    /// The namespace of a task for these servers, which are on its overlay networks, where the node
+    /// is not. The node's for all others.
+    Task(Netns, Vec<IpAddr>),
 }
 
 impl Origin {
     /// Returns a UDP socket that is connected to `server`.
     pub(super) async fn udp(&self, server: SocketAddr) -> io::Result<UdpSocket> {
+        let any: IpAddr = match server {
+            SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
+            SocketAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
+        };
         let socket = match self {
-            Origin::Node => {
-                let any: IpAddr = match server {
-                    SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
-                    SocketAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
-                };
-                UdpSocket::bind((any, 0)).await?
+            Origin::Container(netns) => bind_in(netns, ENGINE_CLIENT_ADDRESS.into()).await?,
+            Origin::Task(netns, servers) if servers.contains(&server.ip()) => {
+                bind_in(netns, any).await?
             }
-            Origin::Container(netns) => {
-                let bind = || std::net::UdpSocket::bind((ENGINE_CLIENT_ADDRESS, 0));
-                let socket = open_in(netns, bind).await?;
-                socket.set_nonblocking(true)?;
-                UdpSocket::from_std(socket)?
-            }
+            Origin::Node | Origin::Task(..) => UdpSocket::bind((any, 0)).await?,
         };
         socket.connect(server).await?;
         Ok(socket)
@@ -42,17 +41,30 @@ impl Origin {
     /// Connects to `server` over TCP.
     pub(super) async fn tcp(&self, server: SocketAddr) -> io::Result<TcpStream> {
         match self {
-            Origin::Node => TcpStream::connect(server).await,
             Origin::Container(netns) => {
                 let socket = open_in(netns, TcpSocket::new_v4).await?;
                 socket.bind((ENGINE_CLIENT_ADDRESS, 0).into())?;
                 socket.connect(server).await
             }
+            Origin::Task(netns, servers) if servers.contains(&server.ip()) => {
+                let new = if server.is_ipv4() { TcpSocket::new_v4 } else { TcpSocket::new_v6 };
+                open_in(netns, new).await?.connect(server).await
+            }
+            Origin::Node | Origin::Task(..) => TcpStream::connect(server).await,
         }
     }
 }
 
-async fn open_in<S: Send + 'static>(netns: &Netns, open: fn() -> io::Result<S>) -> io::Result<S> {
+async fn bind_in(netns: &Netns, address: IpAddr) -> io::Result<UdpSocket> {
+    let socket = open_in(netns, move || std::net::UdpSocket::bind((address, 0))).await?;
+    socket.set_nonblocking(true)?;
+    UdpSocket::from_std(socket)
+}
+
+async fn open_in<S: Send + 'static>(
+    netns: &Netns,
+    open: impl FnOnce() -> io::Result<S> + Send + 'static,
+) -> io::Result<S> {
     let netns = netns.clone();
     tokio::task::spawn_blocking(move || netns.run_in(open)).await?.map_err(io::Error::other)?
 }

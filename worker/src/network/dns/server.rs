@@ -3,7 +3,7 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use arc_swap::ArcSwap;
 use hickory_proto::op::{Message, ResponseCode};
@@ -19,10 +19,10 @@ use super::sockets::Sockets;
 use super::table::DnsTable;
 use super::{address_query, answer, forward, tcp, udp};
 
-/// Concurrent forwarded queries of one task. Each holds a socket per resolver for up to 9.5 s, so
-/// the limit keeps one task from using up the agent's descriptors. Beyond it the answer is SERVFAIL
-/// immediately.
-const MAX_CONCURRENT_FORWARDS: usize = 128;
+/// Concurrent forwarded queries of one task, as in Docker. Each holds a socket per resolver for up
+/// to 9.5 s, so the limit keeps one task from using up the agent's descriptors. Beyond it the answer
+/// is SERVFAIL immediately.
+const MAX_CONCURRENT_FORWARDS: usize = 1_024;
 
 /// Error while starting a server.
 #[derive(Debug, thiserror::Error)]
@@ -85,6 +85,7 @@ impl DnsServer {
             view: Arc::clone(&view),
             queries: AtomicUsize::new(0),
             forwards: Semaphore::new(MAX_CONCURRENT_FORWARDS),
+            warned: AtomicBool::new(false),
         });
         let mut loops = JoinSet::new();
         loops.spawn(udp::serve(Arc::new(udp), Arc::clone(&responder)));
@@ -113,6 +114,8 @@ pub(super) struct Responder {
     /// Counter that rotates the order of addresses from one query to the next.
     queries: AtomicUsize,
     forwards: Semaphore,
+    /// Whether the log says that the task has exceeded its forwards.
+    warned: AtomicBool,
 }
 
 /// Next step of a socket loop for a packet.
@@ -167,6 +170,14 @@ impl Responder {
                 .await
                 .inspect_err(|error| tracing::debug!(%error, "dns query failed"))
                 .ok(),
+            (_, Some(question), Err(_)) if !self.warned.swap(true, Ordering::Relaxed) => {
+                tracing::warn!(
+                    name = %question.name(),
+                    "a task has {MAX_CONCURRENT_FORWARDS} unanswered DNS queries for external \
+                     names, and further ones fail: check the node's resolvers"
+                );
+                None
+            }
             _ => None,
         };
         let limit = answer::size_limit(&request, transport);

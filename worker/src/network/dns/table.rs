@@ -162,9 +162,14 @@ impl DnsTable {
         }
         // Loopback addresses are local to each host, so the node's resolver would give the wrong
         // answer.
-        let mut subnets = self.networks.iter().flat_map(|of| &of.own_subnets);
-        let ours = address.is_loopback() || subnets.any(|subnet| subnet.contains(&address));
+        let ours = address.is_loopback() || self.is_on_networks(address);
         if ours { Outcome::NoSuchName } else { Outcome::NotOurs }
+    }
+
+    /// Returns true if the address is in a subnet of the task's networks.
+    pub(super) fn is_on_networks(&self, address: IpAddr) -> bool {
+        let mut subnets = self.networks.iter().flat_map(|of| &of.own_subnets);
+        subnets.any(|subnet| subnet.contains(&address))
     }
 
     /// Returns the name under which this task resolves a name of `network`: qualified with the

@@ -81,14 +81,14 @@ fn start_resolvers(dir: &Path, run_dir: &Path) -> io::Result<Vec<DnsServer>> {
         .into_iter()
         .filter_map(|(task, sockets)| {
             let TaskNames { table, outside } = names.remove(&task)?;
+            let netns = || Netns::open(NetnsPaths::below(run_dir).task(task)).ok();
             let outside = match outside {
                 Outside::Nobody => Forwarding::Denied,
                 Outside::Node => Forwarding::To(Arc::clone(&node)),
-                Outside::Own(servers) => Forwarding::To(Arc::new(Upstreams::fixed(servers))),
-                Outside::Engine => {
-                    let netns = Netns::open(NetnsPaths::below(run_dir).task(task)).ok()?;
-                    Forwarding::To(Arc::new(Upstreams::of_engine(netns)))
+                Outside::Own(servers) => {
+                    Forwarding::To(Arc::new(Upstreams::of_task(servers, &table, netns()?)))
                 }
+                Outside::Engine => Forwarding::To(Arc::new(Upstreams::of_engine(netns()?))),
             };
             DnsServer::start(sockets, table, outside).ok()
         })

@@ -34,10 +34,8 @@ impl Resolver {
         let sockets =
             bind_in(netns).map_err(|cause| NetworkError::ResolverSockets { of: of(), cause })?;
         let names = Arc::clone(&net.services.names);
-        let own = (!net.dns_servers.is_empty()).then(|| {
-            let servers = net.dns_servers.iter().copied();
-            Arc::new(Upstreams::fixed(servers))
-        });
+        let own = (!net.dns_servers.is_empty())
+            .then(|| Arc::new(Upstreams::of_task(net.dns_servers.clone(), &names, netns.clone())));
         let engine = || Arc::new(Upstreams::of_engine(netns.clone()));
         let own = net.standalone.then(engine).or(own);
         let to = own.as_ref().unwrap_or(upstreams);

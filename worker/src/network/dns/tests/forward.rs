@@ -1,9 +1,12 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::support::{Behavior, FakeUpstream, UPSTREAM_ANSWER, conf, serve, table, to};
+use super::support::{Behavior, FakeUpstream, UPSTREAM_ANSWER, conf, packet, serve, table, to};
 use crate::network::dns::forward::Timeouts;
 use crate::network::dns::{Forwarding, Upstreams};
+use hickory_proto::rr::RecordType;
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use tokio::net::UdpSocket;
 use tokio::sync::watch;
 
 #[tokio::test]
@@ -27,6 +30,29 @@ async fn unknown_names_are_forwarded_and_known_ones_never() {
     assert_eq!(served.short("+tcp example.com A").await, [UPSTREAM_ANSWER]);
     assert_eq!(served.short("single A").await, [UPSTREAM_ANSWER]);
     assert_eq!(upstream.asked(), 3);
+}
+
+#[tokio::test]
+async fn a_task_may_have_as_many_pending_queries_as_under_docker_and_further_ones_fail() {
+    let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
+    setrlimit(Resource::RLIMIT_NOFILE, hard, hard).unwrap();
+    let silent = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    let (_, node) = watch::channel(conf(&[silent.local_addr().unwrap()]));
+    let long = Duration::from_secs(600);
+    let upstreams =
+        Upstreams::with_timeouts(node, Timeouts { resend: long, turn: long, total: long });
+    let served = serve(table(), Forwarding::To(Arc::new(upstreams)));
+    let client = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    let mut buffer = [0; 512];
+    for number in 0..1_024 {
+        client.send_to(&packet("example.com", RecordType::A), served.address).await.unwrap();
+        tokio::select! {
+            forwarded = silent.recv(&mut buffer) => drop(forwarded.unwrap()),
+            _ = client.peek_sender() => panic!("query {number} was not forwarded"),
+        }
+    }
+    assert!(served.dig("example.com A").await.contains("SERVFAIL"));
+    assert_eq!(served.short("web A").await, ["10.0.1.2"]);
 }
 
 #[tokio::test]
