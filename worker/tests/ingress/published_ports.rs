@@ -181,3 +181,19 @@ async fn large_udp_answers_arrive_whole() {
         assert_eq!(client.recv(&mut buffer).unwrap(), size);
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_published_dns_port_leaves_the_nodes_own_resolver_alone() {
+    let (mut world, b, _) = published().await;
+    let node = world.hosts[A].netns.clone();
+    let bind = |at| node.run_in(move || std::net::UdpSocket::bind(at)).unwrap().unwrap();
+    let stub = bind("127.0.0.53:53");
+    stub.set_read_timeout(Some(TIMEOUT)).unwrap();
+    for tasks in [&[][..], &[&b]] {
+        world.publish(Protocol::Udp, 53, tasks);
+        world.settle().await;
+        bind("0.0.0.0:0").send_to(b"query", "127.0.0.53:53").unwrap();
+        assert_eq!(stub.recv(&mut [0; 8]).unwrap(), 5);
+    }
+    assert_eq!(ask(&node, to([127, 0, 0, 1], 53), TIMEOUT).unwrap().0, "b");
+}

@@ -1,7 +1,7 @@
 //! Builds the nftables rules of the host's namespace: destination NAT from published ports to
 //! tasks, masquerading, and a filter that protects tasks' addresses.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddrV4};
 
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use weft_kernel::nft::{
@@ -23,6 +23,9 @@ pub(super) const SERVICE: [Field; 2] = [Field::L4Protocol, Field::DestinationPor
 /// Just before iptables, where Docker publishes its ports. At the same priority, the winner of a port
 /// that both publish would depend on which of them started last.
 const DNAT_PRIORITY: i32 = -101;
+
+/// Where systemd-resolved listens.
+pub(super) const STUB_RESOLVER: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::new(127, 0, 0, 53), 53);
 
 /// Our table in the host's namespace.
 pub(super) fn table() -> Table {
@@ -74,17 +77,25 @@ fn restrict_ports(rules: &mut Ruleset, mesh: &Mesh) {
 }
 
 /// Returns early for connections to a restricted port at any other address, so that other programs
-/// can use the port there.
-fn skip_other_addresses() -> [Vec<Expr>; 2] {
+/// can use the port there. The same for the node's own resolver: without it, neither the node nor
+/// any task resolves external names, including the DNS server that publishes the port.
+fn skip_other_addresses() -> impl Iterator<Item = Vec<Expr>> {
     let [protocol, port] = SERVICE;
-    RESTRICTED.map(|(name, destination, v6)| {
+    let stub = vec![
+        Expr::ipv4(),
+        Expr::is(Field::Ip4Destination, *STUB_RESOLVER.ip()),
+        Expr::dport(STUB_RESOLVER.port()),
+        Expr::Verdict(Verdict::Return),
+    ];
+    let restricted = RESTRICTED.map(|(name, destination, v6)| {
         vec![
             if v6 { Expr::ipv6() } else { Expr::ipv4() },
             Expr::in_set(SERVICE, "narrow"),
             Expr::not_in_set([protocol, port, destination], name),
             Expr::Verdict(Verdict::Return),
         ]
-    })
+    });
+    restricted.into_iter().chain([stub])
 }
 
 /// Load balances new connections with destination NAT. The source is not rewritten, so the task
@@ -227,8 +238,7 @@ fn reject(rules: &mut Ruleset, mesh: &Mesh) {
         ],
     );
     let refused = [Expr::jump("refuse")];
-    rules
-        .chain(Chain::regular("empty"), skip_other_addresses().into_iter().chain([refused.into()]));
+    rules.chain(Chain::regular("empty"), skip_other_addresses().chain([refused.into()]));
     let routed = mesh.http().next().map(|_| {
         let port = Expr::in_set(SERVICE, "http");
         vec![Expr::iifname(WEFT0), port, Expr::Verdict(Verdict::Return)]

@@ -18,6 +18,7 @@ use crate::network::diff::unlike;
 use crate::network::rules::TableChange;
 
 use super::error::MeshError;
+use super::host_rules::STUB_RESOLVER;
 use super::mesh::{Mesh, addresses_in};
 use super::routes::derived_ipv6;
 
@@ -114,6 +115,7 @@ impl FlowTargets {
     /// Returns the backends of a port, if this node serves it at `addr`.
     fn backends(&self, port: (Protocol, u16), addr: IpAddr) -> Option<&[SocketAddrV4]> {
         let answered = match self.restricted.get(&port) {
+            None if SocketAddr::new(addr, port.1) == STUB_RESOLVER.into() => false,
             None => addr.is_loopback() || self.own.contains(&addr),
             Some(nets) => {
                 nets.iter().any(|net| addresses_in(&self.own, *net).any(|own| own == addr))
