@@ -4,17 +4,20 @@ use crate::api::error::ApiError;
 use crate::store::State;
 use std::collections::BTreeSet;
 use weft_proto::defaults;
-use weft_proto::spec::{HostPort, Port, Protocol};
+use weft_proto::spec::{HostPort, Port, Protocol, ServiceSpec};
 
 /// Port on which administrators reach the nodes.
 const SSH: (Protocol, u16) = (Protocol::Tcp, 22);
+
+/// Number of ports beyond which a change of a service keeps the nodes' kernels busy for long.
+const MANY_PORTS: usize = 2_000;
 
 /// Lists the ports that the cluster itself listens on. Publishing one would divert the cluster's
 /// own traffic, and could not be undone.
 fn reserved(state: &State) -> BTreeSet<(Protocol, u16)> {
     let data = state.data_ports();
     let managers = state
-        .nodes()
+        .managers()
         .filter_map(|node| node.manager.as_ref())
         .map(|manager| (Protocol::Tcp, manager.addr.port()));
     let everywhere = [
@@ -42,7 +45,8 @@ pub(super) fn check(
     let reserved = reserved(state);
     let mesh: Vec<_> =
         ports.iter().filter_map(|port| Some((port.protocol, port.published?))).collect();
-    let hosts: Vec<_> = host_ports.iter().map(|port| (port.protocol, port.published)).collect();
+    let hosts: BTreeSet<_> =
+        host_ports.iter().map(|port| (port.protocol, port.published)).collect();
     let all = || mesh.iter().chain(&hosts).copied();
     if let Some((protocol, port)) = all().find(|requested| reserved.contains(requested)) {
         return Err(ApiError::PortReserved { port, protocol });
@@ -56,5 +60,35 @@ pub(super) fn check(
         Some((protocol, port)) => {
             Err(ApiError::PortInBothModes { port: *port, protocol: *protocol })
         }
+    }
+}
+
+/// Returns a warning for a service with very many ports in the routing mesh.
+pub(super) fn warning(spec: &ServiceSpec) -> Option<String> {
+    let (name, count) = (&spec.name, spec.ports.len());
+    (count > MANY_PORTS).then(|| {
+        format!(
+            "service {name} publishes {count} ports: every node has rules for each, and may pause \
+             for seconds when a task starts or stops; for large ranges, use the network host"
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture::service;
+
+    #[test]
+    fn thousands_of_ports_get_a_warning() {
+        let with = |count| {
+            let mut spec = service(1, 1).spec;
+            let port =
+                |target| Port { protocol: Protocol::Udp, target, published: None, address: None };
+            spec.ports = (1..=count).map(port).collect();
+            warning(&spec)
+        };
+        assert_eq!(with(2_000), None);
+        assert!(with(10_000).unwrap().contains("publishes 10000 ports"));
     }
 }

@@ -138,9 +138,15 @@ impl PortWait {
     }
 }
 
-/// Formats ports like `80/tcp, 53/udp`.
+/// Formats ports like `80/tcp, 53/udp`. A range may have thousands, and the text is replicated.
 fn format_ports(ports: &BTreeSet<Port>) -> String {
-    ports.iter().map(|(protocol, port)| format!("{port}/{protocol}")).collect::<Vec<_>>().join(", ")
+    const NAMED: usize = 8;
+    let named = ports.iter().take(NAMED).map(|(protocol, port)| format!("{port}/{protocol}"));
+    let named = named.collect::<Vec<_>>().join(", ");
+    match ports.len().saturating_sub(NAMED) {
+        0 => named,
+        more => format!("{named} and {more} more"),
+    }
 }
 
 #[cfg(test)]
@@ -170,5 +176,11 @@ mod tests {
         readiness.changed().await;
         let health = readiness.health(task_id(1));
         assert_eq!(*health, TaskHealth::NeverListened(closed()));
+    }
+
+    #[test]
+    fn only_the_first_ports_of_a_range_are_named() {
+        let text = format_ports(&(1..=1_000).map(|port| (Protocol::Udp, port)).collect());
+        assert!(text.ends_with("7/udp, 8/udp and 992 more"), "{text}");
     }
 }

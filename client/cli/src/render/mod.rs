@@ -15,6 +15,7 @@ pub(crate) mod json;
 pub(crate) mod keys;
 pub(crate) mod network;
 pub mod node;
+mod port;
 pub(crate) mod route;
 pub(crate) mod route_certificate;
 pub(crate) mod route_contexts;

@@ -1,5 +1,6 @@
 //! Formats services.
 
+use crate::render::port::{host_ports, ports};
 use crate::render::{container, table, time, unit};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -9,7 +10,6 @@ use weft_proto::object::{Network, Service, UpdateState};
 use weft_proto::spec::{
     EndpointMode, FailureAction, HealthCheck, HostPort, ImageRef, Labels, Mode, Port, Ratio,
     Resources, RestartCondition, Schedule, TaskSpec, UpdateConfig, UpdateOrder, VipScheduler,
-    bracketed,
 };
 use weft_proto::time::Timestamp;
 use weft_proto::{Name, NetworkId, ServiceId};
@@ -250,22 +250,6 @@ fn shortened(text: &str) -> String {
 pub(crate) fn all_ports(row: &ServiceRow) -> String {
     let (mesh, hosts) = (ports(&row.ports), host_ports(&row.host_ports));
     [mesh, hosts].into_iter().filter(|text| !text.is_empty()).collect::<Vec<_>>().join(", ")
-}
-
-/// Formats published ports: `*:8080->80/tcp`, with the address range instead of the star if there
-/// is one.
-pub(crate) fn ports(ports: &[Port]) -> String {
-    let at = |port: &Port| port.address.map_or("*".to_owned(), bracketed);
-    let one = |port: &Port| match port.published {
-        Some(published) => format!("{}:{published}->{}/{}", at(port), port.target, port.protocol),
-        None => format!("{}/{}", port.target, port.protocol),
-    };
-    ports.iter().map(one).collect::<Vec<_>>().join(", ")
-}
-
-/// Formats ports published in host mode: `host:8080->80/tcp`.
-fn host_ports(ports: &[HostPort]) -> String {
-    ports.iter().map(|port| format!("host:{port}")).collect::<Vec<_>>().join(", ")
 }
 
 fn health(check: Option<&HealthCheck>) -> String {

@@ -1,19 +1,57 @@
-//! Parses published ports: `8080:80`, `8080:80/udp`, `80`, `127.0.0.1:8080:80`,
+//! Parses published ports: `8080:80`, `8080:80/udp`, `80`, `127.0.0.1:8080:80`, `8000-8009:9000-9009`,
 //! `published=8080,target=80,protocol=tcp`, `mode=host,published=8080,target=80`,
 //! `address=192.168.56.0/24,published=8080,target=80`, `published=80,target=80,proxy-protocol=v2`.
 
 use ipnet::IpNet;
 use std::net::IpAddr;
+use std::ops::RangeInclusive;
 use weft_proto::wire;
 
 /// Parsed `--publish`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct PublishedPort {
     /// Port numbers, address and protocol.
-    pub(crate) port: wire::Port,
+    ports: PortRange,
     mode: PublishMode,
     /// Tasks receive the client's address in a PROXY protocol header.
     proxy_protocol: bool,
+}
+
+/// One port, or consecutive ones.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct PortRange {
+    /// Numbers that were not given are 0.
+    pub(super) first: wire::Port,
+    /// How many ports follow it.
+    more: u32,
+}
+
+impl PortRange {
+    fn new(
+        port: wire::Port,
+        published: Option<RangeInclusive<u32>>,
+        target: Option<RangeInclusive<u32>>,
+    ) -> Result<PortRange, String> {
+        let first =
+            |range: &Option<RangeInclusive<u32>>| range.as_ref().map_or(0, |it| *it.start());
+        let first = wire::Port { published: first(&published), target: first(&target), ..port };
+        match [published, target].map(|range| range.map(|it| it.end() - it.start())) {
+            [Some(published), Some(target)] if published != target => Err(format!(
+                "{} published ports for {} target ports: use ranges of equal length",
+                published + 1,
+                target + 1
+            )),
+            [published, target] => Ok(PortRange { first, more: published.or(target).unwrap_or(0) }),
+        }
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = wire::Port> {
+        (0..=self.more).map(|offset| {
+            let at = |number| if number == 0 { 0 } else { number + offset };
+            let wire::Port { published, target, .. } = self.first;
+            wire::Port { published: at(published), target: at(target), ..self.first.clone() }
+        })
+    }
 }
 
 /// Publish mode, as in Docker.
@@ -27,39 +65,47 @@ pub(super) enum PublishMode {
 }
 
 impl PublishedPort {
-    /// Adds the port to `spec`.
+    /// Adds the ports to `spec`.
     pub(crate) fn put(self, spec: &mut wire::ServiceSpec) {
+        self.ports.iter().for_each(|port| self.put_one(port, spec));
+    }
+
+    fn put_one(&self, port: wire::Port, spec: &mut wire::ServiceSpec) {
         let task = spec.task.get_or_insert_default();
         if self.proxy_protocol {
-            task.proxy_protocol.push(self.port.target);
+            task.proxy_protocol.push(port.target);
         }
         match self.mode {
-            PublishMode::Mesh => spec.ports.push(self.port),
-            PublishMode::Host => task.host_ports.push(self.port),
+            PublishMode::Mesh => spec.ports.push(port),
+            PublishMode::Host => task.host_ports.push(port),
         }
     }
 
-    /// Adds the port to a service. If the service already has it, it keeps its position and gets
+    /// Adds the ports to a service. If the service already has one, it keeps its position and gets
     /// the requested address and PROXY protocol.
     ///
     /// # Errors
     /// The published port is mapped to another target port.
     pub(crate) fn add(self, spec: &mut wire::ServiceSpec) -> Result<(), String> {
-        let target = self.port.target;
+        self.ports.iter().try_for_each(|port| self.add_one(port, spec))
+    }
+
+    fn add_one(&self, added: wire::Port, spec: &mut wire::ServiceSpec) -> Result<(), String> {
+        let target = added.target;
         let task = spec.task.get_or_insert_default();
         let ports = match self.mode {
             PublishMode::Mesh => &mut spec.ports,
             PublishMode::Host => &mut task.host_ports,
         };
         let number = |port: &wire::Port| (port.protocol, port.published);
-        let mut same = ports.iter_mut().filter(|port| number(port) == number(&self.port));
-        let there = match self.port.published {
+        let mut same = ports.iter_mut().filter(|port| number(port) == number(&added));
+        let there = match added.published {
             // Allocated by the cluster, so one per target port is enough.
             0 => same.find(|port| port.target == target),
             _ => same.next(),
         };
         let Some(there) = there else {
-            self.put(spec);
+            self.put_one(added, spec);
             return Ok(());
         };
         if there.target != target {
@@ -69,14 +115,14 @@ impl PublishedPort {
                 there.published, there.target
             ));
         }
-        there.address.clone_from(&self.port.address);
+        there.address.clone_from(&added.address);
         let to_target = |port: &&wire::Port| port.target == target && is_tcp(port);
         let all = spec.ports.iter().chain(&task.host_ports);
         let alone = all.filter(to_target).count() <= 1;
         let has = task.proxy_protocol.contains(&target);
         if self.proxy_protocol && !has {
             task.proxy_protocol.push(target);
-        } else if !self.proxy_protocol && alone && is_tcp(&self.port) {
+        } else if !self.proxy_protocol && alone && is_tcp(&added) {
             task.proxy_protocol.retain(|port| *port != target);
         }
         Ok(())
@@ -96,42 +142,45 @@ pub(crate) fn parse(text: &str) -> Result<PublishedPort, String> {
     if text.contains('=') {
         long(text)
     } else {
-        let port = short(text)?;
-        Ok(PublishedPort { port, ..PublishedPort::default() })
+        Ok(PublishedPort { ports: short(text)?, ..PublishedPort::default() })
     }
 }
 
 pub(super) const EXPECTED_FORMAT: &str =
     "expected e.g. 8080:80, 8080:80/udp, 80, or published=8080,target=80";
 
-pub(super) fn short(text: &str) -> Result<wire::Port, String> {
+pub(super) fn short(text: &str) -> Result<PortRange, String> {
     let (numbers, protocol) = with_protocol(text)?;
     // Split from the right, since IPv6 addresses contain colons.
     let mut parts = numbers.rsplitn(3, ':');
-    let target = port(parts.next().unwrap_or_default())?;
-    let published = parts.next().map_or(Ok(0), port)?;
+    let target = range(parts.next().unwrap_or_default())?;
+    let published = parts.next().map(range).transpose()?;
     let address = parts.next().map_or(Ok(String::new()), address)?;
-    Ok(wire::Port { protocol, target, published, address })
+    PortRange::new(
+        wire::Port { protocol, address, ..wire::Port::default() },
+        published,
+        Some(target),
+    )
 }
 
 /// Options of the long form; omitted ones are 0, empty or `None`.
 pub(super) struct LongForm {
-    pub(super) port: wire::Port,
+    pub(super) ports: PortRange,
     pub(super) mode: Option<PublishMode>,
     proxy_protocol: bool,
 }
 
 pub(super) fn options(text: &str) -> Result<LongForm, String> {
-    let mut asked = LongForm { port: wire::Port::default(), mode: None, proxy_protocol: false };
-    let wire = &mut asked.port;
-    wire.protocol = wire::Protocol::Tcp.into();
+    let mut asked = LongForm { ports: PortRange::default(), mode: None, proxy_protocol: false };
+    let mut wire = wire::Port { protocol: wire::Protocol::Tcp.into(), ..wire::Port::default() };
+    let (mut published, mut target) = (None, None);
     for pair in text.split(',') {
         let (key, value) = pair
             .split_once('=')
             .ok_or_else(|| format!("invalid option {pair:?}: {EXPECTED_FORMAT}"))?;
         match (key, value) {
-            ("published", number) => wire.published = port(number)?,
-            ("target", number) => wire.target = port(number)?,
+            ("published", number) => published = Some(range(number)?),
+            ("target", number) => target = Some(range(number)?),
             ("protocol", name) => wire.protocol = protocol(name)?,
             ("address", text) => wire.address = address(text)?,
             ("mode", "ingress") => asked.mode = Some(PublishMode::Mesh),
@@ -151,17 +200,17 @@ pub(super) fn options(text: &str) -> Result<LongForm, String> {
             }
         }
     }
-    Ok(asked)
+    Ok(LongForm { ports: PortRange::new(wire, published, target)?, ..asked })
 }
 
 fn long(text: &str) -> Result<PublishedPort, String> {
     let asked = options(text)?;
     let asked = PublishedPort {
-        port: asked.port,
+        ports: asked.ports,
         mode: asked.mode.unwrap_or_default(),
         proxy_protocol: asked.proxy_protocol,
     };
-    let wire = &asked.port;
+    let wire = &asked.ports.first;
     if wire.target == 0 {
         return Err(format!(
             "missing target, the port that the tasks listen on: {EXPECTED_FORMAT}"
@@ -200,14 +249,18 @@ fn protocol(name: &str) -> Result<i32, String> {
     }
 }
 
-fn port(text: &str) -> Result<u32, String> {
-    match text.parse::<u16>() {
-        Ok(number) if number != 0 => Ok(number.into()),
-        Err(_) if text.contains('-') && !text.starts_with('-') => {
-            Err(format!("port ranges are not supported ({text}): repeat the flag for each port"))
-        }
+/// Parses a port, or a range such as `8000-8009`.
+fn range(text: &str) -> Result<RangeInclusive<u32>, String> {
+    let port = |number: &str| match number.parse::<u16>() {
+        Ok(number) if number != 0 => Ok(u32::from(number)),
         _ => Err(format!("invalid port {text:?} (1 to 65535): {EXPECTED_FORMAT}")),
+    };
+    let (first, last) = text.split_once('-').unwrap_or((text, text));
+    let range = port(first)?..=port(last)?;
+    if range.is_empty() {
+        return Err(format!("the range {text} ends before it starts: swap the two ports"));
     }
+    Ok(range)
 }
 
 #[cfg(test)]
@@ -224,7 +277,7 @@ mod tests {
     }
 
     fn mesh(port: wire::Port) -> Result<PublishedPort, String> {
-        Ok(PublishedPort { port, ..PublishedPort::default() })
+        Ok(PublishedPort { ports: PortRange { first: port, more: 0 }, ..PublishedPort::default() })
     }
 
     fn tcp(published: u32, target: u32) -> Result<PublishedPort, String> {
@@ -253,7 +306,19 @@ mod tests {
         let long = "address=192.168.56.10/24,published=8080,target=80";
         assert_eq!(parse(long), at("192.168.56.0/24"));
         let host = parse("mode=host,target=80,published=8080").unwrap();
-        assert_eq!((host.mode, host.port), (PublishMode::Host, port(8080, 80)));
+        assert_eq!((host.mode, host.ports.first), (PublishMode::Host, port(8080, 80)));
+    }
+
+    #[test]
+    fn a_range_publishes_each_of_its_ports() {
+        let of = |text| {
+            let mut spec = wire::ServiceSpec::default();
+            parse(text).unwrap().add(&mut spec).unwrap();
+            spec.ports
+        };
+        assert_eq!(of("8080-8081:80-81"), [port(8080, 80), port(8081, 81)]);
+        assert_eq!(of("published=8080-8081,target=80-81"), of("8080-8081:80-81"));
+        assert_eq!(of("65534-65535"), [port(0, 65534), port(0, 65535)]);
     }
 
     #[test]
@@ -275,7 +340,9 @@ mod tests {
             ("65536:80", "1 to 65535"),
             ("-1:80", "1 to 65535"),
             ("a:b", "1 to 65535"),
-            ("8000-8010:80", "repeat the flag"),
+            ("8000-8010:80", "11 published ports for 1 target"),
+            ("90-80", "swap"),
+            ("80-", "1 to 65535"),
             ("eth1:8080:80", "invalid address \"eth1\""),
             ("address=1.2.3.4/99,target=80", "invalid address"),
             ("8080:80/dccp", "expected tcp, udp or sctp"),

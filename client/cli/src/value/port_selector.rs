@@ -2,7 +2,7 @@
 //! `mode=host,published=8080,target=80`.
 
 use crate::value::port;
-use crate::value::port::PublishMode;
+use crate::value::port::{PortRange, PublishMode};
 use std::str::FromStr;
 use weft_proto::wire;
 
@@ -13,7 +13,7 @@ pub(crate) struct PortSelector {
     /// The original argument.
     pub(crate) text: String,
     /// Fields that are 0 or empty match any port.
-    port: wire::Port,
+    ports: PortRange,
     mode: Option<PublishMode>,
 }
 
@@ -21,23 +21,26 @@ impl FromStr for PortSelector {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (port, mode) = if text.contains('=') {
+        let (ports, mode) = if text.contains('=') {
             let asked = port::options(text)?;
-            (asked.port, asked.mode)
+            (asked.ports, asked.mode)
         } else {
             (port::short(text)?, None)
         };
-        if port.target == 0 && port.published == 0 {
+        if ports.first.target == 0 && ports.first.published == 0 {
             return Err(format!("missing port number: {}", port::EXPECTED_FORMAT));
         }
-        Ok(PortSelector { text: text.to_owned(), port, mode })
+        Ok(PortSelector { text: text.to_owned(), ports, mode })
     }
 }
 
 impl PortSelector {
     /// Removes the selected ports from `spec`; returns false if there are none.
     pub(crate) fn remove(&self, spec: &mut wire::ServiceSpec) -> bool {
-        let wanted = &self.port;
+        self.ports.iter().filter(|port| self.remove_one(port, spec)).count() > 0
+    }
+
+    fn remove_one(&self, wanted: &wire::Port, spec: &mut wire::ServiceSpec) -> bool {
         if remove(spec, wanted, self.mode) {
             return true;
         }
@@ -110,13 +113,14 @@ mod tests {
             // The target port takes precedence.
             ("8000", some(&["5353", "8000"])),
             ("53/udp", some(&["8101", "8102", "8000", "8103"])),
+            ("8101-8102", some(&["5353", "8000", "8103"])),
             ("53", None),
             ("8101:80", None),
             ("mode=host,published=8101", None),
         ] {
             assert_eq!(left(gone), rest, "{gone}");
         }
-        for text in ["", "0", "a", "mode=host", "8000-8010"] {
+        for text in ["", "0", "a", "mode=host", "8010-8000"] {
             text.parse::<PortSelector>().unwrap_err();
         }
     }

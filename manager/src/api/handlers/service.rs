@@ -7,7 +7,7 @@ use crate::api::http_routes::{contexts, dependents};
 use crate::api::idempotency::RequestId;
 use crate::api::{
     applied_endpoints, dns_conflicts, http_routes, image_volumes, lookup, mount_changes,
-    registry_login, service, update_order,
+    port_validation, registry_login, service, update_order,
 };
 use crate::propose::retry::{Consistency, Idempotent};
 use crate::request_context;
@@ -323,6 +323,7 @@ fn warnings(state: &State, scope: &Scope, service: &Service, sent_login: bool) -
         warnings.extend(http_routes::warnings(state, scope, service));
     }
     warnings.extend(update_order::warning(state, service));
+    warnings.extend(port_validation::warning(&service.spec));
     warnings.extend(mount_changes::ignored_options(state, service));
     warnings
 }
