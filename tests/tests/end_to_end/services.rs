@@ -224,13 +224,19 @@ fn services_scale_update_and_leave_drained_nodes() -> anyhow::Result<()> {
     manager.weft_ok(&["service", "scale", "web=2"])?;
     assert_eq!(cluster.running("web")?.len(), 2);
     // Concurrent updates: each is applied to the result of the previous one.
+    let labels = ["race1=1", "race2=1", "race3=1", "race4=1", "race5=1", "race6=1"];
     std::thread::scope(|scope| {
-        let scale = || manager.weft_ok(&["service", "scale", "--detach", "web=3", "web=2"]);
-        for one in [(); 6].map(|()| scope.spawn(scale)) {
+        let change = |label| {
+            manager.weft_ok(&["service", "update", "--detach", "--label-add", label, "web"])?;
+            manager.weft_ok(&["service", "scale", "--detach", "web=3", "web=2"])
+        };
+        for one in labels.map(|label| scope.spawn(move || change(label))) {
             one.join().map_err(|_| anyhow::anyhow!("it panicked"))??;
         }
         anyhow::Ok(())
     })?;
+    let web = manager.weft_ok(&["service", "inspect", "web"])?;
+    assert!((1..=6).all(|n| web.contains(&format!("race{n}"))), "{web}");
     cluster.wait_running("web", 2)?;
 
     manager.weft_ok(&["service", "update", "web", "--env-add", "COLOUR=blue"])?;

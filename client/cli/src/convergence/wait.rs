@@ -26,7 +26,7 @@ const POLL_MAX: Duration = Duration::from_millis(200);
 const STABLE_FOR: Duration = Duration::from_secs(1);
 
 /// Options for waiting.
-#[derive(Debug, Default, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub(crate) struct WaitArgs {
     /// Exit immediately instead of waiting for the service to converge
     #[arg(short, long)]

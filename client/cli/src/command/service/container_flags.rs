@@ -23,7 +23,7 @@ enum Pull {
 }
 
 /// Options with a single value, shared by `create` and `update`.
-#[derive(Debug, Default, Args)]
+#[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Container options")]
 pub(super) struct ContainerFlags {
     /// Container image to run, e.g. nginx:1.27; COMMAND becomes its arguments, and the image's
@@ -154,7 +154,7 @@ fn set_image(task: &mut wire::TaskSpec, reference: &ImageRef) {
 }
 
 /// Repeatable container options of `weft service create`.
-#[derive(Debug, Default, Args)]
+#[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Container options")]
 pub(super) struct ContainerLists {
     /// Attach a volume, bind mount or tmpfs, e.g. type=volume,source=data,target=/data or
@@ -201,7 +201,7 @@ pub(super) struct ContainerLists {
 }
 
 /// Options of `weft service update` that change container lists. Removals are applied first.
-#[derive(Debug, Default, Args)]
+#[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Container options")]
 pub(super) struct ContainerChanges {
     /// Add or update a mount, in the format of "service create --mount" (repeatable)
@@ -277,7 +277,7 @@ pub(super) struct ContainerChanges {
 }
 
 /// Capability options, which have the same names in `create` and `update`.
-#[derive(Debug, Default, Args)]
+#[derive(Clone, Debug, Default, Args)]
 struct CapabilityFlags {
     /// Add a Linux capability, e.g. NET_ADMIN, or ALL (repeatable)
     #[arg(long, value_name = "CAPABILITY", value_parser = capability)]

@@ -44,7 +44,7 @@ enum VipScheduler {
 }
 
 /// Options shared by `create` and `update`.
-#[derive(Debug, Default, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub(super) struct ServiceFlags {
     /// Number of tasks; for a job, the number of tasks that must complete [default: 1]
     #[arg(long, value_name = "N", value_parser = amount::replicas, allow_hyphen_values = true)]

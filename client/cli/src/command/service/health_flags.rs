@@ -6,7 +6,7 @@ use weft_proto::spec::HealthCheck;
 use weft_proto::{defaults, wire};
 
 /// Health check of a service's tasks.
-#[derive(Debug, Default, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub(super) struct HealthFlags {
     /// Shell command to check the health of a task (exit code 0 means healthy); a task receives
     /// traffic only while it is healthy, and is replaced when it becomes unhealthy

@@ -15,7 +15,7 @@ use weft_proto::wire;
 
 /// Options that add to or remove from lists. Removals are applied first. An addition never
 /// displaces a different entry, and an existing entry keeps its position.
-#[derive(Debug, Default, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub(super) struct ListChanges {
     /// Add or update a published port, in the format of "service create --publish" (repeatable)
     #[arg(long, value_name = "PORT", value_parser = port::parse)]

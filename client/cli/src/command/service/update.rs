@@ -5,13 +5,14 @@ use crate::command::service::container_flags::ContainerChanges;
 use crate::command::service::flags::ServiceFlags;
 use crate::command::service::list_changes::{ListChanges, Networks, Warnings};
 use crate::command::service::{image, vip_scheduler};
+use crate::conflict_retry::retry_on_conflict;
 use crate::convergence::wait;
 use crate::convergence::wait::WaitArgs;
 use crate::value::env::Lookup;
 use crate::value::shell_words::Words;
 use crate::{environment, fetch, output};
 use clap::{Arg, Args};
-use weft_client::{Client, Control};
+use weft_client::{Client, Control, RequestError};
 use weft_proto::object::Service;
 use weft_proto::wire;
 
@@ -45,7 +46,7 @@ fn without_default(arg: Arg) -> Arg {
 }
 
 /// Options of `weft service update`.
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 #[command(after_long_help = EXAMPLES, mut_args(without_default))]
 pub(crate) struct UpdateArgs {
     /// Service name, ID or unique ID prefix
@@ -118,26 +119,7 @@ pub(super) async fn run(context: &CliContext, mut args: UpdateArgs) -> anyhow::R
     let client = context.connect().await?;
     let wait = std::mem::take(&mut args.wait);
     let rebalance = args.rebalance;
-    let with_login = args.with_registry_auth;
-    // Resolve even an unchanged name: the tag may point to a newer image.
-    let resolve_image = args.flags.has_image();
-    let (old, _) = fetch::service(&client, &args.target).await?;
-    let names = network_names(&client).await?;
-    let (mut spec, warnings) = spec(&old, args, &names, &environment::variable)?;
-    for warning in &warnings.0 {
-        eprintln!("weft: {warning}");
-    }
-    image::attach_login(&client, &mut spec, with_login).await?;
-    let request = wire::UpdateServiceRequest {
-        target: old.id.to_string(),
-        // Optimistic locking: a concurrent change makes this one fail.
-        version: old.meta.version,
-        spec: Some(spec),
-        rebalance,
-        request_id: context.request_id(),
-        resolve_image,
-    };
-    let response = send(context, &client, &old, request).await?;
+    let (old, response) = retry_on_conflict(async || send(context, &client, &args).await).await?;
     let service = Service::try_from(response.service.unwrap_or_default())?;
     output::text(service.id.as_str())?;
     output::warnings(&response.warnings);
@@ -156,29 +138,35 @@ pub(super) async fn run(context: &CliContext, mut args: UpdateArgs) -> anyhow::R
     wait::converge(context, &client, &wait, &service).await
 }
 
-/// Sends an update. The cluster also writes to a service, such as the progress of its last update;
-/// only a change of its spec by somebody else is a conflict.
+/// Applies the options to the service as it is now. Returns that, and the response.
 async fn send(
     context: &CliContext,
     client: &Client,
-    old: &Service,
-    mut request: wire::UpdateServiceRequest,
-) -> anyhow::Result<wire::UpdateServiceResponse> {
-    loop {
-        let update = |mut control: Control| {
-            let request = request.clone();
-            async move { control.update_service(request).await }
-        };
-        let error = match client.retry(update).await {
-            Err(error) if error.is_outdated() => error,
-            response => return Ok(response?),
-        };
-        let (now, _) = fetch::service(client, old.id.as_str()).await?;
-        if now.spec != old.spec || now.meta.version == request.version {
-            return Err(error.into());
-        }
-        (request.version, request.request_id) = (now.meta.version, context.request_id());
+    args: &UpdateArgs,
+) -> anyhow::Result<(Service, wire::UpdateServiceResponse)> {
+    let (old, _) = fetch::service(client, &args.target).await?;
+    let names = network_names(client).await?;
+    let (mut spec, warnings) = spec(&old, args.clone(), &names, &environment::variable)?;
+    image::attach_login(client, &mut spec, args.with_registry_auth).await?;
+    let request = wire::UpdateServiceRequest {
+        target: old.id.to_string(),
+        // Optimistic locking: a concurrent change makes this one fail.
+        version: old.meta.version,
+        spec: Some(spec),
+        rebalance: args.rebalance,
+        request_id: context.request_id(),
+        // Resolve even an unchanged name: the tag may point to a newer image.
+        resolve_image: args.flags.has_image(),
+    };
+    let update = |mut control: Control| {
+        let request = request.clone();
+        async move { control.update_service(request).await }
+    };
+    let response = client.retry(update).await;
+    if !response.as_ref().is_err_and(RequestError::is_outdated) {
+        warnings.0.iter().for_each(|warning| eprintln!("weft: {warning}"));
     }
+    Ok((old, response?))
 }
 
 impl UpdateArgs {

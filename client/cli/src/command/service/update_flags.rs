@@ -43,7 +43,7 @@ enum RollbackAction {
 }
 
 /// Rolling update options.
-#[derive(Debug, Default, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub(super) struct UpdateFlags {
     /// Maximum number of tasks updated simultaneously (0 to update all at once) [default: 1]
     #[arg(long, value_name = "N")]
@@ -66,7 +66,7 @@ pub(super) struct UpdateFlags {
 }
 
 /// Rollback options.
-#[derive(Debug, Default, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub(super) struct RollbackFlags {
     /// Maximum number of tasks rolled back simultaneously (0 to roll back all at once) [default: 1]
     #[arg(long, value_name = "N")]
