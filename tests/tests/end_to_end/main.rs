@@ -34,6 +34,7 @@ mod http_shared;
 mod ingress_pool;
 mod invalid_input;
 mod keys;
+mod large_cluster;
 mod membership;
 mod metrics;
 mod network_growth;
