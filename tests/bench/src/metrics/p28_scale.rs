@@ -169,7 +169,7 @@ impl Trial<'_> {
         let connected = self.until_all("joining", |agent| agent.session.is_some());
         tokio::try_join!(self.fleet.join(token.trim()), connected)?;
         let done = self.finish(start).await?;
-        self.event("All nodes join, at the managers' rate limit", &[done]);
+        self.event("All nodes join", &[done]);
         // The scheduler would prefer those that are ready first.
         while self.nodes().await?.iter().any(|node| state(node) != wire::NodeState::Ready) {
             ensure!(start.0.elapsed() < self.limit, "some nodes are not ready");
