@@ -86,7 +86,8 @@ pub enum AllocateError {
     },
     /// No subnet of this size is free.
     #[error(
-        "no free /{prefix} is left in the cluster's address pools: specify a subnet outside them (--subnet, or ipam in a stack file)"
+        "no free /{prefix} is left in the cluster's address pools: specify a subnet outside them \
+         (--subnet, or ipam in a stack file)"
     )]
     Subnets {
         /// Prefix length.

@@ -64,7 +64,8 @@ pub(crate) struct CreateArgs {
     #[command(flatten)]
     flags: ServiceFlags,
     /// Publish a port on every node: PUBLISHED:TARGET[/udp|/sctp], or TARGET alone to pick a free
-    /// port. Both may be ranges, as in 8000-8009:9000-9009. Long form: published=PORT,target=PORT, optionally with protocol=udp|sctp;
+    /// port. Both may be ranges, as in 8000-8009:9000-9009. Long form:
+    /// published=PORT,target=PORT, optionally with protocol=udp|sctp;
     /// address=192.0.2.0/24 to publish only on node addresses in that range; mode=host to publish
     /// only on the nodes that run the tasks; proxy-protocol=v2 to pass the client address to tasks
     /// in a PROXY protocol header (repeatable)
