@@ -69,7 +69,7 @@ pub(super) fn warning(spec: &ServiceSpec) -> Option<String> {
     (count > MANY_PORTS).then(|| {
         format!(
             "service {name} publishes {count} ports: every node has rules for each, and may pause \
-             for seconds when a task starts or stops; for large ranges, use the network host"
+             for seconds when a task starts or stops; for large ranges, use --network host"
         )
     })
 }

@@ -80,7 +80,7 @@ impl State {
         let subnets = self.networks().flat_map(|network| network.subnets().all());
         let attached = machines().flat_map(|(it, _)| &it.ipv4_nets).map(|net| IpNet::V4(*net));
         let pool = cluster.settings.ingress();
-        // Usually none is.
+        // Usually none overlaps the pool, so there is nothing to sort.
         let in_pool = |net: &IpNet| {
             pool.ranges().map(IpNet::V4).any(|range| range.contains(net) || net.contains(&range))
         };
