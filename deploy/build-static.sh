@@ -1,0 +1,34 @@
+#!/bin/sh
+# Builds `weft` as a static binary for Linux, and prints its path: build-static.sh amd64|arm64.
+set -eu
+
+here=$(cd "$(dirname "$0")" && pwd)
+. "$here/cache.sh"
+: "${CARGO:=cargo}" "${CARGO_TARGET_DIR:=$here/../target}"
+
+architecture=${1:-}
+case $architecture in
+amd64) cpu=x86_64 ;;
+arm64)
+    cpu=aarch64
+    # jemalloc aborts on a kernel with larger pages than it was built for, such as that of a Raspberry Pi 5.
+    export JEMALLOC_SYS_WITH_LG_PAGE=16
+    ;;
+*) fail "usage: build-static.sh amd64|arm64" ;;
+esac
+target=$cpu-unknown-linux-gnu
+cc=$cpu-linux-gnu-gcc
+if ! command -v "$cc" >/dev/null 2>&1; then
+    install_packages "gcc-$(echo "$cpu" | tr _ -)-linux-gnu" "libc6-dev-$architecture-cross"
+fi
+[ -d "$(rustc --print target-libdir --target "$target")" ] || rustup target add "$target" >&2 ||
+    fail "Rust has no standard library for $target"
+
+mkdir -p "$CARGO_TARGET_DIR/$target"
+built=$(cd "$CARGO_TARGET_DIR/$target" && pwd)
+"$cc" -O2 -fPIE -c -o "$built/static-nss.o" "$here/static-nss.c"
+cd "$here/.."
+env "CARGO_TARGET_$(echo "$target" | tr a-z- A-Z_)_LINKER=$cc" RUSTFLAGS="${RUSTFLAGS:-} -C target-feature=+crt-static" \
+    "$CARGO" rustc --release --locked --package weft --bin weft --target "$target" \
+    -- -C "link-arg=$built/static-nss.o" >&2
+echo "$built/release/weft"
