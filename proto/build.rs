@@ -33,6 +33,8 @@ fn main() -> Result<(), Box<dyn Error>> {
         // Relayed by managers without copying.
         .bytes(".weft.v1.AccessFrame.data")
         .bytes(".weft.v1.AccessFrame.errors")
+        .bytes(".weft.v1.BlobChunk.data")
+        .bytes(".weft.v1.PutLayerRequest.data")
         // Secret data must not reach a log: `src/redacted.rs` implements `Debug` without it.
         .skip_debug([
             ".weft.v1.MaterialVersion",

@@ -1,7 +1,7 @@
-//! Sends one HTTP request over an open connection, and reads a small response.
+//! Sends one HTTP request over an open connection.
 
 use anyhow::bail;
-use http::{HeaderMap, Request, StatusCode};
+use http::{HeaderMap, Request, Response, StatusCode};
 use hyper::body::{Body, Incoming};
 use hyper::client::conn::http1::handshake;
 use hyper_util::rt::TokioIo;
@@ -26,21 +26,36 @@ pub(crate) async fn exchange(
     request: Request<String>,
     body_max: usize,
 ) -> anyhow::Result<BufferedResponse> {
+    buffer(send(stream, request).await?, body_max).await
+}
+
+/// Sends a request. The connection closes when the response is dropped.
+///
+/// # Errors
+/// The server does not respond.
+pub(crate) async fn send(
+    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    request: Request<String>,
+) -> anyhow::Result<Response<Incoming>> {
     let (mut sender, connection) = handshake(TokioIo::new(stream)).await?;
-    let converse = async {
-        let response = sender.send_request(request).await?;
-        let (parts, body) = response.into_parts();
-        anyhow::Ok(BufferedResponse {
-            status: parts.status,
-            headers: parts.headers,
-            body: read(body, body_max).await?,
-        })
-    };
-    tokio::select! {
-        response = converse => response,
-        // The connection finishes only after the response, unless it fails.
-        Err(error) = connection => Err(error.into()),
-    }
+    tokio::spawn(connection);
+    Ok(sender.send_request(request).await?)
+}
+
+/// Reads a body of at most `body_max` bytes.
+///
+/// # Errors
+/// It breaks off, or is too large.
+pub(crate) async fn buffer(
+    response: Response<Incoming>,
+    body_max: usize,
+) -> anyhow::Result<BufferedResponse> {
+    let (parts, body) = response.into_parts();
+    Ok(BufferedResponse {
+        status: parts.status,
+        headers: parts.headers,
+        body: read(body, body_max).await?,
+    })
 }
 
 async fn read(mut body: Incoming, body_max: usize) -> anyhow::Result<Vec<u8>> {

@@ -5,6 +5,7 @@
 mod tests;
 
 use crate::api::Members;
+use crate::blobs::Blobs;
 use crate::ca::check_advertise;
 use crate::propose::Proposer;
 use crate::propose::retry::{Decision, transact};
@@ -33,6 +34,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub struct MembershipService {
     proposer: Arc<dyn Proposer>,
     members: Arc<dyn Members>,
+    blobs: Option<Arc<Blobs>>,
 }
 
 impl std::fmt::Debug for MembershipService {
@@ -44,12 +46,21 @@ impl std::fmt::Debug for MembershipService {
 impl MembershipService {
     /// Creates the service. Changes go through `proposer`; `members` knows the managers.
     pub fn new(proposer: Arc<dyn Proposer>, members: Arc<dyn Members>) -> Self {
-        MembershipService { proposer, members }
+        MembershipService { proposer, members, blobs: None }
+    }
+
+    /// Adds the data of stored images, of which a manager must not take the only copy along.
+    #[must_use]
+    pub fn with_blobs(self, blobs: Arc<Blobs>) -> Self {
+        MembershipService { blobs: Some(blobs), ..self }
     }
 
     /// Removes the node, and waits until a manager is no longer a voter: if it stopped earlier, its
     /// vote could be missing for its own removal. An unknown node counts as removed.
     async fn remove_node(&self, id: NodeId, force: bool) -> Result<(), Status> {
+        if let Some(blobs) = self.blobs.as_ref().filter(|_| !force) {
+            blobs.check_departure(id).await?;
+        }
         let members = || self.members.members();
         transact(&*self.proposer, |state| plan_departure(state, id, force, &members())).await?;
         let name = id.to_string();

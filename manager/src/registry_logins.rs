@@ -41,6 +41,14 @@ pub(crate) fn secrets<'a>(
         .collect()
 }
 
+/// Returns the logins that a service may pull an image with, in order.
+pub(crate) fn of_image(state: &State, service: ServiceId, image: &Image) -> Vec<Login> {
+    let mut logins =
+        logins_for(Some(service), &image.reference, |name| secret(state, name)?.data());
+    logins.retain(|login| !image.confined || login.owner == LoginOwner::Service);
+    logins
+}
+
 /// Returns the logins for an image that are not those of a service.
 pub(crate) fn shared(state: &State, image: &ImageRef) -> Vec<Login> {
     logins_for(None, image, |name| secret(state, name)?.data())

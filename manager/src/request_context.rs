@@ -36,6 +36,8 @@ pub enum Origin {
     Remote(SocketAddr),
     /// The Unix socket of the node that serves the request.
     Socket,
+    /// The manager itself, which acts on a setting of a service.
+    Manager,
 }
 
 /// Describes the caller of a request.
@@ -69,6 +71,12 @@ impl RequestContext {
         self
     }
 
+    /// Sets the summary for the audit log; see [`set_summary`].
+    #[must_use]
+    pub fn summarized(self, summary: String) -> Self {
+        RequestContext { summary: Mutex::new(Some(summary)), ..self }
+    }
+
     /// Returns the same caller without its permissions, as the actor of a follow-up change.
     fn ungranted(&self, summary: String) -> Self {
         RequestContext {
@@ -85,6 +93,7 @@ impl RequestContext {
         let origin = match self.origin {
             Origin::Remote(addr) => addr.to_string(),
             Origin::Socket => format!("socket of {}", audit_summary::node(state, here, changes)),
+            Origin::Manager => format!("manager {}", audit_summary::node(state, here, changes)),
         };
         let reported = self.summary.lock().clone();
         Actor {

@@ -25,6 +25,7 @@ use crate::access::{AccessBroker, ClusterAccess};
 use crate::acme::AuthorityClients;
 use crate::api::{ControlService, ImageRegistries, Replica};
 use crate::authz::{AuthorizeLayer, Directory};
+use crate::blobs::{BlobService, BlobStore, Blobs, BlobsConfig, DiskSpace, Upstream};
 use crate::ca::{CaService, CertifyError, certify, certify_host};
 use crate::consensus::{ClusterProposer, ManagerDialer, StoreMachine, raft_config};
 use crate::dispatcher::{Dispatcher, DispatcherConfig, SessionTimings};
@@ -65,6 +66,7 @@ use weft_proto::defaults::CONTROL_PORT;
 use weft_proto::metrics::{Counter, Registry};
 use weft_proto::object::ObjectKey;
 use weft_proto::time::Clock;
+use weft_proto::wire::blobs_server::BlobsServer;
 use weft_proto::wire::ca_server::CaServer;
 use weft_proto::wire::control_server::ControlServer;
 use weft_proto::wire::membership_server::MembershipServer;
@@ -93,7 +95,9 @@ pub struct ManagerConfig {
     pub addr: SocketAddr,
     /// Directory of the Raft log and snapshots.
     pub dir: PathBuf,
-    /// Encryption keys of that directory.
+    /// Directory of the data of stored images.
+    pub image_dir: PathBuf,
+    /// Encryption keys of the log.
     pub vault: Arc<Vault>,
     /// Certificate and key of the node.
     pub credentials: Arc<LiveCredentials>,
@@ -105,6 +109,8 @@ pub struct ManagerConfig {
     pub entropy: Arc<dyn Entropy>,
     /// Resolves image digests; with `None`, images are run by tag.
     pub images: Option<Arc<dyn ImageRegistries>>,
+    /// Downloads images for the cache; with `None`, nodes pull from the registries.
+    pub upstream: Option<Arc<dyn Upstream>>,
     /// Connects to the CA of HTTP routes, and to the API of the DNS provider.
     pub authorities: Arc<dyn AuthorityClients>,
     /// The parts of the daemon that have metrics.
@@ -269,7 +275,18 @@ impl Manager {
         }));
         let bulk = BulkChannels::new(raft.clone(), peers.clone(), dialer.clone());
         let control = control.with_access(ClusterAccess::new(access.clone(), Arc::new(bulk)));
-        let control = ControlServer::new(control);
+        let blobs = Blobs::new(BlobsConfig {
+            store: BlobStore::new(config.image_dir, DiskSpace::of),
+            proposer: proposer.clone(),
+            // A large copy would otherwise delay the keystrokes of `weft exec`.
+            peers: Arc::new(BulkChannels::new(raft.clone(), peers.clone(), dialer.clone())),
+            upstream: config.upstream,
+            clock: clock.clone(),
+            stop: stop.clone(),
+        });
+        let control = Arc::new(control.with_blobs(blobs.clone()));
+        let follow_tags = control.clone().follow_tags(stop.clone());
+        let control = ControlServer::from_arc(control);
         let peer = PeerService::new(
             raft.clone(),
             proposer.clone(),
@@ -291,7 +308,8 @@ impl Manager {
             calls: CallCounts::default(),
         };
         let (calls, loop_counts) = (metrics.calls.clone(), metrics.loops.clone());
-        let membership = MembershipService::new(proposer.clone(), peers.clone());
+        let membership =
+            MembershipService::new(proposer.clone(), peers.clone()).with_blobs(blobs.clone());
         let announced = membership.clone();
         let incoming = weft_pki::serve_incoming(
             config.listener,
@@ -305,6 +323,7 @@ impl Manager {
             .add_service(raft.service())
             .add_service(peer_server(peer))
             .add_service(dispatcher.service())
+            .add_service(BlobsServer::new(BlobService(blobs.clone())))
             .add_service(CaServer::new(ca).max_decoding_message_size(MAX_CA_MESSAGE))
             .add_service(MembershipServer::new(membership))
             .add_service(control.clone())
@@ -317,6 +336,8 @@ impl Manager {
             }
         });
         tasks.spawn(proposals.run(stop.clone()));
+        tasks.spawn(blobs.run());
+        tasks.spawn(follow_tags);
         tasks.spawn(publish(metrics, config.metrics, stop.clone()));
         tasks.spawn(async move { dispatcher.run().await });
         let reporter =

@@ -131,6 +131,7 @@ pub fn settings() -> ClusterSettings {
         strict_access: true,
         metrics_clients: Vec::new(),
         node_access: false,
+        image_cache: false,
         data_ports: DataPorts::default(),
         http: HttpSettings::default(),
         routes: RouteSettings::default(),

@@ -6,7 +6,7 @@
 use crate::addr::{NodeNumber, Vni};
 use crate::attachment::{AttachmentSpec, StandaloneContainer};
 use crate::key::{SecretKey, TunnelKey};
-use crate::object::{TaskNaming, *};
+use crate::object::{Blob, ImageOrigin, StoredImage, TaskNaming, *};
 use crate::spec::*;
 use crate::task_state::{DesiredState, TaskState};
 use crate::time::Timestamp;
@@ -212,6 +212,7 @@ pub fn service(n: u8, replicas: u32) -> Service {
         update: None,
         run: None,
         routes: None,
+        followed: None,
         spec_version: None,
         stopped: false,
     }
@@ -277,5 +278,22 @@ impl TaskFixture for Task {
     fn at(mut self, millis: i64) -> Task {
         self.status.at = Timestamp::from_millis(millis);
         self
+    }
+}
+
+/// A pushed image whose only blob is this content.
+pub fn stored_image(reference: &str, stack: Option<&str>, content: &str) -> StoredImage {
+    let (reference, stack) = (reference.parse().unwrap(), stack.map(name));
+    let blob = Blob::of(content.as_bytes());
+    StoredImage {
+        meta: Meta::default(),
+        id: StoredImage::id_of(stack.as_ref(), &reference, &blob.digest),
+        name: reference,
+        stack,
+        digest: blob.digest.clone(),
+        processors: vec!["amd64".to_owned()],
+        blobs: vec![blob],
+        origin: ImageOrigin::Pushed,
+        replaced: None,
     }
 }

@@ -189,6 +189,10 @@ id_type!(
     VolumeId
 );
 id_type!(
+    /// An image that the managers store.
+    ImageId
+);
+id_type!(
     /// One proposal to the Raft log. Retries keep the ID, which makes them idempotent.
     CommandId
 );

@@ -26,6 +26,7 @@ pub mod login;
 pub mod metrics;
 pub mod name;
 pub mod object;
+pub mod oci;
 pub mod quorum;
 mod redacted;
 mod role;
@@ -42,8 +43,8 @@ mod zeroized;
 
 pub use hex::Hex;
 pub use id::{
-    ClusterId, CommandId, ID_LEN, JoinTokenId, NetworkId, NodeId, ParseIdError, SecretOrConfigId,
-    ServiceId, TaskId, UserId, VolumeId,
+    ClusterId, CommandId, ID_LEN, ImageId, JoinTokenId, NetworkId, NodeId, ParseIdError,
+    SecretOrConfigId, ServiceId, TaskId, UserId, VolumeId,
 };
 pub use name::{DnsName, Name};
 pub use role::{ParseRoleError, Role};

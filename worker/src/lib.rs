@@ -29,6 +29,7 @@
 
 pub mod agent;
 pub mod attachments;
+mod cluster_images;
 pub mod db;
 pub mod describe;
 pub mod desired;

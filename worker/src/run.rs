@@ -5,6 +5,7 @@ use crate::agent::{
     keep_outbox, persist_assignments,
 };
 use crate::attachments::{Attachments, ManagerAccess, WithContainers};
+use crate::cluster_images::ManagerImages;
 use crate::db::Db;
 use crate::desired::{Desired, DesiredView};
 use crate::health::{Health, MetricsPage};
@@ -37,7 +38,7 @@ use weft_proto::object::{NodeDescription, VipBackend};
 use weft_proto::time::Clock;
 use weft_runtime::Runtime;
 use weft_runtime::companion::CompanionConfig;
-use weft_runtime::engine::{ImageLink, ImageSupport};
+use weft_runtime::engine::{ClusterImages, ImageLink, ImageSupport};
 
 /// Capacity of the channel for status reports from the reconciler.
 const REPORTS: usize = 256;
@@ -85,7 +86,7 @@ pub struct WorkerConfig {
     pub ipv4_only: watch::Receiver<bool>,
     /// Whether this node runs container images.
     pub containers: watch::Receiver<ImageSupport>,
-    /// Queries whether unused images may be removed.
+    /// Gives the runtime the managers' images, and their word on which ones may be removed.
     pub images: ImageLink,
     /// Follows the node's DNS resolvers.
     pub resolvers: NodeResolvers,
@@ -374,6 +375,12 @@ fn build_agent(
 ) -> (Agent, Renewal) {
     let AgentChannels { desired, outbox, applied } = channels;
     let dial = dialer(live);
+    let images = ManagerImages {
+        dial: Arc::clone(&dial),
+        desired: desired_rx.clone(),
+        own: config.own_manager,
+    };
+    config.images.cluster.send_replace(Some(Arc::new(images) as Arc<dyn ClusterImages>));
     let policy = watch::Sender::new(None);
     let (credentials, clock) = (Arc::clone(live), Arc::clone(&config.clock));
     let certificate_validity: CertificateValidity = Arc::new(move || {

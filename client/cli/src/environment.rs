@@ -21,6 +21,13 @@ pub(crate) fn credential_files() -> Vec<PathBuf> {
     docker.map(|dir| dir.join("config.json")).into_iter().chain(podman).collect()
 }
 
+/// Directory for temporary files of gigabytes. `/tmp` is often in memory.
+pub(crate) fn large_temp_dir() -> PathBuf {
+    let on_disk = || Some(PathBuf::from("/var/tmp")).filter(|dir| dir.is_dir());
+    let chosen = variable("TMPDIR").filter(|dir| !dir.is_empty()).map(PathBuf::from);
+    chosen.or_else(on_disk).unwrap_or_else(std::env::temp_dir)
+}
+
 /// Reads an environment variable, for `--env NAME`; `None` if it is not UTF-8.
 #[expect(clippy::disallowed_methods, reason = "the one place where the environment is read")]
 pub fn variable(name: &str) -> Option<String> {

@@ -180,7 +180,7 @@ fn observe(object: wire::Object) -> Option<Observed> {
         Kind::Config(config) => ("config", &config.id, config.meta),
         Kind::Volume(volume) => ("volume", &volume.id, volume.meta),
         Kind::User(user) => ("user", &user.id, user.meta),
-        Kind::Cluster(_) | Kind::KeyRing(_) | Kind::JoinToken(_) => return None,
+        Kind::Cluster(_) | Kind::KeyRing(_) | Kind::JoinToken(_) | Kind::Image(_) => return None,
     };
     let meta = meta.unwrap_or_default();
     let key = (word, id.clone());
@@ -240,7 +240,7 @@ fn observe(object: wire::Object) -> Option<Observed> {
                 .to_string();
             seen(object.spec.unwrap_or_default().name, vec![("version", version)])
         }
-        Kind::Cluster(_) | Kind::KeyRing(_) | Kind::JoinToken(_) => return None,
+        Kind::Cluster(_) | Kind::KeyRing(_) | Kind::JoinToken(_) | Kind::Image(_) => return None,
     })
 }
 
@@ -313,7 +313,9 @@ fn removed(key: wire::ObjectKey) -> Option<Key> {
         KeyKind::Config(id) => ("config", id),
         KeyKind::Volume(id) => ("volume", id),
         KeyKind::User(id) => ("user", id),
-        KeyKind::Cluster(_) | KeyKind::KeyRing(_) | KeyKind::JoinToken(_) => return None,
+        KeyKind::Cluster(_) | KeyKind::KeyRing(_) | KeyKind::JoinToken(_) | KeyKind::Image(_) => {
+            return None;
+        }
     })
 }
 

@@ -50,11 +50,12 @@ const KEYS: &[(&str, &str)] = &[
 ];
 
 /// Spec keys that follow from others.
-const COPIES: [&str; 6] = [
+const COPIES: [&str; 7] = [
     "labels.com.docker.stack.image",
     "task.image.digest",
     "task.image.processors",
     "task.image.confined",
+    "task.image.stored",
     "task.options.granted_node_access",
     "task.template_labels",
 ];
@@ -63,8 +64,12 @@ const COPIES: [&str; 6] = [
 /// `deploy.replicas: 2 -> 5`. Values are shown only for numbers and the image, since others may
 /// contain passwords.
 pub fn changes(old: &ServiceSpec, new: &ServiceSpec) -> Vec<String> {
+    let images = old.task.image.as_ref().zip(new.task.image.as_ref());
+    let is_rebuilt = images.is_some_and(|(old, new)| {
+        old.reference == new.reference && new.digest.is_some() && old.digest != new.digest
+    });
+    let mut changes = Vec::from_iter(is_rebuilt.then(|| "image (newer content)".to_owned()));
     let (old, new) = (leaves(old), leaves(new));
-    let mut changes = Vec::new();
     let names = old.keys().chain(new.keys().filter(|key| !old.contains_key(*key)));
     for name in names {
         let (before, after) = (old.get(name), new.get(name));

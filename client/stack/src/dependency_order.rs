@@ -70,6 +70,7 @@ mod tests {
                 })
                 .collect(),
             awaited: false,
+            build: None,
             place: Place { file: "f".into(), line: 1, column: 1 },
         };
         let report = Report::default();

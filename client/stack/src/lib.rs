@@ -7,6 +7,9 @@
 #![forbid(unsafe_code)]
 
 mod binds;
+mod build;
+#[cfg(test)]
+mod build_tests;
 mod changes;
 mod command;
 mod container;
@@ -50,6 +53,7 @@ mod volumes;
 mod yaml;
 
 pub use binds::{DataPlace, Here, NodeData, Placed, Surroundings};
+pub use build::{Build, Recipe};
 pub use changes::changes;
 pub use depends_on::{Condition, Dependency};
 pub use load::{LoadError, Selection};

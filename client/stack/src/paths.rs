@@ -1,5 +1,6 @@
 //! Makes the paths in merged files absolute, relative to the directory of the first file.
 
+use crate::build::is_remote;
 use crate::mounts;
 use crate::report::Place;
 use crate::yaml::{Content, Entry, Node};
@@ -91,6 +92,7 @@ pub(crate) fn resolve(tree: &mut Node, roots: Roots<'_>) -> Vec<Relative> {
                 }
             }
         }
+        service.get_mut("build").into_iter().for_each(|field| build(field, roots));
         for volume in service.get_mut("volumes").into_iter().flat_map(items) {
             let place = volume.place.clone();
             let in_home = source(volume).is_some_and(|(written, _)| written.starts_with('~'));
@@ -99,6 +101,45 @@ pub(crate) fn resolve(tree: &mut Node, roots: Roots<'_>) -> Vec<Relative> {
         }
     }
     relative
+}
+
+/// Gives builds without a context the project's directory. The files must be merged already, since
+/// an override would otherwise replace the context of the file before it.
+pub(crate) fn with_build_contexts(mut tree: Node, project: &Path) -> Node {
+    for Entry { value: service, .. } in entries(tree.get_mut("services")) {
+        if let Some(build) = service.get_mut("build").filter(|build| build.get("context").is_none())
+            && let Content::Map(entries) = &mut build.content
+        {
+            let (place, text) = (build.place.clone(), project.display().to_string());
+            let value = Node::new(place.clone(), Content::Text { text, plain: false });
+            entries.push(Entry { key: "context".to_owned(), place, value });
+        }
+    }
+    tree
+}
+
+/// Resolves the directories of a build.
+fn build(build: &mut Node, roots: Roots<'_>) {
+    let directory = |node: &mut Node| {
+        if node.text().is_some_and(|text| !is_remote(text)) {
+            roots.replace(node);
+        }
+    };
+    directory(build);
+    build.get_mut("context").into_iter().for_each(directory);
+    let Some(contexts) = build.get_mut("additional_contexts") else {
+        return;
+    };
+    for item in items(contexts) {
+        if let Content::Text { text, .. } = &mut item.content
+            && let Some((name, path)) = text.split_once('=').filter(|(_, path)| !is_remote(path))
+        {
+            *text = format!("{name}={}", roots.absolute(path));
+        }
+    }
+    for Entry { value, .. } in entries(Some(contexts)) {
+        directory(value);
+    }
 }
 
 /// Resolves the source of a volume; returns true if it was relative.

@@ -1,5 +1,6 @@
 //! Reads a service and translates it to Weft's spec.
 
+use crate::build::{self, Build};
 use crate::depends_on::{self, Dependency};
 use crate::field::{Field, Fields, amount};
 use crate::labels::label;
@@ -23,6 +24,8 @@ pub struct Service {
     /// Spec, with the name in the cluster. It refers to networks, secrets and configs by name, not
     /// by ID.
     pub spec: wire::ServiceSpec,
+    /// How its image is built, if the file says so.
+    pub build: Option<Build>,
     /// Services that must be started first.
     pub after: Vec<Dependency>,
     /// Another service waits for it to complete.
@@ -64,7 +67,10 @@ pub(crate) fn read(entry: Field<'_>, scope: &Scope<'_>) -> Option<Service> {
     if !profiles.is_empty() && !profiles.iter().any(wanted) {
         return None;
     }
-    let image = image(entry, &mut fields);
+    let name = crate::object_name::of_service(scope.stack, entry.name);
+    let build = build::read(&mut fields, scope);
+    let built = build.as_ref().map(|_| build::image_name(&name));
+    let image = image(entry, &mut fields, built.as_deref());
     let mut task = process::read(&mut fields, scope);
     task.runtime = wire::Runtime::Container.into();
     let pull = fields.get("pull_policy").and_then(pull_policy);
@@ -93,11 +99,7 @@ pub(crate) fn read(entry: Field<'_>, scope: &Scope<'_>) -> Option<Service> {
             fields.get(key).map(|f| secrets_and_configs::references(f, kind, declared));
         task.files.extend(references.unwrap_or_default());
     }
-    let mut spec = wire::ServiceSpec {
-        name: crate::object_name::of_service(scope.stack, entry.name),
-        task: Some(task),
-        ..wire::ServiceSpec::default()
-    };
+    let mut spec = wire::ServiceSpec { name, task: Some(task), ..wire::ServiceSpec::default() };
     deploy::read(&mut fields, &mut spec);
     network_attachments::read(&mut fields, entry.name, scope, &mut spec);
     publish(&mut fields, &mut spec);
@@ -115,38 +117,33 @@ pub(crate) fn read(entry: Field<'_>, scope: &Scope<'_>) -> Option<Service> {
     Some(Service {
         name: entry.name.to_owned(),
         spec,
+        build,
         after: after.unwrap_or_default(),
         awaited,
         place: entry.node.place.clone(),
     })
 }
 
-fn image<'a>(entry: Field<'a>, fields: &mut Fields<'a>) -> Option<&'a str> {
-    let build = fields.get("build");
-    let image = fields.get("image");
-    if let Some(image) = image {
-        if build.is_some() {
-            entry.report.note(
-                "images are not built when a stack is deployed: they must already be on the nodes \
-                 or in a registry"
-                    .to_owned(),
-            );
+/// Reads the name of the image. `built` is the one that it gets if it is only built.
+fn image<'a: 'n, 'n>(
+    entry: Field<'a>,
+    fields: &mut Fields<'a>,
+    built: Option<&'n str>,
+) -> Option<&'n str> {
+    let Some(image) = fields.get("image") else {
+        if built.is_none() {
+            entry.reject(format!(
+                "service {} has no image: add image: NAME, or build: .",
+                entry.name
+            ));
         }
-        let text = image.text()?.trim();
-        if text.is_empty() {
-            image.reject(format!("service {} has an empty image: specify one", entry.name));
-        }
-        return Some(text);
+        return built;
+    };
+    let text = image.text()?.trim();
+    if text.is_empty() {
+        image.reject(format!("service {} has an empty image: specify one", entry.name));
     }
-    let name = entry.name;
-    entry.reject(match build {
-        Some(_) => format!(
-            "service {name} has no image, and stacks are deployed without building: build it with \
-             \"docker build -t {name} CONTEXT\", and add image: {name}"
-        ),
-        None => format!("service {name} has no image: add image: NAME"),
-    });
-    None
+    Some(text)
 }
 
 fn pull_policy(field: Field<'_>) -> Option<wire::PullPolicy> {
@@ -155,7 +152,7 @@ fn pull_policy(field: Field<'_>) -> Option<wire::PullPolicy> {
         "missing" | "if_not_present" | "build" => Ok(wire::PullPolicy::Missing),
         "never" => Ok(wire::PullPolicy::Never),
         text if text.starts_with("every_") => Ok(wire::PullPolicy::Always),
-        _ => Err("expected always, missing or never"),
+        _ => Err("expected always, missing, never or build"),
     })
 }
 

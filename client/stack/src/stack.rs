@@ -150,16 +150,22 @@ fn used_volumes(scope: &Scope<'_>, services: &[Service]) -> Vec<Volume> {
     scope.volumes.values().filter(|volume| used.contains(&volume.spec.name)).cloned().collect()
 }
 
-/// Returns the stack's own secrets and configs, and the external ones that a service uses.
+/// Returns the stack's own secrets and configs, and the external ones that a service uses. Secrets
+/// that only builds use stay on this machine.
 fn used_files(scope: &Scope<'_>, services: &[Service]) -> Vec<File> {
     let used: BTreeSet<(i32, &String)> = services
         .iter()
         .filter_map(|service| service.spec.task.as_ref())
         .flat_map(|task| task.files.iter().map(|file| (file.kind, &file.material_id)))
         .collect();
+    let recipes =
+        services.iter().filter_map(|service| service.build.as_ref()?.recipe.as_ref().ok());
+    let of_builds: BTreeSet<&String> = recipes.flat_map(|recipe| &recipe.secret_names).collect();
     let needed = |file: &&File| {
         let kind = weft_proto::wire::MaterialKind::from(file.kind).into();
-        file.data.is_some() || used.contains(&(kind, &file.spec.name))
+        let is_of_build =
+            file.kind == SecretOrConfigKind::Secret && of_builds.contains(&file.spec.name);
+        (file.data.is_some() && !is_of_build) || used.contains(&(kind, &file.spec.name))
     };
     scope.secrets.values().chain(scope.configs.values()).filter(needed).cloned().collect()
 }

@@ -21,10 +21,6 @@ fn services_have_dockers_names_and_labels() {
 fn a_service_without_an_image_is_rejected_by_name() {
     let error = stack("services:\n  web: {deploy: {replicas: 2}}\n").unwrap_err();
     assert!(error.contains("1.yml:2:8: service web has no image: add image"), "{error}");
-    let build = stack("services: {web: {build: .}}").unwrap_err();
-    assert!(build.contains("docker build -t web"), "{build}");
-    let both = service("build: .").unwrap().1;
-    assert!(both[0].contains("not built when a stack is deployed"), "{both:?}");
     assert!(stack("services: {}").unwrap_err().contains("there are no services"));
     assert!(stack("").unwrap_err().contains("there are no services"));
 }

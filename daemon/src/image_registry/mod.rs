@@ -13,7 +13,8 @@ use crate::http_client::BufferedResponse;
 use crate::image_registry::session::Session;
 use chrono::DateTime;
 use http::header::{DATE, RETRY_AFTER};
-use http::{HeaderMap, StatusCode};
+use http::{HeaderMap, Method, Response, StatusCode};
+use hyper::body::Incoming;
 use serde::Deserialize;
 use std::time::Duration;
 use weft_cli::environment;
@@ -88,6 +89,24 @@ async fn find(image: &ImageRef, login: Option<&Credentials>) -> Result<FoundImag
     Ok(FoundImage { digest, processors: processors(platforms) })
 }
 
+/// Returns the current digest of an image without downloading its manifest, if the registry tells it.
+async fn head(image: &ImageRef, login: Option<&Credentials>) -> Result<Option<Digest>, Failure> {
+    let response = open(&Method::HEAD, image, login, &manifest_path(image)).await?;
+    Ok(response.headers().get(DIGEST).and_then(|digest| digest.to_str().ok()?.parse().ok()))
+}
+
+/// Sends a request to an image's registry, and returns a successful response with its body unread.
+async fn open(
+    method: &Method,
+    image: &ImageRef,
+    login: Option<&Credentials>,
+    path: &str,
+) -> Result<Response<Incoming>, Failure> {
+    let repository = LoginScope::of_image(image);
+    let response = Session::new(&repository, login).open(method, path).await;
+    response.map_err(|error| unreachable(&error))?.map_err(|response| refusal(&response))
+}
+
 /// Checks that a registry accepts credentials.
 async fn verify(registry: &LoginScope, login: &Credentials) -> Result<(), Failure> {
     granted(Session::new(registry, Some(login)).get("").await).map(drop)
@@ -123,11 +142,17 @@ fn manifest_path(image: &ImageRef) -> String {
 
 /// Returns a successful response, or classifies the failure.
 fn granted(response: anyhow::Result<BufferedResponse>) -> Result<BufferedResponse, Failure> {
-    let response = response
-        .map_err(|error| Failure { kind: FailureKind::Unreachable, why: format!("{error:#}") })?;
+    let response = response.map_err(|error| unreachable(&error))?;
+    if response.status.is_success() { Ok(response) } else { Err(refusal(&response)) }
+}
+
+fn unreachable(error: &anyhow::Error) -> Failure {
+    Failure { kind: FailureKind::Unreachable, why: format!("{error:#}") }
+}
+
+fn refusal(response: &BufferedResponse) -> Failure {
     let says = |code| String::from_utf8_lossy(&response.body).contains(code);
     let kind = match response.status {
-        status if status.is_success() => return Ok(response),
         StatusCode::UNAUTHORIZED => FailureKind::Unauthorized,
         StatusCode::FORBIDDEN => FailureKind::Denied,
         StatusCode::NOT_FOUND if says("MANIFEST_UNKNOWN") => FailureKind::UnknownManifest,
@@ -135,7 +160,7 @@ fn granted(response: anyhow::Result<BufferedResponse>) -> Result<BufferedRespons
         StatusCode::TOO_MANY_REQUESTS => FailureKind::RateLimited,
         _ => FailureKind::Other,
     };
-    Err(Failure { kind, why: format!("it responded with {}", response.status) })
+    Failure { kind, why: format!("it responded with {}", response.status) }
 }
 
 fn processors(platforms: Vec<Platform>) -> Vec<String> {

@@ -4,8 +4,12 @@
 use crate::http_client::exchange;
 use crate::image_registry;
 use anyhow::Context as _;
+use futures::stream::BoxStream;
+use futures::{StreamExt, TryStreamExt};
 use http::header::{CONTENT_TYPE, HOST};
-use http::{Request, StatusCode};
+use http::{Method, Request, StatusCode};
+use http_body_util::BodyExt;
+use hyper::body::Bytes;
 use serde_json::Value;
 use std::path::Path;
 use std::sync::Arc;
@@ -13,8 +17,9 @@ use tokio::net::UnixStream;
 use tokio::sync::watch;
 use tracing::info;
 use weft_manager::api::{FoundImage, ImageRegistries, RegistryError};
+use weft_manager::blobs::{DocumentKind, Upstream};
 use weft_proto::login::{Credentials, Login, LoginScope};
-use weft_proto::spec::ImageRef;
+use weft_proto::spec::{Digest, ImageRef};
 use weft_runtime::engine::EngineRuntime;
 use weft_runtime::engine::registry::{Failure, FailureKind, with_logins};
 
@@ -53,6 +58,25 @@ impl ImageRegistries for ImageResolver {
         })
     }
 
+    async fn current_digest(
+        &self,
+        image: &ImageRef,
+        logins: &[Login],
+    ) -> Result<Digest, RegistryError> {
+        self.engine()?;
+        let request = |login: Option<Credentials>| async move {
+            image_registry::head(image, login.as_ref()).await
+        };
+        match with_logins(image, logins, &image_registry::helpers(), request).await {
+            Ok(Some(digest)) => Ok(digest),
+            Err(refusal) if refusal.kind != FailureKind::Unreachable => {
+                Err(RegistryError::Rejected(refusal.message))
+            }
+            // The engine may know a way there: a proxy, or an exception from TLS.
+            Ok(None) | Err(_) => Ok(self.find(image, logins).await?.digest),
+        }
+    }
+
     async fn verify(
         &self,
         registry: &LoginScope,
@@ -79,6 +103,30 @@ impl ImageRegistries for ImageResolver {
                 RegistryError::NoAnswer(why)
             }
         })
+    }
+}
+
+#[tonic::async_trait]
+impl Upstream for ImageResolver {
+    async fn download(
+        &self,
+        image: &ImageRef,
+        logins: &[Login],
+        kind: DocumentKind,
+        digest: &Digest,
+    ) -> Result<BoxStream<'static, Result<Bytes, String>>, String> {
+        self.engine().map_err(|_| "the leader runs no containers")?;
+        let kind = match kind {
+            DocumentKind::Manifest => "manifests",
+            DocumentKind::Blob => "blobs",
+        };
+        let path = &format!("{}/{kind}/{digest}", LoginScope::of_image(image).path());
+        let request = |login: Option<Credentials>| async move {
+            image_registry::open(&Method::GET, image, login.as_ref(), path).await
+        };
+        let response = with_logins(image, logins, &image_registry::helpers(), request).await;
+        let body = response.map_err(|refusal| refusal.message)?.into_body();
+        Ok(body.into_data_stream().map_err(|error| error.to_string()).boxed())
     }
 }
 

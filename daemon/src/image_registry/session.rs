@@ -1,12 +1,14 @@
 //! Sends requests to one registry, and authenticates when it asks for that.
 
-use crate::http_client::BufferedResponse;
+use crate::http_client::{BufferedResponse, buffer};
 use crate::image_registry::challenge::Challenge;
+use crate::image_registry::transport::BODY_MAX;
 use crate::image_registry::{challenge, transport};
 use anyhow::Context;
 use http::header::{ACCEPT, AUTHORIZATION, WWW_AUTHENTICATE};
 use http::uri::Authority;
-use http::{HeaderMap, HeaderValue, StatusCode, Uri};
+use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, Uri};
+use hyper::body::Incoming;
 use weft_proto::login::{Credentials, LoginScope};
 
 /// Accepted manifest types: multi-architecture indexes and single images.
@@ -54,34 +56,58 @@ impl<'a> Session<'a> {
     /// # Errors
     /// The registry is unreachable, or does not follow the protocol.
     pub(super) async fn get(&mut self, path: &str) -> anyhow::Result<BufferedResponse> {
+        match self.open(&Method::GET, path).await? {
+            Ok(response) => buffer(response, BODY_MAX).await,
+            Err(refusal) => Ok(refusal),
+        }
+    }
+
+    /// Sends a request. Returns a successful response with its body unread, and others buffered.
+    ///
+    /// # Errors
+    /// As for [`Session::get`].
+    pub(super) async fn open(
+        &mut self,
+        method: &Method,
+        path: &str,
+    ) -> anyhow::Result<Result<Response<Incoming>, BufferedResponse>> {
         let url: Uri = self.url(path).parse()?;
-        let response = self.fetch(&url, &self.headers).await?;
-        let asked = response.headers.get(WWW_AUTHENTICATE);
-        let Some(asked) = asked.filter(|_| response.status == StatusCode::UNAUTHORIZED) else {
-            return Ok(response);
-        };
-        let authorization = match (Challenge::parse(asked.to_str()?)?, self.basic()?) {
-            (Challenge::Basic, Some(basic)) => basic,
-            (Challenge::Basic, None) => return Ok(response),
-            (Challenge::Bearer(url), basic) => {
-                let granted = self.request_token(&url, basic).await?;
-                if !granted.status.is_success() {
-                    return Ok(granted);
+        let mut response = self.send(method, &url, &self.headers).await?;
+        let asked = response.headers().get(WWW_AUTHENTICATE);
+        if let Some(asked) = asked.filter(|_| response.status() == StatusCode::UNAUTHORIZED) {
+            let authorization = match (Challenge::parse(asked.to_str()?)?, self.basic()?) {
+                (Challenge::Basic, basic) => basic,
+                (Challenge::Bearer(url), basic) => {
+                    let granted = self.request_token(&url, basic).await?;
+                    if !granted.status.is_success() {
+                        return Ok(Err(granted));
+                    }
+                    Some(challenge::bearer(&granted.body)?)
                 }
-                challenge::bearer(&granted.body)?
+            };
+            if let Some(authorization) = authorization {
+                self.headers.insert(AUTHORIZATION, authorization);
+                response = self.send(method, &url, &self.headers).await?;
             }
-        };
-        self.headers.insert(AUTHORIZATION, authorization);
-        self.fetch(&url, &self.headers).await
+        }
+        if response.status().is_success() {
+            return Ok(Ok(response));
+        }
+        Ok(Err(buffer(response, BODY_MAX).await?))
     }
 
     /// Only the registry itself is ever asked without TLS, whatever server its responses name.
-    async fn fetch(&self, url: &Uri, headers: &HeaderMap) -> anyhow::Result<BufferedResponse> {
+    async fn send(
+        &self,
+        method: &Method,
+        url: &Uri,
+        headers: &HeaderMap,
+    ) -> anyhow::Result<Response<Incoming>> {
         let is_registry = url.authority().is_some_and(|server| server == self.registry.as_str());
         if self.without_tls && is_registry {
-            transport::get_without_tls(url, headers).await
+            transport::open_without_tls(method, url, headers).await
         } else {
-            transport::get(url, headers).await
+            transport::open(method, url, headers).await
         }
     }
 
@@ -100,7 +126,7 @@ impl<'a> Session<'a> {
         transport::check_redirect(self.registry.as_str(), server)?;
         let Some(token) = self.login.and_then(|login| login.identity_token.as_ref()) else {
             let headers = HeaderMap::from_iter(basic.map(|basic| (AUTHORIZATION, basic)));
-            return self.fetch(url, &headers).await;
+            return buffer(self.send(&Method::GET, url, &headers).await?, BODY_MAX).await;
         };
         let form = challenge::refresh_form(url, token);
         let mut response = transport::post(url, form).await.context("cannot renew the token")?;

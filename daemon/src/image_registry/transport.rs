@@ -1,10 +1,11 @@
-//! Fetches small documents over HTTP, with TLS unless the server is local.
+//! Sends requests over HTTP, with TLS unless the server is local.
 
-use crate::http_client::{BufferedResponse, exchange};
+use crate::http_client::{BufferedResponse, buffer, send};
 use crate::image_registry::proxy;
 use anyhow::{Context, bail};
 use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST, LOCATION};
-use http::{HeaderMap, HeaderValue, Method, Request, Uri};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, Uri};
+use hyper::body::Incoming;
 use std::net::IpAddr;
 use std::sync::Arc;
 use tokio::net::TcpStream;
@@ -21,7 +22,7 @@ const SYSTEM_CA_BUNDLES: [&str; 2] =
 /// Directories with per-registry CA certificates, as used by Docker and Podman.
 const REGISTRY_CA_DIRS: [&str; 2] = ["/etc/docker/certs.d", "/etc/containers/certs.d"];
 /// Maximum size of a document in bytes: manifests have at most 4 MiB.
-const BODY_MAX: usize = 4 << 20;
+pub(super) const BODY_MAX: usize = 4 << 20;
 /// Maximum number of redirects. Registries usually redirect once, to a storage service.
 const REDIRECTS: usize = 3;
 
@@ -44,22 +45,26 @@ pub(super) fn check_redirect(from: &str, to: &str) -> anyhow::Result<()> {
     if is_local(to) && !is_local(from) { bail!("{from} redirects to this machine") } else { Ok(()) }
 }
 
-/// Fetches a document. Follows redirects, and drops the credentials if they lead to another server.
+/// Sends a request. Follows redirects, and drops the credentials if they lead to another server.
 ///
 /// # Errors
 /// The server is unreachable or not trusted.
-pub(super) async fn get(url: &Uri, headers: &HeaderMap) -> anyhow::Result<BufferedResponse> {
+pub(super) async fn open(
+    method: &Method,
+    url: &Uri,
+    headers: &HeaderMap,
+) -> anyhow::Result<Response<Incoming>> {
     let first = url.authority().context("the address has no host")?.clone();
     let (mut url, mut headers) = (url.clone(), headers.clone());
     for _ in 0..=REDIRECTS {
-        let response = fetch(&url, &headers, None)
+        let response = fetch(method, &url, &headers, String::new())
             .await
             .with_context(|| format!("request to {} failed", url.authority().unwrap_or(&first)))?;
-        if !response.status.is_redirection() {
+        if !response.status().is_redirection() {
             return Ok(response);
         }
         let to: Uri = response
-            .headers
+            .headers()
             .get(LOCATION)
             .context("a redirect without a target")?
             .to_str()?
@@ -83,28 +88,31 @@ pub(super) async fn get(url: &Uri, headers: &HeaderMap) -> anyhow::Result<Buffer
 /// The server is unreachable or not trusted.
 pub(super) async fn post(url: &Uri, form: String) -> anyhow::Result<BufferedResponse> {
     let kind = HeaderValue::from_static("application/x-www-form-urlencoded");
-    fetch(url, &HeaderMap::from_iter([(CONTENT_TYPE, kind)]), Some(form)).await
+    let headers = HeaderMap::from_iter([(CONTENT_TYPE, kind)]);
+    buffer(fetch(&Method::POST, url, &headers, form).await?, BODY_MAX).await
 }
 
-/// Fetches a document over plain HTTP, whatever the URL's scheme. Anybody on the path may read the
+/// Sends a request over plain HTTP, whatever the URL's scheme. Anybody on the path may read the
 /// request and forge the response.
 ///
 /// # Errors
 /// The server is unreachable.
-pub(super) async fn get_without_tls(
+pub(super) async fn open_without_tls(
+    method: &Method,
     url: &Uri,
     headers: &HeaderMap,
-) -> anyhow::Result<BufferedResponse> {
+) -> anyhow::Result<Response<Incoming>> {
     let host = url.host().context("the address has no host")?.trim_matches(['[', ']']);
     let stream = TcpStream::connect((host, url.port_u16().unwrap_or(80))).await?;
-    exchange(stream, request(url, headers, None)?, BODY_MAX).await
+    send(stream, request(method, url, headers, String::new())?).await
 }
 
 async fn fetch(
+    method: &Method,
     url: &Uri,
     headers: &HeaderMap,
-    body: Option<String>,
-) -> anyhow::Result<BufferedResponse> {
+    body: String,
+) -> anyhow::Result<Response<Incoming>> {
     let authority = url.authority().context("the address has no host")?;
     let host = authority.host().trim_matches(['[', ']']);
     let (plain, local) = (url.scheme_str() == Some("http"), is_local(authority.as_str()));
@@ -116,26 +124,26 @@ async fn fetch(
         Some(proxy) => proxy::tunnel(&proxy, &format!("{}:{port}", authority.host())).await?,
         None => TcpStream::connect((host, port)).await?,
     };
-    let request = request(url, headers, body)?;
+    let request = request(method, url, headers, body)?;
     if plain {
-        return exchange(stream, request, BODY_MAX).await;
+        return send(stream, request).await;
     }
     let connector = TlsConnector::from(Arc::new(tls(authority.as_str())?));
     let name = ServerName::try_from(host.to_owned())?;
-    exchange(connector.connect(name, stream).await?, request, BODY_MAX).await
+    send(connector.connect(name, stream).await?, request).await
 }
 
-/// Builds a POST request if there is a body, and otherwise a GET request.
 fn request(
+    method: &Method,
     url: &Uri,
     headers: &HeaderMap,
-    body: Option<String>,
+    body: String,
 ) -> anyhow::Result<Request<String>> {
     let mut request = Request::builder()
-        .method(if body.is_some() { Method::POST } else { Method::GET })
+        .method(method)
         .uri(url.path_and_query().map_or("/", |path| path.as_str()))
         .header(HOST, url.authority().context("the address has no host")?.as_str())
-        .body(body.unwrap_or_default())?;
+        .body(body)?;
     request.headers_mut().extend(headers.clone());
     Ok(request)
 }

@@ -182,7 +182,9 @@ impl NodeHandle {
             listener,
             clock: self.clock.clone(),
             entropy: Arc::new(rand::random::<u128>),
+            image_dir: self.config.paths.images(),
             images: Some(self.images.clone()),
+            upstream: Some(self.images.clone()),
             authorities: Arc::new(weft_manager::acme::HttpsClients(crate::image_registry::connect)),
             metrics: self.metrics.clone(),
         })

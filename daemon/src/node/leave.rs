@@ -38,6 +38,7 @@ impl NodeHandle {
         let problems = node.worker.clear().await;
         node.stop().await;
         self.config.paths.forget(&self.vault)?;
+        crate::node::paths::remove_dir(&self.config.paths.images())?;
         self.mark_left();
         if problems.is_empty() {
             return Ok(note);

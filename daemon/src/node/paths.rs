@@ -94,6 +94,11 @@ impl Paths {
         self.state_dir.join("raft")
     }
 
+    /// Data of the images that a manager stores. A restore keeps it, since backups do not have it.
+    pub(crate) fn images(&self) -> PathBuf {
+        self.state_dir.join("images")
+    }
+
     /// New log, built to replace the current one.
     pub(crate) fn new_log(&self) -> PathBuf {
         self.state_dir.join("raft.new")

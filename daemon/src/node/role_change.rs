@@ -55,6 +55,7 @@ impl NodeHandle {
         node.file = file;
         remove_dir(&self.config.paths.log())?;
         self.vault.destroy()?;
+        remove_dir(&self.config.paths.images())?;
         tracing::info!("this node is a worker now");
         Ok(())
     }
@@ -73,8 +74,11 @@ impl NodeHandle {
         for problem in &problems {
             tracing::warn!(%problem, "cannot remove some tasks or networks");
         }
-        let forgotten =
-            self.config.paths.retire_log().and_then(|()| self.config.paths.forget(&self.vault));
+        let paths = &self.config.paths;
+        let forgotten = paths
+            .retire_log()
+            .and_then(|()| paths.forget(&self.vault))
+            .and_then(|()| remove_dir(&paths.images()));
         if let Err(why) = forgotten {
             tracing::error!(why = format!("{why:#}"), "cannot remove the state of the cluster");
         }

@@ -34,7 +34,7 @@ use refusal::Reach;
 use std::collections::BTreeSet;
 use team::Team;
 use weft_proto::ServiceId;
-use weft_proto::object::Service;
+use weft_proto::object::{FOLLOW_TAG_LABEL, Service};
 use weft_proto::spec::{Image, ServiceSpec, TaskSpec};
 
 /// A spec that may be stored.
@@ -157,6 +157,7 @@ fn admit(
 ) -> Result<Admitted, Refusal> {
     let team = Team::of(state, scope);
     images::inherit(&mut spec, known, team.is_some());
+    images::link(state, &mut spec, known);
     if let Some(old) = old {
         spec = spec.written_like(old);
     }
@@ -172,6 +173,7 @@ fn admit(
             let privileges = |spec: &ServiceSpec| weft_files::in_task(state, scope, &spec.task);
             check_privileges(old, &spec, privileges, |reach| Refusal::AdminOnly(reach.what))?;
             volumes::check_not_taken_first(state, id, old, &spec)?;
+            images::check_pusher(state, id, old, &spec)?;
         }
     }
     // Scaling must not replace tasks.
@@ -200,7 +202,9 @@ fn check_privileges(
         force_update: spec.task.force_update,
         ..TaskSpec::clone(&old.task)
     };
-    if old.is_some_and(|old| restarted(old) == *spec.task) {
+    // Whoever can move the tag would choose what runs.
+    let follows = |spec: &ServiceSpec| spec.labels.contains_key(FOLLOW_TAG_LABEL);
+    if old.is_some_and(|old| restarted(old) == *spec.task && (follows(old) || !follows(spec))) {
         return Ok(());
     }
     Err(Refusal::Frozen { service: spec.name.clone(), what: first.what.clone() })

@@ -1,7 +1,7 @@
 //! Explains why a caller may not write something.
 
 use weft_proto::Name;
-use weft_proto::spec::STACK_LABEL;
+use weft_proto::spec::{ImageRef, STACK_LABEL};
 
 /// Something that reaches beyond what a caller may touch.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,6 +53,17 @@ pub enum Refusal {
         what: String,
         /// What to do instead.
         remedy: String,
+    },
+    /// It would give an image that the user of a stack pushed more than that user could.
+    #[error(
+        "image {image} was pushed by a user who is limited to this stack, so it cannot run with \
+         {what}: push it yourself, or remove it with \"weft image rm\""
+    )]
+    PushedByStack {
+        /// The image.
+        image: ImageRef,
+        /// The privilege.
+        what: String,
     },
     /// It would change tasks that have more than the caller could give them.
     #[error(
@@ -109,6 +120,7 @@ impl Refusal {
             Self::OtherStack { kind, .. } => format!("a {kind} of another stack"),
             Self::Beyond { what, .. }
             | Self::Frozen { what, .. }
+            | Self::PushedByStack { what, .. }
             | Self::NoAccess(what)
             | Self::AdminOnly(what) => what.clone(),
             Self::AnyHost(route) => format!("the route {route}"),

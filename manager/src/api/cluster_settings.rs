@@ -66,6 +66,10 @@ pub(super) fn update(
         }
         cluster.settings.node_access = open;
     }
+    if let Some(on) = request.image_cache {
+        feature_gate::check_stored_images(state)?;
+        cluster.settings.image_cache = on;
+    }
     if let Some(http) = &request.http {
         cluster.settings.http = http_routes::read_settings(state, &old.settings.http, http)?;
     }
@@ -112,9 +116,13 @@ pub(super) fn summary(request: &wire::UpdateClusterRequest) -> String {
     let nodes = request
         .node_access
         .map(|open| format!("turned node access {}", if open { "on" } else { "off" }));
+    let cache = request
+        .image_cache
+        .map(|on| format!("turned the image cache {}", if on { "on" } else { "off" }));
     let certificates = request.certificates.as_ref().map(certificate_settings::summary);
     let pool = ingress_ranges::summary(request);
-    let parts = [life, mesh, pool, routes, named, data, access, nodes, metrics, certificates];
+    let parts =
+        [life, mesh, pool, routes, named, data, access, nodes, cache, metrics, certificates];
     let parts: Vec<_> = parts.into_iter().flatten().collect();
     if parts.is_empty() {
         return "changed nothing".to_owned();

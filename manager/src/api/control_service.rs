@@ -4,6 +4,7 @@ use crate::access::{ClusterAccess, Tickets};
 use crate::api::error::ApiError;
 use crate::api::registry_timeout::RegistryTimeouts;
 use crate::api::{ImageRegistries, ManagerLocks, Members, Replica, lookup};
+use crate::blobs::Blobs;
 use crate::entropy::Entropy;
 use crate::logs::LogSource;
 use crate::propose::Proposer;
@@ -37,6 +38,7 @@ pub struct ControlService {
     pub(super) locks: Option<Arc<dyn ManagerLocks>>,
     pub(super) access: Option<ClusterAccess>,
     pub(super) tickets: Tickets,
+    blobs: Option<Arc<Blobs>>,
 }
 
 impl ControlService {
@@ -65,6 +67,7 @@ impl ControlService {
             locks: None,
             access: None,
             tickets: Tickets::default(),
+            blobs: None,
         }
     }
 
@@ -101,6 +104,17 @@ impl ControlService {
     pub fn with_locks(mut self, locks: Arc<dyn ManagerLocks>) -> Self {
         self.locks = Some(locks);
         self
+    }
+
+    /// Adds the data of stored images.
+    #[must_use]
+    pub fn with_blobs(mut self, blobs: Arc<Blobs>) -> Self {
+        self.blobs = Some(blobs);
+        self
+    }
+
+    pub(super) fn blobs(&self) -> Result<&Blobs, Status> {
+        self.blobs.as_deref().ok_or_else(|| Status::unimplemented("this manager stores no images"))
     }
 
     pub(super) fn users(&self) -> Result<&UserService, Status> {

@@ -6,6 +6,7 @@ use crate::api::certificates::CertificateError;
 use crate::api::data_choice::ChoiceError;
 use crate::api::http_routes::route_settings::RouteSettingsError;
 use crate::api::http_routes::{RouteError, SettingsError};
+use crate::api::image::ImageError;
 use crate::api::lookup::TargetError;
 use crate::api::secret_or_config::SecretOrConfigError;
 use crate::api::unrunnable_specs::InfeasibleError;
@@ -159,6 +160,8 @@ pub(super) enum ApiError {
     ForeignVolume { volume: String, nodes: String },
     #[error(transparent)]
     Choice(#[from] ChoiceError),
+    #[error(transparent)]
+    Image(#[from] ImageError),
     #[error(
         "node {node} has the only data of volume {}, and services are waiting for it: start the \
          node again, or discard the data with \"weft node rm --force {node}\"", volumes.join(", ")
@@ -281,6 +284,7 @@ impl From<ApiError> for Status {
             ) => Status::invalid_argument(text),
             ApiError::Target(error) => error.into(),
             ApiError::Choice(error) => error.into(),
+            ApiError::Image(error) => error.into(),
             ApiError::Routes(error) => error.into(),
             ApiError::SecretOrConfig(error) => error.into(),
             ApiError::Allocate(error) => error.into(),

@@ -98,6 +98,11 @@ pub(super) fn check_stopped_services(state: &State) -> Result<(), ApiError> {
     check_managers(state, Feature::StoppedServices)
 }
 
+/// Rejects stored images and followed tags while a manager would drop them.
+pub(super) fn check_stored_images(state: &State) -> Result<(), ApiError> {
+    check_managers(state, Feature::StoredImages)
+}
+
 /// Rejects changes to volumes while a manager does not support them.
 pub(super) fn check_volumes(state: &State) -> Result<(), ApiError> {
     check_managers(state, Feature::Volumes)

@@ -1,14 +1,18 @@
 //! Resolves the digest of an image when a service is written, so that all nodes run the same image,
-//! and a rollback returns to the old one.
+//! and a rollback returns to the old one. An image that was pushed to the managers comes first.
 
 use crate::api::control_service::ControlService;
 use crate::api::registry_login;
 use crate::request_context::Scope;
+use crate::store::State;
+use crate::stored_images::Visible;
 use crate::{admission, registry_logins};
 use std::fmt;
 use weft_proto::login::{Credentials, Login, LoginOwner, LoginScope};
-use weft_proto::object::Data;
-use weft_proto::spec::{Digest, Image, ImageRef, PullPolicy, ServiceSpec, TaskSpec};
+use weft_proto::object::{Data, StoredImage};
+use weft_proto::spec::{
+    Digest, Image, ImageRef, PullPolicy, STACK_LABEL, ServiceSpec, TaskSpec, stack_of,
+};
 use weft_proto::wire;
 
 /// An image as its registry describes it.
@@ -18,6 +22,12 @@ pub struct FoundImage {
     pub digest: Digest,
     /// Supported architectures, such as `amd64`; empty if unknown.
     pub processors: Vec<String>,
+}
+
+impl From<&StoredImage> for FoundImage {
+    fn from(image: &StoredImage) -> Self {
+        FoundImage { digest: image.digest.clone(), processors: image.processors.clone() }
+    }
 }
 
 /// Explains why a registry did not grant a request.
@@ -35,6 +45,15 @@ pub trait ImageRegistries: fmt::Debug + Send + Sync {
     /// Returns the current digest and the architectures of an image. Tries the logins in order, and
     /// then none.
     async fn find(&self, image: &ImageRef, logins: &[Login]) -> Result<FoundImage, RegistryError>;
+
+    /// Like [`ImageRegistries::find`], but without a download, which registries count as a pull.
+    async fn current_digest(
+        &self,
+        image: &ImageRef,
+        logins: &[Login],
+    ) -> Result<Digest, RegistryError> {
+        Ok(self.find(image, logins).await?.digest)
+    }
 
     /// Checks that a registry accepts credentials.
     async fn verify(
@@ -88,7 +107,6 @@ impl ControlService {
         again: bool,
         sent: Option<&Data>,
     ) -> Option<String> {
-        let images = self.images.as_ref()?;
         let (_, reference) = unresolved(spec)?;
         let view = self.view().await.ok()?;
         let scope = Scope::current();
@@ -109,18 +127,26 @@ impl ControlService {
         if keeps_image {
             return None;
         }
+        let may_share = admission::may_use_shared_logins(&view, &scope, old.as_deref(), &reference);
+        let labels = spec.labels.iter().map(|it| (it.key.clone(), it.value.clone())).collect();
+        let stack = scope.only().map_or_else(|| stack_of(&labels), |own| Some(own.as_str()));
+        if let Some(pushed) = (Visible { stack, shared: may_share }).current(&view, &reference) {
+            let (image, _) = unresolved(spec)?;
+            (image.digest, image.processors) =
+                (pushed.digest.to_string(), pushed.processors.clone());
+            return None;
+        }
         let own = sent
             .cloned()
             .or_else(|| registry_login::kept(&view, &scope, old.as_ref()?, &reference));
         let own = own.map(|data| Login { owner: LoginOwner::Service, data });
         let mut logins = Vec::from_iter(own);
-        let may_share = admission::may_use_shared_logins(&view, &scope, old.as_deref(), &reference);
         if may_share {
             logins.extend(registry_logins::shared(&view, &reference));
         }
-        let response = images.find(&reference, &logins);
-        match self.registry_timeouts.wait(reference.registry(), response).await? {
-            Ok(found) => {
+        let response = self.images.as_ref()?.find(&reference, &logins);
+        match self.registry_timeouts.wait(reference.registry(), response).await {
+            Some(Ok(found)) => {
                 let (image, _) = unresolved(spec)?;
                 image.digest = found.digest.to_string();
                 if image.processors.is_empty() {
@@ -128,18 +154,37 @@ impl ControlService {
                 }
                 None
             }
-            Err(RegistryError::Rejected(why)) if !may_share => Some(format!(
+            _ if let Some(warning) = pushed_for_others(&view, &scope, &reference) => Some(warning),
+            Some(Err(RegistryError::Rejected(why))) if !may_share => Some(format!(
                 "{why}; an image that the user of a stack chooses is pulled with no login but the \
                  service's own: add --with-registry-auth, or ask an admin for \"weft user update \
                  USER --allow image={}\"",
                 LoginScope::of_image(&reference)
             )),
-            Err(RegistryError::Rejected(why)) => {
+            Some(Err(RegistryError::Rejected(why))) => {
                 Some(format!("{why}; until then, tasks start only on nodes that have the image"))
             }
-            Err(RegistryError::NoAnswer(_)) => None,
+            Some(Err(RegistryError::NoAnswer(_))) | None => None,
         }
     }
+}
+
+/// Explains why a service does not get the pushed image of this name, if the caller may know of one.
+fn pushed_for_others(state: &State, scope: &Scope, reference: &ImageRef) -> Option<String> {
+    let name = reference.short_name();
+    let mut named = state.images().filter(|image| image.is_current() && image.name == name);
+    let image = named.find(|image| scope.only().is_none() || image.stack.is_none())?;
+    Some(match &image.stack {
+        Some(stack) => format!(
+            "image {reference} was pushed only for the services of stack {stack}: push it without \
+             --stack, or give the service the label {STACK_LABEL}={stack}"
+        ),
+        None => format!(
+            "image {reference} was pushed for the whole cluster, which the users of a stack need \
+             permission for: \"weft user update USER --allow image={}\"",
+            LoginScope::of_image(reference)
+        ),
+    })
 }
 
 #[cfg(test)]

@@ -27,6 +27,7 @@ pub(super) fn object_to_api(item: &Item) -> wire::Object {
             }
         }
         Item::Volume(volume) => Kind::Volume((&**volume).into()),
+        Item::Image(image) => Kind::Image((&**image).into()),
         Item::KeyRing(ring) => {
             Kind::KeyRing(wire::KeyRing { meta: Some(ring.meta.into()), epochs: epochs(ring) })
         }

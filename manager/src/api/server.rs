@@ -3,8 +3,8 @@
 use crate::access::Frames;
 use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::handlers::{
-    audit, autolock, ca, certificates, cluster, dry_run, keys, network, node, registry_login,
-    secret_or_config, service, task, token, user, volume, watch,
+    audit, autolock, ca, certificates, cluster, dry_run, image, keys, network, node,
+    registry_login, secret_or_config, service, task, token, user, volume, watch,
 };
 use crate::api::{access, explain};
 use futures::stream::BoxStream;
@@ -104,6 +104,36 @@ impl Control for ControlService {
         request: Request<wire::UseVolumeRequest>,
     ) -> RpcResult<wire::UseVolumeResponse> {
         volume::choose(self, request).await
+    }
+
+    async fn put_image(
+        &self,
+        request: Request<wire::PutImageRequest>,
+    ) -> RpcResult<wire::PutImageResponse> {
+        image::put(self, request).await
+    }
+
+    type PutLayerStream = BoxStream<'static, Result<wire::PutLayerResponse, Status>>;
+
+    async fn put_layer(
+        &self,
+        request: Request<Streaming<wire::PutLayerRequest>>,
+    ) -> RpcResult<Self::PutLayerStream> {
+        image::put_layer(self, request.into_inner()).await
+    }
+
+    async fn list_images(
+        &self,
+        _: Request<wire::ListImagesRequest>,
+    ) -> RpcResult<wire::ListImagesResponse> {
+        image::list(self).await
+    }
+
+    async fn remove_image(
+        &self,
+        request: Request<wire::RemoveImageRequest>,
+    ) -> RpcResult<wire::RemoveImageResponse> {
+        image::remove(self, request).await
     }
 
     async fn create_service(

@@ -3,8 +3,8 @@
 use crate::allocator::{GivenPorts, Growth, Vips, check_host_ports, choose_ports, choose_vips};
 use crate::api::error::ApiError;
 use crate::api::{
-    feature_gate, file_refs, http_routes, image_digest, lookup, mode_validation, port_validation,
-    registry_login, size_limit, unrunnable_specs,
+    feature_gate, file_refs, follow_tag, http_routes, image_digest, lookup, mode_validation,
+    port_validation, registry_login, size_limit, unrunnable_specs,
 };
 use crate::orchestrator::Count;
 use crate::propose::chunk::chunks;
@@ -281,6 +281,7 @@ fn read(
     let mut spec = resolve_networks(spec, lookup)?;
     feature_gate::check_task_options(state, &spec.task)?;
     feature_gate::check_service(state, &spec)?;
+    follow_tag::check_label(state, &spec)?;
     port_validation::check(state, &spec.ports, &spec.task.host_ports)?;
     mode_validation::check(&spec)?;
     file_refs::resolve_placeholders(state, &mut spec, None)?;

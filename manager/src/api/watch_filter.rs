@@ -70,6 +70,8 @@ impl WatchFilter {
                 !own && self.role != UserRole::Viewer && self.scope.has(&found.spec.labels)
             }
             Item::Cluster(_) | Item::Node(_) | Item::User(_) | Item::KeyRing(_) => !limited,
+            // Older clients cannot read them.
+            Item::Image(_) => false,
             Item::Network(network) => self.scope.has(&network.spec.labels),
             Item::Volume(volume) => self.scope.has(&volume.spec.labels),
             Item::Service(service) => self.scope.has(&service.spec.labels),
@@ -161,6 +163,7 @@ pub(super) fn kind_of(key: ObjectKey) -> ObjectKind {
         ObjectKey::SecretOrConfig(SecretOrConfigKind::Config, _) => ObjectKind::Config,
         ObjectKey::KeyRing => ObjectKind::KeyRing,
         ObjectKey::Volume(_) => ObjectKind::Volume,
+        ObjectKey::Image(_) => ObjectKind::Unspecified,
     }
 }
 

@@ -59,6 +59,11 @@ impl Rpc {
 
 /// Lists every RPC with its permitted callers.
 pub(super) const TABLE: &[Rpc] = &[
+    // The handlers check that the caller has a task with the image.
+    rpc("/weft.v1.Blobs/GetBlob", MEMBERS),
+    rpc("/weft.v1.Blobs/CacheImage", MEMBERS),
+    rpc("/weft.v1.Blobs/ReplicateBlobs", MANAGERS),
+    rpc("/weft.v1.Blobs/ListComplete", MANAGERS),
     rpc("/weft.v1.Ca/Issue", EVERYONE),
     rpc("/weft.v1.Ca/Renew", MEMBERS),
     rpc("/weft.v1.Control/GetCluster", VIEWERS).cli("cluster info"),
@@ -76,6 +81,10 @@ pub(super) const TABLE: &[Rpc] = &[
     rpc("/weft.v1.Control/RemoveVolume", OPERATORS).in_stack().cli("volume rm"),
     // The handler also rejects bind mounts for users of a stack.
     rpc("/weft.v1.Control/UseVolume", OPERATORS).in_stack().cli("volume use"),
+    rpc("/weft.v1.Control/PutImage", OPERATORS).in_stack().cli("image push"),
+    rpc("/weft.v1.Control/PutLayer", OPERATORS).in_stack().cli("image push"),
+    rpc("/weft.v1.Control/ListImages", VIEWERS).in_stack().cli("image ls"),
+    rpc("/weft.v1.Control/RemoveImage", OPERATORS).in_stack().cli("image rm"),
     rpc("/weft.v1.Control/CreateService", OPERATORS).in_stack().cli("service create"),
     rpc("/weft.v1.Control/CreateStoppedService", OPERATORS).in_stack().cli("cluster import"),
     rpc("/weft.v1.Control/UpdateService", OPERATORS).in_stack().cli("service update"),

@@ -42,6 +42,10 @@ const CONTROL: &[(&str, For)] = &[
     ("ListVolumes", For::Viewers),
     ("RemoveVolume", For::Operators),
     ("UseVolume", For::Operators),
+    ("PutImage", For::Operators),
+    ("PutLayer", For::Operators),
+    ("ListImages", For::Viewers),
+    ("RemoveImage", For::Operators),
     ("ResolveServiceImage", For::Operators),
     ("CheckDeployment", For::Operators),
     ("CreateService", For::Operators),
@@ -178,8 +182,9 @@ fn each_service_is_open_only_to_its_intended_callers() {
                     .unwrap_or_else(|| panic!("{call} is new: say who it is for"));
                 open_to.callers()
             }
+            (_, "/weft.v1.Blobs/GetBlob" | "/weft.v1.Blobs/CacheImage") => &[Manager, Worker],
             ("weft.v1.Local", _) => &[LocalSocket],
-            ("weft.v1.Raft" | "weft.v1.Peer", _) => &[Manager],
+            ("weft.v1.Raft" | "weft.v1.Peer" | "weft.v1.Blobs", _) => &[Manager],
             (other, _) => panic!("service {other} is new: say here who it is for"),
         };
         assert_eq!(allowed, expected, "{path}");
@@ -199,6 +204,8 @@ fn stack_users_may_call_only_stack_aware_rpcs() {
         let about = [
             "Network",
             "Volume",
+            "Image",
+            "PutLayer",
             "Service",
             "Secret",
             "Config",

@@ -82,6 +82,8 @@ impl AssignmentDelta {
                 }
                 // Nodes do not know join tokens.
                 ObjectKey::JoinToken(_) => {}
+                // Nodes ask for their blobs when they need them.
+                ObjectKey::Image(_) => {}
                 // Their options travel with the tasks that mount them.
                 ObjectKey::Volume(_) => {}
                 ObjectKey::SecretOrConfig(_, id) => builder.secret_or_config(*id),

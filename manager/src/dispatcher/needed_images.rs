@@ -37,7 +37,7 @@ fn images(service: &Service) -> Vec<String> {
     std::iter::once(&service.spec)
         .chain(service.previous.as_deref())
         .filter_map(|spec| spec.task.image.as_ref())
-        .map(|image| image.pinned_name())
+        .flat_map(|image| image.engine_names())
         .collect()
 }
 

@@ -26,6 +26,7 @@ pub fn created(id: ServiceId, spec: Admitted) -> Service {
         run: first_run(&spec),
         routes: None,
         spec_version: None,
+        followed: None,
         spec,
         previous: None,
         update: None,

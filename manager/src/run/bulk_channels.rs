@@ -2,6 +2,7 @@
 //! calls.
 
 use crate::access::AccessPeers;
+use crate::blobs::{BlobPeer, BlobPeers};
 use crate::logs::Peers;
 use crate::run::manager_peers::ManagerPeers;
 use parking_lot::Mutex;
@@ -37,5 +38,21 @@ impl AccessPeers for BulkChannels {
         open.retain(|known, _| members.contains_key(&known.raft_id));
         let channel = open.entry(*member).or_insert_with(|| self.dialer.channel(member));
         Some(channel.clone())
+    }
+}
+
+impl BlobPeers for BulkChannels {
+    fn managers(&self) -> Vec<BlobPeer> {
+        let status = self.raft.status().borrow().clone();
+        let peer = |member: &Member| {
+            let is_other = member.raft_id != status.me.raft_id;
+            Some(BlobPeer {
+                node: member.node_id,
+                voter: status.voters.contains(&member.raft_id),
+                leader: status.leader.is_some_and(|leader| leader.raft_id == member.raft_id),
+                channel: if is_other { Some(self.bulk_channel(member.node_id)?) } else { None },
+            })
+        };
+        status.members.values().filter_map(peer).collect()
     }
 }

@@ -65,6 +65,8 @@ async fn founded(dir: &Path) -> World {
         clock: Arc::new(SystemClock),
         entropy: Arc::new(ids()),
         images: None,
+        image_dir: dir.join("images"),
+        upstream: None,
         authorities: Arc::new(crate::acme::NoAuthorities),
         metrics: Registry::default(),
     })
@@ -142,6 +144,8 @@ async fn settings(dir: &Path, credentials: &Credentials) -> ManagerConfig {
         clock: Arc::new(SystemClock),
         entropy: Arc::new(ids()),
         images: None,
+        image_dir: dir.join("images"),
+        upstream: None,
         authorities: Arc::new(crate::acme::NoAuthorities),
         metrics: Registry::default(),
     }

@@ -19,7 +19,7 @@ pub(super) enum FilterFailure {
     Runtime(RuntimeName),
     /// The task's image does not support its architecture.
     Architecture,
-    /// Its release does not support the task's mounts or container options.
+    /// Its release does not support the task's image, mounts or container options.
     Release,
     /// Its release would keep the task from the nodes' addresses.
     NodeAccess,
@@ -89,6 +89,10 @@ pub(super) fn filter_node(
         return Some(FilterFailure::Release);
     }
     if !node.description.features.contains(&Feature::StrictAccess) && spec.has_confined_image() {
+        return Some(FilterFailure::Release);
+    }
+    if spec.stored_image().is_some() && !node.description.features.contains(&Feature::StoredImages)
+    {
         return Some(FilterFailure::Release);
     }
     if !node.description.features.contains(&Feature::NodeAccess)

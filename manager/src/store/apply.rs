@@ -127,6 +127,7 @@ impl State {
             ObjectKey::Volume(id) => {
                 self.volume(id).map(|volume| format!("volume {}", volume.spec.name))
             }
+            ObjectKey::Image(id) => self.image(id).map(|image| format!("image {}", image.name)),
             ObjectKey::Cluster | ObjectKey::KeyRing | ObjectKey::JoinToken(_) => None,
         }
         .unwrap_or_else(|| key.to_string())
@@ -237,6 +238,7 @@ fn check_port_modes(state: &State, key: ObjectKey, claims: &[Claim]) -> Result<(
             | Claim::UserName(_)
             | Claim::TunnelKey(_)
             | Claim::SecretOrConfigName(..)
+            | Claim::ImageName(_)
             | Claim::VolumeName(_) => None,
         };
         if let Some(other) = other {
@@ -267,9 +269,16 @@ fn check_rules(state: &State, item: &Item) -> Result<(), Conflict> {
             old => check_placement(state, old.map(|old| &**old), task),
         },
         Item::SecretOrConfig(secret_or_config) => check_secret_or_config(state, secret_or_config),
+        Item::Service(service) => match service.spec.task.stored_image() {
+            Some(id) if state.image(id).is_none() => Err(Conflict {
+                kind: ConflictKind::Version,
+                message: format!("the image of service {} was removed", service.spec.name),
+            }),
+            Some(_) | None => Ok(()),
+        },
         Item::Cluster(_)
         | Item::Node(_)
-        | Item::Service(_)
+        | Item::Image(_)
         | Item::KeyRing(_)
         | Item::User(_)
         | Item::JoinToken(_)
@@ -354,7 +363,11 @@ fn check_removal(state: &State, key: ObjectKey) -> Result<(), Conflict> {
             let uses = |spec: &TaskSpec| spec.files.iter().any(|file| file.secret_or_config == id);
             user(state, uses).map_or(Ok(()), |user| Err(invalid(user)))
         }
-        ObjectKey::Node(_)
+        ObjectKey::Image(id) if state.images_in_use().contains(&id) => {
+            Err(invalid("a service has started to use the image".to_owned()))
+        }
+        ObjectKey::Image(_)
+        | ObjectKey::Node(_)
         | ObjectKey::Service(_)
         | ObjectKey::Task(_)
         | ObjectKey::User(_)

@@ -63,6 +63,7 @@ impl Item {
             Item::JoinToken(token) => token.name.clone(),
             Item::SecretOrConfig(secret_or_config) => secret_or_config.spec.name.to_string(),
             Item::Volume(volume) => volume.spec.name.clone(),
+            Item::Image(image) => image.name.to_string(),
         }
     }
 }
@@ -84,6 +85,7 @@ impl From<&Item> for wire::Object {
             },
             Item::KeyRing(ring) => Kind::KeyRing((&**ring).into()),
             Item::Volume(volume) => Kind::Volume((&**volume).into()),
+            Item::Image(image) => Kind::Image((&**image).into()),
         };
         wire::Object { kind: Some(kind) }
     }

@@ -26,7 +26,7 @@ pub use item::Item;
 pub use spec_version::{keep_spec_version, status_update};
 pub use state::{
     DataSources, FreeNumbers, NoSlice, ServiceRoutes, State, address_constraint,
-    is_template_program, new_name_of_network, new_name_of_service,
+    is_template_program, new_name_of_network, new_name_of_service, task_specs,
 };
 pub use subnet_set::SubnetSet;
 pub use unique_claims::Claim;

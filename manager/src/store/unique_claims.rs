@@ -9,7 +9,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use weft_proto::addr::{NodeNumber, Vni};
 use weft_proto::key::TunnelKey;
 use weft_proto::name::FoldedName;
-use weft_proto::spec::{Protocol, SecretOrConfigKind, SecretOrConfigName};
+use weft_proto::spec::{ImageRef, Protocol, SecretOrConfigKind, SecretOrConfigName};
 use weft_proto::{Name, NetworkId, ServiceId};
 
 /// Identifies a resource that only one object may hold.
@@ -40,6 +40,8 @@ pub enum Claim {
     SecretOrConfigName(SecretOrConfigKind, SecretOrConfigName),
     /// Name of a volume.
     VolumeName(String),
+    /// Name of a pushed image, in a stack or in the whole cluster.
+    ImageName(Box<(Option<Name>, ImageRef)>),
     /// Public key of a node: with another node's key it could receive that node's packets.
     TunnelKey(TunnelKey),
 }
@@ -60,6 +62,7 @@ impl fmt::Display for Claim {
             Claim::IngressAddress(addr) => write!(f, "ingress address {addr}"),
             Claim::SecretOrConfigName(kind, name) => write!(f, "the {kind} name {name}"),
             Claim::VolumeName(name) => write!(f, "the volume name {name}"),
+            Claim::ImageName(name) => write!(f, "the image name {}", name.1),
             Claim::TunnelKey(key) => write!(f, "the tunnel key {key}"),
         }
     }
@@ -101,6 +104,10 @@ pub(super) fn claims_of(item: &Item) -> Vec<Claim> {
             vec![Claim::SecretOrConfigName(secret_or_config.kind, name)]
         }
         Item::Volume(volume) => vec![Claim::VolumeName(volume.spec.name.clone())],
+        Item::Image(image) if image.is_current() => {
+            vec![Claim::ImageName(Box::new((image.stack.clone(), image.name.clone())))]
+        }
+        Item::Image(_) => Vec::new(),
         Item::Task(task) if task.status.state.is_terminal() => Vec::new(),
         Item::Task(task) => task
             .addresses

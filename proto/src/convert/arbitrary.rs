@@ -171,6 +171,7 @@ pub(super) fn settings() -> impl Strategy<Value = ClusterSettings> {
                 strict_data: !ingress_encrypted,
                 strict_access: subnet_prefix % 2 == 0,
                 node_access: subnet_prefix % 3 == 0,
+                image_cache: subnet_prefix % 5 == 0,
                 data_ports,
                 http: http_settings(),
                 routes: crate::object::RouteSettings {

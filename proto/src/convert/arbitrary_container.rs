@@ -24,6 +24,7 @@ pub(super) fn image() -> impl Strategy<Value = Image> {
             pull,
             processors: vec!["amd64".to_owned()],
             confined: false,
+            stored: None,
         },
     )
 }

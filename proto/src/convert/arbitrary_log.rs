@@ -118,6 +118,9 @@ pub(super) fn object() -> impl Strategy<Value = Object> {
         secret_or_config().prop_map(Object::from),
         key_ring().prop_map(Object::from),
         volume().prop_map(Object::from),
+        ("[a-z]{1,8}", any::<bool>()).prop_map(|(content, of_stack)| {
+            crate::fixture::stored_image("app:1", of_stack.then_some("shop"), &content).into()
+        }),
     ]
 }
 

@@ -311,6 +311,13 @@ pub(super) fn service() -> impl Strategy<Value = Service> {
                 routes,
                 stopped,
                 spec_version,
+                followed: stopped.then(|| {
+                    Box::new(crate::object::FollowedTag {
+                        digest: Some(crate::spec::Digest::of(b"tried")),
+                        failing_since: Some(meta.updated_at),
+                        error: "timeout".to_owned(),
+                    })
+                }),
             }
         })
         .boxed()

@@ -89,6 +89,7 @@ impl From<&ClusterSettings> for wire::ClusterSettings {
             strict_access: settings.strict_access,
             metrics_clients: field::texts(&settings.metrics_clients),
             node_access: settings.node_access,
+            image_cache: settings.image_cache,
             data_ports: Some(settings.data_ports.into()),
             http: Some((&settings.http).into()),
             routes: (!settings.routes.is_empty()).then(|| (&settings.routes).into()),
@@ -134,6 +135,7 @@ fn read_settings(wire: wire::ClusterSettings) -> Result<ClusterSettings, Convert
         strict_data: wire.strict_data,
         strict_access: wire.strict_access,
         node_access: wire.node_access,
+        image_cache: wire.image_cache,
         metrics_clients: field::list("metrics_clients", wire.metrics_clients, |net| {
             field::cidr("", &net)
         })?,

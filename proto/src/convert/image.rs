@@ -15,6 +15,7 @@ impl From<&Image> for wire::Image {
             processors: image.processors.clone(),
             login: None,
             confined: image.confined,
+            stored_id: field::shown_or_empty(image.stored.as_ref()),
         }
     }
 }
@@ -48,5 +49,6 @@ pub(super) fn read(wire: wire::Image) -> Result<Image, ConvertError> {
         )?,
         processors: wire.processors,
         confined: wire.confined,
+        stored: field::optional("stored_id", &wire.stored_id, field::parse)?,
     })
 }

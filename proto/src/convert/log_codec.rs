@@ -144,9 +144,9 @@ impl Decoder {
     }
 
     fn object(&mut self, bytes: &[u8]) -> Option<Object> {
-        match only_nested(bytes)? {
-            (number::OBJECT_SERVICE, service) => self.service(service).map(Object::Service),
-            (number::OBJECT_TASK, task) => self.task(task).map(Object::Task),
+        match only_nested(bytes) {
+            Some((number::OBJECT_SERVICE, service)) => self.service(service).map(Object::Service),
+            Some((number::OBJECT_TASK, task)) => self.task(task).map(Object::Task),
             _ => object::read(wire::Object::decode(bytes).ok()?).ok(),
         }
     }

@@ -39,6 +39,7 @@ mod service;
 mod signal;
 mod snapshot;
 mod snapshot_stream;
+mod stored_image;
 mod task;
 mod task_spec;
 mod trace;

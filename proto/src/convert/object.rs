@@ -2,7 +2,7 @@
 
 use crate::convert::{
     ConvertError, cluster, field, join_token, key_ring, network, node, secret_or_config, service,
-    task, try_from_wire, user, volume,
+    stored_image, task, try_from_wire, user, volume,
 };
 use crate::object::{Meta, Object, ObjectKey};
 use crate::spec::SecretOrConfigKind;
@@ -47,6 +47,7 @@ impl From<&Object> for wire::Object {
                 }
                 Object::KeyRing(ring) => Kind::KeyRing(ring.into()),
                 Object::Volume(volume) => Kind::Volume(volume.into()),
+                Object::Image(image) => Kind::Image(image.into()),
             }),
         }
     }
@@ -69,6 +70,7 @@ pub(super) fn read(wire: wire::Object) -> Result<Object, ConvertError> {
         }
         Kind::KeyRing(wire) => inner("key_ring", key_ring::read(wire)).map(Object::KeyRing),
         Kind::Volume(wire) => inner("volume", volume::read(wire)).map(Object::Volume),
+        Kind::Image(wire) => inner("image", stored_image::read(wire)).map(Object::Image),
     }
 }
 
@@ -102,6 +104,7 @@ impl From<&ObjectKey> for wire::ObjectKey {
                 }
                 ObjectKey::KeyRing => KeyKind::KeyRing(true),
                 ObjectKey::Volume(id) => KeyKind::Volume(id.to_string()),
+                ObjectKey::Image(id) => KeyKind::Image(id.to_string()),
             }),
         }
     }
@@ -124,6 +127,7 @@ pub(super) fn read_key(wire: wire::ObjectKey) -> Result<ObjectKey, ConvertError>
         }
         KeyKind::KeyRing(_) => ObjectKey::KeyRing,
         KeyKind::Volume(id) => ObjectKey::Volume(field::parse("volume", &id)?),
+        KeyKind::Image(id) => ObjectKey::Image(field::parse("image", &id)?),
     })
 }
 

@@ -2,12 +2,13 @@
 
 use crate::convert::{ConvertError, field, mode, task_spec, try_from_wire, update};
 use crate::id::NetworkId;
-use crate::object::{RoutesChange, Service};
+use crate::object::{FollowedTag, RoutesChange, Service};
 use crate::shared::Shared;
 use crate::spec::{
     EndpointMode, FailureAction, HostPort, Port, Protocol, Schedule, ServiceSpec, TaskSpec,
     VipScheduler,
 };
+use crate::time::Timestamp;
 use crate::{defaults, wire};
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,6 +50,11 @@ pub(super) fn without_specs(service: &Service) -> wire::Service {
         },
         stopped: service.stopped,
         spec_version: service.spec_version.unwrap_or_default(),
+        followed: service.followed.as_deref().map(|followed| wire::FollowedTag {
+            digest: field::shown_or_empty(followed.digest.as_ref()),
+            failing_since_ms: followed.failing_since.unwrap_or_default().as_millis(),
+            error: followed.error.clone(),
+        }),
     }
 }
 
@@ -82,7 +88,17 @@ pub(super) fn read_with(
             (revision, _) => Some(RoutesChange::Checked(revision)),
         },
         stopped: wire.stopped,
+        followed: wire.followed.map(read_followed).transpose()?,
     })
+}
+
+fn read_followed(wire: wire::FollowedTag) -> Result<Box<FollowedTag>, ConvertError> {
+    Ok(Box::new(FollowedTag {
+        digest: field::optional("followed.digest", &wire.digest, field::parse)?,
+        failing_since: (!wire.error.is_empty())
+            .then(|| Timestamp::from_millis(wire.failing_since_ms)),
+        error: wire.error,
+    }))
 }
 
 try_from_wire!(Service => Service, read, "service");

@@ -106,6 +106,9 @@ pub struct ClusterSettings {
     /// Tasks may connect to the addresses of all nodes without asking for it.
     #[serde(default)]
     pub node_access: bool,
+    /// The leader pulls images from their registries, once for all nodes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub image_cache: bool,
 }
 
 /// Settings of HTTP routing.

@@ -1,5 +1,5 @@
 //! Defines the objects of the cluster's state: cluster, nodes, networks, volumes, services, tasks,
-//! secrets, configs, users.
+//! secrets, configs, users, images.
 
 mod acme;
 mod allowance;
@@ -16,6 +16,7 @@ mod planned_task;
 mod removed_node;
 mod secret_or_config;
 mod service;
+mod stored_image;
 mod task;
 mod task_container;
 mod task_network;
@@ -43,14 +44,18 @@ pub use node::{
 };
 pub use removed_node::RemovedNode;
 pub use secret_or_config::{Data, SecretOrConfig, SecretOrConfigVersion};
-pub use service::{JobRun, RoutesChange, STANDBY_LABEL, Service, UpdateState, UpdateStatus};
+pub use service::{
+    FOLLOW_TAG_LABEL, FollowedTag, JobRun, RoutesChange, STANDBY_LABEL, Service, UpdateState,
+    UpdateStatus,
+};
+pub use stored_image::{Blob, ImageOrigin, StoredImage};
 pub use task::{NOT_STARTED, Task, TaskStatus};
 pub use task_container::{ContainerId, ContainerStatus, TaskNaming};
 pub use user::{KeyDigest, ParseUserRoleError, User, UserRole};
 pub use volume::{Volume, VolumeCopy};
 
 use crate::id::{
-    JoinTokenId, NetworkId, NodeId, SecretOrConfigId, ServiceId, TaskId, UserId, VolumeId,
+    ImageId, JoinTokenId, NetworkId, NodeId, SecretOrConfigId, ServiceId, TaskId, UserId, VolumeId,
 };
 use crate::spec::SecretOrConfigKind;
 use crate::time::Timestamp;
@@ -97,6 +102,8 @@ macro_rules! with_object_kinds {
             KeyRing(KeyRing): _ => ObjectKey::KeyRing,
             /// A volume.
             Volume(Volume): volume => ObjectKey::Volume(volume.id),
+            /// An image that the managers store.
+            Image(StoredImage): image => ObjectKey::Image(image.id),
         }
     };
 }
@@ -166,6 +173,8 @@ pub enum ObjectKey {
     KeyRing,
     /// A volume.
     Volume(VolumeId),
+    /// An image that the managers store.
+    Image(ImageId),
 }
 
 impl fmt::Display for ObjectKey {
@@ -181,6 +190,7 @@ impl fmt::Display for ObjectKey {
             ObjectKey::SecretOrConfig(kind, id) => write!(f, "{kind} {id}"),
             ObjectKey::KeyRing => f.write_str("key ring"),
             ObjectKey::Volume(id) => write!(f, "volume {id}"),
+            ObjectKey::Image(id) => write!(f, "image {id}"),
         }
     }
 }

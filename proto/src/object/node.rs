@@ -159,11 +159,13 @@ pub enum Feature {
     NetworkGrowth,
     /// Data-plane keys that nodes derive from those of an earlier epoch.
     DerivedKeys,
+    /// Images that the managers store, and services that follow a tag.
+    StoredImages,
 }
 
 impl Feature {
     /// All features, which this release supports.
-    pub const ALL: [Self; 22] = [
+    pub const ALL: [Self; 23] = [
         Self::TaskOptions,
         Self::Names,
         Self::AddressConstraints,
@@ -186,6 +188,7 @@ impl Feature {
         Self::ComposeOptions,
         Self::NetworkGrowth,
         Self::DerivedKeys,
+        Self::StoredImages,
     ];
 
     /// Its name.
@@ -213,6 +216,7 @@ impl Feature {
             Self::ComposeOptions => "compose-options",
             Self::NetworkGrowth => "network-growth",
             Self::DerivedKeys => "derived-keys",
+            Self::StoredImages => "stored-images",
         }
     }
 
@@ -243,6 +247,7 @@ impl Feature {
             Self::ComposeOptions => "templates with conditions and newer Compose options",
             Self::NetworkGrowth => "networks with added subnets",
             Self::DerivedKeys => "the key rotation of large clusters",
+            Self::StoredImages => "stored images and followed tags",
         }
     }
 }

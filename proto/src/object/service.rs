@@ -3,7 +3,7 @@
 
 use crate::id::{NetworkId, ServiceId};
 use crate::object::{Meta, Task};
-use crate::spec::{Port, RestartCondition, ServiceSpec};
+use crate::spec::{Digest, Port, RestartCondition, ServiceSpec};
 use crate::task_state::{DesiredState, TaskState};
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -14,6 +14,10 @@ use std::net::IpAddr;
 /// Label of a service whose tasks run while its ports stay with the program that has them. Any value
 /// but `false` sets it.
 pub const STANDBY_LABEL: &str = "weft.standby";
+
+/// Label of a service that is updated when the tag of its image moves. Its value is the interval
+/// between checks, such as `5m`.
+pub const FOLLOW_TAG_LABEL: &str = "weft.follow-tag";
 
 /// A service.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,6 +49,20 @@ pub struct Service {
     /// `None` stands for `meta.version`, which is never lower.
     #[serde(skip)]
     pub spec_version: Option<u64>,
+    /// The last check of its tag; see [`FOLLOW_TAG_LABEL`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub followed: Option<Box<FollowedTag>>,
+}
+
+/// The last check of the tag that a service follows.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FollowedTag {
+    /// The digest that the tag had. It is not deployed a second time, so a rollback lasts.
+    pub digest: Option<Digest>,
+    /// When checks began to fail.
+    pub failing_since: Option<Timestamp>,
+    /// Why the first of them failed.
+    pub error: String,
 }
 
 impl Service {

@@ -1,16 +1,19 @@
 //! Defines the container image of a task, and parses image references as Docker does.
 
-use crate::Hex;
 use crate::spec::{ParseSecretOrConfigNameError, SecretOrConfigName, runs_images_for};
-use aws_lc_rs::digest::{SHA256, digest};
+use crate::{Hex, ImageId};
+use aws_lc_rs::digest::{Context, SHA256, digest};
 use serde::{Deserialize, Serialize};
-use std::fmt;
 use std::str::FromStr;
+use std::{fmt, io};
 
 /// The default registry.
 const DOCKER_HUB: &str = "docker.io";
 /// The default tag, for references without tag and digest.
 const DEFAULT_TAG: &str = "latest";
+/// The registry in the names that engines have for images from the managers. The top-level domain
+/// is reserved for private use, so it is no real registry.
+pub const CLUSTER_REGISTRY: &str = "weft.internal";
 /// Maximum length of a repository with its registry (distribution's `NameTotalLengthMax`).
 const NAME_MAX: usize = 255;
 /// Maximum length of a tag (OCI distribution spec).
@@ -40,6 +43,9 @@ pub struct Image {
     /// managers set it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub confined: bool,
+    /// The image in the managers' store, from which nodes pull it. Only managers set it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stored: Option<ImageId>,
 }
 
 impl Image {
@@ -52,18 +58,37 @@ impl Image {
             pull: PullPolicy::default(),
             processors: Vec::new(),
             confined: false,
+            stored: None,
         }
     }
 
     /// Name for a container engine: with its digest, if that is known, or else with a tag. A name
     /// without either would pull all tags.
     pub fn pinned_name(&self) -> String {
+        if let Some(name) = self.stored.and_then(|_| self.cluster_name()) {
+            return name;
+        }
         let reference = &self.reference;
         match (&self.digest, reference.digest(), reference.tag()) {
             (Some(digest), None, _) => format!("{reference}@{digest}"),
             (None, None, Some(tag)) => format!("{}:{tag}", reference.repository()),
             (Some(_) | None, _, _) => reference.to_string(),
         }
+    }
+
+    /// Name under which an engine has it after a pull from the managers; `None` without a digest.
+    pub fn cluster_name(&self) -> Option<String> {
+        Some(format!(
+            "{CLUSTER_REGISTRY}/{}:{}",
+            self.reference.path(),
+            self.digest.as_ref()?.hex()
+        ))
+    }
+
+    /// Lists the names under which an engine may have it.
+    pub fn engine_names(&self) -> impl Iterator<Item = String> + use<> {
+        let cached = self.stored.is_none().then(|| self.cluster_name()).flatten();
+        std::iter::once(self.pinned_name()).chain(cached)
     }
 
     /// Whether it runs on a node with this architecture, as far as is known.
@@ -153,6 +178,25 @@ impl ImageRef {
     /// Repository without its registry, as written.
     pub fn path(&self) -> &str {
         Parts::of(&self.0).path
+    }
+
+    /// The repository and tag without Docker Hub's defaults, so that all spellings are equal:
+    /// `nginx:latest` for `docker.io/library/nginx`.
+    #[must_use]
+    pub fn short_name(&self) -> ImageRef {
+        let (registry, path) = (self.registry().to_lowercase(), self.path());
+        let official = path.strip_prefix("library/").filter(|name| !name.contains('/'));
+        let repository = match registry.as_str() {
+            // Without a registry, the first component of such a path would be taken for one.
+            DOCKER_HUB | "index.docker.io" if Parts::of(path).registry.is_none() => {
+                official.unwrap_or(path).to_owned()
+            }
+            _ => format!("{registry}/{path}"),
+        };
+        ImageRef(match self.tag() {
+            Some(tag) => format!("{repository}:{tag}"),
+            None => repository,
+        })
     }
 
     /// Digest, if it is part of the reference.
@@ -274,6 +318,55 @@ impl Digest {
     pub fn as_str(&self) -> &str {
         &self.0
     }
+
+    /// The 64 digits.
+    pub fn hex(&self) -> &str {
+        self.0.trim_start_matches("sha256:")
+    }
+
+    /// The first 12 digits, as Docker shows them.
+    pub fn short(&self) -> &str {
+        self.hex().get(..12).unwrap_or_default()
+    }
+}
+
+/// Computes the [`Digest`] of data that arrives in chunks.
+#[derive(Clone)]
+pub struct Digester(Context);
+
+impl Digester {
+    /// Adds a chunk.
+    pub fn update(&mut self, chunk: &[u8]) {
+        self.0.update(chunk);
+    }
+
+    /// Returns the digest of all chunks.
+    pub fn finish(self) -> Digest {
+        Digest(format!("sha256:{}", Hex(self.0.finish().as_ref())))
+    }
+}
+
+impl Default for Digester {
+    fn default() -> Self {
+        Digester(Context::new(&SHA256))
+    }
+}
+
+impl fmt::Debug for Digester {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Digester").finish_non_exhaustive()
+    }
+}
+
+impl io::Write for Digester {
+    fn write(&mut self, chunk: &[u8]) -> io::Result<usize> {
+        self.update(chunk);
+        Ok(chunk.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 impl FromStr for Digest {
@@ -365,6 +458,20 @@ mod tests {
         assert_eq!(name(&exact, true), exact);
         assert_eq!(name("r.example:5000/a", false), "r.example:5000/a:latest");
         assert_eq!(name("r.example:5000/a:2", false), "r.example:5000/a:2");
+    }
+
+    #[test]
+    fn all_spellings_of_a_name_have_one_short_name() {
+        for (text, short) in [
+            ("nginx", "nginx:latest"),
+            ("docker.io/library/nginx:1", "nginx:1"),
+            ("index.docker.io/team/app", "team/app:latest"),
+            ("docker.io/r.example/app:1", "docker.io/r.example/app:1"),
+            ("R.example:5000/library/app:1", "r.example:5000/library/app:1"),
+            (&format!("app:1@{DIGEST}"), "app:1"),
+        ] {
+            assert_eq!(text.parse::<ImageRef>().unwrap().short_name().as_str(), short);
+        }
     }
 
     #[test]

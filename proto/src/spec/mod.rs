@@ -38,7 +38,8 @@ pub use file_tree::{BIND_FILES_LABEL, BIND_PATH_LABEL, TREE_MODE};
 pub use health::HealthCheck;
 pub use hostname::{Hostname, ParseHostnameError};
 pub use image::{
-    Digest, Image, ImageRef, LOGIN_LABEL, LOGIN_PREFIX, ParseImageError, PullPolicy, login_secret,
+    CLUSTER_REGISTRY, Digest, Digester, Image, ImageRef, LOGIN_LABEL, LOGIN_PREFIX,
+    ParseImageError, PullPolicy, login_secret,
 };
 pub(crate) use image::{is_path_component, is_registry};
 pub use mode::Mode;

@@ -201,6 +201,11 @@ impl TaskSpec {
         self.image.as_ref().is_some_and(|image| image.confined)
     }
 
+    /// Returns its image in the managers' store, if it is one of those.
+    pub fn stored_image(&self) -> Option<crate::ImageId> {
+        self.image.as_ref()?.stored
+    }
+
     /// Whether it uses fields that the first release lacks, or generic resource names that it
     /// rejects.
     pub fn needs_task_options(&self) -> bool {

@@ -251,6 +251,7 @@ fn content(object: &wire::Object) -> Option<(u32, VersionedValue)> {
         | Kind::KeyRing(_)
         | Kind::User(_)
         | Kind::JoinToken(_)
+        | Kind::Image(_)
         | Kind::Volume(_) => None,
     }
 }
@@ -274,6 +275,7 @@ fn entry(object: &wire::Object) -> Option<(String, String)> {
         Kind::Secret(secret) => (format!("secret/{}", secret.id), secret.meta.as_ref()?.version),
         Kind::Config(config) => (format!("config/{}", config.id), config.meta.as_ref()?.version),
         Kind::KeyRing(ring) => ("keys".to_owned(), ring.meta.as_ref()?.version),
+        Kind::Image(image) => (format!("image/{}", image.id), image.meta.as_ref()?.version),
         Kind::Volume(volume) => (format!("volume/{}", volume.id), volume.meta.as_ref()?.version),
     };
     let mut hasher = DefaultHasher::new();
@@ -293,6 +295,7 @@ fn key_of(key: &wire::ObjectKey) -> Option<String> {
         KeyKind::Secret(id) => format!("secret/{id}"),
         KeyKind::Config(id) => format!("config/{id}"),
         KeyKind::KeyRing(_) => "keys".to_owned(),
+        KeyKind::Image(id) => format!("image/{id}"),
         KeyKind::Volume(id) => format!("volume/{id}"),
     })
 }

@@ -13,7 +13,7 @@ const CRATES: &[(&str, &[&str])] = &[
     ("proto/routes", &["units"]),
     ("proto/archive", &["proto"]),
     ("pki", &["proto"]),
-    ("manager", &["proto", "pki", "raft", "routes"]),
+    ("manager", &["proto", "pki", "raft", "routes", "units"]),
     ("manager/raft", &["proto", "pki"]),
     ("worker", &["proto", "pki", "kernel", "wireguard", "routes", "runtime"]),
     ("worker/runtime", &["proto", "archive", "kernel"]),

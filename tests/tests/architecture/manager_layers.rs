@@ -66,6 +66,8 @@ pub(crate) const MANAGER: &[Layer] = &[
             // Validates the routes of a service.
             "http_routing",
             "admission",
+            "blobs",
+            "stored_images",
         ],
         NO_ENGINE,
     ),
@@ -103,7 +105,7 @@ pub(crate) const MANAGER: &[Layer] = &[
     ),
     layer(
         "membership_service",
-        &["api", "ca", "store", "propose", "status", "quorum", "volumes"],
+        &["api", "ca", "store", "propose", "status", "quorum", "volumes", "blobs"],
         NO_ENGINE,
     ),
     // Exports the counters and status of the other modules.
@@ -143,7 +145,11 @@ pub(crate) const MANAGER: &[Layer] = &[
     // Which secrets an image is pulled with.
     layer("registry_logins", &["store"], PURE),
     // What a caller may write.
-    layer("admission", &["request_context", "store", "registry_logins"], PURE),
+    layer("admission", &["request_context", "store", "registry_logins", "stored_images"], PURE),
+    // Which stored image a name means, and who needs it.
+    layer("stored_images", &["store"], PURE),
+    // The data of those images, on this disk and on its way to others.
+    layer("blobs", &["store", "propose", "registry_logins", "stored_images"], NO_ENGINE),
     // Where tasks have their data.
     layer("volumes", &["store"], PURE),
     layer("status", &["allocator", "propose"], NO_ENGINE),

@@ -15,6 +15,7 @@ pub(crate) const WORKER: &[Layer] = &[
     layer("bin", ANY, &[]),
     layer("agent", &["desired", "observed", "db", "describe", "keys", "volumes"], NO_LINUX),
     layer("attachments", &["agent", "desired", "network", "network::dataplane"], &[]),
+    layer("cluster_images", &["agent", "desired"], NO_LINUX),
     layer("describe", &[], NO_CLUSTER),
     layer(
         "reconciler",

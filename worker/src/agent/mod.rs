@@ -33,6 +33,6 @@ pub use trace::{NodeSnapshot, Tracer};
 use weft_proto::error_chain::with_sources;
 
 /// Formats a failed gRPC call for users, with its causes.
-fn status_message(status: &tonic::Status) -> String {
+pub(crate) fn status_message(status: &tonic::Status) -> String {
     weft_pki::explain(status).unwrap_or_else(|| with_sources(status.message().to_owned(), status))
 }

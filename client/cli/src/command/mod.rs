@@ -10,6 +10,7 @@ mod events;
 mod exec;
 mod explain;
 mod forward;
+mod image;
 mod network;
 mod node;
 mod registry;
@@ -51,6 +52,9 @@ pub enum Command {
     /// Manage configs
     #[command(subcommand, mut_subcommands = secret_or_config::help_for("config"))]
     Config(secret_or_config::SecretOrConfigCommand),
+    /// Manage images that the cluster stores itself, without a registry
+    #[command(subcommand)]
+    Image(image::ImageCommand),
     /// Manage registry credentials
     #[command(subcommand)]
     Registry(registry::RegistryCommand),
@@ -125,6 +129,7 @@ async fn dispatch(context: &CliContext, command: Command) -> anyhow::Result<Exit
         Command::Node(command) => node::run(context, command).await?,
         Command::Network(command) => network::run(context, command).await?,
         Command::Volume(command) => volume::run(context, command).await?,
+        Command::Image(command) => image::run(context, command).await?,
         Command::Registry(command) => registry::run(context, command).await?,
         Command::Audit(args) => audit::run(context, &args).await?,
         Command::User(command) => user::run(context, command).await?,

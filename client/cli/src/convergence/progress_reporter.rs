@@ -1,6 +1,7 @@
 //! Reports progress on standard error: as a bar on a terminal, otherwise as a line per change.
 
 use crate::convergence::progress::Progress;
+use crate::render::unit::rounded_bytes;
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use std::io::Write;
 use weft_client::terminal_text::one_line;
@@ -83,6 +84,72 @@ impl ProgressReporter {
         if let Output::Bar(bar) = &self.output {
             bar.abandon();
         }
+    }
+}
+
+/// Progress output for the upload of an image. The bar disappears when it is dropped.
+#[derive(Debug)]
+pub(crate) struct TransferReporter(ProgressReporter);
+
+impl TransferReporter {
+    pub(crate) fn new(name: &str, terminal: Option<&ProgressScreen>) -> Self {
+        TransferReporter(ProgressReporter::new(name, true, terminal))
+    }
+
+    /// Shows a step whose length is unknown.
+    pub(crate) fn say(&mut self, text: &str) {
+        self.restyle("{prefix}: {wide_msg}");
+        self.0.say(text);
+    }
+
+    /// Shows a step that is only worth seeing while it lasts.
+    pub(crate) fn wait(&mut self, text: &str) {
+        if let Output::Bar(_) = self.0.output {
+            self.say(text);
+        }
+    }
+
+    /// Begins to send something, of which `done` bytes have arrived before.
+    pub(crate) fn begin(&mut self, what: &str, done: u64, size: u64) {
+        let Output::Bar(bar) = &self.0.output else {
+            let resumed = (done > 0).then(|| format!(", resuming after {}", rounded_bytes(done)));
+            let size = rounded_bytes(size);
+            return self.0.say(&format!("sending {what} ({size}{})", resumed.unwrap_or_default()));
+        };
+        bar.set_length(size);
+        bar.set_position(done);
+        bar.reset_eta();
+        self.restyle(
+            "{prefix}: {msg} [{bar:20}] {bytes}/{total_bytes}, {bytes_per_sec}, {eta} left",
+        );
+        self.0.say(what);
+    }
+
+    pub(crate) fn advance(&self, done: u64) {
+        if let Output::Bar(bar) = &self.0.output {
+            bar.set_position(done);
+        }
+    }
+
+    /// Replaces the bar with a line.
+    pub(crate) fn finish(&mut self, text: &str) {
+        self.0.clear();
+        eprintln!("{}: {text}", self.0.name);
+    }
+
+    fn restyle(&self, template: &str) {
+        if let (Output::Bar(bar), Ok(style)) =
+            (&self.0.output, ProgressStyle::with_template(template))
+        {
+            bar.set_style(style.progress_chars("=> "));
+            bar.set_prefix(self.0.name.clone());
+        }
+    }
+}
+
+impl Drop for TransferReporter {
+    fn drop(&mut self) {
+        self.0.clear();
     }
 }
 

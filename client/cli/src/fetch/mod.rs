@@ -2,6 +2,7 @@
 
 mod certificate;
 mod cluster;
+mod image;
 mod network;
 mod node;
 mod secret_or_config;
@@ -10,6 +11,7 @@ mod volume;
 
 pub(crate) use certificate::{certificates, required_certificates};
 pub(crate) use cluster::http_settings;
+pub(crate) use image::images;
 pub(crate) use network::networks;
 pub(crate) use node::{Nodes, find_node, nodes};
 pub(crate) use secret_or_config::secrets_or_configs;

@@ -60,6 +60,8 @@ pub(crate) struct ClusterState {
     pub(crate) strict_access: bool,
     /// Tasks may connect to the addresses of all nodes.
     pub(crate) node_access: bool,
+    /// Images are pulled from their registries once for all nodes.
+    pub(crate) image_cache: bool,
     /// Validity period of node certificates.
     pub(crate) certificate_ttl: String,
     /// Networks that may read the metrics under strict access, besides the nodes.
@@ -213,6 +215,7 @@ pub(crate) fn info(
                 strict_data: settings.strict_data,
                 strict_access: settings.strict_access,
                 node_access: settings.node_access,
+                image_cache: settings.image_cache,
                 certificate_ttl: time::span(Duration::from_millis(settings.certificate_ttl_ms)),
                 metrics_clients: settings.metrics_clients,
                 http: settings.http.unwrap_or_default().into(),
@@ -278,6 +281,9 @@ pub(crate) fn text(info: &ClusterInfo) -> String {
         rows.push(("Certificate lifetime", cluster.certificate_ttl.clone()));
         if cluster.node_access {
             rows.push(("Node access", "on".to_owned()));
+        }
+        if cluster.image_cache {
+            rows.push(("Image cache", "on".to_owned()));
         }
         if !cluster.metrics_clients.is_empty() {
             rows.push(("Metrics clients", cluster.metrics_clients.join(", ")));

@@ -1,7 +1,26 @@
 //! Formats images, mounts and container options.
 
-use crate::render::unit;
+use crate::render::{time, unit};
+use weft_proto::object::{FOLLOW_TAG_LABEL, Service};
 use weft_proto::spec::{Image, Mount, MountSource, PullPolicy, TaskSpec};
+
+/// Formats how a service follows the tag of its image; empty if it does not.
+pub(crate) fn followed_tag(service: &Service) -> String {
+    let Some(interval) = service.spec.labels.get(FOLLOW_TAG_LABEL) else {
+        return String::new();
+    };
+    let running = service.spec.task.image.as_ref().and_then(|image| image.digest.as_ref());
+    let note = service.followed.as_ref().and_then(|followed| match followed.failing_since {
+        Some(since) => {
+            Some(format!("; failing since {}: {}", time::rfc3339(since), followed.error))
+        }
+        None => {
+            let skipped = followed.digest.as_ref().filter(|digest| Some(*digest) != running)?;
+            Some(format!("; sha256:{} was tried, and is not deployed again", skipped.short()))
+        }
+    });
+    format!("every {interval}{}", note.unwrap_or_default())
+}
 
 /// Formats the image with its digest: `nginx:1.27 (sha256:0123456789ab), always pulled`.
 pub(crate) fn image(image: Option<&Image>) -> String {
@@ -13,6 +32,7 @@ pub(crate) fn image(image: Option<&Image>) -> String {
     let digest =
         digest.map(|digest| format!(" ({})", digest.as_str().get(..19).unwrap_or_default()));
     let pull = match image.pull {
+        _ if image.stored.is_some() => ", stored by the managers",
         PullPolicy::Missing => "",
         PullPolicy::Always => ", always pulled",
         PullPolicy::Never => ", never pulled",

@@ -89,6 +89,7 @@ pub(crate) fn snapshot(object: wire::Object) -> Option<ObjectSnapshot> {
         Kind::Config(config) => ("config", &config.id, &config.meta),
         Kind::KeyRing(ring) => ("keys", &none, &ring.meta),
         Kind::Volume(volume) => ("volume", &volume.id, &volume.meta),
+        Kind::Image(image) => ("image", &image.id, &image.meta),
     };
     let key = Key { kind, id: id.clone() };
     let meta = meta.unwrap_or_default();
@@ -105,6 +106,7 @@ fn read(kind: Kind) -> (String, Value) {
     match kind {
         // Sent without its secrets, so it cannot be converted.
         Kind::Cluster(_) => (String::new(), Value::Null),
+        Kind::Image(image) => (image.name, Value::Null),
         Kind::Node(node) => {
             body(Node::try_from(node).ok(), |node| node.description.hostname.clone())
         }
@@ -160,6 +162,7 @@ pub(crate) fn removed(key: wire::ObjectKey) -> Option<Key> {
         KeyKind::Config(id) => ("config", id),
         KeyKind::KeyRing(_) => ("keys", String::new()),
         KeyKind::Volume(id) => ("volume", id),
+        KeyKind::Image(id) => ("image", id),
     };
     Some(Key { kind, id })
 }

@@ -10,7 +10,7 @@ use std::io::Write;
 use weft_proto::time::Timestamp;
 
 /// Names of the fields that are times.
-const TIMES: [&str; 27] = [
+const TIMES: [&str; 28] = [
     "asked",
     "at",
     "born",
@@ -27,6 +27,7 @@ const TIMES: [&str; 27] = [
     "next_run",
     "not_after",
     "renew_at",
+    "replaced",
     "retry_at",
     "scheduled",
     "since",

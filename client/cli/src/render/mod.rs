@@ -10,6 +10,7 @@ pub mod finding;
 #[cfg(test)]
 mod golden_tests;
 pub(crate) mod host_certificate;
+pub(crate) mod image;
 pub(crate) mod join_token;
 pub(crate) mod json;
 pub(crate) mod keys;

@@ -284,8 +284,9 @@ fn resources(resources: Resources) -> String {
 }
 
 /// Lines that are omitted when empty.
-const OPTIONAL: [&str; 12] = [
+const OPTIONAL: [&str; 13] = [
     "Image",
+    "Follow tag",
     "Mounts",
     "Options",
     "Files",
@@ -362,6 +363,7 @@ pub(crate) fn inspect(
         ("Labels", labels.collect::<Vec<_>>().join(", ")),
         ("Mode", mode(service, counts)),
         ("Image", container::image(task.image.as_ref())),
+        ("Follow tag", container::followed_tag(service)),
         ("Command", command_line(&task.command)),
         ("Environment", task.env.join(" ")),
         ("Runtime", task.runtime.name().to_owned()),

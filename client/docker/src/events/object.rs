@@ -65,6 +65,7 @@ impl Observed {
             | Kind::KeyRing(_)
             | Kind::User(_)
             | Kind::JoinToken(_)
+            | Kind::Image(_)
             | Kind::Volume(_) => return None,
         })
     }
@@ -118,6 +119,7 @@ pub(super) fn removed(
         | Key::KeyRing(_)
         | Key::User(_)
         | Key::JoinToken(_)
+        | Key::Image(_)
         | Key::Volume(_) => {
             return None;
         }

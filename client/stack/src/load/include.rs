@@ -4,6 +4,7 @@ use crate::field::Field;
 use crate::limits::{MAX_DEPTH, Size};
 use crate::load::{Context, Loader};
 use crate::merge::merge_declaration;
+use crate::paths::with_build_contexts;
 use crate::report::Report;
 use crate::variables::{EnvFile, Variables};
 use crate::yaml::{Content, Entry, Node, to_json};
@@ -120,7 +121,7 @@ fn load(loader: &mut Loader<'_>, item: &Item<'_>, dir: &Path, outer: &Context<'_
         trees.extend(loader.whole(&file, &inner, &mut context)?);
     }
     loader.unset.extend(variables.unset());
-    loader.merge(trees)
+    Some(with_build_contexts(loader.merge(trees)?, &inner))
 }
 
 /// Adds the declarations of an included file. Those that are already there override them.

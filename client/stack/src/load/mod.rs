@@ -111,7 +111,8 @@ impl<'a> Loader<'a> {
             });
         }
         self.unset.extend(variables.unset());
-        self.merge(trees.into_iter().flatten())
+        let merged = self.merge(trees.into_iter().flatten())?;
+        Some(paths::with_build_contexts(merged, self.project))
     }
 
     /// Merges documents; later ones win.

@@ -117,6 +117,7 @@ fn of_tasks() -> Vec<(&'static str, Decision)> {
             pull: Refused(|spec| spec.task.image.as_mut().unwrap().pull = PullPolicy::Never),
             processors: Own,
             confined: Nested,
+            stored: Nested,
         }
     }
 }

@@ -7,6 +7,7 @@ pub(super) mod ca;
 pub(super) mod certificates;
 pub(super) mod cluster;
 pub(super) mod dry_run;
+pub(super) mod image;
 pub(super) mod keys;
 pub(super) mod network;
 pub(super) mod node;

@@ -39,6 +39,12 @@ pub(in crate::api) async fn update(
     let edit = node::NodeEdit::read(&request)?;
     let id = RequestId::read(&request.request_id)?.command("update node");
     let this = api.members.this_node();
+    if request.role() == wire::NodeRole::Worker
+        && let Ok(blobs) = api.blobs()
+        && let Ok(node) = node::find(&api.proposer.local_view(), &request.target, this)
+    {
+        blobs.check_departure(node.id).await?;
+    }
     // Several nodes may share a host name, which only a linearizable read shows.
     let mut notes = Vec::new();
     let done = api

@@ -22,6 +22,7 @@ mod service;
 mod shared_routes;
 mod stack_users;
 mod stopped;
+mod stored_images;
 mod task;
 mod token;
 mod volume;

@@ -18,13 +18,13 @@ fn cluster(mut objects: Vec<Object>) -> Harness {
     harness(objects)
 }
 
-async fn as_user<T>(harness: &Harness, n: u128, call: impl Future<Output = T>) -> T {
+pub(super) async fn as_user<T>(harness: &Harness, n: u128, call: impl Future<Output = T>) -> T {
     let grant = Grant::of(harness.fake.view().user(weft_proto::UserId::from_entropy(n)).unwrap());
     let context = RequestContext::new("user".to_owned(), Origin::Socket, "/weft.v1.Control/Any");
     request_context::serve(Some(context.granted(grant)), call).await
 }
 
-fn of_shop(n: u8, image: &str) -> Service {
+pub(super) fn of_shop(n: u8, image: &str) -> Service {
     let mut service = service(n, 1);
     service.spec.labels.insert(STACK_LABEL.to_owned(), "shop".to_owned());
     service.spec.task = TaskSpec::of_image(Image::of(image.parse().unwrap())).into();

@@ -21,6 +21,9 @@ const READS: &[&str] = &[
     "Control/ListNodes",
     "Control/ListNetworks",
     "Control/ListVolumes",
+    "Control/ListImages",
+    // Nothing can use a layer before `PutImage`.
+    "Control/PutLayer",
     "Control/ListServices",
     "Control/ResolveServiceImage",
     "Control/CheckDeployment",
@@ -63,6 +66,8 @@ const CHANGES: &[(&str, &str)] = &[
     ("Control/CreateVolume", "created volume data"),
     ("Control/UseVolume", "chose the copy of chosen on n1, even if empty, for svc1.1"),
     ("Control/RemoveVolume", "removed volume data"),
+    ("Control/PutImage", "pushed image app:1 (295200b0faf0)"),
+    ("Control/RemoveImage", "removed image app:1"),
     ("Control/RemoveNode", "removed node n2"),
     ("Control/UpdateKeys", "keys of encrypted networks: rotate now, rotate every 60s"),
     (
@@ -257,6 +262,15 @@ async fn change_volumes(socket: &mut Socket) {
     socket.use_volume(choose).await.unwrap();
     let remove = wire::RemoveVolumeRequest { target, ..wire::RemoveVolumeRequest::default() };
     socket.remove_volume(remove).await.unwrap();
+    change_images(socket).await;
+}
+
+async fn change_images(socket: &mut Socket) {
+    let configs = vec![br#"{"architecture":"amd64","os":"linux","rootfs":{}}"#.to_vec()];
+    let push = wire::PutImageRequest { name: "app:1".to_owned(), stack: String::new(), configs };
+    socket.put_image(push).await.unwrap();
+    let remove = wire::RemoveImageRequest { target: "app:1".to_owned(), ..Default::default() };
+    socket.remove_image(remove).await.unwrap();
 }
 
 async fn change_cluster(socket: &mut Socket) {

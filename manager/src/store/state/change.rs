@@ -33,6 +33,7 @@ impl State {
             }
             Item::KeyRing(ring) => self.key_ring = Some(ring),
             Item::Volume(volume) => self.volumes.insert_mut(volume.id, volume),
+            Item::Image(image) => self.images.insert_mut(image.id, image),
         }
     }
 
@@ -94,6 +95,7 @@ impl State {
             }
             Item::KeyRing(_) => self.key_ring = None,
             Item::Volume(volume) => _ = self.volumes.remove_mut(&volume.id),
+            Item::Image(image) => _ = self.images.remove_mut(&image.id),
         }
         Some(item)
     }

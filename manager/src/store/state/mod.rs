@@ -7,6 +7,7 @@ mod confined_stacks;
 mod data_sources;
 mod https_settings;
 mod image_ports;
+mod images;
 mod ingress_slices;
 mod lookups;
 mod node_access;
@@ -19,6 +20,7 @@ mod snapshot;
 mod tombstones;
 
 pub use data_sources::DataSources;
+pub use images::task_specs;
 pub use ingress_slices::{FreeNumbers, NoSlice};
 pub use required_features::{
     address_constraint, is_template_program, new_name_of_network, new_name_of_service,
@@ -34,12 +36,12 @@ use weft_proto::audit::AuditRecord;
 use weft_proto::command::{AppliedCommand, CommandResult};
 use weft_proto::object::{
     Cluster, DataPorts, IssuedToken, KeyRing, Network, Node, Object, ObjectKey, RemovedNode,
-    SecretOrConfig, Service, Task, User, Volume,
+    SecretOrConfig, Service, StoredImage, Task, User, Volume,
 };
 use weft_proto::spec::Protocol;
 use weft_proto::{
-    CommandId, JoinTokenId, NetworkId, NodeId, SecretOrConfigId, ServiceId, TaskId, UserId,
-    VolumeId,
+    CommandId, ImageId, JoinTokenId, NetworkId, NodeId, SecretOrConfigId, ServiceId, TaskId,
+    UserId, VolumeId,
 };
 
 type Table<K, V> = RedBlackTreeMapSync<K, Arc<V>>;
@@ -63,6 +65,7 @@ pub struct State {
     secrets_and_configs: Table<SecretOrConfigId, SecretOrConfig>,
     key_ring: Option<Arc<KeyRing>>,
     volumes: Table<VolumeId, Volume>,
+    images: Table<ImageId, StoredImage>,
     tasks_by_service: RedBlackTreeSetSync<(ServiceId, TaskId)>,
     tasks_by_node: RedBlackTreeSetSync<(NodeId, TaskId)>,
     leaving: RedBlackTreeSetSync<TaskId>,
@@ -270,6 +273,7 @@ impl State {
             | ObjectKey::KeyRing
             | ObjectKey::User(_)
             | ObjectKey::JoinToken(_)
+            | ObjectKey::Image(_)
             | ObjectKey::Volume(_) => None,
         })
     }
@@ -307,6 +311,7 @@ impl State {
             | Object::KeyRing(_)
             | Object::User(_)
             | Object::JoinToken(_)
+            | Object::Image(_)
             | Object::Volume(_) => object,
             Object::SecretOrConfig(mut secret_or_config) => {
                 let known = self.secrets_and_configs.get(&secret_or_config.id);
@@ -344,6 +349,7 @@ impl State {
                 .map(Item::SecretOrConfig),
             ObjectKey::KeyRing => self.key_ring.clone().map(Item::KeyRing),
             ObjectKey::Volume(id) => self.volumes.get(&id).cloned().map(Item::Volume),
+            ObjectKey::Image(id) => self.images.get(&id).cloned().map(Item::Image),
         }
     }
 
@@ -362,6 +368,7 @@ impl State {
             .chain(self.secrets_and_configs.values().cloned().map(Item::SecretOrConfig))
             .chain(self.key_ring.iter().cloned().map(Item::KeyRing))
             .chain(self.volumes.values().cloned().map(Item::Volume))
+            .chain(self.images.values().cloned().map(Item::Image))
     }
 
     /// Returns the recently applied commands, oldest first.
@@ -386,6 +393,7 @@ impl State {
             ObjectKey::SecretOrConfig(..) => self.item(key).map(|item| item.meta().version),
             ObjectKey::KeyRing => self.key_ring.as_ref().map(|o| o.meta.version),
             ObjectKey::Volume(id) => self.volumes.get(&id).map(|o| o.meta.version),
+            ObjectKey::Image(id) => self.images.get(&id).map(|o| o.meta.version),
         }
     }
 

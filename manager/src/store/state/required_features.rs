@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use weft_proto::Role;
 use weft_proto::name::PlainName;
-use weft_proto::object::{Data, Feature, HttpSettings, User, UserRole};
+use weft_proto::object::{Data, FOLLOW_TAG_LABEL, Feature, HttpSettings, Service, User, UserRole};
 use weft_proto::spec::{Constraint, NODE_IP, NetworkSpec, ServiceSpec, TaskSpec};
 use weft_proto::template::{Template, TemplateContext};
 use weft_routes::{label_with_extended_units, label_with_new_guards};
@@ -29,6 +29,7 @@ impl State {
                 | Feature::StrictAccess
                 | Feature::FileTrees
                 | Feature::DerivedKeys
+                | Feature::StoredImages
                 | Feature::Attachments => role == Role::Manager,
                 // An older worker would keep its tasks from the nodes, despite the setting.
                 Feature::NodeAccess => role == Role::Manager || self.opens_nodes(),
@@ -133,6 +134,14 @@ impl State {
             Feature::DerivedKeys => {
                 self.key_ring().is_some_and(|ring| ring.epochs.iter().any(|one| one.base.is_some()))
             }
+            Feature::StoredImages => {
+                let follows = |service: &Arc<Service>| {
+                    service.followed.is_some() || service.spec.labels.contains_key(FOLLOW_TAG_LABEL)
+                };
+                self.images().next().is_some()
+                    || self.cluster().is_some_and(|cluster| cluster.settings.image_cache)
+                    || self.services().any(follows)
+            }
             Feature::Attachments => self.tasks().any(|task| task.standalone.is_some()),
             // A manager that drops this would start them.
             Feature::StoppedServices => self.services().any(|service| service.stopped),
@@ -155,7 +164,7 @@ impl State {
 }
 
 /// Returns the spec of a service, and the one that a rollback would bring back.
-fn service_specs(service: &weft_proto::object::Service) -> impl Iterator<Item = &ServiceSpec> {
+fn service_specs(service: &Service) -> impl Iterator<Item = &ServiceSpec> {
     [&service.spec].into_iter().chain(service.previous.as_deref())
 }
 

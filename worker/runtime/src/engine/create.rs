@@ -64,7 +64,7 @@ impl Shared {
         let refused = |why| RuntimeError::Engine { task, why };
         let cancel = CancellationToken::new();
         let report_progress = |message| self.report_progress(task, &cancel, message);
-        let image = || image_pull::ensure(self, engine, container, &report_progress);
+        let image = || image_pull::ensure(self, engine, task, container, &report_progress);
         let facts =
             self.retry_while_disk_full(task, engine, &cancel, image).await.map_err(refused)?;
         self.pulled.note(&facts, (self.config.now)());

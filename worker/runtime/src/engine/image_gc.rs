@@ -98,7 +98,8 @@ impl Shared {
         let launches = self.tasks.launches();
         let in_use = launches
             .iter()
-            .filter_map(|launch| Some(launch.image.as_ref()?.image.pinned_name()))
+            .filter_map(|launch| Some(launch.image.as_ref()?.image.engine_names()))
+            .flatten()
             .collect::<BTreeSet<_>>();
         let mut unused = self.pulled.unused(&in_use, now);
         pressure = pressure.update(self.used_disk(engine), limits);

@@ -1,7 +1,9 @@
 //! Queries the managers for the images that services may still need, since a node does not know
 //! what a rollback would start.
 
+use crate::engine::ClusterImages;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -27,13 +29,15 @@ pub struct ImageAnswer {
     pub needed: BTreeSet<String>,
 }
 
-/// Connects the agent to the image garbage collector.
+/// Connects the runtime to the managers, through the agent.
 #[derive(Clone, Debug, Default)]
 pub struct ImageLink {
     /// The latest query.
     pub question: watch::Sender<ImageQuestion>,
     /// The latest response.
     pub answer: watch::Sender<ImageAnswer>,
+    /// The images that the managers store; `None` while the node has no credentials.
+    pub cluster: watch::Sender<Option<Arc<dyn ClusterImages>>>,
 }
 
 impl ImageLink {

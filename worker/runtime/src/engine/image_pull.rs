@@ -4,7 +4,7 @@ use crate::engine::client::{Engine, EngineError, status};
 use crate::engine::registry::pauses::Turn;
 use crate::engine::registry::{ARCHITECTURE_ADVICE, Failure, FailureKind, with_logins};
 use crate::engine::state::health_check;
-use crate::engine::{ImageLaunch, Shared};
+use crate::engine::{ImageLaunch, Shared, cluster_images};
 use bollard::auth::DockerCredentials;
 use bollard::errors::Error;
 use bollard::models::{CreateImageInfo, ImageInspect};
@@ -16,9 +16,10 @@ use std::env::consts::ARCH;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
+use weft_proto::TaskId;
 use weft_proto::login::Credentials;
 use weft_proto::spec::{
-    Digest, HealthCheck, ImageRef, PullPolicy, WRONG_ARCHITECTURE, image_architecture,
+    Digest, HealthCheck, Image, ImageRef, PullPolicy, WRONG_ARCHITECTURE, image_architecture,
     runs_images_for,
 };
 
@@ -56,16 +57,29 @@ pub(super) struct ImageDetails {
 pub(super) async fn ensure(
     shared: &Shared,
     engine: &Engine,
+    task: TaskId,
     container: &ImageLaunch,
-    progress: impl Fn(String),
+    progress: impl Fn(String) + Sync,
 ) -> Result<ImageDetails, EngineError> {
     let image = &container.image;
     let name = image.pinned_name();
-    let here = match engine.docker.inspect_image(&name).await {
-        Ok(found) => Some(found),
-        Err(error) if status(&error) == Some(NOT_FOUND) => None,
-        Err(error) => return Err(EngineError::of(error, &engine.socket)),
-    };
+    let here = inspect(engine, &name).await?;
+    if image.stored.is_some() {
+        return match here {
+            Some(found) => facts(name, found, false),
+            None => pull_from_managers(shared, engine, image, name, &progress).await,
+        };
+    }
+    if here.is_none() {
+        match from_cache(shared, engine, task, image, &progress).await {
+            Ok(Some(found)) => return Ok(found),
+            Ok(None) => {}
+            Err(EngineError::Refused(why)) => {
+                warn!(image = name, why, "the image cache failed; pulling from the registry");
+            }
+            Err(error) => return Err(error),
+        }
+    }
     // The node's copy may be another stack's private image, so it counts only if the registry has
     // given it to this service before.
     let known = here.as_ref().and_then(|here| here.id.clone());
@@ -111,6 +125,61 @@ pub(super) async fn ensure(
         drop(engine.docker.remove_image(&name, None::<RemoveImageOptions>, None).await);
     }
     facts
+}
+
+async fn inspect(engine: &Engine, name: &str) -> Result<Option<ImageInspect>, EngineError> {
+    match engine.docker.inspect_image(name).await {
+        Ok(found) => Ok(Some(found)),
+        Err(error) if status(&error) == Some(NOT_FOUND) => Ok(None),
+        Err(error) => Err(EngineError::of(error, &engine.socket)),
+    }
+}
+
+/// Gets a registry's image through the managers; `None` if they do not cache it.
+async fn from_cache(
+    shared: &Shared,
+    engine: &Engine,
+    task: TaskId,
+    image: &Image,
+    progress: &(impl Fn(String) + Sync),
+) -> Result<Option<ImageDetails>, EngineError> {
+    let managers = shared.images.cluster.borrow().clone().filter(|_| !image.confined);
+    let Some((managers, name)) = managers.zip(image.cluster_name()) else {
+        return Ok(None);
+    };
+    if let Some(found) = inspect(engine, &name).await? {
+        return facts(name, found, false).map(Some);
+    }
+    let waiting = || progress(format!("waiting for the managers to pull {}", image.reference));
+    if image.pull == PullPolicy::Never
+        || !managers.cache(task, &waiting).await.map_err(EngineError::Refused)?
+    {
+        return Ok(None);
+    }
+    pull_from_managers(shared, engine, image, name, progress).await.map(Some)
+}
+
+async fn pull_from_managers(
+    shared: &Shared,
+    engine: &Engine,
+    image: &Image,
+    name: String,
+    progress: &(impl Fn(String) + Sync),
+) -> Result<ImageDetails, EngineError> {
+    let reference = &image.reference;
+    progress(format!("pulling {reference} from the managers"));
+    let _turn = shared.pull_turns.take(&name).await;
+    if let Some(found) = inspect(engine, &name).await? {
+        return facts(name, found, false);
+    }
+    let managers = shared.images.cluster.borrow().clone().ok_or_else(|| {
+        EngineError::Refused(format!("cannot pull image {reference} while this node is locked"))
+    })?;
+    let downloading =
+        |percent| progress(format!("pulling {reference} from the managers: {percent} %"));
+    cluster_images::pull(engine, managers, image, &name, &downloading).await?;
+    let found = engine.docker.inspect_image(&name).await;
+    facts(name, found.map_err(|error| EngineError::of(error, &engine.socket))?, true)
 }
 
 /// Waits until earlier failures no longer keep this node from pulling a task's image.
@@ -237,7 +306,7 @@ fn credentials(image: &ImageRef, login: Option<Credentials>) -> Option<DockerCre
     })
 }
 
-async fn pull(
+pub(super) async fn pull(
     engine: &Engine,
     name: &str,
     login: Option<DockerCredentials>,

@@ -13,6 +13,7 @@ mod access;
 mod api_mounts;
 mod attach;
 mod client;
+mod cluster_images;
 mod container;
 mod container_config;
 mod container_files;
@@ -52,6 +53,7 @@ mod volume;
 mod watch;
 
 pub use client::{Engine, EngineChoice, EngineError, EngineKind};
+pub use cluster_images::{BlobData, ClusterImages};
 pub use disk_space::DiskSpace;
 pub use file_trees::has_only_deployed_files;
 pub use image_gc::ImageLimits;
@@ -149,6 +151,7 @@ struct Shared {
     data_dirs: DataDirs,
     pauses: Mutex<Pauses>,
     images: ImageLink,
+    pull_turns: cluster_images::PullTurns,
     /// Held during image garbage collection, so that only one query to the managers is pending.
     collecting: tokio::sync::Mutex<()>,
     state: channel::Sender<EngineState>,
@@ -179,6 +182,7 @@ impl EngineRuntime {
             data_dirs: DataDirs::open(config.record.with_file_name(DATA_DIRS)),
             pauses: Mutex::default(),
             images: ImageLink::default(),
+            pull_turns: cluster_images::PullTurns::default(),
             collecting: tokio::sync::Mutex::default(),
             state: channel::Sender::default(),
             // A node whose engine is only restarting still counts as able to run images.

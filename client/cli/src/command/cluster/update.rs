@@ -59,6 +59,10 @@ pub(crate) struct UpdateArgs {
     /// (off in a new cluster)
     #[arg(long, value_name = "true|false")]
     node_access: Option<bool>,
+    /// Pull each image from its registry once, and let the nodes pull it from the managers (off in a
+    /// new cluster)
+    #[arg(long, value_name = "true|false")]
+    image_cache: Option<bool>,
     #[command(flatten)]
     http: HttpArgs,
     #[command(flatten)]
@@ -163,6 +167,7 @@ fn request(args: &UpdateArgs) -> Option<wire::UpdateClusterRequest> {
         || args.strict_data.is_some()
         || args.strict_access.is_some()
         || args.node_access.is_some()
+        || args.image_cache.is_some()
         || args.metrics_client_add.len() + args.metrics_client_rm.len() > 0;
     let texts = |networks: &[IpNet]| networks.iter().map(IpNet::to_string).collect();
     asked.then(|| wire::UpdateClusterRequest {
@@ -176,6 +181,7 @@ fn request(args: &UpdateArgs) -> Option<wire::UpdateClusterRequest> {
         strict_data: args.strict_data,
         strict_access: args.strict_access,
         node_access: args.node_access,
+        image_cache: args.image_cache,
         ..wire::UpdateClusterRequest::default()
     })
 }
@@ -270,6 +276,9 @@ pub(super) async fn run(context: &CliContext, args: &UpdateArgs) -> anyhow::Resu
         }
         if args.node_access == Some(true) {
             confirm(&client, "--node-access", |settings| settings.node_access).await?;
+        }
+        if args.image_cache == Some(true) {
+            confirm(&client, "--image-cache", |settings| settings.image_cache).await?;
         }
         if args.http.is_given() {
             update_http(context, &client, &args.http).await?;

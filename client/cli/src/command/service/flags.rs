@@ -3,10 +3,13 @@
 use crate::command::service::container_flags::ContainerFlags;
 use crate::command::service::health_flags::HealthFlags;
 use crate::command::service::update_flags::{RollbackFlags, UpdateFlags};
+use crate::render::time;
 use crate::value::amount;
 use anyhow::bail;
 use clap::{Args, ValueEnum};
+use std::time::Duration;
 use weft_proto::convert::signal_name;
+use weft_proto::object::FOLLOW_TAG_LABEL;
 use weft_proto::spec::{Hostname, Schedule};
 use weft_proto::{defaults, wire};
 
@@ -56,6 +59,10 @@ pub(super) struct ServiceFlags {
     /// @daily (empty to remove the schedule) [default: run once]
     #[arg(long, value_name = "CRON", value_parser = schedule)]
     schedule: Option<String>,
+    /// Check the image's tag at this interval, e.g. 5m, and update the service when the tag has moved
+    /// (0 to stop) [default: 0]
+    #[arg(long, value_name = "DURATION", value_parser = weft_units::duration)]
+    follow_tag: Option<Duration>,
     /// Maximum number of tasks per node (0 for unlimited) [default: 0]
     #[arg(long, value_name = "N")]
     replicas_max_per_node: Option<u32>,
@@ -150,6 +157,12 @@ impl ServiceFlags {
     /// # Errors
     /// An option requires another one.
     pub(super) fn apply(self, spec: &mut wire::ServiceSpec) -> anyhow::Result<()> {
+        if let Some(interval) = self.follow_tag {
+            spec.labels.retain(|label| label.key != FOLLOW_TAG_LABEL);
+            let label =
+                wire::Label { key: FOLLOW_TAG_LABEL.to_owned(), value: time::span(interval) };
+            spec.labels.extend((!interval.is_zero()).then_some(label));
+        }
         let task = spec.task.get_or_insert_default();
         set(&mut task.working_dir, self.workdir);
         set(&mut task.user, self.user);

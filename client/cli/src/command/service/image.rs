@@ -32,7 +32,7 @@ pub(super) async fn attach_login(
 }
 
 /// Warns if no manager could resolve the image's digest, unless one of the manager's `warnings`
-/// gives the reason. `before` is the image that it replaces.
+/// gives the reason. Also says where it comes from, if that is no registry. `before` is the image that it replaces.
 pub(super) fn warn_if_unresolved(
     image: Option<&Image>,
     before: Option<&Image>,
@@ -42,6 +42,28 @@ pub(super) fn warn_if_unresolved(
     let unexplained = changed.filter(|image| !is_explained(image, warnings));
     if let Some(warning) = unexplained.and_then(unresolved_warning) {
         eprintln!("Warning: {warning}");
+    }
+    let is_new = |image: &&Image| {
+        before.is_none_or(|it| (&it.reference, &it.digest) != (&image.reference, &image.digest))
+    };
+    if let Some(note) = image.filter(is_new).and_then(source_note) {
+        eprintln!("{note}");
+    }
+}
+
+/// Says that a pushed image hides the registry's, or how to push one that no registry has.
+fn source_note(image: &Image) -> Option<String> {
+    let reference = &image.reference;
+    match (&image.digest, image.stored) {
+        (Some(digest), Some(_)) => Some(format!(
+            "Using the {reference} that was pushed to the cluster ({}).",
+            digest.short()
+        )),
+        (None, _) if image.pull != PullPolicy::Never => Some(format!(
+            "If you built it on this machine, run \"weft image push {reference}\", and then \"weft \
+             service update --image {reference}\" for this service."
+        )),
+        _ => None,
     }
 }
 

@@ -132,7 +132,10 @@ impl Cluster {
         }
         if let (Some(image), Some(before)) = (&mut task.image, before.image)
             && image.reference == before.reference
+            // Otherwise it was built anew.
+            && (image.digest.is_empty() || image.digest == before.digest)
         {
+            image.stored_id = before.stored_id;
             image.digest = before.digest;
             image.processors = before.processors;
             image.confined = before.confined;

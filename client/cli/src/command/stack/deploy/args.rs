@@ -1,5 +1,6 @@
 //! Options of `weft stack deploy`.
 
+use crate::command::image::engine::EngineArgs;
 use crate::command::stack::files::FileArgs;
 use crate::convergence::wait::WaitArgs;
 use clap::{Args, ValueEnum};
@@ -7,7 +8,7 @@ use weft_proto::Name;
 
 const EXAMPLES: &str = "\
 Examples:
-  # Create or update the stack shop
+  # Build what has a Dockerfile, and create or update the stack shop
   weft stack deploy -c compose.yaml shop
 
   # Add an override file, and remove services that are no longer in the files
@@ -37,6 +38,14 @@ pub(crate) struct DeployArgs {
     /// Show which objects and keys would change without making changes
     #[arg(long)]
     pub(super) dry_run: bool,
+    /// Also build the services that have both build and image; those without an image are always built
+    #[arg(long)]
+    pub(super) build: bool,
+    /// Build nothing, and use the images that were last pushed
+    #[arg(long, conflicts_with = "build")]
+    pub(super) no_build: bool,
+    #[command(flatten)]
+    pub(super) engine: EngineArgs,
     /// When to query the registry to resolve image digests
     #[arg(long, value_enum, value_name = "WHEN", default_value = "changed")]
     pub(super) resolve_image: ResolveImage,

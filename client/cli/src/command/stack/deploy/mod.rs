@@ -1,6 +1,7 @@
 //! `weft stack deploy`.
 
 mod args;
+mod build;
 mod check;
 mod deployment;
 mod logins;
@@ -18,6 +19,7 @@ use crate::command::stack::deploy::rollout::Rollout;
 use crate::command::stack::diff::Cluster;
 use crate::command::stack::requests::Requests;
 use crate::command::stack::{binds, files};
+use crate::interrupt::Interrupt;
 use std::collections::BTreeSet;
 use weft_client::RequestError;
 
@@ -32,7 +34,15 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
             stack.name
         );
     }
-    let client = context.connect().await?;
+    let jobs = build::jobs(&stack, &args)?;
+    let mut interrupt = (!jobs.is_empty()).then(Interrupt::listen).transpose()?;
+    let client = match &mut interrupt {
+        Some(interrupt) => {
+            let note = "no service has changed; deploy again to continue where this stopped";
+            interrupt.during(note, build::run(context, &args, &jobs, &mut stack)).await?
+        }
+        None => context.connect().await?,
+    };
     if args.with_registry_auth && !args.dry_run {
         logins::attach(&client, &mut stack).await?;
     }
@@ -50,18 +60,10 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
     for hint in deployment.cluster.volume_hints(&stack) {
         eprintln!("weft: {hint}");
     }
-    let mut attempt = 1;
-    let rollout = loop {
-        match apply(&mut deployment).await {
-            // A concurrent deployment or a rolling update changed an object. Compare the rest
-            // again.
-            Err(error) if attempt < ATTEMPTS && is_overtaken(&error) => {
-                attempt += 1;
-                deployment.cluster = Cluster::fetch(&client, &stack).await?;
-                deployment.check()?;
-            }
-            changed => break changed?,
-        }
+    let applied = apply_with_retries(&mut deployment);
+    let rollout = match &mut interrupt {
+        Some(interrupt) => interrupt.during("deploy again to finish", applied).await?,
+        None => applied.await?,
     };
     let moved = deployment.moved_tags(&rollout.pinned).await;
     if deployment.announced.is_empty() && !moved && !rollout.has_failed() {
@@ -72,6 +74,23 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
         binds::finish(deployment.requests, &args.stack, &placed, converged.is_ok()).await;
     }
     converged
+}
+
+async fn apply_with_retries(deployment: &mut Deployment<'_>) -> anyhow::Result<Rollout> {
+    let mut attempt = 1;
+    loop {
+        match apply(deployment).await {
+            // A concurrent deployment or a rolling update changed an object. Compare the rest
+            // again.
+            Err(error) if attempt < ATTEMPTS && is_overtaken(&error) => {
+                attempt += 1;
+                deployment.cluster =
+                    Cluster::fetch(deployment.requests.client, deployment.stack).await?;
+                deployment.check()?;
+            }
+            changed => return changed,
+        }
+    }
 }
 
 /// Applies all changes.

@@ -15,8 +15,11 @@ impl Deployment<'_> {
     /// Checks whether a service gets the image that its tag names now.
     pub(super) fn follows_tag(&self, spec: &wire::ServiceSpec) -> bool {
         let image = spec.task.as_ref().and_then(|task| task.image.as_ref());
-        self.args.resolve_image == ResolveImage::Always
-            || image.is_some_and(|image| image.pull() == wire::PullPolicy::Always)
+        // This deployment has built it.
+        let is_pinned = image.is_some_and(|image| !image.digest.is_empty());
+        !is_pinned
+            && (self.args.resolve_image == ResolveImage::Always
+                || image.is_some_and(|image| image.pull() == wire::PullPolicy::Always))
     }
 
     /// Returns the service's image if its tag names another one now. An unreachable registry, or a

@@ -69,7 +69,11 @@ impl<'a> Deployment<'a> {
             }
             ServiceChange::Update(old, mut update) => {
                 let image = update.spec.task.as_ref().and_then(|task| task.image.as_ref());
-                if !follows_tag && image.is_some_and(|image| !image.digest.is_empty()) {
+                let keeps = |image: &wire::Image| {
+                    let old = old.spec.task.image.as_ref().and_then(|old| old.digest.as_ref());
+                    old.is_some_and(|digest| digest.as_str() == image.digest)
+                };
+                if !follows_tag && image.is_some_and(keeps) {
                     rollout.pinned.push(old.clone());
                 }
                 // A change of its labels alone would not run it again.
