@@ -188,6 +188,12 @@ cycles: ## create and remove networks, services and tasks [CYCLES=200] times, an
 	$(CARGO) build --release --locked --bin weft
 	$(CARGO) run --release --locked -q -p weft-chaos --example chaos -- cycles --cycles $(or $(CYCLES),200)
 
+.PHONY: large-image
+
+large-image: deps ## push 2 GB to three managers, and check that none holds an election or grows
+	$(BUILD_WEFT)
+	$(CARGO) test --locked --workspace --test end_to_end stored_images::breaks::a_push_of_two -- --ignored --nocapture
+
 .PHONY: full-node
 
 full-node: ## run [TASKS=1000] on one node with default settings, and reach every one

@@ -20,6 +20,7 @@ matrix='
         | test(tasks_of_a_machine_that_dies_run_elsewhere)
         | test(no_request_fails_when_the_leaders_daemon_is_killed)
     )
+    | test(stored_images::what_podman_builds)
     | package(weft-sim) & test(/^seeds::seeds_from_(11|16|21|26)_/)'
 case ${1:-} in
 '') tests="not ($matrix)" ;;

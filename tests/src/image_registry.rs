@@ -50,6 +50,22 @@ impl ImageRegistry {
         Ok(registry)
     }
 
+    /// Stores [`ImageRegistry::password`] 0 as the cluster's login, without checking it.
+    pub fn log_in(manager: &Host) -> anyhow::Result<()> {
+        let (weft, socket) = (crate::weft_binary()?, manager.socket());
+        let line = format!(
+            "echo {} | '{}' --socket '{}' registry login {} -u {} --password-stdin --no-verify",
+            Self::password(0),
+            weft.display(),
+            socket.display(),
+            Self::ADDR,
+            Self::USER
+        );
+        let output = manager.sh(&["sh", "-c", &line])?;
+        anyhow::ensure!(output.success(), "{}", output.combined());
+        Ok(())
+    }
+
     /// One of its passwords.
     pub fn password(number: usize) -> &'static str {
         PASSWORDS[number].0

@@ -59,6 +59,8 @@ pub(crate) enum Metric {
     P27,
     /// Cost of thousands of nodes for the managers.
     P28,
+    /// Time from a changed top layer to a running task, without a registry.
+    P29,
 }
 
 /// Benchmarks Weft against etcd and Swarm mode, and its networks against manually configured ones.

@@ -49,6 +49,7 @@ mod released;
 mod secrets;
 mod services;
 mod starting_tasks;
+mod stored_images;
 mod systemd;
 mod tokens;
 mod traefik_applications;

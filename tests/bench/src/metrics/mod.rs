@@ -17,6 +17,7 @@ pub(crate) mod p25_container_start;
 pub(crate) mod p26_route_soak;
 pub(crate) mod p27_many_tasks;
 pub(crate) mod p28_scale;
+pub(crate) mod p29_image_push;
 pub(crate) mod p2_write_latency;
 pub(crate) mod p3_tail_latency;
 pub(crate) mod p4_linearizable_reads;
