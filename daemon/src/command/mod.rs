@@ -7,6 +7,7 @@ mod dns_standby;
 mod doctor;
 mod http_router;
 mod man;
+mod units;
 
 use crate::logging::log_to_stderr;
 use crate::whoami;
@@ -71,6 +72,9 @@ enum Command {
     /// Write the man pages of all commands
     #[command(hide = true)]
     Man(man::ManArgs),
+    /// Write the systemd units
+    #[command(hide = true)]
+    Units(units::UnitsArgs),
 }
 
 /// Runs the parsed command.
@@ -100,6 +104,7 @@ pub(crate) fn run(cli: Cli) -> anyhow::Result<ExitCode> {
         Command::Demo(command) => return demo::run(command),
         Command::Completion(args) => completion::run(&Cli::command(), &args)?,
         Command::Man(args) => man::run(Cli::command(), &args)?,
+        Command::Units(args) => units::run(&args)?,
     }
     Ok(ExitCode::SUCCESS)
 }
