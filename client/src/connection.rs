@@ -1,7 +1,8 @@
-//! Connects to the daemon's Unix socket or to a remote manager.
+//! Connects to the daemon's Unix socket or to a remote manager, over TLS or SSH.
 
 use crate::contexts::Bundle;
-use crate::error::{REQUEST_TIMEOUT, RequestError, Unreachable};
+use crate::error::{REQUEST_TIMEOUT, RequestError, Unreachable, root_cause};
+use crate::ssh::{self, Login};
 use crate::stale_reads::{STALE, StaleReads};
 use hyper_util::rt::TokioIo;
 use std::path::{Path, PathBuf};
@@ -71,6 +72,17 @@ impl Client {
             }
         }
         Err(Unreachable::Managers { context: context.clone(), reason: reasons.join("; ") })
+    }
+
+    /// Connects over SSH to the first machine that is a manager, of `cluster` if one is given.
+    pub async fn connect_ssh(
+        context: &Name,
+        logins: Vec<Login>,
+        cluster: Option<String>,
+    ) -> Result<Client, Unreachable> {
+        ssh::connect(logins, cluster).await.map(Client::new).map_err(|error| {
+            Unreachable::Managers { context: context.clone(), reason: root_cause(&error) }
+        })
     }
 
     /// Checks that the manager is reachable and accepts the user's certificate. Other errors are

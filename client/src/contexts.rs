@@ -1,14 +1,17 @@
-//! Stores contexts: connections to remote clusters, one bundle each, in the user's config
+//! Stores contexts: connections to remote clusters, one file each, in the user's config
 //! directory.
 //!
 //! ```text
 //! ~/.config/weft/contexts/NAME.json   mode 0600; bundle from `weft user create`
+//! ~/.config/weft/contexts/NAME.ssh    machines to reach over SSH; older releases ignore it
 //! ~/.config/weft/current              name of the current context
 //! ```
 
 mod bundle;
+mod ssh_context;
 
 pub use bundle::{Bundle, BundleError, write_new};
+pub use ssh_context::SshContext;
 
 use crate::text_file;
 use std::io::Write;
@@ -20,6 +23,19 @@ use weft_proto::Name;
 
 /// Reserved context name for the socket of this machine.
 pub const LOCAL: &str = "local";
+
+/// Extensions of the files of the two kinds of context.
+const BUNDLE: &str = "json";
+const SSH: &str = "ssh";
+
+/// The way to a remote cluster.
+#[derive(Clone, Debug)]
+pub enum Remote {
+    /// Over TLS, as a user of the cluster.
+    Bundle(Bundle),
+    /// Over SSH, as root on a manager.
+    Ssh(SshContext),
+}
 
 /// Directory of the contexts.
 #[derive(Clone, Debug)]
@@ -39,12 +55,12 @@ pub enum ContextError {
     )]
     Absent { name: Name },
     #[error(
-        "context {name} already exists: choose another --name, or remove it first (weft context \
+        "context {name} already exists: choose another name, or remove it first (weft context \
          rm {name})"
     )]
     Taken { name: Name },
     #[error(
-        "the context name {LOCAL} is reserved for the socket of this machine: choose another --name"
+        "the context name {LOCAL} is reserved for the socket of this machine: choose another name"
     )]
     Reserved,
     #[error("cannot access {}", path.display())]
@@ -59,6 +75,12 @@ pub enum ContextError {
         #[source]
         source: BundleError,
     },
+    #[error("invalid context {}", path.display())]
+    Ssh {
+        path: PathBuf,
+        #[source]
+        source: serde_json::Error,
+    },
 }
 
 impl Contexts {
@@ -67,8 +89,13 @@ impl Contexts {
         Contexts { dir }
     }
 
-    fn path(&self, name: &Name) -> PathBuf {
-        self.dir.join("contexts").join(format!("{name}.json"))
+    fn path(&self, name: &Name, extension: &str) -> PathBuf {
+        self.dir.join("contexts").join(format!("{name}.{extension}"))
+    }
+
+    /// Reports whether there is a context of this name.
+    pub fn exists(&self, name: &Name) -> bool {
+        [BUNDLE, SSH].iter().any(|extension| self.path(name, extension).exists())
     }
 
     fn current_path(&self) -> PathBuf {
@@ -90,7 +117,7 @@ impl Contexts {
     pub fn choose(&self, name: Option<&Name>) -> Result<(), ContextError> {
         let path = self.current_path();
         let chosen = match name {
-            Some(name) if !self.path(name).exists() => {
+            Some(name) if !self.exists(name) => {
                 return Err(ContextError::Absent { name: name.clone() });
             }
             Some(name) => {
@@ -115,49 +142,75 @@ impl Contexts {
         let mut names: Vec<Name> = entries
             .filter_map(|entry| {
                 let file = entry.ok()?.file_name();
-                file.to_str()?.strip_suffix(".json")?.parse().ok()
+                let (name, extension) = file.to_str()?.rsplit_once('.')?;
+                name.parse().ok().filter(|_| [BUNDLE, SSH].contains(&extension))
             })
             .collect();
         names.sort();
+        names.dedup();
         Ok(names)
     }
 
     /// Loads a context.
-    pub fn load(&self, name: &Name) -> Result<Bundle, ContextError> {
-        let path = self.path(name);
-        if !path.exists() {
-            return Err(ContextError::Absent { name: name.clone() });
+    pub fn load(&self, name: &Name) -> Result<Remote, ContextError> {
+        let (bundle, path) = (self.path(name, BUNDLE), self.path(name, SSH));
+        if bundle.exists() {
+            return read(&bundle).map(Remote::Bundle);
         }
-        read(&path)
+        match fs::read(&path) {
+            Ok(bytes) => serde_json::from_slice(&bytes)
+                .map(Remote::Ssh)
+                .map_err(|source| ContextError::Ssh { path, source }),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                Err(ContextError::Absent { name: name.clone() })
+            }
+            Err(source) => Err(ContextError::File { path, source }),
+        }
     }
 
-    /// Adds a context.
-    pub fn add(&self, name: &Name, bundle: &Bundle) -> Result<(), ContextError> {
+    /// Checks that a new context may have this name.
+    pub fn check_unused(&self, name: &Name) -> Result<(), ContextError> {
         if name.as_str() == LOCAL {
             return Err(ContextError::Reserved);
         }
-        if self.path(name).exists() {
+        if self.exists(name) {
             return Err(ContextError::Taken { name: name.clone() });
         }
+        Ok(())
+    }
+
+    /// Adds a context with a bundle.
+    pub fn add(&self, name: &Name, bundle: &Bundle) -> Result<(), ContextError> {
+        self.check_unused(name)?;
         self.store(name, bundle)
+    }
+
+    /// Creates or replaces a context over SSH atomically.
+    pub fn store_ssh(&self, name: &Name, context: &SshContext) -> Result<(), ContextError> {
+        self.prepare()?;
+        let path = self.path(name, SSH);
+        serde_json::to_vec_pretty(context)
+            .map_err(io::Error::from)
+            .and_then(|text| replace(&path, &text))
+            .map_err(|source| ContextError::File { path, source })
     }
 
     /// Replaces the bundle of a context atomically.
     pub fn store(&self, name: &Name, bundle: &Bundle) -> Result<(), ContextError> {
         self.prepare()?;
-        let path = self.path(name);
+        let path = self.path(name, BUNDLE);
         let text = bundle.to_text();
         replace(&path, text.as_bytes()).map_err(|source| ContextError::File { path, source })
     }
 
     /// Removes a context.
     pub fn remove(&self, name: &Name) -> Result<(), ContextError> {
-        let path = self.path(name);
-        match fs::remove_file(&path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                return Err(ContextError::Absent { name: name.clone() });
-            }
-            removed => removed.map_err(|source| ContextError::File { path, source })?,
+        if !self.exists(name) {
+            return Err(ContextError::Absent { name: name.clone() });
+        }
+        let paths = [BUNDLE, SSH].map(|extension| self.path(name, extension));
+        for path in paths.into_iter().filter(|path| path.exists()) {
+            fs::remove_file(&path).map_err(|source| ContextError::File { path, source })?;
         }
         if self.current()?.as_ref() == Some(name) {
             self.choose(None)?;
@@ -239,13 +292,13 @@ mod tests {
         let path = dir.path().join("weft/contexts/prod.json");
         let mode = fs::metadata(&path).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
-        let loaded = contexts.load(&name("prod")).unwrap();
+        let Ok(Remote::Bundle(loaded)) = contexts.load(&name("prod")) else { panic!("no bundle") };
         assert_eq!(loaded.credentials.identity().name, name("alice"));
         assert_eq!(loaded.managers, bundle.managers);
         let taken = contexts.add(&name("prod"), &bundle).unwrap_err();
         assert!(taken.to_string().contains("already"), "{taken}");
         let local = contexts.add(&name("local"), &bundle).unwrap_err();
-        assert!(local.to_string().contains("--name"), "{local}");
+        assert!(local.to_string().contains("reserved"), "{local}");
         let absent = contexts.choose(Some(&name("test"))).unwrap_err();
         assert!(absent.to_string().contains("weft context ls"), "{absent}");
         contexts.choose(Some(&name("prod"))).unwrap();
@@ -255,6 +308,23 @@ mod tests {
         assert_eq!(contexts.current().unwrap(), None, "it was the chosen one");
         assert!(contexts.load(&name("prod")).is_err());
         assert!(contexts.remove(&name("prod")).is_err());
+    }
+
+    #[test]
+    fn contexts_over_ssh_share_their_names_with_bundles() {
+        let dir = tempfile::tempdir().unwrap();
+        let contexts = Contexts::new(dir.path().to_owned());
+        let ssh = SshContext { destinations: vec!["root@a".parse().unwrap()], cluster: None };
+        contexts.store_ssh(&name("eu.prod"), &ssh).unwrap();
+        contexts.add(&name("test"), &bundle("alice")).unwrap();
+        assert_eq!(contexts.names().unwrap(), [name("eu.prod"), name("test")]);
+        assert!(
+            matches!(contexts.load(&name("eu.prod")), Ok(Remote::Ssh(loaded)) if loaded == ssh)
+        );
+        assert!(contexts.add(&name("eu.prod"), &bundle("alice")).is_err());
+        contexts.choose(Some(&name("eu.prod"))).unwrap();
+        contexts.remove(&name("eu.prod")).unwrap();
+        assert_eq!(contexts.names().unwrap(), [name("test")]);
     }
 
     #[test]

@@ -177,7 +177,7 @@ pub fn is_denied(error: &anyhow::Error) -> bool {
 /// Status messages that the client generates when a connection breaks.
 const BROKEN: [&str; 3] = ["transport error", "h2 protocol error", "operation was canceled"];
 
-fn root_cause(error: &dyn Error) -> String {
+pub(crate) fn root_cause(error: &dyn Error) -> String {
     sources(error).last().map_or_else(|| error.to_string(), ToString::to_string)
 }
 

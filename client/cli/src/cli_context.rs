@@ -3,13 +3,14 @@
 use crate::convergence::progress_reporter::ProgressScreen;
 use crate::environment;
 use crate::render::time;
+use anyhow::bail;
 use clap::Args;
 use std::io::IsTerminal;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use weft_client::Client;
-use weft_client::contexts::{Bundle, ContextError, Contexts, LOCAL};
+use weft_client::contexts::{Bundle, ContextError, Contexts, LOCAL, Remote};
 use weft_proto::Name;
 use weft_proto::time::{Clock, SystemClock, Timestamp};
 
@@ -80,20 +81,29 @@ impl CliContext {
         self.config_dir.clone().map(Contexts::new).ok_or(ContextError::NoDirectory)
     }
 
-    /// Returns the active context: the one given with `--context`, or else the current one unless
-    /// `--socket` was given.
-    pub(crate) fn context_in_use(&self) -> Result<Option<(Name, Bundle)>, ContextError> {
-        let name = match (&self.connection.context, &self.connection.socket) {
+    /// Returns the name of the active context: the one given with `--context`, or else the current
+    /// one unless `--socket` was given.
+    pub(crate) fn context_name(&self) -> Result<Option<Name>, ContextError> {
+        Ok(match (&self.connection.context, &self.connection.socket) {
             (Some(name), _) => Some(name.clone()).filter(|name| name.as_str() != LOCAL),
             (None, Some(_)) => None,
             (None, None) if self.config_dir.is_none() => None,
             (None, None) => self.contexts()?.current()?,
-        };
-        let Some(name) = name else {
+        })
+    }
+
+    /// Reports whether an option chose the context or the socket.
+    pub(crate) fn is_chosen(&self) -> bool {
+        self.connection.context.is_some() || self.connection.socket.is_some()
+    }
+
+    /// Loads the active context.
+    pub(crate) fn context_in_use(&self) -> Result<Option<(Name, Remote)>, ContextError> {
+        let Some(name) = self.context_name()? else {
             return Ok(None);
         };
-        let bundle = self.contexts()?.load(&name)?;
-        Ok(Some((name, bundle)))
+        let remote = self.contexts()?.load(&name)?;
+        Ok(Some((name, remote)))
     }
 
     /// Returns the names of all contexts, or an empty list if they cannot be read.
@@ -107,17 +117,34 @@ impl CliContext {
     }
 
     pub(crate) async fn connect(&self) -> anyhow::Result<Client> {
-        let Some((name, bundle)) = self.context_in_use()? else {
+        let Some((name, remote)) = self.context_in_use()? else {
             let connected = Client::connect(&self.socket()).await;
             return Ok(connected.map_err(|error| match self.connection.socket {
                 Some(_) => error,
                 None => error.or_in_contexts(self.context_names()),
             })?);
         };
-        if let Some(note) = expiry_warning(&name, &bundle, self.now()) {
-            eprintln!("{note}");
+        match remote {
+            Remote::Bundle(bundle) => {
+                if let Some(note) = expiry_warning(&name, &bundle, self.now()) {
+                    eprintln!("{note}");
+                }
+                Ok(Client::connect_remote(&name, &bundle).await?)
+            }
+            Remote::Ssh(ssh) => Ok(Client::connect_ssh(&name, ssh.logins(), ssh.cluster).await?),
         }
-        Ok(Client::connect_remote(&name, &bundle).await?)
+    }
+
+    /// Connects for a command that changes the node itself. Over SSH, that would be whichever
+    /// manager answers first.
+    pub(crate) async fn connect_to_node(&self) -> anyhow::Result<Client> {
+        if let Some((name, Remote::Ssh(_))) = self.context_in_use()? {
+            bail!(
+                "this command changes a single node, and context {name} is a whole cluster: run \
+                 it on that node, or with --context {LOCAL} for this machine"
+            );
+        }
+        self.connect().await
     }
 }
 

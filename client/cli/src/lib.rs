@@ -15,6 +15,7 @@ mod fetch;
 mod interrupt;
 mod multi_target;
 pub mod output;
+mod private_dir;
 pub mod render;
 mod terminal;
 #[cfg(test)]

@@ -11,9 +11,9 @@ use std::process::{Command, Stdio};
 use weft_client::terminal_text::is_control;
 use weft_proto::wire;
 
-/// These work on the machine itself, serve until they are interrupted, or need a stream in both
+/// These work on machines themselves, serve until they are interrupted, or need a stream in both
 /// directions, which the fake lacks.
-const NOT_RUN: [&str; 9] = [
+const NOT_RUN: [&str; 11] = [
     "cluster import",
     "console",
     "daemon",
@@ -22,6 +22,8 @@ const NOT_RUN: [&str; 9] = [
     "doctor",
     "exec",
     "forward",
+    "node add",
+    "node upgrade",
     "whoami",
 ];
 

@@ -14,6 +14,7 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::net::TcpListener;
 use tokio::process::Command;
 use tokio_util::sync::CancellationToken;
+use weft_client::contexts::Remote;
 use weft_console::{Cluster, Console, Site};
 
 const EXAMPLES: &str = "\
@@ -68,7 +69,10 @@ async fn listen(port: u16) -> anyhow::Result<TcpListener> {
 /// Returns a connection with the current user's credentials, which fails over to another manager.
 fn connect_as_user(context: &CliContext) -> anyhow::Result<Cluster> {
     let name = match context.context_in_use()? {
-        Some((name, bundle)) => format!("{}, {name}", bundle.credentials.identity().name),
+        Some((name, Remote::Ssh(_))) => format!("root over SSH, {name}"),
+        Some((name, Remote::Bundle(bundle))) => {
+            format!("{}, {name}", bundle.credentials.identity().name)
+        }
         None => "local socket".to_owned(),
     };
     let context = context.clone();

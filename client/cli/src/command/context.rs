@@ -6,11 +6,13 @@ use crate::output::row_format::DisplayFields;
 use crate::render::user as render;
 use crate::render::user::ContextRow;
 use crate::{multi_target, output};
+use anyhow::bail;
 use clap::{Args, Subcommand};
 use std::net::IpAddr;
 use std::path::PathBuf;
 use weft_client::contexts;
-use weft_client::contexts::{Bundle, Contexts, LOCAL};
+use weft_client::contexts::{Contexts, LOCAL, Remote, SshContext};
+use weft_client::ssh::Destination;
 use weft_proto::Name;
 use weft_proto::time::Timestamp;
 
@@ -20,6 +22,8 @@ pub(crate) enum ContextCommand {
     /// List contexts
     #[command(visible_alias = "list")]
     Ls(LsArgs),
+    /// Create a context that reaches a cluster over SSH, as root
+    Create(CreateArgs),
     /// Import a context from a bundle created by `weft user create`
     Import(ImportArgs),
     /// Export a context's credentials for Docker clients as ca.pem, cert.pem and key.pem
@@ -35,6 +39,21 @@ pub(crate) enum ContextCommand {
 pub(crate) struct LsArgs {
     #[command(flatten)]
     output: FormatArgs,
+}
+
+/// Options of `weft context create`.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Example: weft context create prod ssh://root@192.0.2.1 ssh://root@192.0.2.2"
+)]
+pub(crate) struct CreateArgs {
+    /// Name of the context
+    #[arg(value_name = "CONTEXT")]
+    name: Name,
+    /// Machines of the cluster, as [ssh://][USER@]HOST[:PORT]; commands use the first that is a
+    /// manager
+    #[arg(required = true, value_name = "DESTINATION")]
+    destinations: Vec<Destination>,
 }
 
 /// Options of `weft context import`.
@@ -79,18 +98,26 @@ pub(super) fn run(context: &CliContext, command: ContextCommand) -> anyhow::Resu
     let contexts = context.contexts()?;
     match command {
         ContextCommand::Ls(args) => ls(&contexts, &args.output),
+        ContextCommand::Create(CreateArgs { name, destinations }) => {
+            contexts.check_unused(&name)?;
+            contexts.store_ssh(&name, &SshContext { destinations, cluster: None })?;
+            print_ready(&name)
+        }
         ContextCommand::Import(args) => {
             let bundle = contexts::read(&args.file)?;
             let own = bundle.credentials.identity().name.clone();
             let name = args.name.unwrap_or(own);
             contexts.add(&name, &bundle)?;
-            output::text(&format!(
-                "Context {name} is ready: weft --context {name} service ls\nTo make it the \
-                 current context: weft context use {name}"
-            ))
+            print_ready(&name)
         }
         ContextCommand::Export(args) => {
-            let bundle = contexts.load(&args.name)?;
+            let Remote::Bundle(bundle) = contexts.load(&args.name)? else {
+                bail!(
+                    "context {} uses SSH, so it has no certificate to export: use \"weft docker\", \
+                     or import a bundle from \"weft user create\"",
+                    args.name
+                );
+            };
             contexts::write_for_docker(&args.dir, &bundle)?;
             let dir = std::path::absolute(&args.dir)?;
             let host = bundle
@@ -121,6 +148,13 @@ pub(super) fn run(context: &CliContext, command: ContextCommand) -> anyhow::Resu
     }
 }
 
+fn print_ready(name: &Name) -> anyhow::Result<()> {
+    output::text(&format!(
+        "Context {name} is ready: weft --context {name} service ls\nTo make it the current \
+         context: weft context use {name}"
+    ))
+}
+
 /// Conventional TLS port of the Docker API.
 const DOCKER_PORT: u16 = 2376;
 
@@ -136,23 +170,36 @@ fn ls(contexts: &Contexts, output: &FormatArgs) -> anyhow::Result<()> {
     let current = contexts.current()?;
     let mut rows = Vec::new();
     for name in contexts.names()? {
-        // A damaged bundle must not hide the others.
-        let bundle = contexts.load(&name);
-        rows.push(row(&name, bundle.ok().as_ref(), current.as_ref()));
+        // A damaged context must not hide the others.
+        let remote = contexts.load(&name);
+        rows.push(row(&name, remote.ok(), current.as_ref()));
     }
     output.print(&rows, |_| DisplayFields::new(), render::contexts)
 }
 
-fn row(name: &Name, bundle: Option<&Bundle>, current: Option<&Name>) -> ContextRow {
-    let identity = bundle.map(|bundle| bundle.credentials.identity().clone());
-    ContextRow {
+fn row(name: &Name, remote: Option<Remote>, current: Option<&Name>) -> ContextRow {
+    let damaged = ContextRow {
         name: name.clone(),
         current: current == Some(name),
-        user: identity.as_ref().map(|identity| identity.name.clone()),
-        cluster: identity.map(|identity| identity.cluster.to_string()),
-        managers: bundle
-            .map(|bundle| bundle.managers.iter().map(ToString::to_string).collect())
-            .unwrap_or_default(),
-        expires: bundle.map(|bundle| Timestamp::from(bundle.credentials.not_after())),
+        user: None,
+        cluster: None,
+        managers: Vec::new(),
+        expires: None,
+    };
+    match remote {
+        None => damaged,
+        Some(Remote::Bundle(bundle)) => ContextRow {
+            user: Some(bundle.credentials.identity().name.clone()),
+            cluster: Some(bundle.credentials.identity().cluster.to_string()),
+            managers: bundle.managers.iter().map(ToString::to_string).collect(),
+            expires: Some(Timestamp::from(bundle.credentials.not_after())),
+            ..damaged
+        },
+        Some(Remote::Ssh(ssh)) => ContextRow {
+            user: "root".parse().ok(),
+            cluster: ssh.cluster,
+            managers: ssh.destinations.iter().map(Destination::url).collect(),
+            ..damaged
+        },
     }
 }

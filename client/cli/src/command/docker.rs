@@ -1,12 +1,12 @@
 //! `weft docker`.
 
 use crate::cli_context::CliContext;
+use crate::private_dir::PrivateDir;
 use anyhow::{Context, bail, ensure};
 use clap::Args;
 use std::ffi::OsString;
-use std::fs::DirBuilder;
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, FileTypeExt};
+use std::os::unix::fs::FileTypeExt;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{ExitCode, ExitStatus};
@@ -14,6 +14,7 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
+use weft_client::contexts::Remote;
 use weft_docker::{Cluster, Engine};
 use weft_proto::defaults::DOCKER_SOCKET_NAME;
 
@@ -46,7 +47,7 @@ pub(super) async fn run(context: &CliContext, args: DockerArgs) -> anyhow::Resul
         return docker(&socket, args.args).await;
     }
     let dir = PrivateDir::create()?;
-    let socket = dir.0.join(DOCKER_SOCKET_NAME);
+    let socket = dir.path().join(DOCKER_SOCKET_NAME);
     let serving = serve(context, &socket).await?;
     tokio::select! {
         code = docker(&socket, args.args) => code,
@@ -79,7 +80,10 @@ async fn serve(
     // Fails early, with the reason, if no manager is reachable.
     let channel = context.connect().await?.channel();
     let cluster = match context.context_in_use()? {
-        Some((_, bundle)) => Cluster::remote(bundle.channel().unwrap_or(channel), context.clock()),
+        Some((_, Remote::Bundle(bundle))) => {
+            Cluster::remote(bundle.channel().unwrap_or(channel), context.clock())
+        }
+        Some((_, Remote::Ssh(_))) => Cluster::remote(channel, context.clock()),
         None => Cluster::local(channel, Engine::none(), context.clock()),
     };
     remove_stale(path).await;
@@ -133,28 +137,6 @@ fn exit_code(ended: ExitStatus) -> ExitCode {
     let by_signal = || ended.signal().map(|signal| 128 + signal);
     let code = ended.code().or_else(by_signal);
     code.and_then(|code| u8::try_from(code).ok()).map_or(ExitCode::FAILURE, ExitCode::from)
-}
-
-/// Directory that only this user can access, removed on drop.
-struct PrivateDir(PathBuf);
-
-impl PrivateDir {
-    fn create() -> anyhow::Result<Self> {
-        let name = format!("weft-docker-{:016x}", rand::random::<u64>());
-        let dir = std::env::temp_dir().join(name);
-        DirBuilder::new()
-            .mode(0o700)
-            .create(&dir)
-            .with_context(|| format!("cannot create {}", dir.display()))?;
-        Ok(PrivateDir(dir))
-    }
-}
-
-impl Drop for PrivateDir {
-    fn drop(&mut self) {
-        // Best effort: at worst an unused socket is left behind.
-        drop(std::fs::remove_dir_all(&self.0));
-    }
 }
 
 /// Socket file that is removed on drop.

@@ -5,6 +5,7 @@ mod cluster;
 mod console;
 mod context;
 mod cp;
+mod dial_stdio;
 mod docker;
 mod events;
 mod exec;
@@ -99,6 +100,12 @@ pub enum Command {
     Join(cluster::join::JoinArgs),
     /// Alias for `weft cluster leave`
     Leave(cluster::leave::LeaveArgs),
+    /// Relay standard input and output to a manager's socket (started by contexts over SSH)
+    #[command(hide = true)]
+    DialStdio,
+    /// Report which ports of other nodes are open (started by `weft node add`)
+    #[command(hide = true)]
+    ProbePorts(node::probe::ProbeArgs),
     /// Show the client and daemon versions
     #[command(display_order = 999)]
     Version(version::VersionArgs),
@@ -147,6 +154,8 @@ async fn dispatch(context: &CliContext, command: Command) -> anyhow::Result<Exit
         Command::Explain(args) => return explain::run(context, &args).await,
         Command::Route(command) => return route::run(context, *command).await,
         Command::Docker(args) => return docker::run(context, args).await,
+        Command::DialStdio => dial_stdio::run(context).await?,
+        Command::ProbePorts(args) => node::probe::run(&args).await?,
         Command::Top => top::run(context).await?,
         Command::Console(args) => console::run(context, &args).await?,
         Command::Events(args) => events::run(context, &args).await?,

@@ -9,7 +9,7 @@ use crate::render::user as render;
 use anyhow::{Context as _, bail, ensure};
 use clap::{Args, Subcommand};
 use std::path::{Path, PathBuf};
-use weft_client::contexts::Bundle;
+use weft_client::contexts::{Bundle, Remote};
 use weft_client::{Client, Control, RequestError, contexts};
 use weft_pki::{CertificateChain, PrivateKey, RootCert, certificate_request};
 use weft_proto::name::PlainName;
@@ -320,6 +320,12 @@ async fn rm(context: &CliContext, args: RmArgs) -> anyhow::Result<()> {
 
 /// Renews the certificate of the user, authenticated by the old one.
 async fn renew(context: &CliContext) -> anyhow::Result<()> {
+    if let Some((name, Remote::Ssh(_))) = context.context_in_use()? {
+        bail!(
+            "context {name} uses SSH, so it has no certificate to renew: specify a user to issue \
+             a new bundle for"
+        );
+    }
     let Some((name, until)) = renew_context(context).await? else {
         bail!(
             "no context in use: specify one with --context, choose one with \"weft context use\", \
@@ -332,11 +338,11 @@ async fn renew(context: &CliContext) -> anyhow::Result<()> {
     ))
 }
 
-/// Renews the active context, if any. Returns its name and the new expiry time.
+/// Renews the active context, if it has a bundle. Returns its name and the new expiry time.
 pub(super) async fn renew_context(
     context: &CliContext,
 ) -> anyhow::Result<Option<(Name, Timestamp)>> {
-    let Some((name, old)) = context.context_in_use()? else {
+    let Some((name, Remote::Bundle(old))) = context.context_in_use()? else {
         return Ok(None);
     };
     let key = old.credentials.key().clone();

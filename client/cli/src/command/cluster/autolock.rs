@@ -67,7 +67,7 @@ impl AutolockArgs {
 }
 
 pub(super) async fn unlock(context: &CliContext, args: &UnlockArgs) -> anyhow::Result<()> {
-    let client = context.connect().await?;
+    let client = context.connect_to_node().await?;
     // Check first, so that the user is not prompted for a key needlessly.
     let info = client.local().info(wire::InfoRequest {}).await;
     if info.is_ok_and(|info| info.into_inner().state != "locked") {

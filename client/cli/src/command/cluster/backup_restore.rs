@@ -149,7 +149,7 @@ pub(super) async fn restore(context: &CliContext, args: RestoreArgs) -> anyhow::
         std::iter::once(head).chain(data).map(|part| wire::RestorePart { part: Some(part) });
     let request = futures::stream::iter(parts.collect::<Vec<_>>());
     let created = context
-        .connect()
+        .connect_to_node()
         .await?
         .local()
         .restore(request)

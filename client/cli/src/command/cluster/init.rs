@@ -67,7 +67,7 @@ pub(crate) async fn run(context: &CliContext, args: InitArgs) -> anyhow::Result<
     let recovered = args.force_new_cluster;
     let request = init_request(args);
     let created = context
-        .connect()
+        .connect_to_node()
         .await?
         .local()
         .init(request)

@@ -73,7 +73,7 @@ pub(crate) async fn run(context: &CliContext, args: JoinArgs) -> anyhow::Result<
         data_path_addr: args.address.data_path_addr,
         availability: wire_availability(args.availability),
     };
-    let client = context.connect().await?;
+    let client = context.connect_to_node().await?;
     let mut messages = false;
     let joined = loop {
         let response =

@@ -19,7 +19,7 @@ pub(crate) struct LeaveArgs {
 pub(crate) async fn run(context: &CliContext, args: &LeaveArgs) -> anyhow::Result<()> {
     let request = wire::LeaveRequest { force: args.force };
     let note = context
-        .connect()
+        .connect_to_node()
         .await?
         .local()
         .leave(request)

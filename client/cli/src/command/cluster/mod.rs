@@ -1,5 +1,6 @@
 //! `weft cluster`.
 
+pub(super) mod acme_settings;
 mod address;
 mod autolock;
 mod backup_restore;

@@ -1,18 +1,18 @@
 //! `weft cluster update`.
 
 use crate::cli_context::CliContext;
+use crate::command::cluster::acme_settings::AcmeArgs;
 use crate::command::cluster::autolock::AutolockArgs;
 use crate::command::cluster::certificate_settings::{CertificateArgs, check_support};
 use crate::command::cluster::route_settings;
 use crate::command::cluster::route_settings::RouteSettingsArgs;
 use crate::conflict_retry::retry_on_conflict;
 use crate::output;
-use anyhow::{Context as _, ensure};
+use anyhow::ensure;
 use clap::Args;
 use ipnet::IpNet;
 use std::net::IpAddr;
-use std::path::PathBuf;
-use weft_client::{Client, Control, RequestError, text_file};
+use weft_client::{Client, Control, RequestError};
 use weft_proto::object::HttpSettings;
 use weft_proto::spec::Constraint;
 use weft_proto::wire;
@@ -97,26 +97,17 @@ struct HttpArgs {
     /// Log each request, including the client address, on the node that routes it
     #[arg(long, value_name = "true|false")]
     http_access_log: Option<bool>,
-    /// Email address for the Let's Encrypt account that issues certificates for routes with
-    /// tls=auto; setting it accepts the CA's terms of service (empty to disable)
-    #[arg(long, value_name = "ADDRESS")]
-    acme_email: Option<String>,
-    /// ACME directory URL of another CA (empty for Let's Encrypt)
-    #[arg(long, value_name = "URL")]
-    acme_directory: Option<String>,
-    /// Path to the PEM-formatted root certificate of the ACME server, if it is not publicly trusted
-    #[arg(long, value_name = "FILE")]
-    acme_root: Option<PathBuf>,
+    #[command(flatten)]
+    acme: AcmeArgs,
 }
 
 impl HttpArgs {
     fn is_given(&self) -> bool {
         let lists = self.http_node_add.len() + self.http_node_rm.len();
         let proxies = self.http_trusted_proxy_add.len() + self.http_trusted_proxy_rm.len();
-        let acme = self.acme_email.is_some() || self.acme_directory.is_some();
+        let acme = self.acme.is_given();
         let ports = self.http_port.is_some() || self.https_port.is_some();
-        let rest = self.acme_root.is_some() || self.http_access_log.is_some();
-        lists + proxies > 0 || acme || ports || rest
+        lists + proxies > 0 || acme || ports || self.http_access_log.is_some()
     }
 
     /// Applies the options to `settings`. `root` is the content of the `--acme-root` file.
@@ -130,14 +121,7 @@ impl HttpArgs {
             &self.http_trusted_proxy_rm,
         );
         settings.access_log = self.http_access_log.unwrap_or(settings.access_log);
-        let set = |setting: &mut Option<String>, given: Option<&String>| {
-            if let Some(given) = given {
-                *setting = Some(given.clone()).filter(|text| !text.is_empty());
-            }
-        };
-        set(&mut settings.acme_email, self.acme_email.as_ref());
-        set(&mut settings.acme_directory, self.acme_directory.as_ref());
-        set(&mut settings.acme_root, root);
+        self.acme.apply(settings, root);
     }
 }
 
@@ -218,15 +202,7 @@ async fn confirm(
 
 /// Applies the HTTP routing options to the cluster's current settings.
 async fn update_http(context: &CliContext, client: &Client, args: &HttpArgs) -> anyhow::Result<()> {
-    let root = args
-        .acme_root
-        .as_ref()
-        .map(|path| {
-            text_file::read(path)
-                .map(|text| text.as_str().to_owned())
-                .with_context(|| format!("cannot read --acme-root {}", path.display()))
-        })
-        .transpose()?;
+    let root = args.acme.read_root()?;
     retry_on_conflict(async || {
         let request = wire::GetClusterRequest::default();
         let cluster =
@@ -325,7 +301,7 @@ mod tests {
             http_node_add: vec![edge.clone(), edge.clone()],
             http_node_rm: before.nodes.clone(),
             http_access_log: Some(false),
-            acme_email: Some(String::new()),
+            acme: AcmeArgs { acme_email: Some(String::new()), ..AcmeArgs::default() },
             ..HttpArgs::default()
         };
         args.apply(&mut settings, Some(&"PEM".to_owned()));

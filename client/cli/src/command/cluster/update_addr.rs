@@ -37,7 +37,7 @@ pub(super) async fn run(context: &CliContext, args: UpdateAddrArgs) -> anyhow::R
         data_path_addr: args.data_path_addr,
     };
     let moved = context
-        .connect()
+        .connect_to_node()
         .await?
         .local()
         .update_address(request)

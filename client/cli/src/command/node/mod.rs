@@ -1,7 +1,11 @@
 //! `weft node`.
 
+mod add;
 mod drain;
+mod machines;
+pub(super) mod probe;
 mod role;
+mod upgrade;
 
 use crate::cli_context::CliContext;
 use crate::command::node::drain::{DrainArgs, DrainNodesArgs};
@@ -26,6 +30,10 @@ use weft_proto::{Role, spec, wire};
 /// Subcommands of `weft node`. Targets are host names, IDs or unique ID prefixes.
 #[derive(Debug, Subcommand)]
 pub(crate) enum NodeCommand {
+    /// Install Weft on machines over SSH and join them to the cluster, or create one
+    Add(Box<add::AddArgs>),
+    /// Upgrade Weft on nodes over SSH, one at a time; their tasks keep running
+    Upgrade(upgrade::UpgradeArgs),
     /// List nodes (* marks the node you are connected to)
     #[command(visible_alias = "list")]
     #[command(mut_arg("filter", with_filter_keys::<NodeRow>))]
@@ -163,26 +171,31 @@ impl Row for NodeRow {
 }
 
 pub(super) async fn run(context: &CliContext, command: NodeCommand) -> anyhow::Result<()> {
-    let client = context.connect().await?;
+    // Not awaited here: `add` and `upgrade` find their own way to the cluster.
+    let client = context.connect();
     match command {
+        NodeCommand::Add(args) => add::run(context, &args).await,
+        NodeCommand::Upgrade(args) => upgrade::run(context, &args).await,
         NodeCommand::Ls(list) => {
-            let nodes = fetch::nodes(&client.with_read_options(list.read)).await?;
+            let nodes = fetch::nodes(&client.await?.with_read_options(list.read)).await?;
             let mut rows = render::rows(&nodes.all, &nodes.managers, &nodes.own);
             rows.extend(render::pending(&nodes.waiting));
             list.print(rows, |rows| render::table(rows, &nodes.managers))
         }
         NodeCommand::Inspect(args) => {
-            inspect(context, &client.with_read_options(args.read), &args).await
+            inspect(context, &client.await?.with_read_options(args.read), &args).await
         }
-        NodeCommand::Ps(args) => ps(context, &client.with_read_options(args.list.read), args).await,
-        NodeCommand::Update(args) => update(context, &client, args).await,
-        NodeCommand::Drain(args) => drain::run(context, &client, &args).await,
-        NodeCommand::Promote(args) => role::run(&client, &args, Role::Manager).await,
-        NodeCommand::Demote(args) => role::run(&client, &args, Role::Worker).await,
-        NodeCommand::Rm(args) => rm(context, &client, args.targets, args.force, false).await,
-        NodeCommand::Revoke(args) => rm(context, &client, args.targets, false, true).await,
-        NodeCommand::Accept(args) => decide(&client, args, true).await,
-        NodeCommand::Reject(args) => decide(&client, args, false).await,
+        NodeCommand::Ps(args) => {
+            ps(context, &client.await?.with_read_options(args.list.read), args).await
+        }
+        NodeCommand::Update(args) => update(context, &client.await?, args).await,
+        NodeCommand::Drain(args) => drain::run(context, &client.await?, &args).await,
+        NodeCommand::Promote(args) => role::run(&client.await?, &args, Role::Manager).await,
+        NodeCommand::Demote(args) => role::run(&client.await?, &args, Role::Worker).await,
+        NodeCommand::Rm(args) => rm(context, &client.await?, args.targets, args.force, false).await,
+        NodeCommand::Revoke(args) => rm(context, &client.await?, args.targets, false, true).await,
+        NodeCommand::Accept(args) => decide(&client.await?, args, true).await,
+        NodeCommand::Reject(args) => decide(&client.await?, args, false).await,
     }
 }
 

@@ -1,0 +1,26 @@
+//! What `weft node add` and `weft node upgrade` share: sessions on machines, facts about them, and
+//! the installation of a release.
+
+pub(super) mod facts;
+pub(super) mod machine;
+pub(super) mod progress;
+pub(super) mod release;
+pub(super) mod session;
+
+use crate::error::Interrupted;
+use anyhow::Context;
+use tokio::signal::unix::{SignalKind, signal};
+
+/// Runs `work` until Ctrl-C, which also ends its `ssh` processes.
+pub(super) async fn until_interrupted(
+    work: impl Future<Output = anyhow::Result<()>>,
+) -> anyhow::Result<()> {
+    let mut interrupt = signal(SignalKind::interrupt()).context("cannot handle SIGINT")?;
+    tokio::select! {
+        biased;
+        _ = interrupt.recv() => {
+            Err(Interrupted("Interrupted. Run the same command again to finish.".to_owned()).into())
+        }
+        done = work => done,
+    }
+}
