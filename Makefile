@@ -162,6 +162,15 @@ discovery: deps ## run real Traefik and Prometheus with Docker's socket through 
 		TRAEFIK=$$traefik PROMETHEUS=$$(command -v prometheus) WEFT_FROM=$$old \
 		$(CARGO) test --locked --workspace --test end_to_end docker_socket::real_tools -- --ignored
 
+.PHONY: first-evening
+
+first-evening: deps ## set up three fresh Debian guests over SSH and deploy a folder; with [FROM=COMMIT] also upgrade them from its binary [WEFT_BINARY=..]
+	$(BUILD_WEFT) --bin weft-rig-init
+	deploy/build-uml-kernel.sh >/dev/null && deploy/build-debian-guest.sh --fresh >/dev/null
+	old=$(if $(FROM),$$(CARGO="$(CARGO)" deploy/build-commit.sh "$(FROM)")) && \
+		WEFT_OLD_BINARY=$$old WEFT_BINARY=$(abspath $(WEFT_BINARY)) $(CARGO) test --locked --workspace --test end_to_end \
+		ssh::first_evening::$(if $(FROM),,two_commands) -- --ignored --nocapture --test-threads 1
+
 .PHONY: docker-py
 
 docker-py: deps ## run docker-py's own tests of Swarm mode on Weft [PEER=1: on Docker's Swarm mode]

@@ -50,6 +50,7 @@ nghttpd       nghttp2-server
 nghttp        nghttp2-client
 pebble        pebble
 knotd         knot
+sshd          openssh-server
 ufw           ufw
 /usr/lib/python3/dist-packages/h2 python3-h2
 /usr/lib/python3/dist-packages/grpc python3-grpcio
@@ -128,6 +129,7 @@ Run it as root, or: apt-get install $missing"
             haproxy) systemctl disable -q haproxy ;;
             redis-server) systemctl disable -q redis-server ;;
             etcd-server) systemctl disable -q etcd ;;
+            openssh-server) systemctl disable -q ssh ;;
             knot) systemctl disable -q knot ;;
             unbound) systemctl disable -q unbound ;;
             docker.io) systemctl disable -q docker.service docker.socket containerd ;;

@@ -37,7 +37,7 @@ pub use h2load::RequestCounts;
 pub use http_request::{HttpResponse, http_request};
 pub use image_registry::ImageRegistry;
 pub use load::{ConnectionReuse, Load, LoadOptions, Report};
-pub use package::debian_package;
+pub use package::{debian_package, debian_package_of};
 pub use rolling_update::{ROLLING_UPDATE_STEPS, SLOW_TO_LISTEN};
 pub use secret_scan::{SecretPatterns, files, memory, resident};
 pub use self_signed_certificate::self_signed_certificate;

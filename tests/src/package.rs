@@ -7,11 +7,16 @@ use std::process::Command;
 
 /// Builds the package in `dir`, and returns its path. It is not compressed, which would take a minute.
 pub fn debian_package(dir: &Path) -> anyhow::Result<PathBuf> {
+    debian_package_of(&weft_binary()?, dir)
+}
+
+/// Like [`debian_package`], for another binary.
+pub fn debian_package_of(binary: &Path, dir: &Path) -> anyhow::Result<PathBuf> {
     // Stripped like a release build: symbols are half of what a guest would have to unpack.
     let work = tempfile::tempdir()?;
     let stripped = work.path().join("weft");
     let mut strip = Command::new("strip");
-    strip.arg("--preserve-dates").arg("-o").arg(&stripped).arg(weft_binary()?);
+    strip.arg("--preserve-dates").arg("-o").arg(&stripped).arg(binary);
     ensure!(strip.status().context("binutils is missing")?.success(), "{strip:?} failed");
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/package.sh");
     let output = Command::new(script)

@@ -48,6 +48,7 @@ mod registries;
 mod released;
 mod secrets;
 mod services;
+mod ssh;
 mod starting_tasks;
 mod stored_images;
 mod systemd;
