@@ -60,6 +60,7 @@ fn rent(rig: &Rig, laptop: &Laptop, name: &str) -> anyhow::Result<Host> {
     let server = rig.guest(name, &GuestConfig { memory: 768, system, ..guest })?;
     let key = laptop.public_key()?;
     sh(&server, &format!("mkdir -p /root/.ssh; echo '{key}' >/root/.ssh/authorized_keys"))?;
+    sh(&server, &format!("hostnamectl set-hostname {name}"))?;
     sh(&server, "systemctl start ssh; ! command -v weft && ! command -v docker")?;
     laptop.name(&server)?;
     Ok(server)

@@ -42,7 +42,7 @@ impl Candidate {
             installing.await.context("cannot set up a container engine")?;
         }
         if self.needs_weft {
-            release.install(&self.machine, &self.progress).await?;
+            release.install(&self.machine, &[], &self.progress).await?;
         }
         self.progress.detail("waiting for the other machines");
         Ok(())

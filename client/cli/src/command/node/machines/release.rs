@@ -90,10 +90,12 @@ impl Release {
         }
     }
 
-    /// Uploads and installs Weft, and starts or restarts its daemon.
+    /// Uploads and installs Weft, and starts or restarts its daemon. `wrapper` is a command that
+    /// runs the installation; it may be empty.
     pub(crate) async fn install(
         &self,
         machine: &Machine,
+        wrapper: &[&str],
         progress: &Progress,
     ) -> anyhow::Result<()> {
         let Artifact { name, checksum, .. } = self.artifact(&machine.facts).await?;
@@ -109,7 +111,8 @@ impl Release {
             sent += chunk.len();
             progress.detail(&format!("uploading {name}: {}%", sent * 100 / size));
         });
-        let words = ["sh", "-c", UPLOAD_SCRIPT, "sh", INSTALL_SCRIPT, name, checksum];
+        let words =
+            [wrapper, &["sh", "-c", UPLOAD_SCRIPT, "sh", INSTALL_SCRIPT, name, checksum]].concat();
         let show = |line: &str| progress.step(line.trim_start_matches("install.sh: "));
         let installing = machine.session.stream(&words, StreamReader::new(chunks), show);
         installing.await.context("cannot install Weft")

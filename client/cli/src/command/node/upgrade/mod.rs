@@ -24,7 +24,8 @@ use tokio::time::{Instant, sleep};
 use weft_client::Client;
 use weft_client::contexts::Remote;
 use weft_client::ssh::Destination;
-use zeroize::Zeroizing;
+
+const UNLOCK_SCRIPT: &str = include_str!("unlock.sh");
 
 /// Polling interval while the cluster is not healthy.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -192,13 +193,7 @@ impl Upgrade {
     ) -> anyhow::Result<Vec<NodeStatus>> {
         let (old, new) = (version(machine), &self.release.artifact(&machine.facts).await?.version);
         self.wait_until_healthy(machine, old, progress).await.context("it was not upgraded")?;
-        let key = unlock_key(machine).await?;
-        self.release.install(machine, progress).await?;
-        if let Some(key) = key {
-            progress.step("unlocking");
-            let words = ["weft", "cluster", "unlock", "--key-file", "-"];
-            machine.session.run(&words, key.as_bytes()).await.context("cannot unlock it")?;
-        }
+        self.release.install(machine, &["sh", "-c", UNLOCK_SCRIPT, "sh"], progress).await?;
         let nodes = self.wait_until_healthy(machine, new, progress).await?;
         progress.note(&format!("upgraded from {old} to {new}"));
         Ok(nodes)
@@ -242,17 +237,4 @@ impl Upgrade {
         }
         listed
     }
-}
-
-/// Returns the key that a manager needs after its restart; `None` without autolock.
-async fn unlock_key(machine: &Machine) -> anyhow::Result<Option<Zeroizing<String>>> {
-    if !is_manager(machine) {
-        return Ok(None);
-    }
-    let info: serde_json::Value = machine.session.weft_json(&["cluster", "info"]).await?;
-    if info["cluster"]["autolock"] != true {
-        return Ok(None);
-    }
-    let key = machine.session.run(&["weft", "cluster", "unlock-key", "--quiet"], b"").await;
-    Ok(Some(Zeroizing::new(key.context("cannot get the unlock key")?)))
 }
