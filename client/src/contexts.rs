@@ -315,15 +315,13 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let contexts = Contexts::new(dir.path().to_owned());
         let ssh = SshContext { destinations: vec!["root@a".parse().unwrap()], cluster: None };
-        contexts.store_ssh(&name("eu.prod"), &ssh).unwrap();
+        contexts.store_ssh(&name("prod"), &ssh).unwrap();
         contexts.add(&name("test"), &bundle("alice")).unwrap();
-        assert_eq!(contexts.names().unwrap(), [name("eu.prod"), name("test")]);
-        assert!(
-            matches!(contexts.load(&name("eu.prod")), Ok(Remote::Ssh(loaded)) if loaded == ssh)
-        );
-        assert!(contexts.add(&name("eu.prod"), &bundle("alice")).is_err());
-        contexts.choose(Some(&name("eu.prod"))).unwrap();
-        contexts.remove(&name("eu.prod")).unwrap();
+        assert_eq!(contexts.names().unwrap(), [name("prod"), name("test")]);
+        assert!(matches!(contexts.load(&name("prod")), Ok(Remote::Ssh(loaded)) if loaded == ssh));
+        assert!(contexts.add(&name("prod"), &bundle("alice")).is_err());
+        contexts.choose(Some(&name("prod"))).unwrap();
+        contexts.remove(&name("prod")).unwrap();
         assert_eq!(contexts.names().unwrap(), [name("test")]);
     }
 

@@ -78,7 +78,7 @@ pub(super) fn hint(source: IpAddr, target: IpAddr) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::command::node::machines::facts::tests::debian;
+    use crate::command::node::machines::fixture::debian;
 
     fn choose(reached: &str, network: Option<&str>) -> String {
         let network = network.map(|text| text.parse().unwrap());

@@ -89,7 +89,7 @@ pub(super) fn role(managers: usize, chosen: Option<Role>) -> Role {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::command::node::machines::facts::tests::debian;
+    use crate::command::node::machines::fixture::debian;
 
     fn daemon(state: &str, node: &str, cluster: &str) -> String {
         let info = serde_json::json!({

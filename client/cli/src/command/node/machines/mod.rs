@@ -2,6 +2,8 @@
 //! the installation of a release.
 
 pub(super) mod facts;
+#[cfg(test)]
+pub(super) mod fixture;
 pub(super) mod machine;
 pub(super) mod progress;
 pub(super) mod release;

@@ -201,7 +201,7 @@ fn choose<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::command::node::machines::facts::tests::debian;
+    use crate::command::node::machines::fixture::debian;
 
     #[test]
     fn a_machine_gets_the_package_if_it_can_and_otherwise_the_binary() {
