@@ -30,7 +30,7 @@ GUESTS := binary(end_to_end) & test(/^(services|encryption|balancers|explain|doc
 .PHONY: help deps demo demo-down demo-status package test test-matrix reference verify fix bench sim chaos failover calm keys-soak http-soak fuzz cycles upgrade guests engines stacks console up check-deploy
 
 help: ## list the targets
-	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | expand -t 14
+	@sed -n 's/^\([a-z0-9-]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | expand -t 14
 
 deps: ## install what is missing on this machine (Debian packages, cargo-nextest)
 	@deploy/install-deps.sh
@@ -51,6 +51,18 @@ package: ## build the Debian package, in target/package [WEFT_BINARY=an existing
 	@deploy/install-deps.sh $(if $(PGO),bench,package)
 	$(if $(WEFT_BINARY),,$(if $(PGO),@CARGO="$(CARGO)" deploy/build-pgo.sh,$(CARGO) build --release --locked --bin weft))
 	@deploy/package.sh $(or $(WEFT_BINARY),$(RELEASE)/weft) target/package
+
+.PHONY: dist arm64
+
+dist: ## build a release for amd64 and arm64, in target/dist [RELEASE_URL=its future address] [WEFT_AMD64=, WEFT_ARM64=existing static binaries]
+	@deploy/install-deps.sh package
+	@CARGO="$(CARGO)" deploy/dist.sh target/dist amd64 arm64
+
+arm64: deps ## join an emulated arm64 machine with the package to a cluster [WEFT_ARM64=an existing static binary]
+	$(BUILD_WEFT)
+	@CARGO="$(CARGO)" deploy/dist.sh target/dist-arm64 arm64
+	guest=$$(deploy/build-arm64-guest.sh) && ARM64_GUEST=$$guest ARM64_RELEASE="$(CURDIR)/target/dist-arm64" \
+		$(CARGO) test --locked --workspace --test end_to_end encryption::arm64 -- --ignored --nocapture
 
 up: package ## start five virtual machines with Debian, by Vagrant and Ansible
 	@command -v vagrant >/dev/null && command -v ansible-playbook >/dev/null || \

@@ -7,15 +7,9 @@ here=$(cd "$(dirname "$0")" && pwd)
 : "${CARGO:=cargo}" "${CARGO_TARGET_DIR:=$here/../target}"
 
 architecture=${1:-}
-case $architecture in
-amd64) cpu=x86_64 ;;
-arm64)
-    cpu=aarch64
-    # jemalloc aborts on a kernel with larger pages than it was built for, such as that of a Raspberry Pi 5.
-    export JEMALLOC_SYS_WITH_LG_PAGE=16
-    ;;
-*) fail "usage: build-static.sh amd64|arm64" ;;
-esac
+cpu=$(cpu_of "$architecture")
+# jemalloc aborts on a kernel with larger pages than it was built for, such as that of a Raspberry Pi 5.
+[ "$architecture" != arm64 ] || export JEMALLOC_SYS_WITH_LG_PAGE=16
 target=$cpu-unknown-linux-gnu
 cc=$cpu-linux-gnu-gcc
 if ! command -v "$cc" >/dev/null 2>&1; then

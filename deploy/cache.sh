@@ -53,3 +53,26 @@ make_work_dir() {
     trap 'rm -rf "$work"' EXIT
     trap 'exit 1' INT TERM HUP
 }
+
+# cpu_of ARCHITECTURE: translates Debian's name to that of compilers and QEMU.
+cpu_of() {
+    case $1 in
+    amd64) echo x86_64 ;;
+    arm64) echo aarch64 ;;
+    *) fail "the architecture must be amd64 or arm64, not \"$1\"" ;;
+    esac
+}
+
+# architecture_of BINARY: prints Debian's name. Binaries for other processors are never cross-compiled.
+architecture_of() {
+    case $(LC_ALL=C readelf --file-header "$1" | sed -n 's/^ *Machine: *//p') in
+    '') fail "$1 is not a Linux program" ;;
+    *X86-64) echo amd64 ;;
+    AArch64) echo arm64 ;;
+    *) dpkg --print-architecture ;;
+    esac
+}
+
+is_static() {
+    ! readelf --dynamic "$1" | grep -q NEEDED
+}

@@ -1,6 +1,7 @@
 #!/bin/sh
 # Prints the license texts of all libraries that `weft` contains, each text once. They are in the libraries'
-# sources, which Cargo has fetched to build the binary. Called by package.sh.
+# sources, which Cargo has fetched to build the binary. With the argument `static`, they include the C library.
+# Called by package.sh and dist.sh.
 set -eu
 
 cd "$(dirname "$0")/.."
@@ -50,3 +51,12 @@ while IFS='|' read -r text library; do
     printf '\n\n'
     cat "${text#*  }"
 done <"$work/texts"
+
+[ "${1:-}" = static ] || exit 0
+cat - /usr/share/common-licenses/LGPL-2.1 <<'NOTICE'
+
+------------------------------------------------------------------------
+The GNU C Library, unmodified. Copyright (C) Free Software Foundation, Inc., and others.
+To link Weft with another version of it, build Weft from source with deploy/build-static.sh.
+
+NOTICE

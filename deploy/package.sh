@@ -1,9 +1,11 @@
 #!/bin/sh
 # Builds the Debian package of a binary, and prints its path: package.sh BINARY DIRECTORY. Called by
-# `make package`. The binary must run on this machine: it generates its own completions and man pages.
+# `make package` and `make dist`. The binary generates its own completions and man pages, in QEMU if it is for
+# another processor.
 set -eu
 
 here=$(cd "$(dirname "$0")" && pwd)
+. "$here/cache.sh"
 [ $# = 2 ] || {
     echo "usage: package.sh BINARY DIRECTORY" >&2
     exit 2
@@ -15,6 +17,18 @@ target=$(realpath "$2")
 : "${SOURCE_DATE_EPOCH:=$(stat -c %Y "$binary")}"
 export SOURCE_DATE_EPOCH
 umask 022
+
+architecture=$(architecture_of "$binary")
+linking=dynamic emulator=''
+! is_static "$binary" || linking=static
+if [ "$architecture" != "$(dpkg --print-architecture)" ]; then
+    [ $linking = static ] || fail "a binary for another processor must be static: see deploy/build-static.sh"
+    emulator=qemu-$(cpu_of "$architecture")-static
+    command -v "$emulator" >/dev/null || install_packages qemu-user-static
+fi
+weft() {
+    $emulator "$binary" "$@"
+}
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -31,18 +45,18 @@ install -D -m 644 -t "$share/weft/monitoring" "$here/monitoring/weft.rules.yml" 
 # complete SHELL FILE
 complete() {
     mkdir -p "$(dirname "$share/$2")"
-    "$binary" completion "$1" >"$share/$2"
+    weft completion "$1" >"$share/$2"
 }
 complete bash bash-completion/completions/weft
 complete zsh zsh/vendor-completions/_weft
 complete fish fish/vendor_completions.d/weft.fish
-"$binary" man "$share/man/man1"
+weft man "$share/man/man1"
 gzip -9n "$share"/man/man1/*
 
 # Debian needs a tilde to sort 1.0.0-rc.1 before 1.0.0.
-version=$("$binary" --version | cut -d' ' -f2 | tr - '~')
+version=$(weft --version | cut -d' ' -f2 | tr - '~')
 install -m 644 "$here/debian/copyright" "$doc/copyright"
-"$here/licences.sh" >"$doc/licences"
+"$here/licences.sh" $linking >"$doc/licences"
 gzip -9n "$doc/licences"
 gzip -9n >"$doc/changelog.gz" <<CHANGES
 weft ($version) stable; urgency=medium
@@ -52,16 +66,20 @@ weft ($version) stable; urgency=medium
  -- $(sed -n 's/^Maintainer: //p' "$here/debian/control")  $(LC_ALL=C date -u -R -d "@$SOURCE_DATE_EPOCH")
 CHANGES
 
-# dpkg-shlibdeps requires a source package.
-mkdir "$work/debian"
-printf 'Source: weft\n\nPackage: weft\nArchitecture: any\n' >"$work/debian/control"
-libraries=$(cd "$work" && dpkg-shlibdeps -O --ignore-missing-info root/usr/bin/weft | sed -n 's/^shlibs:Depends=//p')
-architecture=$(dpkg --print-architecture)
-sed -e "s/@VERSION@/$version/" -e "s/@ARCHITECTURE@/$architecture/" -e "s/@LIBRARIES@/$libraries/" \
+libraries=''
+if [ $linking = dynamic ]; then
+    # dpkg-shlibdeps requires a source package.
+    mkdir "$work/debian"
+    printf 'Source: weft\n\nPackage: weft\nArchitecture: any\n' >"$work/debian/control"
+    libraries=$(cd "$work" && dpkg-shlibdeps -O --ignore-missing-info root/usr/bin/weft | sed -n 's/^shlibs:Depends=//p')
+fi
+sed -e "s/@VERSION@/$version/" -e "s/@ARCHITECTURE@/$architecture/" \
+    -e "s/@LIBRARIES@, /${libraries:+$libraries, }/" \
     -e "s/@SIZE@/$(du -sk --apparent-size "$root" | cut -f1)/" "$here/debian/control" >"$root/DEBIAN/control"
 (cd "$root" && find usr lib -type f -exec md5sum {} + | sort -k 2) >"$root/DEBIAN/md5sums"
 install -m 755 -t "$root/DEBIAN" "$here/debian/postinst" "$here/debian/prerm" "$here/debian/postrm"
 
 package=$target/weft_${version}_$architecture.deb
-dpkg-deb --root-owner-group --build "$root" "$package" >/dev/null
+# Debian 11 cannot unpack zstd, which is the default on Ubuntu.
+DPKG_DEB_COMPRESSOR_TYPE=${DPKG_DEB_COMPRESSOR_TYPE:-xz} dpkg-deb --root-owner-group --build "$root" "$package" >/dev/null
 echo "$package"
