@@ -9,6 +9,7 @@ set -u
 # runs these, and `make test` all others.
 matrix='
     test(guest::balancers_encryption_and_resolvers_work_on_a_distribution_kernel)
+    | test(systemd::install_script::)
     | binary(/^services_in_/) & (test(networks_do_not_reach_each_other) | test(a_cluster_with_custom_ports))
     | binary(services_in_guests) & (test(every_node_serves_) | test(tasks_find_services_by_name))
     | binary(/^services_in_(docker|podman)$/) & test(services_scale_update_and_leave_drained_nodes)

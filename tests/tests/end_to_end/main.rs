@@ -32,6 +32,7 @@ mod http_load;
 mod http_routing;
 mod http_shared;
 mod ingress_pool;
+mod install_script;
 mod invalid_input;
 mod keys;
 mod large_cluster;

@@ -1,6 +1,7 @@
 //! A standard Debian installation with systemd: the package and its units, daemon crashes, an
 //! upgrade, a reboot, a power failure, and removal.
 
+mod install_script;
 mod limits;
 
 use anyhow::{Context, ensure};
