@@ -2,7 +2,7 @@
 //! since hosts share this machine's files; `first_evening` covers the installation.
 
 mod first_evening;
-mod laptop;
+pub(crate) mod laptop;
 
 use anyhow::ensure;
 use laptop::{Laptop, generate_key, write_script};
@@ -13,15 +13,23 @@ use weft_rig::{Host, Rig};
 use weft_tests::{TIMEOUT, weft_binary};
 
 /// The release does not exist, so nothing is installed on this machine even if a daemon has died.
-const ADD: &str = "weft node add --no-engine --from ./nothing";
+pub(crate) const ADD: &str = "weft node add --no-engine --from ./nothing";
 
 /// Starts a host with a daemon and sshd, and returns it with its public host key.
 fn server(rig: &Rig, laptop: &Laptop, name: &str) -> anyhow::Result<(Host, String)> {
     let host = rig.host(name)?;
     host.start_daemon()?;
+    let host_key = start_sshd(rig, laptop, &host)?;
+    host.wait_ready(TIMEOUT)?;
+    laptop.name(&host)?;
+    Ok((host, host_key))
+}
+
+/// Starts an sshd that accepts the laptop's key, and returns its public host key.
+pub(crate) fn start_sshd(rig: &Rig, laptop: &Laptop, host: &Host) -> anyhow::Result<String> {
     let dir = host.dir();
     fs::create_dir_all(dir.join("bin"))?;
-    wrap_weft(&host, "")?;
+    wrap_weft(host, "")?;
     let host_key = generate_key(&dir.join("host_key"))?;
     fs::write(dir.join("authorized_keys"), laptop.public_key()?)?;
     let (addr, socket, files) = (host.addr(), host.socket(), dir.display());
@@ -42,9 +50,7 @@ fn server(rig: &Rig, laptop: &Laptop, name: &str) -> anyhow::Result<(Host, Strin
         let log = fs::read_to_string(dir.join("sshd.log")).ok()?;
         log.contains("Server listening").then_some(())
     })?;
-    host.wait_ready(TIMEOUT)?;
-    laptop.name(&host)?;
-    Ok((host, host_key))
+    Ok(host_key)
 }
 
 fn known_server(rig: &Rig, laptop: &Laptop, name: &str) -> anyhow::Result<Host> {
@@ -156,7 +162,7 @@ fn each_failure_is_explained_and_a_second_run_finishes_the_work() -> anyhow::Res
     let output = laptop.interrupt(&format!("{ADD} root@n2"), || {
         Ok(rig.wait_for("the join", TIMEOUT, || joining.exists().then_some(()))?)
     })?;
-    assert!(output.ends_with("Interrupted. Run the same command again to finish.\n"), "{output}");
+    assert!(output.ends_with("Interrupted: run the same command again to finish\n"), "{output}");
     wrap_weft(&n2, "")?;
 
     // Without its context, the cluster is found on the machines.

@@ -9,20 +9,11 @@ pub(super) mod progress;
 pub(super) mod release;
 pub(super) mod session;
 
-use crate::error::Interrupted;
-use anyhow::Context;
-use tokio::signal::unix::{SignalKind, signal};
+use crate::interrupt::Interrupt;
 
 /// Runs `work` until Ctrl-C, which also ends its `ssh` processes.
 pub(super) async fn until_interrupted(
     work: impl Future<Output = anyhow::Result<()>>,
 ) -> anyhow::Result<()> {
-    let mut interrupt = signal(SignalKind::interrupt()).context("cannot handle SIGINT")?;
-    tokio::select! {
-        biased;
-        _ = interrupt.recv() => {
-            Err(Interrupted("Interrupted. Run the same command again to finish.".to_owned()).into())
-        }
-        done = work => done,
-    }
+    Interrupt::listen()?.during("run the same command again to finish", work).await
 }
