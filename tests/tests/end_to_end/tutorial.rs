@@ -1,10 +1,12 @@
-//! Follows `docs/start/tutorial.md` on three hosts, running the commands that the page shows.
+//! Follows `docs/start/tutorial.md` on a laptop and three servers, running the commands that the page shows.
 
 mod images;
 mod page;
 
+use crate::ssh::laptop::Laptop;
+use crate::ssh::{self};
 use anyhow::{Context, bail, ensure};
-use page::Step;
+use page::{LAPTOP, Step};
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::PathBuf;
@@ -17,42 +19,35 @@ const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/start/tutorial.
 /// The title of the row that the tutorial writes to the database.
 const ROW: &str = "Weft news";
 
-/// The only programs on the commands' `PATH` besides `weft`. Hosts share this machine's file system and
-/// kernel, so any other command must fail instead of running.
-const PROGRAMS: [&str; 3] = ["curl", "openssl", "sed"];
+/// The only programs on the commands' `PATH` besides `weft` and `ssh`. Hosts share this machine's file
+/// system and kernel, so any other command must fail instead of running.
+const PROGRAMS: [&str; 4] = ["curl", "docker", "openssl", "sed"];
 
 /// An action that replaces a command.
 type Simulation = fn(&mut Machine, &Rig) -> anyhow::Result<()>;
 
-/// Commands that are simulated, because they need the internet or a real machine.
-const SIMULATED: [(&str, Simulation); 5] = [
-    ("apt update", |_, _| Ok(())),
-    ("apt install -y docker.io curl openssl", Machine::install_docker),
-    ("apt install -y ./weft_*.deb", Machine::start_weft),
+/// Commands that are simulated, because they need a real machine.
+const SIMULATED: [(&str, Simulation); 2] = [
     ("systemctl poweroff --force --force", Machine::power_off),
     ("apt purge -y weft", |machine, _| Ok(machine.host.stop_daemon()?)),
 ];
 
 /// One of the tutorial's machines.
 struct Machine {
+    name: &'static str,
     host: Host,
-    docker: Option<Docker>,
+    docker: Docker,
     powered_off: bool,
-    /// Variables that were assigned in the user's shell.
+    /// Variables of the user's shell.
     variables: Vec<(String, String)>,
 }
 
 impl Machine {
-    fn new(rig: &Rig, name: &str) -> anyhow::Result<Machine> {
-        let machine = Machine {
-            host: rig.host(name)?,
-            docker: None,
-            powered_off: false,
-            variables: Vec::new(),
-        };
+    fn new(rig: &Rig, name: &'static str, host: Host) -> anyhow::Result<Machine> {
+        let docker = Docker::start(rig, &host)?;
+        let machine = Machine { name, host, docker, powered_off: false, variables: Vec::new() };
         let bin = machine.home().join("bin");
         fs::create_dir_all(&bin)?;
-        symlink(weft_binary()?, bin.join("weft"))?;
         for program in PROGRAMS {
             let path = ["/usr/bin", "/bin"]
                 .into_iter()
@@ -64,21 +59,33 @@ impl Machine {
         Ok(machine)
     }
 
+    fn laptop(rig: &Rig, host: Host) -> anyhow::Result<Machine> {
+        let mut machine = Machine::new(rig, LAPTOP, host)?;
+        images::import_base(&machine.docker)?;
+        let engine = format!("unix://{}", machine.docker.socket().display());
+        machine.variables.push(("DOCKER_HOST".to_owned(), engine));
+        Ok(machine)
+    }
+
+    /// Starts a server with Docker and Weft already running; `ssh::first_evening` installs them.
+    fn server(rig: &Rig, name: &'static str, laptop: &Laptop) -> anyhow::Result<Machine> {
+        let mut machine = Machine::new(rig, name, rig.host(name)?)?;
+        images::import(&machine.docker, name)?;
+        symlink(weft_binary()?, machine.home().join("bin/weft"))?;
+        let socket = machine.host.socket().display().to_string();
+        machine.variables.push(("WEFT_SOCKET".to_owned(), socket));
+        machine.start_weft()?;
+        laptop.trust(&machine.host, &ssh::start_sshd(rig, laptop, &machine.host)?)?;
+        Ok(machine)
+    }
+
     /// The working directory of the user's shell.
     fn home(&self) -> PathBuf {
         self.host.dir().join("home")
     }
 
-    fn docker(&mut self) -> anyhow::Result<&mut Docker> {
-        self.docker.as_mut().context("Docker is not installed yet")
-    }
-
-    fn install_docker(&mut self, rig: &Rig) -> anyhow::Result<()> {
-        images::import(self.docker.insert(Docker::start(rig, &self.host)?), self.host.name())
-    }
-
-    fn start_weft(&mut self, _: &Rig) -> anyhow::Result<()> {
-        let socket = self.docker()?.socket().display().to_string();
+    fn start_weft(&self) -> anyhow::Result<()> {
+        let socket = self.docker.socket().display().to_string();
         self.host.start_daemon_with(&["--container-engine", &socket])?;
         Ok(self.host.wait_ready(TIMEOUT)?)
     }
@@ -87,14 +94,14 @@ impl Machine {
         self.host.cut()?;
         self.host.kill_all()?;
         self.powered_off = true;
-        self.docker()?.kill()
+        self.docker.kill()
     }
 
     fn power_on(&mut self, rig: &Rig) -> anyhow::Result<()> {
         self.host.heal()?;
-        self.docker()?.start_again(rig)?;
+        self.docker.start_again(rig)?;
         self.powered_off = false;
-        self.start_weft(rig)
+        self.start_weft()
     }
 
     /// Runs a command line and returns its output. An assigned variable is preserved for later commands.
@@ -117,24 +124,26 @@ impl Machine {
             .env_clear()
             .envs(self.variables.clone())
             .env("HOME", self.home())
-            .env("PATH", self.home().join("bin"))
-            .env("WEFT_SOCKET", self.host.socket());
+            .env("PATH", self.home().join("bin"));
         let output = self.host.run_within(TIMEOUT, bash)?;
         ensure!(output.success(), "{}:\n{}", output.status, output.stdout);
         Ok(output.stdout)
     }
 }
 
-/// Everything that is replaced in the commands and the Compose file, except for the join token.
+/// Everything that is replaced in the commands and the files.
 fn substitutions(
-    machines: &[Machine; 3],
+    servers: &[Machine; 3],
     ca: &CertificateAuthority,
-) -> anyhow::Result<[(&'static str, String); 4]> {
-    let [n1, n2, n3] = machines.each_ref().map(|machine| machine.host.addr());
+) -> anyhow::Result<[(&'static str, String); 7]> {
+    let [n1, n2, n3] = servers.each_ref().map(|machine| machine.host.addr());
     let (directory, server_root) = (ca.directory(), ca.server_root());
-    let (root, dns) = (ca.issuing_root()?, format!("feeds.example.com:443:{n1},{n2},{n3}"));
+    let (root, dns) = (ca.issuing_root()?, format!("'*:443:{n1},{n2},{n3}'"));
     Ok([
         ("192.0.2.1", n1.to_string()),
+        ("192.0.2.2", n2.to_string()),
+        ("192.0.2.3", n3.to_string()),
+        ("weft node add", ssh::ADD.to_owned()),
         // Pebble instead of Let's Encrypt.
         (
             "--acme-email YOUR_EMAIL",
@@ -152,7 +161,7 @@ fn substitutions(
 /// The state of a user who follows the tutorial.
 struct Session<'a> {
     rig: &'a Rig,
-    machines: [Machine; 3],
+    machines: Vec<Machine>,
     substitutions: Vec<(&'static str, String)>,
     /// Each command that ran, as the page shows it, with its output.
     history: Vec<(String, String)>,
@@ -169,7 +178,7 @@ impl Session<'_> {
         let machine = self
             .machines
             .iter_mut()
-            .find(|machine| machine.host.name() == name)
+            .find(|machine| machine.name == name)
             .context("no such machine")?;
         // The page asks in prose to start a machine, before it shows the next command on it.
         if machine.powered_off {
@@ -196,10 +205,6 @@ impl Session<'_> {
         }
         let output = result?;
         print!("{output}");
-
-        if let Some(token) = output.split_whitespace().find(|word| word.starts_with("WFTKN_1_m_")) {
-            self.substitutions.push(("WFTKN_1_m_...", token.to_owned()));
-        }
         self.history.push((command.to_owned(), output));
         Ok(())
     }
@@ -222,20 +227,21 @@ impl Session<'_> {
 fn the_tutorial_works_as_written() -> anyhow::Result<()> {
     let steps = page::parse(&fs::read_to_string(PAGE)?)?;
     let rig = Rig::new("tutorial", &weft_binary()?)?;
-    let machines =
-        [Machine::new(&rig, "n1")?, Machine::new(&rig, "n2")?, Machine::new(&rig, "n3")?];
     let internet = rig.client()?;
-    let dns = NameServer::start(&rig, &internet, machines[0].host.addr())?;
+    let keys = Laptop::new(internet.clone(), &weft_binary()?)?;
+    let server = |name| Machine::server(&rig, name, &keys);
+    let servers = [server("n1")?, server("n2")?, server("n3")?];
+    let dns = NameServer::start(&rig, &internet, servers[0].host.addr())?;
     let ca = CertificateAuthority::start(&rig, &internet, 14000, 80, &dns)?;
-    let substitutions = substitutions(&machines, &ca)?.into();
-    let home = machines[0].home();
+    let substitutions = substitutions(&servers, &ca)?.into();
+    let laptop = Machine::laptop(&rig, internet)?;
+    let home = laptop.home();
+    let machines = servers.into_iter().chain([laptop]).collect();
     let mut session = Session { rig: &rig, machines, substitutions, history: Vec::new() };
 
     for step in steps {
         match step {
-            Step::ComposeFile(text) => {
-                fs::write(home.join("compose.yaml"), session.substitute(&text))?
-            }
+            Step::File { name, text } => fs::write(home.join(name), session.substitute(&text))?,
             Step::Command { machines, command, output } => {
                 for machine in machines {
                     session

@@ -12,13 +12,13 @@ use weft_rig::Host;
 /// Installing Docker takes a guest minutes.
 const TIMEOUT: Duration = Duration::from_secs(1200);
 
-pub(super) struct Laptop {
+pub(crate) struct Laptop {
     pub(super) host: Host,
     pub(super) home: PathBuf,
 }
 
 impl Laptop {
-    pub(super) fn new(host: Host, weft: &Path) -> anyhow::Result<Laptop> {
+    pub(crate) fn new(host: Host, weft: &Path) -> anyhow::Result<Laptop> {
         let home = host.dir().join("home");
         fs::create_dir_all(home.join("bin"))?;
         fs::create_dir(home.join("tmp"))?;
@@ -46,7 +46,7 @@ impl Laptop {
     }
 
     /// Adds a server to the known hosts, under its name.
-    pub(super) fn trust(&self, server: &Host, host_key: &str) -> anyhow::Result<()> {
+    pub(crate) fn trust(&self, server: &Host, host_key: &str) -> anyhow::Result<()> {
         self.append("known_hosts", &format!("{} {}\n", server.addr(), host_key.trim()))
     }
 

@@ -12,6 +12,21 @@ const DATABASE_MACHINE: &str = "n2";
 const USERS: &str =
     "root:x:0:0::/:/bin/sh\npostgres:x:70:70::/:/bin/sh\nnobody:x:65534:65534::/:/bin/sh\n";
 
+const NGINX: &str =
+    "#!/bin/sh\ntrap exit TERM\n/bin/busybox httpd -f -h /usr/share/nginx/html &\nwait\n";
+
+/// Imports the image that the laptop builds on.
+pub(super) fn import_base(docker: &Docker) -> anyhow::Result<()> {
+    let nginx = DebianImage {
+        programs: &["/bin/sh", "/bin/busybox"],
+        dirs: &[],
+        files: &[("nginx", NGINX)],
+        changes: &[r#"CMD ["/nginx"]"#],
+    };
+    docker.import_debian("nginx:1.27-alpine", &nginx)?;
+    Ok(())
+}
+
 /// Imports the images that a machine needs into its engine.
 pub(super) fn import(docker: &Docker, machine: &str) -> anyhow::Result<()> {
     let (postgres, shared) = postgres_dirs()?;

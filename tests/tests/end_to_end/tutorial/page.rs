@@ -2,9 +2,17 @@
 
 use anyhow::{Context, bail, ensure};
 
+/// The user's own machine.
+pub(super) const LAPTOP: &str = "laptop";
+
 /// The prompts of the page, and the machines that each one stands for.
-const PROMPTS: [(&str, &[&str]); 4] =
-    [("n1# ", &["n1"]), ("n2# ", &["n2"]), ("n3# ", &["n3"]), ("all# ", &["n1", "n2", "n3"])];
+const PROMPTS: [(&str, &[&str]); 5] = [
+    ("$ ", &[LAPTOP]),
+    ("n1# ", &["n1"]),
+    ("n2# ", &["n2"]),
+    ("n3# ", &["n3"]),
+    ("all# ", &["n1", "n2", "n3"]),
+];
 
 /// Words of the output that report a state.
 const STATES: [&str; 9] =
@@ -13,8 +21,8 @@ const STATES: [&str; 9] =
 /// Something that the page asks the user to do.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Step {
-    /// Save this text as `compose.yaml` on the first machine.
-    ComposeFile(String),
+    /// Save this text on the laptop, under the name in its first line.
+    File { name: String, text: String },
     /// Run a command on each of these machines, and expect this output.
     Command { machines: &'static [&'static str], command: String, output: String },
 }
@@ -24,9 +32,13 @@ pub(super) fn parse(page: &str) -> anyhow::Result<Vec<Step>> {
     let mut steps = Vec::new();
     for block in page.split("```").skip(1).step_by(2) {
         match block.split_once('\n') {
-            Some(("yaml", text)) => steps.push(Step::ComposeFile(text.to_owned())),
+            Some(("yaml" | "dockerfile", text)) => {
+                let name = text.lines().next().and_then(|line| line.strip_prefix("# "));
+                let name = name.with_context(|| format!("this file has no name:\n{text}"))?;
+                steps.push(Step::File { name: name.to_owned(), text: text.to_owned() });
+            }
             Some(("console", text)) => steps.extend(commands(text)?),
-            _ => bail!("this block is neither yaml nor console:\n{block}"),
+            _ => bail!("this block is neither a file nor console:\n{block}"),
         }
     }
     Ok(steps)
@@ -61,7 +73,7 @@ pub(super) fn is_read_only(command: &str) -> bool {
     }
 }
 
-/// Checks that the output has all states, counts and JSON that the page shows. IDs, times and the wording
+/// Checks that the output has all states, counts, JSON and HTML that the page shows. IDs, times and the wording
 /// of messages may differ.
 pub(super) fn compare(shown: &str, output: &str) -> anyhow::Result<()> {
     let mut actual = facts(output);
@@ -79,15 +91,15 @@ fn facts(output: &str) -> Vec<&str> {
     let is_count = |word: &str| {
         word.split_once('/').is_some_and(|(a, b)| [a, b].iter().all(|n| n.parse::<u32>().is_ok()))
     };
-    let json = output.lines().filter(|line| line.starts_with(['{', '[']));
+    let documents = output.lines().filter(|line| line.starts_with(['{', '[', '<']));
     let words = output.split_whitespace().filter(|word| STATES.contains(word) || is_count(word));
-    json.chain(words).collect()
+    documents.chain(words).collect()
 }
 
 #[test]
 fn a_block_that_would_not_run_is_rejected() {
     assert_eq!(parse("```console\nn1# a \\\n  b\nc\nall# d\n```").unwrap().len(), 2);
-    for block in ["\nn1# a\n", "console\na\n", "console\nn1# a\nn4# b\n", "console\nn1# a\n$ b\n"] {
+    for block in ["\nn1# a\n", "console\na\n", "console\nn1# a\nn4# b\n", "yaml\na: b\n"] {
         assert!(parse(&format!("```{block}```")).is_err(), "{block}");
     }
 }
