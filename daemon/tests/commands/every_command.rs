@@ -235,6 +235,7 @@ fn only_a_few_files_write_to_the_terminal_directly() {
     let raw = [
         "command/cluster/backup_restore.rs",
         "command/cp.rs",
+        "command/dial_stdio.rs",
         "command/exec.rs",
         "command/service/logs.rs",
     ];

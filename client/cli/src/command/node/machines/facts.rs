@@ -159,7 +159,6 @@ pub(crate) fn architecture(processor: &str) -> Option<&'static str> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use crate::command::node::machines::fixture::debian;
 
     #[test]
