@@ -4,10 +4,14 @@
 //! faults, and those are slow in a guest. Tests start thousands of commands. Release builds stay
 //! position-independent.
 
-#[expect(clippy::disallowed_methods, reason = "Cargo names the profile only in this variable")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "Cargo names the profile and the system only in variables"
+)]
 fn main() {
     println!("cargo:rerun-if-changed=build.rs");
-    if std::env::var("PROFILE").is_ok_and(|profile| profile == "debug") {
+    let is = |name, value| std::env::var(name).is_ok_and(|found| found == value);
+    if is("PROFILE", "debug") && is("CARGO_CFG_TARGET_OS", "linux") {
         println!("cargo:rustc-link-arg-bins=-no-pie");
     }
 }

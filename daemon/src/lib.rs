@@ -4,6 +4,7 @@
 //! `command` parses the command line and dispatches it. `node` is the daemon's life cycle: it hosts
 //! a worker and, on managers, a manager. `control_socket` and `docker_api` are the daemon's
 //! listeners.
+#![cfg(target_os = "linux")]
 #![forbid(unsafe_code)]
 
 mod clock;

@@ -32,8 +32,8 @@ fn visible(command: &Command) -> Command {
 
 #[cfg(test)]
 mod tests {
+    use super::super::Cli;
     use super::*;
-    use crate::command::Cli;
     use clap::{CommandFactory, ValueEnum};
 
     #[test]

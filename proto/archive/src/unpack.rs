@@ -53,8 +53,19 @@ pub fn unpack(from: impl Read, placement: &Placement, options: Unpack) -> io::Re
     // Drain the stream: the sender is still writing the archive's trailer.
     io::copy(&mut archive.into_inner(), &mut io::sink())?;
     // Sync before reporting success, so that a power failure cannot undo the copy.
-    let directory = File::open(directory.unwrap_or(Path::new(".")))?;
-    Ok(nix::unistd::syncfs(directory)?)
+    sync_file_system(directory.unwrap_or(Path::new(".")))
+}
+
+#[cfg(target_os = "linux")]
+fn sync_file_system(directory: &Path) -> io::Result<()> {
+    Ok(nix::unistd::syncfs(File::open(directory)?)?)
+}
+
+/// Other systems can only sync all file systems.
+#[cfg(not(target_os = "linux"))]
+fn sync_file_system(_directory: &Path) -> io::Result<()> {
+    nix::unistd::sync();
+    Ok(())
 }
 
 fn unpack_file(archive: &mut Archive<impl Read>, path: &Path) -> io::Result<()> {

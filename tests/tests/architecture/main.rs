@@ -10,5 +10,6 @@ mod imports;
 mod layers;
 mod links;
 mod manager_layers;
+mod portability;
 mod tree;
 mod worker_layers;
