@@ -71,6 +71,17 @@ impl Engine {
         SavedImage::read(file, name).with_context(|| format!("cannot read image {image}"))
     }
 
+    fn builder(&self, recipe: &Recipe) -> Command {
+        let mut command = self.command("build");
+        // Podman's default format has no health check.
+        command.env("BUILDAH_FORMAT", "docker");
+        let is_new = |flag: &String| BUILDKIT_FLAGS.iter().any(|new| flag.starts_with(new));
+        if !recipe.secrets.is_empty() || recipe.flags.iter().any(is_new) {
+            command.env("DOCKER_BUILDKIT", "1");
+        }
+        command
+    }
+
     /// Builds an image. The engine's output goes to standard error.
     pub(crate) async fn build(
         &self,
@@ -81,15 +92,17 @@ impl Engine {
         if recipe.context.starts_with('/') && !Path::new(&recipe.context).is_dir() {
             bail!("its build context {} is no directory", recipe.context);
         }
-        let mut command = self.command("build");
+        let mut command = self.builder(recipe);
         command
             .args([format!("--tag={name}"), format!("--platform={platform}")])
             .args(&recipe.flags);
-        // Podman's default format has no health check.
-        command.env("BUILDAH_FORMAT", "docker");
-        let is_new = |flag: &String| BUILDKIT_FLAGS.iter().any(|new| flag.starts_with(new));
-        if !recipe.secrets.is_empty() || recipe.flags.iter().any(is_new) {
-            command.env("DOCKER_BUILDKIT", "1");
+        // Some builders of buildx keep the image to themselves otherwise, and `save` would export
+        // an older one. Builders without the flag reject it.
+        let help = self.builder(recipe).arg("--help").output().await;
+        if String::from_utf8_lossy(&help.with_context(|| self.cannot_run())?.stdout)
+            .contains("--load")
+        {
+            command.arg("--load");
         }
         // Through the environment, so that they are neither on a disk nor in the list of processes.
         for (number, (id, data)) in recipe.secrets.iter().enumerate() {
@@ -116,5 +129,30 @@ impl Engine {
             );
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::fs;
+    use std::os::unix::fs::PermissionsExt;
+
+    #[tokio::test]
+    async fn the_image_is_loaded_into_the_engine_if_the_builder_has_a_flag_for_it() {
+        for (help, expected) in [("--load", true), ("--pull", false)] {
+            let dir = tempfile::tempdir().unwrap();
+            let engine = Engine(dir.path().join("engine"));
+            let script = format!(
+                "#!/bin/sh\nif [ $2 = --help ]; then echo {help}; else echo \"$@\" >\"$0.args\"; fi"
+            );
+            fs::write(&engine.0, script).unwrap();
+            fs::set_permissions(&engine.0, fs::Permissions::from_mode(0o755)).unwrap();
+            let mut recipe = Recipe::default();
+            recipe.context.push('/');
+            engine.build(&recipe, &"app".parse().unwrap(), "linux/amd64").await.unwrap();
+            let args = fs::read_to_string(dir.path().join("engine.args")).unwrap();
+            assert_eq!(args.contains("--load"), expected, "{args}");
+        }
     }
 }
