@@ -1,6 +1,8 @@
 //! Encrypted networks in a whole cluster: they work for users, and reveal nothing to an
 //! eavesdropper.
 
+mod arm64;
+
 use serde_json::Value;
 use std::fs;
 use std::process::{Child, Command, Stdio};
