@@ -13,7 +13,10 @@ const LINUX_ONLY: &str = "#[cfg(target_os = \"linux\")]";
 /// documentation before you add one.
 const SYSTEM_CALLS: [(&str, &[&str]); 3] = [
     ("nix", &["Result", "sys::stat::Mode", "sys::stat::umask", "sys::termios", "unistd::sync"]),
-    ("rustix", &["termios"]),
+    (
+        "rustix",
+        &["net::AddressFamily", "net::SocketType", "net::ipproto", "net::socket", "termios"],
+    ),
     ("libc", &[]),
 ];
 
