@@ -75,19 +75,22 @@ type Follower = (Arc<Service>, Image);
 #[derive(PartialEq)]
 enum Source {
     /// The managers' store has this under the name.
-    Pushed(Option<FoundImage>),
+    Pushed(FoundImage),
     Registry(ImageRef, Vec<Login>),
 }
 
+/// A name means the same as in an update by hand, wherever the service got its current image.
 fn source(state: &State, service: &Service, image: &Image) -> Source {
-    if image.stored.is_none() {
-        let logins = registry_logins::of_image(state, service.id, image);
-        return Source::Registry(image.reference.clone(), logins);
-    }
     let shared =
         admission::may_use_shared_logins(state, &Scope::default(), Some(service), &image.reference);
     let visible = Visible { stack: stack_of(&service.spec.labels), shared };
-    Source::Pushed(visible.current(state, &image.reference).map(|found| (&**found).into()))
+    match visible.current(state, &image.reference) {
+        Some(pushed) => Source::Pushed((&**pushed).into()),
+        None => {
+            let logins = registry_logins::of_image(state, service.id, image);
+            Source::Registry(image.reference.clone(), logins)
+        }
+    }
 }
 
 /// Checks whether a service runs a digest, has tried it, or was rolled back from it.
@@ -204,9 +207,7 @@ impl ControlService {
 
     async fn check(&self, source: Source, followers: Vec<Follower>) {
         let found = match source {
-            Source::Pushed(found) => {
-                found.ok_or_else(|| "no image has this name any more".to_owned())
-            }
+            Source::Pushed(found) => Ok(found),
             Source::Registry(reference, logins) => {
                 let found = timeout(CHECK_TIMEOUT, self.look_up(&reference, &logins, &followers));
                 let silent = || format!("registry {} is not responding", reference.registry());

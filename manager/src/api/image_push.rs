@@ -181,8 +181,21 @@ pub(super) fn architectures(state: &State) -> Vec<String> {
     all.into_iter().map(str::to_owned).collect()
 }
 
-/// Returns a warning if no node can run an image.
-pub(super) fn architecture_warning(state: &State, image: &StoredImage) -> Option<String> {
+/// Explains why services may not get an image that was pushed.
+pub(super) fn warnings(state: &State, image: &StoredImage) -> Vec<String> {
+    let named = state.images().filter(|other| other.is_current() && other.name == image.name);
+    let own = named.filter_map(|other| other.stack.as_ref()).filter(|_| image.stack.is_none());
+    let hidden = own.map(|stack| {
+        format!(
+            "stack {stack} has its own image {}, which its services keep using: to replace that, \
+             push it with --stack {stack}",
+            image.name
+        )
+    });
+    hidden.chain(architecture_warning(state, image)).collect()
+}
+
+fn architecture_warning(state: &State, image: &StoredImage) -> Option<String> {
     let nodes = architectures(state);
     let runs = |node: &String| image.processors.iter().any(|built| runs_images_for(node, built));
     let first = nodes.first().filter(|_| !nodes.iter().any(runs))?;

@@ -58,7 +58,7 @@ pub(in crate::api) async fn put(
         missing: Vec::new(),
         image: Some(record.map_or(&image, |record| record).into()),
         unchanged: stored.outcome,
-        warnings: Vec::from_iter(image_push::architecture_warning(&view, &image)),
+        warnings: image_push::warnings(&view, &image),
     }))
 }
 

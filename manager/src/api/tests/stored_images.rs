@@ -289,6 +289,32 @@ async fn a_pushed_image_is_followed_without_a_registry() {
 }
 
 #[tokio::test]
+async fn following_changes_to_a_pushed_image_and_back_to_the_registry() {
+    let (mut harness, _dir) = cluster();
+    let registry = Arc::new(Registry::default());
+    harness.control = harness.control.with_images(Some(registry.clone()));
+    *registry.tag.lock() = Some(Digest::of(b"1"));
+    harness.create(following("app:stable", "5m")).await.unwrap();
+    let (fix, _) = harness.push("app:stable", "", &["fix"]).await;
+    assert_eq!(harness.follow().await.unwrap().as_str(), fix.digest);
+
+    *registry.tag.lock() = Some(Digest::of(b"2"));
+    assert_eq!(harness.follow().await.unwrap().as_str(), fix.digest);
+    harness.remove_image("app:stable", true).await.unwrap();
+    assert_eq!(harness.follow().await, Some(Digest::of(b"2")));
+    assert_eq!(harness.only_service().spec.task.stored_image(), None);
+}
+
+#[tokio::test]
+async fn a_push_warns_of_the_stacks_that_keep_their_own_image_of_that_name() {
+    let (harness, _dir) = cluster();
+    harness.push("app", "shop", &["one"]).await;
+    assert_eq!(harness.put("app", "shop", &["one"]).await.unwrap().warnings, [""; 0]);
+    let warnings = harness.put("app", "", &["one"]).await.unwrap().warnings;
+    assert!(warnings.concat().ends_with("push it with --stack shop"), "{warnings:?}");
+}
+
+#[tokio::test]
 async fn a_tag_that_cannot_be_followed_is_refused() {
     let (harness, _dir) = cluster();
     let exact = format!("app@{}", Digest::of(b""));
