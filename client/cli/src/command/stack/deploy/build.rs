@@ -8,8 +8,8 @@ use crate::{fetch, output};
 use anyhow::{Context as _, bail, ensure};
 use std::collections::BTreeMap;
 use weft_client::Client;
-use weft_proto::object::StoredImage;
-use weft_proto::spec::{ImageRef, image_architecture};
+use weft_proto::object::{self, StoredImage};
+use weft_proto::spec::{Image, ImageRef, image_architecture, stack_of};
 use weft_proto::wire;
 use weft_stack::{Recipe, Service, Stack};
 
@@ -50,6 +50,32 @@ pub(super) fn jobs(stack: &Stack, args: &DeployArgs) -> anyhow::Result<Vec<Job>>
         );
     }
     Ok(jobs)
+}
+
+/// Explains where a service got its image, if it has a `build` that was not run and the image is not
+/// the registry's.
+pub(super) fn unbuilt_hint(service: &Service, deployed: &object::Service) -> Option<String> {
+    let is_built =
+        service.spec.task.as_ref()?.image.as_ref().is_some_and(|it| !it.digest.is_empty());
+    let image =
+        deployed.spec.task.image.as_ref().filter(|_| service.build.is_some() && !is_built)?;
+    source_hint(deployed.spec.name.as_str(), stack_of(&deployed.spec.labels)?, image)
+}
+
+fn source_hint(name: &str, stack: &str, image: &Image) -> Option<String> {
+    let reference = &image.reference;
+    match (&image.digest, image.stored) {
+        (Some(_), None) => None,
+        (Some(_), Some(_)) => Some(format!(
+            "service {name} runs the {reference} that was pushed to the cluster; to return to the \
+             registry, run \"weft image rm --force --stack {stack} {reference}\", and deploy with \
+             --resolve-image always"
+        )),
+        (None, _) => Some(format!(
+            "no registry has confirmed the image {reference} of service {name}: to build it, deploy \
+             with --build"
+        )),
+    }
 }
 
 fn image_name(service: &Service) -> Option<ImageRef> {
@@ -176,5 +202,23 @@ fn pin(stack: &mut Stack, images: &BTreeMap<ImageRef, StoredImage>) {
                 image.set_pull(wire::PullPolicy::Missing);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use weft_proto::fixture::stored_image;
+
+    #[test]
+    fn a_service_that_was_not_built_is_told_of_unless_it_runs_the_registrys_image() {
+        let pushed = stored_image("app", Some("shop"), "layer");
+        let mut image = Image::of(pushed.name.clone());
+        assert!(source_hint("web", "shop", &image).unwrap().ends_with("deploy with --build"));
+        image.digest = Some(pushed.digest);
+        assert_eq!(source_hint("web", "shop", &image), None);
+        image.stored = Some(pushed.id);
+        let hint = source_hint("web", "shop", &image).unwrap();
+        assert!(hint.contains("weft image rm --force --stack shop app"), "{hint}");
     }
 }

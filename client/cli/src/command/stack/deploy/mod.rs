@@ -67,9 +67,15 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
     };
     let moved = deployment.moved_tags(&rollout.pinned).await;
     if deployment.announced.is_empty() && !moved && !rollout.has_failed() {
-        eprintln!("weft: stack {} is up to date", stack.name);
+        let would_build = args.dry_run && !args.no_build && !jobs.is_empty();
+        let unless = if would_build { ", unless a build gives a new image" } else { "" };
+        eprintln!("weft: stack {} is up to date{unless}", stack.name);
     }
-    let converged = deployment.converge(rollout).await;
+    let unbuilt = rollout.unbuilt_hints(&stack);
+    let print_unbuilt = || unbuilt.iter().for_each(|hint| eprintln!("weft: {hint}"));
+    print_unbuilt();
+    // By then, the errors of pulls have pushed the hints off the screen.
+    let converged = deployment.converge(rollout).await.inspect_err(|_| print_unbuilt());
     if !args.dry_run {
         binds::finish(deployment.requests, &args.stack, &placed, converged.is_ok()).await;
     }

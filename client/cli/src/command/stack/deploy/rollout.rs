@@ -1,5 +1,6 @@
 //! Takes the services of a stack through their turns, and waits until they run.
 
+use crate::command::stack::deploy::build;
 use crate::command::stack::deploy::deployment::Deployment;
 use crate::command::stack::deploy::order::{Order, Turn};
 use crate::command::stack::diff::{Cluster, ServiceChange};
@@ -11,6 +12,7 @@ use futures::{StreamExt, stream};
 use std::collections::{BTreeMap, BTreeSet};
 use weft_proto::ServiceId;
 use weft_proto::object::Service;
+use weft_stack::Stack;
 
 /// Maximum number of services to wait for concurrently at the end; each wait polls a manager up to
 /// 20 times a second.
@@ -32,6 +34,14 @@ pub(super) struct Rollout {
 }
 
 impl Rollout {
+    /// Lists the services that did not get the image which their `build` would give them.
+    pub(super) fn unbuilt_hints(&self, stack: &Stack) -> Vec<String> {
+        let hint = |service: &weft_stack::Service| {
+            build::unbuilt_hint(service, self.present.get(&service.name)?)
+        };
+        stack.services.iter().filter_map(hint).collect()
+    }
+
     pub(super) fn has_failed(&self) -> bool {
         !self.failures.is_empty() || !self.skipped.is_empty()
     }
