@@ -239,7 +239,8 @@ fn only_a_few_files_write_to_the_terminal_directly() {
         "command/exec.rs",
         "command/service/logs.rs",
     ];
-    let without_text = ["command/console.rs", "terminal.rs"];
+    // A build's output is that of the user's own engine.
+    let without_text = ["command/console.rs", "command/image/engine.rs", "terminal.rs"];
     let allowed = filtering.into_iter().chain(raw).chain(without_text).map(str::to_owned);
     assert_eq!(found, allowed.collect());
 }

@@ -72,6 +72,9 @@ impl Fake {
         fake.set_response("ListSecrets", &materials(wire::MaterialKind::Secret, ""));
         self.set_config_data("data");
         fake.set_response("ListVolumes", &volumes());
+        let image = Some((&fixture::stored_image("web", Some("web"), "layer")).into());
+        let images = vec![wire::ImageListing { image, copies: 1, services: vec![text()] }];
+        fake.set_response("ListImages", &wire::ListImagesResponse { images, ..Default::default() });
         fake.set_response("Watch", &node_update(node));
         fake.set_response("ServiceLogs", &wire::LogLine { note: text(), ..log_line("", false) });
         self.fill_reports();

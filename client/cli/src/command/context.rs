@@ -150,7 +150,7 @@ pub(super) fn run(context: &CliContext, command: ContextCommand) -> anyhow::Resu
 
 fn print_ready(name: &Name) -> anyhow::Result<()> {
     output::text(&format!(
-        "Context {name} is ready: weft --context {name} service ls\nTo make it the current \
+        "Context {name} is stored. To try it: weft --context {name} service ls\nTo make it the current \
          context: weft context use {name}"
     ))
 }

@@ -10,7 +10,7 @@ use std::io::Write;
 use weft_proto::time::Timestamp;
 
 /// Names of the fields that are times.
-const TIMES: [&str; 28] = [
+const TIMES: [&str; 29] = [
     "asked",
     "at",
     "born",
@@ -21,6 +21,7 @@ const TIMES: [&str; 28] = [
     "ended",
     "expires",
     "expires_ms",
+    "failing_since",
     "held_until",
     "modified",
     "next_attempt_ms",

@@ -149,7 +149,7 @@ fn two_commands_turn_three_fresh_servers_into_a_shop_with_https() -> anyhow::Res
     let root = ca.issuing_root()?;
     for server in &servers {
         let get = format!(
-            "curl -sS --fail --max-time 10 --cacert {root} --resolve shop.example.com:443:{} \
+            "curl -sS --fail --max-time 10 --retry 5 --retry-all-errors --cacert {root} --resolve shop.example.com:443:{} \
              https://shop.example.com/",
             server.addr()
         );

@@ -231,11 +231,11 @@ fn writing(error: io::Error) -> anyhow::Error {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+mod tests {
     use super::*;
 
     /// An archive as Docker 20.10 writes it, in which a repeated layer is a link.
-    pub(in crate::command::image) fn archive(layers: &[&[u8]], diff_ids: &[Digest]) -> Vec<u8> {
+    fn archive(layers: &[&[u8]], diff_ids: &[Digest]) -> Vec<u8> {
         let config = serde_json::json!({
             "architecture": "amd64", "os": "linux", "rootfs": {"diff_ids": diff_ids},
         });

@@ -192,7 +192,7 @@ async fn unless_silent<T>(call: impl Future<Output = Result<T, Status>>) -> Resu
     let silent = || Err(Status::unavailable("the manager is not responding"));
     timeout(SILENCE_TIMEOUT, call).await.unwrap_or_else(|_| silent()).map_err(|status| {
         match std::error::Error::source(&status) {
-            Some(_) => Status::unavailable(RequestError::from(status).to_string()),
+            Some(_) => Status::unavailable("the connection to the manager broke"),
             None => status,
         }
     })

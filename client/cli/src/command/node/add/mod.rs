@@ -213,7 +213,11 @@ impl Run<'_> {
     }
 
     async fn finish(&mut self, cluster: &mut Cluster, known: &[Machine]) -> anyhow::Result<()> {
-        for machine in &self.added {
+        // A second name of a machine would only double the wait when it is down.
+        let is_known = |machine: &Machine| {
+            known.iter().any(|it| it.facts.node_id() == machine.facts.node_id())
+        };
+        for machine in self.added.iter().filter(|machine| !is_known(machine)) {
             cluster.remember(self.context, machine)?;
         }
         if self.args.acme.is_given() {

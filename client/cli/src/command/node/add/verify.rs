@@ -31,6 +31,7 @@ pub(super) async fn problems(
     for (node, from) in nodes.iter().zip(&peers) {
         match machine_of(node, added).or_else(|| machine_of(node, known)) {
             Some(machine) => machines.push((&machine.session, from)),
+            None if node.status.state == NodeState::Down => {}
             None => without_login.push(from.hostname.as_str()),
         }
         for (other, to) in nodes.iter().zip(&peers) {
