@@ -21,8 +21,9 @@ use weft_proto::oci::Compression;
 use weft_proto::spec::Digest;
 use weft_proto::{ImageId, Name};
 
-/// Blobs leave a tenth of the disk free for the Raft log and for tasks, but no more than this.
-const MAX_RESERVE_BYTES: u64 = 5 << 30;
+/// Blobs leave a tenth of the disk free for the Raft log, but no more than this. A small server
+/// often has only a few GB left, and must still take a deployment.
+const MAX_RESERVE_BYTES: u64 = 512 << 20;
 /// Maximum number of layers that an uploader has sent for images that are not stored yet.
 const MAX_UPLOADS: usize = 2048;
 const RECEIPT: &str = "ok";
@@ -54,7 +55,7 @@ pub enum BlobError {
     /// It would leave too little space.
     #[error(
         "its disk is too full for {} MB more: {} MB are free, and it keeps {} MB for the cluster's \
-         state and for tasks. Free some space, for example with \"weft image prune\"",
+         state. Free some space, for example with \"weft image prune\"",
         megabytes(*.needed), megabytes(*.available), megabytes(*.reserve)
     )]
     Full {

@@ -95,9 +95,9 @@ async fn two_uploads_never_write_to_one_file() {
 }
 
 #[tokio::test]
-async fn a_layer_that_would_take_the_last_tenth_of_the_disk_is_refused_before_it_is_sent() {
+async fn a_layer_that_would_take_the_reserve_of_the_disk_is_refused_before_it_is_sent() {
     let dir = tempfile::tempdir().unwrap();
-    let nearly_full = |_: &Path| Ok(DiskSpace { total: 10 * GIB, available: GIB + 100 });
+    let nearly_full = |_: &Path| Ok(DiskSpace { total: 250 * GIB, available: GIB / 2 + 100 });
     let blobs = with_store(BlobStore::new(dir.path().join("images"), nearly_full), fake());
     let sized = |size| blobs.upload(Uploader(None), Blob { size, ..layer("") }, 0);
     let error = sized(101).await.unwrap_err().to_string();
