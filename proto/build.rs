@@ -35,6 +35,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .bytes(".weft.v1.AccessFrame.errors")
         .bytes(".weft.v1.BlobChunk.data")
         .bytes(".weft.v1.PutLayerRequest.data")
+        .bytes(".weft.v1.RelayFrame.data")
         // Secret data must not reach a log: `src/redacted.rs` implements `Debug` without it.
         .skip_debug([
             ".weft.v1.MaterialVersion",
@@ -43,6 +44,15 @@ fn main() -> Result<(), Box<dyn Error>> {
             ".weft.v1.UpdateMaterialRequest",
             ".weft.v1.ExecStart",
             ".weft.v1.DnsCredentials",
+            ".weft.v1.BackupTarget",
+            ".weft.v1.JobOrder",
+            ".weft.v1.RepositoryOrder",
+            ".weft.v1.StatePart",
+            ".weft.v1.AddBackupTargetRequest",
+            ".weft.v1.AddBackupTargetResponse",
+            ".weft.v1.UpdateBackupTargetRequest",
+            ".weft.v1.GetRecoveryKeyResponse",
+            ".weft.v1.RestoreSource",
             // `src/login/credentials.rs` implements `Debug` for this.
             ".weft.v1.RegistryCredentials",
             // `src/zeroized.rs` implements `Debug` for these.

@@ -39,4 +39,22 @@ impl Client {
             sleep(RETRY_DELAY).await;
         }
     }
+
+    /// Sends an idempotent request as [`Client::retry`] does. If the manager is too old to implement
+    /// the call, the error names that manager.
+    pub async fn send<Q: Clone, T, F>(
+        &self,
+        request: &Q,
+        call: impl Fn(Control, Q) -> F,
+    ) -> Result<T, RequestError>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        match self.retry(|control| call(control, request.clone())).await {
+            Err(error) if error.is_unimplemented() => {
+                Err(self.older_manager(Status::unimplemented(error.to_string())).await)
+            }
+            sent => sent,
+        }
+    }
 }

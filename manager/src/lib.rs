@@ -39,6 +39,8 @@ mod stored_images;
 pub mod trace;
 pub mod users;
 pub mod vault;
+pub mod volume_job_service;
+pub mod volume_jobs;
 pub mod volumes;
 
 #[cfg(test)]

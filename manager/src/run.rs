@@ -45,6 +45,7 @@ use crate::sessions::SessionRegistry;
 use crate::store::{Claim, State, Store};
 use crate::trace::{ClusterTraces, TraceBroker};
 use crate::users::UserService;
+use crate::volume_job_service::VolumeJobService;
 use async_recursion::async_recursion as boxed;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
@@ -71,6 +72,7 @@ use weft_proto::wire::ca_server::CaServer;
 use weft_proto::wire::control_server::ControlServer;
 use weft_proto::wire::membership_server::MembershipServer;
 use weft_proto::wire::peer_server::PeerServer;
+use weft_proto::wire::volume_jobs_server::VolumeJobsServer;
 use weft_proto::{ClusterId, NodeId};
 use weft_raft::{Dialer, Member, RaftId, RaftNode};
 
@@ -297,6 +299,7 @@ impl Manager {
         .with_traces(traces)
         .with_locks(locked_at)
         .with_access(access);
+        let volume_jobs = VolumeJobService::new(proposer.clone(), clock.clone(), entropy.clone());
         let ca = CaService::new(proposer.clone(), clock, entropy);
         let metrics = ManagerMetrics {
             raft: raft.clone(),
@@ -306,6 +309,7 @@ impl Manager {
             leaders: Counter::default(),
             loops: LoopCounts::default(),
             calls: CallCounts::default(),
+            clock: config.clock.clone(),
         };
         let (calls, loop_counts) = (metrics.calls.clone(), metrics.loops.clone());
         let membership =
@@ -324,6 +328,7 @@ impl Manager {
             .add_service(peer_server(peer))
             .add_service(dispatcher.service())
             .add_service(BlobsServer::new(BlobService(blobs.clone())))
+            .add_service(VolumeJobsServer::from_arc(volume_jobs.clone()))
             .add_service(CaServer::new(ca).max_decoding_message_size(MAX_CA_MESSAGE))
             .add_service(MembershipServer::new(membership))
             .add_service(control.clone())
@@ -338,6 +343,9 @@ impl Manager {
         tasks.spawn(proposals.run(stop.clone()));
         tasks.spawn(blobs.run());
         tasks.spawn(follow_tags);
+        let status = raft.status();
+        let is_leader = move || status.borrow().is_leader;
+        tasks.spawn(volume_jobs.lead(store.subscribe(), is_leader, stop.clone()));
         tasks.spawn(publish(metrics, config.metrics, stop.clone()));
         tasks.spawn(async move { dispatcher.run().await });
         let reporter =

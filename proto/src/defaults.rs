@@ -9,6 +9,9 @@ use std::net::Ipv4Addr;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+/// Directory below the state directory in which a manager keeps images.
+pub const IMAGE_DIR: &str = "images";
+
 /// Control port, the same as Swarm mode's: firewall rules for it can stay.
 pub const CONTROL_PORT: u16 = 2377;
 /// Docker's usual TCP port for its API over TLS.

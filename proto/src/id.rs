@@ -193,6 +193,18 @@ id_type!(
     ImageId
 );
 id_type!(
+    /// A place that holds backups.
+    BackupTargetId
+);
+id_type!(
+    /// The backups of one volume in one target.
+    BackupRepositoryId
+);
+id_type!(
+    /// A move, backup or restore of volumes.
+    VolumeJobId
+);
+id_type!(
     /// One proposal to the Raft log. Retries keep the ID, which makes them idempotent.
     CommandId
 );

@@ -25,6 +25,7 @@ pub mod log_order;
 pub mod login;
 pub mod metrics;
 pub mod name;
+mod named_enum;
 pub mod object;
 pub mod oci;
 pub mod quorum;
@@ -43,8 +44,9 @@ mod zeroized;
 
 pub use hex::Hex;
 pub use id::{
-    ClusterId, CommandId, ID_LEN, ImageId, JoinTokenId, NetworkId, NodeId, ParseIdError,
-    SecretOrConfigId, ServiceId, TaskId, UserId, VolumeId,
+    BackupRepositoryId, BackupTargetId, ClusterId, CommandId, ID_LEN, ImageId, JoinTokenId,
+    NetworkId, NodeId, ParseIdError, SecretOrConfigId, ServiceId, TaskId, UserId, VolumeId,
+    VolumeJobId,
 };
 pub use name::{DnsName, Name};
 pub use role::{ParseRoleError, Role};

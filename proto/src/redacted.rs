@@ -23,6 +23,21 @@ redacted! {
     UpdateMaterialRequest { target, labels, request_id, deferred_services }
 }
 
+macro_rules! opaque {
+    ($($name:ident)*) => {$(
+        impl fmt::Debug for wire::$name {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.debug_struct(stringify!($name)).finish_non_exhaustive()
+            }
+        }
+    )*};
+}
+// They have the keys of backups, or the credentials of their targets.
+opaque! {
+    BackupTarget JobOrder RepositoryOrder StatePart AddBackupTargetRequest
+    AddBackupTargetResponse UpdateBackupTargetRequest GetRecoveryKeyResponse RestoreSource
+}
+
 impl fmt::Debug for wire::ExecStart {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // Values of variables may be passwords.

@@ -46,4 +46,5 @@ pub mod reconciler;
 pub mod run;
 pub mod task;
 pub mod trace;
+mod volume_jobs;
 pub mod volumes;

@@ -21,6 +21,7 @@ use crate::reconciler::{
 };
 use crate::task::NodeFacts;
 use crate::trace::KernelTracer;
+use crate::volume_jobs::{JobRunner, JobSetting, ManagerCalls};
 use crate::volumes::{NodeData, NodeDataConfig, VolumeLink};
 use crate::{health, http_router, reconciler};
 use std::net::{IpAddr, SocketAddr};
@@ -189,6 +190,12 @@ pub async fn run(
             agent.sessions = sessions;
             spawn(&mut components, "agent", agent.run(end.clone()));
             spawn(&mut components, "certificate renewal", renewal.run(end.clone()));
+            let jobs = volume_jobs(&config, live, &data, &runtime, desired_rx.clone());
+            spawn(
+                &mut components,
+                "volume jobs",
+                jobs.run(volumes.requests.subscribe(), end.clone()),
+            );
             None
         }
     };
@@ -275,6 +282,25 @@ fn open_data(
         link: link.clone(),
         new_id: rand::random,
     }))
+}
+
+fn volume_jobs(
+    config: &WorkerConfig,
+    live: &Arc<LiveCredentials>,
+    data: &Arc<NodeData>,
+    runtime: &Arc<dyn Runtime>,
+    desired: watch::Receiver<Arc<Desired>>,
+) -> JobRunner {
+    JobRunner::new(JobSetting {
+        me: config.me,
+        state_dir: config.state_dir.clone(),
+        run_dir: config.run_dir.clone(),
+        data: Arc::clone(data),
+        runtime: Arc::clone(runtime),
+        managers: ManagerCalls::new(dialer(live), desired, config.own_manager),
+        clock: Arc::clone(&config.clock),
+        pausing: parking_lot::Mutex::default(),
+    })
 }
 
 /// Starts a server for health checks and metrics on each configured address.

@@ -180,7 +180,13 @@ fn observe(object: wire::Object) -> Option<Observed> {
         Kind::Config(config) => ("config", &config.id, config.meta),
         Kind::Volume(volume) => ("volume", &volume.id, volume.meta),
         Kind::User(user) => ("user", &user.id, user.meta),
-        Kind::Cluster(_) | Kind::KeyRing(_) | Kind::JoinToken(_) | Kind::Image(_) => return None,
+        Kind::Cluster(_)
+        | Kind::KeyRing(_)
+        | Kind::JoinToken(_)
+        | Kind::Image(_)
+        | Kind::BackupTarget(_)
+        | Kind::BackupRepository(_)
+        | Kind::VolumeJob(_) => return None,
     };
     let meta = meta.unwrap_or_default();
     let key = (word, id.clone());
@@ -240,7 +246,13 @@ fn observe(object: wire::Object) -> Option<Observed> {
                 .to_string();
             seen(object.spec.unwrap_or_default().name, vec![("version", version)])
         }
-        Kind::Cluster(_) | Kind::KeyRing(_) | Kind::JoinToken(_) | Kind::Image(_) => return None,
+        Kind::Cluster(_)
+        | Kind::KeyRing(_)
+        | Kind::JoinToken(_)
+        | Kind::Image(_)
+        | Kind::BackupTarget(_)
+        | Kind::BackupRepository(_)
+        | Kind::VolumeJob(_) => return None,
     })
 }
 
@@ -313,7 +325,13 @@ fn removed(key: wire::ObjectKey) -> Option<Key> {
         KeyKind::Config(id) => ("config", id),
         KeyKind::Volume(id) => ("volume", id),
         KeyKind::User(id) => ("user", id),
-        KeyKind::Cluster(_) | KeyKind::KeyRing(_) | KeyKind::JoinToken(_) | KeyKind::Image(_) => {
+        KeyKind::Cluster(_)
+        | KeyKind::KeyRing(_)
+        | KeyKind::JoinToken(_)
+        | KeyKind::Image(_)
+        | KeyKind::BackupTarget(_)
+        | KeyKind::BackupRepository(_)
+        | KeyKind::VolumeJob(_) => {
             return None;
         }
     })

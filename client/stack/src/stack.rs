@@ -109,17 +109,19 @@ impl Project {
         if report.is_clean() {
             depends_on::check_profiles(&services, &report);
         }
-        let services = dependency_order::sort(services, &report);
+        let mut services = dependency_order::sort(services, &report);
         if report.is_clean() {
             // Otherwise validation would repeat known problems.
             services.iter().for_each(|service| check(service, &report));
         }
+        let mut volumes = used_volumes(&scope, &services);
+        volumes::take_protection_labels(&mut volumes, &mut services);
         let stack = Stack {
             name: name.to_owned(),
             names,
             binds: self.binds.clone(),
             files: used_files(&scope, &services),
-            volumes: used_volumes(&scope, &services),
+            volumes,
             networks: used_networks(scope, &services),
             services,
             hints: Vec::new(),

@@ -6,8 +6,10 @@ use crate::labels;
 use crate::mounts::{IF_UNSET, is_empty};
 use crate::object_name::named;
 use crate::report::Place;
+use crate::service::Service;
 use std::collections::BTreeMap;
 use weft_proto::object::Volume as Existing;
+use weft_proto::spec::is_protection_label;
 use weft_proto::wire;
 
 /// Declared volumes, by their name in the file.
@@ -25,6 +27,12 @@ pub struct Volume {
 }
 
 impl Volume {
+    /// Checks whether a deployment sets the labels for its backups and standby on the volume itself,
+    /// and not through mounts. A name with a placeholder refers to many volumes.
+    pub fn is_labelled_directly(&self) -> bool {
+        !self.external && !self.spec.name.contains("{{")
+    }
+
     /// Lists the settings in which the file differs from the existing volume. Volumes are
     /// immutable.
     pub fn differences(&self, existing: &Existing) -> Vec<&'static str> {
@@ -51,6 +59,26 @@ pub(crate) fn read(field: Field<'_>, stack: &str) -> Volumes {
         .into_iter()
         .map(|entry| (entry.name.to_owned(), volume(entry, stack)))
         .collect()
+}
+
+/// Moves the labels for backups and standbys from mounts to their volumes, so that changing them
+/// restarts no task.
+pub(crate) fn take_protection_labels(volumes: &mut [Volume], services: &mut [Service]) {
+    let tasks = services.iter_mut().filter_map(|service| service.spec.task.as_mut());
+    for mount in tasks.flat_map(|task| &mut task.mounts) {
+        let found = volumes.iter_mut().find(|volume| {
+            mount.kind() == wire::mount::Kind::Volume
+                && volume.spec.name == mount.source
+                && volume.is_labelled_directly()
+        });
+        let Some(volume) = found else { continue };
+        for label in mount.labels.iter().filter(|label| is_protection_label(&label.key)) {
+            if volume.spec.labels.iter().all(|own| own.key != label.key) {
+                volume.spec.labels.push(label.clone());
+            }
+        }
+        mount.labels.retain(|label| !is_protection_label(&label.key));
+    }
 }
 
 fn volume(entry: Field<'_>, stack: &str) -> Volume {
@@ -102,6 +130,17 @@ mod tests {
             let error = stack(&file).unwrap_err();
             assert!(error.contains(problem), "{error}");
         }
+    }
+
+    #[test]
+    fn the_settings_of_backups_are_not_part_of_a_service() {
+        let with = |labels: &str| {
+            let services = "services: {db: {image: a, volumes: [data:/a]}}";
+            stack(&format!("{services}\nvolumes: {{data: {{labels: [{labels}]}}}}")).unwrap()
+        };
+        let (plain, protected) = (with("a=b"), with("a=b, weft.backup.to=s3"));
+        assert_eq!(plain.services[0].spec, protected.services[0].spec);
+        assert!(protected.volumes[0].spec.labels.iter().any(|label| label.key == "weft.backup.to"));
     }
 
     #[test]

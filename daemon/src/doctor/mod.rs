@@ -4,6 +4,7 @@
 //! Nothing is changed on the node; features are probed in temporary namespaces and files. No daemon
 //! is needed: checks that depend on a daemon or a cluster are skipped without one.
 
+mod backups;
 mod certificate;
 mod daemon;
 mod disk;
@@ -101,6 +102,7 @@ pub(crate) async fn run_checks(facts: &NodeFacts) -> Findings {
             found.extend(strict_data::observe(client).await.and_then(strict_data::evaluate));
             found.extend(strict_access::observe(client).await.and_then(strict_access::evaluate));
             found.extend(ingress_room::check(client).await);
+            found.extend(backups::evaluate(&backups::observe(client, info).await, facts.now));
             others.extend(path_mtu::nodes(client).await);
         }
         others.remove(&file.data_addr);

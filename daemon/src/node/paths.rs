@@ -96,7 +96,7 @@ impl Paths {
 
     /// Data of the images that a manager stores. A restore keeps it, since backups do not have it.
     pub(crate) fn images(&self) -> PathBuf {
-        self.state_dir.join("images")
+        self.state_dir.join(defaults::IMAGE_DIR)
     }
 
     /// New log, built to replace the current one.

@@ -8,13 +8,18 @@ use anyhow::{Context, bail};
 use futures::StreamExt;
 use tonic::{Status, Streaming};
 use weft_manager::ca::certify;
-use weft_manager::recovery::{RecoveringNode, create_log, take_over};
+use weft_manager::recovery::{
+    RecoveredCluster, RecoveringNode, create_log, take_over, take_over_alone,
+};
 use weft_manager::request_context;
 use weft_manager::store::State;
+use weft_manager::volume_jobs::{RestoreSource, restore_everything};
 use weft_pki::LiveCredentials;
 use weft_proto::backup::Backup;
+use weft_proto::convert::read_credentials;
+use weft_proto::object::Object;
 use weft_proto::wire::restore_part::Part;
-use weft_proto::{NodeId, wire};
+use weft_proto::{NodeId, VolumeJobId, wire};
 
 /// Maximum size of a backup: far larger than any real state, but small enough to fit in memory.
 const MAX_BACKUP_BYTES: usize = 1 << 30;
@@ -68,7 +73,7 @@ impl NodeHandle {
             "restored a backup of revision {}",
             backup.snapshot.revision
         ));
-        let taken = take_over(&State::from_snapshot(backup.snapshot.clone()), &founder)?;
+        let (taken, volumes) = recovered(&backup, head, &founder)?;
         let credentials = certify(&taken.cluster, founder.node, now)?;
         let paths = &self.config.paths;
         paths.forget(&self.vault).context("cannot remove the state of a failed attempt")?;
@@ -109,6 +114,35 @@ impl NodeHandle {
             taken_at_ms: backup.taken_at.as_millis(),
             fenced,
             workers: u32::try_from(taken.others).unwrap_or(u32::MAX),
+            volumes,
         })
     }
+}
+
+/// Returns the restored cluster, and the volumes that it will restore from backups.
+fn recovered(
+    backup: &Backup,
+    head: wire::RestoreHead,
+    founder: &RecoveringNode,
+) -> anyhow::Result<(RecoveredCluster, Vec<String>)> {
+    let mut snapshot = backup.snapshot.clone();
+    for object in snapshot.objects.iter_mut().filter(|_| head.stopped) {
+        if let Object::Service(service) = object {
+            service.stopped = true;
+        }
+    }
+    // Their nodes may be far ahead of the backup by now.
+    snapshot.objects.retain(|object| !matches!(object, Object::VolumeJob(job) if !job.required));
+    let state = State::from_snapshot(snapshot);
+    let Some(source) = head.source else {
+        return Ok((take_over(&state, founder)?, Vec::new()));
+    };
+    let source = RestoreSource {
+        location: source.location.parse().map_err(anyhow::Error::msg)?,
+        credentials: read_credentials(source.credentials)?,
+        recovery_key: source.recovery_key.into(),
+    };
+    let mut new_id = || VolumeJobId::from_entropy(rand::random());
+    let (snapshot, volumes) = restore_everything(&state, &source, founder.at, &mut new_id);
+    Ok((take_over_alone(&State::from_snapshot(snapshot), founder)?, volumes))
 }

@@ -28,9 +28,12 @@ const NOT_RUN: [&str; 11] = [
 ];
 
 /// The arguments of commands for which `web` as every operand is not enough.
-const ARGUMENTS: [(&str, &str); 19] = [
+const ARGUMENTS: [(&str, &str); 23] = [
+    ("backup target update", "--pause web"),
+    ("cluster backup", "web"),
     ("cluster join", "--token web web"),
     ("cluster join-token create", "--role worker"),
+    ("cluster restore", "web"),
     ("cluster update", "--cert-ttl 2h"),
     ("cluster update-addr", "--advertise-addr 192.0.2.1"),
     ("completion", "bash"),
@@ -48,6 +51,7 @@ const ARGUMENTS: [(&str, &str); 19] = [
     ("service update", "--force web"),
     ("stack config", "--check ."),
     ("user create", "--role viewer web"),
+    ("volume update", "--label-add a=b web"),
 ];
 
 /// A command without subcommands, with its help.
@@ -163,6 +167,8 @@ fn no_command_lets_text_from_the_cluster_control_the_terminal() {
     });
     let others =
         ["audit", "events", "explain", "service logs", "service ps", "service update", "top"];
+    let backups = ["backup ls", "backup target ls", "volume jobs", "volume ls", "volume move"];
+    let others = others.into_iter().chain(backups);
     for run in details.chain(others.map(|name| format!("{name} (default)"))) {
         assert!(reached.contains(&run), "{run} is not among {reached:#?}");
     }
@@ -196,7 +202,7 @@ fn every_list_takes_json_and_templates() {
     let fake = Fake::start();
     fake.fill_untrusted();
     let mut lists = leaves(&fake, "");
-    let names = ["ls", "ps", "services", "certificates", "audit", "events"];
+    let names = ["ls", "ps", "services", "certificates", "audit", "events", "jobs"];
     lists.retain(|leaf| names.contains(&leaf.name.rsplit(' ').next().unwrap()));
     assert!(lists.len() >= 19, "{}", lists.len());
     for list in lists {

@@ -4,7 +4,9 @@
 use super::Fake;
 use super::objects::{NOW, log_line, member, meta, node, node_id, tasks};
 use tonic::Status;
-use weft_proto::{fixture, wire};
+use weft_proto::object::{JobKind, JobPhase, JobVolume, VolumeJob};
+use weft_proto::time::Timestamp;
+use weft_proto::{VolumeJobId, fixture, wire};
 
 /// Sets the title, clears the screen with C0 and with C1, overwrites and reverses the line, and
 /// starts one of its own.
@@ -78,6 +80,27 @@ impl Fake {
         fake.set_response("Watch", &node_update(node));
         fake.set_response("ServiceLogs", &wire::LogLine { note: text(), ..log_line("", false) });
         self.fill_reports();
+        self.fill_backups();
+    }
+
+    fn fill_backups(&self) {
+        let fake = &self.cluster;
+        fake.set_response("StartVolumeJob", &wire::StartVolumeJobResponse { job: Some(job()) });
+        fake.set_response("ListVolumeJobs", &wire::ListVolumeJobsResponse { jobs: vec![job()] });
+        fake.set_response("CancelVolumeJob", &wire::CancelVolumeJobResponse { job_id: text() });
+        let backup = Some(wire::BackupRecord { snapshot: text(), ..Default::default() });
+        let backups = vec![wire::BackupListing { backup, volume: text(), target: text() }];
+        fake.set_response("ListBackups", &wire::ListBackupsResponse { backups });
+        let targets = vec![wire::BackupTargetListing {
+            name: text(),
+            location: text(),
+            problems: vec![text()],
+            ..Default::default()
+        }];
+        fake.set_response("ListBackupTargets", &wire::ListBackupTargetsResponse { targets });
+        let added = wire::AddBackupTargetResponse { job_id: text(), recovery_key: text() };
+        fake.set_response("AddBackupTarget", &added);
+        fake.set_response("GetRecoveryKey", &wire::GetRecoveryKeyResponse { recovery_key: text() });
     }
 
     pub(crate) fn set_config_data(&self, data: &str) {
@@ -166,6 +189,14 @@ fn materials(kind: wire::MaterialKind, data: &str) -> wire::ListMaterialsRespons
     wire::ListMaterialsResponse { materials: vec![listing], shown: None }
 }
 
+/// A move that has succeeded.
+fn job() -> wire::JobListing {
+    let (id, now) = (VolumeJobId::from_entropy(1), Timestamp::from_millis(NOW));
+    let mut job = VolumeJob::new(id, JobKind::Move, vec![JobVolume::named("web")], now);
+    (job.phase, job.error, job.progress.step) = (JobPhase::Done, text(), text());
+    wire::JobListing { job: Some((&job).into()), from_hostname: text(), to_hostname: text() }
+}
+
 fn volumes() -> wire::ListVolumesResponse {
     let spec = wire::VolumeSpec {
         name: "web".to_owned(),
@@ -178,6 +209,13 @@ fn volumes() -> wire::ListVolumesResponse {
         volume: Some(wire::Volume { id, spec: Some(spec), ..Default::default() }),
         hostnames: vec![text()],
         users: vec![text()],
+        protection: Some(wire::VolumeProtection {
+            backup_at_ms: NOW,
+            backup_target: text(),
+            spares: vec![wire::SpareListing { spare: None, hostname: text() }],
+            job: Some(job()),
+            problems: vec![text()],
+        }),
         ..wire::VolumeListing::default()
     };
     wire::ListVolumesResponse { volumes: vec![listing], shown: None }

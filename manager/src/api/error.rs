@@ -13,6 +13,7 @@ use crate::api::unrunnable_specs::InfeasibleError;
 use crate::ca::CaError;
 use crate::propose::ProposeError;
 use crate::quorum::QuorumLoss;
+use crate::volume_jobs::JobError;
 use ipnet::IpNet;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -27,6 +28,8 @@ use weft_proto::{Name, NetworkId};
 /// the outcome is unknown, and after [`ProposeError::Unseen`].
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ApiError {
+    #[error(transparent)]
+    Job(#[from] JobError),
     #[error("the request has no {0}")]
     Incomplete(&'static str),
     #[error(transparent)]
@@ -284,6 +287,10 @@ impl From<ApiError> for Status {
             ) => Status::invalid_argument(text),
             ApiError::Target(error) => error.into(),
             ApiError::Choice(error) => error.into(),
+            ApiError::Job(JobError::Busy(_)) => Status::aborted(text),
+            ApiError::Job(JobError::Invalid(_)) => Status::invalid_argument(text),
+            ApiError::Job(JobError::NotFound(_)) => Status::not_found(text),
+            ApiError::Job(JobError::Refused(_)) => Status::failed_precondition(text),
             ApiError::Image(error) => error.into(),
             ApiError::Routes(error) => error.into(),
             ApiError::SecretOrConfig(error) => error.into(),

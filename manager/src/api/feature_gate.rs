@@ -103,6 +103,11 @@ pub(super) fn check_stored_images(state: &State) -> Result<(), ApiError> {
     check_managers(state, Feature::StoredImages)
 }
 
+/// Rejects moves, standbys and backups while a manager does not support them.
+pub(super) fn check_volume_jobs(state: &State) -> Result<(), ApiError> {
+    check_managers(state, Feature::VolumeJobs)
+}
+
 /// Rejects changes to volumes while a manager does not support them.
 pub(super) fn check_volumes(state: &State) -> Result<(), ApiError> {
     check_managers(state, Feature::Volumes)

@@ -14,6 +14,7 @@ mod applied_endpoints;
 mod audit;
 mod autolock;
 mod backup;
+mod backup_target;
 mod blocking;
 mod ca_rotation;
 mod certificate_settings;
@@ -61,6 +62,7 @@ mod task;
 mod unrunnable_specs;
 mod update_order;
 mod volume;
+mod volume_job;
 mod watch;
 mod watch_filter;
 

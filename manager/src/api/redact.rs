@@ -28,6 +28,14 @@ pub(super) fn object_to_api(item: &Item) -> wire::Object {
         }
         Item::Volume(volume) => Kind::Volume((&**volume).into()),
         Item::Image(image) => Kind::Image((&**image).into()),
+        Item::BackupTarget(target) => Kind::BackupTarget(wire::BackupTarget {
+            meta: Some(target.meta.into()),
+            id: target.id.to_string(),
+            name: target.name.to_string(),
+            ..wire::BackupTarget::default()
+        }),
+        Item::BackupRepository(repository) => Kind::BackupRepository((&**repository).into()),
+        Item::VolumeJob(job) => Kind::VolumeJob((&**job).into()),
         Item::KeyRing(ring) => {
             Kind::KeyRing(wire::KeyRing { meta: Some(ring.meta.into()), epochs: epochs(ring) })
         }

@@ -3,8 +3,8 @@
 use crate::access::Frames;
 use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::handlers::{
-    audit, autolock, ca, certificates, cluster, dry_run, image, keys, network, node,
-    registry_login, secret_or_config, service, task, token, user, volume, watch,
+    audit, autolock, backup, ca, certificates, cluster, dry_run, image, keys, network, node,
+    registry_login, secret_or_config, service, task, token, user, volume, volume_job, watch,
 };
 use crate::api::{access, explain};
 use futures::stream::BoxStream;
@@ -104,6 +104,76 @@ impl Control for ControlService {
         request: Request<wire::UseVolumeRequest>,
     ) -> RpcResult<wire::UseVolumeResponse> {
         volume::choose(self, request).await
+    }
+
+    async fn update_volume(
+        &self,
+        request: Request<wire::UpdateVolumeRequest>,
+    ) -> RpcResult<wire::UpdateVolumeResponse> {
+        volume::update(self, request).await
+    }
+
+    async fn start_volume_job(
+        &self,
+        request: Request<wire::StartVolumeJobRequest>,
+    ) -> RpcResult<wire::StartVolumeJobResponse> {
+        volume_job::start(self, request).await
+    }
+
+    async fn cancel_volume_job(
+        &self,
+        request: Request<wire::CancelVolumeJobRequest>,
+    ) -> RpcResult<wire::CancelVolumeJobResponse> {
+        volume_job::cancel(self, request).await
+    }
+
+    async fn list_volume_jobs(
+        &self,
+        request: Request<wire::ListVolumeJobsRequest>,
+    ) -> RpcResult<wire::ListVolumeJobsResponse> {
+        volume_job::list(self, request).await
+    }
+
+    async fn list_backups(
+        &self,
+        request: Request<wire::ListBackupsRequest>,
+    ) -> RpcResult<wire::ListBackupsResponse> {
+        backup::list(self, request).await
+    }
+
+    async fn add_backup_target(
+        &self,
+        request: Request<wire::AddBackupTargetRequest>,
+    ) -> RpcResult<wire::AddBackupTargetResponse> {
+        backup::add_target(self, request).await
+    }
+
+    async fn update_backup_target(
+        &self,
+        request: Request<wire::UpdateBackupTargetRequest>,
+    ) -> RpcResult<wire::UpdateBackupTargetResponse> {
+        backup::update_target(self, request).await
+    }
+
+    async fn get_recovery_key(
+        &self,
+        request: Request<wire::GetRecoveryKeyRequest>,
+    ) -> RpcResult<wire::GetRecoveryKeyResponse> {
+        backup::recovery_key(self, request).await
+    }
+
+    async fn remove_backup_target(
+        &self,
+        request: Request<wire::RemoveBackupTargetRequest>,
+    ) -> RpcResult<wire::RemoveBackupTargetResponse> {
+        backup::remove_target(self, request).await
+    }
+
+    async fn list_backup_targets(
+        &self,
+        request: Request<wire::ListBackupTargetsRequest>,
+    ) -> RpcResult<wire::ListBackupTargetsResponse> {
+        backup::list_targets(self, request).await
     }
 
     async fn put_image(

@@ -282,6 +282,7 @@ fn read(
     feature_gate::check_task_options(state, &spec.task)?;
     feature_gate::check_service(state, &spec)?;
     follow_tag::check_label(state, &spec)?;
+    super::volume::check_mounts(state, &spec.task)?;
     port_validation::check(state, &spec.ports, &spec.task.host_ports)?;
     mode_validation::check(&spec)?;
     file_refs::resolve_placeholders(state, &mut spec, None)?;

@@ -1,4 +1,4 @@
-//! Creates, lists and removes volumes.
+//! Creates, lists, relabels and removes volumes.
 
 use crate::api::data_copies::Copies;
 use crate::api::error::ApiError;
@@ -6,12 +6,15 @@ use crate::api::{data_copies, feature_gate, lookup};
 use crate::propose::retry::Decision;
 use crate::request_context::Scope;
 use crate::store::State;
-use crate::{admission, volumes};
+use crate::volume_jobs::JobError;
+use crate::{admission, volume_jobs, volumes};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use weft_proto::command::Change;
 use weft_proto::object::{Meta, Node, Service, Task, Volume};
-use weft_proto::spec::{DataSource, VolumeSpec};
+use weft_proto::spec::{
+    DataSource, Labels, MountSource, TaskSpec, VolumeSpec, is_protection_label, stack_of,
+};
 use weft_proto::{NodeId, VolumeId, wire};
 
 /// Creates a volume, or returns the existing one of this name: as in Docker, that is not an error
@@ -24,6 +27,7 @@ pub(super) fn create(
 ) -> Result<Decision<Volume>, ApiError> {
     admission::check_volume(state, scope, spec)?;
     feature_gate::check_volumes(state)?;
+    check_protection(state, &spec.labels)?;
     let same = |known: &VolumeSpec| {
         (known.driver(), &known.options) == (spec.driver(), &spec.options)
             && scope.has(&known.labels)
@@ -45,6 +49,58 @@ pub(super) fn create(
             Ok(Decision { changes: vec![Change::create(volume.clone())], outcome: volume })
         }
     }
+}
+
+/// Checks the labels of a new volume. Releases without backups took any label, so only those that are
+/// clearly meant as settings have to be known.
+fn check_protection(state: &State, labels: &Labels) -> Result<(), ApiError> {
+    let prefixes = ["weft.backup", "weft.copy", "weft.standby", "weft.failover"];
+    let is_setting = |key: &str| prefixes.iter().any(|prefix| key.starts_with(prefix));
+    if labels.keys().any(|key| is_setting(key)) {
+        feature_gate::check_volume_jobs(state)?;
+        volume_jobs::check_labels(state, labels, is_setting)?;
+    }
+    Ok(())
+}
+
+/// Checks the labels that the mounts of a service give to the volumes that they create.
+pub(super) fn check_mounts(state: &State, spec: &TaskSpec) -> Result<(), ApiError> {
+    spec.mounts.iter().try_for_each(|mount| match &mount.source {
+        MountSource::Volume(volume) => {
+            let exists =
+                volume.name.as_ref().is_some_and(|name| state.volume_named(name).is_some());
+            if exists { Ok(()) } else { check_protection(state, &volume.labels) }
+        }
+        MountSource::Bind(_) | MountSource::Tmpfs(_) => Ok(()),
+    })
+}
+
+/// Adds and removes labels.
+pub(super) fn relabel(
+    state: &State,
+    scope: &Scope,
+    target: &str,
+    (added, removed): (&Labels, &[String]),
+) -> Result<Decision<Volume>, ApiError> {
+    let old = lookup::volume(state, scope, target)?;
+    let mut volume = Volume::clone(&old);
+    volume.spec.labels.retain(|key, _| !removed.contains(key));
+    volume.spec.labels.extend(added.clone());
+    let labels = &volume.spec.labels;
+    if stack_of(labels) != stack_of(&old.spec.labels) || !scope.has(labels) {
+        return Err(JobError::Invalid("the stack of a volume cannot be changed".to_owned()).into());
+    }
+    if added.keys().chain(removed).any(|key| is_protection_label(key)) {
+        feature_gate::check_volume_jobs(state)?;
+        volume_jobs::check_labels(state, labels, |key| added.contains_key(key))?;
+    }
+    let size: usize = labels.iter().map(|(key, value)| key.len() + value.len()).sum();
+    if size > weft_proto::convert::MAX_SPEC_BYTES {
+        let (kind, name) = ("volume", volume.spec.name);
+        return Err(ApiError::TooLarge { kind, name, size, remedy: "remove some labels" });
+    }
+    let changes = Vec::from_iter((volume != *old).then(|| Change::update(volume.clone())));
+    Ok(Decision { changes, outcome: volume })
 }
 
 /// Lists one volume, or all of them by name when `target` is empty, with their copies and users.
@@ -178,6 +234,7 @@ pub(super) fn remove(
     let volume = lookup::volume(state, scope, target)
         .map_err(|error| foreign(state, scope, target).unwrap_or(error.into()))?;
     let name = &volume.spec.name;
+    volume_jobs::check_not_switching(state, name)?;
     let users: BTreeSet<String> =
         volumes::users(state, |labels| scope.has(labels)).remove(name).unwrap_or_default();
     if !users.is_empty() && !force {
@@ -211,6 +268,10 @@ pub(super) fn remove(
             ));
         }
     }
+    if rest.copies.is_empty() {
+        let removed = spare_removals(state, &volume, &changes);
+        changes.extend(removed);
+    }
     if !volume.is_kept_by_node() {
         notes.push(format!("{name}: its driver decides whether the data is deleted"));
     }
@@ -225,6 +286,29 @@ pub(super) fn remove(
         changes.push(Change::update(rest));
     }
     Ok(Decision { changes, outcome: Removed { id: volume.id, name: name.clone(), notes } })
+}
+
+/// Has the nodes that only keep spare copies of a volume delete those too.
+fn spare_removals(state: &State, volume: &Volume, planned: &[Change]) -> Vec<Change> {
+    let name = &volume.spec.name;
+    let is_planned = |node: &Node| {
+        let key = weft_proto::object::ObjectKey::Node(node.id);
+        planned
+            .iter()
+            .any(|change| matches!(change, Change::Put { object, .. } if object.key() == key))
+    };
+    let has_only_spares = |node: &Node| {
+        node.description.data.spares.iter().any(|spare| spare.volume == *name)
+            && !node.description.volumes.contains(name)
+    };
+    let nodes = state.nodes().filter(|node| has_only_spares(node) && !is_planned(node));
+    nodes
+        .map(|node| {
+            let mut node = Node::clone(node);
+            node.volume_removals.insert(volume.id, name.clone());
+            Change::update(node)
+        })
+        .collect()
 }
 
 /// Returns the error for removing a volume that only nodes know of: other programs may own it.

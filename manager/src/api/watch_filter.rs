@@ -71,7 +71,10 @@ impl WatchFilter {
             }
             Item::Cluster(_) | Item::Node(_) | Item::User(_) | Item::KeyRing(_) => !limited,
             // Older clients cannot read them.
-            Item::Image(_) => false,
+            Item::Image(_)
+            | Item::BackupTarget(_)
+            | Item::BackupRepository(_)
+            | Item::VolumeJob(_) => false,
             Item::Network(network) => self.scope.has(&network.spec.labels),
             Item::Volume(volume) => self.scope.has(&volume.spec.labels),
             Item::Service(service) => self.scope.has(&service.spec.labels),
@@ -163,7 +166,10 @@ pub(super) fn kind_of(key: ObjectKey) -> ObjectKind {
         ObjectKey::SecretOrConfig(SecretOrConfigKind::Config, _) => ObjectKind::Config,
         ObjectKey::KeyRing => ObjectKind::KeyRing,
         ObjectKey::Volume(_) => ObjectKind::Volume,
-        ObjectKey::Image(_) => ObjectKind::Unspecified,
+        ObjectKey::Image(_)
+        | ObjectKey::BackupTarget(_)
+        | ObjectKey::BackupRepository(_)
+        | ObjectKey::VolumeJob(_) => ObjectKind::Unspecified,
     }
 }
 

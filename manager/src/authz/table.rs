@@ -81,6 +81,16 @@ pub(super) const TABLE: &[Rpc] = &[
     rpc("/weft.v1.Control/RemoveVolume", OPERATORS).in_stack().cli("volume rm"),
     // The handler also rejects bind mounts for users of a stack.
     rpc("/weft.v1.Control/UseVolume", OPERATORS).in_stack().cli("volume use"),
+    rpc("/weft.v1.Control/UpdateVolume", OPERATORS).in_stack().cli("volume update"),
+    rpc("/weft.v1.Control/StartVolumeJob", OPERATORS).in_stack().cli("volume move"),
+    rpc("/weft.v1.Control/CancelVolumeJob", OPERATORS).in_stack().cli("volume cancel"),
+    rpc("/weft.v1.Control/ListVolumeJobs", VIEWERS).in_stack().cli("volume jobs"),
+    rpc("/weft.v1.Control/ListBackups", VIEWERS).in_stack().cli("backup ls"),
+    rpc("/weft.v1.Control/AddBackupTarget", ROOT).cli("backup target add"),
+    rpc("/weft.v1.Control/UpdateBackupTarget", ROOT).cli("backup target update"),
+    rpc("/weft.v1.Control/GetRecoveryKey", ROOT).cli("backup target key"),
+    rpc("/weft.v1.Control/RemoveBackupTarget", ROOT).cli("backup target rm"),
+    rpc("/weft.v1.Control/ListBackupTargets", VIEWERS).in_stack().cli("backup target ls"),
     rpc("/weft.v1.Control/PutImage", OPERATORS).in_stack().cli("image push"),
     rpc("/weft.v1.Control/PutLayer", OPERATORS).in_stack().cli("image push"),
     rpc("/weft.v1.Control/ListImages", VIEWERS).in_stack().cli("image ls"),
@@ -165,6 +175,11 @@ pub(super) const TABLE: &[Rpc] = &[
     rpc("/weft.v1.Raft/PreVote", MANAGERS),
     rpc("/weft.v1.Raft/InstallSnapshot", MANAGERS),
     rpc("/weft.v1.Raft/TransferLeader", MANAGERS),
+    // The handlers check that the caller takes part in the job.
+    rpc("/weft.v1.VolumeJobs/GetOrders", MEMBERS),
+    rpc("/weft.v1.VolumeJobs/Report", MEMBERS),
+    rpc("/weft.v1.VolumeJobs/Relay", MEMBERS),
+    rpc("/weft.v1.VolumeJobs/ReadState", MANAGERS),
 ];
 
 /// Lists the paths of all RPCs.

@@ -9,6 +9,7 @@ use crate::dispatcher::delta::AssignmentDelta;
 use crate::http_routing::clusters_of;
 use crate::keys::SMALL_CLUSTER;
 use crate::store::State;
+use crate::volume_jobs;
 use std::collections::BTreeSet;
 use weft_proto::assignment::AssignmentKey;
 use weft_proto::object::{ObjectKey, Task};
@@ -53,6 +54,9 @@ impl Audience {
         for key in changed {
             if let ObjectKey::Node(id) = key {
                 nodes.insert(*id);
+            } else if let ObjectKey::VolumeJob(id) = key {
+                let jobs = [old, new].into_iter().filter_map(|state| state.volume_job(*id));
+                nodes.extend(jobs.flat_map(|job| volume_jobs::participants(new, job)));
             } else if let ObjectKey::Service(id) = key
                 && let Some(service) = new.service(*id)
             {

@@ -1,6 +1,7 @@
 //! Sends a node what the managers want to know about its data, and users' choices of its copies.
 
 use crate::store::{DataSources, State};
+use crate::volume_jobs;
 use std::collections::BTreeSet;
 use weft_proto::convert::data::wire_choices;
 use weft_proto::object::{Feature, Node};
@@ -13,9 +14,9 @@ use weft_proto::wire::manager_message::Kind;
 pub(super) struct SentDataRequests {
     /// Starts empty, which needs no message.
     sent: wire::DataRequests,
-    /// What they were derived from: the services' sources, the node's version, and whether bind
-    /// mounts count.
-    basis: Option<(DataSources, u64, bool)>,
+    /// What they were derived from: the services' sources, the node's version, whether bind
+    /// mounts count, and the node's jobs.
+    basis: Option<(DataSources, u64, bool, u64)>,
 }
 
 impl SentDataRequests {
@@ -25,14 +26,16 @@ impl SentDataRequests {
             return None;
         }
         let strict = state.cluster().is_some_and(|cluster| cluster.settings.strict_data);
-        let unchanged = self.basis.as_ref().is_some_and(|(sources, version, was_strict)| {
-            sources.is_same(state.data_sources())
-                && (*version, *was_strict) == (node.meta.version, strict)
-        });
+        let jobs = volume_jobs::digest(state, node.id);
+        let unchanged =
+            self.basis.as_ref().is_some_and(|(sources, version, was_strict, had_jobs)| {
+                sources.is_same(state.data_sources())
+                    && (*version, *was_strict, *had_jobs) == (node.meta.version, strict, jobs)
+            });
         if unchanged {
             return None;
         }
-        self.basis = Some((state.data_sources().clone(), node.meta.version, strict));
+        self.basis = Some((state.data_sources().clone(), node.meta.version, strict, jobs));
         // A node does not learn the names of volumes that it does not have.
         let concerns = |source: &&DataSource| match source {
             DataSource::Volume(name) => node.description.volumes.contains(name),
@@ -45,6 +48,7 @@ impl SentDataRequests {
             guard_binds: strict
                 && sources.iter().any(|source| matches!(source, DataSource::Bind(_))),
             choices: wire_choices(&node.data_choices),
+            jobs,
         };
         if requests == self.sent {
             return None;

@@ -84,6 +84,10 @@ impl AssignmentDelta {
                 ObjectKey::JoinToken(_) => {}
                 // Nodes ask for their blobs when they need them.
                 ObjectKey::Image(_) => {}
+                // Nodes fetch their jobs.
+                ObjectKey::BackupTarget(_)
+                | ObjectKey::BackupRepository(_)
+                | ObjectKey::VolumeJob(_) => {}
                 // Their options travel with the tasks that mount them.
                 ObjectKey::Volume(_) => {}
                 ObjectKey::SecretOrConfig(_, id) => builder.secret_or_config(*id),

@@ -3,6 +3,7 @@
 mod calls;
 mod consensus;
 mod state;
+mod volumes;
 
 pub use calls::{CallCounts, Counted};
 pub use consensus::count_leaders;
@@ -16,6 +17,7 @@ use std::sync::Arc;
 use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 use weft_proto::metrics::{Counter, Kind, Page, Source};
+use weft_proto::time::Clock;
 use weft_raft::RaftNode;
 
 /// Metrics of a manager.
@@ -34,6 +36,8 @@ pub struct ManagerMetrics {
     pub loops: LoopCounts,
     /// Counts of calls.
     pub calls: CallCounts,
+    /// Decides what is overdue.
+    pub clock: Arc<dyn Clock>,
 }
 
 impl std::fmt::Debug for ManagerMetrics {
@@ -51,7 +55,13 @@ impl Source for ManagerMetrics {
             self.write_loops(&mut page);
             self.calls.write(&mut page);
             // Counts the tasks of all services.
-            let state = spawn_blocking(move || state::page(&view)).await;
+            let now = self.clock.timestamp();
+            let state = spawn_blocking(move || {
+                let mut page = state::page(&view);
+                volumes::write(&mut page, &view, now);
+                page
+            })
+            .await;
             // It fails only when the daemon stops.
             page.append(&state.unwrap_or_default());
             page

@@ -10,11 +10,11 @@ use weft_proto::task_state::TaskState;
 /// Reason to replace a task on its node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Eviction {
-    /// It is no longer running, or its state is unknown: the replacement starts immediately.
+    /// It is no longer running, its state is unknown, or it must stop now: nothing is started first.
     Lost(&'static str),
     /// It still serves, but must move: the replacement may start first.
     MustMove(String),
-    /// It could stay, but a user asked to rebalance its service, and another node is better.
+    /// It could stay, but a user asked to rebalance its service, or to move its volume.
     Rebalanced,
 }
 
@@ -36,10 +36,15 @@ pub(super) fn eviction(state: &State, task: &Task) -> Option<Eviction> {
     match state.node(node) {
         None => Some(Eviction::Lost("its node was removed")),
         Some(node) if !is_up(node) => Some(Eviction::Lost("its node is down")),
+        Some(_) if is_held(state, task) => {
+            Some(Eviction::Lost("its volume is being copied or replaced"))
+        }
         Some(node) => match node.spec.availability {
             Availability::Drain => Some(Eviction::MustMove("its node is drained".to_owned())),
             Availability::Active | Availability::Pause => {
-                let requested = task.moving.then_some(Eviction::Rebalanced);
+                let follows_volume =
+                    || task.replaces.is_none() && volumes::moving_job(state, task).is_some();
+                let requested = (task.moving || follows_volume()).then_some(Eviction::Rebalanced);
                 // It was downgraded, and would not route the added subnets.
                 let older = !node.description.features.contains(&Feature::NetworkGrowth)
                     && task.status.state >= TaskState::Assigned
@@ -52,6 +57,12 @@ pub(super) fn eviction(state: &State, task: &Task) -> Option<Eviction> {
             }
         },
     }
+}
+
+/// Checks whether a volume job needs a task to stop. It waits for the tasks of jobs to finish.
+fn is_held(state: &State, task: &Task) -> bool {
+    volumes::switching_job(state, task).is_some()
+        && state.service(task.service).is_some_and(|service| !service.spec.mode.is_job())
 }
 
 /// Returns what the node lacks for the spec, regardless of its load.

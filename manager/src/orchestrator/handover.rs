@@ -6,6 +6,7 @@ use crate::orchestrator::plan_builder::{NEW_TASK_MESSAGE, PlanBuilder};
 use crate::orchestrator::replacement_order::exclusive_data;
 use crate::orchestrator::slot_history::{SlotHistory, may_have_run};
 use crate::store::State;
+use crate::volumes;
 use std::sync::Arc;
 use std::time::Duration;
 use weft_proto::addr::IngressSlice;
@@ -44,7 +45,10 @@ pub(super) fn report_deadline(history: &SlotHistory, new: &Task) -> Timestamp {
 }
 
 fn is_prepared(state: &State, task: &Task) -> bool {
-    task.status.state == TaskState::Starting && lost_with(state, task).is_none()
+    task.status.state == TaskState::Starting
+        && lost_with(state, task).is_none()
+        // The move stops the old task itself.
+        && volumes::moving_job(state, task).is_none()
 }
 
 /// Returns the replacement with permission to start.

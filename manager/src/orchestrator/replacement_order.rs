@@ -33,6 +33,9 @@ pub(super) fn choose(
 ) -> FirstStep {
     let old = &outdated.task;
     let moves = outdated.cause != ReplaceCause::SpecChanged;
+    if volumes::moving_job(state, old).is_some() {
+        return FirstStep::Prepare;
+    }
     // No other node can take it, so there is nothing to wait for.
     if moves && !volumes::pinning_volumes(state, old).is_empty() {
         return FirstStep::Stop;

@@ -78,7 +78,8 @@ impl Slot {
                 }
                 Some(Eviction::MustMove(reason)) => (ReplaceCause::MustMove, reason),
                 Some(Eviction::Rebalanced) if current => {
-                    (ReplaceCause::Rebalanced, REBALANCED.to_owned())
+                    let why = if task.moving { REBALANCED } else { "its volume is being moved" };
+                    (ReplaceCause::Rebalanced, why.to_owned())
                 }
                 None if current => {
                     tasks.current.push(task.clone());

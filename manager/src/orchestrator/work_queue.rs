@@ -3,7 +3,7 @@
 use crate::orchestrator::Plan;
 use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
-use weft_proto::object::{Node, ObjectKey};
+use weft_proto::object::{JobPhase, Node, ObjectKey};
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, ServiceId};
 
@@ -64,6 +64,15 @@ pub fn affected(before: &State, after: &State, changed: &[ObjectKey]) -> Dirty {
             }
             ObjectKey::Node(id) => {
                 nodes.insert(id);
+            }
+            ObjectKey::VolumeJob(id) => {
+                let matters = |state: &State| {
+                    let job = state.volume_job(id)?;
+                    (job.is_active() && job.phase > JobPhase::Copying).then_some(job.phase)
+                };
+                if matters(before) != matters(after) {
+                    services.extend(after.services().map(|service| service.id));
+                }
             }
             _ => {}
         }

@@ -14,4 +14,4 @@ mod takeover;
 pub use backup::create_backup;
 pub use new_log::{CreateLogError, create_log};
 pub use offline_state::{OfflineStateError, StoppedManager, read_offline_state};
-pub use takeover::{RecoveredCluster, RecoveringNode, TakeOverError, take_over};
+pub use takeover::{RecoveredCluster, RecoveringNode, TakeOverError, take_over, take_over_alone};

@@ -71,6 +71,27 @@ pub fn take_over(
     state: &State,
     recovering: &RecoveringNode,
 ) -> Result<RecoveredCluster, TakeOverError> {
+    let is_replaced =
+        |node: &Node| node.manager.is_some() || node.data_addr == recovering.data_addr;
+    take_over_without(state, recovering, is_replaced)
+}
+
+/// Rewrites the state so that `recovering` is its only node.
+///
+/// # Errors
+/// As for [`take_over`].
+pub fn take_over_alone(
+    state: &State,
+    recovering: &RecoveringNode,
+) -> Result<RecoveredCluster, TakeOverError> {
+    take_over_without(state, recovering, |_| true)
+}
+
+fn take_over_without(
+    state: &State,
+    recovering: &RecoveringNode,
+    is_fenced: impl Fn(&Node) -> bool,
+) -> Result<RecoveredCluster, TakeOverError> {
     let cluster = state.cluster().ok_or(TakeOverError::NoCluster)?;
     let mut cluster = Cluster::clone(cluster);
     let highest = state
@@ -84,7 +105,7 @@ pub fn take_over(
     let fenced: Vec<Node> = state
         .nodes()
         .filter(|node| node.id != recovering.node)
-        .filter(|node| node.manager.is_some() || node.data_addr == recovering.data_addr)
+        .filter(|node| is_fenced(node))
         .map(|node| Node::clone(node))
         .collect();
     let index = state.revision().saturating_add(INDEX_JUMP);

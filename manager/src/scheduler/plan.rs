@@ -84,7 +84,8 @@ impl Scheduler {
         };
         self.room |= self.index.sync(&self.seen, state, changed);
         // A task may be waiting for a volume that is free now.
-        self.room |= changed.iter().any(|key| matches!(key, ObjectKey::Volume(_)));
+        self.room |=
+            changed.iter().any(|key| matches!(key, ObjectKey::Volume(_) | ObjectKey::VolumeJob(_)));
         for changed in changed {
             let ObjectKey::Task(id) = changed else {
                 continue;
@@ -219,6 +220,10 @@ impl Round<'_> {
         // Few: the current spec of the service, and the one before.
         let mut alike: Vec<Vec<&Arc<Task>>> = Vec::new();
         for &task in tasks {
+            if let Some(Err(wait)) = self.volumes.as_ref().map(|volumes| volumes.check_jobs(task)) {
+                self.wait_for_data(task, &wait);
+                continue;
+            }
             let free = task.node.is_none();
             let volumes = self.volumes.as_ref().filter(|_| free);
             match (task.node, volumes.map(|volumes| volumes.home(task, self.now))) {

@@ -128,7 +128,14 @@ impl State {
                 self.volume(id).map(|volume| format!("volume {}", volume.spec.name))
             }
             ObjectKey::Image(id) => self.image(id).map(|image| format!("image {}", image.name)),
-            ObjectKey::Cluster | ObjectKey::KeyRing | ObjectKey::JoinToken(_) => None,
+            ObjectKey::VolumeJob(id) => {
+                self.volume_job(id).map(|job| format!("the {}", job.describe()))
+            }
+            ObjectKey::Cluster
+            | ObjectKey::KeyRing
+            | ObjectKey::JoinToken(_)
+            | ObjectKey::BackupTarget(_)
+            | ObjectKey::BackupRepository(_) => None,
         }
         .unwrap_or_else(|| key.to_string())
     }
@@ -239,6 +246,8 @@ fn check_port_modes(state: &State, key: ObjectKey, claims: &[Claim]) -> Result<(
             | Claim::TunnelKey(_)
             | Claim::SecretOrConfigName(..)
             | Claim::ImageName(_)
+            | Claim::BackupTargetName(_)
+            | Claim::VolumeJob(_)
             | Claim::VolumeName(_) => None,
         };
         if let Some(other) = other {
@@ -279,6 +288,9 @@ fn check_rules(state: &State, item: &Item) -> Result<(), Conflict> {
         Item::Cluster(_)
         | Item::Node(_)
         | Item::Image(_)
+        | Item::BackupTarget(_)
+        | Item::BackupRepository(_)
+        | Item::VolumeJob(_)
         | Item::KeyRing(_)
         | Item::User(_)
         | Item::JoinToken(_)
@@ -367,6 +379,9 @@ fn check_removal(state: &State, key: ObjectKey) -> Result<(), Conflict> {
             Err(invalid("a service has started to use the image".to_owned()))
         }
         ObjectKey::Image(_)
+        | ObjectKey::BackupTarget(_)
+        | ObjectKey::BackupRepository(_)
+        | ObjectKey::VolumeJob(_)
         | ObjectKey::Node(_)
         | ObjectKey::Service(_)
         | ObjectKey::Task(_)

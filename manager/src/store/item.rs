@@ -64,6 +64,9 @@ impl Item {
             Item::SecretOrConfig(secret_or_config) => secret_or_config.spec.name.to_string(),
             Item::Volume(volume) => volume.spec.name.clone(),
             Item::Image(image) => image.name.to_string(),
+            Item::BackupTarget(target) => target.name.to_string(),
+            Item::BackupRepository(repository) => repository.volume.clone().unwrap_or_default(),
+            Item::VolumeJob(job) => job.describe(),
         }
     }
 }
@@ -86,6 +89,9 @@ impl From<&Item> for wire::Object {
             Item::KeyRing(ring) => Kind::KeyRing((&**ring).into()),
             Item::Volume(volume) => Kind::Volume((&**volume).into()),
             Item::Image(image) => Kind::Image((&**image).into()),
+            Item::BackupTarget(target) => Kind::BackupTarget((&**target).into()),
+            Item::BackupRepository(repository) => Kind::BackupRepository((&**repository).into()),
+            Item::VolumeJob(job) => Kind::VolumeJob((&**job).into()),
         };
         wire::Object { kind: Some(kind) }
     }

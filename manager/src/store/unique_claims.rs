@@ -42,6 +42,10 @@ pub enum Claim {
     VolumeName(String),
     /// Name of a pushed image, in a stack or in the whole cluster.
     ImageName(Box<(Option<Name>, ImageRef)>),
+    /// Name of a backup target.
+    BackupTargetName(Name),
+    /// The right to run a job on the volume with this name, or on the state's backups in a target.
+    VolumeJob(Box<str>),
     /// Public key of a node: with another node's key it could receive that node's packets.
     TunnelKey(TunnelKey),
 }
@@ -63,6 +67,8 @@ impl fmt::Display for Claim {
             Claim::SecretOrConfigName(kind, name) => write!(f, "the {kind} name {name}"),
             Claim::VolumeName(name) => write!(f, "the volume name {name}"),
             Claim::ImageName(name) => write!(f, "the image name {}", name.1),
+            Claim::BackupTargetName(name) => write!(f, "the backup target name {name}"),
+            Claim::VolumeJob(name) => write!(f, "the work on {name}"),
             Claim::TunnelKey(key) => write!(f, "the tunnel key {key}"),
         }
     }
@@ -107,7 +113,13 @@ pub(super) fn claims_of(item: &Item) -> Vec<Claim> {
         Item::Image(image) if image.is_current() => {
             vec![Claim::ImageName(Box::new((image.stack.clone(), image.name.clone())))]
         }
-        Item::Image(_) => Vec::new(),
+        Item::BackupTarget(target) => vec![Claim::BackupTargetName(target.name.clone())],
+        Item::VolumeJob(job) if job.is_active() => {
+            let state =
+                job.target.filter(|_| job.volumes.is_empty()).map(|id| format!("target {id}"));
+            job.names().chain(state.as_deref()).map(|name| Claim::VolumeJob(name.into())).collect()
+        }
+        Item::Image(_) | Item::BackupRepository(_) | Item::VolumeJob(_) => Vec::new(),
         Item::Task(task) if task.status.state.is_terminal() => Vec::new(),
         Item::Task(task) => task
             .addresses

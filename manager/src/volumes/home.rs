@@ -5,7 +5,7 @@ use crate::store::State;
 use crate::volumes::affinity::{Affinity, Kind, Question, Undecided};
 use crate::volumes::copies::{Copies, Copy};
 use crate::volumes::location::VolumeTable;
-use crate::volumes::{is_kept, is_replicated};
+use crate::volumes::{is_kept, is_replicated, moving_job, switching_job};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use weft_proto::NodeId;
@@ -79,6 +79,22 @@ impl VolumeTable<'_> {
         self.home_by_copies(task, task.replaces.is_some(), now)
     }
 
+    /// Makes a task wait while a job works on its volumes.
+    ///
+    /// # Errors
+    /// If it has to wait.
+    pub fn check_jobs(&self, task: &Task) -> Result<(), Wait> {
+        let Some(job) = switching_job(self.state, task) else { return Ok(()) };
+        let what = job.describe();
+        Err(Wait::for_data(&match job.names().next().filter(|_| job.required) {
+            Some(name) => format!(
+                "the {what} is not done; `weft volume jobs` shows why, and `weft volume cancel \
+                 {name}` starts without the data"
+            ),
+            None => format!("the {what} is in progress"),
+        }))
+    }
+
     /// `tentative`: see [`Question::tentative`].
     pub(super) fn home_by_copies(
         &self,
@@ -87,6 +103,9 @@ impl VolumeTable<'_> {
         now: Timestamp,
     ) -> Result<Home, Wait> {
         let mut home = Home::default();
+        if let Some(job) = task.replaces.and_then(|_| moving_job(self.state, task)) {
+            return Ok(Home { required: Some(job.to.into_iter().collect()), ..home });
+        }
         for (source, kind) in self.sources(task) {
             let copies = self.copies(&source);
             let advice = || self.advice(task, &copies, now);

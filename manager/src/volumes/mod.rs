@@ -10,15 +10,19 @@
 mod affinity;
 mod cleanup;
 mod copies;
+mod current;
 mod home;
 mod image_declared;
+mod jobs;
 mod location;
 mod start_check;
 mod usage;
 
 pub use cleanup::{Loss, tidy, without_node};
 pub use copies::SUPERSEDED;
+pub use current::{CurrentCopy, current_copies, highest_epoch};
 pub use home::{Home, WAITING_FOR_DATA, Wait};
+pub use jobs::{holding_job, mounts_volume, moving_job, switching_job};
 pub use location::VolumeTable;
 pub use start_check::{may_start, misplaced};
 pub use usage::users;

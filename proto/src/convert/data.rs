@@ -1,7 +1,9 @@
 //! Converts the nodes' reports about their data, and users' choices between copies. Reading drops
 //! what is invalid, as for the rest of a node's description.
 
-use crate::object::{Content, DataChoice, DataCopy, DataEpoch, DataReport, Replica};
+use crate::object::{
+    Content, DataChoice, DataCopy, DataEpoch, DataReport, Replica, SpareCopy, SpareRole,
+};
 use crate::spec::DataSource;
 use crate::time::Timestamp;
 use crate::wire;
@@ -17,7 +19,30 @@ impl From<&DataReport> for wire::DataReport {
             modified_ms: copy.modified.map_or(0, Timestamp::as_millis),
             choice: copy.choice,
         });
-        wire::DataReport { number: report.number, copies: copies.collect() }
+        let spares = report.spares.iter().map(Into::into).collect();
+        wire::DataReport { number: report.number, copies: copies.collect(), spares }
+    }
+}
+
+impl From<&SpareCopy> for wire::SpareCopy {
+    fn from(spare: &SpareCopy) -> Self {
+        wire::SpareCopy {
+            volume: spare.volume.clone(),
+            role: spare.role.to_string(),
+            at_ms: spare.at.as_millis(),
+            bytes: spare.bytes,
+        }
+    }
+}
+
+impl From<wire::SpareCopy> for SpareCopy {
+    fn from(wire: wire::SpareCopy) -> Self {
+        SpareCopy {
+            volume: wire.volume,
+            role: wire.role.parse().unwrap_or(SpareRole::Diverged),
+            at: Timestamp::from_millis(wire.at_ms),
+            bytes: wire.bytes,
+        }
     }
 }
 
@@ -35,7 +60,8 @@ impl From<wire::DataReport> for DataReport {
             };
             Some((copy.source.parse().ok()?, read))
         });
-        DataReport { number: wire.number, copies: copies.collect() }
+        let spares = wire.spares.into_iter().map(Into::into).collect();
+        DataReport { number: wire.number, copies: copies.collect(), spares }
     }
 }
 
@@ -61,14 +87,14 @@ pub fn read_choices(wire: Vec<wire::DataChoice>) -> BTreeMap<DataSource, DataCho
         .collect()
 }
 
-fn wire_replicas(replicas: &BTreeMap<Replica, DataEpoch>) -> Vec<wire::ReplicaEpoch> {
+pub(super) fn wire_replicas(replicas: &BTreeMap<Replica, DataEpoch>) -> Vec<wire::ReplicaEpoch> {
     replicas
         .iter()
         .map(|(replica, epoch)| wire::ReplicaEpoch { replica: replica.to_string(), epoch: epoch.0 })
         .collect()
 }
 
-fn read_replicas(wire: Vec<wire::ReplicaEpoch>) -> BTreeMap<Replica, DataEpoch> {
+pub(super) fn read_replicas(wire: Vec<wire::ReplicaEpoch>) -> BTreeMap<Replica, DataEpoch> {
     wire.into_iter()
         .filter_map(|one| Some((one.replica.try_into().ok()?, DataEpoch(one.epoch))))
         .collect()

@@ -10,6 +10,7 @@ mod assignment;
 mod assignment_record;
 mod attachment;
 mod audit;
+mod backup_target;
 mod batch;
 mod capability;
 mod certificate;
@@ -47,6 +48,7 @@ mod trace_port;
 mod update;
 mod user;
 mod volume;
+mod volume_job;
 
 #[cfg(test)]
 mod arbitrary;
@@ -65,6 +67,7 @@ mod validation_state_tests;
 #[cfg(test)]
 mod validation_tests;
 
+pub use backup_target::{read_credentials, wire_credentials};
 pub use batch::{decode_entry, decode_results, encode_entry, encode_results};
 pub use capability::{ALL_CAPABILITIES, capability_name, capability_number};
 pub use cluster::read_ingress_range;

@@ -1,8 +1,8 @@
 //! Converts objects of any kind, and their keys.
 
 use crate::convert::{
-    ConvertError, cluster, field, join_token, key_ring, network, node, secret_or_config, service,
-    stored_image, task, try_from_wire, user, volume,
+    ConvertError, backup_target, cluster, field, join_token, key_ring, network, node,
+    secret_or_config, service, stored_image, task, try_from_wire, user, volume, volume_job,
 };
 use crate::object::{Meta, Object, ObjectKey};
 use crate::spec::SecretOrConfigKind;
@@ -48,6 +48,9 @@ impl From<&Object> for wire::Object {
                 Object::KeyRing(ring) => Kind::KeyRing(ring.into()),
                 Object::Volume(volume) => Kind::Volume(volume.into()),
                 Object::Image(image) => Kind::Image(image.into()),
+                Object::BackupTarget(target) => Kind::BackupTarget(target.into()),
+                Object::BackupRepository(repository) => Kind::BackupRepository(repository.into()),
+                Object::VolumeJob(job) => Kind::VolumeJob(job.into()),
             }),
         }
     }
@@ -71,6 +74,14 @@ pub(super) fn read(wire: wire::Object) -> Result<Object, ConvertError> {
         Kind::KeyRing(wire) => inner("key_ring", key_ring::read(wire)).map(Object::KeyRing),
         Kind::Volume(wire) => inner("volume", volume::read(wire)).map(Object::Volume),
         Kind::Image(wire) => inner("image", stored_image::read(wire)).map(Object::Image),
+        Kind::BackupTarget(wire) => {
+            inner("backup_target", backup_target::read(wire)).map(Object::BackupTarget)
+        }
+        Kind::BackupRepository(wire) => {
+            inner("backup_repository", backup_target::read_repository(wire))
+                .map(Object::BackupRepository)
+        }
+        Kind::VolumeJob(wire) => inner("volume_job", volume_job::read(wire)).map(Object::VolumeJob),
     }
 }
 
@@ -105,6 +116,9 @@ impl From<&ObjectKey> for wire::ObjectKey {
                 ObjectKey::KeyRing => KeyKind::KeyRing(true),
                 ObjectKey::Volume(id) => KeyKind::Volume(id.to_string()),
                 ObjectKey::Image(id) => KeyKind::Image(id.to_string()),
+                ObjectKey::BackupTarget(id) => KeyKind::BackupTarget(id.to_string()),
+                ObjectKey::BackupRepository(id) => KeyKind::BackupRepository(id.to_string()),
+                ObjectKey::VolumeJob(id) => KeyKind::VolumeJob(id.to_string()),
             }),
         }
     }
@@ -128,6 +142,11 @@ pub(super) fn read_key(wire: wire::ObjectKey) -> Result<ObjectKey, ConvertError>
         KeyKind::KeyRing(_) => ObjectKey::KeyRing,
         KeyKind::Volume(id) => ObjectKey::Volume(field::parse("volume", &id)?),
         KeyKind::Image(id) => ObjectKey::Image(field::parse("image", &id)?),
+        KeyKind::BackupTarget(id) => ObjectKey::BackupTarget(field::parse("backup_target", &id)?),
+        KeyKind::BackupRepository(id) => {
+            ObjectKey::BackupRepository(field::parse("backup_repository", &id)?)
+        }
+        KeyKind::VolumeJob(id) => ObjectKey::VolumeJob(field::parse("volume_job", &id)?),
     })
 }
 

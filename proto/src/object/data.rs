@@ -6,6 +6,7 @@
 
 use crate::id::NodeId;
 use crate::name::Name;
+use crate::named_enum::named_enum;
 use crate::object::Task;
 use crate::spec::{DataSource, MountSource, TEMPORARY_DIRS, VolumeSource, is_ignored_target};
 use crate::time::Timestamp;
@@ -71,6 +72,34 @@ pub struct DataReport {
     /// The node's volumes, the bind mounts that the managers asked about, and whatever replicas
     /// have used here.
     pub copies: BTreeMap<DataSource, DataCopy>,
+    /// Its spare copies of volumes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub spares: Vec<SpareCopy>,
+}
+
+/// A complete copy of a volume that no task can mount.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SpareCopy {
+    /// Name of the volume.
+    pub volume: String,
+    /// Why it is kept.
+    pub role: SpareRole,
+    /// The instant that it shows.
+    pub at: Timestamp,
+    /// Size of its files; 0 if that is not known.
+    pub bytes: u64,
+}
+
+named_enum! {
+    /// Why a node keeps a spare copy.
+    SpareRole {
+        /// It is updated at an interval, to take over if the volume's node is lost.
+        Standby = "standby",
+        /// The volume has moved to another node, with all that this copy has.
+        Retired = "retired",
+        /// It was replaced, and may have the only copy of some writes.
+        Diverged = "diverged",
+    }
 }
 
 impl DataReport {

@@ -1,8 +1,9 @@
 //! Defines the objects of the cluster's state: cluster, nodes, networks, volumes, services, tasks,
-//! secrets, configs, users, images.
+//! secrets, configs, users, images, backups.
 
 mod acme;
 mod allowance;
+mod backup_target;
 mod certificate;
 mod certificate_settings;
 mod cluster;
@@ -22,9 +23,14 @@ mod task_container;
 mod task_network;
 mod user;
 mod volume;
+mod volume_job;
 
 pub use acme::{AcmeAccount, AcmeCertificate, AcmeChallenge, AcmeDnsRecord, AcmeOrder, AcmeRecord};
 pub use allowance::{Allowance, ParseAllowanceError};
+pub use backup_target::{
+    BackupLocation, BackupRecord, BackupRepository, BackupTarget, Credentials, repository_password,
+    repository_path,
+};
 pub use certificate::{
     Fingerprint, NodeCertificate, ParseFingerprintError, PreviousRoot, RootRotation, RotationStage,
 };
@@ -33,7 +39,9 @@ pub use certificate_settings::{
     name_server_address,
 };
 pub use cluster::{Cluster, ClusterSettings, DataPorts, HttpSettings, RouteSettings};
-pub use data::{Content, DataChoice, DataCopy, DataEpoch, DataMount, DataReport, Replica};
+pub use data::{
+    Content, DataChoice, DataCopy, DataEpoch, DataMount, DataReport, Replica, SpareCopy, SpareRole,
+};
 pub use hostname_template::HOSTNAME_MAX;
 pub use join_token::{IssuedToken, PendingNode};
 pub use key_ring::{KeyBase, KeyEpoch, KeyPhase, KeyRing};
@@ -53,9 +61,11 @@ pub use task::{NOT_STARTED, Task, TaskStatus};
 pub use task_container::{ContainerId, ContainerStatus, TaskNaming};
 pub use user::{KeyDigest, ParseUserRoleError, User, UserRole};
 pub use volume::{Volume, VolumeCopy};
+pub use volume_job::{CopyMode, JobEvent, JobKind, JobPhase, JobProgress, JobVolume, VolumeJob};
 
 use crate::id::{
-    ImageId, JoinTokenId, NetworkId, NodeId, SecretOrConfigId, ServiceId, TaskId, UserId, VolumeId,
+    BackupRepositoryId, BackupTargetId, ImageId, JoinTokenId, NetworkId, NodeId, SecretOrConfigId,
+    ServiceId, TaskId, UserId, VolumeId, VolumeJobId,
 };
 use crate::spec::SecretOrConfigKind;
 use crate::time::Timestamp;
@@ -104,6 +114,12 @@ macro_rules! with_object_kinds {
             Volume(Volume): volume => ObjectKey::Volume(volume.id),
             /// An image that the managers store.
             Image(StoredImage): image => ObjectKey::Image(image.id),
+            /// A place that holds backups.
+            BackupTarget(BackupTarget): target => ObjectKey::BackupTarget(target.id),
+            /// The backups of one volume in one target.
+            BackupRepository(BackupRepository): repository => ObjectKey::BackupRepository(repository.id),
+            /// A move, backup or restore of volumes.
+            VolumeJob(VolumeJob): job => ObjectKey::VolumeJob(job.id),
         }
     };
 }
@@ -175,6 +191,12 @@ pub enum ObjectKey {
     Volume(VolumeId),
     /// An image that the managers store.
     Image(ImageId),
+    /// A place that holds backups.
+    BackupTarget(BackupTargetId),
+    /// The backups of one volume in one target.
+    BackupRepository(BackupRepositoryId),
+    /// A move, backup or restore of volumes.
+    VolumeJob(VolumeJobId),
 }
 
 impl fmt::Display for ObjectKey {
@@ -191,6 +213,9 @@ impl fmt::Display for ObjectKey {
             ObjectKey::KeyRing => f.write_str("key ring"),
             ObjectKey::Volume(id) => write!(f, "volume {id}"),
             ObjectKey::Image(id) => write!(f, "image {id}"),
+            ObjectKey::BackupTarget(id) => write!(f, "backup-target {id}"),
+            ObjectKey::BackupRepository(id) => write!(f, "backup-repository {id}"),
+            ObjectKey::VolumeJob(id) => write!(f, "volume-job {id}"),
         }
     }
 }

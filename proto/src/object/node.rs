@@ -161,11 +161,13 @@ pub enum Feature {
     DerivedKeys,
     /// Images that the managers store, and services that follow a tag.
     StoredImages,
+    /// Moves, standbys and backups of volumes.
+    VolumeJobs,
 }
 
 impl Feature {
     /// All features, which this release supports.
-    pub const ALL: [Self; 23] = [
+    pub const ALL: [Self; 24] = [
         Self::TaskOptions,
         Self::Names,
         Self::AddressConstraints,
@@ -189,6 +191,7 @@ impl Feature {
         Self::NetworkGrowth,
         Self::DerivedKeys,
         Self::StoredImages,
+        Self::VolumeJobs,
     ];
 
     /// Its name.
@@ -217,6 +220,7 @@ impl Feature {
             Self::NetworkGrowth => "network-growth",
             Self::DerivedKeys => "derived-keys",
             Self::StoredImages => "stored-images",
+            Self::VolumeJobs => "volume-jobs",
         }
     }
 
@@ -248,6 +252,7 @@ impl Feature {
             Self::NetworkGrowth => "networks with added subnets",
             Self::DerivedKeys => "the key rotation of large clusters",
             Self::StoredImages => "stored images and followed tags",
+            Self::VolumeJobs => "moves, standbys and backups of volumes",
         }
     }
 }

@@ -17,6 +17,7 @@ mod network;
 mod node;
 mod node_access;
 mod placement;
+mod retention;
 mod secret_or_config;
 mod service;
 mod stack;
@@ -50,6 +51,7 @@ pub use node_access::{HOST_GATEWAY, HostAddress, NODE_ACCESS_LABEL, NodeAccess};
 pub use placement::{
     Constraint, NODE_IP, ParseConstraintError, ParsePreferenceError, SpreadPreference,
 };
+pub use retention::Retention;
 pub use secret_or_config::{
     FileRef, ParseSecretOrConfigNameError, SecretOrConfigKind, SecretOrConfigName,
     SecretOrConfigSpec,
@@ -62,7 +64,9 @@ pub use task::{
     GenericResources, NetworkRef, Resources, RestartCondition, RestartPolicy, Runtime, TaskSpec,
 };
 pub use update::{FailureAction, ParseRatioError, Ratio, UpdateConfig, UpdateOrder};
-pub use volume::{VolumeSpec, is_kept_by_node, is_plugin_volume_name, is_volume_name};
+pub use volume::{
+    VolumeSpec, is_kept_by_node, is_plugin_volume_name, is_protection_label, is_volume_name,
+};
 
 use std::collections::BTreeMap;
 

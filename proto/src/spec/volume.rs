@@ -1,6 +1,6 @@
 //! Defines the spec of a volume, and distinguishes node-local drivers from shared ones.
 
-use crate::spec::Labels;
+use crate::spec::{Labels, STACK_LABEL};
 use serde::{Deserialize, Serialize};
 
 /// Name, driver and labels of a volume.
@@ -52,6 +52,12 @@ pub fn is_volume_name(text: &str) -> bool {
     first.is_some_and(|b| b.is_ascii_alphanumeric())
         && (2..=255).contains(&text.len())
         && text.bytes().all(inner)
+}
+
+/// Checks whether a label of a volume is meant as a setting of its backups or its standby: it is any of
+/// Weft's, other than those that a stack sets.
+pub fn is_protection_label(key: &str) -> bool {
+    key.starts_with("weft.") && key != STACK_LABEL && !key.starts_with("weft.bind.")
 }
 
 /// Checks for a name with slashes, as in `pool/app/data`, which only plugins give their volumes.

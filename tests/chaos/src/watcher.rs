@@ -252,6 +252,9 @@ fn content(object: &wire::Object) -> Option<(u32, VersionedValue)> {
         | Kind::User(_)
         | Kind::JoinToken(_)
         | Kind::Image(_)
+        | Kind::BackupTarget(_)
+        | Kind::BackupRepository(_)
+        | Kind::VolumeJob(_)
         | Kind::Volume(_) => None,
     }
 }
@@ -276,6 +279,13 @@ fn entry(object: &wire::Object) -> Option<(String, String)> {
         Kind::Config(config) => (format!("config/{}", config.id), config.meta.as_ref()?.version),
         Kind::KeyRing(ring) => ("keys".to_owned(), ring.meta.as_ref()?.version),
         Kind::Image(image) => (format!("image/{}", image.id), image.meta.as_ref()?.version),
+        Kind::BackupTarget(target) => {
+            (format!("target/{}", target.id), target.meta.as_ref()?.version)
+        }
+        Kind::BackupRepository(repository) => {
+            (format!("repository/{}", repository.id), repository.meta.as_ref()?.version)
+        }
+        Kind::VolumeJob(job) => (format!("job/{}", job.id), job.meta.as_ref()?.version),
         Kind::Volume(volume) => (format!("volume/{}", volume.id), volume.meta.as_ref()?.version),
     };
     let mut hasher = DefaultHasher::new();
@@ -296,6 +306,9 @@ fn key_of(key: &wire::ObjectKey) -> Option<String> {
         KeyKind::Config(id) => format!("config/{id}"),
         KeyKind::KeyRing(_) => "keys".to_owned(),
         KeyKind::Image(id) => format!("image/{id}"),
+        KeyKind::BackupTarget(id) => format!("target/{id}"),
+        KeyKind::BackupRepository(id) => format!("repository/{id}"),
+        KeyKind::VolumeJob(id) => format!("job/{id}"),
         KeyKind::Volume(id) => format!("volume/{id}"),
     })
 }

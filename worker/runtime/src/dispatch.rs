@@ -135,6 +135,10 @@ impl Runtime for Runtimes {
         Some(names)
     }
 
+    async fn create_volume(&self, name: &str) -> Result<VolumeStorage, String> {
+        self.containers.create_volume(name).await
+    }
+
     async fn remove_volume(&self, name: &str) -> Result<(), String> {
         self.processes.remove_volume(name).await?;
         self.containers.remove_volume(name).await

@@ -122,6 +122,14 @@ pub trait Runtime: fmt::Debug + Send + Sync {
         Some(BTreeMap::new())
     }
 
+    /// Creates a volume of the container engine unless it exists, and returns where its files are.
+    ///
+    /// # Errors
+    /// There is no engine, or it fails; the message is for users.
+    async fn create_volume(&self, _name: &str) -> Result<VolumeStorage, String> {
+        Err("this node has no container engine".to_owned())
+    }
+
     /// Deletes a volume with its data. Deleting an unknown one succeeds.
     ///
     /// # Errors

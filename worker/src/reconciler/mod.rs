@@ -138,7 +138,10 @@ impl<N: Network> Reconciler<N> {
     pub fn new(config: ReconcilerConfig<N>) -> Self {
         Reconciler {
             controller: Controller::new(Arc::clone(&config.runtime), config.data_guard.clone()),
-            health_checker: HealthChecker::new(Arc::clone(&config.runtime)),
+            health_checker: HealthChecker::new(
+                Arc::clone(&config.runtime),
+                config.data_guard.clone(),
+            ),
             port_readiness: PortReadiness::new(Arc::clone(&config.runtime), config.listen_timeout),
             config,
             tasks: BTreeMap::new(),

@@ -4,6 +4,7 @@ use async_trait::async_trait;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tracing::info;
 use weft_proto::TaskId;
 use weft_proto::spec::DataSource;
@@ -22,6 +23,12 @@ pub trait DataGuard: fmt::Debug + Send + Sync {
 
     /// Waits until no other task may write to the task's data, and records that this one does.
     async fn before_start(&self, task: TaskId, waiting: &Waiting) -> Option<()>;
+
+    /// Waits until a task is not paused for a copy of its data. Returns true if it was at any time
+    /// since `since`.
+    async fn was_paused(&self, _task: TaskId, _since: Instant) -> bool {
+        false
+    }
 }
 
 /// Shows why a task waits, until it is dropped.

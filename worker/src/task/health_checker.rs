@@ -1,5 +1,6 @@
 //! Schedules and runs the health checks of this node's tasks, independently of each other.
 
+use crate::task::DataGuard;
 use crate::task::health::{HealthState, TaskHealth};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,16 +15,18 @@ use weft_runtime::Runtime;
 #[derive(Debug)]
 pub struct HealthChecker {
     runtime: Arc<dyn Runtime>,
+    guard: Option<Arc<dyn DataGuard>>,
     tasks: BTreeMap<TaskId, HealthState>,
     running: JoinSet<(TaskId, Result<(), String>)>,
     busy: BTreeSet<TaskId>,
 }
 
 impl HealthChecker {
-    /// Creates a checker without tasks.
-    pub fn new(runtime: Arc<dyn Runtime>) -> Self {
+    /// Creates a checker without tasks. `guard` knows when tasks are paused.
+    pub fn new(runtime: Arc<dyn Runtime>, guard: Option<Arc<dyn DataGuard>>) -> Self {
         HealthChecker {
             runtime,
+            guard,
             tasks: BTreeMap::new(),
             running: JoinSet::new(),
             busy: BTreeSet::new(),
@@ -84,9 +87,17 @@ impl HealthChecker {
             }
             self.busy.insert(*task);
             let (task, runtime, check) = (*task, Arc::clone(&self.runtime), checks.check().clone());
+            let guard = self.guard.clone();
             self.running.spawn(async move {
-                let result = runtime.check(task, &check.command, check.timeout).await;
-                (task, result)
+                loop {
+                    let begun = Instant::now();
+                    let result = runtime.check(task, &check.command, check.timeout).await;
+                    // A check that a pause has failed says nothing about the task.
+                    match guard.as_ref().filter(|_| result.is_err()) {
+                        Some(guard) if guard.was_paused(task, begun).await => {}
+                        Some(_) | None => return (task, result),
+                    }
+                }
             });
         }
         next

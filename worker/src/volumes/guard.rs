@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use weft_proto::TaskId;
 use weft_proto::object::{Content, Task};
 use weft_proto::spec::DataSource;
@@ -53,6 +53,10 @@ impl DataGuard for NodeData {
             changed.await;
         }
     }
+
+    async fn was_paused(&self, id: TaskId, since: Instant) -> bool {
+        self.pauses.was_paused(id, since).await
+    }
 }
 
 impl NodeData {
@@ -62,7 +66,7 @@ impl NodeData {
 
     /// Returns a future that ends when something has changed since this call that a task may be
     /// waiting for.
-    fn next_change(&self) -> impl Future<Output = ()> + use<> {
+    pub(crate) fn next_change(&self) -> impl Future<Output = ()> + use<> {
         let (mut desired, mut tasks) = (self.desired.clone(), self.runtime.changes());
         let mut report = self.link.report.subscribe();
         desired.mark_unchanged();
@@ -102,6 +106,14 @@ impl NodeData {
             return Ok(0);
         }
         inventory.load()?;
+        let ledger = &inventory.ledger;
+        let is_held =
+            |name: &str| ledger.seals.contains_key(name) || ledger.swaps.contains_key(name);
+        if let Some(source) = inventory.sources(task).keys().find(|source| is_held(source.as_str()))
+        {
+            let source = source.describe();
+            return Err(format!("waiting for its data: {source} is being moved or replaced"));
+        }
         let desired = Arc::clone(&self.desired.borrow());
         let seen = self.runtime.observe();
         if let Some((other, source)) = inventory.other_writer(task, &desired, &seen) {

@@ -13,7 +13,7 @@ use weft_runtime::engine::has_only_deployed_files;
 
 /// Extended attribute of a volume's directory with its [`DataId`]. A file would keep `initdb` from
 /// using the directory, and containers can neither see nor change the namespace `trusted`.
-const ID_ATTRIBUTE: &str = "trusted.weft.data";
+pub(crate) const ID_ATTRIBUTE: &str = "trusted.weft.data";
 
 /// Maximum number of entries that one inspection reads: about 50 ms with a warm cache.
 const MAX_ENTRIES: usize = 20_000;

@@ -6,7 +6,7 @@ use crate::volumes::ledger::{Ledger, LedgerFile};
 use crate::volumes::record::Record;
 use crate::volumes::survey::Survey;
 use crate::volumes::writers::{Writer, conflict};
-use crate::volumes::{DataRequests, VolumeReport};
+use crate::volumes::{DataRequests, Role, VolumeReport};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::PathBuf;
@@ -41,11 +41,11 @@ pub(super) struct Inventory {
     /// The node's ID and host name, which names of volumes may contain.
     node: (NodeId, String),
     pub(super) survey: Survey,
-    ledger: Ledger,
+    pub(super) ledger: Ledger,
     file: LedgerFile,
-    found: BTreeMap<DataSource, Found>,
+    pub(super) found: BTreeMap<DataSource, Found>,
     users: BTreeMap<TaskId, User>,
-    new_id: fn() -> u64,
+    pub(super) new_id: fn() -> u64,
 }
 
 impl Inventory {
@@ -216,6 +216,11 @@ impl Inventory {
         self.users.values().any(|user| user.writes.contains(source))
     }
 
+    /// Checks whether a task was admitted to write to a source, and has not been seen to stop.
+    pub(super) fn is_admitted(&self, source: &DataSource) -> bool {
+        self.users.values().any(|user| user.stopped.is_none() && user.writes.contains(source))
+    }
+
     /// Returns a task that `task` has to wait for, and the source that both write to.
     pub(super) fn other_writer(
         &self,
@@ -261,6 +266,8 @@ impl Inventory {
         let source = DataSource::Volume(name.to_owned());
         self.ledger.records.remove(&source);
         self.found.remove(&source);
+        let spares = self.ledger.spares.values_mut().filter(|spare| spare.volume == name);
+        spares.for_each(|spare| spare.role = Role::Trash);
     }
 
     /// Inspects sources: `all` of them, or those whose first write is awaited and those of tasks
@@ -341,6 +348,15 @@ impl Inventory {
         records.chain(binds).chain(volumes.take(MAX_REPORTED)).collect()
     }
 
+    /// Checks whether only the engine's empty volume is left of data that has gone elsewhere.
+    pub(super) fn is_vacant(&self, name: &str) -> bool {
+        self.ledger.vacated.contains(name) && {
+            let source = DataSource::Volume(name.to_owned());
+            !self.ledger.records.contains_key(&source)
+                && self.content(&source) == Some(Content::Empty)
+        }
+    }
+
     /// Raises the number of the next report, and returns it.
     pub(super) fn next_number(&mut self) -> u64 {
         self.ledger.number = self.ledger.number.max(1).saturating_add(1);
@@ -358,9 +374,13 @@ impl Inventory {
             return;
         }
         if self.survey.is_complete() {
-            report.names = Some(self.survey.names().take(MAX_REPORTED).cloned().collect());
+            let names = self.survey.names().filter(|name| !self.is_vacant(name));
+            report.names = Some(names.take(MAX_REPORTED).cloned().collect());
         }
         let copies = self.reported().into_iter().filter_map(|source| {
+            if self.is_vacant(source.as_str()) {
+                return None;
+            }
             let found = self.found.get(&source).copied();
             let mut copy = match self.ledger.records.get(&source) {
                 Some(record) => record.report(found, self.is_written(&source)),
@@ -373,9 +393,20 @@ impl Inventory {
             Some((source, copy))
         });
         let copies: BTreeMap<_, _> = copies.collect();
+        let spares: Vec<_> = self
+            .ledger
+            .spares
+            .values()
+            .filter_map(|spare| spare.report())
+            .take(MAX_REPORTED)
+            .collect();
         // An empty report means that the node has not looked yet, so it only follows another one.
-        if !copies.is_empty() || !report.data.is_empty() || self.ledger.number > 0 {
-            report.data = DataReport { number: self.ledger.number.max(1), copies };
+        if !copies.is_empty()
+            || !spares.is_empty()
+            || !report.data.is_empty()
+            || self.ledger.number > 0
+        {
+            report.data = DataReport { number: self.ledger.number.max(1), copies, spares };
         }
     }
 }

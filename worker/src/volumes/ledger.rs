@@ -1,12 +1,15 @@
 //! Keeps on disk what the node remembers about its data.
 
 use crate::volumes::record::Record;
+use crate::volumes::spares::{Spare, SpareId};
+use crate::volumes::swap::Swap;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 use tokio::task::spawn_blocking;
 use weft_kernel::durable;
+use weft_proto::VolumeJobId;
 use weft_proto::spec::DataSource;
 
 /// The content of the file.
@@ -20,6 +23,17 @@ pub(super) struct Ledger {
     /// No task starts on a bind mount that has lost its data.
     pub(super) guard_binds: bool,
     pub(super) records: BTreeMap<DataSource, Record>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) spares: BTreeMap<SpareId, Spare>,
+    /// Volumes on which no task may start, with the job that copies them.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) seals: BTreeMap<String, VolumeJobId>,
+    /// Volumes whose directory is being exchanged.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) swaps: BTreeMap<String, Swap>,
+    /// Volumes whose data has left. An engine keeps them while an exited container refers to them.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) vacated: BTreeSet<String>,
 }
 
 /// The file, and what it holds.

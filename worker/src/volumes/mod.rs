@@ -6,12 +6,18 @@ mod guard;
 mod inspect;
 mod inventory;
 mod ledger;
+mod pauses;
 mod record;
+mod spares;
 mod survey;
+mod swap;
 mod sync;
 #[cfg(test)]
 mod tests;
 mod writers;
+
+pub(crate) use inspect::ID_ATTRIBUTE;
+pub(crate) use spares::{Located, Role, Spare, SpareId};
 
 use crate::desired::Desired;
 use inventory::Inventory;
@@ -39,6 +45,8 @@ pub struct DataRequests {
     pub guard_binds: bool,
     /// Users' choices that the node has yet to report as applied.
     pub choices: BTreeMap<DataSource, DataChoice>,
+    /// Changes when the node has to fetch its volume jobs again; 0 if it has none.
+    pub jobs: u64,
 }
 
 impl From<wire::DataRequests> for DataRequests {
@@ -48,6 +56,7 @@ impl From<wire::DataRequests> for DataRequests {
             guard_binds: wire.guard_binds,
             sources: wire.sources.iter().filter_map(|source| source.parse().ok()).collect(),
             choices: read_choices(wire.choices),
+            jobs: wire.jobs,
         }
     }
 }
@@ -106,6 +115,7 @@ pub struct NodeData {
     link: VolumeLink,
     /// Held from a task's last check until it counts as a writer.
     inventory: Mutex<Inventory>,
+    pauses: pauses::Pauses,
 }
 
 impl NodeData {
@@ -113,6 +123,15 @@ impl NodeData {
     pub fn open(config: NodeDataConfig) -> Self {
         let NodeDataConfig { node, hostname, dir, ledger, runtime, desired, link, new_id } = config;
         let inventory = Inventory::open((node, hostname.clone()), dir.clone(), ledger, new_id);
-        NodeData { node, hostname, dir, runtime, desired, link, inventory: Mutex::new(inventory) }
+        NodeData {
+            node,
+            hostname,
+            dir,
+            runtime,
+            desired,
+            link,
+            inventory: Mutex::new(inventory),
+            pauses: pauses::Pauses::default(),
+        }
     }
 }

@@ -160,6 +160,11 @@ impl Record {
         }
     }
 
+    /// Returns the ID of the last choice that was applied; 0: none.
+    pub(super) fn choice(&self) -> u64 {
+        self.choice
+    }
+
     /// Describes it for the managers. `in_use`: a task can write to it.
     pub(super) fn report(&self, found: Option<Found>, in_use: bool) -> DataCopy {
         let content = self.content(found);

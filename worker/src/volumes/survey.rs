@@ -78,6 +78,19 @@ impl Survey {
         }
     }
 
+    /// Returns where the engine keeps a volume.
+    pub(super) fn storage(&self, name: &str) -> Option<&VolumeStorage> {
+        self.of_engine.as_ref()?.get(name)
+    }
+
+    /// Returns the directory of any of the engine's ordinary volumes.
+    pub(super) fn any_directory(&self) -> Option<&PathBuf> {
+        self.of_engine.as_ref()?.values().find_map(|storage| match storage {
+            VolumeStorage::Directory(path) => Some(path),
+            VolumeStorage::Device(_) | VolumeStorage::Shared | VolumeStorage::Opaque => None,
+        })
+    }
+
     /// Inspects a source; `None` if that is not possible now.
     pub(super) async fn inspect(
         &mut self,

@@ -80,7 +80,13 @@ impl NodeData {
             inventory.request(&requests);
         }
         let desired = Arc::clone(&self.desired.borrow());
+        if let Err(error) = self.finish_swaps(&mut inventory).await {
+            warn!(error, "cannot exchange the directory of a volume");
+        }
         inventory.update(&desired, &self.runtime.observe(), full).await;
+        if full {
+            self.remove_vacated(&mut inventory).await;
+        }
         if let Err(error) = inventory.save().await {
             warn!(%error, "cannot record which data this node has");
         }
@@ -126,6 +132,7 @@ impl NodeData {
         // gone.
         self.link.report.send_modify(|report| {
             report.removed.insert(id);
+            report.data.spares.retain(|spare| spare.volume != name);
             report.data.copies.retain(|source, _| source.as_str() != name);
             if let Some(names) = &mut report.names {
                 names.remove(name);

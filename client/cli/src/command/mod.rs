@@ -1,6 +1,7 @@
 //! Defines the client commands, with one module per subcommand, and dispatches them.
 
 mod audit;
+mod backup;
 mod cluster;
 mod console;
 mod context;
@@ -47,6 +48,9 @@ pub enum Command {
     /// Manage volumes
     #[command(subcommand)]
     Volume(volume::VolumeCommand),
+    /// Manage backups and their targets
+    #[command(subcommand)]
+    Backup(backup::BackupCommand),
     /// Manage secrets
     #[command(subcommand, mut_subcommands = secret_or_config::help_for("secret"))]
     Secret(secret_or_config::SecretOrConfigCommand),
@@ -136,6 +140,7 @@ async fn dispatch(context: &CliContext, command: Command) -> anyhow::Result<Exit
         Command::Node(command) => node::run(context, command).await?,
         Command::Network(command) => network::run(context, command).await?,
         Command::Volume(command) => volume::run(context, command).await?,
+        Command::Backup(command) => backup::run(context, command).await?,
         Command::Image(command) => image::run(context, command).await?,
         Command::Registry(command) => registry::run(context, command).await?,
         Command::Audit(args) => audit::run(context, &args).await?,

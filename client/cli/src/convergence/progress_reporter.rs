@@ -87,7 +87,7 @@ impl ProgressReporter {
     }
 }
 
-/// Progress output for the upload of an image. The bar disappears when it is dropped.
+/// Progress output for the upload of an image, or a volume job. The bar disappears when it is dropped.
 #[derive(Debug)]
 pub(crate) struct TransferReporter(ProgressReporter);
 
@@ -128,6 +128,27 @@ impl TransferReporter {
     pub(crate) fn advance(&self, done: u64) {
         if let Output::Bar(bar) = &self.0.output {
             bar.set_position(done);
+        }
+    }
+
+    /// Shows a step that has read `done` of `size` bytes; 0 if its length is unknown.
+    pub(crate) fn show(&mut self, step: &str, done: u64, size: u64) {
+        match &self.0.output {
+            Output::Bar(bar) if size > 0 => {
+                bar.set_length(size);
+                bar.set_position(done);
+                self.restyle("{prefix}: {msg} [{bar:20}] {bytes}/{total_bytes}");
+                self.0.say(step);
+            }
+            Output::Bar(_) | Output::Lines(_) | Output::Silent => self.say(step),
+        }
+    }
+
+    /// Hides the bar while `print` writes to the terminal.
+    pub(crate) fn suspend<T>(&self, print: impl FnOnce() -> T) -> T {
+        match &self.0.output {
+            Output::Bar(bar) => bar.suspend(print),
+            Output::Lines(_) | Output::Silent => print(),
         }
     }
 

@@ -1,5 +1,6 @@
 //! Fetches objects from the cluster, for all commands that need them.
 
+mod backup;
 mod certificate;
 mod cluster;
 mod image;
@@ -9,6 +10,7 @@ mod secret_or_config;
 mod service;
 mod volume;
 
+pub(crate) use backup::{backup_targets, backups, volume_jobs};
 pub(crate) use certificate::{certificates, required_certificates};
 pub(crate) use cluster::http_settings;
 pub(crate) use image::images;

@@ -262,6 +262,13 @@ pub(crate) fn warnings(warnings: &[String]) {
     }
 }
 
+/// Prints the problems of an object in a table to standard error.
+pub(crate) fn problems(object: &str, problems: &[String]) {
+    for problem in problems {
+        eprintln!("Warning: {}", terminal_text::one_line(&format!("{object}: {problem}")));
+    }
+}
+
 /// Prints indented JSON.
 pub fn json(value: &(impl Serialize + ?Sized)) -> anyhow::Result<()> {
     text(&render::pretty(value)?)

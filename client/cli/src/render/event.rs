@@ -90,6 +90,11 @@ pub(crate) fn snapshot(object: wire::Object) -> Option<ObjectSnapshot> {
         Kind::KeyRing(ring) => ("keys", &none, &ring.meta),
         Kind::Volume(volume) => ("volume", &volume.id, &volume.meta),
         Kind::Image(image) => ("image", &image.id, &image.meta),
+        Kind::BackupTarget(target) => ("backup-target", &target.id, &target.meta),
+        Kind::BackupRepository(repository) => {
+            ("backup-repository", &repository.id, &repository.meta)
+        }
+        Kind::VolumeJob(job) => ("volume-job", &job.id, &job.meta),
     };
     let key = Key { kind, id: id.clone() };
     let meta = meta.unwrap_or_default();
@@ -107,6 +112,9 @@ fn read(kind: Kind) -> (String, Value) {
         // Sent without its secrets, so it cannot be converted.
         Kind::Cluster(_) => (String::new(), Value::Null),
         Kind::Image(image) => (image.name, Value::Null),
+        Kind::BackupTarget(target) => (target.name, Value::Null),
+        Kind::BackupRepository(repository) => (repository.volume, Value::Null),
+        Kind::VolumeJob(job) => (job.kind, Value::Null),
         Kind::Node(node) => {
             body(Node::try_from(node).ok(), |node| node.description.hostname.clone())
         }
@@ -163,6 +171,9 @@ pub(crate) fn removed(key: wire::ObjectKey) -> Option<Key> {
         KeyKind::KeyRing(_) => ("keys", String::new()),
         KeyKind::Volume(id) => ("volume", id),
         KeyKind::Image(id) => ("image", id),
+        KeyKind::BackupTarget(id) => ("backup-target", id),
+        KeyKind::BackupRepository(id) => ("backup-repository", id),
+        KeyKind::VolumeJob(id) => ("volume-job", id),
     };
     Some(Key { kind, id })
 }

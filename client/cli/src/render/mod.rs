@@ -1,6 +1,7 @@
 //! Formats responses as text. Pure functions of domain types and the current time.
 
 pub(crate) mod audit;
+pub(crate) mod backup;
 pub(crate) mod ca;
 pub(crate) mod cluster;
 mod container;
@@ -17,6 +18,7 @@ pub(crate) mod keys;
 pub(crate) mod network;
 pub mod node;
 mod port;
+pub(crate) mod protection;
 pub(crate) mod route;
 pub(crate) mod route_certificate;
 pub(crate) mod route_contexts;
@@ -31,3 +33,4 @@ pub(crate) mod top;
 pub(crate) mod unit;
 pub(crate) mod user;
 pub(crate) mod volume;
+pub(crate) mod volume_job;

@@ -13,7 +13,7 @@ const UNITS: [(u64, &str); 5] = [
 ];
 
 /// Formats the time since `then`: `5 seconds ago`.
-pub(crate) fn ago(now: Timestamp, then: Timestamp) -> String {
+pub fn ago(now: Timestamp, then: Timestamp) -> String {
     let seconds = now.since(then).as_secs();
     if seconds == 0 {
         return "just now".to_owned();
@@ -25,6 +25,11 @@ pub(crate) fn ago(now: Timestamp, then: Timestamp) -> String {
         .map_or((seconds, "second"), |(length, unit)| (seconds / length, *unit));
     let plural = if count == 1 { "" } else { "s" };
     format!("{count} {unit}{plural} ago")
+}
+
+/// Formats a time with its age: `2026-11-20T15:04:05.678Z (5 seconds ago)`.
+pub(crate) fn with_age(now: Timestamp, then: Timestamp) -> String {
+    format!("{} ({})", rfc3339(then), ago(now, then))
 }
 
 /// Formats a duration as options accept it: `1m30s`, `500ms`.

@@ -1,5 +1,6 @@
 //! Formats volumes.
 
+use crate::render::protection::Protection;
 use crate::render::{table, time};
 use serde::Serialize;
 use weft_proto::convert::ConvertError;
@@ -29,6 +30,8 @@ pub(crate) struct VolumeRow {
     pub(crate) nodes: Vec<VolumeNode>,
     pub(crate) used_by: Vec<String>,
     pub(crate) copies: Vec<CopyRow>,
+    #[serde(flatten)]
+    pub(crate) protection: Protection,
 }
 
 impl VolumeRow {
@@ -132,6 +135,7 @@ pub(crate) fn row(listing: wire::VolumeListing) -> Result<VolumeRow, ConvertErro
         nodes,
         used_by: listing.users,
         copies,
+        protection: Protection::try_from(listing.protection.unwrap_or_default())?,
     };
     let Some(volume) = volume else {
         return Ok(reported);
@@ -150,13 +154,20 @@ pub(crate) fn row(listing: wire::VolumeListing) -> Result<VolumeRow, ConvertErro
 }
 
 /// Formats the table.
-pub(crate) fn table(rows: &[VolumeRow]) -> String {
+pub(crate) fn table(rows: &[VolumeRow], now: Timestamp) -> String {
     let line = |row: &VolumeRow| {
         let driver = if row.driver.is_empty() { "-" } else { &row.driver };
         [row.name.clone(), driver.to_owned(), or_none(&places(row)), or_none(&row.used_by)]
     };
-    let header = ["VOLUME NAME", "DRIVER", "NODES", "USED BY"];
-    table::table(header, rows.iter().map(line))
+    if rows.iter().all(|row| row.protection == Protection::default()) {
+        return table::table(["VOLUME NAME", "DRIVER", "NODES", "USED BY"], rows.iter().map(line));
+    }
+    let with_protection = |row: &VolumeRow| {
+        let [name, driver, nodes, users] = line(row);
+        [name, driver, nodes, users, or_none(&row.protection.summary(now))]
+    };
+    let header = ["VOLUME NAME", "DRIVER", "NODES", "USED BY", "PROTECTION"];
+    table::table(header, rows.iter().map(with_protection))
 }
 
 /// Formats all details of a volume.
@@ -178,6 +189,9 @@ pub(crate) fn inspect(row: &VolumeRow) -> String {
         ("Labels", pairs(&row.labels)),
     ];
     lines.extend(keys.iter().zip(&row.copies).map(|(key, copy)| (key.as_str(), copy.details())));
+    for (key, value) in row.protection.details() {
+        lines.push((key, value));
+    }
     table::pairs(&lines)
 }
 
@@ -227,12 +241,26 @@ mod tests {
         let rows = [listing("db", &["n2"], &["service db"]), listing("new", &[], &[])];
         let rows: Vec<VolumeRow> = rows.map(|one| row(one).unwrap()).into();
         assert_eq!(
-            table(&rows),
+            table(&rows, Timestamp::from_millis(0)),
             "VOLUME NAME   DRIVER   NODES   USED BY\n\
              db            local    n2      service db\n\
              new           local    -       -"
         );
         assert!(inspect(&rows[0]).contains("Nodes:    n2\n"));
+    }
+
+    #[test]
+    fn a_backup_adds_a_column_and_is_in_the_json() {
+        let protection = Some(wire::VolumeProtection {
+            backup_at_ms: 1_000,
+            backup_target: "s3".to_owned(),
+            ..Default::default()
+        });
+        let db = row(wire::VolumeListing { protection, ..Default::default() }).unwrap();
+        let json = serde_json::to_value(&db).unwrap();
+        assert_eq!(json["backup"], serde_json::json!({"at": 1000, "target": "s3"}));
+        let shown = table(&[db], Timestamp::from_millis(6_000));
+        assert!(shown.contains("PROTECTION") && shown.ends_with("backup 5 seconds ago"), "{shown}");
     }
 
     #[test]

@@ -66,6 +66,9 @@ impl Observed {
             | Kind::User(_)
             | Kind::JoinToken(_)
             | Kind::Image(_)
+            | Kind::BackupTarget(_)
+            | Kind::BackupRepository(_)
+            | Kind::VolumeJob(_)
             | Kind::Volume(_) => return None,
         })
     }
@@ -120,6 +123,9 @@ pub(super) fn removed(
         | Key::User(_)
         | Key::JoinToken(_)
         | Key::Image(_)
+        | Key::BackupTarget(_)
+        | Key::BackupRepository(_)
+        | Key::VolumeJob(_)
         | Key::Volume(_) => {
             return None;
         }

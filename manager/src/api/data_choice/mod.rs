@@ -14,9 +14,11 @@ use crate::api::{feature_gate, service, volume};
 use crate::propose::retry::Decision;
 use crate::request_context::Scope;
 use crate::store::State;
+use crate::volume_jobs;
+use crate::volumes::highest_epoch;
 use std::collections::BTreeSet;
 use weft_proto::command::{Change, Precondition};
-use weft_proto::object::{Content, DataChoice, DataEpoch, Node, ObjectKey, Replica, Task};
+use weft_proto::object::{Content, DataChoice, Node, ObjectKey, Replica, Task};
 use weft_proto::spec::DataSource;
 use weft_proto::task_state::TaskState;
 use weft_proto::wire;
@@ -31,6 +33,7 @@ pub(super) fn choose(
     let source: DataSource = request.source.parse().map_err(ChoiceError::Source)?;
     check_scope(state, scope, &source)?;
     feature_gate::check_data_identity(state)?;
+    volume_jobs::check_not_switching(state, source.as_str())?;
     let hostname = node.description.hostname.clone();
     if !feature_gate::reports_data(node) {
         let version = node.description.version.clone();
@@ -166,19 +169,4 @@ fn choice(chosen: Chosen<'_>, replicas: &BTreeSet<Replica>) -> DataChoice {
         epochs.insert(replica.clone(), highest_epoch(state, replica).next());
     }
     DataChoice { id: last.saturating_add(1), replicas: epochs }
-}
-
-/// Returns the highest epoch that a replica has anywhere, including that of a task whose node has
-/// not reported it yet.
-fn highest_epoch(state: &State, replica: &Replica) -> DataEpoch {
-    let on_nodes = state.nodes().flat_map(|node| {
-        let reported = node.description.data.copies.values().map(|copy| &copy.replicas);
-        let chosen = node.data_choices.values().map(|choice| &choice.replicas);
-        reported.chain(chosen).filter_map(|epochs| epochs.get(replica).copied())
-    });
-    let of_tasks = state
-        .tasks()
-        .filter(|task| task.slot == replica.slot && task.service_name == replica.service)
-        .filter_map(|task| task.data_epoch);
-    on_nodes.chain(of_tasks).max().unwrap_or_default()
 }

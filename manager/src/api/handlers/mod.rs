@@ -3,6 +3,7 @@
 
 pub(super) mod audit;
 pub(super) mod autolock;
+pub(super) mod backup;
 pub(super) mod ca;
 pub(super) mod certificates;
 pub(super) mod cluster;
@@ -18,4 +19,5 @@ pub(super) mod task;
 pub(super) mod token;
 pub(super) mod user;
 pub(super) mod volume;
+pub(super) mod volume_job;
 pub(super) mod watch;

@@ -1,10 +1,10 @@
-//! Handles the RPCs that create, list and remove volumes, and choose between their copies.
+//! Handles the RPCs that create, list, relabel and remove volumes, and choose between their copies.
 
 use crate::api::blocking::block_in_place_if_large;
 use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::error::ApiError;
 use crate::api::idempotency::RequestId;
-use crate::api::{data_choice, node, volume};
+use crate::api::{data_choice, node, volume, volume_job};
 use crate::propose::retry::Consistency;
 use crate::request_context;
 use crate::request_context::Scope;
@@ -50,11 +50,29 @@ pub(in crate::api) async fn list(
     let view = api.read(request.read).await?;
     let scope = Scope::current();
     let list = if request.all { volume::list_all } else { volume::list };
-    let list = || list(&view, &scope, &request.target);
+    let list = || {
+        let mut volumes = list(&view, &scope, &request.target)?;
+        volume_job::add_protection(&view, &scope, &mut volumes, api.now());
+        Ok::<_, ApiError>(volumes)
+    };
     Ok(Response::new(wire::ListVolumesResponse {
         volumes: block_in_place_if_large(&view, list)?,
         shown: api.shown(&view),
     }))
+}
+
+/// Changes the labels of a volume.
+pub(in crate::api) async fn update(
+    api: &ControlService,
+    request: Request<wire::UpdateVolumeRequest>,
+) -> RpcResult<wire::UpdateVolumeResponse> {
+    let request = request.into_inner();
+    let added = weft_proto::convert::labels(request.add_labels).map_err(ApiError::Field)?;
+    let (scope, labels) = (Scope::current(), (&added, request.remove_labels.as_slice()));
+    // Repeating it changes nothing.
+    let done =
+        api.transact(|state| volume::relabel(state, &scope, &request.target, labels)).await?;
+    Ok(Response::new(wire::UpdateVolumeResponse { volume: Some((&done.outcome).into()) }))
 }
 
 /// Removes a volume with its data.

@@ -34,6 +34,11 @@ impl State {
             Item::KeyRing(ring) => self.key_ring = Some(ring),
             Item::Volume(volume) => self.volumes.insert_mut(volume.id, volume),
             Item::Image(image) => self.images.insert_mut(image.id, image),
+            Item::BackupTarget(target) => self.backup_targets.insert_mut(target.id, target),
+            Item::BackupRepository(repository) => {
+                self.backup_repositories.insert_mut(repository.id, repository)
+            }
+            Item::VolumeJob(job) => self.put_volume_job(job),
         }
     }
 
@@ -96,6 +101,14 @@ impl State {
             Item::KeyRing(_) => self.key_ring = None,
             Item::Volume(volume) => _ = self.volumes.remove_mut(&volume.id),
             Item::Image(image) => _ = self.images.remove_mut(&image.id),
+            Item::BackupTarget(target) => _ = self.backup_targets.remove_mut(&target.id),
+            Item::BackupRepository(repository) => {
+                _ = self.backup_repositories.remove_mut(&repository.id)
+            }
+            Item::VolumeJob(job) => {
+                self.volume_jobs.remove_mut(&job.id);
+                self.open_jobs.remove_mut(&job.id);
+            }
         }
         Some(item)
     }

@@ -18,6 +18,7 @@ mod route_references;
 mod service_routes;
 mod snapshot;
 mod tombstones;
+mod volume_jobs;
 
 pub use data_sources::DataSources;
 pub use images::task_specs;
@@ -35,13 +36,14 @@ use std::sync::Arc;
 use weft_proto::audit::AuditRecord;
 use weft_proto::command::{AppliedCommand, CommandResult};
 use weft_proto::object::{
-    Cluster, DataPorts, IssuedToken, KeyRing, Network, Node, Object, ObjectKey, RemovedNode,
-    SecretOrConfig, Service, StoredImage, Task, User, Volume,
+    BackupRepository, BackupTarget, Cluster, DataPorts, IssuedToken, KeyRing, Network, Node,
+    Object, ObjectKey, RemovedNode, SecretOrConfig, Service, StoredImage, Task, User, Volume,
+    VolumeJob,
 };
 use weft_proto::spec::Protocol;
 use weft_proto::{
-    CommandId, ImageId, JoinTokenId, NetworkId, NodeId, SecretOrConfigId, ServiceId, TaskId,
-    UserId, VolumeId,
+    BackupRepositoryId, BackupTargetId, CommandId, ImageId, JoinTokenId, NetworkId, NodeId,
+    SecretOrConfigId, ServiceId, TaskId, UserId, VolumeId, VolumeJobId,
 };
 
 type Table<K, V> = RedBlackTreeMapSync<K, Arc<V>>;
@@ -66,6 +68,10 @@ pub struct State {
     key_ring: Option<Arc<KeyRing>>,
     volumes: Table<VolumeId, Volume>,
     images: Table<ImageId, StoredImage>,
+    backup_targets: Table<BackupTargetId, BackupTarget>,
+    backup_repositories: Table<BackupRepositoryId, BackupRepository>,
+    volume_jobs: Table<VolumeJobId, VolumeJob>,
+    open_jobs: Table<VolumeJobId, VolumeJob>,
     tasks_by_service: RedBlackTreeSetSync<(ServiceId, TaskId)>,
     tasks_by_node: RedBlackTreeSetSync<(NodeId, TaskId)>,
     leaving: RedBlackTreeSetSync<TaskId>,
@@ -274,6 +280,9 @@ impl State {
             | ObjectKey::User(_)
             | ObjectKey::JoinToken(_)
             | ObjectKey::Image(_)
+            | ObjectKey::BackupTarget(_)
+            | ObjectKey::BackupRepository(_)
+            | ObjectKey::VolumeJob(_)
             | ObjectKey::Volume(_) => None,
         })
     }
@@ -312,6 +321,9 @@ impl State {
             | Object::User(_)
             | Object::JoinToken(_)
             | Object::Image(_)
+            | Object::BackupTarget(_)
+            | Object::BackupRepository(_)
+            | Object::VolumeJob(_)
             | Object::Volume(_) => object,
             Object::SecretOrConfig(mut secret_or_config) => {
                 let known = self.secrets_and_configs.get(&secret_or_config.id);
@@ -350,6 +362,13 @@ impl State {
             ObjectKey::KeyRing => self.key_ring.clone().map(Item::KeyRing),
             ObjectKey::Volume(id) => self.volumes.get(&id).cloned().map(Item::Volume),
             ObjectKey::Image(id) => self.images.get(&id).cloned().map(Item::Image),
+            ObjectKey::BackupTarget(id) => {
+                self.backup_targets.get(&id).cloned().map(Item::BackupTarget)
+            }
+            ObjectKey::BackupRepository(id) => {
+                self.backup_repositories.get(&id).cloned().map(Item::BackupRepository)
+            }
+            ObjectKey::VolumeJob(id) => self.volume_jobs.get(&id).cloned().map(Item::VolumeJob),
         }
     }
 
@@ -369,6 +388,9 @@ impl State {
             .chain(self.key_ring.iter().cloned().map(Item::KeyRing))
             .chain(self.volumes.values().cloned().map(Item::Volume))
             .chain(self.images.values().cloned().map(Item::Image))
+            .chain(self.backup_targets.values().cloned().map(Item::BackupTarget))
+            .chain(self.backup_repositories.values().cloned().map(Item::BackupRepository))
+            .chain(self.volume_jobs.values().cloned().map(Item::VolumeJob))
     }
 
     /// Returns the recently applied commands, oldest first.
@@ -394,6 +416,11 @@ impl State {
             ObjectKey::KeyRing => self.key_ring.as_ref().map(|o| o.meta.version),
             ObjectKey::Volume(id) => self.volumes.get(&id).map(|o| o.meta.version),
             ObjectKey::Image(id) => self.images.get(&id).map(|o| o.meta.version),
+            ObjectKey::BackupTarget(id) => self.backup_targets.get(&id).map(|o| o.meta.version),
+            ObjectKey::BackupRepository(id) => {
+                self.backup_repositories.get(&id).map(|o| o.meta.version)
+            }
+            ObjectKey::VolumeJob(id) => self.volume_jobs.get(&id).map(|o| o.meta.version),
         }
     }
 

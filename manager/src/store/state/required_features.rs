@@ -30,6 +30,7 @@ impl State {
                 | Feature::FileTrees
                 | Feature::DerivedKeys
                 | Feature::StoredImages
+                | Feature::VolumeJobs
                 | Feature::Attachments => role == Role::Manager,
                 // An older worker would keep its tasks from the nodes, despite the setting.
                 Feature::NodeAccess => role == Role::Manager || self.opens_nodes(),
@@ -141,6 +142,9 @@ impl State {
                 self.images().next().is_some()
                     || self.cluster().is_some_and(|cluster| cluster.settings.image_cache)
                     || self.services().any(follows)
+            }
+            Feature::VolumeJobs => {
+                self.backup_targets().next().is_some() || self.volume_jobs().next().is_some()
             }
             Feature::Attachments => self.tasks().any(|task| task.standalone.is_some()),
             // A manager that drops this would start them.

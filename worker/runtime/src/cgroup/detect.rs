@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 /// Controllers whose v1 hierarchies a task joins. Includes `name=systemd`, which systemd uses under
 /// v1 to find a service's processes when it stops the service.
-const V1_CONTROLLERS: [&str; 5] = ["cpu", "cpuacct", "memory", "pids", "name=systemd"];
+const V1_CONTROLLERS: [&str; 6] = ["cpu", "cpuacct", "freezer", "memory", "pids", "name=systemd"];
 
 /// Mounted hierarchies.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

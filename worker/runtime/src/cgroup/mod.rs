@@ -2,10 +2,12 @@
 
 mod delegated;
 mod detect;
+mod freezer;
 mod usage;
 mod v1;
 mod v2;
 
+pub use freezer::Frozen;
 pub use usage::{ContainerGroups, Usage};
 pub use v1::CgroupsV1;
 pub use v2::CgroupsV2;

@@ -84,7 +84,7 @@ impl ContainerGroups {
 
 /// Returns the container's cgroup relative to the root of a hierarchy, from `/proc/PID/cgroup`. A
 /// program in the container, such as systemd, may have moved its processes into child groups.
-fn group_of<'a>(groups: &'a str, controller: &str, id: &str) -> Option<&'a str> {
+pub(super) fn group_of<'a>(groups: &'a str, controller: &str, id: &str) -> Option<&'a str> {
     let path = groups.lines().find_map(|line| {
         let mut fields = line.splitn(3, ':');
         let (_, controllers, path) = (fields.next()?, fields.next()?, fields.next()?);

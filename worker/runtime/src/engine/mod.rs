@@ -516,6 +516,11 @@ impl Runtime for EngineRuntime {
         volume::list(&state, had_engine).await
     }
 
+    async fn create_volume(&self, name: &str) -> Result<VolumeStorage, String> {
+        let engine = client::ready(&self.shared.state).await.map_err(|why| why.to_string())?;
+        volume::create(&engine, name).await.map_err(|why| why.to_string())
+    }
+
     async fn remove_volume(&self, name: &str) -> Result<(), String> {
         let state = self.shared.state.borrow().clone();
         let had_engine = self.shared.record.exists() && client::is_installed();

@@ -1,8 +1,8 @@
-//! Lists and removes the volumes of the container engine.
+//! Lists, creates and removes the volumes of the container engine.
 
 use crate::VolumeStorage;
-use crate::engine::client::{EngineError, EngineState, status};
-use bollard::models::Volume;
+use crate::engine::client::{Engine, EngineError, EngineState, status};
+use bollard::models::{Volume, VolumeCreateRequest};
 use bollard::query_parameters::{ListVolumesOptions, RemoveVolumeOptions};
 use std::collections::BTreeMap;
 use weft_proto::spec::{Labels, is_kept_by_node};
@@ -40,6 +40,16 @@ fn storage(volume: Volume) -> VolumeStorage {
         Some(_) => VolumeStorage::Opaque,
         None => VolumeStorage::Directory(volume.mountpoint.into()),
     }
+}
+
+/// Creates a volume unless it exists.
+pub(super) async fn create(engine: &Engine, name: &str) -> Result<VolumeStorage, EngineError> {
+    let request = VolumeCreateRequest { name: Some(name.to_owned()), ..Default::default() };
+    let found = match engine.docker.inspect_volume(name).await {
+        Err(error) if status(&error) == Some(MISSING) => engine.docker.create_volume(request).await,
+        found => found,
+    };
+    found.map(storage).map_err(|error| EngineError::of(error, &engine.socket))
 }
 
 /// Removes a volume. Succeeds if it does not exist. `had_engine` is true if the node has an engine

@@ -2,6 +2,8 @@
 
 use crate::cli_context::CliContext;
 use crate::command::cluster::address::AddressArgs;
+use crate::command::cluster::backup_source::{self, SourceArgs};
+use crate::convergence::volume_job::{self, JobRunner};
 use crate::output::Format;
 use crate::render::time;
 use crate::{output, render};
@@ -13,6 +15,7 @@ use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use weft_client::RequestError;
+use weft_client::terminal_text::one_line;
 use weft_proto::backup::Backup;
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
@@ -21,12 +24,26 @@ use weft_proto::wire::restore_part::Part;
 /// Size of one message of the upload stream, in bytes.
 const CHUNK_BYTES: usize = 256 << 10;
 
+const RESTORE_EXAMPLES: &str = "\
+Examples:
+  # The managers are lost, and the workers still run
+  weft cluster restore cluster.weft
+
+  # All machines are lost: as root on a new one, with restic installed
+  weft cluster restore --from s3://backups/prod --key-file recovery.key --credentials-stdin < s3.env
+
+With --from, all former nodes are removed, and each volume is restored from its backup while its tasks wait.
+The schedules of backups stay paused until \"weft backup target update NAME --resume\".";
+
 /// Options of `weft cluster backup`.
 #[derive(Debug, Args)]
 pub(crate) struct BackupArgs {
     /// Output file, or - for standard output
-    #[arg(value_name = "FILE")]
-    file: PathBuf,
+    #[arg(value_name = "FILE", required_unless_present = "to")]
+    file: Option<PathBuf>,
+    /// Back the state and the pushed images up to a backup target instead of a file
+    #[arg(long, value_name = "TARGET", conflicts_with_all = ["file", "force"])]
+    to: Option<String>,
     /// Overwrite an existing file
     #[arg(short, long)]
     force: bool,
@@ -37,10 +54,13 @@ pub(crate) struct BackupArgs {
 
 /// Options of `weft cluster restore`.
 #[derive(Debug, Args)]
+#[command(after_long_help = RESTORE_EXAMPLES)]
 pub(crate) struct RestoreArgs {
     /// Backup file created by `weft cluster backup`
-    #[arg(value_name = "FILE")]
-    file: PathBuf,
+    #[arg(value_name = "FILE", required_unless_present = "from")]
+    file: Option<PathBuf>,
+    #[command(flatten)]
+    source: SourceArgs,
     #[command(flatten)]
     address: AddressArgs,
     /// Output format
@@ -64,14 +84,20 @@ struct Summary {
     address: Option<String>,
     /// On restore: nodes that were removed from the cluster.
     fenced: Vec<String>,
+    /// On restore from a backup target: volumes that are being restored.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    volumes: Option<Vec<String>>,
 }
 
 pub(super) async fn backup(context: &CliContext, args: &BackupArgs) -> anyhow::Result<()> {
-    let to_stdout = args.file.as_os_str() == "-";
-    if !to_stdout && !args.force && args.file.exists() {
+    let Some(file) = &args.file else {
+        return backup_to_target(context, args.to.clone().unwrap_or_default(), args.format).await;
+    };
+    let to_stdout = file.as_os_str() == "-";
+    if !to_stdout && !args.force && file.exists() {
         bail!(
             "{} already exists: choose another file, or overwrite it with --force",
-            args.file.display()
+            file.display()
         );
     }
     let request = wire::BackupRequest { at_ms: context.now().as_millis() };
@@ -94,7 +120,7 @@ pub(super) async fn backup(context: &CliContext, args: &BackupArgs) -> anyhow::R
         out.write_all(&bytes)?;
         return Ok(out.flush()?);
     }
-    write(&args.file, &bytes).with_context(|| format!("cannot write {}", args.file.display()))?;
+    write(file, &bytes).with_context(|| format!("cannot write {}", file.display()))?;
     let summary = Summary {
         cluster_id: backup.cluster.to_string(),
         revision: backup.snapshot.revision,
@@ -104,6 +130,7 @@ pub(super) async fn backup(context: &CliContext, args: &BackupArgs) -> anyhow::R
         node_id: None,
         address: None,
         fenced: Vec::new(),
+        volumes: None,
     };
     match args.format {
         Format::Json => output::json(&summary),
@@ -112,10 +139,27 @@ pub(super) async fn backup(context: &CliContext, args: &BackupArgs) -> anyhow::R
              cluster's private keys: anyone who can read it can impersonate any node. Protect it \
              like a root password, and do not keep it on a node, where tasks can read it.",
             backup.cluster.short(),
-            args.file.display(),
+            file.display(),
             summary.size,
             summary.revision
         )),
+    }
+}
+
+async fn backup_to_target(
+    context: &CliContext,
+    target: String,
+    format: Format,
+) -> anyhow::Result<()> {
+    let client = context.connect().await?;
+    let mut runner = JobRunner::new(context, &client)?;
+    let request =
+        wire::StartVolumeJobRequest { target, ..volume_job::request("cluster-backup", Vec::new()) };
+    let started = runner.start(request).await?;
+    let done = runner.wait(&started.job, false).await?;
+    match format {
+        Format::Json => output::json(&done.row()),
+        Format::Table => output::text(&done.outcome(context.now())),
     }
 }
 
@@ -135,27 +179,31 @@ fn write(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
 }
 
 pub(super) async fn restore(context: &CliContext, args: RestoreArgs) -> anyhow::Result<()> {
-    let bytes = std::fs::read(&args.file)
-        .with_context(|| format!("cannot read {}", args.file.display()))?;
-    // Invalid files are rejected before they are sent.
-    let backup = Backup::decode(&bytes).with_context(|| args.file.display().to_string())?;
+    let (bytes, backup, source, client) = if let Some(file) = &args.file {
+        let bytes =
+            std::fs::read(file).with_context(|| format!("cannot read {}", file.display()))?;
+        // Invalid files are rejected before they are sent.
+        let backup = Backup::decode(&bytes).with_context(|| file.display().to_string())?;
+        (bytes, backup, None, context.connect_to_node().await?)
+    } else {
+        let client = context.connect_to_node().await?;
+        let (bytes, source) = backup_source::fetch(context, &client, &args.source).await?;
+        let backup = Backup::decode(&bytes)?;
+        (bytes, backup, source, client)
+    };
+    let (with_volumes, stopped) = (source.is_some(), args.source.stopped);
     let head = Part::Head(wire::RestoreHead {
         advertise_addr: args.address.advertise_addr,
         data_path_addr: args.address.data_path_addr,
+        source,
+        stopped,
     });
     let size = bytes.len();
     let data: Vec<Part> = bytes.chunks(CHUNK_BYTES).map(|part| Part::Data(part.to_vec())).collect();
     let parts =
         std::iter::once(head).chain(data).map(|part| wire::RestorePart { part: Some(part) });
     let request = futures::stream::iter(parts.collect::<Vec<_>>());
-    let created = context
-        .connect_to_node()
-        .await?
-        .local()
-        .restore(request)
-        .await
-        .map_err(RequestError::from)?
-        .into_inner();
+    let created = client.local().restore(request).await.map_err(RequestError::from)?.into_inner();
     let summary = Summary {
         cluster_id: created.cluster_id,
         revision: created.revision,
@@ -165,9 +213,19 @@ pub(super) async fn restore(context: &CliContext, args: RestoreArgs) -> anyhow::
         node_id: Some(created.node_id),
         address: Some(created.addr.clone()),
         fenced: created.fenced,
+        volumes: with_volumes.then_some(created.volumes),
     };
+    if stopped {
+        eprintln!("All services are stopped: start them with \"weft service start\".");
+    }
     match args.format {
         Format::Json => output::json(&summary),
+        Format::Table if with_volumes => output::text(&format!(
+            "Cluster {} was restored to its state of {}, with this node as its only one.\n\n{}",
+            backup.cluster.short(),
+            summary.taken_at,
+            next_steps(summary.volumes.as_deref().unwrap_or_default())
+        )),
         Format::Table => output::text(&format!(
             "Cluster {} was restored to its state of {}. Other nodes still in the cluster: {}. \
              Nodes that know an address of this node reconnect automatically; the others stay \
@@ -179,6 +237,23 @@ pub(super) async fn restore(context: &CliContext, args: RestoreArgs) -> anyhow::
             render::cluster::recovered(&summary.fenced, &created.addr)
         )),
     }
+}
+
+/// Says what is left after a restore with volumes.
+fn next_steps(volumes: &[String]) -> String {
+    let restoring = match volumes {
+        [] => "No volume with data has a backup to restore.".to_owned(),
+        names => format!(
+            "These volumes are being restored, and their tasks wait for them: {}. Follow that with \
+             \"weft volume jobs\".",
+            one_line(&names.join(", "))
+        ),
+    };
+    format!(
+        "{restoring}\nAll former nodes were removed, and must join again: \"weft cluster join-token \
+         worker\" prints the command.\nThe schedules of all backup targets are paused. Once the old \
+         cluster is gone for good, run \"weft backup target update NAME --resume\"."
+    )
 }
 
 #[cfg(test)]

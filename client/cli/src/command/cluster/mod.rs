@@ -4,6 +4,7 @@ pub(super) mod acme_settings;
 mod address;
 mod autolock;
 mod backup_restore;
+mod backup_source;
 mod ca;
 mod certificate_settings;
 mod import;
@@ -47,7 +48,7 @@ pub(crate) enum ClusterCommand {
     Keys(KeysArgs),
     /// Display the status of this node and the cluster's settings
     Info(InfoArgs),
-    /// Back up the cluster state to a file
+    /// Back up the cluster state to a file or a backup target
     Backup(BackupArgs),
     /// Restore a cluster from a backup, with this node as its only manager
     Restore(RestoreArgs),

@@ -1,6 +1,8 @@
 //! `weft node drain`, and waiting until drained nodes can be rebooted.
 
 use crate::cli_context::CliContext;
+use crate::command::node::move_volumes::{self, set_availability};
+use crate::convergence::volume_job::JobRunner;
 use crate::error::is_transient;
 use crate::multi_target::{both, each};
 use crate::render::node::Managers;
@@ -11,7 +13,7 @@ use clap::Args;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use weft_client::{Client, Control, RequestError};
+use weft_client::{Client, RequestError};
 use weft_proto::object::{Node, Task};
 use weft_proto::wire;
 
@@ -43,8 +45,8 @@ Example:
   weft node drain n4 --wait && ssh n4 reboot
   weft node update n4 --availability active     # Once the node is back
 
-Tasks move to other nodes, and each stops once its replacement is running. Tasks with a local volume cannot
-move: they stop, and restart when the node is active again.";
+Tasks move to other nodes, and each stops once its replacement is running. Tasks with a local volume stop, and
+restart when the node is active again, unless --move-volumes takes their data to other nodes first.";
 
 /// Options of `weft node drain`.
 #[derive(Debug, Args)]
@@ -53,6 +55,10 @@ pub(crate) struct DrainNodesArgs {
     /// Node hostnames, IDs or unique ID prefixes; self is the node you are connected to
     #[arg(required = true, value_name = "NODE")]
     targets: Vec<String>,
+    /// First move the volumes that services use to other nodes, with their tasks; if one cannot
+    /// move, no node is drained
+    #[arg(long)]
+    move_volumes: bool,
     /// Wait until the nodes are safe to reboot: no tasks remain on them, and enough other managers
     /// are reachable
     #[arg(long)]
@@ -73,24 +79,28 @@ pub(super) async fn run(
     client: &Client,
     args: &DrainNodesArgs,
 ) -> anyhow::Result<()> {
+    if !args.move_volumes {
+        return drain(context, client, args).await;
+    }
+    let mut runner = JobRunner::new(context, client)?;
+    move_volumes::run(context, client, &mut runner, &args.targets).await?;
+    let note = "the volumes have moved; \"weft node ls\" shows whether the nodes are drained";
+    runner.interrupt.during(note, drain(context, client, args)).await
+}
+
+async fn drain(context: &CliContext, client: &Client, args: &DrainNodesArgs) -> anyhow::Result<()> {
     let mut drained = Vec::new();
     let error = each(&args.targets, async |target| {
-        let request = wire::UpdateNodeRequest {
-            target: target.clone(),
-            availability: Some(wire::Availability::Drain.into()),
-            request_id: context.request_id(),
-            ..wire::UpdateNodeRequest::default()
-        };
-        let update = |mut control: Control| {
-            let request = request.clone();
-            async move { control.update_node(request).await }
-        };
-        let response = client.retry(update).await?;
+        let response = set_availability(context, client, target, wire::Availability::Drain).await?;
         let node = Node::try_from(response.node.unwrap_or_default())?;
         output::text(node.id.as_str())?;
         // Use standard error: scripts parse the ID.
         for note in &response.notes {
             eprintln!("{note}");
+        }
+        if !args.move_volumes && response.notes.iter().any(|note| waits_for_volume(note)) {
+            let host = &node.description.hostname;
+            eprintln!("To move volumes with their tasks: weft node drain {host} --move-volumes");
         }
         drained.push(node);
         Ok(())
@@ -100,6 +110,12 @@ pub(super) async fn run(
         return error;
     }
     both(error, wait(client, args.timeout, &drained).await)
+}
+
+/// Checks whether a manager's note is about a task that only volumes keep on its node.
+fn waits_for_volume(note: &str) -> bool {
+    let sources = note.split_once("its data is in ");
+    sources.is_some_and(|(_, sources)| sources.split(", ").all(|it| !it.starts_with('/')))
 }
 
 /// Waits until the drained nodes are safe to reboot, and prints what is blocking them.
@@ -239,6 +255,14 @@ mod tests {
         assert!(is_transient(&error(Status::unavailable("no leader"))));
         assert!(!is_transient(&error(Status::permission_denied("no"))));
         assert!(!is_transient(&anyhow::anyhow!("invalid answer")));
+    }
+
+    #[test]
+    fn moving_is_suggested_for_volumes_but_not_for_bind_mounts() {
+        let note = "db.1 stops and waits until n1 is active again: its data is in";
+        assert!(waits_for_volume(&format!("{note} db, logs")));
+        assert!(!waits_for_volume(&format!("{note} /srv/db, logs")));
+        assert!(!waits_for_volume("db.1 moves without /data, which its image declares"));
     }
 
     #[test]

@@ -3,6 +3,7 @@
 mod add;
 mod drain;
 mod machines;
+mod move_volumes;
 pub(super) mod probe;
 mod role;
 mod upgrade;

@@ -1,6 +1,10 @@
 //! `weft volume`.
 
+mod backup_restore;
 mod choose;
+mod jobs;
+mod relocate;
+mod update;
 
 use crate::cli_context::CliContext;
 use crate::multi_target::each;
@@ -31,6 +35,22 @@ pub(crate) enum VolumeCommand {
     Rm(RmArgs),
     /// Choose which node's copy of a volume or bind mount a service uses; nothing is deleted
     Use(choose::UseArgs),
+    /// Change the labels of a volume, which set up its backups and its standby
+    Update(update::UpdateArgs),
+    /// Move a volume to another node, with the tasks that use it
+    Move(relocate::MoveArgs),
+    /// Back up one or more volumes now
+    Backup(backup_restore::BackupArgs),
+    /// Restore one or more volumes from backups or spare copies
+    Restore(backup_restore::RestoreArgs),
+    /// Switch a volume and its tasks to the node of its standby
+    Promote(relocate::PromoteArgs),
+    /// Delete the spare copies of a volume on a node
+    Discard(backup_restore::DiscardArgs),
+    /// List the moves, backups and restores that are running, and the last finished ones
+    Jobs(jobs::JobsArgs),
+    /// Cancel a move, backup or restore
+    Cancel(jobs::CancelArgs),
 }
 
 /// Options of `weft volume ls`.
@@ -133,6 +153,14 @@ pub(super) async fn run(context: &CliContext, command: VolumeCommand) -> anyhow:
         VolumeCommand::Inspect(args) => inspect(context, &args).await,
         VolumeCommand::Rm(args) => rm(context, args).await,
         VolumeCommand::Use(args) => choose::run(context, args).await,
+        VolumeCommand::Update(args) => update::run(context, args).await,
+        VolumeCommand::Move(args) => relocate::relocate(context, args).await,
+        VolumeCommand::Backup(args) => backup_restore::backup(context, args).await,
+        VolumeCommand::Restore(args) => backup_restore::restore(context, args).await,
+        VolumeCommand::Promote(args) => relocate::promote(context, args).await,
+        VolumeCommand::Discard(args) => backup_restore::discard(context, args).await,
+        VolumeCommand::Jobs(args) => jobs::list(context, &args).await,
+        VolumeCommand::Cancel(args) => jobs::cancel(context, args.target).await,
     }
 }
 
@@ -165,12 +193,15 @@ async fn ls(context: &CliContext, LsArgs { all, list }: LsArgs) -> anyhow::Resul
     let client = context.connect().await?.with_read_options(list.read);
     let (rows, others): (Vec<VolumeRow>, Vec<VolumeRow>) =
         fetch::volumes(&client, "").await?.into_iter().partition(|row| all || row.is_of_cluster());
-    let mut as_table = false;
+    let mut in_table: Option<Vec<VolumeRow>> = None;
     list.print(rows, |rows| {
-        as_table = true;
-        render::table(rows)
+        in_table = Some(rows.to_vec());
+        render::table(rows, context.now())
     })?;
-    if as_table && !others.is_empty() {
+    for row in in_table.iter().flatten() {
+        output::problems(&format!("volume {}", row.name), &row.protection.problems);
+    }
+    if in_table.is_some() && !others.is_empty() {
         eprintln!("Not shown: {} more on the nodes; list them with --all.", others.len());
     }
     Ok(())

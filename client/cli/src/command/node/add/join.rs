@@ -13,7 +13,8 @@ use weft_proto::object::Node;
 use weft_proto::{Role, wire};
 use zeroize::Zeroizing;
 
-const ENGINE_SCRIPT: &str = include_str!("engine.sh");
+const ENGINE_SCRIPT: &str = concat!(include_str!("packages.sh"), include_str!("engine.sh"));
+const RESTIC_SCRIPT: &str = concat!(include_str!("packages.sh"), include_str!("restic.sh"));
 
 /// Validity of a join token, which is used at once: ten minutes, in milliseconds.
 const TOKEN_TTL_MS: u64 = 600_000;
@@ -40,6 +41,13 @@ impl Candidate {
                 (["sh", "-c", ENGINE_SCRIPT], |line: &str| self.progress.step(line));
             let installing = self.machine.session.stream(&words, tokio::io::empty(), show);
             installing.await.context("cannot set up a container engine")?;
+        }
+        let (words, show) = (["sh", "-c", RESTIC_SCRIPT], |line: &str| self.progress.step(line));
+        if let Err(error) = self.machine.session.stream(&words, tokio::io::empty(), show).await {
+            self.progress.note(&format!(
+                "Warning: cannot install restic: {error:#}; install it before you back up volumes \
+                 on this node"
+            ));
         }
         if self.needs_weft {
             release.install(&self.machine, &[], &self.progress).await?;

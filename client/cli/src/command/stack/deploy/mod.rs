@@ -10,6 +10,7 @@ mod order;
 mod prune;
 mod rollout;
 mod services;
+mod volumes;
 
 pub(super) use args::DeployArgs;
 
@@ -101,10 +102,12 @@ async fn apply_with_retries(deployment: &mut Deployment<'_>) -> anyhow::Result<R
 
 /// Applies all changes.
 async fn apply(deployment: &mut Deployment<'_>) -> anyhow::Result<Rollout> {
+    // Only a manager can check their labels, so a mistake in those should find nothing else changed.
+    deployment.volumes().await?;
     deployment.networks().await?;
     deployment.files().await?;
     deployment.renew_logins().await?;
-    // First, because new services may need the same ports and data.
+    // Before the services, because new ones may need the same ports and data.
     deployment.prune().await?;
     deployment.services().await
 }

@@ -1,0 +1,102 @@
+//! Checks the backups and standbys of volumes, and that this node can make backups.
+
+use std::time::Duration;
+use tokio::time::timeout;
+use weft_cli::environment;
+use weft_cli::render::time::ago;
+use weft_client::{Client, STALE};
+use weft_proto::finding::Finding;
+use weft_proto::time::Timestamp;
+use weft_proto::wire;
+
+/// Targets are only listed while there is a leader, and the other checks must not wait for one.
+const TARGETS_TIMEOUT: Duration = Duration::from_secs(3);
+
+const ABOUT: &str = "backups";
+
+/// What a node knows about backups. A worker has no lists.
+#[derive(Clone, Debug, Default)]
+pub(super) struct BackupFacts {
+    is_worker: bool,
+    has_restic: bool,
+    volumes: Vec<wire::VolumeListing>,
+    targets: Vec<wire::BackupTargetListing>,
+}
+
+pub(super) fn evaluate(facts: &BackupFacts, now: Timestamp) -> Vec<Finding> {
+    let mut found = Vec::new();
+    // The time of the newest backup of each volume, and of the state in each target.
+    let mut newest = Vec::new();
+    for volume in &facts.volumes {
+        let (name, Some(protection)) = (&volume.source, &volume.protection) else { continue };
+        newest.push((protection.backup_at_ms, format!("volume {name}")));
+        found.extend(protection.problems.iter().map(|problem| {
+            Finding::warning(ABOUT, format!("volume {name}: {problem}"), "weft volume jobs")
+        }));
+    }
+    for target in &facts.targets {
+        let name = &target.name;
+        newest.push((target.cluster_backup_at_ms, format!("the cluster's state in {name}")));
+        found.extend(target.problems.iter().map(|problem| {
+            let says = format!("backup target {name}: {problem}");
+            Finding::warning(ABOUT, says, "weft backup target ls")
+        }));
+    }
+    let oldest = newest.into_iter().filter(|(at_ms, _)| *at_ms != 0).min();
+    if let Some((at_ms, what)) = oldest.filter(|_| found.is_empty()) {
+        let age = ago(now, Timestamp::from_millis(at_ms));
+        let says = format!("of the latest backups, the oldest is that of {what}: {age}");
+        found.push(Finding::ok(ABOUT, says));
+    }
+    if facts.is_worker && facts.has_restic {
+        found.push(Finding::ok("restic", "installed, so this node can back its volumes up"));
+    } else if !facts.has_restic && !facts.targets.is_empty() {
+        let says = "not found in PATH: this node can neither make nor restore backups";
+        found.push(Finding::warning("restic", says, "apt-get install restic"));
+    }
+    found
+}
+
+/// Queries the local daemon. A list that it does not give stays empty.
+pub(super) async fn observe(client: &Client, info: Option<&wire::InfoResponse>) -> BackupFacts {
+    let state = info.map_or("", |info| info.state.as_str());
+    let path = environment::variable("PATH").unwrap_or_default();
+    let has_restic = std::env::split_paths(&path).any(|dir| dir.join("restic").is_file());
+    let facts = BackupFacts { is_worker: state == "worker", has_restic, ..BackupFacts::default() };
+    if state != "manager" {
+        return facts;
+    }
+    let mut control = client.control();
+    let request = wire::ListVolumesRequest { read: STALE, ..Default::default() };
+    let volumes = control.list_volumes(request).await.ok();
+    let listing = control.list_backup_targets(wire::ListBackupTargetsRequest {});
+    let targets = timeout(TARGETS_TIMEOUT, listing).await.ok().and_then(Result::ok);
+    BackupFacts {
+        volumes: volumes.map(|listed| listed.into_inner().volumes).unwrap_or_default(),
+        targets: targets.map(|listed| listed.into_inner().targets).unwrap_or_default(),
+        ..facts
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use weft_proto::finding::Grade;
+
+    #[test]
+    fn problems_and_a_missing_restic_are_warnings_once_there_is_a_target() {
+        let now = Timestamp::from_millis(600_000);
+        let mut facts = BackupFacts::default();
+        assert!(evaluate(&facts, now).is_empty());
+        let target =
+            wire::BackupTargetListing { cluster_backup_at_ms: 300_000, ..Default::default() };
+        facts.targets.push(target);
+        let found = evaluate(&facts, now);
+        assert!(found[0].grade == Grade::Ok && found[0].says.ends_with("5 minutes ago"));
+        assert!(found[1].grade == Grade::Warning && found[1].about == "restic");
+        facts.has_restic = true;
+        facts.targets[0].problems.push("the last backup failed".to_owned());
+        let grades: Vec<Grade> = evaluate(&facts, now).iter().map(|found| found.grade).collect();
+        assert_eq!(grades, [Grade::Warning]);
+    }
+}

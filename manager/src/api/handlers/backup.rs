@@ -1,0 +1,88 @@
+//! Handles the RPCs about backup targets and their backups.
+
+use crate::api::backup_target;
+use crate::api::control_service::{ControlService, RpcResult};
+use crate::api::idempotency::RequestId;
+use crate::propose::retry::Consistency;
+use crate::request_context::{self, Scope};
+use crate::store::State;
+use crate::volume_jobs::Planner;
+use tonic::{Request, Response, Status};
+use weft_proto::{BackupTargetId, Hex, SecretText, VolumeJobId, wire};
+
+/// Beginning of every recovery key, so that people and secret scanners recognize it.
+const KEY_PREFIX: &str = "WEFTBACKUP-1-";
+
+/// Adds a target.
+pub(in crate::api) async fn add_target(
+    api: &ControlService,
+    request: Request<wire::AddBackupTargetRequest>,
+) -> RpcResult<wire::AddBackupTargetResponse> {
+    let request = request.into_inner();
+    let bits = RequestId::read(&request.request_id)?.object("add backup target", || api.bits());
+    let (target, id) = (BackupTargetId::from_entropy(bits), VolumeJobId::from_entropy(bits));
+    let mut random = zeroize::Zeroizing::new([0; 32]);
+    aws_lc_rs::rand::fill(&mut *random).map_err(|_| Status::internal("no random numbers"))?;
+    let key = SecretText::from(format!("{KEY_PREFIX}{}", Hex(&*random)));
+    request_context::set_summary(format!("added backup target {}", request.name));
+    let add = |state: &State| {
+        backup_target::add(Planner { state, id, now: api.now() }, (target, &key), &request)
+    };
+    let recovery_key = api.transact(add).await?.outcome.expose().to_owned();
+    Ok(Response::new(wire::AddBackupTargetResponse { job_id: id.to_string(), recovery_key }))
+}
+
+/// Changes a target.
+pub(in crate::api) async fn update_target(
+    api: &ControlService,
+    request: Request<wire::UpdateBackupTargetRequest>,
+) -> RpcResult<wire::UpdateBackupTargetResponse> {
+    let request = request.into_inner();
+    let id = RequestId::read(&request.request_id)?.command("update backup target");
+    let update = |state: &State| backup_target::update(state, &request);
+    api.transact_idempotent(id, Consistency::Linearizable, update).await?;
+    Ok(Response::new(wire::UpdateBackupTargetResponse { name: request.target }))
+}
+
+/// Returns the recovery key of a target.
+pub(in crate::api) async fn recovery_key(
+    api: &ControlService,
+    request: Request<wire::GetRecoveryKeyRequest>,
+) -> RpcResult<wire::GetRecoveryKeyResponse> {
+    let view = api.view().await?;
+    let key = &backup_target::find(&view, &request.get_ref().target)?.recovery_key;
+    Ok(Response::new(wire::GetRecoveryKeyResponse { recovery_key: key.expose().to_owned() }))
+}
+
+/// Removes a target.
+pub(in crate::api) async fn remove_target(
+    api: &ControlService,
+    request: Request<wire::RemoveBackupTargetRequest>,
+) -> RpcResult<wire::RemoveBackupTargetResponse> {
+    let wire::RemoveBackupTargetRequest { target, force, request_id } = request.into_inner();
+    let id = RequestId::read(&request_id)?.command("remove backup target");
+    request_context::set_summary(format!("removed backup target {target}"));
+    let remove = |state: &State| backup_target::remove(state, &target, force);
+    api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
+    Ok(Response::new(wire::RemoveBackupTargetResponse { name: target }))
+}
+
+/// Lists the targets.
+pub(in crate::api) async fn list_targets(
+    api: &ControlService,
+    _: Request<wire::ListBackupTargetsRequest>,
+) -> RpcResult<wire::ListBackupTargetsResponse> {
+    let view = api.view().await?;
+    let targets = backup_target::list(&view, &Scope::current(), api.now());
+    Ok(Response::new(wire::ListBackupTargetsResponse { targets }))
+}
+
+/// Lists backups.
+pub(in crate::api) async fn list(
+    api: &ControlService,
+    request: Request<wire::ListBackupsRequest>,
+) -> RpcResult<wire::ListBackupsResponse> {
+    let view = api.view().await?;
+    let backups = backup_target::backups(&view, &Scope::current(), &request.get_ref().volume)?;
+    Ok(Response::new(wire::ListBackupsResponse { backups }))
+}

@@ -1,0 +1,64 @@
+//! Handles the RPCs that start, cancel and list volume jobs.
+
+use crate::api::control_service::{ControlService, RpcResult};
+use crate::api::error::ApiError;
+use crate::api::idempotency::RequestId;
+use crate::api::volume_job;
+use crate::propose::retry::{Consistency, Decision};
+use crate::request_context::{self, Scope};
+use crate::store::State;
+use crate::volume_jobs::{self, Planner};
+use tonic::{Request, Response};
+use weft_proto::{VolumeJobId, wire};
+
+/// Starts a job.
+pub(in crate::api) async fn start(
+    api: &ControlService,
+    request: Request<wire::StartVolumeJobRequest>,
+) -> RpcResult<wire::StartVolumeJobResponse> {
+    let request = request.into_inner();
+    let bits = RequestId::read(&request.request_id)?.object("start volume job", || api.bits());
+    let (id, scope) = (VolumeJobId::from_entropy(bits), Scope::current());
+    let start = |state: &State| {
+        let planner = Planner { state, id, now: api.now() };
+        let decision = volume_job::start(planner, &scope, api.members.this_node(), &request)?;
+        let trial = if request.dry_run { "dry run of the " } else { "" };
+        request_context::set_summary(format!("started the {trial}{}", decision.outcome.describe()));
+        let outcome = volume_job::listing(state, &scope, &decision.outcome);
+        Ok(Decision { changes: decision.changes, outcome })
+    };
+    let job = Some(api.transact(start).await?.outcome);
+    Ok(Response::new(wire::StartVolumeJobResponse { job }))
+}
+
+/// Cancels a job.
+pub(in crate::api) async fn cancel(
+    api: &ControlService,
+    request: Request<wire::CancelVolumeJobRequest>,
+) -> RpcResult<wire::CancelVolumeJobResponse> {
+    let request = request.into_inner();
+    let id = RequestId::read(&request.request_id)?.command("cancel volume job");
+    let scope = Scope::current();
+    let cancel = |state: &State| -> Result<_, ApiError> {
+        let job = volume_job::find(state, &scope, &request.target)?;
+        request_context::set_summary(format!("cancelled the {}", job.describe()));
+        let changes = job.is_active().then(|| volume_jobs::cancel(state, job, api.now()));
+        Ok(Decision { changes: changes.transpose()?.unwrap_or_default(), outcome: job.id })
+    };
+    let (id, _) = api.transact_idempotent(id, Consistency::Linearizable, cancel).await?.parts();
+    let job_id = id.map(|id| id.to_string()).unwrap_or_default();
+    Ok(Response::new(wire::CancelVolumeJobResponse { job_id }))
+}
+
+/// Lists jobs, or returns one.
+pub(in crate::api) async fn list(
+    api: &ControlService,
+    request: Request<wire::ListVolumeJobsRequest>,
+) -> RpcResult<wire::ListVolumeJobsResponse> {
+    let (view, scope) = (api.view().await?, Scope::current());
+    let jobs = match request.get_ref().job_id.as_str() {
+        "" => volume_job::list(&view, &scope),
+        id => vec![volume_job::listing(&view, &scope, volume_job::find(&view, &scope, id)?)],
+    };
+    Ok(Response::new(wire::ListVolumeJobsResponse { jobs }))
+}

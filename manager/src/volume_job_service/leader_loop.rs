@@ -1,0 +1,86 @@
+//! Starts the jobs that are due and advances all jobs, while this manager is the leader.
+
+use crate::propose::ProposeError;
+use crate::store::{State, View};
+use crate::volume_job_service::VolumeJobService;
+use crate::volume_jobs::{self, History};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, sleep_until};
+use tokio_util::sync::CancellationToken;
+use weft_proto::command::Change;
+use weft_proto::object::{Feature, JobPhase, Object};
+use weft_proto::{VolumeId, VolumeJobId};
+
+/// Interval at which schedules and timeouts are checked.
+const TICK: Duration = Duration::from_secs(1);
+/// Shortest pause between two rounds, so that a busy cluster is not searched for every change.
+const MIN_PAUSE: Duration = Duration::from_millis(20);
+/// Maximum number of records that one transaction deletes.
+const MAX_DELETED: usize = 100;
+
+impl VolumeJobService {
+    /// Runs until `stop`. Every change depends on the versions that it was decided on, so a deposed
+    /// leader does no harm.
+    pub async fn lead(
+        self: Arc<Self>,
+        mut views: watch::Receiver<View>,
+        is_leader: impl Fn() -> bool + Send + Sync,
+        stop: CancellationToken,
+    ) {
+        let rounds = async {
+            let mut tick = Instant::now();
+            loop {
+                let view = views.borrow_and_update().clone();
+                let (leads, is_tick) = (is_leader(), tick <= Instant::now());
+                if is_tick {
+                    tick = Instant::now() + TICK;
+                }
+                // Tasks wait for these phases to end.
+                let is_urgent = leads
+                    && view.open_jobs().any(|job| job.is_active() && job.phase > JobPhase::Copying);
+                let is_copying = leads && view.open_jobs().any(|job| job.is_active());
+                if leads && (is_tick || is_urgent) {
+                    self.round(&view, is_tick).await;
+                }
+                drop(view);
+                sleep(MIN_PAUSE).await;
+                tokio::select! {
+                    () = sleep_until(tick) => {}
+                    Ok(()) = views.changed(), if is_copying => {}
+                }
+            }
+        };
+        stop.run_until_cancelled(rounds).await;
+    }
+
+    async fn round(&self, state: &State, schedules: bool) {
+        let now = self.clock.timestamp();
+        let mut transactions: Vec<Vec<Change>> = Vec::new();
+        for job in state.open_jobs() {
+            let mut new_id = || VolumeId::from_entropy(self.entropy.bits());
+            transactions.push(volume_jobs::advance(state, job, now, &mut new_id));
+        }
+        if schedules && state.manager_without(Feature::VolumeJobs).is_none() {
+            let history = History::of(state);
+            let id = VolumeJobId::from_entropy(self.entropy.bits());
+            transactions
+                .extend(volume_jobs::due(&history, id, now).map(|job| vec![Change::create(job)]));
+            transactions
+                .push(volume_jobs::expired(&history, now).into_iter().take(MAX_DELETED).collect());
+        }
+        for changes in transactions.into_iter().filter(|changes| !changes.is_empty()) {
+            for change in &changes {
+                if let Change::Put { object: Object::VolumeJob(job), .. } = change {
+                    let (phase, error) = (job.phase, &job.error);
+                    tracing::debug!(id = %job.id, %phase, error, "{}", job.describe());
+                }
+            }
+            match self.proposer.propose(changes).await {
+                Ok(_) | Err(ProposeError::Conflict(_)) => {}
+                Err(error) => return tracing::debug!(%error, "a volume job has to wait"),
+            }
+        }
+    }
+}

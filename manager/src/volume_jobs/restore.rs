@@ -1,0 +1,261 @@
+//! Plans the jobs that start from a backup or a spare copy.
+
+use crate::store::State;
+use crate::volume_jobs::error::refuse;
+use crate::volume_jobs::group::{self, Names, hostname};
+use crate::volume_jobs::start::{check_plain, has_standby, target_of};
+use crate::volume_jobs::{JobError, Planner, Settings, relocate};
+use weft_proto::NodeId;
+use weft_proto::object::{
+    BackupRepository, JobKind, JobPhase, JobVolume, SpareCopy, SpareRole, VolumeJob,
+};
+use weft_proto::time::Timestamp;
+
+/// What a user wants to bring back, and where.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Replacement<'a> {
+    /// The volumes whose backups or spare copies are used.
+    pub names: &'a [String],
+    /// The newest one up to this time is used.
+    pub at: Option<Timestamp>,
+    /// A new volume gets the data, instead of the only one in `names`.
+    pub new_name: Option<&'a str>,
+    /// The node that gets it.
+    pub node: Option<NodeId>,
+    /// A node with the current data that is down counts as switched off.
+    pub force: bool,
+}
+
+impl Replacement<'_> {
+    fn volume(&self, origin: &str, at: Timestamp) -> JobVolume {
+        let name = self.new_name.unwrap_or(origin);
+        JobVolume { origin: origin.to_owned(), at: Some(at), ..JobVolume::named(name) }
+    }
+
+    fn is_in_time(&self, at: Timestamp) -> bool {
+        self.at.is_none_or(|until| at <= until)
+    }
+}
+
+/// Returns the backups of a volume in the target that a user has named, else in its own, else in the
+/// one with its newest backup.
+fn repository<'a>(
+    state: &'a State,
+    name: &str,
+    target: Option<&str>,
+) -> Result<&'a BackupRepository, JobError> {
+    let named = target.map(|target| target_of(state, name, Some(target))).transpose()?;
+    let own = Settings::of(state, name).ok().and_then(|settings| settings.target);
+    let own = own.and_then(|own| state.backup_target_named(&own)).map(|own| own.id);
+    let found = state
+        .backup_repositories()
+        .filter(|one| one.volume.as_deref() == Some(name) && !one.backups.is_empty())
+        .filter(|one| named.is_none_or(|named| named.id == one.target))
+        .max_by_key(|one| (Some(one.target) == own, one.backups.last().map(|last| last.at)));
+    let missing =
+        || format!("volume {name} has no backup: \"weft backup ls\" lists all that there are");
+    Ok(found.ok_or_else(|| JobError::NotFound(missing()))?)
+}
+
+/// Plans a restore from backups.
+///
+/// # Errors
+/// There is no such backup, or the volume cannot be replaced now.
+pub fn restore(
+    planner: Planner<'_>,
+    wanted: Replacement<'_>,
+    target: Option<&str>,
+) -> Result<VolumeJob, JobError> {
+    let (mut volumes, mut found) = (Vec::new(), None);
+    for name in wanted.names {
+        let repository = repository(planner.state, name, target)?;
+        if found.is_some_and(|other: &BackupRepository| other.target != repository.target) {
+            refuse!("the volumes have their backups in different targets: restore them one by one");
+        }
+        found = Some(repository);
+        let Some(backup) = repository.backups.iter().rfind(|one| wanted.is_in_time(one.at)) else {
+            refuse!("volume {name} has no backup that old: \"weft backup ls {name}\" lists them");
+        };
+        if backup.dump && wanted.new_name.is_none() {
+            refuse!(
+                "this backup of volume {name} is a dump, which only its program can load: \
+                 --as NAME restores it as the file \"dump\" of a new volume"
+            );
+        }
+        volumes.push(wanted.volume(name, backup.at));
+    }
+    let mut job = replacing(planner, JobKind::Restore, volumes, wanted)?;
+    job.target = found.map(|repository| repository.target);
+    if wanted.new_name.is_none() && job.stack.is_none() {
+        job.stack = found.and_then(|repository| repository.stack.clone());
+    }
+    planner.finish(job)
+}
+
+/// Plans to replace volumes with the spare copies on a node: those with a role, or the newest ones.
+///
+/// # Errors
+/// The node has no such copy, or the volume cannot be replaced now.
+pub fn recover(
+    planner: Planner<'_>,
+    wanted: Replacement<'_>,
+    role: Option<SpareRole>,
+) -> Result<VolumeJob, JobError> {
+    let node = wanted.node.and_then(|id| planner.state.node(id));
+    let newest = |name: &String| {
+        let spares = node.into_iter().flat_map(|node| &node.description.data.spares);
+        let fits = |spare: &&SpareCopy| {
+            spare.volume == *name
+                && role.is_none_or(|role| role == spare.role)
+                && wanted.is_in_time(spare.at)
+        };
+        let at = spares.filter(fits).map(|spare| spare.at).max().ok_or_else(|| {
+            JobError::NotFound(format!(
+                "that node has no such copy of volume {name}: \"weft volume inspect --pretty \
+                 {name}\" lists its spare copies"
+            ))
+        })?;
+        Ok(wanted.volume(name, at))
+    };
+    let volumes = wanted.names.iter().map(newest).collect::<Result<_, JobError>>()?;
+    let job = replacing(planner, JobKind::Recover, volumes, wanted)?;
+    planner.finish(VolumeJob { phase: JobPhase::Preparing, ..job })
+}
+
+/// Plans the change to a volume's standby: a move while its node is up.
+///
+/// # Errors
+/// It has no standby, or its node is down and the user has not said that it is off.
+pub fn promote(planner: Planner<'_>, name: &str, force: bool) -> Result<VolumeJob, JobError> {
+    let state = planner.state;
+    let with_standby = state.nodes().filter_map(|node| {
+        let spares = node.description.data.spares.iter();
+        let mut own = spares.filter(|spare| spare.role == SpareRole::Standby);
+        Some((own.find(|spare| spare.volume == name)?.at, node))
+    });
+    let newest = with_standby.max_by_key(|(at, node)| (!group::is_down(state, node.id), *at));
+    let Some((_, node)) = newest else {
+        refuse!("volume {name} has no standby: the label weft.standby sets one up");
+    };
+    if group::readable(state, name, group::only_copy(state, name)?).is_ok() {
+        return relocate(planner, name, None, Some(node.id));
+    }
+    let spares = node.description.data.spares.iter().map(|spare| spare.volume.clone());
+    let candidates = spares.filter(|name| has_standby(node, name)).collect();
+    let names = Vec::from_iter(group::closure(state, Names::from([name.to_owned()]), &candidates));
+    let wanted =
+        Replacement { names: &names, node: Some(node.id), force, ..Replacement::default() };
+    recover(planner, wanted, Some(SpareRole::Standby))
+}
+
+/// Chooses the nodes of a job that replaces volumes.
+fn replacing(
+    planner: Planner<'_>,
+    kind: JobKind,
+    volumes: Vec<JobVolume>,
+    wanted: Replacement<'_>,
+) -> Result<VolumeJob, JobError> {
+    let state = planner.state;
+    let names: Names = volumes.iter().map(|volume| volume.name.clone()).collect();
+    if names.len() != volumes.len() || names.is_empty() {
+        return Err(JobError::Invalid("name each volume once, and only one with --as".to_owned()));
+    }
+    let mut from = None;
+    for name in &names {
+        check_plain(state, name)?;
+        let copy = group::only_copy(state, name)?.map(|copy| copy.node);
+        if wanted.new_name.is_some() && (copy.is_some() || state.volume_named(name).is_some()) {
+            refuse!("volume {name} exists already: choose another name");
+        }
+        if copy.is_some() && from.is_some() && copy != from {
+            refuse!("the volumes are on different nodes: restore them one by one");
+        }
+        from = from.or(copy);
+    }
+    let mut running = group::live_tasks(state, names.iter().map(String::as_str));
+    let home =
+        from.or_else(|| running.find_map(|task| task.node)).or_else(|| siblings(state, &names));
+    if let Some(down) = from.filter(|node| group::is_down(state, *node) && !wanted.force) {
+        refuse!(
+            "node {} has the current data and is down, but its tasks may still be writing: once \
+             the machine is switched off, repeat this with --force",
+            hostname(state, down)
+        );
+    }
+    let home = home.filter(|node| !group::is_down(state, *node));
+    let chosen = wanted.node.or(home).or_else(|| group::choose_node(state, &names, |_| true));
+    let Some(to) = chosen.and_then(|id| state.node(id)) else {
+        refuse!(
+            "no node can run the services of the volume: check \"weft node ls\" and their constraints"
+        );
+    };
+    group::check_node(state, to.id)?;
+    let misfit = group::misfit(to, &group::users(state, &names));
+    if let Some(why) = misfit.filter(|_| Some(to.id) != home) {
+        refuse!("{why}");
+    }
+    Ok(VolumeJob {
+        volumes,
+        from,
+        to: Some(to.id),
+        force: wanted.force,
+        required: names.iter().any(|name| state.active_job(name).is_some_and(|job| job.required)),
+        ..planner.job(kind, &names)
+    })
+}
+
+/// Returns the node that has or gets the other volumes of the same tasks.
+pub(super) fn siblings(state: &State, names: &Names) -> Option<NodeId> {
+    let all = state.volumes().map(|volume| volume.spec.name.clone()).collect();
+    group::closure(state, names.clone(), &all).difference(names).find_map(|name| {
+        let arriving = state.active_job(name).filter(|job| job.kind.switches());
+        let copy = || Some(group::only_copy(state, name).ok()??.node);
+        arriving.and_then(|job| job.to).or_else(copy).filter(|node| !group::is_down(state, *node))
+    })
+}
+
+/// Plans to read all backups of a volume.
+///
+/// # Errors
+/// It has none.
+pub fn verify(
+    planner: Planner<'_>,
+    name: &str,
+    target: Option<&str>,
+) -> Result<VolumeJob, JobError> {
+    let state = planner.state;
+    let repository = repository(state, name, target)?;
+    let copy = group::only_copy(state, name).and_then(|copy| group::readable(state, name, copy));
+    let Some(node) = copy.ok().or_else(|| group::choose_node(state, &Names::new(), |_| true))
+    else {
+        refuse!("no node is ready");
+    };
+    planner.finish(VolumeJob {
+        to: Some(node),
+        target: Some(repository.target),
+        stack: repository.stack.clone(),
+        ..planner.job(JobKind::Verify, &Names::from([name.to_owned()]))
+    })
+}
+
+/// Plans to delete the spare copies of a volume on a node: all, or the one of a time.
+///
+/// # Errors
+/// The node has none.
+pub fn discard(
+    planner: Planner<'_>,
+    name: &str,
+    node: NodeId,
+    at: Option<Timestamp>,
+) -> Result<VolumeJob, JobError> {
+    let state = planner.state;
+    group::check_node(state, node)?;
+    let mut spares = state.node(node).into_iter().flat_map(|node| &node.description.data.spares);
+    if !spares.any(|spare| spare.volume == name) {
+        let text = format!("node {} has no spare copy of volume {name}", hostname(state, node));
+        return Err(JobError::NotFound(text));
+    }
+    let job = planner.job(JobKind::Discard, &Names::from([name.to_owned()]));
+    let volumes = vec![JobVolume { at, ..JobVolume::named(name) }];
+    planner.finish(VolumeJob { to: Some(node), volumes, ..job })
+}

@@ -1,0 +1,248 @@
+//! Backs volumes up: their files as at one instant, or the output of a command.
+//!
+//! restic reads an overlay of the volume. Its upper layer has every name as at that instant, with copies
+//! of the files that are being written, and references to the others. If one of those changes before
+//! restic is done, the snapshot is void, and the file is copied for the next one.
+
+use crate::volume_jobs::capture::{Copying, Fill, capture, is_trusted, live_pass, measure};
+use crate::volume_jobs::job::Job;
+use crate::volume_jobs::remove_dir;
+use crate::volume_jobs::repository::{DUMP_TAG, Open, PROCESS_TAG, open_all, store};
+use crate::volume_jobs::verify::{Stored, accept};
+use crate::volumes::Located;
+use std::io::{self, BufReader, BufWriter, Write};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::Duration;
+use std::{fs, thread};
+use weft_proto::access::ExecSpec;
+use weft_proto::object::{CopyMode, JobEvent};
+use weft_proto::time::Timestamp;
+use weft_restic::ResticError;
+use weft_runtime::access::access_of;
+use weft_runtime::{ProgramEvent, TaskObservation};
+use weft_snapshot::{Source, apply};
+
+/// Files that tasks have written within this time are copied.
+const QUIET_TIME: Duration = Duration::from_secs(10 * 60);
+/// Number of attempts. The last one copies every file.
+const ATTEMPTS: usize = 5;
+/// Bytes that are kept from the end of a dump's standard error.
+const TAIL_BYTES: usize = 500;
+/// Runs a command in the overlay, in a mount namespace of its own.
+const IN_OVERLAY: [&str; 8] = [
+    "unshare",
+    "--mount",
+    "--propagation",
+    "slave",
+    "sh",
+    "-c",
+    r#"mount -t overlay -o ro,nodev,metacopy=on,lowerdir=layer:volume weft view && cd view && exec "$@""#,
+    "sh",
+];
+
+pub(super) fn run(job: &Job) -> io::Result<()> {
+    let order = job.order();
+    let repositories = open_all(job, order.target()?)?;
+    let volumes = order.job.names().map(|name| job.locate(name)).collect::<io::Result<Vec<_>>>()?;
+    let (mut stored, mut files) = (Vec::new(), Vec::new());
+    for (volume, repository) in volumes.iter().zip(&repositories) {
+        let dumped = repository.order.dump.as_ref().map(|it| dump(job, volume, repository, it));
+        stored.push(dumped.transpose()?);
+        files.extend(repository.order.dump.is_none().then_some((volume.clone(), repository)));
+    }
+    let mut of_files =
+        if files.is_empty() { Vec::new() } else { store_files(job, &files)? }.into_iter();
+    for (stored, repository) in stored.into_iter().zip(&repositories) {
+        if let Some(stored) = stored.or_else(|| of_files.next()) {
+            accept(job, repository, &stored)?;
+        }
+    }
+    job.report(JobEvent::Done)
+}
+
+fn tags(volume: &Located) -> &'static [&'static str] {
+    if volume.of_process { &["--tag", PROCESS_TAG] } else { &[] }
+}
+
+fn store_files(job: &Job, files: &[(Located, &Open<'_>)]) -> io::Result<Vec<Stored>> {
+    let volumes: Vec<Located> = files.iter().map(|(volume, _)| volume.clone()).collect();
+    let names: Vec<&str> = volumes.iter().map(|volume| volume.name.as_str()).collect();
+    measure(job, &volumes)?;
+    let is_stop = job.order().job.mode == CopyMode::Stop;
+    let dirs = volumes.iter().map(|it| Ok(job.work_dir(it)?.join("backup")));
+    let dirs = dirs.collect::<io::Result<Vec<PathBuf>>>()?;
+    let deliver = &mut |index: usize, fill: Fill<'_>| fill_layer(&dirs[index], fill);
+    let quiet_since = quiet_since(job, &names);
+    let mut parents: Vec<_> = files.iter().map(|(_, repository)| repository.parent()).collect();
+    for attempt in 1..=ATTEMPTS {
+        // Tasks are stopped only once.
+        let references = (!is_stop && attempt < ATTEMPTS).then_some(quiet_since);
+        let layers =
+            volumes.iter().zip(&dirs).map(|(volume, dir)| layer(job, volume, dir, references));
+        let mut layers = layers.collect::<io::Result<Vec<_>>>()?;
+        let at = capture(job, &names, &mut layers, deliver)?;
+        if is_stop {
+            job.report(JobEvent::Captured)?;
+        }
+        job.step("storing");
+        let mut stored = Vec::new();
+        for (index, ((volume, repository), layer)) in files.iter().zip(&layers).enumerate() {
+            let snapshot = repository.locking(|| {
+                let call = repository.backup(
+                    at,
+                    parents[index].as_deref(),
+                    &[tags(volume), &["data"]].concat(),
+                );
+                store(
+                    job,
+                    match layer.referenced_before {
+                        Some(_) => call.within(dirs[index].clone(), &IN_OVERLAY),
+                        None => call.within(dirs[index].join("layer"), &[]),
+                    },
+                )
+            });
+            let listing = layer.stats.listing;
+            stored.push(snapshot.map(|snapshot| {
+                parents[index] = Some(snapshot.clone());
+                Stored { snapshot, entries: listing.entries, bytes: listing.bytes }
+            }));
+        }
+        let has_references = layers.iter().any(|layer| layer.stats.references > 0);
+        if has_references {
+            job.step("checking that the stored files have not changed");
+            live_pass(job, &mut layers, deliver)?;
+        }
+        layers.iter().try_for_each(|layer| layer.finish(token(layer.referenced_before)))?;
+        let is_void = has_references && layers.iter().any(|it| it.stats.broken_references > 0);
+        let is_retried = |it: &Result<_, _>| matches!(it, Ok(_) | Err(ResticError::Incomplete(_)));
+        if !is_void || !stored.iter().all(is_retried) {
+            return stored.into_iter().collect::<Result<_, _>>().map_err(io::Error::other);
+        }
+    }
+    Err(io::Error::other("its files keep changing"))
+}
+
+/// Returns the time before which a file was last written if it is not expected to change.
+fn quiet_since(job: &Job, names: &[&str]) -> Timestamp {
+    let starts = job.setting.data.writers(names).into_values().filter_map(|seen| {
+        let TaskObservation::Running { started_at, .. } = seen else { return None };
+        Some(Timestamp::from(started_at))
+    });
+    starts.min().unwrap_or(job.now()).max(job.now().before(QUIET_TIME))
+}
+
+/// Tells a layer with references from one without.
+fn token(referenced_before: Option<Timestamp>) -> u64 {
+    1 + u64::from(referenced_before.is_some())
+}
+
+/// Opens the layer of a volume. It is never synced, so it starts empty unless its last use ended well,
+/// during this boot.
+fn layer(
+    job: &Job,
+    volume: &Located,
+    dir: &Path,
+    references: Option<Timestamp>,
+) -> io::Result<Copying> {
+    for name in ["layer", "view"] {
+        fs::create_dir_all(dir.join(name))?;
+    }
+    // The options of a mount cannot have every path.
+    drop(fs::remove_file(dir.join("volume")));
+    std::os::unix::fs::symlink(&volume.path, dir.join("volume"))?;
+    let mut probe = Command::new(IN_OVERLAY[0]);
+    probe.args(&IN_OVERLAY[1..]).arg("true").current_dir(dir).stderr(Stdio::null());
+    let references = references.filter(|_| probe.status().is_ok_and(|status| status.success()));
+    let mut source = Source::open(&volume.path, &dir.join("manifest"))?;
+    let header = source.header();
+    if header.token != token(references) || !is_trusted(job, &header)? {
+        source = source.reset()?;
+        remove_dir(&dir.join("layer/data"))?;
+    }
+    fs::create_dir_all(dir.join("layer/data"))?;
+    let mut layer = Copying::begin(job, source, dir.join("spool"))?;
+    layer.referenced_before = references;
+    Ok(layer)
+}
+
+fn fill_layer(dir: &Path, fill: Fill<'_>) -> io::Result<()> {
+    let (reader, writer) = io::pipe()?;
+    thread::scope(|scope| {
+        let applied = scope.spawn(|| apply(&mut BufReader::new(reader), &dir.join("layer/data")));
+        let mut writer = BufWriter::new(writer);
+        let filled = fill(&mut writer).and_then(|()| writer.flush());
+        drop(writer);
+        let applied = applied.join().unwrap_or_else(|_| Err(io::Error::other("internal error")));
+        match filled {
+            Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(error),
+            Ok(()) | Err(_) => applied,
+        }
+    })
+}
+
+/// Stores the output of a command that runs in one of the volume's tasks.
+fn dump(job: &Job, volume: &Located, repository: &Open<'_>, command: &str) -> io::Result<Stored> {
+    job.step("dumping");
+    let writers = job.setting.data.writers(&[&volume.name]);
+    let owner = job.setting.data.owner_of(&volume.name, writers.into_keys());
+    let task = owner.ok_or_else(|| {
+        io::Error::other(format!(
+            "no task runs with volume {}, so it cannot be dumped",
+            volume.name
+        ))
+    })?;
+    let spec = ExecSpec {
+        command: ["sh", "-c", command].map(str::to_owned).into(),
+        environment: Vec::new(),
+        user: None,
+        working_dir: None,
+        input: false,
+        terminal: None,
+    };
+    let failed = |why: String| {
+        io::Error::other(format!("the dump of volume {} has failed: {why}", volume.name))
+    };
+    let mut bytes = 0;
+    let mut feed = |out: &mut dyn Write| {
+        let access =
+            access_of(&*job.setting.runtime, task).map_err(|why| failed(why.to_string()))?;
+        let mut open =
+            job.wait(access.exec(task, &spec))?.map_err(|why| failed(why.to_string()))?;
+        let (_entered, mut errors) = (job.handle.enter(), Vec::new());
+        bytes = 0;
+        let ending = loop {
+            let sent = job.wait(open.program.next()).and_then(|event| match event {
+                ProgramEvent::Output(data) => {
+                    out.write_all(&data).map(|()| bytes += data.len() as u64).map(|()| None)
+                }
+                ProgramEvent::Errors(data) => {
+                    errors.extend(data);
+                    errors.drain(..errors.len().saturating_sub(TAIL_BYTES));
+                    Ok(None)
+                }
+                ProgramEvent::OutputEnd => Ok(None),
+                ProgramEvent::Ended(ending) => Ok(Some(ending)),
+            });
+            if let Some(ending) = sent.transpose() {
+                break ending;
+            }
+        };
+        // Ending the program needs the runtime.
+        drop(open);
+        let (ending, errors) = (ending?, String::from_utf8_lossy(&errors));
+        match (ending.code, bytes) {
+            (0, 0) => Err(failed("it has printed nothing".to_owned())),
+            (0, _) => Ok(()),
+            (code, _) => {
+                Err(failed(format!("exit code {code}: {}{}", ending.message, errors.trim())))
+            }
+        }
+    };
+    let args = [&["--stdin", "--stdin-filename", "dump", "--tag", DUMP_TAG], tags(volume)].concat();
+    let snapshot = repository
+        .locking(|| store(job, repository.backup(job.now(), None, &args).feed(&mut feed)));
+    let snapshot = snapshot.map_err(io::Error::other)?;
+    job.progress(|progress| progress.total_bytes += bytes);
+    Ok(Stored { snapshot, entries: 1, bytes })
+}

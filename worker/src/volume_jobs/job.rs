@@ -1,0 +1,279 @@
+//! Gives the thread of a job its order, its progress, and blocking calls into the rest of the node.
+
+use crate::volume_jobs::JobSetting;
+use crate::volumes::{Located, Role, Spare, SpareId};
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::runtime::Handle;
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+use weft_proto::convert::{ConvertError, read_credentials};
+use weft_proto::object::{
+    BackupLocation, BackupRecord, Credentials, JobEvent, JobProgress, VolumeJob,
+};
+use weft_proto::spec::Retention;
+use weft_proto::time::Timestamp;
+use weft_proto::{Name, SecretText, wire};
+
+/// Interval at which progress is reported. Each report is a write to the cluster's state.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+/// Pause before a report is sent again.
+const RETRY_DELAY: Duration = Duration::from_millis(300);
+/// How long the manifests of a volume are kept after their last use. They are distrusted by then.
+const KEEP_WORK: Duration = Duration::from_secs(8 * 24 * 60 * 60);
+
+/// A job, and what this node needs for it.
+#[derive(Debug)]
+pub(super) struct Order {
+    pub(super) job: VolumeJob,
+    pub(super) relay: Option<SocketAddr>,
+    pub(super) target: Option<Target>,
+}
+
+#[derive(Debug)]
+pub(super) struct Target {
+    pub(super) name: Name,
+    pub(super) location: BackupLocation,
+    pub(super) credentials: Credentials,
+    pub(super) access_token: SecretText,
+    /// In the order of the job's volumes.
+    pub(super) repositories: Vec<RepositoryOrder>,
+}
+
+#[derive(Debug)]
+pub(super) struct RepositoryOrder {
+    pub(super) path: String,
+    pub(super) password: SecretText,
+    pub(super) create: bool,
+    pub(super) keep: Retention,
+    pub(super) dump: Option<String>,
+}
+
+impl TryFrom<wire::JobOrder> for Order {
+    type Error = ConvertError;
+
+    fn try_from(wire: wire::JobOrder) -> Result<Self, ConvertError> {
+        let repository = |one: wire::RepositoryOrder| RepositoryOrder {
+            path: one.path,
+            password: one.password.into(),
+            create: one.create,
+            keep: one.keep.parse().unwrap_or_default(),
+            dump: Some(one.dump).filter(|dump| !dump.is_empty()),
+        };
+        let target = match wire.location.as_str() {
+            "" => None,
+            location => Some(Target {
+                name: wire
+                    .target_name
+                    .parse()
+                    .map_err(|why| ConvertError::new(format!("{why}")))?,
+                location: location.parse().map_err(ConvertError::new)?,
+                credentials: read_credentials(wire.credentials)?,
+                access_token: wire.access_token.into(),
+                repositories: wire.repositories.into_iter().map(repository).collect(),
+            }),
+        };
+        let job = wire.job.unwrap_or_default().try_into()?;
+        Ok(Order { job, relay: wire.relay_addr.parse().ok(), target })
+    }
+}
+
+impl Order {
+    pub(super) fn target(&self) -> io::Result<&Target> {
+        self.target.as_ref().ok_or_else(|| io::Error::other("its backup target was removed"))
+    }
+}
+
+/// One duty of this node.
+pub(super) struct Job {
+    pub(super) setting: Arc<JobSetting>,
+    pub(super) cancel: CancellationToken,
+    pub(super) handle: Handle,
+    pub(super) orders: watch::Receiver<Arc<Order>>,
+    progress: Arc<Mutex<JobProgress>>,
+    /// What the repositories have, as far as the job got.
+    pub(super) backups: Mutex<Vec<Vec<BackupRecord>>>,
+    reporter: JoinHandle<()>,
+}
+
+impl Job {
+    pub(super) fn new(
+        setting: Arc<JobSetting>,
+        orders: watch::Receiver<Arc<Order>>,
+        cancel: CancellationToken,
+    ) -> Self {
+        let progress = Arc::new(Mutex::new(orders.borrow().job.progress.clone()));
+        let (shared, node, id) =
+            (Arc::clone(&progress), Arc::clone(&setting), orders.borrow().job.id);
+        let mut sent = shared.lock().clone();
+        let reporter = tokio::spawn(async move {
+            loop {
+                sleep(PROGRESS_INTERVAL).await;
+                let now = shared.lock().clone();
+                let report = wire::JobReport {
+                    job_id: id.to_string(),
+                    event: JobEvent::Progress.to_string(),
+                    progress: Some((&now).into()),
+                    ..wire::JobReport::default()
+                };
+                if now != sent && node.managers.report(report).await.is_ok() {
+                    sent = now;
+                }
+            }
+        });
+        Job {
+            setting,
+            cancel,
+            handle: Handle::current(),
+            orders,
+            progress,
+            backups: Mutex::default(),
+            reporter,
+        }
+    }
+
+    /// Returns the latest order.
+    pub(super) fn order(&self) -> Arc<Order> {
+        Arc::clone(&self.orders.borrow())
+    }
+
+    pub(super) fn now(&self) -> Timestamp {
+        self.setting.clock.timestamp()
+    }
+
+    pub(super) fn is_cancelled(&self) -> bool {
+        self.cancel.is_cancelled()
+    }
+
+    /// Blocks on a future, which is dropped if the job is cancelled.
+    pub(super) fn wait<T>(&self, future: impl Future<Output = T>) -> io::Result<T> {
+        self.handle.block_on(self.cancel.run_until_cancelled(future)).ok_or_else(cancelled)
+    }
+
+    /// Blocks on a change to the node's data, which must not be interrupted.
+    pub(super) fn change<T>(
+        &self,
+        change: impl Future<Output = Result<T, String>>,
+    ) -> io::Result<T> {
+        if self.is_cancelled() {
+            return Err(cancelled());
+        }
+        self.handle.block_on(change).map_err(io::Error::other)
+    }
+
+    /// Repeats a change until no task is in its way.
+    pub(super) fn when_unused<F>(&self, change: impl Fn() -> F) -> io::Result<()>
+    where
+        F: Future<Output = Result<bool, String>>,
+    {
+        loop {
+            let changed = self.setting.data.next_change();
+            if self.change(change())? {
+                return Ok(());
+            }
+            self.wait(changed)?;
+        }
+    }
+
+    pub(super) fn sleep(&self, duration: Duration) -> io::Result<()> {
+        self.wait(async { sleep(duration).await })
+    }
+
+    pub(super) fn progress(&self, change: impl FnOnce(&mut JobProgress)) {
+        change(&mut self.progress.lock());
+    }
+
+    /// Begins a step.
+    pub(super) fn step(&self, step: impl Into<String>) {
+        self.progress(|progress| (progress.step, progress.done_bytes) = (step.into(), 0));
+    }
+
+    /// Counts bytes that the step has read, and fails if the job is cancelled.
+    pub(super) fn advance(&self, bytes: u64) -> io::Result<()> {
+        self.progress(|it| it.done_bytes = it.total_bytes.min(it.done_bytes + bytes));
+        if self.is_cancelled() { Err(cancelled()) } else { Ok(()) }
+    }
+
+    pub(super) fn report(&self, event: JobEvent) -> io::Result<()> {
+        self.report_with(event, 0, String::new())
+    }
+
+    /// Returns once the managers have recorded an event.
+    pub(super) fn report_with(&self, event: JobEvent, token: u64, error: String) -> io::Result<()> {
+        let repository = |backups: &Vec<BackupRecord>| wire::BackupRepository {
+            backups: backups.iter().map(Into::into).collect(),
+            ..wire::BackupRepository::default()
+        };
+        let report = wire::JobReport {
+            job_id: self.order().job.id.to_string(),
+            event: event.to_string(),
+            progress: Some((&*self.progress.lock()).into()),
+            token,
+            error,
+            repositories: self.backups.lock().iter().map(repository).collect(),
+        };
+        while self.wait(self.setting.managers.report(report.clone()))?.is_err() {
+            self.sleep(RETRY_DELAY)?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn locate(&self, name: &str) -> io::Result<Located> {
+        self.change(self.setting.data.locate(name))
+    }
+
+    pub(super) fn spares(&self) -> BTreeMap<SpareId, Spare> {
+        self.handle.block_on(self.setting.data.spares())
+    }
+
+    pub(super) fn update_spare(
+        &self,
+        id: SpareId,
+        update: impl FnOnce(&mut Spare),
+    ) -> io::Result<()> {
+        self.change(self.setting.data.update_spares(|all| _ = all.get_mut(&id).map(update)))
+    }
+
+    /// Returns the directory for the manifests and spools of a volume, on its disk.
+    pub(super) fn work_dir(&self, volume: &Located) -> io::Result<PathBuf> {
+        let mut spares = self.spares().into_iter();
+        let (id, spare) =
+            match spares.find(|(_, it)| it.role == Role::Work && it.volume == volume.name) {
+                Some(found) => found,
+                None => self.change(self.setting.data.new_spare(
+                    &volume.name,
+                    Role::Work,
+                    volume.of_process,
+                ))?,
+            };
+        let expires = self.now().after(KEEP_WORK);
+        // Renewed once a day.
+        if spare.expires.is_none_or(|at| expires.since(at) > KEEP_WORK / 8) {
+            self.update_spare(id, |spare| spare.expires = Some(expires))?;
+        }
+        std::fs::create_dir_all(&spare.dir)?;
+        Ok(spare.dir)
+    }
+}
+
+impl Drop for Job {
+    fn drop(&mut self) {
+        self.reporter.abort();
+    }
+}
+
+fn cancelled() -> io::Error {
+    io::Error::other("the job was cancelled")
+}
+
+/// Returns a number that identifies a complete copy; never 0.
+pub(super) fn new_token() -> u64 {
+    rand::random::<u64>().max(1)
+}

@@ -1,0 +1,156 @@
+//! Opens the restic repositories of a job, and adds snapshots to them.
+
+use crate::volume_jobs::job::{Job, RepositoryOrder, Target};
+use crate::volume_jobs::rest_server::{self, Forwarder};
+use chrono::DateTime;
+use serde::Deserialize;
+use std::fs::{self, DirBuilder};
+use std::io;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use weft_proto::object::{BackupLocation, JobKind, repository_path};
+use weft_proto::time::Timestamp;
+use weft_restic::{Call, Repository, ResticError, Snapshot};
+
+/// Tags of snapshots: the output of a command; a volume of tasks without an image; the size.
+pub(super) const DUMP_TAG: &str = "weft-dump";
+pub(super) const PROCESS_TAG: &str = "weft-process";
+pub(super) const BYTES_TAG: &str = "weft-bytes=";
+
+/// restic ends with the daemon, and yields to tasks.
+const WRAPPER: [&str; 6] = ["setpriv", "--pdeathsig", "KILL", "nice", "-n", "10"];
+
+/// An open repository.
+pub(super) struct Open<'a> {
+    pub(super) restic: Repository,
+    pub(super) order: &'a RepositoryOrder,
+    /// As they were when it was opened, oldest first.
+    pub(super) snapshots: Vec<Snapshot>,
+    /// Has what this node remembers about it.
+    pub(super) dir: PathBuf,
+    _forwarder: Option<Forwarder>,
+}
+
+/// Opens all of the job's repositories, and creates those that it may.
+pub(super) fn open_all<'a>(job: &Job, target: &'a Target) -> io::Result<Vec<Open<'a>>> {
+    job.step("opening the target");
+    target.repositories.iter().map(|order| open(job, target, order)).collect()
+}
+
+fn open<'a>(job: &Job, target: &Target, order: &'a RepositoryOrder) -> io::Result<Open<'a>> {
+    let (setting, mut forwarder) = (&job.setting, None);
+    let location = match &target.location {
+        BackupLocation::Node(node) if *node == setting.me => {
+            rest_server::root(job, target).join(&order.path).to_string_lossy().into_owned()
+        }
+        BackupLocation::Node(_) => {
+            let addr = forwarder.insert(Forwarder::start(job)?).addr;
+            format!("rest:http://{addr}/{}/{}/", target.access_token.expose(), order.path)
+        }
+        BackupLocation::Directory(dir) => {
+            let is_first = order.create && job.order().job.kind == JobKind::ClusterBackup;
+            check_mounted(Path::new(dir), is_first)?;
+            target.location.repository(&order.path).unwrap_or_default()
+        }
+        BackupLocation::Remote(_) => target.location.repository(&order.path).unwrap_or_default(),
+    };
+    let id = job.order().job.target.map(|id| id.to_string()).unwrap_or_default();
+    let dir = setting.state_dir.join("restic").join(id).join(&order.path);
+    DirBuilder::new().recursive(true).mode(0o700).create(&dir)?;
+    // What a restic that was killed has left.
+    for entry in fs::read_dir(&dir)? {
+        let entry = entry?;
+        if entry.file_name().as_encoded_bytes().starts_with(b"restic-temp") {
+            fs::remove_file(entry.path())?;
+        }
+    }
+    let cancel = job.cancel.clone();
+    let restic = Repository {
+        wrapper: WRAPPER.map(Into::into).into(),
+        work_dir: Some(dir.clone()),
+        is_cancelled: Arc::new(move || cancel.is_cancelled()),
+        ..Repository::new(location, order.password.clone(), target.credentials.clone())
+    };
+    let snapshots = match restic.snapshots() {
+        // It refuses to replace one that was only out of reach.
+        Err(ResticError::NoRepository(_)) if order.create => restic.init().map(|()| Vec::new()),
+        listed => listed,
+    };
+    Ok(Open {
+        restic,
+        order,
+        snapshots: snapshots.map_err(io::Error::other)?,
+        dir,
+        _forwarder: forwarder,
+    })
+}
+
+/// Keeps backups from going to the node's own disk, below a mount point with nothing mounted on it.
+fn check_mounted(dir: &Path, is_first: bool) -> io::Result<()> {
+    let expected =
+        if is_first { dir.to_owned() } else { dir.join(repository_path(None)).join("config") };
+    if expected.exists() {
+        return Ok(());
+    }
+    Err(io::Error::other(format!(
+        "the directory of the target {}: a dir:// target must be mounted on every node, while \
+         node://NODE uses the disk of one",
+        if is_first { "does not exist here" } else { "does not have the cluster's backups here" }
+    )))
+}
+
+#[derive(Deserialize)]
+struct Message {
+    bytes_done: Option<u64>,
+    snapshot_id: Option<String>,
+}
+
+impl Open<'_> {
+    /// Prepares a call that adds a snapshot of the instant `at`.
+    pub(super) fn backup(&self, at: Timestamp, parent: Option<&str>, more: &[&str]) -> Call<'_> {
+        let time = DateTime::from_timestamp_millis(at.as_millis()).unwrap_or_default();
+        let time = time.format("%Y-%m-%d %H:%M:%S").to_string();
+        let tag = format!("{}{}", Snapshot::TIME_TAG, at.as_millis());
+        // Every new pack is read back by a call of its own.
+        let mut args = vec!["backup", "--json", "--pack-size", "64", "--host", "weft"];
+        args.extend(["--time", &time, "--tag", &tag]);
+        args.extend(parent.map_or(vec!["--force"], |parent| vec!["--parent", parent]));
+        self.restic.call(&[&args, more].concat())
+    }
+
+    /// Returns the snapshot from which restic learns which files it has read before.
+    pub(super) fn parent(&self) -> Option<String> {
+        let mut snapshots = self.snapshots.iter();
+        snapshots.rfind(|it| it.is_verified() && !it.has(DUMP_TAG)).map(|it| it.id.clone())
+    }
+
+    /// Runs a call that takes a lock. If a restic that is dead has left one, it removes that first.
+    pub(super) fn locking<T>(
+        &self,
+        mut call: impl FnMut() -> Result<T, ResticError>,
+    ) -> Result<T, ResticError> {
+        match call() {
+            Err(ResticError::Locked(_)) => {
+                self.restic.call(&["unlock"]).run().and_then(|()| call())
+            }
+            done => done,
+        }
+    }
+}
+
+/// Runs a call from [`Open::backup`], and returns the ID of its snapshot.
+pub(super) fn store(job: &Job, call: Call<'_>) -> Result<String, ResticError> {
+    let mut snapshot = None;
+    call.stream(|output| {
+        weft_restic::lines(output, |line| {
+            if let Ok(Message { bytes_done, snapshot_id }) = serde_json::from_slice(line) {
+                job.progress(|it| {
+                    it.done_bytes = bytes_done.unwrap_or(it.done_bytes).min(it.total_bytes)
+                });
+                snapshot = snapshot_id.or(snapshot.take());
+            }
+        })
+    })?;
+    snapshot.ok_or_else(|| ResticError::Failed("it has saved no snapshot".to_owned()))
+}

@@ -1,0 +1,75 @@
+//! Restores backups into spares. The volumes stay as they are until all of those are complete.
+
+use crate::volume_jobs::job::{Job, new_token};
+use crate::volume_jobs::repository::{BYTES_TAG, DUMP_TAG, Open, PROCESS_TAG, open_all};
+use crate::volumes::{ID_ATTRIBUTE, Role};
+use std::{fs, io};
+use weft_proto::object::{JobEvent, JobVolume};
+use weft_proto::time::Timestamp;
+use weft_restic::Snapshot;
+use weft_snapshot::{check_room, sync};
+
+pub(super) fn run(job: &Job) -> io::Result<()> {
+    let order = job.order();
+    let repositories = open_all(job, order.target()?)?;
+    let common = common_time(&repositories);
+    let choose = |(volume, repository): (&JobVolume, &'_ Open<'_>)| {
+        let at = volume.at.or(common);
+        let mut usable = repository.snapshots.iter().filter(|it| it.is_verified());
+        let name = &volume.origin;
+        match usable.rfind(|it| at.is_none_or(|at| it.at == at)) {
+            None => {
+                Err(io::Error::other(format!("the target has no such backup of volume {name}")))
+            }
+            Some(found) if found.has(DUMP_TAG) && volume.name == *name => {
+                Err(io::Error::other(format!(
+                    "the backup of volume {name} is a dump, which only its program can load: get it with \
+                 \"weft volume restore {name} --as NAME\""
+                )))
+            }
+            Some(found) => Ok(found.clone()),
+        }
+    };
+    let chosen = order.job.volumes.iter().zip(&repositories).map(choose);
+    let chosen = chosen.collect::<io::Result<Vec<Snapshot>>>()?;
+    let size = |snapshot: &Snapshot| snapshot.number(BYTES_TAG).unwrap_or(0);
+    job.progress(|progress| progress.total_bytes = chosen.iter().map(size).sum());
+    job.step("restoring");
+    let (data, token) = (&job.setting.data, new_token());
+    job.change(data.update_spares(|all| {
+        let earlier =
+            all.values_mut().filter(|it| it.role == Role::Incoming && order.job.has(&it.volume));
+        earlier.for_each(|spare| spare.role = Role::Trash);
+    }))?;
+    for ((name, repository), snapshot) in order.job.names().zip(&repositories).zip(&chosen) {
+        let (id, spare) =
+            job.change(data.new_spare(name, Role::Incoming, snapshot.has(PROCESS_TAG)))?;
+        check_room(&spare.dir, size(snapshot))?;
+        let into = if snapshot.has(DUMP_TAG) { spare.data() } else { spare.dir.clone() };
+        fs::create_dir_all(&into)?;
+        repository.restic.restore(&snapshot.id, &into, None).map_err(|error| {
+            io::Error::other(format!(
+                "cannot restore volume {name}; --at chooses another backup: {error}"
+            ))
+        })?;
+        if !fs::symlink_metadata(spare.data())?.is_dir() {
+            return Err(io::Error::other(format!("the backup of volume {name} has no directory")));
+        }
+        // It is other data than the volume has now, so it must not overwrite the standby of that.
+        _ = rustix::fs::lremovexattr(spare.data(), ID_ATTRIBUTE);
+        sync(&spare.dir)?;
+        job.update_spare(id, |it| {
+            (it.token, it.at, it.bytes) = (token, snapshot.at, size(snapshot))
+        })?;
+        job.advance(size(snapshot))?;
+    }
+    job.step("waiting for the tasks to stop");
+    job.report_with(JobEvent::Ready, token, String::new())
+}
+
+/// Returns the newest instant of which all repositories have a backup.
+fn common_time(repositories: &[Open<'_>]) -> Option<Timestamp> {
+    let has = |one: &Open<'_>, at| one.snapshots.iter().any(|it| it.is_verified() && it.at == at);
+    let mut times = repositories.first()?.snapshots.iter().map(|it| it.at);
+    times.rfind(|at| repositories.iter().all(|one| has(one, *at)))
+}

@@ -1,0 +1,74 @@
+//! Backs the cluster's state up, with the images that were pushed to it. Runs on a manager.
+
+use crate::agent::status_message;
+use crate::volume_jobs::job::Job;
+use crate::volume_jobs::managers::Client;
+use crate::volume_jobs::remove_dir;
+use crate::volume_jobs::repository::{Open, open_all, store};
+use crate::volume_jobs::verify::{Stored, accept};
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::Path;
+use weft_proto::defaults::IMAGE_DIR;
+use weft_proto::object::JobEvent;
+use weft_proto::wire;
+use weft_restic::STATE_FILE;
+
+/// Lists the files of the snapshot.
+const LIST: &str = "files";
+
+pub(super) fn run(job: &Job) -> io::Result<()> {
+    let order = job.order();
+    let target = order.target()?;
+    // The state has the cluster's keys, so it stays off the disk.
+    let dir = job.setting.run_dir.join(format!("backup-{}", target.name));
+    for repository in open_all(job, target)? {
+        remove_dir(&dir)?;
+        fs::create_dir(&dir)?;
+        let stored = store_state(job, &repository, &dir);
+        remove_dir(&dir)?;
+        accept(job, &repository, &stored?)?;
+    }
+    job.report(JobEvent::Done)
+}
+
+fn store_state(job: &Job, repository: &Open<'_>, dir: &Path) -> io::Result<Stored> {
+    job.step("storing");
+    let (at, job_id) = (job.now(), job.order().job.id.to_string());
+    let read = |mut client: Client| {
+        let request = wire::ReadStateRequest { job_id: job_id.clone() };
+        async move { client.read_state(request).await }
+    };
+    let mut parts = job.wait(job.setting.managers.call(read))?.map_err(io::Error::other)?;
+    let (mut state, mut files) = (File::create(dir.join(STATE_FILE))?, vec![STATE_FILE.to_owned()]);
+    while let Some(part) =
+        job.wait(parts.message())?.map_err(|it| io::Error::other(status_message(&it)))?
+    {
+        state.write_all(&part.data)?;
+        files.extend(part.blobs.iter().map(|hex| format!("{IMAGE_DIR}/blobs/{hex}")));
+    }
+    std::os::unix::fs::symlink(job.setting.state_dir.join(IMAGE_DIR), dir.join(IMAGE_DIR))?;
+    // An image that no manager has any more must not keep the state from being backed up.
+    files.retain(|file| {
+        let exists = dir.join(file).exists();
+        if !exists {
+            tracing::warn!(
+                file,
+                "a part of a pushed image is not on this manager, and is not backed up"
+            );
+        }
+        exists
+    });
+    let sizes = files.iter().map(|file| Ok(fs::metadata(dir.join(file))?.len()));
+    let bytes = sizes.sum::<io::Result<u64>>()?;
+    job.progress(|progress| progress.total_bytes = bytes);
+    fs::write(dir.join(LIST), files.join("\n"))?;
+    let parent = repository.parent();
+    let snapshot = repository.locking(|| {
+        let call = repository.backup(at, parent.as_deref(), &["--files-from-verbatim", LIST]);
+        store(job, call.within(dir.to_owned(), &[]))
+    });
+    let directories = if files.len() > 1 { 2 } else { 0 };
+    let entries = files.len() as u64 + directories;
+    Ok(Stored { snapshot: snapshot.map_err(io::Error::other)?, entries, bytes })
+}

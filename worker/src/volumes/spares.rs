@@ -1,0 +1,260 @@
+//! Keeps the node's spare copies: directories on the file system of its volumes that no task can
+//! mount, and that become a volume by a rename.
+
+use crate::volumes::inspect::Found;
+use crate::volumes::inventory::Inventory;
+use crate::volumes::{NodeData, directory};
+use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fs::{DirBuilder, File};
+use std::io;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+use tokio::task::spawn_blocking;
+use weft_proto::object::{Content, SpareCopy, SpareRole};
+use weft_proto::spec::DataSource;
+use weft_proto::time::Timestamp;
+use weft_runtime::VolumeStorage;
+
+/// A volume that exists for a moment, to learn where the engine keeps volumes.
+const PROBE: &str = "weft-probe";
+
+/// Identifies a spare on its node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(transparent)]
+pub(crate) struct SpareId(u64);
+
+/// Why a spare is kept.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Role {
+    /// A job is filling it. It is deleted if that ends without it.
+    Incoming,
+    Standby,
+    Retired,
+    Diverged,
+    /// It has the manifests and spools with which a volume is copied.
+    Work,
+    /// It is being deleted.
+    Trash,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Spare {
+    pub(crate) volume: String,
+    pub(crate) role: Role,
+    pub(crate) dir: PathBuf,
+    /// It is for tasks without an image.
+    pub(crate) of_process: bool,
+    /// The instant that it shows.
+    pub(crate) at: Timestamp,
+    pub(crate) bytes: u64,
+    /// Identifies its content; 0 while that is incomplete.
+    pub(crate) token: u64,
+    /// The ID of the data that it is a copy of.
+    pub(crate) lineage: u64,
+    /// It has a committed journal, which must be applied before it is used.
+    pub(crate) journal: bool,
+    /// When it is deleted.
+    pub(crate) expires: Option<Timestamp>,
+}
+
+impl Spare {
+    /// Returns the directory with its files.
+    pub(crate) fn data(&self) -> PathBuf {
+        self.dir.join("data")
+    }
+
+    pub(super) fn report(&self) -> Option<SpareCopy> {
+        let role = match self.role {
+            Role::Standby => SpareRole::Standby,
+            Role::Retired => SpareRole::Retired,
+            Role::Diverged => SpareRole::Diverged,
+            Role::Incoming | Role::Work | Role::Trash => return None,
+        };
+        Some(SpareCopy { volume: self.volume.clone(), role, at: self.at, bytes: self.bytes })
+    }
+}
+
+/// A volume on this node.
+#[derive(Clone, Debug)]
+pub(crate) struct Located {
+    pub(crate) name: String,
+    pub(crate) path: PathBuf,
+    pub(crate) of_process: bool,
+    /// The ID of its data; 0 if it has none.
+    pub(crate) lineage: u64,
+}
+
+impl NodeData {
+    /// Finds a volume whose data is intact.
+    pub(crate) async fn locate(&self, name: &str) -> Result<Located, String> {
+        let inventory = &mut *self.inventory.lock().await;
+        let (located, content) = self.look_at(inventory, name).await?;
+        match (located, content) {
+            (Some(located), Content::Data | Content::Empty) => Ok(located),
+            _ => Err(format!("volume {name} is {}", content.name())),
+        }
+    }
+
+    /// Inspects a volume now. It has a location if it is a directory here.
+    pub(super) async fn look_at(
+        &self,
+        inventory: &mut Inventory,
+        name: &str,
+    ) -> Result<(Option<Located>, Content), String> {
+        inventory.load()?;
+        self.finish_swaps(inventory).await?;
+        inventory.survey.list(&*self.runtime).await;
+        inventory.note_stops(&self.runtime.observe());
+        let source = DataSource::Volume(name.to_owned());
+        inventory.refresh(&source, false).await;
+        let content = inventory.content(&source);
+        let content = content.ok_or_else(|| format!("volume {name} cannot be inspected now"))?;
+        let Some(Found::Local(files)) = inventory.found.get(&source) else {
+            return Ok((None, content));
+        };
+        let record = inventory.ledger.records.get(&source);
+        let of_process = record
+            .map_or_else(|| inventory.survey.is_only_of_processes(&source), |it| it.of_process);
+        let path = match inventory.survey.storage(name) {
+            _ if of_process => Some(directory::data(&self.dir, name)),
+            Some(VolumeStorage::Directory(path) | VolumeStorage::Device(path)) => {
+                Some(path.clone())
+            }
+            Some(VolumeStorage::Shared | VolumeStorage::Opaque) | None => None,
+        };
+        let lineage = files.id.map_or(0, |id| id.0);
+        Ok((path.map(|path| Located { name: name.to_owned(), path, of_process, lineage }), content))
+    }
+
+    /// Returns all spares.
+    pub(crate) async fn spares(&self) -> BTreeMap<SpareId, Spare> {
+        self.inventory.lock().await.ledger.spares.clone()
+    }
+
+    /// Changes the records of spares, atomically and durably.
+    pub(crate) async fn update_spares(
+        &self,
+        update: impl FnOnce(&mut BTreeMap<SpareId, Spare>),
+    ) -> Result<(), String> {
+        let inventory = &mut *self.inventory.lock().await;
+        inventory.load()?;
+        update(&mut inventory.ledger.spares);
+        self.commit(inventory).await
+    }
+
+    pub(super) async fn commit(&self, inventory: &mut Inventory) -> Result<(), String> {
+        let saved = inventory.save().await;
+        saved.map_err(|error| format!("cannot record which data it has: {error}"))?;
+        self.publish(inventory);
+        Ok(())
+    }
+
+    /// Creates an empty spare, without its directory `data`.
+    pub(crate) async fn new_spare(
+        &self,
+        volume: &str,
+        role: Role,
+        of_process: bool,
+    ) -> Result<(SpareId, Spare), String> {
+        let inventory = &mut *self.inventory.lock().await;
+        inventory.load()?;
+        let added = self.add_spare(inventory, volume, role, of_process).await?;
+        self.commit(inventory).await?;
+        Ok(added)
+    }
+
+    pub(super) async fn add_spare(
+        &self,
+        inventory: &mut Inventory,
+        volume: &str,
+        role: Role,
+        of_process: bool,
+    ) -> Result<(SpareId, Spare), String> {
+        let of_engine = match of_process {
+            true => None,
+            false => Some(self.engine_volumes(inventory).await?),
+        };
+        let (id, own) = (SpareId((inventory.new_id)()), self.dir.join(".spares"));
+        let name = format!("{:016x}", id.0);
+        let dir = blocking(move || {
+            let dir = area(own, of_engine.as_deref())?.join(name);
+            create_private(&dir).map(|()| dir)
+        });
+        let spare = Spare {
+            volume: volume.to_owned(),
+            role,
+            dir: dir.await.map_err(|error| format!("cannot create a copy of {volume}: {error}"))?,
+            of_process,
+            at: Timestamp::default(),
+            bytes: 0,
+            token: 0,
+            lineage: 0,
+            journal: false,
+            expires: None,
+        };
+        inventory.ledger.spares.insert(id, spare.clone());
+        Ok((id, spare))
+    }
+
+    /// Returns the directory in which the engine keeps its volumes.
+    async fn engine_volumes(&self, inventory: &mut Inventory) -> Result<PathBuf, String> {
+        inventory.survey.list(&*self.runtime).await;
+        let volume = match inventory.survey.any_directory() {
+            Some(path) => path.clone(),
+            None => {
+                let path = self.engine_directory(PROBE).await?;
+                self.runtime.remove_volume(PROBE).await?;
+                path
+            }
+        };
+        // As in /var/lib/docker/volumes/NAME/_data.
+        Ok(volume.ancestors().nth(2).unwrap_or(&volume).to_owned())
+    }
+
+    /// Creates a volume of the engine unless it exists, and returns its directory.
+    pub(super) async fn engine_directory(&self, name: &str) -> Result<PathBuf, String> {
+        match self.runtime.create_volume(name).await? {
+            VolumeStorage::Directory(path) => Ok(path),
+            VolumeStorage::Device(_) | VolumeStorage::Shared | VolumeStorage::Opaque => {
+                Err(format!(
+                    "its volume {name} has a driver or options, so its files are not Weft's to replace"
+                ))
+            }
+        }
+    }
+}
+
+/// Chooses a directory for spares from which they can be renamed to the engine's `volumes`. That
+/// directory itself comes last, because Docker takes whatever is in it for a volume.
+fn area(own: PathBuf, volumes: Option<&Path>) -> io::Result<PathBuf> {
+    create_private(&own)?;
+    let Some(volumes) = volumes else { return Ok(own) };
+    let mount = |path: &Path| {
+        let found = statx(CWD, path, AtFlags::empty(), StatxFlags::MNT_ID)?;
+        Ok::<_, io::Error>((found.stx_mnt_id, found.stx_dev_major, found.stx_dev_minor))
+    };
+    let root = volumes.parent().unwrap_or(volumes);
+    Ok(if mount(&own)? == mount(volumes)? {
+        own
+    } else {
+        if mount(root)? == mount(volumes)? { root } else { volumes }.join("weft-spares")
+    })
+}
+
+/// Creates a directory that only root can enter, durably.
+pub(super) fn create_private(dir: &Path) -> io::Result<()> {
+    if dir.is_dir() {
+        return Ok(());
+    }
+    DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
+    dir.ancestors().skip(1).take(3).try_for_each(|parent| File::open(parent)?.sync_all())
+}
+
+pub(super) async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
+    spawn_blocking(work).await?
+}
