@@ -57,5 +57,7 @@ mod tokens;
 mod traefik_applications;
 mod tutorial;
 mod users;
+mod volume_jobs;
+mod volume_trials;
 mod volumes;
 mod worker_isolation;

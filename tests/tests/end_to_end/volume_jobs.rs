@@ -1,0 +1,10 @@
+//! Moves, backups and standbys of volumes, while a task writes to them.
+
+mod backups;
+mod checkers;
+mod commands;
+mod containers;
+mod failover;
+mod faults;
+mod ledger;
+mod rounds;
