@@ -46,6 +46,7 @@ podman        podman
 docker-registry docker-registry
 /bin/busybox  busybox-static
 /usr/lib/postgresql postgresql
+restic        restic
 nghttpd       nghttp2-server
 nghttp        nghttp2-client
 pebble        pebble
@@ -75,6 +76,7 @@ wg            wireguard-tools
 unbound       unbound
 h2load        nghttp2-client
 valgrind      valgrind
+rsync         rsync
 "
 
 PATH=$PATH:/usr/local/sbin:/usr/sbin:/sbin:${CARGO_HOME:-$HOME/.cargo}/bin

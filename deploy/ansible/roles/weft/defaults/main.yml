@@ -3,6 +3,9 @@
 weft_package: ""
 weft_apt_repository: ""
 
+# Installs restic, which every node needs for backups to a target.
+weft_install_restic: true
+
 # Address that a machine advertises to other nodes. Needed only for a machine with several: IP[:PORT], on the first
 # manager also INTERFACE[:PORT].
 weft_advertise_addr: ""

@@ -34,3 +34,10 @@
   when:
     - weft_package | length == 0
     - not ansible_check_mode
+
+# The package only recommends it, and apt may be set up to ignore that.
+- name: Install restic, for backups
+  ansible.builtin.apt:
+    name: restic
+    cache_valid_time: 86400
+  when: weft_install_restic | bool
