@@ -61,6 +61,8 @@ pub(crate) enum Metric {
     P28,
     /// Time from a changed top layer to a running task, without a registry.
     P29,
+    /// Time of a move, a backup and a restore of a volume.
+    P30,
 }
 
 /// Benchmarks Weft against etcd and Swarm mode, and its networks against manually configured ones.
