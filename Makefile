@@ -30,7 +30,7 @@ GUESTS := binary(end_to_end) & test(/^(services|encryption|balancers|explain|doc
 .PHONY: help deps demo demo-down demo-status package test test-matrix reference verify fix bench sim chaos failover calm keys-soak http-soak fuzz cycles upgrade guests engines stacks console up check-deploy
 
 help: ## list the targets
-	@sed -n 's/^\([a-z0-9-]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | expand -t 14
+	@sed -n 's/^\([a-z0-9-]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | expand -t 16
 
 deps: ## install what is missing on this machine (Debian packages, cargo-nextest)
 	@deploy/install-deps.sh
@@ -246,3 +246,25 @@ data-upgrade: deps ## check that containers keep their data in an upgrade from F
 	$(BUILD_WEFT)
 	old=$$(CARGO="$(CARGO)" deploy/build-commit.sh "$(FROM)") && \
 		$(RUN) --example data -- upgrade --from "$$old" $(ARGS)
+
+.PHONY: postgres-move bucket-restore volume-chaos million-files
+
+IGNORED := $(CARGO) test --locked --workspace --test end_to_end -- --ignored --nocapture
+
+postgres-move: deps ## move PostgreSQL under load [MOVES=20] times, and check every row [SCALE=68: 1 GB] [WEFT_BINARY=..]
+	$(BUILD_WEFT)
+	MOVES=$(MOVES) SCALE=$(SCALE) WEFT_BINARY="$(abspath $(WEFT_BINARY))" $(IGNORED) volume_trials::postgres_moves
+
+bucket-restore: deps ## destroy a cluster with a database, and restore it from an S3 server [WEFT_BINARY=..]
+	$(BUILD_WEFT)
+	weed=$$(deploy/fetch-seaweedfs.sh) && WEED=$$weed WEFT_BINARY="$(abspath $(WEFT_BINARY))" \
+		$(IGNORED) volume_trials::a_destroyed_cluster
+
+volume-chaos: deps ## inject every fault in every phase of volume jobs [ROUNDS=..] [SEED=..] [MACHINES=guests]
+	$(BUILD_WEFT) --bin weft-rig-init
+	$(if $(filter guests,$(MACHINES)),kernel=$$(deploy/build-uml-kernel.sh) && WEFT_UML_KERNEL=$$kernel) \
+		$(if $(MACHINES),WEFT_MACHINES=$(MACHINES)) $(if $(ROUNDS),ROUNDS=$(ROUNDS)) $(if $(SEED),SEED=$(SEED)) \
+		$(IGNORED) volume_jobs::faults::every_fault_in_every_phase
+
+million-files: ## copy [FILES=1000000] tiny files twice, in less than 200 MB of memory
+	$(RUN) --example million_files -- $(FILES)
