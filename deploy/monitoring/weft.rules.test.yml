@@ -126,3 +126,65 @@ tests:
             exp_annotations:
               summary: The certificate for old.test expires in 12h 0m 0s
               description: '"weft route ls" shows why it was not renewed, if the cluster orders it.'
+
+  - name: backups and standbys that fail, a retry that succeeds, and a weekly schedule
+    interval: 1m
+    input_series:
+      - {series: 'weft_volume_backup_failing{instance="n1",volume="db"}', values: '1x60'}
+      - {series: 'weft_volume_backup_failing{instance="n2",volume="db"}', values: '1x60'}
+      - {series: 'weft_volume_backup_timestamp_seconds{instance="n1",volume="db"}', values: '-257400x60'}
+      - {series: 'weft_volume_backup_failing{instance="n1",volume="retried"}', values: '0x19 1x11 0x28'}
+      - {series: 'weft_volume_backup_failing{instance="n1",volume="weekly"}', values: '0x60'}
+      - {series: 'weft_volume_backup_timestamp_seconds{instance="n1",volume="weekly"}', values: '-500000x60'}
+      - {series: 'weft_volume_standby_failing{instance="n1",volume="db"}', values: '1x60'}
+      - {series: 'weft_volume_standby_timestamp_seconds{instance="n1",volume="db"}', values: '-171000x60'}
+      - {series: 'weft_volume_standby_failing{instance="n1",volume="weekly"}', values: '0x60'}
+      - {series: 'weft_volume_standby_timestamp_seconds{instance="n1",volume="weekly"}', values: '-500000x60'}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: WeftVolumeBackupFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, volume: db}
+            exp_annotations:
+              summary: The backup of volume db fails or is overdue
+              description: '"weft volume ls" shows why.'
+      - eval_time: 30m
+        alertname: WeftVolumeBackupOld
+        exp_alerts:
+          - exp_labels: {severity: critical, volume: db}
+            exp_annotations: {summary: 'Backups of volume db fail, and the last one is 3d 0h 0m 0s old'}
+      - eval_time: 30m
+        alertname: WeftStandbyFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, volume: db}
+            exp_annotations:
+              summary: The standby of volume db is not being updated
+              description: '"weft volume ls" shows why.'
+      - eval_time: 30m
+        alertname: WeftStandbyOld
+        exp_alerts:
+          - exp_labels: {severity: critical, volume: db}
+            exp_annotations: {summary: Promoting the standby of volume db would lose 2d 0h 0m 0s}
+      # The cluster has no such series.
+      - {eval_time: 30m, alertname: WeftClusterBackupOld}
+
+  - name: a target that fails, and another that catches up
+    interval: 1m
+    input_series:
+      - {series: 'weft_cluster_backup_failing{instance="n1",target="offsite"}', values: '1x60'}
+      - {series: 'weft_cluster_backup_timestamp_seconds{instance="n1",target="offsite"}', values: '-171000x60'}
+      - {series: 'weft_cluster_backup_timestamp_seconds{instance="n1",target="nas"}', values: '-200000x39 2400x20'}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: WeftClusterBackupFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, target: offsite}
+            exp_annotations:
+              summary: The backup of the cluster's state to offsite fails, is paused or is overdue
+              description: '"weft backup target ls" shows why.'
+      - eval_time: 30m
+        alertname: WeftClusterBackupOld
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations: {summary: The newest backup of the cluster's state is 2d 0h 0m 0s old}
+      - {eval_time: 50m, alertname: WeftClusterBackupOld}

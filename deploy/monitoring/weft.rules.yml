@@ -128,6 +128,55 @@ groups:
         annotations:
           summary: Task {{ $labels.task }} uses {{ $value | humanizePercentage }} of its memory limit
 
+  # The managers know each schedule, so these rules need no maximum age.
+  - name: weft-backups
+    rules:
+      - alert: WeftVolumeBackupFailing
+        # A failed backup is tried again after ten minutes.
+        expr: max by (volume, stack) (weft_volume_backup_failing) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The backup of volume {{ $labels.volume }} fails or is overdue
+          description: '"weft volume ls" shows why.'
+      - alert: WeftVolumeBackupOld
+        expr: >-
+          time() - max by (volume, stack) (weft_volume_backup_timestamp_seconds) > 2 * 86400
+          and max by (volume, stack) (weft_volume_backup_failing) == 1
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: Backups of volume {{ $labels.volume }} fail, and the last one is {{ $value | humanizeDuration }} old
+      - alert: WeftStandbyFailing
+        expr: max by (volume, stack) (weft_volume_standby_failing) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The standby of volume {{ $labels.volume }} is not being updated
+          description: '"weft volume ls" shows why.'
+      - alert: WeftStandbyOld
+        expr: >-
+          time() - max by (volume, stack) (weft_volume_standby_timestamp_seconds) > 86400
+          and max by (volume, stack) (weft_volume_standby_failing) == 1
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: Promoting the standby of volume {{ $labels.volume }} would lose {{ $value | humanizeDuration }}
+      - alert: WeftClusterBackupFailing
+        expr: max by (target) (weft_cluster_backup_failing) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The backup of the cluster's state to {{ $labels.target }} fails, is paused or is overdue
+          description: '"weft backup target ls" shows why.'
+      - alert: WeftClusterBackupOld
+        # One target that works is enough.
+        expr: time() - max(weft_cluster_backup_timestamp_seconds) > 86400
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: The newest backup of the cluster's state is {{ $value | humanizeDuration }} old
+
   - name: weft-http
     rules:
       - alert: WeftRouteWithoutTasks
