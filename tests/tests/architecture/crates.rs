@@ -12,20 +12,25 @@ const CRATES: &[(&str, &[&str])] = &[
     // Pure: the same labels mean the same to managers, routers and the command line.
     ("proto/routes", &["units"]),
     ("proto/archive", &["proto"]),
+    ("proto/restic", &["proto"]),
     ("pki", &["proto"]),
     ("manager", &["proto", "pki", "raft", "routes", "units"]),
     ("manager/raft", &["proto", "pki"]),
-    ("worker", &["proto", "pki", "kernel", "wireguard", "routes", "runtime"]),
+    ("worker", &["proto", "pki", "kernel", "wireguard", "routes", "runtime", "restic", "snapshot"]),
     ("worker/runtime", &["proto", "archive", "kernel"]),
     ("worker/router", &["proto", "routes"]),
-    // These three know Linux and nothing of clusters.
+    // These four know Linux and nothing of clusters.
     ("worker/kernel", &[]),
     ("worker/wireguard", &["kernel", "tun"]),
     ("worker/tun", &[]),
+    ("worker/snapshot", &[]),
     ("client", &["proto", "pki", "units"]),
     (
         "client/cli",
-        &["proto", "pki", "units", "routes", "archive", "client", "stack", "docker", "console"],
+        &[
+            "proto", "pki", "units", "routes", "archive", "restic", "client", "stack", "docker",
+            "console",
+        ],
     ),
     // Translates files to specs, without a cluster.
     ("client/stack", &["proto", "units", "archive"]),

@@ -51,6 +51,7 @@ pub(crate) const MANAGER: &[Layer] = &[
             "secret_or_config",
             "registry_logins",
             "volumes",
+            "volume_jobs",
             // Allocates numbers and addresses for objects that users create.
             "allocator",
             // The nodes that send to a service's tasks.
@@ -83,6 +84,7 @@ pub(crate) const MANAGER: &[Layer] = &[
             "access",
             "registry_logins",
             "volumes",
+            "volume_jobs",
             "http_routing",
             "attachments",
         ],
@@ -111,7 +113,7 @@ pub(crate) const MANAGER: &[Layer] = &[
     // Exports the counters and status of the other modules.
     layer(
         "metrics",
-        &["api", "authz", "leader", "orchestrator", "quorum", "sessions", "store"],
+        &["api", "authz", "leader", "orchestrator", "quorum", "sessions", "store", "volume_jobs"],
         NO_ENGINE,
     ),
     // Only counts managers.
@@ -152,6 +154,14 @@ pub(crate) const MANAGER: &[Layer] = &[
     layer("blobs", &["store", "propose", "registry_logins", "stored_images"], NO_ENGINE),
     // Where tasks have their data.
     layer("volumes", &["store"], PURE),
+    // Decides about moves, standbys, backups and restores.
+    layer("volume_jobs", &["store", "volumes"], PURE),
+    // Serves the nodes of those jobs, and advances them on the leader.
+    layer(
+        "volume_job_service",
+        &["store", "propose", "entropy", "recovery", "request_context", "volume_jobs"],
+        NO_ENGINE,
+    ),
     layer("status", &["allocator", "propose"], NO_ENGINE),
     layer("entropy", &[], PURE),
     // The keys that encrypt the disk.

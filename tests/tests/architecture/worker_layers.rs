@@ -61,6 +61,8 @@ pub(crate) const WORKER: &[Layer] = &[
     layer("desired", &[], NO_LINUX),
     layer("observed", &[], NO_LINUX),
     layer("volumes", &["desired", "task"], NO_CLUSTER),
+    // Copies volumes to other nodes and to backup targets, as the managers order.
+    layer("volume_jobs", &["agent", "desired", "volumes"], &[]),
     layer("db", &["desired"], NO_LINUX),
     layer("keys", &[], NO_LINUX),
     // Inspects what the others have set up, for `weft explain`.
