@@ -1,6 +1,7 @@
 //! Generates arbitrary valid domain values for property tests (proptest strategies).
 
 use crate::addr::{NodeNumber, Vni};
+use crate::convert::arbitrary_volume_job::spares;
 use crate::defaults;
 use crate::id::{
     ClusterId, CommandId, JoinTokenId, NetworkId, NodeId, SecretOrConfigId, ServiceId, TaskId,
@@ -10,10 +11,10 @@ use crate::key::{SecretKey, TunnelKey};
 use crate::name::{DnsName, Name};
 use crate::object::{
     AcmeAccount, AcmeCertificate, AcmeChallenge, AcmeRecord, Cluster, ClusterSettings, Data,
-    DataPorts, Feature, Fingerprint, HttpSettings, IssuedToken, KeyEpoch, KeyPhase, KeyRing,
-    ManagerStatus, Meta, Network, Node, NodeCertificate, NodeDescription, NodeState, NodeStatus,
-    PendingNode, PreviousRoot, RootRotation, RotationStage, SecretOrConfig, SecretOrConfigVersion,
-    VipBackend, Volume, VolumeCopy, WireguardKind,
+    DataPorts, DataReport, Feature, Fingerprint, HttpSettings, IssuedToken, KeyEpoch, KeyPhase,
+    KeyRing, ManagerStatus, Meta, Network, Node, NodeCertificate, NodeDescription, NodeState,
+    NodeStatus, PendingNode, PreviousRoot, RootRotation, RotationStage, SecretOrConfig,
+    SecretOrConfigVersion, VipBackend, Volume, VolumeCopy, WireguardKind,
 };
 use crate::role::Role;
 use crate::spec::{
@@ -270,9 +271,9 @@ pub(super) fn description() -> impl Strategy<Value = NodeDescription> {
     let ipv4 = vec(Just("10.0.2.15/24".parse().unwrap()), 0..3);
     let addrs = (ipv6, ipv4, features, volumes);
     let can = (any::<bool>(), wireguard, balances, any::<u64>(), addrs);
-    let has = (resources(), runtimes, generic(), can);
+    let has = (resources(), runtimes, generic(), can, spares());
     (text(), text(), text(), text(), has).prop_map(
-        |(hostname, os, arch, version, (resources, runtimes, generic, can))| {
+        |(hostname, os, arch, version, (resources, runtimes, generic, can, spares))| {
             let container_engine = version.clone();
             let (encrypts, wireguard, vip_backend, repairs, addrs) = can;
             let (ipv6_addrs, ipv4_nets, features, volumes) = addrs;
@@ -295,7 +296,7 @@ pub(super) fn description() -> impl Strategy<Value = NodeDescription> {
                 features,
                 volumes,
                 container_engine,
-                data: Default::default(),
+                data: DataReport { spares, ..DataReport::default() },
             }
         },
     )
@@ -450,7 +451,7 @@ pub(super) fn network() -> impl Strategy<Value = Network> {
     )
 }
 
-fn volume_name() -> impl Strategy<Value = String> {
+pub(super) fn volume_name() -> impl Strategy<Value = String> {
     "[a-zA-Z0-9][a-zA-Z0-9_.-]{1,12}"
 }
 

@@ -12,6 +12,7 @@ use crate::command::{
 };
 use crate::convert::arbitrary::*;
 use crate::convert::arbitrary_service::*;
+use crate::convert::arbitrary_volume_job::*;
 use crate::id::UserId;
 use crate::object::{
     ContainerId, ContainerStatus, Fingerprint, KeyDigest, Object, ObjectKey, RemovedNode, Task,
@@ -118,6 +119,7 @@ pub(super) fn object() -> impl Strategy<Value = Object> {
         secret_or_config().prop_map(Object::from),
         key_ring().prop_map(Object::from),
         volume().prop_map(Object::from),
+        job_object(),
         ("[a-z]{1,8}", any::<bool>()).prop_map(|(content, of_stack)| {
             crate::fixture::stored_image("app:1", of_stack.then_some("shop"), &content).into()
         }),
@@ -137,6 +139,7 @@ pub(super) fn key() -> impl Strategy<Value = ObjectKey> {
             .prop_map(|(kind, id)| ObjectKey::SecretOrConfig(kind, id)),
         Just(ObjectKey::KeyRing),
         volume_id().prop_map(ObjectKey::Volume),
+        job_key(),
     ]
 }
 

@@ -59,6 +59,8 @@ mod arbitrary_log;
 #[cfg(test)]
 pub(crate) mod arbitrary_service;
 #[cfg(test)]
+mod arbitrary_volume_job;
+#[cfg(test)]
 mod container_tests;
 #[cfg(test)]
 mod round_trip_tests;

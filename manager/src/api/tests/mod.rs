@@ -26,6 +26,7 @@ mod stored_images;
 mod task;
 mod token;
 mod volume;
+mod volume_job;
 mod watch;
 
 use crate::api::{ControlService, Members, Replica};

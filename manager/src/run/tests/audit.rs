@@ -21,6 +21,10 @@ const READS: &[&str] = &[
     "Control/ListNodes",
     "Control/ListNetworks",
     "Control/ListVolumes",
+    "Control/ListVolumeJobs",
+    "Control/ListBackups",
+    "Control/ListBackupTargets",
+    "Control/GetRecoveryKey",
     "Control/ListImages",
     // Nothing can use a layer before `PutImage`.
     "Control/PutLayer",
@@ -46,6 +50,16 @@ const READS: &[&str] = &[
     "Membership/GetStanding",
 ];
 
+/// Changes that need a node with an agent, which this cluster lacks. The API's tests of volume jobs check
+/// their records.
+const NEED_AN_AGENT: &[&str] = &[
+    "Control/AddBackupTarget",
+    "Control/UpdateBackupTarget",
+    "Control/RemoveBackupTarget",
+    "Control/StartVolumeJob",
+    "Control/CancelVolumeJob",
+];
+
 /// The calls of this test, in order, and the expected audit entries.
 const CHANGES: &[(&str, &str)] = &[
     ("Ca/Issue", "created node n2"),
@@ -64,6 +78,7 @@ const CHANGES: &[(&str, &str)] = &[
     ("Control/CreateStoppedService", "created service svc1"),
     ("Control/StartService", "changed service svc1: started"),
     ("Control/CreateVolume", "created volume data"),
+    ("Control/UpdateVolume", "changed volume data"),
     ("Control/UseVolume", "chose the copy of chosen on n1, even if empty, for svc1.1"),
     ("Control/RemoveVolume", "removed volume data"),
     ("Control/PutImage", "pushed image app:1 (295200b0faf0)"),
@@ -253,6 +268,13 @@ async fn change_volumes(socket: &mut Socket) {
         ..wire::CreateVolumeRequest::default()
     };
     socket.create_volume(create).await.unwrap();
+    let label = wire::Label { key: "weft.copy".to_owned(), value: "stop".to_owned() };
+    let update = wire::UpdateVolumeRequest {
+        target: target.clone(),
+        add_labels: vec![label],
+        ..wire::UpdateVolumeRequest::default()
+    };
+    socket.update_volume(update).await.unwrap();
     let choose = wire::UseVolumeRequest {
         source: "chosen".to_owned(),
         node: "n1".to_owned(),
@@ -377,6 +399,7 @@ async fn change_people(world: &World, socket: &mut Socket) {
 async fn every_call_that_changes_something_leaves_a_record() {
     let received: BTreeSet<String> = READS
         .iter()
+        .chain(NEED_AN_AGENT)
         .copied()
         .chain(CHANGES.iter().map(|(call, _)| *call))
         .map(str::to_owned)

@@ -1,0 +1,164 @@
+//! Generates arbitrary volume jobs, backup targets and spare copies for property tests.
+
+use crate::convert::arbitrary::{at, meta, name, node_id, text, volume_name};
+use crate::object::{
+    BackupLocation, BackupRecord, BackupRepository, BackupTarget, CopyMode, DataEpoch, JobKind,
+    JobPhase, JobProgress, JobVolume, Object, ObjectKey, Replica, SpareCopy, SpareRole, VolumeJob,
+};
+use crate::time::Timestamp;
+use crate::{BackupRepositoryId, BackupTargetId, SecretText, VolumeJobId};
+use proptest::collection::{btree_map, btree_set, vec};
+use proptest::option;
+use proptest::prelude::*;
+use proptest::sample::select;
+use std::time::Duration;
+
+/// Boxed, like the others here, because the values of nested strategies are large on the stack.
+pub(super) fn spares() -> BoxedStrategy<Vec<SpareCopy>> {
+    let role = select(vec![SpareRole::Standby, SpareRole::Retired, SpareRole::Diverged]);
+    let spare = (volume_name(), role, at(), any::<u64>())
+        .prop_map(|(volume, role, at, bytes)| SpareCopy { volume, role, at, bytes });
+    vec(spare, 0..3).boxed()
+}
+
+pub(super) fn job_object() -> BoxedStrategy<Object> {
+    prop_oneof![
+        target().prop_map(Object::from),
+        repository().prop_map(Object::from),
+        job().prop_map(Object::from),
+    ]
+    .boxed()
+}
+
+pub(super) fn job_key() -> BoxedStrategy<ObjectKey> {
+    prop_oneof![
+        target_id().prop_map(ObjectKey::BackupTarget),
+        repository_id().prop_map(ObjectKey::BackupRepository),
+        job_id().prop_map(ObjectKey::VolumeJob),
+    ]
+    .boxed()
+}
+
+fn target_id() -> impl Strategy<Value = BackupTargetId> {
+    any::<u128>().prop_map(BackupTargetId::from_entropy)
+}
+
+fn repository_id() -> impl Strategy<Value = BackupRepositoryId> {
+    any::<u128>().prop_map(BackupRepositoryId::from_entropy)
+}
+
+fn job_id() -> impl Strategy<Value = VolumeJobId> {
+    any::<u128>().prop_map(VolumeJobId::from_entropy)
+}
+
+fn target() -> impl Strategy<Value = BackupTarget> {
+    let location = prop_oneof![
+        "(/[a-z]{1,4}){1,3}".prop_map(BackupLocation::Directory),
+        node_id().prop_map(BackupLocation::Node),
+        "(s3|rest):https://[a-z]{1,4}/[a-z]{1,4}".prop_map(BackupLocation::Remote),
+    ];
+    let secret = || text().prop_map(SecretText::from);
+    let credentials = btree_map("AWS_[A-Z]{1,8}", secret(), 0..3);
+    (meta(), target_id(), name(), location, credentials, secret(), any::<bool>()).prop_map(
+        |(meta, id, name, location, credentials, recovery_key, paused)| BackupTarget {
+            meta,
+            id,
+            name,
+            location,
+            credentials,
+            recovery_key,
+            paused,
+        },
+    )
+}
+
+fn repository() -> impl Strategy<Value = BackupRepository> {
+    let backup = (text(), at(), any::<u64>(), any::<bool>())
+        .prop_map(|(snapshot, at, bytes, dump)| BackupRecord { snapshot, at, bytes, dump });
+    let (volume, stack) = (option::of(volume_name()), option::of("[a-z]{1,8}"));
+    (meta(), repository_id(), target_id(), volume, stack, vec(backup, 0..3)).prop_map(
+        |(meta, id, target, volume, stack, backups)| BackupRepository {
+            meta,
+            id,
+            target,
+            volume,
+            stack,
+            backups,
+        },
+    )
+}
+
+fn job_volume() -> impl Strategy<Value = JobVolume> {
+    let replica = (name(), any::<u32>()).prop_map(|(service, slot)| Replica { service, slot });
+    let replicas = btree_map(replica, any::<u64>().prop_map(DataEpoch), 0..3);
+    let at = option::of((1..i64::MAX).prop_map(Timestamp::from_millis));
+    (volume_name(), volume_name(), at, replicas)
+        .prop_map(|(name, origin, at, replicas)| JobVolume { name, origin, at, replicas })
+}
+
+fn progress() -> impl Strategy<Value = JobProgress> {
+    (text(), any::<[u64; 4]>()).prop_map(|(step, [total_bytes, done_bytes, files, downtime])| {
+        let downtime = Duration::from_millis(downtime);
+        JobProgress { step, total_bytes, done_bytes, files, downtime }
+    })
+}
+
+fn job() -> impl Strategy<Value = VolumeJob> {
+    let kind = select(vec![
+        JobKind::Move,
+        JobKind::Restore,
+        JobKind::Recover,
+        JobKind::Backup,
+        JobKind::ClusterBackup,
+        JobKind::Verify,
+        JobKind::Standby,
+        JobKind::Discard,
+    ]);
+    let phase = select(vec![
+        JobPhase::Waiting,
+        JobPhase::Copying,
+        JobPhase::Preparing,
+        JobPhase::Stopping,
+        JobPhase::Switching,
+        JobPhase::Finishing,
+        JobPhase::Done,
+        JobPhase::Failed,
+        JobPhase::Cancelled,
+    ]);
+    let mode = select(vec![CopyMode::Pause, CopyMode::Stop, CopyMode::Live]);
+    let limit = option::of((1..u64::MAX).prop_map(Duration::from_millis));
+    let node = || option::of(node_id());
+    let what = (meta(), job_id(), kind, vec(job_volume(), 0..3), option::of("[a-z]{1,8}"));
+    let places = (node(), node(), node(), option::of(target_id()), btree_set(node_id(), 0..3));
+    let how = (mode, limit, any::<[bool; 3]>());
+    let status = (phase, at(), any::<[u64; 2]>(), progress(), text());
+    (what, places, how, status).prop_map(|(what, places, how, status)| {
+        let (meta, id, kind, volumes, stack) = what;
+        let (from, to, via, target, cleanup) = places;
+        let (mode, limit, [dry_run, force, required]) = how;
+        let (phase, since, [choice, token], progress, error) = status;
+        VolumeJob {
+            meta,
+            id,
+            kind,
+            volumes,
+            stack,
+            from,
+            to,
+            via,
+            target,
+            phase,
+            since,
+            mode,
+            limit,
+            dry_run,
+            force,
+            required,
+            choice,
+            token,
+            progress,
+            error,
+            cleanup,
+        }
+    })
+}
