@@ -1,0 +1,163 @@
+//! Tests schedules, orders and restores.
+
+use crate::fixture::{name, node_id};
+use crate::store::State;
+use crate::volume_jobs::tests::rig::{Rig, database};
+use crate::volume_jobs::{History, RestoreSource, backup, due, orders, restore_everything};
+use weft_proto::command::Change;
+use weft_proto::object::{
+    BackupLocation, BackupTarget, JobEvent, JobKind, JobPhase, JobVolume, Meta, Volume, VolumeJob,
+};
+use weft_proto::{BackupTargetId, VolumeJobId};
+
+/// A target on n2.
+fn target() -> BackupTarget {
+    BackupTarget {
+        meta: Meta::default(),
+        id: BackupTargetId::from_entropy(1),
+        name: name("offsite"),
+        location: BackupLocation::Node(node_id(2)),
+        credentials: [("AWS_SECRET_ACCESS_KEY".to_owned(), "secret".into())].into(),
+        recovery_key: "key".into(),
+        paused: false,
+    }
+}
+
+/// The database on n1, with backups to [`target`] and these further labels.
+fn backed_up(labels: &[(&str, &str)]) -> Rig {
+    let mut rig = Rig::new(vec![database()]);
+    let mut volume = Volume::clone(rig.view().volume_named("db").unwrap());
+    for (key, value) in labels.iter().chain(&[("weft.backup.to", "offsite")]) {
+        volume.spec.labels.insert((*key).to_owned(), (*value).to_owned());
+    }
+    rig.apply(vec![Change::create(target()), Change::update(volume)]);
+    rig
+}
+
+/// Starts all jobs that are due, and returns the backup of the volume among them.
+fn due_backup(rig: &mut Rig) -> Option<VolumeJobId> {
+    let mut found = None;
+    loop {
+        let view = rig.view();
+        let id = VolumeJobId::from_entropy(view.revision().into());
+        let Some(job) = due(&History::of(&view), id, rig.now) else { return found };
+        found = found.or((job.kind == JobKind::Backup).then_some(id));
+        rig.apply(vec![Change::create(job)]);
+    }
+}
+
+fn problem(rig: &Rig) -> Option<String> {
+    let view = rig.view();
+    let history = History::of(&view);
+    history.volume(view.volume_named("db").unwrap(), rig.now).backup_problem
+}
+
+fn set_paused(rig: &mut Rig, paused: bool) {
+    let known = BackupTarget::clone(rig.view().backup_target(target().id).unwrap());
+    rig.apply(vec![Change::update(BackupTarget { paused, ..known })]);
+}
+
+#[test]
+fn a_backup_starts_at_once_is_retried_and_then_follows_its_schedule() {
+    let mut rig = backed_up(&[("weft.backup.schedule", "@hourly")]);
+    let first = due_backup(&mut rig).unwrap();
+    rig.report(first, node_id(1), JobEvent::Failed);
+    assert!(problem(&rig).unwrap().ends_with("failed: node n1: the disk is full"));
+    rig.wait(9);
+    assert_eq!(due_backup(&mut rig), None);
+    rig.wait(2);
+    let second = due_backup(&mut rig).unwrap();
+    rig.report(second, node_id(1), JobEvent::Done);
+    assert_eq!(problem(&rig), None);
+    rig.wait(48);
+    assert_eq!(due_backup(&mut rig), None);
+    rig.wait(2);
+    assert!(due_backup(&mut rig).is_some());
+    assert_eq!(rig.running(), [node_id(1)]);
+}
+
+#[test]
+fn a_paused_target_gets_nothing_and_its_volumes_become_overdue() {
+    let mut rig = backed_up(&[]);
+    set_paused(&mut rig, true);
+    rig.wait(61);
+    assert_eq!(due_backup(&mut rig), None);
+    assert_eq!(rig.view().volume_jobs().count(), 0, "nor is the state backed up");
+    assert!(problem(&rig).unwrap().contains("overdue"));
+    set_paused(&mut rig, false);
+    assert!(due_backup(&mut rig).is_some());
+}
+
+#[test]
+fn a_backup_by_a_stop_holds_the_task_only_until_its_copy_is_made() {
+    let mut rig = backed_up(&[("weft.copy", "stop")]);
+    let id = rig.start(|planner| backup(planner, "db", None)).unwrap();
+    rig.report(id, node_id(1), JobEvent::Ready);
+    rig.advance(id);
+    rig.wait(1);
+    assert!(rig.running().is_empty());
+    rig.report(id, node_id(1), JobEvent::Captured);
+    assert_eq!(rig.job(id).phase, JobPhase::Finishing);
+    assert_eq!(rig.running(), [node_id(1)]);
+}
+
+#[test]
+fn only_the_node_that_runs_restic_gets_credentials_and_only_while_it_does() {
+    let mut rig = backed_up(&[]);
+    let id = rig.start(|planner| backup(planner, "db", None)).unwrap();
+    let [worker, store, relay] = [1, 2, 3].map(|n| orders(&rig.view(), node_id(n)));
+    assert_eq!((worker[0].credentials.len(), worker[0].repositories.len()), (1, 1));
+    assert_eq!(worker[0].repositories[0].password.len(), 64, "derived from the key");
+    assert!(store[0].credentials.is_empty() && store[0].repositories[0].password.is_empty());
+    assert_eq!(store[0].repositories[0].path, "volumes/db");
+    assert!(relay.is_empty());
+    assert!(!rig.report(id, node_id(2), JobEvent::Done));
+    rig.report(id, node_id(1), JobEvent::Done);
+    assert!(orders(&rig.view(), node_id(1)).is_empty());
+}
+
+#[test]
+fn a_restored_cluster_requires_its_volumes_and_pauses_its_targets() {
+    let rig = backed_up(&[]);
+    let source = RestoreSource {
+        location: BackupLocation::Directory("/mnt/copy".to_owned()),
+        credentials: [].into(),
+        recovery_key: target().recovery_key,
+    };
+    let mut new_id = || VolumeJobId::from_entropy(1);
+    let (snapshot, volumes) = restore_everything(&rig.view(), &source, rig.now, &mut new_id);
+    assert_eq!(volumes, ["db"]);
+    let state = State::from_snapshot(snapshot);
+    assert!(state.active_job("db").unwrap().holds_tasks());
+    let target = state.backup_target(target().id).unwrap();
+    assert!(target.paused && target.location == source.location);
+    assert_eq!(state.tasks().count(), 0);
+}
+
+#[test]
+fn a_required_restore_is_retried_and_holds_its_tasks_until_a_user_gives_up() {
+    let mut rig = Rig::new(Vec::new());
+    let id = VolumeJobId::from_entropy(1);
+    let job = VolumeJob {
+        phase: JobPhase::Waiting,
+        required: true,
+        target: Some(target().id),
+        ..VolumeJob::new(id, JobKind::Restore, vec![JobVolume::named("db")], rig.now)
+    };
+    rig.apply(vec![Change::create(target()), Change::create(job), Change::create(database())]);
+    rig.advance(id);
+    let first = rig.job(id).to.unwrap();
+    rig.report(id, first, JobEvent::Failed);
+    rig.advance(id);
+    assert_eq!(rig.job(id).phase, JobPhase::Waiting);
+    rig.wait(1);
+    rig.advance(id);
+    assert_eq!(rig.job(id).phase, JobPhase::Copying);
+    assert_ne!(rig.job(id).to, Some(first), "another node may have room");
+
+    let view = rig.view();
+    let task = view.tasks().next().unwrap();
+    assert!(task.node.is_none() && task.status.message.contains("weft volume cancel db"));
+    rig.cancel(id);
+    assert_eq!(rig.running().len(), 1);
+}

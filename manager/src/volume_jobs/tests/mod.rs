@@ -1,0 +1,5 @@
+//! Tests volume jobs together with the orchestrator and the scheduler.
+
+mod backups;
+mod moves;
+mod rig;
