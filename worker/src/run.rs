@@ -191,16 +191,13 @@ pub async fn run(
             spawn(&mut components, "agent", agent.run(end.clone()));
             spawn(&mut components, "certificate renewal", renewal.run(end.clone()));
             let jobs = volume_jobs(&config, live, &data, &runtime, desired_rx.clone());
-            spawn(
-                &mut components,
-                "volume jobs",
-                jobs.run(volumes.requests.subscribe(), end.clone()),
-            );
+            let jobs = jobs.run(volumes.requests.subscribe(), end.clone());
+            spawn(&mut components, "volume jobs", jobs);
             None
         }
     };
-    let ended =
-        config.machine_stop.clone().watch(Arc::clone(&runtime), desired_rx.clone(), end.clone());
+    let machine_stop = config.machine_stop.clone();
+    let ended = machine_stop.watch(Arc::clone(&runtime), desired_rx.clone(), end.clone());
     spawn(&mut components, "machine shutdown watcher", ended);
     let network = with_containers(&config, network, desired_rx.clone());
     let reconciler = Reconciler::new(ReconcilerConfig {
@@ -232,14 +229,9 @@ pub async fn run(
     spawn(&mut components, "assignment writer", saver);
     spawn(&mut components, "outbox", keeper);
 
-    let reconciled = reconciler.run(end.clone());
     let outcome = tokio::select! {
-        _ = reconciled => Err(RunError::Ended("reconciler")),
-        ended = components.join_next() => Err(match ended {
-            Some(Ok(name)) => RunError::Ended(name),
-            Some(Err(error)) => RunError::Panicked(error),
-            None => RunError::Ended("last component"),
-        }),
+        _ = reconciler.run(end.clone()) => Err(RunError::Ended("reconciler")),
+        ended = components.join_next() => Err(early_exit(ended)),
     };
     // After a shutdown request, the components exit in any order.
     let requested = shutdown.is_cancelled();
@@ -248,6 +240,14 @@ pub async fn run(
     drop(idle_channels);
     config.assignments.show(None);
     if requested { Ok(()) } else { outcome }
+}
+
+fn early_exit(component: Option<Result<&'static str, JoinError>>) -> RunError {
+    match component {
+        Some(Ok(name)) => RunError::Ended(name),
+        Some(Err(error)) => RunError::Panicked(error),
+        None => RunError::Ended("last component"),
+    }
 }
 
 /// Lets standalone containers use the data plane too.

@@ -54,7 +54,7 @@ enum Command {
     Client(weft_cli::Command),
     /// Check this node for problems
     // Listed next to `explain`, among the client commands.
-    #[command(display_order = 19)]
+    #[command(display_order = 20)]
     Doctor(doctor::DoctorArgs),
     /// Manage a demo cluster on this machine
     #[command(subcommand)]

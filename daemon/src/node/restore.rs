@@ -18,6 +18,7 @@ use weft_pki::LiveCredentials;
 use weft_proto::backup::Backup;
 use weft_proto::convert::read_credentials;
 use weft_proto::object::Object;
+use weft_proto::time::Timestamp;
 use weft_proto::wire::restore_part::Part;
 use weft_proto::{NodeId, VolumeJobId, wire};
 
@@ -141,6 +142,7 @@ fn recovered(
         location: source.location.parse().map_err(anyhow::Error::msg)?,
         credentials: read_credentials(source.credentials)?,
         recovery_key: source.recovery_key.into(),
+        at: (source.at_ms != 0).then(|| Timestamp::from_millis(source.at_ms)),
     };
     let mut new_id = || VolumeJobId::from_entropy(rand::random());
     let (snapshot, volumes) = restore_everything(&state, &source, founder.at, &mut new_id);

@@ -45,11 +45,11 @@ pub(super) fn start(
     }
     let mut job = plan(planner, scope, this, request)?;
     if let Some(stack) = scope.only() {
-        for name in job.names().filter(|_| request.new_name.is_empty()) {
-            if state.volume_named(name).is_some_and(|volume| !scope.has(&volume.spec.labels)) {
-                let text = "its tasks also use a volume outside of your stack: ask an operator";
-                return Err(JobError::Refused(text.to_owned()).into());
-            }
+        let is_foreign =
+            |name| state.volume_named(name).is_some_and(|it| !scope.has(&it.spec.labels));
+        if job.names().any(is_foreign) {
+            let text = "its tasks also use a volume outside of your stack: ask an operator";
+            return Err(JobError::Refused(text.to_owned()).into());
         }
         job.stack = Some(stack.to_string());
     }

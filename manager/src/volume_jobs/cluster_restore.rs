@@ -20,6 +20,8 @@ pub struct RestoreSource {
     pub credentials: Credentials,
     /// Its key, by which it is found in the state.
     pub recovery_key: SecretText,
+    /// No later backup of a volume is used.
+    pub at: Option<Timestamp>,
 }
 
 /// Returns the state with a required restore for every volume that had data, and the names of those
@@ -72,6 +74,7 @@ pub fn restore_everything(
         let names = group::closure(state, Names::from([first]), &same.cloned().collect());
         left.retain(|name| !names.contains(name));
         let mut job = Planner { state, id: new_id(), now }.job(JobKind::Restore, &names);
+        job.volumes.iter_mut().for_each(|volume| volume.at = source.at);
         job.meta.version = snapshot.revision;
         (job.meta.created_at, job.meta.updated_at) = (now, now);
         match target {

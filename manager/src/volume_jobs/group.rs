@@ -63,7 +63,7 @@ pub(super) fn readable(
     name: &str,
     copy: Option<CurrentCopy>,
 ) -> Result<NodeId, JobError> {
-    let Some(copy) = copy else { refuse!("volume {name} has no data yet") };
+    let Some(copy) = copy else { refuse!("volume {name} is empty, so there is nothing to copy") };
     check_node(state, copy.node)?;
     if copy.content != Content::Data {
         let (host, content) = (hostname(state, copy.node), copy.content.name());

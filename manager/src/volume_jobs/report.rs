@@ -63,7 +63,7 @@ pub fn record(
     }
     let progress = JobProgress { step: cut(&report.progress.step), ..report.progress.clone() };
     let mut next = VolumeJob { progress, ..job.clone() };
-    let mut changes = Vec::new();
+    let mut changes = catalog(state, job, report, new_id);
     match (report.event, job.kind, job.phase) {
         (JobEvent::Ready, _, JobPhase::Copying) if !job.dry_run => {
             (next.phase, next.since, next.token) = (JobPhase::Preparing, now, report.token);
@@ -77,7 +77,6 @@ pub fn record(
         }
         (JobEvent::Done, ..) if job.dry_run || !job.kind.switches() => {
             (next.phase, next.since) = (JobPhase::Done, now);
-            changes = catalog(state, job, report, new_id);
         }
         _ => {}
     }
@@ -114,19 +113,23 @@ fn catalog(
     let change = |(volume, backups): (Option<&str>, &Vec<BackupRecord>)| {
         let backups = backups[backups.len().saturating_sub(MAX_BACKUPS)..].to_vec();
         if let Some(known) = state.backup_repository(target, volume) {
-            return Change::update(BackupRepository { backups, ..(**known).clone() });
+            let is_new = backups != known.backups;
+            return is_new
+                .then(|| Change::update(BackupRepository { backups, ..(**known).clone() }));
         }
         let stack = volume.and_then(|name| stack_of(&state.volume_named(name)?.spec.labels));
-        Change::create(BackupRepository {
+        let is_removed = volume.is_some_and(|name| state.volume_named(name).is_none());
+        Some(Change::create(BackupRepository {
             meta: Meta::default(),
             id: new_id(),
             target,
             volume: volume.map(str::to_owned),
-            stack: stack.map(str::to_owned),
+            stack: stack.map(str::to_owned).or_else(|| job.stack.clone().filter(|_| is_removed)),
             backups,
-        })
+        }))
     };
-    job.names().map(Some).chain(of_state).zip(&report.backups).map(change).collect()
+    let origins = job.volumes.iter().map(|volume| Some(volume.origin.as_str()));
+    origins.chain(of_state).zip(&report.backups).filter_map(change).collect()
 }
 
 fn cut(text: &str) -> String {

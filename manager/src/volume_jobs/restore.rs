@@ -66,9 +66,11 @@ pub fn restore(
     wanted: Replacement<'_>,
     target: Option<&str>,
 ) -> Result<VolumeJob, JobError> {
+    let repositories = wanted.names.iter().map(|name| repository(planner.state, name, target));
+    let repositories = repositories.collect::<Result<Vec<_>, _>>()?;
+    let wanted = Replacement { at: common_time(&repositories, wanted).or(wanted.at), ..wanted };
     let (mut volumes, mut found) = (Vec::new(), None);
-    for name in wanted.names {
-        let repository = repository(planner.state, name, target)?;
+    for (name, repository) in wanted.names.iter().zip(repositories) {
         if found.is_some_and(|other: &BackupRepository| other.target != repository.target) {
             refuse!("the volumes have their backups in different targets: restore them one by one");
         }
@@ -86,10 +88,39 @@ pub fn restore(
     }
     let mut job = replacing(planner, JobKind::Restore, volumes, wanted)?;
     job.target = found.map(|repository| repository.target);
+    check_together(planner.state, &job)?;
     if wanted.new_name.is_none() && job.stack.is_none() {
         job.stack = found.and_then(|repository| repository.stack.clone());
     }
     planner.finish(job)
+}
+
+/// Returns the newest wanted instant of which all repositories have a backup. Their retentions may differ.
+fn common_time(repositories: &[&BackupRepository], wanted: Replacement<'_>) -> Option<Timestamp> {
+    let has = |one: &BackupRepository, at| one.backups.iter().any(|backup| backup.at == at);
+    let mut times = repositories.first()?.backups.iter().map(|backup| backup.at);
+    times.rfind(|at| wanted.is_in_time(*at) && repositories.iter().all(|one| has(one, *at)))
+}
+
+/// Rejects a restore that would take a volume to another node than the others of its tasks, if those
+/// could come along.
+fn check_together(state: &State, job: &VolumeJob) -> Result<(), JobError> {
+    let (Some(from), Some(target)) = (job.from.filter(|_| job.from != job.to), job.target) else {
+        return Ok(());
+    };
+    let all: Names = job.names().flat_map(|name| group::on_node(state, name, from)).collect();
+    let has_backup = |name: &str| {
+        state
+            .backup_repository(target, Some(name))
+            .is_some_and(|it| it.backups.iter().any(|it| !it.dump))
+    };
+    if let Some(other) = all.iter().find(|name| !job.has(name) && has_backup(name)) {
+        refuse!(
+            "the same tasks use volume {other}, which would stay on node {}: name it too",
+            hostname(state, from)
+        );
+    }
+    Ok(())
 }
 
 /// Plans to replace volumes with the spare copies on a node: those with a role, or the newest ones.

@@ -10,7 +10,7 @@ use std::time::Duration;
 use weft_proto::object::{
     BackupLocation, BackupTarget, CopyMode, JobKind, JobVolume, Node, SpareRole, VolumeJob,
 };
-use weft_proto::spec::Mode;
+use weft_proto::spec::{Mode, stack_of};
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, VolumeJobId};
 
@@ -216,8 +216,24 @@ pub fn backup(
             group::only_copy(state, other).and_then(|copy| group::readable(state, other, copy));
         other == name || own.is_some_and(|own| own == target.name.as_str()) && copy == Ok(from)
     });
+    names.iter().try_for_each(|name| check_owner(state, target, name))?;
     let job = planner.with_mode(planner.job(JobKind::Backup, &names))?;
     planner.finish(VolumeJob { from: Some(from), target: Some(target.id), ..job })
+}
+
+/// Keeps a volume out of the repository of an earlier one with its name in another stack, whose users
+/// could read the new backups, and whose backups these would prune.
+fn check_owner(state: &State, target: &BackupTarget, name: &str) -> Result<(), JobError> {
+    let stack = state.volume_named(name).and_then(|volume| stack_of(&volume.spec.labels));
+    if state.backup_repository(target.id, Some(name)).is_some_and(|it| it.stack.as_deref() != stack)
+    {
+        refuse!(
+            "{} has the backups of an earlier volume {name} that was not in the same stack: use \
+             another target, or another name for the volume",
+            target.name
+        );
+    }
+    Ok(())
 }
 
 /// Plans a backup of the cluster's state.
@@ -265,7 +281,7 @@ pub(super) fn standby(planner: Planner<'_>, name: &str) -> Result<VolumeJob, Job
         let own = hostname(state, from);
         match named {
             Some(host) => {
-                refuse!("weft.standby.node must name a node other than {own}, not {host}")
+                refuse!("it is on node {own}, and weft.standby.node={host} names no other node")
             }
             None => refuse!(
                 "no node besides {own} can run its services: add one, or name one in weft.standby.node"

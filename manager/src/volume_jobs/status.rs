@@ -104,11 +104,21 @@ impl<'a> History<'a> {
     pub fn volume(&self, volume: &'a Volume, now: Timestamp) -> Protection {
         let (state, name) = (self.state, volume.spec.name.as_str());
         let targets = || state.backup_targets().map(|target| (name, Some(target.id)));
+        let newest = targets().filter_map(|it| Some((self.backed_up(it)?, it.1?))).max();
+        // A backup to another target that has failed is made up for by any later one.
+        let still_counts = |subject| {
+            self.last(subject, JobKind::Backup).is_some_and(|job| {
+                job.target == own_target(state, volume)
+                    || newest.is_none_or(|(at, _)| at <= job.since)
+            })
+        };
         let mut protection = Protection {
-            backup: targets().filter_map(|it| Some((self.backed_up(it)?, it.1?))).max(),
+            backup: newest,
             standby: self.standby(name),
             backup_problem: targets().find_map(|subject| {
-                self.failure(subject, JobKind::Backup).or(self.failure(subject, JobKind::Verify))
+                let failure =
+                    self.failure(subject, JobKind::Backup).filter(|_| still_counts(subject));
+                failure.or_else(|| self.failure(subject, JobKind::Verify))
             }),
             standby_problem: None,
         };
@@ -126,8 +136,7 @@ impl<'a> History<'a> {
             Err(why) => Some(format!("volume {name} gets no {what}: {why}")),
         };
         if let (Some(schedule), None) = (&settings.schedule, &protection.backup_problem) {
-            let target = settings.target.and_then(|name| state.backup_target_named(&name));
-            let last = self.backed_up((name, target.map(|target| target.id)));
+            let last = self.backed_up((name, own_target(state, volume)));
             let due = last.map_or(Some(volume.meta.updated_at), |last| schedule.next_after(last));
             let overdue = due.filter(|due| now.since(*due) > BACKUP_GRACE);
             protection.backup_problem = refusal("backup", backup(planner, name, None))
@@ -165,6 +174,11 @@ impl<'a> History<'a> {
             ..Protection::default()
         }
     }
+}
+
+fn own_target(state: &State, volume: &Volume) -> Option<BackupTargetId> {
+    let name = Settings::read(&volume.spec.labels).ok()?.target?;
+    Some(state.backup_target_named(&name)?.id)
 }
 
 fn subjects(job: &VolumeJob) -> impl Iterator<Item = &str> {

@@ -242,9 +242,21 @@ impl VolumeTable<'_> {
                 copies.describe(now)
             )
         } else {
-            format!("there is no other copy; `{command} --empty` starts without the data")
+            let remedy = if has_backup(self.state, copies.source) {
+                format!("`weft volume restore {}` restores its backup", copies.source)
+            } else {
+                "there is no other copy".to_owned()
+            };
+            format!("{remedy}; `{command} --empty` starts without the data")
         }
     }
+}
+
+fn has_backup(state: &State, source: &DataSource) -> bool {
+    let DataSource::Volume(name) = source else { return false };
+    state
+        .backup_repositories()
+        .any(|one| one.volume.as_ref() == Some(name) && !one.backups.is_empty())
 }
 
 /// Returns how many replicas of the task's service mount a source.

@@ -204,6 +204,11 @@ fn tail(mut stream: impl Read) -> String {
     // Go's stack traces say nothing to users.
     let is_trace = |line: &&str| line.starts_with(['\t', ' ']) || !line.trim().contains(' ');
     let mut lines: Vec<&str> = text.lines().filter(|line| !is_trace(line)).collect();
+    // Its last words repeat what its retries have said.
+    if let Some(fatal) = lines.iter().rposition(|line| line.starts_with("Fatal:")) {
+        let mut index = 0..;
+        lines.retain(|line| index.next() >= Some(fatal) || !line.contains("retrying after"));
+    }
     lines.dedup();
     lines[lines.len().saturating_sub(TAIL_LINES)..].join("; ")
 }

@@ -76,12 +76,18 @@ fn tree(root: &Path) -> BTreeMap<PathBuf, String> {
         } else {
             format!("{:?}", fs::read_link(&path).ok())
         };
-        let has_xattrs = meta.is_dir() || meta.is_file();
-        let xattrs = has_xattrs.then(|| crate::walk::xattrs(File::open(&path).unwrap()).unwrap());
+        let xattrs = ["security.capability", "user.note"].map(|name| xattr(&path, name));
         let facts = (meta.mode(), meta.uid(), meta.gid(), meta.mtime(), meta.mtime_nsec());
         found.insert(name.to_owned(), format!("{facts:?} {content} {xattrs:?}"));
     }
     found
+}
+
+/// Reads an attribute by its name, and so in another way than a pass does.
+fn xattr(path: &Path, name: &str) -> Option<Vec<u8>> {
+    let mut value = [0_u8; 64];
+    let length = rustix::fs::lgetxattr(path, name, &mut value).ok()?;
+    Some(value[..length].to_vec())
 }
 
 #[test]
@@ -101,6 +107,7 @@ fn owners_modes_links_attributes_holes_and_odd_names_arrive() {
     mknodat(CWD, path("fifo"), FileType::Fifo, Mode::RWXG, 0).unwrap();
     pair.copy(&trusting());
     assert!(pair.to.join("sparse").metadata().unwrap().blocks() < 100);
+    assert_eq!(xattr(&pair.to.join("twin"), "security.capability"), Some(capability));
     assert_eq!(pair.copy(&trusting()).changes, 0);
 }
 

@@ -187,10 +187,12 @@ pub(crate) fn ctime(stat: &Stat) -> i64 {
 pub(crate) fn xattrs(file: impl std::os::fd::AsFd) -> Result<Vec<Xattr>, Errno> {
     // The kernel's limit for both the list and a value.
     const MAX: usize = 64 << 10;
-    match fs::flistxattr(&file, &mut [0_u8; 0]) {
+    // Most files have none. With an empty buffer, rustix would report that of every file.
+    match fs::flistxattr(&file, &mut [0_u8; 1]) {
         Ok(0) | Err(Errno::NOTSUP) => return Ok(Vec::new()),
-        listed => listed?,
-    };
+        Ok(_) | Err(Errno::RANGE) => {}
+        Err(errno) => return Err(errno),
+    }
     let (mut names, mut value) = (vec![0_u8; MAX], vec![0_u8; MAX]);
     let length = fs::flistxattr(&file, names.as_mut_slice())?;
     let mut found = Vec::new();

@@ -29,6 +29,12 @@ const QUIET_TIME: Duration = Duration::from_secs(10 * 60);
 const ATTEMPTS: usize = 5;
 /// Bytes that are kept from the end of a dump's standard error.
 const TAIL_BYTES: usize = 500;
+/// Runs a dump so that a failure in a pipe, as in `pg_dumpall | gzip`, fails it. Older versions of dash
+/// cannot do that.
+const WITH_PIPEFAIL: &str = r#"for shell in sh bash; do
+    "$shell" -o pipefail -c : 2>/dev/null && exec "$shell" -o pipefail -c "$1"
+done
+exec sh -c "$1""#;
 /// Runs a command in the overlay, in a mount namespace of its own.
 const IN_OVERLAY: [&str; 8] = [
     "unshare",
@@ -193,7 +199,7 @@ fn dump(job: &Job, volume: &Located, repository: &Open<'_>, command: &str) -> io
         ))
     })?;
     let spec = ExecSpec {
-        command: ["sh", "-c", command].map(str::to_owned).into(),
+        command: ["sh", "-c", WITH_PIPEFAIL, "sh", command].map(str::to_owned).into(),
         environment: Vec::new(),
         user: None,
         working_dir: None,
@@ -235,7 +241,8 @@ fn dump(job: &Job, volume: &Located, repository: &Open<'_>, command: &str) -> io
             (0, 0) => Err(failed("it has printed nothing".to_owned())),
             (0, _) => Ok(()),
             (code, _) => {
-                Err(failed(format!("exit code {code}: {}{}", ending.message, errors.trim())))
+                let said = format!("exit code {code}: {}{}", ending.message, errors.trim());
+                Err(failed(said.trim_end_matches([':', ' ']).to_owned()))
             }
         }
     };

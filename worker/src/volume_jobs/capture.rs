@@ -113,8 +113,8 @@ pub(super) fn measure(job: &Job, volumes: &[Located]) -> io::Result<Vec<u64>> {
         progress.total_bytes = surveys.iter().map(|it| it.allocated).sum();
         progress.files = surveys.iter().map(|it| it.listing.entries).sum();
         // Both sides list all files, and the source looks each up in its manifest.
-        progress.downtime =
-            begun.elapsed() * 3 + Duration::from_millis(recent / (COMPARE_RATE / 1_000));
+        let comparing = Duration::from_millis(recent.div_ceil(COMPARE_RATE / 1_000).max(1));
+        progress.downtime = begun.elapsed() * 3 + comparing;
     });
     Ok(surveys.iter().map(|it| it.allocated).collect())
 }
@@ -235,7 +235,7 @@ fn by_pause(
     let writers = setting.data.writers(names);
     let group = |(task, seen): (&weft_proto::TaskId, &TaskObservation)| {
         let TaskObservation::Running { pid, .. } = seen else { return None };
-        let container = setting.runtime.container(*task).map(|it| it.id.to_string());
+        let container = setting.runtime.container(*task).map(|it| it.id.as_str().to_owned());
         Some((*pid, container.unwrap_or_else(|| task.to_string())))
     };
     let Some(groups) = writers.iter().map(group).collect::<Option<Vec<_>>>() else {

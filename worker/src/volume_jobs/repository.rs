@@ -74,7 +74,13 @@ fn open<'a>(job: &Job, target: &Target, order: &'a RepositoryOrder) -> io::Resul
     };
     let snapshots = match restic.snapshots() {
         // It refuses to replace one that was only out of reach.
-        Err(ResticError::NoRepository(_)) if order.create => restic.init().map(|()| Vec::new()),
+        Err(ResticError::NoRepository(said)) if order.create => match restic.init() {
+            Ok(()) => Ok(Vec::new()),
+            Err(ResticError::Failed(again)) => {
+                Err(ResticError::NoRepository(format!("{said}; nor can it create them: {again}")))
+            }
+            Err(other) => Err(other),
+        },
         listed => listed,
     };
     Ok(Open {

@@ -3,6 +3,7 @@
 //! restic connects to a port on its own node's loopback, and each connection is relayed to the node with
 //! the disk. That serves only the job's repositories, and only to requests with the job's token.
 
+use crate::volume_jobs::JobSetting;
 use crate::volume_jobs::job::{Job, Order, Target};
 use crate::volume_jobs::link::{self, Connection};
 use bytes::Bytes;
@@ -22,6 +23,7 @@ use std::sync::Arc;
 use tokio::fs::{self, File};
 use tokio::io::{AsyncReadExt, AsyncSeekExt, AsyncWriteExt};
 use tokio::net::TcpListener;
+use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_util::io::ReaderStream;
 
@@ -55,11 +57,11 @@ impl Forwarder {
             let mut open = JoinSet::new();
             while let Ok((stream, _)) = listener.accept().await {
                 while open.try_join_next().is_some() {}
-                let (setting, order) = (Arc::clone(&setting), Arc::clone(&orders.borrow()));
+                let (setting, orders) = (Arc::clone(&setting), orders.clone());
                 if open.len() < MAX_CONNECTIONS && stream.set_nodelay(true).is_ok() {
-                    open.spawn(async move {
-                        Connection::open(&setting, &order).await?.splice(stream).await
-                    });
+                    open.spawn(
+                        async move { connect(&setting, &orders).await.splice(stream).await },
+                    );
                 }
             }
         });
@@ -73,17 +75,25 @@ impl Drop for Forwarder {
     }
 }
 
+/// Waits for the other node, also while the job has no manager to meet at, or that one restarts.
+async fn connect(setting: &JobSetting, orders: &watch::Receiver<Arc<Order>>) -> Connection {
+    loop {
+        let order = Arc::clone(&orders.borrow());
+        match Connection::open(setting, &order).await {
+            Ok(connection) => return connection,
+            Err(_) => tokio::time::sleep(link::RETRY_DELAY).await,
+        }
+    }
+}
+
 /// Serves the job's repositories until it ends.
 pub(super) fn serve(job: &Job) -> io::Result<()> {
     let root = root(job, job.order().target()?);
     job.wait(async {
         let mut open = JoinSet::new();
         loop {
+            let connection = connect(&job.setting, &job.orders).await;
             let (order, root) = (job.order(), root.clone());
-            let Ok(connection) = Connection::open(&job.setting, &order).await else {
-                tokio::time::sleep(link::RETRY_DELAY).await;
-                continue;
-            };
             while open.try_join_next().is_some() {}
             let answer = service_fn(move |request| {
                 let (order, root) = (Arc::clone(&order), root.clone());

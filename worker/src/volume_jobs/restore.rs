@@ -2,6 +2,7 @@
 
 use crate::volume_jobs::job::{Job, new_token};
 use crate::volume_jobs::repository::{BYTES_TAG, DUMP_TAG, Open, PROCESS_TAG, open_all};
+use crate::volume_jobs::verify::records;
 use crate::volumes::{ID_ATTRIBUTE, Role};
 use std::{fs, io};
 use weft_proto::object::{JobEvent, JobVolume};
@@ -12,10 +13,15 @@ use weft_snapshot::{check_room, sync};
 pub(super) fn run(job: &Job) -> io::Result<()> {
     let order = job.order();
     let repositories = open_all(job, order.target()?)?;
-    let common = common_time(&repositories);
+    job.backups.lock().extend(repositories.iter().map(|it| records(&it.snapshots)));
+    // The catalog of a restored cluster is behind, so its managers only set a limit.
+    let limit = order.job.volumes.iter().filter_map(|it| it.at).min();
+    let common = common_time(&repositories, limit);
     let choose = |(volume, repository): (&JobVolume, &'_ Open<'_>)| {
-        let at = volume.at.or(common);
-        let mut usable = repository.snapshots.iter().filter(|it| it.is_verified());
+        let at = if order.job.required { common } else { volume.at };
+        let is_in_time = |at| volume.at.is_none_or(|until| at <= until);
+        let mut usable =
+            repository.snapshots.iter().filter(|it| it.is_verified() && is_in_time(it.at));
         let name = &volume.origin;
         match usable.rfind(|it| at.is_none_or(|at| it.at == at)) {
             None => {
@@ -67,9 +73,11 @@ pub(super) fn run(job: &Job) -> io::Result<()> {
     job.report_with(JobEvent::Ready, token, String::new())
 }
 
-/// Returns the newest instant of which all repositories have a backup.
-fn common_time(repositories: &[Open<'_>]) -> Option<Timestamp> {
+/// Returns the newest instant up to `limit` of which all repositories have a backup.
+fn common_time(repositories: &[Open<'_>], limit: Option<Timestamp>) -> Option<Timestamp> {
     let has = |one: &Open<'_>, at| one.snapshots.iter().any(|it| it.is_verified() && it.at == at);
     let mut times = repositories.first()?.snapshots.iter().map(|it| it.at);
-    times.rfind(|at| repositories.iter().all(|one| has(one, *at)))
+    times.rfind(|at| {
+        limit.is_none_or(|limit| *at <= limit) && repositories.iter().all(|one| has(one, *at))
+    })
 }

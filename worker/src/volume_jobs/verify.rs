@@ -65,6 +65,8 @@ pub(super) fn accept(job: &Job, repository: &Open<'_>, stored: &Stored) -> io::R
         return Ok(());
     }
     job.step("removing old backups");
+    // The managers list the new one now, in case this node is lost meanwhile.
+    job.report(JobEvent::Progress)?;
     let args: Vec<&str> =
         ["forget", "--prune"].into_iter().chain(old.iter().map(String::as_str)).collect();
     repository.locking(|| restic.call(&args).run()).map_err(|error| {
@@ -72,7 +74,7 @@ pub(super) fn accept(job: &Job, repository: &Open<'_>, stored: &Stored) -> io::R
     })
 }
 
-fn records(snapshots: &[Snapshot]) -> Vec<BackupRecord> {
+pub(super) fn records(snapshots: &[Snapshot]) -> Vec<BackupRecord> {
     let record = |it: &Snapshot| BackupRecord {
         snapshot: it.id.clone(),
         at: it.at,

@@ -54,7 +54,7 @@ pub(crate) struct TargetRow {
     pub(crate) name: String,
     /// Empty unless the caller is an admin.
     location: String,
-    paused: bool,
+    pub(crate) paused: bool,
     /// Time of the newest backup of the cluster's state.
     cluster_backup_at: Option<Timestamp>,
     pub(crate) problems: Vec<String>,

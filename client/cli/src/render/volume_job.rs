@@ -71,10 +71,18 @@ impl ListedJob {
         format!("volume{} {}", if names.len() == 1 { "" } else { "s" }, names.join(", "))
     }
 
-    /// The time of the oldest backup or spare copy that it takes.
+    /// The time of the backups or spare copies that it takes.
     fn data_time(&self, now: Timestamp) -> String {
-        let at = self.job.volumes.iter().filter_map(|volume| volume.at).min();
-        at.map_or_else(|| "an unknown time".to_owned(), |at| time::with_age(now, at))
+        let times = self.job.volumes.iter().filter_map(|volume| volume.at);
+        match times.clone().min().zip(times.max()) {
+            None => "an unknown time".to_owned(),
+            Some((oldest, newest)) if oldest == newest => time::with_age(now, oldest),
+            Some((oldest, newest)) => format!(
+                "different times, from {} to {}",
+                time::with_age(now, oldest),
+                time::with_age(now, newest)
+            ),
+        }
     }
 
     /// Says what a move is going to take; `None` until its node has measured that.
@@ -94,7 +102,10 @@ impl ListedJob {
         }
         // In the end, the actual downtime has replaced the estimate.
         let expected = if job.dry_run || job.is_active() {
-            format!("; expected downtime {}", time::span(progress.downtime))
+            format!(
+                "; expected downtime: a restart of the tasks, plus {}",
+                time::span(progress.downtime)
+            )
         } else {
             String::new()
         };
@@ -215,7 +226,8 @@ mod tests {
         progress.downtime = Duration::from_secs(3);
         assert_eq!(
             listed.plan().unwrap(),
-            "Moving volume db from n1 to n2: 2.0GiB in 7 files; expected downtime 3s."
+            "Moving volume db from n1 to n2: 2.0GiB in 7 files; expected downtime: a restart of the \
+             tasks, plus 3s."
         );
         listed.job.phase = JobPhase::Done;
         assert!(!listed.plan().unwrap().contains("expected"));

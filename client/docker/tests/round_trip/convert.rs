@@ -8,3 +8,5 @@ mod arbitrary;
 mod arbitrary_container;
 #[path = "../../../../proto/src/convert/arbitrary_service.rs"]
 pub(crate) mod arbitrary_service;
+#[path = "../../../../proto/src/convert/arbitrary_volume_job.rs"]
+mod arbitrary_volume_job;

@@ -10,7 +10,10 @@ use std::sync::Arc;
 use tower::ServiceExt;
 use weft_client::fake::{FakeCluster, FixedClock};
 use weft_docker::{Cluster, Engine};
-use weft_proto::{addr, defaults, key, name, object, spec, time, wire};
+use weft_proto::{
+    BackupRepositoryId, BackupTargetId, SecretText, VolumeJobId, addr, defaults, key, name, object,
+    spec, time, wire,
+};
 
 #[expect(dead_code, reason = "more kinds of objects than are needed here")]
 mod convert;

@@ -8,6 +8,8 @@ use crate::propose::retry::{Consistency, Decision};
 use crate::request_context::{self, Scope};
 use crate::store::State;
 use crate::volume_jobs::{self, Planner};
+use crate::volumes::current_copies;
+use std::time::Duration;
 use tonic::{Request, Response};
 use weft_proto::{VolumeJobId, wire};
 
@@ -19,6 +21,9 @@ pub(in crate::api) async fn start(
     let request = request.into_inner();
     let bits = RequestId::read(&request.request_id)?.object("start volume job", || api.bits());
     let (id, scope) = (VolumeJobId::from_entropy(bits), Scope::current());
+    if matches!(request.action.as_str(), "backup" | "move") {
+        wait_for_first_report(api, &request.volumes).await?;
+    }
     let start = |state: &State| {
         let planner = Planner { state, id, now: api.now() };
         let decision = volume_job::start(planner, &scope, api.members.this_node(), &request)?;
@@ -29,6 +34,22 @@ pub(in crate::api) async fn start(
     };
     let job = Some(api.transact(start).await?.outcome);
     Ok(Response::new(wire::StartVolumeJobResponse { job }))
+}
+
+/// Gives the node of a volume a moment to report its first write, for scripts that fill and then copy it.
+async fn wait_for_first_report(api: &ControlService, names: &[String]) -> Result<(), ApiError> {
+    const INTERVAL: Duration = Duration::from_millis(250);
+    for _ in 0..12 {
+        let view = api.view().await?;
+        let is_unwritten = |name: &String| {
+            view.volume_named(name).is_some() && current_copies(&view, name).is_empty()
+        };
+        if !names.iter().any(is_unwritten) {
+            break;
+        }
+        tokio::time::sleep(INTERVAL).await;
+    }
+    Ok(())
 }
 
 /// Cancels a job.

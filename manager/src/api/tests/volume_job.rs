@@ -157,7 +157,7 @@ async fn the_user_of_a_stack_reaches_no_other_stacks_jobs_or_backups() {
         refused(cancel(harness, "blog_db").await, Code::NotFound, &[]);
         for action in ["backup", "restore", "verify"] {
             let started = start(harness, request(action, "shop_db")).await;
-            refused(started, Code::FailedPrecondition, &["not your stack's"]);
+            refused(started, Code::FailedPrecondition, &["stack", "backups"]);
         }
         let state =
             wire::StartVolumeJobRequest { volumes: vec![], ..request("cluster-backup", "") };

@@ -3,12 +3,16 @@
 use crate::fixture::{name, node_id};
 use crate::store::State;
 use crate::volume_jobs::tests::rig::{Rig, database};
-use crate::volume_jobs::{History, RestoreSource, backup, due, orders, restore_everything};
+use crate::volume_jobs::{
+    History, Replacement, RestoreSource, backup, due, orders, restore, restore_everything,
+};
 use weft_proto::command::Change;
 use weft_proto::object::{
-    BackupLocation, BackupTarget, JobEvent, JobKind, JobPhase, JobVolume, Meta, Volume, VolumeJob,
+    BackupLocation, BackupRecord, BackupRepository, BackupTarget, JobEvent, JobKind, JobPhase,
+    JobVolume, Meta, Volume, VolumeJob,
 };
-use weft_proto::{BackupTargetId, VolumeJobId};
+use weft_proto::time::Timestamp;
+use weft_proto::{BackupRepositoryId, BackupTargetId, VolumeJobId};
 
 /// A target on n2.
 fn target() -> BackupTarget {
@@ -77,6 +81,59 @@ fn a_backup_starts_at_once_is_retried_and_then_follows_its_schedule() {
 }
 
 #[test]
+fn a_failure_in_another_target_is_a_problem_until_any_backup_succeeds() {
+    let mut rig = backed_up(&[]);
+    let id = BackupTargetId::from_entropy(2);
+    rig.apply(vec![Change::create(BackupTarget { id, name: name("other"), ..target() })]);
+    let failed = rig.start(|planner| backup(planner, "db", Some("other"))).unwrap();
+    rig.report(failed, node_id(1), JobEvent::Failed);
+    assert!(problem(&rig).is_some());
+    rig.wait(1);
+    let next = due_backup(&mut rig).unwrap();
+    rig.report(next, node_id(1), JobEvent::Done);
+    assert_eq!(problem(&rig), None);
+}
+
+#[test]
+fn a_volume_is_not_backed_up_into_the_repository_of_another_stack() {
+    let mut rig = backed_up(&[]);
+    let id = due_backup(&mut rig).unwrap();
+    rig.report(id, node_id(1), JobEvent::Done);
+    let view = rig.view();
+    let known = BackupRepository::clone(view.backup_repository(target().id, Some("db")).unwrap());
+    rig.apply(vec![Change::update(BackupRepository { stack: Some("shop".to_owned()), ..known })]);
+    rig.wait(25 * 60);
+    assert_eq!(due_backup(&mut rig), None);
+    assert!(problem(&rig).unwrap().contains("not in the same stack"));
+}
+
+#[test]
+fn volumes_that_are_restored_together_get_an_instant_that_all_have() {
+    let mut rig = backed_up(&[]);
+    for (id, volume, times) in [(1, "a", [10, 40]), (2, "b", [10, 20])] {
+        let record = |at| BackupRecord {
+            snapshot: "ab".to_owned(),
+            at: Timestamp::from_millis(at),
+            bytes: 1,
+            dump: false,
+        };
+        rig.apply(vec![Change::create(BackupRepository {
+            meta: Meta::default(),
+            id: BackupRepositoryId::from_entropy(id),
+            target: target().id,
+            volume: Some(volume.to_owned()),
+            stack: None,
+            backups: times.map(record).into(),
+        })]);
+    }
+    let names = ["a", "b"].map(str::to_owned);
+    let wanted = Replacement { names: &names, ..Replacement::default() };
+    let id = rig.start(|planner| restore(planner, wanted, None)).unwrap();
+    let times: Vec<_> = rig.job(id).volumes.iter().map(|volume| volume.at).collect();
+    assert_eq!(times, [Some(Timestamp::from_millis(10)); 2]);
+}
+
+#[test]
 fn a_paused_target_gets_nothing_and_its_volumes_become_overdue() {
     let mut rig = backed_up(&[]);
     set_paused(&mut rig, true);
@@ -123,6 +180,7 @@ fn a_restored_cluster_requires_its_volumes_and_pauses_its_targets() {
         location: BackupLocation::Directory("/mnt/copy".to_owned()),
         credentials: [].into(),
         recovery_key: target().recovery_key,
+        at: None,
     };
     let mut new_id = || VolumeJobId::from_entropy(1);
     let (snapshot, volumes) = restore_everything(&rig.view(), &source, rig.now, &mut new_id);

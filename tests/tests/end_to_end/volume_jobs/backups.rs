@@ -35,6 +35,13 @@ fn restore_without_weft(
     Ok(out.join("data"))
 }
 
+fn run_python(path: &Path, statement: &str) -> anyhow::Result<()> {
+    let program = format!("import os, sys; path = sys.argv[1]; {statement}");
+    let output = Command::new("python3").args(["-c", &program]).arg(path).output()?;
+    ensure!(output.status.success(), "{output:?}");
+    Ok(())
+}
+
 #[test]
 fn backups_in_a_directory_are_restored_by_time_in_place_and_by_restic_alone() -> anyhow::Result<()>
 {
@@ -43,6 +50,9 @@ fn backups_in_a_directory_are_restored_by_time_in_place_and_by_restic_alone() ->
     let target = add_directory_target(&cluster)?;
     let mut ledger = Ledger::start(&cluster, "node.role==manager")?;
     cluster.in_task_ok("db.1", &["ln", "-s", "/etc", "/data/link"])?;
+    let noted = files(node, "db").join("noted");
+    fs::write(&noted, "text")?;
+    run_python(&noted, "os.setxattr(path, 'user.note', b'kept')")?;
 
     // A volume that has no backup gets its first one at once.
     run(&cluster, "volume update db --label-add weft.backup.schedule=@yearly")?;
@@ -68,6 +78,9 @@ fn backups_in_a_directory_are_restored_by_time_in_place_and_by_restic_alone() ->
     ledger.check_copy(&cluster, &restored, first, &original)?;
     assert!(restored.chain.len() < copy.chain.len(), "--at has chosen the newest backup");
     assert_eq!(fs::read_link(files(node, "db").join("link"))?, Path::new("/etc"));
+    for copy in [db.join("noted"), noted] {
+        run_python(&copy, "assert os.getxattr(path, 'user.note') == b'kept'")?;
+    }
 
     for name in VOLUMES {
         wait_for_spare(&cluster, name, "diverged", node, 0)?;
@@ -82,6 +95,8 @@ fn backups_on_a_node_are_restored_as_new_volumes_and_hidden_from_other_stacks() 
 {
     let cluster = Cluster::start("vnode", 1, 1)?;
     run(&cluster, &format!("backup target add {TARGET} node://n1"))?;
+    run(&cluster, "backup target add second node://n2")?;
+    run(&cluster, "backup target rm second")?;
     let mut ledger = Ledger::start(&cluster, "node.role==worker")?;
     run(&cluster, "volume create --label weft.stack=shop shop_files")?;
     let create = "service create --name shop_app --label weft.stack=shop \
@@ -122,7 +137,8 @@ fn check_backup_fails(cluster: &Cluster, cause: &str) -> anyhow::Result<()> {
     let output = cluster.first_manager().weft(&["volume", "backup", "db"])?;
     ensure!(output.status.code() == Some(1), "with {cause}: {}", output.combined());
     let jobs = list(cluster, "volume jobs")?;
-    let job = jobs.iter().rfind(|job| job["kind"] == "backup").context("no job is listed")?;
+    let job =
+        jobs.iter().rfind(|job| job["kind"] == "backup").with_context(|| output.combined())?;
     let error = job["error"].as_str().unwrap_or_default();
     ensure!(job["phase"] == "failed" && !error.is_empty(), "with {cause}: {job}");
     let problems: Vec<String> = serde_json::from_value(volume(cluster, "db")?["problems"].take())?;
@@ -156,12 +172,11 @@ fn a_backup_that_could_not_be_restored_fails_and_the_service_runs_on() -> anyhow
     let fill = "mkdir /data/inner && head -c 1000000 /dev/urandom > /data/file";
     cluster.in_task_ok("db.1", &["sh", "-c", fill])?;
     let process = cluster.processes(&cluster.wait_running("db", 1)?)?;
-    cluster.wait("the node to report the volume", || {
-        volume(&cluster, "db").ok()?["copies"][0]["hostname"].as_str().map(drop)
-    })?;
 
     node.weft_ok(&["volume", "update", "db", "--label-add", "weft.backup.dump=echo half; exit 3"])?;
     check_backup_fails(&cluster, "a failing dump")?;
+    node.weft_ok(&["volume", "update", "db", "--label-add", "weft.backup.dump=cat /none | gzip"])?;
+    check_backup_fails(&cluster, "a dump that fails in a pipe")?;
     run(&cluster, "volume update db --label-rm weft.backup.dump")?;
 
     let inner = files(node, "db").join("inner").display().to_string();

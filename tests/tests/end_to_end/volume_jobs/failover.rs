@@ -2,8 +2,8 @@
 
 use super::checkers::{is_a_point, is_of_one_instant, never_two_writers, no_write_is_lost, writer};
 use super::commands::{
-    TARGET, add_directory_target, list, now, power_off, power_on, retry, run, start_daemon,
-    wait_down, wait_for_spare, wait_idle, wait_running_on,
+    TARGET, add_directory_target, list, newest_backup, now, power_off, power_on, retry, run,
+    start_daemon, wait_down, wait_for_spare, wait_idle, wait_running_on,
 };
 use super::ledger::{Ledger, Report, VOLUMES};
 use anyhow::{Context, ensure};
@@ -61,6 +61,9 @@ fn a_service_outlives_the_loss_of_its_node_and_then_of_all_nodes() -> anyhow::Re
     let service = run(&cluster, "service ls -q")?;
     run(&cluster, "volume backup db")?;
     run(&cluster, &format!("cluster backup --to {TARGET}"))?;
+    // The backup of the state does not list this one.
+    run(&cluster, "volume backup db")?;
+    let newest = newest_backup(&cluster, "db")?;
 
     for node in cluster.nodes() {
         power_off(&cluster, node)?;
@@ -76,6 +79,7 @@ fn a_service_outlives_the_loss_of_its_node_and_then_of_all_nodes() -> anyhow::Re
 
     wait_running_on(&cluster, "db", &new)?;
     assert_eq!(run(&cluster, "service ls -q")?, service);
+    assert_eq!(newest_backup(&cluster, "db")?, newest);
     let after = Report::of_task(&cluster)?;
     assert!(after.chain == before.chain, "{} of {} records", after.chain.len(), before.chain.len());
     after.found.iter().try_for_each(|found| is_of_one_instant(found, false))?;

@@ -1,7 +1,7 @@
 //! No fault in any phase of a job loses an acknowledged write, or leaves a torn copy.
 
 use super::rounds::{Fault, Job, Role, Round, Trial};
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use weft_tests::Cluster;
 
@@ -24,13 +24,16 @@ const FAULTS: [Fault; 8] = [
 fn play(name: &str, managers: usize, rounds: &[Round]) -> anyhow::Result<()> {
     let cluster = Cluster::start(name, managers, 2)?;
     let mut trial = Trial::start(&cluster)?;
+    let mut missed = 0;
     for (number, round) in (1..).zip(rounds) {
         let Round { job, phase, fault } = round;
         let title = format!("round {number} of {}: {job:?}, {phase}, {fault:?}", rounds.len());
         let outcome = (0..ATTEMPTS).find_map(|_| trial.play(*round).transpose()).transpose();
         let outcome = outcome.with_context(|| format!("{title}\n{}", cluster.rig.log_tails()))?;
         println!("{title}: {}", outcome.as_deref().unwrap_or("NO FAULT: the phase was not seen"));
+        missed += usize::from(outcome.is_none());
     }
+    ensure!(missed * 2 <= rounds.len(), "{missed} rounds had no fault");
     drop(trial);
     cluster.down()
 }
@@ -54,7 +57,7 @@ fn number_from_env(name: &str) -> anyhow::Result<Option<usize>> {
 
 /// With `WEFT_MACHINES=guests`, a power cut loses what was not synced.
 #[test]
-#[ignore = "takes long: SEED shuffles the rounds, and ROUNDS limits their number"]
+#[ignore = "takes long: SEED shuffles the rounds; SKIP and ROUNDS choose a part of them"]
 fn every_fault_in_every_phase() -> anyhow::Result<()> {
     let mut rounds = Vec::new();
     for job in JOBS {
@@ -69,6 +72,7 @@ fn every_fault_in_every_phase() -> anyhow::Result<()> {
             hasher.finish()
         });
     }
+    rounds.drain(..number_from_env("SKIP")?.unwrap_or(0).min(rounds.len()));
     rounds.truncate(number_from_env("ROUNDS")?.unwrap_or(usize::MAX));
     play("vphases", 3, &rounds)
 }

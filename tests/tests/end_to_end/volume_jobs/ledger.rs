@@ -173,8 +173,8 @@ impl Ledger {
     pub(super) fn check(&mut self, cluster: &Cluster) -> anyhow::Result<Report> {
         let acks = self.acks();
         let report = Report::of_task(cluster)?;
-        checkers::no_write_is_lost(&acks, &[&report.chain])?;
         checkers::never_two_writers(&acks)?;
+        checkers::no_write_is_lost(&acks, &[&report.chain])?;
         for found in report.found.iter().skip(self.checked_starts) {
             checkers::is_of_one_instant(found, self.cache_lost)?;
         }

@@ -8,9 +8,12 @@ use super::ledger::{Ledger, Report, VOLUMES};
 use anyhow::{Context, bail, ensure};
 use nix::sys::signal::Signal;
 use serde_json::Value;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use weft_rig::{DaemonState, Host};
 use weft_tests::Cluster;
+
+/// How long a daemon runs at a time while a job is slowed down.
+const MOMENT: Duration = Duration::from_millis(50);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Job {
@@ -157,26 +160,35 @@ impl<'a> Trial<'a> {
 
     /// Returns the job once it is in the round's phase, or has finished.
     ///
-    /// Preparing and switching are short, and end when the target has done its part. So its daemon
-    /// only runs for moments between two looks, and is left stopped.
+    /// Phases can be short, and end when the target has done its part. So its daemon only runs for a
+    /// moment between two looks, and is left stopped. In a move, the source starts each phase, so it is
+    /// stopped for that moment.
     fn catch(&self, round: Round, known: &[Value], target: &Host) -> anyhow::Result<Value> {
-        let is_short = matches!(round.phase, "preparing" | "switching");
+        let is_move = round.job.kind() == "move";
+        let is_short = is_move || round.job == Job::Standby || round.phase == "switching";
+        let source = is_move.then_some(self.owner);
         let start = Instant::now();
         while start.elapsed() < self.cluster.timeout() {
-            let look = Instant::now();
+            if is_short {
+                signal(target, Signal::SIGSTOP)?;
+                source.map(|source| signal(source, Signal::SIGCONT)).transpose()?;
+                std::thread::sleep(MOMENT);
+            }
             let jobs = list(self.cluster, "volume jobs")?;
             let is_own =
                 |job: &Value| job["kind"] == round.job.kind() && !known.contains(&job["id"]);
-            let found = jobs.into_iter().find(is_own);
+            // A promotion begins with a dry run.
+            let found = jobs.into_iter().rfind(is_own);
             if let Some(job) = found.filter(|job| job["phase"] == round.phase || is_finished(job)) {
                 return Ok(job);
             }
             if is_short {
+                source.map(|source| signal(source, Signal::SIGSTOP)).transpose()?;
                 signal(target, Signal::SIGCONT)?;
-                std::thread::sleep(look.elapsed() / 3);
-                signal(target, Signal::SIGSTOP)?;
+                std::thread::sleep(MOMENT);
             }
         }
+        signal(self.owner, Signal::SIGCONT)?;
         signal(target, Signal::SIGCONT)?;
         bail!("the job is stuck: {:?}", list(self.cluster, "volume jobs")?)
     }

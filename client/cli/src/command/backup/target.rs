@@ -1,13 +1,14 @@
 //! `weft backup target`.
 
 use crate::cli_context::CliContext;
-use crate::convergence::volume_job::follow;
+use crate::convergence::volume_job::{self, JobRunner, follow};
 use crate::error::Interrupted;
 use crate::interrupt::Interrupt;
 use crate::output::FormatArgs;
 use crate::render::backup as render;
 use crate::value::credentials;
 use crate::{fetch, output};
+use anyhow::Context;
 use clap::{ArgGroup, Args, Subcommand};
 use weft_client::{Client, RequestError};
 use weft_proto::convert::wire_credentials;
@@ -212,5 +213,26 @@ async fn update(context: &CliContext, client: &Client, args: UpdateArgs) -> anyh
     let sent = client.send(&request, |mut control, request| async move {
         control.update_backup_target(request).await
     });
-    output::lines(&[sent.await?.name])
+    let name = sent.await?.name;
+    if args.credentials_stdin {
+        try_credentials(context, client, &name).await.context(
+            "the new credentials are stored, but a backup with them has failed: replace them again",
+        )?;
+    }
+    output::lines(&[name])
+}
+
+/// Backs the state up, unless the target is paused: it may be in use by another cluster then.
+async fn try_credentials(context: &CliContext, client: &Client, name: &str) -> anyhow::Result<()> {
+    let targets = fetch::backup_targets(client).await?;
+    if targets.iter().any(|target| target.name == name && target.paused) {
+        return Ok(());
+    }
+    let mut runner = JobRunner::new(context, client)?;
+    let request = wire::StartVolumeJobRequest {
+        target: name.to_owned(),
+        ..volume_job::request("cluster-backup", Vec::new())
+    };
+    let started = runner.start(request).await?;
+    runner.wait(&started.job, false).await.map(drop)
 }

@@ -250,7 +250,8 @@ fn next_steps(volumes: &[String]) -> String {
         ),
     };
     format!(
-        "{restoring}\nAll former nodes were removed, and must join again: \"weft cluster join-token \
+        "{restoring}\nA volume that had data but has no backup waits in \"weft volume jobs\" until you \
+         run \"weft volume cancel VOLUME\".\nAll former nodes were removed, and must join again: \"weft cluster join-token \
          worker\" prints the command.\nThe schedules of all backup targets are paused. Once the old \
          cluster is gone for good, run \"weft backup target update NAME --resume\"."
     )

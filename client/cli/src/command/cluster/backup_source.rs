@@ -62,14 +62,15 @@ pub(super) async fn fetch(
     let repository = location.repository(&path).context("the location is on a node")?;
     let key = read_key(key_file)?;
     let credentials = credentials::from_stdin(args.credentials_stdin)?;
+    let now = context.now();
+    let until = args.at.map(|at| Timestamp::from_millis(at.millis(now)));
     let source = (!args.state_only).then(|| wire::RestoreSource {
         location: location.to_string(),
         credentials: wire_credentials(&credentials),
         recovery_key: key.expose().to_owned(),
+        at_ms: until.map_or(0, Timestamp::as_millis),
     });
     let repository = Repository::new(repository, repository_password(&key, &path), credentials);
-    let now = context.now();
-    let until = args.at.map(|at| Timestamp::from_millis(at.millis(now)));
     let downloading = move || download(&repository, until, now, &state_dir);
     Ok((tokio::task::spawn_blocking(downloading).await??, source))
 }

@@ -28,7 +28,7 @@ pub(super) async fn set_availability(
         .await
 }
 
-/// Moves the volumes that services use off the nodes, which are left paused.
+/// Moves the volumes off the nodes, which are left paused.
 ///
 /// # Errors
 /// A volume cannot move. The nodes then have their former availability again.
@@ -102,11 +102,13 @@ async fn empty(
     Ok(())
 }
 
-/// Checks whether a volume keeps a task of one of `users` on a node.
+/// Checks whether a volume on a node keeps a task of one of `users` there, or has no user at all. One with
+/// driver options cannot move, which only matters if a task needs it.
 fn holds(row: &VolumeRow, node: &str, users: &BTreeSet<String>) -> bool {
+    let is_unused = row.used_by.is_empty() && row.options.is_empty();
     row.is_of_cluster()
         && row.scope == "local"
-        && row.used_by.iter().any(|user| users.contains(user))
+        && (is_unused || row.used_by.iter().any(|user| users.contains(user)))
         && row.copies.iter().any(|copy| copy.node_id == node && copy.state == "current")
 }
 
@@ -116,18 +118,19 @@ mod tests {
     use crate::render::volume::row;
 
     #[test]
-    fn only_the_current_copies_of_used_volumes_are_moved() {
+    fn only_current_copies_are_moved_and_none_of_global_services() {
         let moves = |source: &str, user: &str, node: &str, state: &str| {
             let (node_id, state) = (node.to_owned(), state.to_owned());
             let listing = wire::VolumeListing {
                 source: source.to_owned(),
-                users: vec![user.to_owned()],
+                users: user.split_terminator(',').map(str::to_owned).collect(),
                 copies: vec![wire::CopyListing { node_id, state, ..Default::default() }],
                 ..Default::default()
             };
             holds(&row(listing).unwrap(), "n1", &BTreeSet::from(["service db".to_owned()]))
         };
         assert!(moves("db", "service db", "n1", "current"));
+        assert!(moves("db", "", "n1", "current"));
         assert!(!moves("db", "service db", "n2", "current"));
         assert!(!moves("db", "service db", "n1", "outdated"));
         assert!(!moves("db", "service agent", "n1", "current"));
