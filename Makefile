@@ -260,10 +260,10 @@ bucket-restore: deps ## destroy a cluster with a database, and restore it from a
 	weed=$$(deploy/fetch-seaweedfs.sh) && WEED=$$weed WEFT_BINARY="$(abspath $(WEFT_BINARY))" \
 		$(IGNORED) volume_trials::a_destroyed_cluster
 
-volume-chaos: deps ## inject every fault in every phase of volume jobs [ROUNDS=..] [SEED=..] [MACHINES=guests]
+volume-chaos: deps ## inject every fault in every phase of volume jobs [ROUNDS=..] [SEED=..] [ONLY=Move,PowerCut] [MACHINES=guests]
 	$(BUILD_WEFT) --bin weft-rig-init
 	$(if $(filter guests,$(MACHINES)),kernel=$$(deploy/build-uml-kernel.sh) && WEFT_UML_KERNEL=$$kernel) \
-		$(if $(MACHINES),WEFT_MACHINES=$(MACHINES)) $(if $(ROUNDS),ROUNDS=$(ROUNDS)) $(if $(SEED),SEED=$(SEED)) \
+		$(if $(MACHINES),WEFT_MACHINES=$(MACHINES)) ROUNDS=$(ROUNDS) SEED=$(SEED) ONLY=$(ONLY) \
 		$(IGNORED) volume_jobs::faults::every_fault_in_every_phase
 
 million-files: ## copy [FILES=1000000] tiny files twice, in less than 200 MB of memory

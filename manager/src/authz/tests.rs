@@ -216,6 +216,7 @@ fn stack_users_may_call_only_stack_aware_rpcs() {
         let about = [
             "Network",
             "Volume",
+            "ListBackup",
             "Image",
             "PutLayer",
             "Service",

@@ -50,14 +50,19 @@ fn jobs_that_are_hit_by_faults_lose_no_write_and_tear_no_copy() -> anyhow::Resul
 }
 
 #[expect(clippy::disallowed_methods, reason = "tests have no command line of their own")]
+fn setting(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|text| !text.is_empty())
+}
+
 fn number_from_env(name: &str) -> anyhow::Result<Option<usize>> {
-    let text = std::env::var(name).ok().filter(|text| !text.is_empty());
-    text.map(|text| text.parse().with_context(|| format!("{name} is not a number"))).transpose()
+    setting(name)
+        .map(|text| text.parse().with_context(|| format!("{name} is not a number")))
+        .transpose()
 }
 
 /// With `WEFT_MACHINES=guests`, a power cut loses what was not synced.
 #[test]
-#[ignore = "takes long: SEED shuffles the rounds; SKIP and ROUNDS choose a part of them"]
+#[ignore = "takes long: SEED shuffles the rounds; ROUNDS and ONLY=Move,PowerCut choose some"]
 fn every_fault_in_every_phase() -> anyhow::Result<()> {
     let mut rounds = Vec::new();
     for job in JOBS {
@@ -72,7 +77,10 @@ fn every_fault_in_every_phase() -> anyhow::Result<()> {
             hasher.finish()
         });
     }
-    rounds.drain(..number_from_env("SKIP")?.unwrap_or(0).min(rounds.len()));
+    let only = setting("ONLY").unwrap_or_default();
+    rounds.retain(|round| only.split(',').all(|word| format!("{round:?}").contains(word)));
     rounds.truncate(number_from_env("ROUNDS")?.unwrap_or(usize::MAX));
-    play("vphases", 3, &rounds)
+    // Five guests are too many for a small machine.
+    let managers = if setting("WEFT_MACHINES").as_deref() == Some("guests") { 1 } else { 3 };
+    play("vphases", managers, &rounds)
 }

@@ -174,6 +174,7 @@ impl<'a> Trial<'a> {
                 source.map(|source| signal(source, Signal::SIGCONT)).transpose()?;
                 std::thread::sleep(MOMENT);
             }
+            let look = Instant::now();
             let jobs = list(self.cluster, "volume jobs")?;
             let is_own =
                 |job: &Value| job["kind"] == round.job.kind() && !known.contains(&job["id"]);
@@ -185,7 +186,12 @@ impl<'a> Trial<'a> {
             if is_short {
                 source.map(|source| signal(source, Signal::SIGSTOP)).transpose()?;
                 signal(target, Signal::SIGCONT)?;
-                std::thread::sleep(MOMENT);
+                // A guest that hardly runs would miss its heartbeats.
+                std::thread::sleep(if on_guests(self.cluster) {
+                    MOMENT + look.elapsed()
+                } else {
+                    MOMENT
+                });
             }
         }
         signal(self.owner, Signal::SIGCONT)?;

@@ -127,7 +127,9 @@ mod tests {
                 copies: vec![wire::CopyListing { node_id, state, ..Default::default() }],
                 ..Default::default()
             };
-            holds(&row(listing).unwrap(), "n1", &BTreeSet::from(["service db".to_owned()]))
+            let mut row = row(listing).unwrap();
+            row.id = user.is_empty().then(|| weft_proto::VolumeId::from_entropy(1));
+            holds(&row, "n1", &BTreeSet::from(["service db".to_owned()]))
         };
         assert!(moves("db", "service db", "n1", "current"));
         assert!(moves("db", "", "n1", "current"));
