@@ -19,7 +19,7 @@ pub(super) const PROCESS_TAG: &str = "weft-process";
 pub(super) const BYTES_TAG: &str = "weft-bytes=";
 
 /// restic ends with the daemon, and yields to tasks.
-const WRAPPER: [&str; 6] = ["setpriv", "--pdeathsig", "KILL", "nice", "-n", "10"];
+const WRAPPER: [&str; 6] = ["setpriv", "--pdeathsig", "KILL", "nice", "-n", "5"];
 
 /// An open repository.
 pub(super) struct Open<'a> {

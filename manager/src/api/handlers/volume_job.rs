@@ -8,7 +8,7 @@ use crate::propose::retry::{Consistency, Decision};
 use crate::request_context::{self, Scope};
 use crate::store::State;
 use crate::volume_jobs::{self, Planner};
-use crate::volumes::current_copies;
+use crate::volumes::{current_copies, mounts_volume};
 use std::time::Duration;
 use tonic::{Request, Response};
 use weft_proto::{VolumeJobId, wire};
@@ -39,10 +39,11 @@ pub(in crate::api) async fn start(
 /// Gives the node of a volume a moment to report its first write, for scripts that fill and then copy it.
 async fn wait_for_first_report(api: &ControlService, names: &[String]) -> Result<(), ApiError> {
     const INTERVAL: Duration = Duration::from_millis(250);
-    for _ in 0..12 {
+    for _ in 0..32 {
         let view = api.view().await?;
         let is_unwritten = |name: &String| {
-            view.volume_named(name).is_some() && current_copies(&view, name).is_empty()
+            current_copies(&view, name).is_empty()
+                && view.tasks().any(|task| task.is_wanted() && mounts_volume(&view, task, name))
         };
         if !names.iter().any(is_unwritten) {
             break;

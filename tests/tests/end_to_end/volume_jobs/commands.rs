@@ -4,11 +4,14 @@ use anyhow::{Context, ensure};
 use chrono::{DateTime, SecondsFormat, Utc};
 use serde_json::Value;
 use std::path::PathBuf;
+use std::time::Duration;
 use weft_rig::{Host, contract};
 use weft_tests::{Cluster, Machines};
 
 /// Name of the backup target.
 pub(super) const TARGET: &str = "vault";
+/// Timeout of a command. On a busy machine restic is slow, because it yields to other programs.
+const JOB_TIMEOUT: Duration = Duration::from_secs(240);
 
 /// Milliseconds since 1970.
 pub(super) fn now() -> i64 {
@@ -27,14 +30,14 @@ pub(super) fn words(line: &str) -> Vec<&str> {
 
 /// Runs a command that must succeed.
 pub(super) fn run(cluster: &Cluster, line: &str) -> anyhow::Result<String> {
-    let output = cluster.first_manager().weft_ok(&words(line));
+    let output = cluster.first_manager().weft_ok_within(JOB_TIMEOUT, &words(line));
     output.with_context(|| cluster.rig.log_tails())
 }
 
 /// Repeats a command until it succeeds, for a cluster that is recovering from a fault.
 pub(super) fn retry(cluster: &Cluster, line: &str) -> anyhow::Result<()> {
     let mut last = String::new();
-    let attempt = || match cluster.first_manager().weft_ok(&words(line)) {
+    let attempt = || match cluster.first_manager().weft_ok_within(JOB_TIMEOUT, &words(line)) {
         Ok(_) => Some(()),
         Err(error) => {
             last = error.to_string();

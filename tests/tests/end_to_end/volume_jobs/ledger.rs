@@ -1,7 +1,7 @@
 //! Runs `ledger.py` as the service `db` with the volumes `db` and `log`, and clients that write to it.
 
 use super::checkers::{self, Ack, Found};
-use super::commands::{TARGET, files, now, on_guests, run, words};
+use super::commands::{TARGET, files, now, on_guests, run, volume, words};
 use anyhow::{Context, ensure};
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Write};
@@ -145,6 +145,11 @@ impl Ledger {
             ledger.clients.push(cluster.client.netns().run(spawn)?);
         }
         ledger.wait_for_write(cluster)?;
+        cluster.wait("the node to report the data", || {
+            let has_data =
+                |name| volume(cluster, name).is_ok_and(|it| it["copies"][0]["state"] == "current");
+            VOLUMES.into_iter().all(has_data).then_some(())
+        })?;
         Ok(ledger)
     }
 
