@@ -6,7 +6,7 @@ use crate::defaults;
 use crate::id::{NetworkId, NodeId, SecretOrConfigId, ServiceId, TaskId};
 use crate::key::{SecretKey, TunnelKey};
 use crate::name::{DnsName, Name};
-use crate::object::{AcmeChallenge, Data, DataPorts, Task};
+use crate::object::{AcmeChallenge, Data, DataPorts, ExternalAddrs, Task, may_cross_nat};
 use crate::spec::{Labels, Protocol, SecretOrConfigKind, SecretOrConfigName, VipScheduler};
 use crate::subnets::Subnets;
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
@@ -228,6 +228,14 @@ pub struct PeerRecord {
     pub metrics_clients: Option<Vec<IpNet>>,
     /// TLS port of its Docker API, which is closed to tasks.
     pub docker_port: Option<u16>,
+    /// Its addresses outside of its NAT.
+    pub external: ExternalAddrs,
+    /// Its advertised address, if it is a manager.
+    pub control_addr: Option<SocketAddr>,
+    /// It forwards encrypted traffic between nodes that cannot reach each other.
+    pub relays: bool,
+    /// It is known to answer probes through WireGuard, so its silence is a failure.
+    pub encrypts: bool,
 }
 
 impl PeerRecord {
@@ -247,7 +255,16 @@ impl PeerRecord {
             ipv4_addrs: Vec::new(),
             metrics_clients: None,
             docker_port: None,
+            external: ExternalAddrs::default(),
+            control_addr: None,
+            relays: false,
+            encrypts: false,
         }
+    }
+
+    /// Returns true if the two nodes may be unable to reach each other at their own addresses.
+    pub fn may_cross_nat(&self, other: &PeerRecord) -> bool {
+        may_cross_nat((self.data_addr, self.external), (other.data_addr, other.external))
     }
 }
 

@@ -128,6 +128,8 @@ pub fn node(n: u16) -> Node {
             features: Feature::ALL.into(),
             volumes: std::collections::BTreeSet::new(),
             container_engine: String::new(),
+            external: Default::default(),
+            peer_paths: Default::default(),
             data: Default::default(),
         },
         status: NodeStatus {

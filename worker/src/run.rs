@@ -35,7 +35,7 @@ use weft_pki::tunnel::TunnelSecret;
 use weft_pki::{Expect, Keystore, LiveCredentials, LocalKey};
 use weft_proto::NodeId;
 use weft_proto::metrics::{OpenCount, Registration, Registry};
-use weft_proto::object::{NodeDescription, VipBackend};
+use weft_proto::object::{NodeDescription, PeerPaths, VipBackend};
 use weft_proto::time::Clock;
 use weft_runtime::Runtime;
 use weft_runtime::companion::CompanionConfig;
@@ -103,6 +103,8 @@ pub struct WorkerConfig {
     pub assignments: DesiredView,
     /// Reachability of other nodes.
     pub peers: watch::Receiver<PeerHealth>,
+    /// The paths to other nodes.
+    pub paths: watch::Receiver<PeerPaths>,
     /// Receives the node's membership, as managers report it.
     pub membership: watch::Sender<Membership>,
     /// Requests a new certificate now: the node's role has changed.

@@ -119,6 +119,7 @@ impl NodeHandle {
         let repairs = watch::Sender::default();
         let ipv4_only = watch::Sender::default();
         let peers = watch::Sender::default();
+        let peer_paths = watch::Sender::default();
         let data_plane = DataPlaneFactory {
             state_dir: paths.state_dir.clone(),
             plane: DataPlaneConfig {
@@ -133,6 +134,8 @@ impl NodeHandle {
                 repairs: repairs.clone(),
                 ipv4_only: ipv4_only.clone(),
                 peers: peers.clone(),
+                paths: peer_paths.clone(),
+                manager_aliases: Default::default(),
                 names: watch::Sender::default(),
             },
         };
@@ -165,6 +168,7 @@ impl NodeHandle {
             metrics: self.metrics.clone(),
             assignments: self.assignments.clone(),
             peers: peers.subscribe(),
+            paths: peer_paths.subscribe(),
             membership: self.assigned_role.clone(),
             renew: self.renew.clone(),
             machine_stop: machine_stop.clone(),

@@ -18,7 +18,7 @@ use weft_proto::assignment::{
     Assignment, AssignmentKey, Backend, EndpointRecord, NetworkRecord, PeerRecord, PublishedRecord,
     SecretOrConfigRecord, ServiceRecord,
 };
-use weft_proto::object::{NodeState, ObjectKey, Service, Task};
+use weft_proto::object::{Feature, NodeState, ObjectKey, Service, Task};
 use weft_proto::spec::{Protocol, VipScheduler};
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::{NetworkId, NodeId, SecretOrConfigId, ServiceId};
@@ -296,6 +296,7 @@ pub(super) fn backend(view: &State, task: &Task) -> Option<Ipv4Addr> {
 pub(super) fn peer(view: &State, id: NodeId) -> Option<Assignment> {
     let node = view.node(id)?;
     let settings = &view.cluster()?.settings;
+    let (features, encrypts) = (&node.description.features, node.description.encrypts);
     Some(Assignment::Peer(PeerRecord {
         node: node.id,
         hostname: node.description.hostname.clone(),
@@ -310,5 +311,9 @@ pub(super) fn peer(view: &State, id: NodeId) -> Option<Assignment> {
         ipv4_addrs: node.description.ipv4_nets.iter().map(Ipv4Net::addr).collect(),
         metrics_clients: settings.strict_access.then(|| settings.metrics_clients.clone()),
         docker_port: node.description.docker_port,
+        external: node.description.external,
+        control_addr: node.manager.map(|manager| manager.addr),
+        relays: node.manager.is_some() && encrypts && features.contains(&Feature::NatTraversal),
+        encrypts,
     }))
 }

@@ -297,6 +297,11 @@ pub(super) fn description() -> impl Strategy<Value = NodeDescription> {
                 volumes,
                 container_engine,
                 data: DataReport { spares, ..DataReport::default() },
+                external: crate::object::ExternalAddrs {
+                    public: encrypts.then_some([203, 0, 113, 1].into()),
+                    observed: None,
+                },
+                peer_paths: crate::object::PeerPaths::new(),
             }
         },
     )

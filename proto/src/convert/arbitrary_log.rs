@@ -322,6 +322,13 @@ fn peer_record() -> impl Strategy<Value = PeerRecord> {
             encrypted: settings.ingress_encrypted,
             data_ports: settings.data_ports,
             docker_port: settings.node_access.then_some(2376),
+            external: crate::object::ExternalAddrs {
+                public: settings.node_access.then_some(data_addr),
+                observed: settings.ingress_encrypted.then_some(data_addr),
+            },
+            control_addr: settings.node_access.then_some((data_addr, 2377).into()),
+            relays: settings.node_access,
+            encrypts: settings.ingress_encrypted,
             metrics_clients: settings.strict_access.then_some(settings.metrics_clients),
         },
     )

@@ -8,7 +8,7 @@ use crate::assignment::{
 use crate::convert::cluster::{read_ingress_pool, read_ingress_range};
 use crate::convert::network::{added_subnets, read_vni};
 use crate::convert::node::read_number;
-use crate::convert::{ConvertError, field, try_from_wire};
+use crate::convert::{ConvertError, connectivity, field, try_from_wire};
 use crate::name::DnsName;
 use crate::object::DataPorts;
 use crate::spec::{Protocol, VipScheduler};
@@ -174,6 +174,10 @@ impl From<&PeerRecord> for wire::PeerRecord {
             ipv6_addrs: field::texts(&record.ipv6_addrs),
             ipv4_addrs: field::texts(&record.ipv4_addrs),
             docker_port: record.docker_port.unwrap_or_default().into(),
+            external: connectivity::wire_external(record.external),
+            control_addr: field::shown_or_empty(record.control_addr),
+            relays: record.relays,
+            encrypts: record.encrypts,
             private_metrics: record.metrics_clients.is_some(),
             metrics_clients: field::texts(record.metrics_clients.as_deref().unwrap_or_default()),
         }
@@ -203,6 +207,10 @@ pub(super) fn read_peer(wire: wire::PeerRecord) -> Result<PeerRecord, ConvertErr
         })?,
         metrics_clients: wire.private_metrics.then_some(clients),
         docker_port: field::port("", wire.docker_port).ok(),
+        external: connectivity::read_external(wire.external),
+        control_addr: wire.control_addr.parse().ok(),
+        relays: wire.relays,
+        encrypts: wire.encrypts,
     })
 }
 

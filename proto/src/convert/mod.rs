@@ -17,6 +17,7 @@ mod certificate;
 mod certificate_settings;
 mod cluster;
 mod command;
+mod connectivity;
 mod container;
 pub mod data;
 mod enums;

@@ -2,7 +2,7 @@
 
 use crate::addr::NodeNumber;
 use crate::convert::limits::MAX_ADDRS;
-use crate::convert::{ConvertError, certificate, data, field, key_ring, try_from_wire};
+use crate::convert::{ConvertError, certificate, connectivity, data, field, key_ring, try_from_wire};
 use crate::object::{
     Feature, ManagerStatus, Node, NodeDescription, NodeState, NodeStatus, VipBackend, WireguardKind,
 };
@@ -139,6 +139,8 @@ impl From<&NodeDescription> for wire::NodeDescription {
             volumes: description.volumes.iter().cloned().collect(),
             data: (!description.data.is_empty()).then(|| (&description.data).into()),
             container_engine: description.container_engine.clone(),
+            external: connectivity::wire_external(description.external),
+            peer_paths: connectivity::wire_paths(&description.peer_paths),
         }
     }
 }
@@ -193,6 +195,8 @@ impl From<wire::NodeDescription> for NodeDescription {
             volumes: wire.volumes.into_iter().collect(),
             data: wire.data.map(Into::into).unwrap_or_default(),
             container_engine: wire.container_engine,
+            external: connectivity::read_external(wire.external),
+            peer_paths: connectivity::read_paths(wire.peer_paths),
         }
     }
 }

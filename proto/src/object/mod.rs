@@ -7,6 +7,7 @@ mod backup_target;
 mod certificate;
 mod certificate_settings;
 mod cluster;
+mod connectivity;
 mod data;
 mod hostname_template;
 mod join_token;
@@ -39,6 +40,9 @@ pub use certificate_settings::{
     name_server_address,
 };
 pub use cluster::{Cluster, ClusterSettings, DataPorts, HttpSettings, RouteSettings};
+pub use connectivity::{
+    ExternalAddrs, MAX_PEER_PATHS, PeerPath, PeerPaths, is_private, may_cross_nat,
+};
 pub use data::{
     Content, DataChoice, DataCopy, DataEpoch, DataMount, DataReport, Replica, SpareCopy, SpareRole,
 };

@@ -4,7 +4,7 @@
 use crate::addr::NodeNumber;
 use crate::id::{NodeId, VolumeId};
 use crate::key::TunnelKey;
-use crate::object::{DataChoice, DataReport, Meta, NodeCertificate};
+use crate::object::{DataChoice, DataReport, ExternalAddrs, Meta, NodeCertificate, PeerPaths};
 use crate::spec::{
     Constraint, DataSource, GenericResources, NODE_IP, NodeSpec, Resources, Runtime,
 };
@@ -109,6 +109,12 @@ pub struct NodeDescription {
     /// Human-readable description of the node's container engine, or of why there is none.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub container_engine: String,
+    /// Its addresses outside of its NAT.
+    #[serde(default, skip_serializing_if = "ExternalAddrs::is_empty")]
+    pub external: ExternalAddrs,
+    /// Its paths to the ready nodes that it cannot reach, and to those that may be across NAT.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub peer_paths: PeerPaths,
 }
 
 /// A feature that nodes of an older release lack.
@@ -163,11 +169,15 @@ pub enum Feature {
     StoredImages,
     /// Moves, standbys and backups of volumes.
     VolumeJobs,
+    /// Public addresses that are on no interface, nodes behind NAT, and relays.
+    NatTraversal,
+    /// Services that prefer tasks near their clients.
+    PreferNear,
 }
 
 impl Feature {
     /// All features, which this release supports.
-    pub const ALL: [Self; 24] = [
+    pub const ALL: [Self; 26] = [
         Self::TaskOptions,
         Self::Names,
         Self::AddressConstraints,
@@ -192,6 +202,8 @@ impl Feature {
         Self::DerivedKeys,
         Self::StoredImages,
         Self::VolumeJobs,
+        Self::NatTraversal,
+        Self::PreferNear,
     ];
 
     /// Its name.
@@ -221,6 +233,8 @@ impl Feature {
             Self::DerivedKeys => "derived-keys",
             Self::StoredImages => "stored-images",
             Self::VolumeJobs => "volume-jobs",
+            Self::NatTraversal => "nat-traversal",
+            Self::PreferNear => "prefer-near",
         }
     }
 
@@ -253,6 +267,8 @@ impl Feature {
             Self::DerivedKeys => "the key rotation of large clusters",
             Self::StoredImages => "stored images and followed tags",
             Self::VolumeJobs => "moves, standbys and backups of volumes",
+            Self::NatTraversal => "nodes behind NAT",
+            Self::PreferNear => "services that prefer nearby tasks",
         }
     }
 }

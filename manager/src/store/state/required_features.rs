@@ -31,6 +31,8 @@ impl State {
                 | Feature::DerivedKeys
                 | Feature::StoredImages
                 | Feature::VolumeJobs
+                | Feature::NatTraversal
+                | Feature::PreferNear
                 | Feature::Attachments => role == Role::Manager,
                 // An older worker would keep its tasks from the nodes, despite the setting.
                 Feature::NodeAccess => role == Role::Manager || self.opens_nodes(),
@@ -146,6 +148,11 @@ impl State {
             Feature::VolumeJobs => {
                 self.backup_targets().next().is_some() || self.volume_jobs().next().is_some()
             }
+            // Only a declared address: an observed one was there, unseen, under older managers too.
+            Feature::NatTraversal => {
+                self.nodes().any(|node| node.description.external.public.is_some())
+            }
+            Feature::PreferNear => false,
             Feature::Attachments => self.tasks().any(|task| task.standalone.is_some()),
             // A manager that drops this would start them.
             Feature::StoppedServices => self.services().any(|service| service.stopped),

@@ -3,15 +3,16 @@
 use crate::network::dns::{NamesOfTasks, ResolvConf};
 use crate::network::encryption::EncryptionConfig;
 use crate::network::peers::PeerHealth;
+use std::collections::BTreeMap;
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 use tokio::sync::watch;
 use weft_kernel::netlink::NetlinkError;
 use weft_kernel::netns::Netns;
 use weft_proto::NodeId;
-use weft_proto::object::VipBackend;
+use weft_proto::object::{PeerPaths, VipBackend};
 
 /// Interval of full resyncs with the kernel: long enough to be cheap on a node with many tasks,
 /// short enough that no user has to intervene.
@@ -42,6 +43,11 @@ pub struct DataPlaneConfig {
     pub ipv4_only: watch::Sender<bool>,
     /// Publishes the reachability of other nodes.
     pub peers: watch::Sender<PeerHealth>,
+    /// Publishes the paths to all peers of the tunnel, as they become known.
+    pub paths: watch::Sender<PeerPaths>,
+    /// The address that this node joined through, by the address that this manager advertises, if
+    /// they differ.
+    pub manager_aliases: BTreeMap<SocketAddr, SocketAddr>,
     /// Publishes the DNS data of the tasks' resolvers, once they are serving it.
     pub names: watch::Sender<NamesOfTasks>,
 }
