@@ -44,8 +44,8 @@ pub fn describe(hostname: String, version: &str) -> NodeDescription {
         // Listed by the worker, and again when they change.
         volumes: BTreeSet::new(),
         container_engine: String::new(),
-            external: Default::default(),
-            peer_paths: Default::default(),
+        external: Default::default(),
+        peer_paths: Default::default(),
         data: Default::default(),
     }
 }

@@ -345,6 +345,7 @@ fn register_metrics(
         counts: counts.clone(),
         repairs: config.repairs.clone(),
         peers: config.peers.clone(),
+        paths: config.paths.clone(),
         certificate: config.credentials.as_ref().map(|live| live.summaries()),
     };
     let tasks = TaskMetrics {
@@ -432,6 +433,7 @@ fn build_agent(
         applied,
         repairs: config.repairs.clone(),
         ipv4_only: config.ipv4_only.clone(),
+        paths: config.paths.clone(),
         containers: config.containers.clone(),
         images: config.images.clone(),
         volumes: volumes.clone(),

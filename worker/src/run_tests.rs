@@ -37,6 +37,7 @@ fn live(root: &Root, role: Role, node: NodeId) -> Arc<LiveCredentials> {
 
 fn config(dir: &Path, root: &Root, managers: Vec<SocketAddr>) -> WorkerConfig {
     WorkerConfig {
+        paths: watch::channel(Default::default()).1,
         program: None,
         state_dir: dir.join("state"),
         run_dir: dir.join("run"),

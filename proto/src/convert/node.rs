@@ -2,7 +2,9 @@
 
 use crate::addr::NodeNumber;
 use crate::convert::limits::MAX_ADDRS;
-use crate::convert::{ConvertError, certificate, connectivity, data, field, key_ring, try_from_wire};
+use crate::convert::{
+    ConvertError, certificate, connectivity, data, field, key_ring, try_from_wire,
+};
 use crate::object::{
     Feature, ManagerStatus, Node, NodeDescription, NodeState, NodeStatus, VipBackend, WireguardKind,
 };

@@ -41,7 +41,11 @@ pub(crate) const WORKER: &[Layer] = &[
     layer("network::host_network", &[], NO_CLUSTER_OR_RUNTIME),
     layer("network::peers", &["desired", "network::rules"], NO_CLUSTER_OR_RUNTIME),
     // Its process runs alongside the task supervisors, so it needs the runtime.
-    layer("network::encryption", &["desired", "keys", "network", "network::rules"], NO_CLUSTER),
+    layer(
+        "network::encryption",
+        &["desired", "keys", "network", "network::peers", "network::rules"],
+        NO_CLUSTER,
+    ),
     layer(
         "network::ingress",
         &["desired", "network", "network::dataplane", "network::rules", "network::diff"],

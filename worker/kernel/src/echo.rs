@@ -2,13 +2,17 @@
 //! from a process, so a reply shows that the host is up and the path works in both directions, even
 //! under load.
 
+use crate::netlink::LinkIndex;
 use crate::netns::{Netns, NetnsError};
 use nix::errno::Errno;
+use nix::libc::{in_addr, in_pktinfo};
 use nix::sys::socket::{
-    AddressFamily, MsgFlags, SockFlag, SockProtocol, SockType, SockaddrIn, recvfrom, sendto, socket,
+    AddressFamily, ControlMessage, MsgFlags, SockFlag, SockProtocol, SockType, SockaddrIn,
+    recvfrom, sendmsg, sendto, socket,
 };
+use std::io::IoSlice;
 use std::net::{Ipv4Addr, SocketAddrV4};
-use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
 
 /// ICMP message types.
 const REPLY: u8 = 0;
@@ -81,6 +85,25 @@ impl EchoSocket {
         sendto(self.socket.as_raw_fd(), &message, &to, MsgFlags::empty()).map(drop)
     }
 
+    /// Sends an echo request through `link`, even if a more specific route leads elsewhere.
+    ///
+    /// # Errors
+    /// Fails if nothing was sent: the link is gone, or the buffer is full.
+    pub fn send_request_by(
+        &self,
+        link: LinkIndex,
+        destination: Ipv4Addr,
+        number: u16,
+    ) -> Result<(), Errno> {
+        let message = request(self.identifier, number, &[]);
+        let to = SockaddrIn::from(SocketAddrV4::new(destination, 0));
+        let any = in_addr { s_addr: 0 };
+        let ipi_ifindex = link.0.try_into().map_err(|_| Errno::ENODEV)?;
+        let info = in_pktinfo { ipi_ifindex, ipi_spec_dst: any, ipi_addr: any };
+        let (data, control) = ([IoSlice::new(&message)], [ControlMessage::Ipv4PacketInfo(&info)]);
+        sendmsg(self.as_raw_fd(), &data, &control, MsgFlags::empty(), Some(&to)).map(drop)
+    }
+
     /// Returns the next pending message and its sender, if any.
     ///
     /// # Errors
@@ -112,6 +135,12 @@ impl EchoSocket {
 impl AsFd for EchoSocket {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.socket.as_fd()
+    }
+}
+
+impl AsRawFd for EchoSocket {
+    fn as_raw_fd(&self) -> RawFd {
+        self.socket.as_raw_fd()
     }
 }
 

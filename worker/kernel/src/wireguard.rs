@@ -5,6 +5,7 @@ use crate::netlink::IfName;
 use crate::netns::{Netns, NetnsError};
 use crate::nft::wire;
 use crate::nft::wire::{Attributes, Header, Message, Wire, attributes};
+use ipnet::IpNet;
 use netlink_sys::Socket;
 use netlink_sys::protocols::NETLINK_GENERIC;
 use nix::errno::Errno;
@@ -75,24 +76,24 @@ pub enum WireguardError {
 }
 
 /// Desired configuration of a peer. A pre-shared key is mandatory.
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub struct Peer<'a> {
     /// Public key that identifies the peer.
     pub public_key: &'a [u8; KEY_LEN],
     /// Pre-shared key of new handshakes; existing sessions continue.
     pub preshared_key: &'a [u8; KEY_LEN],
-    /// Address that its datagrams are sent to.
-    pub endpoint: SocketAddr,
-    /// The only allowed IP of the peer; `None` leaves it unchanged. Setting the same address again
-    /// removes it first, and drops packets in flight.
-    pub address: Option<IpAddr>,
+    /// Address that its datagrams are sent to; `None` leaves it unchanged.
+    pub endpoint: Option<SocketAddr>,
+    /// The allowed IPs of the peer; `None` leaves them unchanged. Setting the same again removes
+    /// them first, and drops packets in flight.
+    pub allowed: Option<Vec<IpNet>>,
 }
 
 impl std::fmt::Debug for Peer<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Peer")
             .field("endpoint", &self.endpoint)
-            .field("address", &self.address)
+            .field("allowed", &self.allowed)
             .finish_non_exhaustive()
     }
 }
@@ -102,8 +103,10 @@ impl std::fmt::Debug for Peer<'_> {
 pub struct PeerState {
     /// Public key that identifies the peer.
     pub public_key: [u8; KEY_LEN],
-    /// Allowed IPs of the peer.
+    /// Allowed IPs of the peer; of a subnet, its first address.
     pub addresses: Vec<IpAddr>,
+    /// Address that its datagrams are sent to: the configured one, or where its last one came from.
+    pub endpoint: Option<SocketAddr>,
     /// Time of the last handshake; `None` before the first.
     pub last_handshake: Option<SystemTime>,
     /// Authenticated bytes from the peer.
@@ -308,22 +311,25 @@ fn transact(
 fn write_peer(wire: &mut Wire, peer: &Peer<'_>) {
     wire.bytes(PEER_PUBLIC_KEY, peer.public_key);
     wire.bytes(PEER_PRESHARED_KEY, peer.preshared_key);
-    wire.bytes(PEER_ENDPOINT, &socket_address(peer.endpoint));
-    let Some(address) = peer.address else {
+    if let Some(endpoint) = peer.endpoint {
+        wire.bytes(PEER_ENDPOINT, &socket_address(endpoint));
+    }
+    let Some(allowed) = &peer.allowed else {
         return;
     };
     wire.bytes(PEER_FLAGS, &PEER_REPLACE_ALLOWED.to_ne_bytes());
     wire.nest(PEER_ALLOWED, |wire| {
-        wire.nest(0, |wire| {
-            let (family, bytes) = match address {
-                IpAddr::V4(ip) => (INET, ip.octets().to_vec()),
-                IpAddr::V6(ip) => (INET6, ip.octets().to_vec()),
-            };
-            let prefix = if address.is_ipv4() { 32 } else { 128 };
-            wire.bytes(ALLOWED_FAMILY, &family.to_ne_bytes());
-            wire.bytes(ALLOWED_ADDRESS, &bytes);
-            wire.bytes(ALLOWED_PREFIX, &[prefix]);
-        });
+        for net in allowed {
+            wire.nest(0, |wire| {
+                let (family, bytes) = match net.addr() {
+                    IpAddr::V4(ip) => (INET, ip.octets().to_vec()),
+                    IpAddr::V6(ip) => (INET6, ip.octets().to_vec()),
+                };
+                wire.bytes(ALLOWED_FAMILY, &family.to_ne_bytes());
+                wire.bytes(ALLOWED_ADDRESS, &bytes);
+                wire.bytes(ALLOWED_PREFIX, &[net.prefix_len()]);
+            });
+        }
     });
 }
 
@@ -353,6 +359,13 @@ fn socket_address(address: SocketAddr) -> Vec<u8> {
     bytes
 }
 
+fn read_socket_address(bytes: &[u8]) -> Option<SocketAddr> {
+    let family = u16::from_ne_bytes(bytes.get(..2)?.try_into().ok()?);
+    let port = u16::from_be_bytes(bytes.get(2..4)?.try_into().ok()?);
+    let ip = address(bytes.get(if family == INET { 4..8 } else { 8..24 })?)?;
+    Some(SocketAddr::new(ip, port))
+}
+
 fn read_peer(peer: Attributes<'_>) -> Option<PeerState> {
     let public_key = peer.get(PEER_PUBLIC_KEY)?.try_into().ok()?;
     let allowed = peer.nested(PEER_ALLOWED);
@@ -364,6 +377,7 @@ fn read_peer(peer: Attributes<'_>) -> Option<PeerState> {
     Some(PeerState {
         public_key,
         addresses: addresses.collect(),
+        endpoint: peer.get(PEER_ENDPOINT).and_then(read_socket_address),
         last_handshake: peer.get(PEER_LAST_HANDSHAKE).and_then(time),
         rx_bytes: count(PEER_RX_BYTES).unwrap_or(0),
         tx_bytes: count(PEER_TX_BYTES).unwrap_or(0),
@@ -396,6 +410,8 @@ mod tests {
         let v6 = socket_address("[2001:db8::7]:51840".parse().unwrap());
         assert_eq!(v6.len(), 28);
         assert_eq!((v6[8], v6[23]), (0x20, 7));
+        assert_eq!(read_socket_address(&v4), "192.0.2.7:51840".parse().ok());
+        assert_eq!(read_socket_address(&v6), "[2001:db8::7]:51840".parse().ok());
     }
 
     /// Encodes a peer and decodes it as the kernel would.
@@ -405,8 +421,8 @@ mod tests {
         let peer = Peer {
             public_key: &[1; KEY_LEN],
             preshared_key: &[2; KEY_LEN],
-            endpoint: SocketAddr::from(([192, 0, 2, 7], 51840)),
-            address,
+            endpoint: None,
+            allowed: address.map(|address| vec![address.into()]),
         };
         wire.message(header, |wire| write_peer(wire, &peer));
         let bytes = wire.finish().unwrap();

@@ -14,6 +14,7 @@ mod logs;
 mod manager_selection;
 mod node_role;
 mod outbox;
+mod path_report;
 mod persist;
 mod revision_check;
 mod session;

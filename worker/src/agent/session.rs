@@ -3,6 +3,7 @@
 use crate::agent::access::AccessStreams;
 use crate::agent::certificate_renewal::learn;
 use crate::agent::logs::LogSubscriptions;
+use crate::agent::path_report::path_report;
 use crate::agent::trace::RunningTraces;
 use crate::agent::{Agent, NodeAssignment, Outbox, RevisionCheck, check_revision, status_message};
 use crate::describe::{ipv4_nets, ipv6_addrs};
@@ -21,7 +22,7 @@ use tracing::{debug, info, warn};
 use weft_pki::renewal::Policy;
 use weft_proto::assignment::Assignments;
 use weft_proto::convert::ConvertError;
-use weft_proto::object::NodeCertificate;
+use weft_proto::object::{NodeCertificate, PeerPaths};
 use weft_proto::spec::Runtime;
 use weft_proto::wire;
 use weft_proto::wire::agent_message::Kind as Up;
@@ -169,6 +170,7 @@ impl<'a> Session<'a> {
     async fn try_run(&mut self, addr: SocketAddr) -> Result<std::convert::Infallible, SessionEnd> {
         let (up, queue) = mpsc::channel(QUEUE);
         let mut volumes = self.agent.volumes.report.subscribe();
+        let (mut paths, mut reported) = (self.agent.paths.clone(), self.paths());
         send(&up, self.hello()).await?;
         let mut node_certificate = self.agent.certificate.clone();
         send(&up, certificate(&mut node_certificate)).await?;
@@ -247,6 +249,11 @@ impl<'a> Session<'a> {
                 Ok(()) = ipv4_only.changed() => send(&up, self.hello()).await?,
                 Ok(()) = containers.changed() => send(&up, self.hello()).await?,
                 Ok(()) = volumes.changed() => send(&up, self.hello()).await?,
+                Ok(()) = paths.changed() => {
+                    if std::mem::replace(&mut reported, self.paths()) != reported {
+                        send(&up, self.hello()).await?;
+                    }
+                }
                 Ok(()) = image_questions.changed() => send_image_query(&up, &mut image_questions).await?,
                 Ok(()) = node_certificate.changed() => send(&up, certificate(&mut node_certificate)).await?,
                 _ = resend.tick() => {
@@ -265,6 +272,11 @@ impl<'a> Session<'a> {
         Err(SessionEnd::Left)
     }
 
+    fn paths(&self) -> PeerPaths {
+        let agent = self.agent;
+        path_report(&agent.paths.borrow(), &agent.desired.borrow(), agent.hello.node)
+    }
+
     fn hello(&self) -> Up {
         let mut description = self.agent.hello.description.clone();
         description.repairs = *self.agent.repairs.borrow();
@@ -277,6 +289,7 @@ impl<'a> Session<'a> {
         // Addresses may appear long after the daemon started.
         description.ipv6_addrs = ipv6_addrs();
         description.ipv4_nets = ipv4_nets();
+        description.peer_paths = self.paths();
         let volumes = self.agent.volumes.report.borrow().clone();
         let volumes_listed = volumes.names.is_some();
         description.volumes = volumes.names.unwrap_or_default();

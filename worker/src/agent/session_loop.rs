@@ -23,7 +23,7 @@ use tracing::{debug, info, warn};
 use weft_pki::renewal::Policy;
 use weft_proto::key::TunnelKey;
 use weft_proto::metrics::OpenCount;
-use weft_proto::object::{NodeCertificate, NodeDescription};
+use weft_proto::object::{NodeCertificate, NodeDescription, PeerPaths};
 use weft_proto::time::Clock;
 use weft_proto::{NodeId, wire};
 use weft_runtime::Runtime;
@@ -87,6 +87,8 @@ pub struct Agent {
     pub repairs: watch::Receiver<u64>,
     /// True when the MTU between nodes is too small for IPv6.
     pub ipv4_only: watch::Receiver<bool>,
+    /// The paths to other nodes.
+    pub paths: watch::Receiver<PeerPaths>,
     /// Whether this node runs container images.
     pub containers: watch::Receiver<ImageSupport>,
     /// Queries whether unused images may be removed.

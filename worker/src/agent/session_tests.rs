@@ -100,6 +100,7 @@ impl Node {
         let volumes = VolumeLink::default();
         let images = ImageLink::default();
         let agent = Agent {
+            paths: watch::channel(Default::default()).1,
             keys: keys.clone(),
             hello: Hello {
                 node: node_id(),

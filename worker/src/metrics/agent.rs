@@ -4,12 +4,13 @@ use crate::desired::Desired;
 use crate::network::peers::{PeerHealth, SMALL_CLUSTER};
 use crate::reconciler::RoundCounts;
 use futures::future::{BoxFuture, ready};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use weft_proto::NodeId;
 use weft_proto::metrics::{Kind, OpenCount, Page, Source};
-use weft_proto::object::{NodeCertificate, NodeDescription};
+use weft_proto::object::{NodeCertificate, NodeDescription, PeerPath, PeerPaths};
 
 /// Metrics of the agent and the reconciler.
 #[derive(Debug)]
@@ -30,6 +31,8 @@ pub struct AgentMetrics {
     pub repairs: watch::Receiver<u64>,
     /// Reachability of other nodes.
     pub peers: watch::Receiver<PeerHealth>,
+    /// The paths to other nodes.
+    pub paths: watch::Receiver<PeerPaths>,
     /// The certificate in use; `None` on a locked manager.
     pub certificate: Option<watch::Receiver<NodeCertificate>>,
 }
@@ -104,17 +107,42 @@ impl AgentMetrics {
             "Repairs of network configuration that other programs had changed.",
             *self.repairs.borrow(),
         );
+        self.write_peers(page);
+    }
+
+    fn write_peers(&self, page: &mut Page) {
+        let (desired, paths) = (Arc::clone(&self.desired.borrow()), self.paths.borrow().clone());
+        let hostname = |node| Some(desired.peers.get(node)?.hostname.as_str());
+        let backends = self.peers.borrow().clone();
+        let mut known: BTreeMap<_, _> = paths
+            .iter()
+            .filter_map(|(node, path)| {
+                Some((node, (hostname(node)?, *path != PeerPath::Unreachable)))
+            })
+            .collect();
+        for (node, peer) in &backends {
+            known.entry(node).or_insert((&peer.hostname, true)).1 &= peer.answers;
+        }
         let mut peers = page.family(
-            Gauge,
+            Kind::Gauge,
             "weft_peer_up",
-            "Whether a peer node with backends for this one is reachable; if not, it gets no new \
-             connections.",
+            "Whether a peer node is reachable; if not, it gets no new connections.",
         );
         // A series for every pair of nodes would be millions.
-        let all = self.desired.borrow().peers.len() <= SMALL_CLUSTER;
-        for (node, peer) in self.peers.borrow().iter().filter(|(_, peer)| all || !peer.answers) {
-            let labels = [("peer", peer.hostname.as_str()), ("peer_id", node.as_str())];
-            peers.sample(&labels, peer.answers);
+        let all = desired.peers.len() <= SMALL_CLUSTER;
+        for (node, (hostname, up)) in known.into_iter().filter(|(_, (_, up))| all || !up) {
+            peers.sample(&[("peer", hostname), ("peer_id", node.as_str())], up);
+        }
+        let mut relayed = page.family(
+            Kind::Gauge,
+            "weft_peer_relayed",
+            "Whether the traffic to a peer node goes through a manager.",
+        );
+        for (node, path) in &paths {
+            let is_relayed = matches!(path, PeerPath::Relay(_));
+            if let Some(hostname) = hostname(node).filter(|_| all || is_relayed) {
+                relayed.sample(&[("peer", hostname), ("peer_id", node.as_str())], is_relayed);
+            }
         }
     }
 }
@@ -140,6 +168,7 @@ mod tests {
             counts: RoundCounts::default(),
             repairs: watch::channel(2).1,
             peers: watch::channel(PeerHealth::from([(NodeId::from_entropy(4), silent)])).1,
+            paths: watch::channel(PeerPaths::new()).1,
             certificate: None,
         };
         let text = agent.page().await.into_text();

@@ -301,6 +301,9 @@ impl World {
 
     pub(crate) fn config(&self, node: usize) -> DataPlaneConfig {
         DataPlaneConfig {
+            paths: Default::default(),
+            answering: Default::default(),
+            manager_aliases: Default::default(),
             run_dir: self.run_dir(node),
             me: node_id(node),
             data_addr: self.data_addr(node),

@@ -80,6 +80,9 @@ async fn open_network(run_dir: &Path) -> DataPlane<NoIngress> {
     let data_addr = "127.0.0.1".parse().unwrap();
     let (_, resolv_conf) = watch::channel(ResolvConf::default());
     let config = DataPlaneConfig {
+        paths: Default::default(),
+        answering: Default::default(),
+        manager_aliases: Default::default(),
         run_dir: run_dir.to_owned(),
         me: node_id(),
         data_addr,

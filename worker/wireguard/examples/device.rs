@@ -8,7 +8,7 @@ use std::os::unix::net::UnixListener;
 use std::path::PathBuf;
 use weft_kernel::netns::Netns;
 use weft_wireguard::control::serve;
-use weft_wireguard::device::Device;
+use weft_wireguard::device::{Device, Underlay};
 
 fn main() -> Result<(), Box<dyn Error>> {
     let dir = std::env::args_os().nth(2).ok_or("which directory?")?;
@@ -16,7 +16,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let order: serde_json::Value = serde_json::from_slice(&std::fs::read(dir.join("order.json"))?)?;
     let text = |key: &str| order[key].as_str().ok_or(format!("no {key} in the configuration"));
     let listen: SocketAddr = text("listen")?.parse()?;
-    let device = Device::start(&Netns::open(text("netns")?)?, "wg0", listen)?;
+    let device = Device::start(&Netns::open(text("netns")?)?, "wg0", listen, Underlay::Network)?;
     let listener = UnixListener::bind(dir.join("control.sock"))?;
     Ok(serve(&listener, &device.handle(), listen)?)
 }

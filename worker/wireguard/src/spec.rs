@@ -1,6 +1,7 @@
 //! Defines the desired configuration of a WireGuard device.
 
 use crate::key::{PublicKey, Secret};
+use ipnet::Ipv4Net;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -43,15 +44,40 @@ pub struct PeerSpec {
     pub public_key: PublicKey,
     /// Address and port for encrypted packets.
     pub endpoint: SocketAddr,
-    /// The only allowed address inside the tunnel.
+    /// Set if the endpoint follows the peer's authenticated packets.
+    #[serde(default)]
+    pub roaming: Option<Attempt>,
+    /// Its address inside the tunnel.
     pub address: IpAddr,
+    /// Further addresses that it may send from, and that packets for it go to.
+    #[serde(default)]
+    pub routes: Vec<Ipv4Net>,
     /// The pre-shared keys by epoch.
     pub keys: BTreeMap<u64, Secret>,
     /// The epoch for new handshakes; one of `keys`.
     pub active: u64,
 }
 
+/// Counts the attempts to reach a roaming peer. An endpoint that was learned from its packets is
+/// overwritten only by a new attempt, so that a new key or a restarted daemon does not lose it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Attempt(u32);
+
+impl Attempt {
+    /// Returns the next attempt.
+    #[must_use]
+    pub fn next(self) -> Self {
+        Attempt(self.0.checked_add(1).unwrap_or(1))
+    }
+}
+
 impl PeerSpec {
+    /// Returns true if `endpoint` replaces that of a peer which exists already, and was last
+    /// configured with `before`.
+    pub fn sets_endpoint(&self, before: Option<Attempt>) -> bool {
+        self.roaming.is_none_or(|now| now != Attempt::default() && Some(now) != before)
+    }
+
     /// Returns the key for new handshakes.
     pub fn active_key(&self) -> Option<&Secret> {
         self.keys.get(&self.active)

@@ -3,7 +3,7 @@
 use crate::network::dns::{NamesOfTasks, ResolvConf};
 use crate::network::encryption::EncryptionConfig;
 use crate::network::peers::PeerHealth;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
@@ -45,6 +45,8 @@ pub struct DataPlaneConfig {
     pub peers: watch::Sender<PeerHealth>,
     /// Publishes the paths to all peers of the tunnel, as they become known.
     pub paths: watch::Sender<PeerPaths>,
+    /// Publishes the peers across NAT that have answered within about the last second.
+    pub answering: watch::Sender<BTreeSet<NodeId>>,
     /// The address that this node joined through, by the address that this manager advertises, if
     /// they differ.
     pub manager_aliases: BTreeMap<SocketAddr, SocketAddr>,

@@ -4,7 +4,7 @@
 //! It outlives the daemon, as the tunnel must, and gets its keys over a Unix socket: they never
 //! appear on a command line or on disk.
 
-use super::addresses::WG0;
+use super::addresses::{WG0, WG1};
 use nix::sys::signal::{SigSet, Signal};
 use serde::{Deserialize, Serialize};
 use std::error::Error;
@@ -19,7 +19,7 @@ use weft_kernel::netns::Netns;
 use weft_proto::error_chain::error_chain;
 use weft_runtime::cgroup::{Cgroups, Group};
 use weft_wireguard::control::serve;
-use weft_wireguard::device::Device;
+use weft_wireguard::device::{Device, Underlay};
 
 /// Name of the subcommand.
 pub const ENCRYPTOR: &str = "encryptor";
@@ -38,6 +38,16 @@ pub(super) struct EncryptorConfig {
     pub(super) netns: PathBuf,
     /// Base cgroup of the process, which it shares with the task supervisors.
     pub(super) cgroup_base: Option<String>,
+    /// What carries its datagrams, which decides the name of its device.
+    #[serde(default)]
+    pub(super) underlay: Underlay,
+}
+
+pub(super) fn device_name(underlay: Underlay) -> &'static str {
+    match underlay {
+        Underlay::Network => WG0,
+        Underlay::Tunnel => WG1,
+    }
 }
 
 /// Runs `encryptor <directory>`.
@@ -72,7 +82,8 @@ fn run(dir: &Path) -> Result<(), Box<dyn Error>> {
     // others first. Best effort: a container may forbid it.
     let _ = fs::write("/proc/self/oom_score_adj", "-999");
     let inside = Netns::open(&config.netns)?;
-    let device = Device::start(&inside, WG0, config.listen)?;
+    let device =
+        Device::start(&inside, device_name(config.underlay), config.listen, config.underlay)?;
     // The socket comes last, so that a client always finds a working device.
     let socket = dir.join(SOCKET);
     match fs::remove_file(&socket) {

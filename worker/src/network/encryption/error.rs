@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use weft_kernel::netlink::{BadName, NetlinkError};
 use weft_kernel::netns::NetnsError;
 use weft_kernel::nft::NftError;
+use weft_kernel::sysctl::SysctlError;
 use weft_kernel::wireguard::WireguardError;
 use weft_wireguard::control::ControlError;
 
@@ -51,6 +52,12 @@ pub enum EncryptionError {
     /// The WireGuard process cannot be controlled.
     #[error(transparent)]
     Control(#[from] ControlError),
+    /// A sysctl of the namespace cannot be set.
+    #[error("failed to prepare the tunnel for relays")]
+    Sysctl(#[from] SysctlError),
+    /// The socket for probes cannot be opened.
+    #[error("failed to probe the paths to other nodes")]
+    Probes(#[source] io::Error),
     /// A background thread panicked or was cancelled.
     #[error("configuring the tunnel's process was interrupted")]
     Lost,

@@ -1,22 +1,27 @@
 //! Configures the kernel's WireGuard device.
 
 use super::EncryptionError;
+use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use weft_kernel::netlink::IfName;
 use weft_kernel::netns::Netns;
 use weft_kernel::wireguard::{Peer, PeerState, Wireguard};
-use weft_wireguard::key::Secret;
-use weft_wireguard::spec::{DeviceSpec, PeerSpec};
+use weft_wireguard::key::{PublicKey, Secret};
+use weft_wireguard::spec::{Attempt, DeviceSpec, PeerSpec};
 
 #[derive(Debug)]
 pub(super) struct KernelDevice {
     kernel: Wireguard,
+    /// The last attempt of each roaming peer, by public key.
+    attempts: Attempts,
 }
+
+type Attempts = BTreeMap<PublicKey, Attempt>;
 
 impl KernelDevice {
     pub(super) fn open(netns: &Netns) -> Result<Self, EncryptionError> {
-        Ok(Self { kernel: Wireguard::open_in(netns)? })
+        Ok(Self { kernel: Wireguard::open_in(netns)?, attempts: Attempts::new() })
     }
 
     /// Sets the private key and port of a device. Idempotent.
@@ -40,7 +45,9 @@ impl KernelDevice {
         let known = self.kernel.peers(name)?;
         let peers_to_remove = peers_to_remove(&known, spec);
         self.kernel.remove_peers(name, &peers_to_remove)?;
-        self.kernel.set_peers(name, &peers_to_set(&known, applied, spec))?;
+        self.kernel.set_peers(name, &peers_to_set(&known, applied, &self.attempts, spec))?;
+        let attempts = spec.peers.iter().filter_map(|peer| Some((peer.public_key, peer.roaming?)));
+        self.attempts = attempts.collect();
         let removed = BTreeSet::from_iter(peers_to_remove);
         Ok(known
             .iter()
@@ -56,6 +63,7 @@ impl KernelDevice {
 fn peers_to_set<'a>(
     known: &[PeerState],
     applied: Option<&DeviceSpec>,
+    attempts: &Attempts,
     spec: &'a DeviceSpec,
 ) -> Vec<Peer<'a>> {
     let known: BTreeMap<_, _> = known.iter().map(|peer| (&peer.public_key, peer)).collect();
@@ -64,7 +72,9 @@ fn peers_to_set<'a>(
     let change = |peer: &'a PeerSpec| {
         let same = applied.get(&peer.public_key).is_some_and(|before| {
             before.endpoint == peer.endpoint
+                && before.roaming == peer.roaming
                 && before.address == peer.address
+                && before.routes == peer.routes
                 && before.active_key() == peer.active_key()
         });
         // Another program may have removed it: the kernel does not notify about peers.
@@ -72,12 +82,19 @@ fn peers_to_set<'a>(
         if same && there.is_some() {
             return None;
         }
-        let has_address = there.is_some_and(|there| there.addresses == [peer.address]);
+        let routes = peer.routes.iter().copied().map(IpNet::V4);
+        let allowed: Vec<_> = [peer.address.into()].into_iter().chain(routes).collect();
+        let has_addresses = there.is_some_and(|there| {
+            there.addresses.len() == allowed.len()
+                && allowed.iter().all(|net| there.addresses.contains(&net.addr()))
+        });
+        let sets_endpoint =
+            there.is_none() || peer.sets_endpoint(attempts.get(&peer.public_key).copied());
         Some(Peer {
             public_key: &peer.public_key.0,
             preshared_key: peer.active_key()?.expose(),
-            endpoint: peer.endpoint,
-            address: (!has_address).then_some(peer.address),
+            endpoint: sets_endpoint.then_some(peer.endpoint),
+            allowed: (!has_addresses).then_some(allowed),
         })
     };
     spec.peers.iter().filter_map(change).collect()
@@ -100,7 +117,6 @@ fn peers_to_remove(known: &[PeerState], spec: &DeviceSpec) -> Vec<[u8; 32]> {
 mod tests {
     use super::*;
     use std::net::SocketAddr;
-    use weft_wireguard::key::PublicKey;
 
     #[test]
     fn peers_that_are_neither_wanted_nor_kept_go() {
@@ -115,7 +131,9 @@ mod tests {
         let peer = |key: u8, address: u8| PeerSpec {
             public_key: PublicKey([key; 32]),
             endpoint: SocketAddr::from(([192, 0, 2, key], 51840)),
+            roaming: None,
             address: ip(address),
+            routes: Vec::new(),
             keys: BTreeMap::new(),
             active: 1,
         };
@@ -134,7 +152,9 @@ mod tests {
             let peer = |n: u16| PeerSpec {
                 public_key: PublicKey([n.to_be_bytes(); 16].concat().try_into().unwrap()),
                 endpoint: SocketAddr::from(([192, 0, 2, 1], n)),
+                roaming: None,
                 address: IpAddr::V4(u32::from(n).into()),
+                routes: Vec::new(),
                 keys: BTreeMap::from([(1, Secret::new([1; 32])), (2, Secret::new([2; 32]))]),
                 active: 1,
             };
@@ -151,10 +171,36 @@ mod tests {
                 ..PeerState::default()
             };
             let known: Vec<_> = applied.peers.iter().skip(1).map(state).collect();
-            let set = peers_to_set(&known, Some(&applied), &spec);
-            let set: Vec<_> =
-                set.iter().map(|peer| (peer.endpoint.port(), peer.address.is_some())).collect();
+            let set = peers_to_set(&known, Some(&applied), &Attempts::new(), &spec);
+            let set: Vec<_> = set
+                .iter()
+                .map(|peer| (peer.endpoint.unwrap().port(), peer.allowed.is_some()))
+                .collect();
             assert_eq!(set, [(0, true), (5, false), (count, true)]);
         }
+    }
+
+    #[test]
+    fn a_new_key_leaves_the_learned_endpoint_of_a_roaming_peer() {
+        let (public_key, first) = (PublicKey([1; 32]), Attempt::default().next());
+        let sets_endpoint = |attempt| {
+            let peer = PeerSpec {
+                public_key,
+                endpoint: SocketAddr::from(([192, 0, 2, 1], 51840)),
+                roaming: Some(attempt),
+                address: IpAddr::from([169, 254, 0, 1]),
+                routes: Vec::new(),
+                keys: BTreeMap::from([(1, Secret::new([1; 32]))]),
+                active: 1,
+            };
+            let private_key = Secret::new([9; 32]);
+            let spec = DeviceSpec { private_key, peers: vec![peer], keep: BTreeSet::new() };
+            let known = [PeerState { public_key: public_key.0, ..PeerState::default() }];
+            peers_to_set(&known, None, &[(public_key, first)].into(), &spec)[0].endpoint.is_some()
+        };
+        assert_eq!(
+            [Attempt::default(), first, first.next()].map(sets_endpoint),
+            [false, false, true]
+        );
     }
 }

@@ -10,45 +10,54 @@
 //! its own. The kernel encrypts where it can; otherwise a userspace process does, which outlives
 //! the daemon like the task supervisors.
 //!
-//! `addresses` and `plan` are pure; the rest applies them to the kernel.
+//! Where NAT keeps two nodes apart, a second device carries their traffic: its datagrams travel
+//! inside the first one, through a manager that lacks the keys to read them.
+//!
+//! `addresses`, `topology`, `plan` and `filter` are pure, `paths` probes the peers, and the rest
+//! applies them to the kernel.
 
 mod addresses;
 mod backend;
+mod device;
 mod encryptor;
 mod error;
 mod filter;
 mod kernel;
+mod links;
+mod paths;
 mod peers;
 mod plan;
+mod topology;
 mod wireguard_process;
 
 pub use addresses::tunnel_address;
 pub use backend::{WireguardChoice, probe};
 pub use encryptor::{ENCRYPTOR, main};
 pub use error::EncryptionError;
+pub use paths::PathReports;
 pub use peers::{TunnelPeer, peers, tunnel_peers};
 pub use plan::{SharedNetworks, Tunnels, tunnel_mtu, tunnels};
 
 use crate::desired::Desired;
 use crate::keys::KeyTable;
 use crate::network::rules::TableSync;
-use addresses::{NETNS, POOL, WG0};
-use ipnet::IpNet;
-use kernel::KernelDevice;
+use addresses::{NETNS, RELAYED_PORT};
+use device::WireguardDevice;
 use nix::errno::Errno;
-use std::collections::BTreeMap;
-use std::net::{Ipv4Addr, SocketAddr};
+use paths::{Choices, Decisions, PathFinder, Targets};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::{Notify, watch};
-use weft_kernel::netlink::{
-    AddressOptions, Alias, Device, IfName, Netlink, NetlinkError, Route, RouteFilter,
-};
+use topology::Topology;
+use weft_kernel::netlink::{LinkIndex, Netlink};
 use weft_kernel::netns::{Netns, NetnsId};
 use weft_proto::NodeId;
 use weft_proto::error_chain::error_chain;
 use weft_proto::key::SecretKey;
 use weft_proto::object::WireguardKind;
+use weft_wireguard::device::Underlay;
 use weft_wireguard::engine::Traffic;
 use weft_wireguard::spec::DeviceSpec;
 use wireguard_process::WireguardProcess;
@@ -90,9 +99,24 @@ pub struct LocalNode {
     /// The ID of this node.
     pub me: NodeId,
     /// Address for encrypted packets.
-    pub listen: std::net::IpAddr,
+    pub listen: IpAddr,
     /// The network namespace of the underlay.
     pub host: Netlink,
+    /// Further addresses of managers, by the advertised one.
+    pub manager_aliases: BTreeMap<SocketAddr, SocketAddr>,
+}
+
+impl LocalNode {
+    /// Returns where `wg0` listens. Peers across NAT may call any address, which the kernel's
+    /// WireGuard always allows.
+    fn listen_addr(&self, port: u16, spec: &DeviceSpec) -> SocketAddr {
+        let ip = match self.listen {
+            own if spec.peers.iter().all(|peer| peer.roaming.is_none()) => own,
+            IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
+            IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
+        };
+        SocketAddr::new(ip, port)
+    }
 }
 
 /// Manages the encrypted tunnel of this node. Dropping it leaves the tunnel in place.
@@ -101,7 +125,10 @@ pub struct Encryption {
     config: EncryptionConfig,
     node: LocalNode,
     tunnel: Option<TunnelNetns>,
-    /// Notified when the WireGuard process has exited.
+    finder: PathFinder,
+    /// The finder's decisions that this round applies.
+    decisions: Decisions,
+    /// Notified when a WireGuard process has exited.
     process_ended: Arc<Notify>,
 }
 
@@ -111,41 +138,43 @@ struct TunnelNetns {
     id: NetnsId,
     netlink: Netlink,
     filter: TableSync,
-    /// `None` on a node without encryption.
-    backend: Option<WireguardBackend>,
-    /// The configuration applied last.
-    applied: Option<DeviceSpec>,
-    /// The configuration that the device's address and route were set up for.
-    connected: Option<Tunnels>,
-    /// True when both may differ from the kernel's state.
+    /// `wg0`; `None` on a node without encryption.
+    direct: Option<WireguardDevice>,
+    /// `wg1`, while there are peers to relay to.
+    relayed: Option<WireguardDevice>,
+    /// What the addresses and routes of `wg0` were set up for, and its index.
+    connected: Option<(Layout, LinkIndex)>,
+    /// What those of `wg1` were set up for, or its absence was checked for.
+    routed: Option<(Layout, Choices)>,
+    /// True when the kernel's state may differ.
     stale: bool,
 }
 
-impl TunnelNetns {
-    /// Returns true if the tunnel is believed to match the desired state. Deleted links and an exit
-    /// of the WireGuard process are detected.
-    fn is_settled(&self, spec: &DeviceSpec, tunnels: &Tunnels) -> bool {
-        let runs = match &self.backend {
-            Some(WireguardBackend::Kernel(_)) => true,
-            Some(WireguardBackend::Process(process)) => process.is_connected(),
-            None => false,
-        };
-        let same = self.applied.as_ref() == Some(spec) && self.connected.as_ref() == Some(tunnels);
-        runs && same && !self.stale
-    }
-}
-
-/// The implementation of WireGuard in use.
-#[derive(Debug)]
-enum WireguardBackend {
-    Kernel(KernelDevice),
-    Process(WireguardProcess),
+/// What the addresses and routes of the devices depend on.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Layout {
+    tunnels: Tunnels,
+    topology: Topology,
 }
 
 impl Encryption {
     /// Prepares the tunnel; changes nothing yet.
-    pub fn new(config: EncryptionConfig, node: LocalNode) -> Self {
-        Self { config, node, tunnel: None, process_ended: Arc::default() }
+    pub fn new(config: EncryptionConfig, node: LocalNode, reports: PathReports) -> Self {
+        let finder = PathFinder::new(node.run_dir.clone(), reports);
+        let (decisions, process_ended) = Default::default();
+        Self { config, node, tunnel: None, finder, decisions, process_ended }
+    }
+
+    /// Takes the latest results of the probes for the next round. Returns true if they change the
+    /// tunnel.
+    pub fn update_paths(&mut self) -> bool {
+        let before = std::mem::replace(&mut self.decisions, self.finder.take_decisions());
+        before.choices != self.decisions.choices
+    }
+
+    /// Returns the peers that have been silent for too long, even if they never answered.
+    pub fn unreachable(&self) -> &BTreeSet<NodeId> {
+        &self.decisions.ejected
     }
 
     /// Checks that this node has a working WireGuard backend.
@@ -195,95 +224,119 @@ impl Encryption {
         shared: &SharedNetworks,
     ) -> Result<(Netlink, Vec<String>), EncryptionError> {
         let keys = Arc::clone(&self.config.keys.borrow_and_update());
-        let (spec, mut problems) = plan::spec(&self.config.private_key, desired, &keys, shared);
+        let topology = Topology::of(desired, self.node.me, shared, &self.node.manager_aliases);
+        let (key, choices) = (&self.config.private_key, &self.decisions.choices);
+        let (spec, mut problems) = plan::spec(key, desired, &keys, shared, &topology, choices);
+        let relayed = plan::relayed_spec(&spec, tunnels, &topology, choices);
+        let targets = Targets::of(desired, &keys, tunnels, shared, &topology);
         self.open().await?;
-        let listen = SocketAddr::new(self.node.listen, tunnels.port);
-        let host = self.node.host.clone();
-        let Some(tunnel) = &mut self.tunnel else {
-            return Err(EncryptionError::Unprepared);
-        };
+        let tunnel = self.tunnel.as_mut().ok_or(EncryptionError::Unprepared)?;
         let netlink = tunnel.netlink.clone();
-        tunnel
-            .filter
-            .sync(netlink.netns(), filter::rules(tunnels, shared))
-            .await
-            .map_err(EncryptionError::Filter)?;
-        if tunnel.is_settled(&spec, tunnels) {
-            return Ok((netlink, problems));
+        let rules = filter::rules(tunnels, shared, &topology);
+        tunnel.filter.sync(netlink.netns(), rules).await.map_err(EncryptionError::Filter)?;
+        let stale = std::mem::take(&mut tunnel.stale);
+        let layout = Layout { tunnels: tunnels.clone(), topology };
+        if stale {
+            (tunnel.connected, tunnel.routed) = (None, None);
         }
-        tunnel.connected = None;
-        let Some(backend) = &mut tunnel.backend else {
+        let wg0 = self.reconcile_direct(spec, &layout, shared, &mut problems).await?;
+        // Direct paths work without these.
+        let relayed = self.reconcile_relayed(relayed, layout).await;
+        let probed = self.finder.set_targets(netlink.netns(), wg0, targets);
+        problems.extend(
+            [relayed, probed].iter().filter_map(|it| it.as_ref().err()).map(|it| error_chain(it)),
+        );
+        Ok((netlink, problems))
+    }
+
+    /// Sets up `wg0`, and returns its index.
+    async fn reconcile_direct(
+        &mut self,
+        spec: DeviceSpec,
+        layout: &Layout,
+        shared: &SharedNetworks,
+        problems: &mut Vec<String>,
+    ) -> Result<LinkIndex, EncryptionError> {
+        let tunnel = self.tunnel.as_mut().ok_or(EncryptionError::Unprepared)?;
+        let Some(device) = &mut tunnel.direct else {
             let why = self.config.with.as_ref().err().cloned();
             return Err(EncryptionError::Unable(why.unwrap_or_default()));
         };
-        let name = IfName::new(WG0)?;
-        let alias = Alias::new("encryption")?;
-        let (device, fresh) = match backend {
-            WireguardBackend::Kernel(kernel) => {
-                let fresh = netlink.link(&name).await?.is_none();
-                let device = host.ensure_wireguard(&name, &alias, tunnels.mtu, &netlink).await?;
-                if fresh || tunnel.applied.is_none() {
-                    kernel.set_key_and_port(&name, &spec.private_key, listen.port())?;
-                }
-                (device, fresh)
-            }
-            WireguardBackend::Process(process) => {
-                let fresh = process.ensure(&host, &netlink, listen).await?;
-                let device = netlink.adopt_link(&name, &alias, tunnels.mtu).await?;
-                (device, fresh)
-            }
+        let stale = match &tunnel.connected {
+            Some((known, index)) if known == layout && device.has(&spec) => return Ok(*index),
+            connected => connected.is_none(),
         };
-        connect(&device, tunnels).await.map_err(|cause| match cause.errno() {
+        tunnel.connected = None;
+        let Layout { tunnels, topology } = layout;
+        let (host, inside) = (&self.node.host, &tunnel.netlink);
+        let listen = self.node.listen_addr(tunnels.port, &spec);
+        let link = device.ensure_link(host, inside, listen, tunnels.mtu, &spec).await?;
+        links::connect(&link, tunnels, topology).await.map_err(|cause| match cause.errno() {
             // The kernel binds the UDP socket when the link goes up.
             Some(errno) if Errno::from_raw(errno) == Errno::EADDRINUSE => {
                 EncryptionError::Taken(listen)
             }
             Some(_) | None => cause.into(),
         })?;
-        tunnel.connected = Some(tunnels.clone());
-        if fresh {
-            tunnel.applied = None;
+        if topology.own_carrier.is_some() {
+            problems.extend(links::forward(inside.netns()).err().map(|it| error_chain(&it)));
         }
-        let stale = std::mem::take(&mut tunnel.stale);
-        if stale || tunnel.applied.as_ref() != Some(&spec) {
-            let there = match backend {
-                WireguardBackend::Kernel(kernel) => {
-                    kernel.configure(&name, tunnel.applied.as_ref(), &spec)?
-                }
-                WireguardBackend::Process(process) => {
-                    // After an error it is unknown what the process has.
-                    let applied = tunnel.applied.take().filter(|_| !stale);
-                    let changes = applied.map(|applied| spec.changes_since(&applied));
-                    process.configure(changes.unwrap_or_else(|| spec.clone())).await?
-                }
-            };
-            let needed = plan::needed(tunnels, shared);
-            let absent: Vec<_> = spec
-                .keep
-                .iter()
-                .filter(|address| !there.contains(address))
-                .filter(|address| needed.contains(address))
-                .map(ToString::to_string)
-                .collect();
-            if absent.is_empty() {
-                tunnel.applied = Some(spec);
-            } else {
-                tunnel.applied = None;
-                problems.push(format!(
-                    "no manager has sent keys for the nodes with tunnel addresses {} yet: nothing \
-                     is sent to them",
-                    absent.join(", ")
-                ));
+        // A new link has lost the routes of `wg1`, whose source was on the old one.
+        tunnel.routed = None;
+        let absent = device.configure(spec, stale, &plan::needed(tunnels, shared)).await?;
+        if !absent.is_empty() {
+            let absent: Vec<_> = absent.iter().map(ToString::to_string).collect();
+            problems.push(format!(
+                "no manager has sent keys for the nodes with tunnel addresses {} yet: nothing is \
+                 sent to them",
+                absent.join(", ")
+            ));
+        }
+        tunnel.connected = Some((layout.clone(), link.index()));
+        Ok(link.index())
+    }
+
+    /// Sets up `wg1` with its routes, or removes it if there is no `spec`.
+    async fn reconcile_relayed(
+        &mut self,
+        spec: Option<DeviceSpec>,
+        layout: Layout,
+    ) -> Result<(), EncryptionError> {
+        let process = self.process(Underlay::Tunnel);
+        let kind = self.config.with.clone().map_err(EncryptionError::Unable)?;
+        let tunnel = self.tunnel.as_mut().ok_or(EncryptionError::Unprepared)?;
+        let wanted = (layout, self.decisions.choices.clone());
+        let is_configured = tunnel.relayed.iter().zip(&spec).all(|(device, spec)| device.has(spec));
+        let routed = tunnel.routed.take();
+        let inside = &tunnel.netlink;
+        match spec {
+            _ if is_configured && routed.as_ref() == Some(&wanted) => {}
+            None => {
+                let started = tunnel.relayed.take().and_then(WireguardDevice::into_process);
+                device::remove(started.unwrap_or(process), inside).await?;
+            }
+            Some(spec) => {
+                let device = match &mut tunnel.relayed {
+                    Some(device) => device,
+                    none => none.insert(WireguardDevice::open(kind, process, inside).await?),
+                };
+                let (Layout { tunnels, topology }, choices) = &wanted;
+                let listen = SocketAddr::from((Ipv4Addr::UNSPECIFIED, RELAYED_PORT));
+                let link = device.ensure_link(inside, inside, listen, tunnels.mtu, &spec).await?;
+                links::allow_asymmetry(inside.netns())?;
+                device.configure(spec, routed.is_none(), &BTreeSet::new()).await?;
+                links::route_relayed(&link, tunnels, topology, choices).await?;
             }
         }
-        Ok((netlink, problems))
+        tunnel.routed = Some(wanted);
+        Ok(())
     }
 
     /// Returns true if a round is needed even if the desired state is the same: there are new keys,
-    /// or the WireGuard process is gone.
+    /// or a WireGuard process is gone.
     pub fn needs_round(&self) -> bool {
-        let backend = self.tunnel.as_ref().and_then(|tunnel| tunnel.backend.as_ref());
-        matches!(backend, Some(WireguardBackend::Process(process)) if !process.is_connected())
+        let mut devices = self.tunnel.iter().flat_map(|it| it.direct.iter().chain(&it.relayed));
+        devices.any(|device| !device.is_running())
             || self.config.keys.has_changed().unwrap_or(false)
     }
 
@@ -295,8 +348,8 @@ impl Encryption {
         }
     }
 
-    /// Returns when the tunnel must be reconciled: keys have changed, or the WireGuard process has
-    /// exited.
+    /// Returns when the tunnel must be reconciled: keys or paths have changed, or a WireGuard
+    /// process has exited.
     pub async fn changed(&mut self) {
         let keys_changed = async {
             // Without an agent the keys never change.
@@ -306,6 +359,7 @@ impl Encryption {
         };
         tokio::select! {
             () = keys_changed => {}
+            () = self.finder.changed() => {}
             () = self.process_ended.notified() => {}
         }
     }
@@ -316,12 +370,12 @@ impl Encryption {
     /// Fails if a part cannot be removed.
     pub async fn clear(&mut self) -> Result<(), EncryptionError> {
         let path = self.netns_path();
-        let tunnel = self.tunnel.take();
-        let process = match tunnel.map(|tunnel| tunnel.backend) {
-            Some(Some(WireguardBackend::Process(process))) => process,
-            Some(Some(WireguardBackend::Kernel(_)) | None) | None => self.process(),
-        };
-        process.end().await?;
+        self.finder.stop();
+        let (direct, relayed) = self.tunnel.take().map(|it| (it.direct, it.relayed)).unzip();
+        for (device, underlay) in [(relayed, Underlay::Tunnel), (direct, Underlay::Network)] {
+            let started = device.flatten().and_then(WireguardDevice::into_process);
+            started.unwrap_or_else(|| self.process(underlay)).end().await?;
+        }
         if Netns::exists(&path) {
             let netns = Netns::open(&path).map_err(EncryptionError::Namespace)?;
             let netlink = Netlink::open(&netns)?;
@@ -341,36 +395,40 @@ impl Encryption {
         if self.tunnel.as_ref().is_some_and(|tunnel| tunnel.id == id) {
             return Ok(());
         }
-        let backend = match &self.config.with {
-            Ok(WireguardKind::Kernel) => {
-                // Left by another backend.
-                self.process().end().await?;
-                Some(WireguardBackend::Kernel(KernelDevice::open(&netns)?))
-            }
-            Ok(WireguardKind::Userspace) => Some(WireguardBackend::Process(self.process())),
+        // Its socket is in the namespace that is gone.
+        self.finder.stop();
+        let netlink = Netlink::open(&netns)?;
+        let process = self.process(Underlay::Network);
+        let direct = match self.config.with {
+            Ok(kind) => Some(WireguardDevice::open(kind, process, &netlink).await?),
             Err(_) => {
-                self.process().end().await?;
+                device::remove(self.process(Underlay::Tunnel), &netlink).await?;
+                device::remove(process, &netlink).await?;
                 None
             }
         };
-        let netlink = Netlink::open(&netns)?;
-        wireguard_process::remove_foreign(&netlink, backend.as_ref()).await?;
         self.tunnel = Some(TunnelNetns {
             id,
             netlink,
             filter: TableSync::default(),
-            backend,
-            applied: None,
+            direct,
+            relayed: None,
             connected: None,
+            routed: None,
             stale: false,
         });
         Ok(())
     }
 
-    fn process(&self) -> WireguardProcess {
+    fn process(&self, underlay: Underlay) -> WireguardProcess {
+        let dir = match underlay {
+            Underlay::Network => "encryption",
+            Underlay::Tunnel => "relayed",
+        };
         WireguardProcess::new(
-            self.node.run_dir.join("encryption"),
+            self.node.run_dir.join(dir),
             self.netns_path(),
+            underlay,
             &self.config,
             Arc::clone(&self.process_ended),
         )
@@ -379,30 +437,4 @@ impl Encryption {
     fn netns_path(&self) -> PathBuf {
         self.node.run_dir.join("netns").join(NETNS)
     }
-}
-
-/// Configures the tunnel's address, and the route to all other nodes.
-async fn connect(device: &Device, tunnels: &Tunnels) -> Result<(), NetlinkError> {
-    let own = IpNet::from(std::net::IpAddr::V4(tunnels.local));
-    let mut there = false;
-    for found in device.addresses().await? {
-        if found.net == own {
-            there = true;
-        } else if found.net.addr().is_ipv4() {
-            device.delete_address(found.net).await?;
-        }
-    }
-    if !there {
-        device.add_address(own, AddressOptions::default()).await?;
-    }
-    if !device.observe().await?.up {
-        device.set_up().await?;
-    }
-    let all = Route::to(IpNet::V4(POOL)).by(device);
-    let by_device = RouteFilter { link: Some(device.index()), ..RouteFilter::default() };
-    let routes = device.netlink().routes(&by_device).await?;
-    if !routes.iter().any(|route| route.destination == all.destination) {
-        device.netlink().replace_route(&all).await?;
-    }
-    Ok(())
 }

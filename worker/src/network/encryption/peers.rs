@@ -2,15 +2,15 @@
 //! detection.
 
 use super::EncryptionError;
-use super::addresses::{NETNS, WG0};
+use super::addresses::{NETNS, POOL, WG0};
 use super::encryptor::SOCKET;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 use weft_kernel::netlink::{IfName, LinkKind, Netlink};
 use weft_kernel::netns::Netns;
-use weft_kernel::wireguard::Wireguard;
+use weft_kernel::wireguard::{PeerState, Wireguard};
 use weft_proto::object::WireguardKind;
 use weft_wireguard::control::Client;
 use weft_wireguard::engine::Traffic;
@@ -20,6 +20,8 @@ use weft_wireguard::engine::Traffic;
 pub struct TunnelPeer {
     /// Its address in the tunnel.
     pub address: IpAddr,
+    /// Where its datagrams are sent to.
+    pub endpoint: Option<SocketAddr>,
     handshake: Option<Handshake>,
 }
 
@@ -66,9 +68,9 @@ pub async fn tunnel_peers(run_dir: &Path) -> Result<Vec<TunnelPeer>, EncryptionE
     };
     if tunnel.kind == LinkKind::Wireguard {
         let known = Wireguard::open_in(&netns)?.peers(&name)?;
-        let peers = known.into_iter().flat_map(|peer| {
+        let peers = known.into_iter().filter_map(|peer| {
             let handshake = peer.last_handshake.map(Handshake::At);
-            peer.addresses.into_iter().map(move |address| TunnelPeer { address, handshake })
+            Some(TunnelPeer { address: own_address(&peer)?, endpoint: peer.endpoint, handshake })
         });
         return Ok(peers.collect());
     }
@@ -81,9 +83,15 @@ pub async fn tunnel_peers(run_dir: &Path) -> Result<Vec<TunnelPeer>, EncryptionE
         .iter()
         .map(|peer| TunnelPeer {
             address: peer.address,
+            endpoint: Some(peer.endpoint),
             handshake: peer.since_handshake.map(Handshake::Ago),
         })
         .collect())
+}
+
+/// Returns a peer's tunnel address, as opposed to its carrier addresses.
+fn own_address(peer: &PeerState) -> Option<IpAddr> {
+    peer.addresses.iter().copied().find(|it| matches!(it, IpAddr::V4(ip) if POOL.contains(ip)))
 }
 
 /// Reads the traffic with each peer; `None` if the process is of a release that does not count it.
@@ -99,7 +107,7 @@ pub(super) fn traffic(
             let known = Wireguard::open_in(&netns)?.peers(&IfName::new(WG0)?)?;
             let peers = known.iter().filter_map(|peer| {
                 let traffic = Traffic { sent: peer.tx_bytes, received: peer.rx_bytes };
-                Some((*peer.addresses.first()?, traffic))
+                Some((own_address(peer)?, traffic))
             });
             Some(peers.collect())
         }

@@ -1,6 +1,8 @@
 //! Plans the tunnel's addresses and WireGuard peers from the desired state. Pure.
 
-use super::addresses::tunnel_address;
+use super::addresses::{RELAYED_PORT, tunnel_address};
+use super::paths::{Choices, Route};
+use super::topology::Topology;
 use crate::desired::Desired;
 use crate::keys::KeyTable;
 use std::collections::{BTreeMap, BTreeSet};
@@ -79,6 +81,8 @@ pub(super) fn spec(
     desired: &Desired,
     keys: &KeyTable,
     shared: &SharedNetworks,
+    topology: &Topology,
+    choices: &Choices,
 ) -> (DeviceSpec, Vec<String>) {
     let mut spec = DeviceSpec {
         private_key: Secret::new(*private_key.expose()),
@@ -93,11 +97,18 @@ pub(super) fn spec(
         };
         let address = IpAddr::V4(tunnel_address(peer.number));
         let record = keys.peers.get(node).filter(|_| keys.active(*node).is_some());
+        let nat = topology.peers.get(node);
+        let choice = choices.get(node).filter(|_| nat.is_some());
+        let endpoint = choice.map(|it| it.endpoint).or_else(|| nat?.endpoints.first().copied());
         match record {
             Some(record) => spec.peers.push(PeerSpec {
                 public_key: PublicKey(*record.public_key.as_bytes()),
-                endpoint: SocketAddr::new(record.data_addr, peer.data_ports.wireguard),
+                endpoint: endpoint.unwrap_or_else(|| {
+                    SocketAddr::new(record.data_addr, peer.data_ports.wireguard)
+                }),
+                roaming: nat.map(|_| choice.map(|it| it.attempt).unwrap_or_default()),
                 address,
+                routes: topology.routes(*node, tunnel_address(peer.number)),
                 keys: record
                     .keys
                     .range(keys.epochs.oldest..)
@@ -109,6 +120,39 @@ pub(super) fn spec(
         }
     }
     (spec, problems)
+}
+
+/// Builds the configuration of `wg1` from that of `wg0`: the same keys, but endpoints at a relay.
+/// `None` if there is no peer to relay to.
+pub(super) fn relayed_spec(
+    direct: &DeviceSpec,
+    tunnels: &Tunnels,
+    topology: &Topology,
+    choices: &Choices,
+) -> Option<DeviceSpec> {
+    let endpoints: BTreeMap<_, _> = topology
+        .peers
+        .iter()
+        .filter_map(|(node, peer)| {
+            let choice = choices.get(node);
+            let route = choice.and_then(|choice| choice.route);
+            let chosen = peer.relays.iter().find(|(relay, _)| route == Some(Route::Relay(*relay)));
+            let (_, carrier) = chosen.or(peer.relays.first())?;
+            // Otherwise the peer alone relays, and the endpoint is where its packets come from.
+            let attempt = chosen.and(choice).map(|it| it.relay_attempt).unwrap_or_default();
+            let endpoint = SocketAddr::from((*carrier, RELAYED_PORT));
+            Some((IpAddr::V4(*tunnels.nodes.get(node)?), (endpoint, attempt)))
+        })
+        .collect();
+    let relayed = |peer: &PeerSpec| {
+        let (endpoint, attempt) = *endpoints.get(&peer.address)?;
+        Some(PeerSpec { endpoint, roaming: Some(attempt), routes: Vec::new(), ..peer.clone() })
+    };
+    (!endpoints.is_empty()).then(|| DeviceSpec {
+        private_key: direct.private_key.clone(),
+        peers: direct.peers.iter().filter_map(relayed).collect(),
+        keep: direct.keep.iter().filter(|it| endpoints.contains_key(it)).copied().collect(),
+    })
 }
 
 #[cfg(test)]
@@ -158,7 +202,14 @@ mod tests {
 
     fn spec_of(numbers: &[u8], keys: &KeyTable, demanded: &[u8]) -> (DeviceSpec, Vec<String>) {
         let own = SecretKey::new([9; 32]);
-        spec(&own, &desired(numbers), keys, &shared(demanded))
+        spec(
+            &own,
+            &desired(numbers),
+            keys,
+            &shared(demanded),
+            &Topology::default(),
+            &Choices::new(),
+        )
     }
 
     #[test]

@@ -1,8 +1,7 @@
 //! Starts, adopts and controls the userspace WireGuard process (the daemon's side of `encryptor`).
 
-use super::addresses::WG0;
-use super::encryptor::{CONFIG, ENCRYPTOR, EncryptorConfig, SOCKET, STDERR};
-use super::{EncryptionConfig, EncryptionError, WireguardBackend};
+use super::encryptor::{CONFIG, ENCRYPTOR, EncryptorConfig, SOCKET, STDERR, device_name};
+use super::{EncryptionConfig, EncryptionError};
 use std::collections::BTreeSet;
 use std::fs::{DirBuilder, OpenOptions};
 use std::net::{IpAddr, SocketAddr};
@@ -18,6 +17,7 @@ use tokio::sync::Notify;
 use tracing::info;
 use weft_kernel::netlink::{IfName, LinkKind, Netlink};
 use weft_wireguard::control::Client;
+use weft_wireguard::device::Underlay;
 use weft_wireguard::spec::DeviceSpec;
 
 /// Interval and maximum number of checks whether the process is ready.
@@ -28,6 +28,7 @@ const READY_ATTEMPTS: u32 = 2000;
 pub(super) struct WireguardProcess {
     dir: PathBuf,
     netns: PathBuf,
+    underlay: Underlay,
     program: PathBuf,
     cgroup_base: Option<String>,
     process_ended: Arc<Notify>,
@@ -47,18 +48,25 @@ impl WireguardProcess {
     pub(super) fn new(
         dir: PathBuf,
         netns: PathBuf,
+        underlay: Underlay,
         config: &EncryptionConfig,
         process_ended: Arc<Notify>,
     ) -> Self {
         Self {
             dir,
             netns,
+            underlay,
             program: config.program.clone(),
             cgroup_base: config.cgroup_base.clone(),
             process_ended,
             child: None,
             connection: None,
         }
+    }
+
+    /// Returns the name of its device.
+    pub(super) fn device(&self) -> &'static str {
+        device_name(self.underlay)
     }
 
     /// Ensures that the process runs, with its tunnel in `inside`. Returns true if it is new and
@@ -74,9 +82,12 @@ impl WireguardProcess {
         if self.connection.is_none() {
             self.connection = self.connect().await.ok();
         }
-        let there =
-            inside.link(&IfName::new(WG0)?).await?.is_some_and(|link| link.kind == LinkKind::Tun);
-        let fits = |connection: &Connection| there && connection.client.greeting().listen == listen;
+        let there = inside
+            .link(&IfName::new(self.device())?)
+            .await?
+            .is_some_and(|link| link.kind == LinkKind::Tun);
+        let fits =
+            |connection: &Connection| there && covers(connection.client.greeting().listen, listen);
         if self.connection.as_ref().is_some_and(fits) {
             return Ok(false);
         }
@@ -140,6 +151,7 @@ impl WireguardProcess {
             listen,
             netns: self.netns.clone(),
             cgroup_base: self.cgroup_base.clone(),
+            underlay: self.underlay,
         };
         let spawned = || -> io::Result<Child> {
             DirBuilder::new().recursive(true).mode(0o700).create(&self.dir)?;
@@ -160,7 +172,7 @@ impl WireguardProcess {
                 .stdin(Stdio::null())
                 .stdout(Stdio::null())
                 .stderr(stderr);
-            // Encrypted packets use the host's network namespace.
+            // The process opens its UDP socket in its own network namespace.
             host.netns().run_in(|| command.spawn()).map_err(io::Error::other)?
         };
         match spawned() {
@@ -219,19 +231,8 @@ impl WireguardProcess {
     }
 }
 
-/// Removes a tunnel that belongs to another backend.
-pub(super) async fn remove_foreign(
-    netlink: &Netlink,
-    backend: Option<&WireguardBackend>,
-) -> Result<(), EncryptionError> {
-    let name = IfName::new(WG0)?;
-    let ours = match backend {
-        Some(WireguardBackend::Kernel(_)) => Some(LinkKind::Wireguard),
-        Some(WireguardBackend::Process(_)) => Some(LinkKind::Tun),
-        None => None,
-    };
-    match netlink.link(&name).await? {
-        Some(link) if ours.as_ref() != Some(&link.kind) => Ok(netlink.delete_link(&name).await?),
-        Some(_) | None => Ok(()),
-    }
+/// Returns true if a socket that is bound to `bound` serves for `wanted`.
+fn covers(bound: SocketAddr, wanted: SocketAddr) -> bool {
+    let is_any = bound.ip().is_unspecified() && bound.is_ipv4() == wanted.is_ipv4();
+    bound == wanted || is_any && bound.port() == wanted.port()
 }

@@ -84,7 +84,8 @@ pub(super) struct Others {
 /// The state of one peer. Durations only count the time that this node was running.
 #[derive(Clone, Debug)]
 struct Peer {
-    /// True once it has replied. A peer that never did may be unable to, and is never unresponsive,
+    /// True once it has replied. One that never did may still be getting its keys, and is left to
+    /// the tunnel's own probes,
     answered: bool,
     /// unless it was suspected in a large cluster, where most peers are never probed before that.
     checked: bool,

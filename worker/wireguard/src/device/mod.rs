@@ -10,6 +10,7 @@ use crate::spec::DeviceSpec;
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use output::Output;
+use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
 use std::os::fd::AsFd;
 use std::sync::{Arc, mpsc};
@@ -64,6 +65,16 @@ pub enum DeviceError {
     Thread(#[source] io::Error),
 }
 
+/// What carries a device's datagrams.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Underlay {
+    /// The machine's network, which has room for them.
+    #[default]
+    Network,
+    /// Another tunnel with the same MTU, so that the largest are fragmented.
+    Tunnel,
+}
+
 /// The main function of a thread, which only returns after an error.
 type ThreadMain = fn(&Shared) -> io::Error;
 
@@ -112,12 +123,17 @@ impl Device {
     ///
     /// # Errors
     /// Fails if a part of it cannot be created.
-    pub fn start(inside: &Netns, name: &str, listen: SocketAddr) -> Result<Device, DeviceError> {
+    pub fn start(
+        inside: &Netns,
+        name: &str,
+        listen: SocketAddr,
+        underlay: Underlay,
+    ) -> Result<Device, DeviceError> {
         // A placeholder: without peers nothing is sent before the real key is configured.
         let placeholder = Secret::new(rand::random());
         let shared = Arc::new(Shared {
             engine: Engine::new(&placeholder),
-            datagrams: UdpBatchSocket::bind(listen)
+            datagrams: UdpBatchSocket::bind(listen, underlay)
                 .map_err(|source| DeviceError::Listen { addr: listen, source })?,
             tun: create_tun(inside, name)?,
         });

@@ -2,9 +2,8 @@
 
 use super::udp_socket::SendBatch;
 use super::{Shared, wait_writable};
-use crate::engine::Sink;
+use crate::engine::{Endpoint, Sink};
 use std::io;
-use std::net::SocketAddr;
 
 /// Batches datagrams for the UDP socket, and writes packets to the TUN device immediately.
 pub(super) struct Output<'a> {
@@ -24,7 +23,7 @@ impl<'a> Output<'a> {
 }
 
 impl Sink for Output<'_> {
-    fn datagram(&mut self, to: SocketAddr, bytes: &[u8]) {
+    fn datagram(&mut self, to: Endpoint, bytes: &[u8]) {
         if !self.batch.add(to, bytes, self.shared.datagrams.batch_max()) {
             self.flush();
             self.batch.begin(to, bytes);

@@ -1,9 +1,11 @@
 //! Sends and receives UDP datagrams in batches, several per system call (GSO and GRO).
 
-use super::wait_writable;
+use super::{Underlay, wait_writable};
+use crate::engine::Endpoint;
 use nix::sys::socket::setsockopt;
 use nix::sys::socket::sockopt::{RcvBufForce, SndBufForce};
 use quinn_udp::{RecvMeta, Transmit, UdpSocketState};
+use rustix::net::sockopt::{Ipv4PathMtuDiscovery, set_ip_mtu_discover};
 use std::io;
 use std::io::IoSliceMut;
 use std::net::{SocketAddr, UdpSocket};
@@ -24,21 +26,31 @@ const GRO_BYTES: usize = 64 << 10;
 pub(super) struct UdpBatchSocket {
     socket: UdpSocket,
     state: UdpSocketState,
+    underlay: Underlay,
 }
 
 impl UdpBatchSocket {
-    pub(super) fn bind(listen: SocketAddr) -> io::Result<Self> {
+    pub(super) fn bind(listen: SocketAddr, underlay: Underlay) -> io::Result<Self> {
         let socket = UdpSocket::bind(listen)?;
         let state = UdpSocketState::new((&socket).into())?;
+        if listen.is_ipv4() {
+            // Like the kernel's WireGuard, let a narrower link such as PPPoE fragment datagrams.
+            // Nothing inside the tunnel would learn that they are too large.
+            set_ip_mtu_discover(&socket, Ipv4PathMtuDiscovery::OMIT)?;
+        }
         // Without the privilege to exceed the system's limit, that limit applies.
         let _ = setsockopt(&socket, RcvBufForce, &KERNEL_BUFFER);
         let _ = setsockopt(&socket, SndBufForce, &KERNEL_BUFFER);
-        Ok(Self { socket, state })
+        Ok(Self { socket, state, underlay })
     }
 
     /// Returns the maximum number of datagrams in a batch.
     pub(super) fn batch_max(&self) -> usize {
-        self.state.max_gso_segments()
+        match self.underlay {
+            Underlay::Network => self.state.max_gso_segments(),
+            // The kernel refuses a batch of datagrams that it has to fragment.
+            Underlay::Tunnel => 1,
+        }
     }
 
     /// Sends a batch, and empties it.
@@ -47,11 +59,11 @@ impl UdpBatchSocket {
             return;
         };
         let transmit = Transmit {
-            destination: to,
+            destination: to.remote,
             ecn: None,
             contents: &batch.bytes,
             segment_size: (batch.count > 1).then_some(batch.segment),
-            src_ip: None,
+            src_ip: to.local,
         };
         let socket = || (&self.socket).into();
         while let Err(error) = self.state.try_send(socket(), &transmit) {
@@ -61,12 +73,12 @@ impl UdpBatchSocket {
         }
     }
 
-    /// Receives the datagrams that are available, at most a few batches, and calls `each` forevery
+    /// Receives the datagrams that are available, at most a few batches, and calls `each` for every
     /// one.
     pub(super) fn receive(
         &self,
         buffers: &mut ReceiveBuffers,
-        mut each: impl FnMut(SocketAddr, &[u8]),
+        mut each: impl FnMut(Endpoint, &[u8]),
     ) -> io::Result<()> {
         let mut slices: Vec<_> = buffers.bytes.chunks_mut(GRO_BYTES).map(IoSliceMut::new).collect();
         let received = self.state.recv((&self.socket).into(), &mut slices, &mut buffers.meta)?;
@@ -75,7 +87,7 @@ impl UdpBatchSocket {
         for (bytes, meta) in batches.take(received) {
             let bytes = bytes.get(..meta.len).unwrap_or_default();
             for datagram in bytes.chunks(meta.stride.max(1)) {
-                each(meta.addr, datagram);
+                each(Endpoint { remote: meta.addr, local: meta.dst_ip }, datagram);
             }
         }
         Ok(())
@@ -108,14 +120,14 @@ impl ReceiveBuffers {
 #[derive(Default)]
 pub(super) struct SendBatch {
     bytes: Vec<u8>,
-    to: Option<SocketAddr>,
+    to: Option<Endpoint>,
     segment: usize,
     count: usize,
 }
 
 impl SendBatch {
     /// Adds a datagram. Returns false if it does not fit: the batch must be sent first.
-    pub(super) fn add(&mut self, to: SocketAddr, bytes: &[u8], batch_max: usize) -> bool {
+    pub(super) fn add(&mut self, to: Endpoint, bytes: &[u8], batch_max: usize) -> bool {
         if self.to.is_none() {
             self.begin(to, bytes);
             return true;
@@ -134,7 +146,7 @@ impl SendBatch {
     }
 
     /// Starts a new batch with a datagram.
-    pub(super) fn begin(&mut self, to: SocketAddr, bytes: &[u8]) {
+    pub(super) fn begin(&mut self, to: Endpoint, bytes: &[u8]) {
         self.bytes.clear();
         self.bytes.extend_from_slice(bytes);
         self.to = Some(to);
@@ -151,9 +163,11 @@ mod tests {
     #[test]
     fn datagrams_arrive_as_they_were_sent_whatever_their_sizes() {
         let local = SocketAddr::from(([127, 0, 0, 1], 0));
-        let (one, two) =
-            (UdpBatchSocket::bind(local).unwrap(), UdpBatchSocket::bind(local).unwrap());
-        let to = two.socket.local_addr().unwrap();
+        let (one, two) = (
+            UdpBatchSocket::bind(local, Underlay::Network).unwrap(),
+            UdpBatchSocket::bind(local, Underlay::Network).unwrap(),
+        );
+        let to = two.socket.local_addr().unwrap().into();
         let sizes = [1400, 1400, 1400, 20, 1400, 900, 900, 1000, 1];
         let mut batch = SendBatch::default();
         for (number, size) in (0u8..).zip(sizes) {
@@ -170,7 +184,7 @@ mod tests {
             let mut polled = [PollFd::new(two.as_fd(), PollFlags::POLLIN)];
             poll(&mut polled, PollTimeout::from(10_000u16)).unwrap();
             two.receive(&mut buffers, |from, bytes| {
-                assert_eq!(from, one.socket.local_addr().unwrap());
+                assert_eq!(from.remote, one.socket.local_addr().unwrap());
                 got.push((bytes[0], bytes.len()));
             })
             .unwrap();

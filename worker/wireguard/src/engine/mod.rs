@@ -22,10 +22,11 @@ use boringtun::noise::handshake::parse_handshake_anon;
 use boringtun::noise::rate_limiter::RateLimiter;
 use boringtun::noise::{Packet, Tunn, TunnResult};
 use boringtun::x25519;
+use ipnet::Ipv4Net;
 use parking_lot::RwLock;
 use peer::Peer;
 use serde::{Deserialize, Serialize};
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -47,10 +48,25 @@ const HANDSHAKES_PER_SECOND: u64 = 512;
 /// hold up packets for a second; the previous key serves meanwhile.
 const REKEYS_PER_TICK: usize = 16;
 
+/// Where a peer's datagrams come from and go to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Endpoint {
+    /// The peer's address and port.
+    pub remote: SocketAddr,
+    /// The address that it called: its NAT accepts answers from no other.
+    pub local: Option<IpAddr>,
+}
+
+impl From<SocketAddr> for Endpoint {
+    fn from(remote: SocketAddr) -> Self {
+        Endpoint { remote, local: None }
+    }
+}
+
 /// Receives the output of an engine.
 pub trait Sink {
     /// Sends a datagram to the network.
-    fn datagram(&mut self, to: SocketAddr, bytes: &[u8]);
+    fn datagram(&mut self, to: Endpoint, bytes: &[u8]);
     /// Delivers a decrypted packet to the tunnel device.
     fn packet(&mut self, bytes: &[u8]);
 }
@@ -124,6 +140,9 @@ struct PeerTable {
     limiter: Arc<RateLimiter>,
     by_key: HashMap<PublicKey, Arc<Peer>>,
     by_address: HashMap<IpAddr, Arc<Peer>>,
+    /// The peers' routes, and the prefix lengths among them, longest first.
+    by_route: HashMap<Ipv4Net, Arc<Peer>>,
+    prefix_lengths: Vec<u8>,
 }
 
 /// Maps random session indices to peers. Each session has one.
@@ -163,7 +182,35 @@ impl DeviceKeys {
 impl PeerTable {
     fn new(me: DeviceKeys) -> PeerTable {
         let limiter = Arc::new(RateLimiter::new(&me.public, HANDSHAKES_PER_SECOND));
-        PeerTable { me, limiter, by_key: HashMap::new(), by_address: HashMap::new() }
+        PeerTable {
+            me,
+            limiter,
+            by_key: HashMap::new(),
+            by_address: HashMap::new(),
+            by_route: HashMap::new(),
+            prefix_lengths: Vec::new(),
+        }
+    }
+
+    fn index_addresses(&mut self) {
+        let peers = || self.by_key.values();
+        self.by_address = peers().map(|peer| (peer.address(), Arc::clone(peer))).collect();
+        self.by_route = peers()
+            .flat_map(|peer| peer.routes().into_iter().map(|net| (net.trunc(), Arc::clone(peer))))
+            .collect();
+        let lengths: BTreeSet<_> = self.by_route.keys().map(Ipv4Net::prefix_len).collect();
+        self.prefix_lengths = lengths.into_iter().rev().collect();
+    }
+
+    fn peer_for(&self, to: IpAddr) -> Option<&Arc<Peer>> {
+        self.by_address.get(&to).or_else(|| {
+            let IpAddr::V4(to) = to else {
+                return None;
+            };
+            let of_length =
+                |length: &u8| self.by_route.get(&Ipv4Net::new(to, *length).ok()?.trunc());
+            self.prefix_lengths.iter().find_map(of_length)
+        })
     }
 }
 
@@ -228,8 +275,7 @@ impl Engine {
             };
             Peer::update(known, peer, &mut rekeys, &mut context);
         }
-        let by_address = table.by_key.values();
-        table.by_address = by_address.map(|peer| (peer.address(), Arc::clone(peer))).collect();
+        table.index_addresses();
     }
 
     /// Encrypts a packet for the peer with its destination address. Without a session the packet is
@@ -243,7 +289,7 @@ impl Engine {
     ) {
         let table = self.table.read();
         let to = Tunn::dst_address(packet);
-        let Some(peer) = to.and_then(|to| table.by_address.get(&to)) else {
+        let Some(peer) = to.and_then(|to| table.peer_for(to)) else {
             count(&self.counters.no_peer);
             return;
         };
@@ -261,12 +307,13 @@ impl Engine {
     /// Handles a datagram received from `from`.
     pub fn from_network<S: Sink>(
         &self,
-        from: SocketAddr,
+        from: impl Into<Endpoint>,
         datagram: &[u8],
         now: Instant,
         buffer: &mut [u8],
         out: &mut S,
     ) {
+        let from = from.into();
         let table = self.table.read();
         let peer = match kind(datagram) {
             Some(Kind::Initiation) => self.initiator(&table, from, datagram, out),
@@ -286,8 +333,10 @@ impl Engine {
             out,
         };
         match kind(datagram) {
-            Some(Kind::Of(index)) => Peer::receive(&peer, index, datagram, &mut context),
-            Some(Kind::Initiation) | None => Peer::answer_handshake(&peer, datagram, &mut context),
+            Some(Kind::Of(index)) => Peer::receive(&peer, index, from, datagram, &mut context),
+            Some(Kind::Initiation) | None => {
+                Peer::answer_handshake(&peer, from, datagram, &mut context)
+            }
         }
     }
 
@@ -296,12 +345,12 @@ impl Engine {
     fn initiator(
         &self,
         table: &PeerTable,
-        from: SocketAddr,
+        from: Endpoint,
         datagram: &[u8],
         out: &mut impl Sink,
     ) -> Option<Arc<Peer>> {
         let mut cookie = [0; 64];
-        let verified = table.limiter.verify_packet(Some(from.ip()), datagram, &mut cookie);
+        let verified = table.limiter.verify_packet(Some(from.remote.ip()), datagram, &mut cookie);
         match verified {
             Ok(Packet::HandshakeInit(init)) => {
                 let half = parse_handshake_anon(&table.me.private, &table.me.public, &init).ok()?;

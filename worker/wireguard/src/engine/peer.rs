@@ -1,13 +1,14 @@
 //! Manages one peer: its keys, its sessions, and which session is used for sending.
 
 use super::session::{EpochKey, HandshakeRole, Session, tunn};
-use super::{Context, PeerStatus, SessionIndices, Sink, Traffic, count};
+use super::{Context, Endpoint, PeerStatus, SessionIndices, Sink, Traffic, count};
 use crate::key::{PublicKey, Secret};
-use crate::spec::PeerSpec;
+use crate::spec::{Attempt, PeerSpec};
 use boringtun::noise::{Tunn, TunnResult};
+use ipnet::Ipv4Net;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -30,8 +31,10 @@ pub(super) struct Peer {
 }
 
 struct State {
-    endpoint: SocketAddr,
+    endpoint: Endpoint,
+    roaming: Option<Attempt>,
     address: IpAddr,
+    routes: Vec<Ipv4Net>,
     keys: BTreeMap<u64, Secret>,
     active: u64,
     active_since: Instant,
@@ -49,8 +52,10 @@ impl Peer {
         Peer {
             key: spec.public_key,
             state: Mutex::new(State {
-                endpoint: spec.endpoint,
+                endpoint: spec.endpoint.into(),
+                roaming: spec.roaming,
                 address: spec.address,
+                routes: spec.routes.clone(),
                 keys: spec.keys.clone(),
                 active: spec.active,
                 active_since: Instant::now(),
@@ -66,12 +71,16 @@ impl Peer {
         self.state.lock().address
     }
 
+    pub(super) fn routes(&self) -> Vec<Ipv4Net> {
+        self.state.lock().routes.clone()
+    }
+
     pub(super) fn status(&self) -> PeerStatus {
         let state = self.state.lock();
         PeerStatus {
             public_key: self.key,
             address: state.address,
-            endpoint: state.endpoint,
+            endpoint: state.endpoint.remote,
             sessions: state.sessions.len(),
             epoch: state.sending().map(|session| session.epoch),
             since_handshake: state
@@ -96,7 +105,11 @@ impl Peer {
         cx: &mut Context<'_, S>,
     ) {
         let mut state = this.state.lock();
-        state.endpoint = spec.endpoint;
+        if spec.sets_endpoint(state.roaming) {
+            state.endpoint = spec.endpoint.into();
+        }
+        state.roaming = spec.roaming;
+        state.routes.clone_from(&spec.routes);
         state.address = spec.address;
         let in_use = state.sending().map(|session| session.epoch);
         let mut keys = spec.keys.clone();
@@ -138,11 +151,14 @@ impl Peer {
     pub(super) fn receive<S: Sink>(
         this: &Arc<Peer>,
         index: u32,
+        from: Endpoint,
         datagram: &[u8],
         cx: &mut Context<'_, S>,
     ) {
         let mut state = this.state.lock();
-        let (endpoint, address, now) = (state.endpoint, state.address, cx.now);
+        let (endpoint, now) = (state.reply_to(from), cx.now);
+        // Only such a message proves where the peer is: boringtun has checked it for replay.
+        let mut authentic = true;
         let Some(session) = state.sessions.iter_mut().find(|session| session.index == index) else {
             count(&cx.counters.refused);
             return;
@@ -163,29 +179,41 @@ impl Peer {
                 (confirmed, None)
             }
             TunnResult::Done if kind == DATA => (session.record_packet(now), None),
-            TunnResult::Done | TunnResult::WriteToNetwork(_) => (false, None),
+            TunnResult::Done | TunnResult::WriteToNetwork(_) => {
+                authentic = false;
+                (false, None)
+            }
             TunnResult::Err(_) => {
+                authentic = false;
                 count(&cx.counters.refused);
                 (false, None)
             }
         };
+        if authentic {
+            state.endpoint = endpoint;
+        }
         if confirmed || delivered.is_some() {
             state.traffic.received += datagram.len() as u64;
         }
         if confirmed {
             state.switch_to(index, now);
         }
+        let delivered = delivered.map(|(packet, source)| (packet, state.may_send_from(source)));
         // The kernel processes the packet synchronously, so release the lock to let other threads
         // send to this peer.
         drop(state);
-        if let Some((packet, source)) = delivered {
-            deliver(packet, source, address, cx.out, cx.counters);
+        match delivered {
+            Some((packet, true)) => cx.out.packet(packet),
+            Some((_, false)) => count(&cx.counters.foreign_source),
+            None => {}
         }
     }
 
     /// Answers a handshake that the other side initiates, with every key that it may have used.
+    /// The endpoint stays until the handshake is confirmed.
     pub(super) fn answer_handshake<S: Sink>(
         this: &Arc<Peer>,
+        from: Endpoint,
         datagram: &[u8],
         cx: &mut Context<'_, S>,
     ) {
@@ -208,7 +236,7 @@ impl Peer {
                 Session::new(cx.me, this.key, key, HandshakeRole::Responder, cx.indices, cx.now);
             let response = session.tunn.decapsulate(None, datagram, cx.buffer);
             if let TunnResult::WriteToNetwork(response) = response {
-                cx.out.datagram(state.endpoint, response);
+                cx.out.datagram(state.reply_to(from), response);
                 cx.indices.write().insert(session.index, Arc::clone(this));
                 state.sessions.push(session);
             }
@@ -262,6 +290,15 @@ impl Peer {
 }
 
 impl State {
+    fn reply_to(&self, from: Endpoint) -> Endpoint {
+        if self.roaming.is_some() { from } else { self.endpoint }
+    }
+
+    fn may_send_from(&self, source: IpAddr) -> bool {
+        source == self.address
+            || matches!(source, IpAddr::V4(ip) if self.routes.iter().any(|net| net.contains(&ip)))
+    }
+
     /// Returns the position of the session used for sending.
     fn sending_index(&self) -> Option<usize> {
         let index = self.sending?;
@@ -353,23 +390,8 @@ impl State {
     }
 }
 
-/// Delivers a packet only if its source is the address of the peer that sent it.
-fn deliver(
-    packet: &[u8],
-    source: IpAddr,
-    address: IpAddr,
-    out: &mut impl Sink,
-    counters: &super::Counters,
-) {
-    if source == address {
-        out.packet(packet);
-    } else {
-        count(&counters.foreign_source);
-    }
-}
-
 /// Sends the packets that were queued during the handshake.
-fn flush<S: Sink>(session: &mut Session, endpoint: SocketAddr, cx: &mut Context<'_, S>) {
+fn flush<S: Sink>(session: &mut Session, endpoint: Endpoint, cx: &mut Context<'_, S>) {
     while let TunnResult::WriteToNetwork(datagram) = session.tunn.decapsulate(None, &[], cx.buffer)
     {
         cx.out.datagram(endpoint, datagram);

@@ -13,7 +13,7 @@ use crate::network::dataplane::{
 };
 use crate::network::dns::{NamesOfTasks, Upstreams};
 use crate::network::drift::DriftMonitor;
-use crate::network::encryption::{Encryption, LocalNode, tunnel_mtu, tunnels};
+use crate::network::encryption::{Encryption, LocalNode, PathReports, tunnel_mtu, tunnels};
 use crate::network::node_networks::{NodeNetworks, NotReady, TaskNet, ViewCache};
 use crate::network::peers::{PeerHealth, Prober};
 use crate::network::{NetnsPaths, NetworkError, node_networks, overlay, peers, task};
@@ -99,9 +99,11 @@ impl<I: IngressPlane> DataPlane<I> {
             me: config.me,
             listen: config.data_addr,
             host: host.clone(),
+            manager_aliases: config.manager_aliases,
         };
+        let reports = PathReports { paths: config.paths, answering: config.answering };
         let mut plane = Self {
-            encryption: Encryption::new(config.encryption, place),
+            encryption: Encryption::new(config.encryption, place, reports),
             me: config.me,
             data_addr: config.data_addr,
             paths,
@@ -164,7 +166,12 @@ impl<I: IngressPlane> DataPlane<I> {
             self.check_at = Some(now + self.check_every);
         }
         let nodes = peers::backend_nodes(desired);
-        let unresponsive = self.prober.unresponsive();
+        if self.encryption.update_paths() {
+            self.settled = None;
+        }
+        let unreachable = self.encryption.unreachable().intersection(&nodes);
+        let unresponsive: Arc<BTreeSet<_>> =
+            Arc::new(unreachable.chain(self.prober.unresponsive().iter()).copied().collect());
         if !unresponsive.is_subset(&self.unresponsive) {
             self.encryption.invalidate();
         }

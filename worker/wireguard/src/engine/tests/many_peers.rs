@@ -18,6 +18,8 @@ fn address(n: u16) -> IpAddr {
 
 fn peer(n: u16, public_key: PublicKey) -> PeerSpec {
     PeerSpec {
+        roaming: None,
+        routes: Vec::new(),
         public_key,
         endpoint: SocketAddr::new(address(n), 51840),
         address: address(n),

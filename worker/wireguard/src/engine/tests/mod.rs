@@ -3,6 +3,7 @@
 mod epochs;
 mod hostile;
 mod many_peers;
+mod roaming;
 mod sessions;
 
 use super::*;
@@ -39,8 +40,8 @@ struct Out {
 }
 
 impl Sink for Out {
-    fn datagram(&mut self, to: SocketAddr, bytes: &[u8]) {
-        self.datagrams.push((to, bytes.to_vec()));
+    fn datagram(&mut self, to: Endpoint, bytes: &[u8]) {
+        self.datagrams.push((to.remote, bytes.to_vec()));
     }
 
     fn packet(&mut self, bytes: &[u8]) {
@@ -97,6 +98,8 @@ impl World {
         let peer = PeerSpec {
             public_key: PublicKey(DeviceKeys::of(other.private.expose()).public.to_bytes()),
             endpoint: other.endpoint,
+            roaming: None,
+            routes: Vec::new(),
             address: other.address,
             keys: epochs.iter().map(|e| (*e, shared(*e))).collect::<BTreeMap<_, _>>(),
             active,

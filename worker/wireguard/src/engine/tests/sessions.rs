@@ -127,7 +127,7 @@ struct ReentrantSink<'a> {
 }
 
 impl Sink for ReentrantSink<'_> {
-    fn datagram(&mut self, _: SocketAddr, bytes: &[u8]) {
+    fn datagram(&mut self, _: Endpoint, bytes: &[u8]) {
         self.packet(bytes);
     }
 
