@@ -22,6 +22,7 @@ pub mod logs;
 pub mod managers;
 pub mod membership_service;
 pub mod metrics;
+mod nat;
 pub mod orchestrator;
 pub mod peer;
 pub mod propose;

@@ -30,7 +30,9 @@ use crate::ca::{CaService, CertifyError, certify, certify_host};
 use crate::consensus::{ClusterProposer, ManagerDialer, StoreMachine, raft_config};
 use crate::dispatcher::{Dispatcher, DispatcherConfig, SessionTimings};
 use crate::entropy::Entropy;
-use crate::leader::{AgentBalancer, ControlLoops, Liveness, LoopCounts, TcpProbe};
+use crate::leader::{
+    AgentBalancer, ControlLoops, Liveness, LoopCounts, MachineProbe, NetworkProbe, TcpProbe,
+};
 use crate::logs::{ClusterLogs, LogBroker};
 use crate::membership_service::MembershipService;
 use crate::metrics::{CallCounts, ManagerMetrics, count_leaders};
@@ -49,6 +51,7 @@ use crate::volume_job_service::VolumeJobService;
 use async_recursion::async_recursion as boxed;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -117,6 +120,8 @@ pub struct ManagerConfig {
     pub authorities: Arc<dyn AuthorityClients>,
     /// The parts of the daemon that have metrics.
     pub metrics: Registry,
+    /// The nodes across NAT whose machines have just responded through the tunnel.
+    pub answering: watch::Receiver<BTreeSet<NodeId>>,
 }
 
 impl std::fmt::Debug for ManagerConfig {
@@ -300,7 +305,9 @@ impl Manager {
         .with_locks(locked_at)
         .with_access(access);
         let volume_jobs = VolumeJobService::new(proposer.clone(), clock.clone(), entropy.clone());
-        let ca = CaService::new(proposer.clone(), clock, entropy);
+        let ca = CaService::new(proposer.clone(), clock, entropy)
+            .with_node(config.node)
+            .with_probe(|addr| TcpProbe { port: addr.port() }.answers(addr.ip()));
         let metrics = ManagerMetrics {
             raft: raft.clone(),
             store: store.clone(),
@@ -379,7 +386,10 @@ impl Manager {
             raft: raft.clone(),
             store,
             liveness,
-            machines: Arc::new(TcpProbe { port: CONTROL_PORT }),
+            machines: Arc::new(NetworkProbe {
+                tcp: TcpProbe { port: CONTROL_PORT },
+                answering: config.answering,
+            }),
             authorities: config.authorities,
             clock: config.clock,
             entropy: config.entropy,

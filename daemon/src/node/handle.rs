@@ -14,6 +14,7 @@ use crate::node::worker::Worker;
 use crate::node::{DaemonConfig, force_new_cluster};
 use crate::router_metrics::RouterMetrics;
 use anyhow::{Context, bail};
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,7 +28,7 @@ use weft_pki::{Keystore, LiveCredentials, NodeIdentity};
 use weft_proto::metrics::{Registration, Registry};
 use weft_proto::object::WireguardKind;
 use weft_proto::time::{Clock, Timestamp};
-use weft_proto::{Role, wire};
+use weft_proto::{NodeId, Role, wire};
 use weft_worker::agent::Membership;
 use weft_worker::attachments::Attachments;
 use weft_worker::desired::DesiredView;
@@ -73,6 +74,8 @@ pub(crate) struct NodeHandle {
     pub(super) attachments: Attachments,
     /// The components of this daemon that export metrics.
     pub(super) metrics: Registry,
+    /// The peers across NAT that have just responded: from the data plane, for the manager.
+    pub(super) answering: watch::Sender<BTreeSet<NodeId>>,
     _router_metrics: Registration,
 }
 
@@ -127,6 +130,7 @@ impl NodeHandle {
             assignments: DesiredView::default(),
             attachments: Attachments::default(),
             metrics,
+            answering: watch::Sender::default(),
             _router_metrics: router_metrics,
         }
     }
@@ -187,6 +191,7 @@ impl NodeHandle {
             upstream: Some(self.images.clone()),
             authorities: Arc::new(weft_manager::acme::HttpsClients(crate::image_registry::connect)),
             metrics: self.metrics.clone(),
+            answering: self.answering.subscribe(),
         })
         .await
         .context("cannot start the manager")?;

@@ -133,6 +133,7 @@ impl NodeHandle {
                 check_every: CHECK_EVERY,
                 repairs: repairs.clone(),
                 ipv4_only: ipv4_only.clone(),
+                answering: self.answering.clone(),
                 peers: peers.clone(),
                 paths: peer_paths.clone(),
                 manager_aliases: Default::default(),

@@ -2,6 +2,7 @@
 
 use crate::api::error::ApiError;
 use crate::api::{certificate_settings, cluster, feature_gate, http_routes, ingress_ranges};
+use crate::nat;
 use crate::propose::retry::Decision;
 use crate::store::State;
 use ipnet::IpNet;
@@ -31,6 +32,9 @@ pub(super) fn update(
         cluster.settings.certificate_ttl = read_ttl(millis, request.development)?;
     }
     if let Some(encrypted) = request.ingress_encrypted {
+        if old.settings.ingress_encrypted && !encrypted {
+            check_no_nat(state)?;
+        }
         cluster.settings.ingress_encrypted = encrypted;
     }
     ingress_ranges::update(state, &mut cluster.settings, request)?;
@@ -79,6 +83,17 @@ pub(super) fn update(
     let mut decision = cluster::replace(&old, cluster);
     decision.changes.extend(dns);
     Ok(decision)
+}
+
+/// Rejects a cluster whose routing mesh works only through the tunnel.
+fn check_no_nat(state: &State) -> Result<(), ApiError> {
+    match nat::pair_across_nat(state) {
+        Some((node, peer)) => Err(ApiError::MeshAcrossNat {
+            node: node.description.hostname.clone(),
+            peer: peer.description.hostname.clone(),
+        }),
+        None => Ok(()),
+    }
 }
 
 fn changes_metrics_clients(request: &wire::UpdateClusterRequest) -> bool {

@@ -96,6 +96,11 @@ pub(super) enum ApiError {
          clear text"
     )]
     CannotEncrypt(Name),
+    #[error(
+        "the routing mesh must stay encrypted: node {node} reaches {peer} across NAT, which only \
+         encrypted traffic can cross; remove the nodes behind NAT first"
+    )]
+    MeshAcrossNat { node: String, peer: String },
     #[error("network {network} cannot be removed: it is used by {user}; {remedy}")]
     NetworkUsed { network: Name, user: String, remedy: &'static str },
     #[error(
@@ -312,6 +317,7 @@ impl From<ApiError> for Status {
             | ApiError::LoginTooNew { .. }
             | ApiError::LoginRefused { .. }
             | ApiError::CannotEncrypt(_)
+            | ApiError::MeshAcrossNat { .. }
             | ApiError::OlderManager { .. }
             | ApiError::NodeAccessTooNew(_)
             | ApiError::VolumeUsed { .. }

@@ -4,6 +4,7 @@
 //! has a service ID of its own, under which agents get its names.
 
 use crate::allocator::{AllocateError, Growth};
+use crate::nat::NatFilter;
 use crate::store::{Claim, State};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,6 +31,12 @@ pub enum AttachError {
     /// The node would have to send the network's packets in clear text.
     #[error("network {0} is encrypted, and this node cannot encrypt: see \"weft doctor\"")]
     CannotEncrypt(Name),
+    /// Only encrypted packets cross NAT.
+    #[error(
+        "network {0} is not encrypted, and has tasks across NAT from this node: use an encrypted \
+         network, or a node on their side"
+    )]
+    AcrossNat(Name),
     /// A manager would take attachments for tasks of a removed service, and delete them.
     #[error(
         "manager {node} runs release {version}, which does not support {}: upgrade it",
@@ -125,7 +132,10 @@ pub fn attach(
         let network = attachable_network(state, node, name.as_str())?;
         let addr = match live.and_then(|task| task.addresses.get(&network.id)) {
             Some(addr) => *addr,
-            None => growth.choose_address(state, network)?,
+            None => {
+                check_nat(state, node, network)?;
+                growth.choose_address(state, network)?
+            }
         };
         // Names ignore case, so two may mean one network.
         if addresses.insert(network.id, addr).is_none() {
@@ -170,6 +180,12 @@ pub fn attach(
         (None, None) => changes.push(Change::create(task.clone())),
     }
     Ok((changes, task))
+}
+
+fn check_nat(state: &State, node: NodeId, network: &Network) -> Result<(), AttachError> {
+    let node = state.node(node).ok_or(AttachError::NoNode)?;
+    let refusal = NatFilter::of(state, [network.id]).refusal(node).cloned();
+    refusal.map_or(Ok(()), |network| Err(AttachError::AcrossNat(network)))
 }
 
 /// Deletes an attachment, if it exists.

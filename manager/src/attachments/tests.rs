@@ -154,3 +154,15 @@ fn a_full_network_grows_for_a_container() {
     let subnet = state.network(network_id(4)).unwrap().subnets().with_prefix(addr);
     assert_eq!(subnet, "10.127.255.2/24".parse().ok());
 }
+
+#[test]
+fn a_container_cannot_join_an_unencrypted_network_across_nat() {
+    let state = attached(&world(vec![]), 7, 1, &["net1"]).unwrap();
+    let mut home = weft_proto::object::Node::clone(state.node(node_id(2)).unwrap());
+    home.description.peer_paths.insert(node_id(1), weft_proto::object::PeerPath::Relay(node_id(3)));
+    let state = after(&state, vec![Change::update(home)]);
+    let at_home =
+        |network| attach(&state, node_id(2), task_id(8), &attachment_spec(2, &[network]), NOW);
+    assert_eq!(at_home("net1").unwrap_err(), AttachError::AcrossNat(name("net1")));
+    at_home("net2").unwrap();
+}

@@ -2,10 +2,11 @@
 //! machine.
 
 use crate::ca::error::AddressError;
+use crate::nat;
 use crate::store::State;
 use ipnet::{IpNet, Ipv4Net};
 use std::net::{IpAddr, SocketAddr};
-use weft_proto::object::{Node, NodeState};
+use weft_proto::object::{ExternalAddrs, Node, NodeDescription, NodeState};
 
 pub(super) const DATA: &str = "--data-path-addr";
 pub(super) const ADVERTISE: &str = "--advertise-addr";
@@ -85,20 +86,39 @@ pub(super) fn check_networks(state: &State, addr: IpAddr) -> Result<(), AddressE
     Ok(())
 }
 
+/// Checks the addresses of a joining machine against those of the nodes. Returns its external
+/// addresses, without a public one that cannot be its own, and its [`earlier_attempts`].
+pub(super) fn check_against_nodes<'a>(
+    state: &'a State,
+    description: &NodeDescription,
+    data: IpAddr,
+    advertise: Option<SocketAddr>,
+) -> Result<(ExternalAddrs, Vec<&'a Node>), AddressError> {
+    let (hostname, declared) = (&description.hostname, description.external);
+    let earlier = earlier_attempts(state, hostname, data, declared, advertise)?;
+    let is_itself = |id| earlier.iter().any(|node| node.id == id);
+    if declared.public.is_none_or(|addr| nat::may_be_public(state, addr, advertise, is_itself)) {
+        return Ok((declared, earlier));
+    }
+    let external = ExternalAddrs { public: None, ..declared };
+    Ok((external, earlier_attempts(state, hostname, data, external, advertise)?))
+}
+
 /// Rejects an address that another node uses. Returns the nodes left behind by earlier attempts of
 /// the same machine whose response was lost: never seen, not a manager, and with the same host
 /// name. Nodes that are down do not count: such a machine may have been reinstalled, or its address
 /// reassigned.
-pub(super) fn earlier_attempts<'a>(
+fn earlier_attempts<'a>(
     state: &'a State,
     hostname: &str,
     data: IpAddr,
+    external: ExternalAddrs,
     advertise: Option<SocketAddr>,
 ) -> Result<Vec<&'a Node>, AddressError> {
     let mut earlier = Vec::new();
     for node in state.nodes() {
         let listens = node.manager.map(|manager| manager.addr);
-        let addr = if node.data_addr == data {
+        let addr = if nat::is_same_place(node, data, external) {
             data
         } else if let Some(advertise) = advertise.filter(|addr| listens == Some(*addr)) {
             advertise.ip()

@@ -3,6 +3,7 @@
 use crate::allocator::choose_node_number;
 use crate::ca::addr;
 use crate::ca::error::CaError;
+use crate::nat;
 use crate::propose::retry::Decision;
 use crate::store::State;
 use std::net::{IpAddr, SocketAddr};
@@ -36,11 +37,12 @@ pub(super) struct JoiningNode {
 }
 
 impl JoiningNode {
-    /// Validates the join request.
+    /// Validates the join request, whose connection comes from `source`.
     pub(super) fn read(
         id: NodeId,
         role: Role,
         request: &wire::IssueRequest,
+        source: Option<IpAddr>,
     ) -> Result<Self, CaError> {
         let mut description: NodeDescription = request
             .description
@@ -55,10 +57,14 @@ impl JoiningNode {
             Role::Manager => Some(addr::read_advertise(&request.advertise_addr)?),
             Role::Worker => None,
         };
+        let data_addr = addr::read_data(&request.data_addr)?;
+        description.external.observed = nat::observe(&description, data_addr, source);
+        // It has no peers yet.
+        description.peer_paths.clear();
         Ok(Self {
             id,
             description,
-            data_addr: addr::read_data(&request.data_addr)?,
+            data_addr,
             advertise_addr,
             labels: Labels::new(),
             availability: read_availability(request.availability)?,
@@ -120,8 +126,8 @@ pub(super) fn enroll(
     let role = advertise_addr.map_or(Role::Worker, |_| Role::Manager);
     check_release(state, description, role)?;
     addr::check_networks(state, *data_addr)?;
-    let earlier =
-        addr::earlier_attempts(state, &description.hostname, *data_addr, *advertise_addr)?;
+    let (external, earlier) =
+        addr::check_against_nodes(state, description, *data_addr, *advertise_addr)?;
     let mut changes: Vec<Change> =
         earlier.into_iter().map(|node| Change::remove(node.clone())).collect();
     let manager = advertise_addr.map(|addr| ManagerStatus { raft_id: cluster.next_raft_id, addr });
@@ -134,6 +140,7 @@ pub(super) fn enroll(
     // A manager's transaction writes the cluster anyway.
     changes.extend(state.guard_ingress_ranges(&[number]).filter(|_| manager.is_none()));
     let mut node = new_node(*id, description.clone(), number, *data_addr, manager, now);
+    node.description.external = external;
     node.spec.labels = labels.clone();
     node.spec.availability = *availability;
     changes.push(Change::create(node.clone()));

@@ -3,11 +3,12 @@
 use crate::allocator::AllocateError;
 use crate::propose::ProposeError;
 use ipnet::IpNet;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 use tonic::Status;
 use weft_pki::proof::ProofError;
 use weft_pki::{AuthorityError, IssueError, ParseTokenError};
+use weft_proto::defaults::CONTROL_PORT;
 use weft_proto::object::NodeState;
 use weft_proto::{ClusterId, JoinTokenId, Name, NodeId, Role};
 
@@ -152,6 +153,18 @@ pub(crate) enum CaError {
          cluster: install the release of its managers, and join again"
     )]
     TooOld { version: String, what: &'static str },
+    #[error(
+        "this machine is behind NAT and does not answer at {own}, but managers must be reachable: \
+         forward {}/tcp and {wireguard}/udp to it and join with --advertise-addr {}, or join as a \
+         worker", .own.port(), advertised(*.observed, .own.port())
+    )]
+    ManagerBehindNat { own: SocketAddr, observed: IpAddr, wireguard: u16 },
+    #[error(
+        "this machine is behind NAT (it connects from {observed}, and does not answer at {own}), \
+         which only an encrypted routing mesh can cross: run `weft cluster update \
+         --ingress-encrypted true` on a manager, and join again"
+    )]
+    MeshAcrossNat { own: IpAddr, observed: IpAddr },
     #[error("the cluster has no state yet: run `weft cluster init` first")]
     NoCluster,
     #[error("cannot read the cluster's root CA: restore the managers from a backup")]
@@ -169,6 +182,11 @@ pub(crate) enum CaError {
     Allocate(#[from] AllocateError),
     #[error(transparent)]
     Propose(#[from] ProposeError),
+}
+
+/// Formats a value of `--advertise-addr`, with the port only if it is not the default.
+fn advertised(addr: IpAddr, port: u16) -> String {
+    if port == CONTROL_PORT { addr.to_string() } else { SocketAddr::new(addr, port).to_string() }
 }
 
 impl From<CaError> for Status {
@@ -191,7 +209,10 @@ impl From<CaError> for Status {
                 Status::resource_exhausted(text)
             }
             CaError::NoIdentity => Status::unauthenticated(text),
-            CaError::NoCluster | CaError::TooOld { .. } => Status::failed_precondition(text),
+            CaError::NoCluster
+            | CaError::TooOld { .. }
+            | CaError::ManagerBehindNat { .. }
+            | CaError::MeshAcrossNat { .. } => Status::failed_precondition(text),
             CaError::Issue(
                 IssueError::RequestTooLong { .. }
                 | IssueError::BadRequest(_)

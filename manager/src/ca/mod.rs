@@ -14,6 +14,7 @@ mod error;
 mod join_token;
 mod pending;
 mod rate_limit;
+mod reachability;
 mod reattest;
 mod server;
 

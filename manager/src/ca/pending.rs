@@ -57,9 +57,9 @@ pub(super) fn add(
     enroll::check_release(state, &joining.description, token.role)?;
     addr::check_ingress(joining.data_addr, cluster.settings.ingress_pool)?;
     addr::check_networks(state, joining.data_addr)?;
-    addr::earlier_attempts(
+    addr::check_against_nodes(
         state,
-        &joining.description.hostname,
+        &joining.description,
         joining.data_addr,
         joining.advertise_addr,
     )?;

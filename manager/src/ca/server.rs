@@ -4,8 +4,9 @@ use crate::ca::enroll::JoiningNode;
 use crate::ca::error::CaError;
 use crate::ca::join_token::{Admission, admit};
 use crate::ca::rate_limit::{JOINS, RENEWALS, RateLimiter};
+use crate::ca::reachability::Probe;
 use crate::ca::reattest::reattest;
-use crate::ca::{enroll, pending};
+use crate::ca::{enroll, pending, reachability};
 use crate::entropy::Entropy;
 use crate::managers::manager_addrs;
 use crate::propose::Proposer;
@@ -13,8 +14,9 @@ use crate::propose::retry::{Decision, transact};
 use crate::request_context;
 use crate::request_context::LogLimiter;
 use crate::store::State;
+use futures::future::BoxFuture;
 use std::fmt;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
@@ -39,6 +41,10 @@ pub struct CaService {
     /// retry.
     joining: Mutex<()>,
     refusals: LogLimiter,
+    /// The manager that this runs on.
+    node: Option<NodeId>,
+    /// Without it, every machine counts as reachable.
+    probe: Option<Box<Probe>>,
 }
 
 /// Holds the outcome of a join request.
@@ -69,7 +75,27 @@ impl CaService {
             renewal_limit: RateLimiter::new(RENEWALS),
             joining: Mutex::new(()),
             refusals: LogLimiter::default(),
+            node: None,
+            probe: None,
         }
+    }
+
+    /// Sets the manager that this runs on. Responses list its address first, so that a node knows
+    /// whom it has reached through another address.
+    #[must_use]
+    pub fn with_node(mut self, node: NodeId) -> Self {
+        self.node = Some(node);
+        self
+    }
+
+    /// Adds a probe that returns true if a machine answers at an address, even with a refusal.
+    #[must_use]
+    pub fn with_probe(
+        mut self,
+        probe: impl Fn(SocketAddr) -> BoxFuture<'static, bool> + Send + Sync + 'static,
+    ) -> Self {
+        self.probe = Some(Box::new(probe));
+        self
     }
 
     async fn issue(
@@ -82,15 +108,16 @@ impl CaService {
         let here = self.proposer.local_view();
         // Waiting nodes poll every second, and are exempt from the rate limit.
         if let Some(waits) = self.find_pending(&here, &token, request)? {
-            return Ok(response(waits, Some(&*here)));
+            return Ok(response(waits, Some(&*here), self.node));
         }
         self.wait_for_turn(&here, from, &token, request).await?;
         let id = NodeId::from_entropy(self.ids.bits());
+        self.check_reachable(id, &token, request, from).await?;
         let _one_at_a_time = self.joining.lock().await;
-        let done =
-            transact(&*self.proposer, |state| self.decide(state, id, &token, request)).await?;
+        let done = transact(&*self.proposer, |state| self.decide(state, id, &token, request, from))
+            .await?;
         log_outcome(&done.outcome, &token, from);
-        Ok(response(done.outcome, done.view.as_deref()))
+        Ok(response(done.outcome, done.view.as_deref(), self.node))
     }
 
     /// Delays the caller according to the rate limit. Callers whose token is unknown here have a
@@ -109,6 +136,39 @@ impl CaService {
         if !known {
             // This replica may be stale. Checked before the lock that other joins wait for.
             self.check_admission(&*self.proposer.fresh_view().await?, token, request)?;
+        }
+        Ok(())
+    }
+
+    /// Refuses a new node that cannot work from behind its NAT. Probes take time, so they run before
+    /// the lock that other joins wait for.
+    async fn check_reachable(
+        &self,
+        id: NodeId,
+        token: &JoinToken,
+        request: &wire::IssueRequest,
+        from: Option<IpAddr>,
+    ) -> Result<(), CaError> {
+        let Some(probe) = self.probe.as_ref().filter(|_| request.proof.is_none()) else {
+            return Ok(());
+        };
+        // What is wrong with the request is reported by the transaction.
+        let Ok(joining) = JoiningNode::read(id, token.role(), request, from) else {
+            return Ok(());
+        };
+        if joining.description.external.observed.is_none() {
+            return Ok(());
+        }
+        let view = self.proposer.fresh_view().await?;
+        if pending::accepted(&view, &request.csr_der)?.is_some() {
+            return Ok(());
+        }
+        // Only the holder of a token may make this manager connect somewhere.
+        self.check_admission(&view, token, request)?;
+        for (addr, refusal) in reachability::required(&view, &joining) {
+            if !probe(addr).await {
+                return Err(refusal);
+            }
         }
         Ok(())
     }
@@ -153,6 +213,7 @@ impl CaService {
         id: NodeId,
         token: &JoinToken,
         request: &wire::IssueRequest,
+        from: Option<IpAddr>,
     ) -> Result<Decision<Outcome>, CaError> {
         if let Some(waits) = self.find_pending(state, token, request)? {
             return Ok(unchanged(waits));
@@ -178,7 +239,7 @@ impl CaService {
                 outcome: self.certify(&cluster, node.clone(), request)?,
             });
         }
-        let mut joining = JoiningNode::read(id, admission.role, request)?;
+        let mut joining = JoiningNode::read(id, admission.role, request, from)?;
         let Admission { role, issued } = &admission;
         if let Some(issued) = issued.as_ref().filter(|issued| issued.approve) {
             weft_pki::check_request(&request.csr_der)?;
@@ -263,7 +324,7 @@ impl CaService {
     }
 }
 
-fn response(outcome: Outcome, view: Option<&State>) -> wire::IssueResponse {
+fn response(outcome: Outcome, view: Option<&State>, here: Option<NodeId>) -> wire::IssueResponse {
     let cluster = view.and_then(State::cluster).map(|cluster| cluster.id);
     // A node without a certificate waits for approval.
     let waits = matches!(outcome, Outcome::Pending { .. });
@@ -276,13 +337,16 @@ fn response(outcome: Outcome, view: Option<&State>) -> wire::IssueResponse {
         Outcome::Pending { id, role } => (id, role, Vec::new(), None, (Vec::new(), None)),
     };
     let own = manager.map(|manager| manager.addr);
-    let managers = view.map(manager_addrs).unwrap_or_default().into_iter();
+    let answering = view.and_then(|view| view.node(here?)?.manager).map(|manager| manager.addr);
+    let mut managers = view.map(manager_addrs).unwrap_or_default();
+    managers.sort_by_key(|addr| Some(*addr) != answering);
     wire::IssueResponse {
         node_id: node.to_string(),
         cluster_id: cluster.map(|id| id.to_string()).unwrap_or_default(),
         role: wire::NodeRole::from(role).into(),
         chain_der,
         manager_addrs: managers
+            .into_iter()
             .filter(|addr| Some(*addr) != own)
             .map(|addr| addr.to_string())
             .collect(),

@@ -58,6 +58,7 @@ fn status(error: AttachError) -> Status {
             Status::permission_denied(text)
         }
         AttachError::CannotEncrypt(_)
+        | AttachError::AcrossNat(_)
         | AttachError::OlderManager { .. }
         | AttachError::TooMany
         | AttachError::Allocate(_) => Status::failed_precondition(text),

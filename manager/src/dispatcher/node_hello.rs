@@ -1,6 +1,7 @@
 //! Reads the hello of an agent, and records its node's description, addresses and tunnel key.
 
 use crate::dispatcher::SessionTimings;
+use crate::nat;
 use crate::propose::{ProposeError, Proposer};
 use crate::store::{Claim, State};
 use std::convert::Infallible;
@@ -9,7 +10,10 @@ use tokio::sync::watch;
 use tonic::Status;
 use weft_proto::command::Change;
 use weft_proto::key::TunnelKey;
-use weft_proto::object::{Feature, Node, NodeDescription, NodeState, ObjectKey};
+use weft_proto::object::{
+    ExternalAddrs, Feature, MAX_PEER_PATHS, Node, NodeDescription, NodeState, ObjectKey, PeerPath,
+    PeerPaths,
+};
 use weft_proto::spec::{GenericResources, is_volume_name};
 use weft_proto::{Name, NodeId, VolumeId, wire};
 
@@ -45,8 +49,8 @@ pub(super) struct NodeHello {
 }
 
 impl NodeHello {
-    /// Validates the first message of a session.
-    pub(super) fn read(hello: wire::Hello) -> Result<Self, Status> {
+    /// Validates the first message of a session whose connection comes from `source`.
+    pub(super) fn read(hello: wire::Hello, source: Option<IpAddr>) -> Result<Self, Status> {
         let mut description = hello
             .description
             .ok_or_else(|| Status::invalid_argument("hello.description is missing"))?;
@@ -68,6 +72,8 @@ impl NodeHello {
             );
         }
         let mut description = NodeDescription::from(description);
+        // Before its lists of addresses are truncated.
+        description.external.observed = nat::observe(&description, data_addr, source);
         for text in [
             &mut description.hostname,
             &mut description.os,
@@ -141,6 +147,11 @@ impl NodeHello {
         }
         let data_addr = self.address(view, node);
         let mut description = self.description.clone();
+        (description.external, description.peer_paths) = self.connectivity(view, node);
+        if let (Some(addr), None) = (self.description.external.public, description.external.public)
+        {
+            tracing::warn!(node = %node.id, %addr, "node reported a public address that cannot be its own; ignoring it");
+        }
         if !self.volumes_listed {
             description.volumes.clone_from(&node.description.volumes);
         }
@@ -172,6 +183,37 @@ impl NodeHello {
         Some(crate::store::status_update(view, node))
     }
 
+    /// Returns the parts of the description that depend on other nodes.
+    fn connectivity(&self, view: &State, node: &Node) -> (ExternalAddrs, PeerPaths) {
+        // Otherwise one dead node would make every other node write its description.
+        let paths = self
+            .description
+            .peer_paths
+            .iter()
+            .filter(|(peer, _)| **peer != node.id && is_ready(view, **peer))
+            .take(MAX_PEER_PATHS)
+            .map(|(peer, path)| (*peer, *path));
+        (self.external(view, node), paths.collect())
+    }
+
+    /// Returns true if the node reaches a peer that is not ready, which is then about to be.
+    fn awaits_peer(&self, view: &State) -> bool {
+        let mut paths = self.description.peer_paths.iter();
+        paths.any(|(peer, path)| *path != PeerPath::Unreachable && !is_ready(view, *peer))
+    }
+
+    fn external(&self, view: &State, node: &Node) -> ExternalAddrs {
+        let ExternalAddrs { public, observed } = self.description.external;
+        let listens = node.manager.map(|manager| manager.addr);
+        ExternalAddrs {
+            public: public.filter(|addr| {
+                public == node.description.external.public
+                    || nat::may_be_public(view, *addr, listens, |id| id == node.id)
+            }),
+            observed: nat::next_observed(view, node, self.data_addr, observed),
+        }
+    }
+
     /// Returns the address where others send the node's packets: the one it claims, unless that
     /// belongs to another node or to tasks. A stolen node certificate must not divert another
     /// node's traffic.
@@ -180,9 +222,10 @@ impl NodeHello {
         if addr == node.data_addr {
             return addr;
         }
+        let external = self.external(view, node);
         let theirs = view.nodes().find(|other| {
             let lives = other.status.state != NodeState::Down;
-            other.id != node.id && other.data_addr == addr && lives
+            other.id != node.id && nat::is_same_place(other, addr, external) && lives
         });
         let of_tasks = view.ingress_overlap(addr.into()).is_some()
             || view
@@ -277,8 +320,10 @@ pub(super) async fn record(
         let kept = async {
             let mut force = false;
             loop {
+                // Read first, so that a peer's change during the write is not missed.
+                let before = connectivity(&newest, &proposer.local_view(), node);
                 newest.record(proposer, node, timings, force).await;
-                force = overwritten(proposer, node, timings, &mut older).await;
+                force = overwritten(&newest, before, proposer, node, timings, &mut older).await;
             }
         };
         tokio::select! {
@@ -289,9 +334,11 @@ pub(super) async fn record(
     }
 }
 
-/// Returns when the node's description in the state changes. Returns true if there was an `older`
-/// manager and none is left.
+/// Returns when the node's description in the state changes, or the [`connectivity`] to write is no
+/// longer the `recorded` one. Returns true if there was an `older` manager and none is left.
 async fn overwritten(
+    hello: &NodeHello,
+    recorded: Option<(ExternalAddrs, PeerPaths)>,
     proposer: &dyn Proposer,
     node: NodeId,
     timings: &SessionTimings,
@@ -304,13 +351,30 @@ async fn overwritten(
     };
     let before = reported();
     while reported() == before {
-        tokio::time::sleep(timings.probation).await;
+        // Tasks on unencrypted networks may be waiting for the path to a new node.
+        let soon = hello.awaits_peer(&proposer.local_view());
+        tokio::time::sleep(if soon { timings.retry } else { timings.probation }).await;
         if *older && !has_older_manager(&proposer.local_view()) {
             *older = false;
             return true;
         }
+        if connectivity(hello, &proposer.local_view(), node) != recorded {
+            break;
+        }
     }
     false
+}
+
+fn connectivity(
+    hello: &NodeHello,
+    view: &State,
+    node: NodeId,
+) -> Option<(ExternalAddrs, PeerPaths)> {
+    Some(hello.connectivity(view, view.node(node)?))
+}
+
+fn is_ready(view: &State, node: NodeId) -> bool {
+    view.node(node).is_some_and(|node| node.status.state == NodeState::Ready)
 }
 
 fn has_older_manager(view: &State) -> bool {
@@ -372,6 +436,50 @@ mod tests {
         let free = "198.51.100.7".parse().unwrap();
         assert_eq!(moved(free), free);
         assert_eq!(moved(deads), deads, "its machine may be this one's now");
+    }
+
+    fn hello_from(node: &Node, source: IpAddr) -> NodeHello {
+        let hello = wire::Hello {
+            description: Some((&node.description).into()),
+            data_addr: node.data_addr.to_string(),
+            ..wire::Hello::default()
+        };
+        NodeHello::read(hello, Some(source)).unwrap()
+    }
+
+    #[test]
+    fn the_observed_address_comes_from_the_connection_and_not_from_the_agent() {
+        let view = fixture::state(vec![fixture::node(1).into(), fixture::node(2).into()]);
+        let known = view.node(fixture::node_id(2)).unwrap();
+        let mut claimed = fixture::node(2);
+        claimed.description.ipv4_nets = vec!["192.0.2.2/24".parse().unwrap()];
+        claimed.description.external = ExternalAddrs {
+            public: Some(fixture::node(1).data_addr),
+            observed: Some([198, 51, 100, 9].into()),
+        };
+        assert!(hello_from(&claimed, claimed.data_addr).external(&view, known).is_empty());
+        let router = IpAddr::from([203, 0, 113, 7]);
+        let external = hello_from(&claimed, router).external(&view, known);
+        assert_eq!(external, ExternalAddrs { public: None, observed: Some(router) });
+        claimed.data_addr = fixture::node(1).data_addr;
+        let moved = hello_from(&claimed, router).address(&view, known);
+        assert_eq!(moved, claimed.data_addr, "the same address, behind a router");
+    }
+
+    #[test]
+    fn an_unreachable_peer_is_recorded_only_while_it_is_ready() {
+        let mut reporter = fixture::node(1);
+        let gone = [1, 2, 3].map(|n| (fixture::node_id(n), PeerPath::Unreachable));
+        reporter.description.peer_paths = gone.into();
+        let hello = hello_from(&reporter, reporter.data_addr);
+        let with_peer = |state: NodeState| {
+            let mut peer = fixture::node(2);
+            peer.status.state = state;
+            fixture::state(vec![fixture::node(1).into(), peer.into()])
+        };
+        assert!(hello.change(&with_peer(NodeState::Down), reporter.id, false).is_none());
+        let (_, paths) = connectivity(&hello, &with_peer(NodeState::Ready), reporter.id).unwrap();
+        assert_eq!(paths, PeerPaths::from([(fixture::node_id(2), PeerPath::Unreachable)]));
     }
 
     #[test]

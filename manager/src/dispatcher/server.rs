@@ -180,8 +180,9 @@ impl dispatcher_server::Dispatcher for Dispatcher {
         }
         self.admit(node).await?;
         let (outbound, body) = response_body::channel(OUTBOX);
+        let source = weft_pki::peer_of(request.extensions()).map(|peer| peer.remote.ip());
         let session =
-            session::serve(Arc::clone(&self.shared), node, request.into_inner(), outbound);
+            session::serve(Arc::clone(&self.shared), node, source, request.into_inner(), outbound);
         self.shared.tasks.spawn(session);
         let mut response = Response::new(tokio_stream::empty());
         response.extensions_mut().insert(body);

@@ -10,6 +10,7 @@ use crate::dispatcher::server::Shared;
 use crate::dispatcher::{certificates, needed_images, node_hello, report};
 use crate::sessions::SessionHandle;
 use crate::store::State;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -26,16 +27,17 @@ const MAX_MISSED_HEARTBEATS: u32 = 3;
 const MAX_REPORTS: usize = 16_384;
 
 /// Serves a session until it ends, and sends the agent the reason. The agent then connects to
-/// another manager, or again to this one.
+/// another manager, or again to this one. `source` is the address that its connection comes from.
 pub(super) async fn serve(
     shared: Arc<Shared>,
     node: NodeId,
+    source: Option<IpAddr>,
     inbound: Streaming<wire::AgentMessage>,
     outbound: Outbound,
 ) {
     let ended = tokio::select! {
         () = shared.shutdown.cancelled() => Status::unavailable("this manager is stopping"),
-        ended = run_session(&shared, node, inbound, &outbound) => ended,
+        ended = run_session(&shared, node, source, inbound, &outbound) => ended,
     };
     tracing::info!(%node, why = ended.message(), "session ended");
     // An agent that does not read needs no reason.
@@ -45,10 +47,11 @@ pub(super) async fn serve(
 async fn run_session(
     shared: &Arc<Shared>,
     node: NodeId,
+    source: Option<IpAddr>,
     mut inbound: Streaming<wire::AgentMessage>,
     outbound: &Outbound,
 ) -> Status {
-    let hello = match read_hello(&mut inbound, shared.timings.hello).await {
+    let hello = match read_hello(&mut inbound, source, shared.timings.hello).await {
         Ok(hello) => hello,
         Err(refused) => return refused,
     };
@@ -73,6 +76,7 @@ async fn run_session(
     let session = Session {
         shared,
         node,
+        source,
         sent: &sent,
         certificate: &certificate,
         answered: None,
@@ -84,6 +88,7 @@ async fn run_session(
 
 async fn read_hello(
     inbound: &mut Streaming<wire::AgentMessage>,
+    source: Option<IpAddr>,
     max_wait: Duration,
 ) -> Result<NodeHello, Status> {
     let first = tokio::time::timeout(max_wait, inbound.message())
@@ -91,7 +96,7 @@ async fn read_hello(
         .map_err(|_| Status::deadline_exceeded("timed out waiting for hello"))??
         .ok_or_else(gone)?;
     match first.kind {
-        Some(FromAgent::Hello(hello)) => NodeHello::read(hello),
+        Some(FromAgent::Hello(hello)) => NodeHello::read(hello, source),
         Some(
             FromAgent::Heartbeat(_)
             | FromAgent::Status(_)
@@ -108,6 +113,7 @@ async fn read_hello(
 struct Session<'a> {
     shared: &'a Arc<Shared>,
     node: NodeId,
+    source: Option<IpAddr>,
     /// The last update without its changes; `None` before the snapshot.
     sent: &'a watch::Sender<Option<Update>>,
     certificate: &'a certificates::ReportedCertificate,
@@ -163,7 +169,7 @@ impl Session<'_> {
                         Err(broken) => return broken,
                     };
                     if let Some(FromAgent::Hello(hello)) = &message.kind
-                        && let Ok(hello) = NodeHello::read(hello.clone())
+                        && let Ok(hello) = NodeHello::read(hello.clone(), self.source)
                     {
                         // The node's description has changed.
                         introduced.send_replace(hello);

@@ -231,6 +231,7 @@ impl LeaderTerm {
     async fn detect_down_nodes(mut self) {
         let mut since = Instant::now();
         let mut probes = MachineProbes::new(self.loops.machines.clone());
+        let me = self.loops.raft.status().borrow().me.node_id;
         loop {
             let started = Instant::now();
             sleep(LIVENESS).await;
@@ -242,7 +243,9 @@ impl LeaderTerm {
             let view = self.loops.store.view();
             let liveness = &self.loops.liveness;
             probes.collect(liveness, Instant::now());
-            probes.ask(liveness.nodes_to_probe(&view, since, Instant::now()));
+            let silent = liveness.nodes_to_probe(&view, since, Instant::now());
+            let direct = probes.ask_tunnel(silent, &view, me, liveness, Instant::now());
+            probes.ask(direct);
             let now = self.loops.clock.timestamp();
             let changes = liveness.plan(&view, since, Instant::now(), now);
             self.propose("liveness", &view, changes).await;

@@ -2,6 +2,8 @@
 //! soon, and its tasks keep running.
 
 use crate::leader::liveness::Liveness;
+use crate::nat;
+use crate::store::State;
 use futures::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -10,6 +12,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpStream;
+use tokio::sync::watch;
 use tokio::task::{Id, JoinSet};
 use tokio::time::{Instant, timeout};
 use weft_proto::NodeId;
@@ -22,6 +25,11 @@ pub trait MachineProbe: fmt::Debug + Send + Sync {
     /// Returns true if the machine with this address responds, whether or not its daemon is
     /// running.
     fn answers(&self, addr: IpAddr) -> BoxFuture<'static, bool>;
+
+    /// Returns true if the machine of a node across NAT responds through the tunnel right now.
+    fn answers_through_tunnel(&self, _node: NodeId) -> bool {
+        false
+    }
 }
 
 /// Probes with a TCP connection. A refused connection also proves that the machine is alive.
@@ -42,6 +50,25 @@ impl MachineProbe for TcpProbe {
                 Err(_) => false,
             }
         })
+    }
+}
+
+/// Probes with TCP, and across NAT relies on the probes of this node's data plane.
+#[derive(Clone, Debug)]
+pub struct NetworkProbe {
+    /// For machines that are reached at their own addresses.
+    pub tcp: TcpProbe,
+    /// The peers across NAT that have just responded.
+    pub answering: watch::Receiver<BTreeSet<NodeId>>,
+}
+
+impl MachineProbe for NetworkProbe {
+    fn answers(&self, addr: IpAddr) -> BoxFuture<'static, bool> {
+        self.tcp.answers(addr)
+    }
+
+    fn answers_through_tunnel(&self, node: NodeId) -> bool {
+        self.answering.borrow().contains(&node)
     }
 }
 
@@ -66,6 +93,28 @@ pub(super) struct MachineProbes {
 impl MachineProbes {
     pub(super) fn new(probe: Arc<dyn MachineProbe>) -> MachineProbes {
         MachineProbes { probe, asking: JoinSet::new(), asked: BTreeMap::new() }
+    }
+
+    /// Checks the machines that may be across NAT from the `leader`, where their addresses lead
+    /// nowhere or to other machines. Returns the rest of `nodes`.
+    pub(super) fn ask_tunnel(
+        &self,
+        mut nodes: Vec<(NodeId, IpAddr)>,
+        state: &State,
+        leader: NodeId,
+        liveness: &Liveness,
+        now: Instant,
+    ) -> Vec<(NodeId, IpAddr)> {
+        nodes.retain(|(id, _)| {
+            let pair = state.node(leader).zip(state.node(*id));
+            let across =
+                pair.is_some_and(|(leader, node)| nat::may_need_tunnel(state, leader, node));
+            if across && self.probe.answers_through_tunnel(*id) {
+                liveness.answered(*id, now);
+            }
+            !across
+        });
+        nodes
     }
 
     /// Probes the machines of these nodes.
@@ -131,5 +180,35 @@ mod tests {
         let changes = liveness.plan(&state, since, later, weft_proto::time::Timestamp::default());
         assert!(matches!(&changes[..], [Change::Put { object: Object::Node(node), .. }]
             if node.is_away()));
+    }
+
+    #[test]
+    fn machines_across_nat_are_judged_by_the_tunnel_and_not_by_their_addresses() {
+        use crate::fixture::{cluster, node, node_id, state};
+        let mut cluster = cluster();
+        cluster.settings.ingress_encrypted = true;
+        let nodes = [1, 2, 3].map(|n| {
+            let mut node = node(n);
+            node.description.encrypts = true;
+            node.description.external.observed = (n > 1).then_some([203, 0, 113, 7].into());
+            Object::from(node)
+        });
+        let state = state([vec![cluster.into()], nodes.to_vec()].concat());
+        let answering = watch::channel(BTreeSet::from([node_id(2)])).1;
+        let probe = NetworkProbe { tcp: TcpProbe { port: 0 }, answering };
+        let probes = MachineProbes::new(Arc::new(probe));
+        let (liveness, since) = (Liveness::default(), Instant::now());
+        let now = since + Duration::from_secs(6);
+        let silent = liveness.nodes_to_probe(&state, since, now);
+        let rest = probes.ask_tunnel(silent, &state, node_id(1), &liveness, now);
+        assert_eq!(rest, [(node_id(1), node(1).data_addr)]);
+        let changes = liveness.plan(&state, since, now, weft_proto::time::Timestamp::default());
+        let is_away = |id| {
+            changes.iter().any(|change| {
+                matches!(change, Change::Put { object: Object::Node(node), .. }
+                    if node.id == id && node.is_away())
+            })
+        };
+        assert!(is_away(node_id(2)) && !is_away(node_id(3)));
     }
 }

@@ -27,7 +27,7 @@ mod submit;
 pub use control_loops::ControlLoops;
 pub use liveness::{Liveness, Progress};
 pub use loop_counts::LoopCounts;
-pub use machine_probe::{MachineProbe, NoMachines, TcpProbe};
+pub use machine_probe::{MachineProbe, NetworkProbe, NoMachines, TcpProbe};
 pub use membership::{
     MembershipStep, REACHABLE_WITHIN, answering, current_leader, plan as plan_membership,
 };

@@ -2,10 +2,9 @@
 
 use crate::allocator::{AllocateError, choose_node_number};
 use crate::ca::new_node;
-use crate::request_context;
 use crate::store::{State, apply};
+use crate::{nat, request_context};
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
 use weft_proto::command::{Change, Command, Conflict, StoreSnapshot};
 use weft_proto::object::{Cluster, ManagerStatus, Node, NodeDescription};
 use weft_proto::time::Timestamp;
@@ -32,6 +31,12 @@ pub struct RecoveringNode {
     pub at: Timestamp,
     /// Random bits for the transaction's ID.
     pub id: u128,
+}
+
+impl RecoveringNode {
+    fn has_address_of(&self, node: &Node) -> bool {
+        nat::is_same_place(node, self.data_addr, self.description.external)
+    }
 }
 
 /// Holds a recovered cluster.
@@ -71,8 +76,7 @@ pub fn take_over(
     state: &State,
     recovering: &RecoveringNode,
 ) -> Result<RecoveredCluster, TakeOverError> {
-    let is_replaced =
-        |node: &Node| node.manager.is_some() || node.data_addr == recovering.data_addr;
+    let is_replaced = |node: &Node| node.manager.is_some() || recovering.has_address_of(node);
     take_over_without(state, recovering, is_replaced)
 }
 
@@ -162,8 +166,7 @@ fn node(state: &State, recovering: &RecoveringNode, raft_id: u64) -> Result<Node
 /// Finds the node whose place a new machine takes: the one with its address, or else the only one
 /// with its host name.
 fn replaced<'a>(state: &'a State, recovering: &RecoveringNode) -> Option<&'a Node> {
-    let same = |node: &&Arc<Node>| node.data_addr == recovering.data_addr;
-    if let Some(node) = state.nodes().find(same) {
+    if let Some(node) = state.nodes().find(|node| recovering.has_address_of(node)) {
         return Some(node);
     }
     let hostname = &recovering.description.hostname;
@@ -258,6 +261,16 @@ mod tests {
         recovering.data_addr = machine(4).data_addr;
         let taken = take_over(&three(), &recovering).unwrap();
         assert_eq!((taken.fenced.len(), taken.others), (4, 0));
+    }
+
+    #[test]
+    fn a_node_with_the_same_address_behind_another_router_stays() {
+        let mut home = machine(4);
+        home.description.external.observed = Some([203, 0, 113, 7].into());
+        let mut recovering = recovering(9);
+        recovering.data_addr = home.data_addr;
+        let state = state(vec![cluster().into(), manager(1).into(), home.into()]);
+        assert_eq!(take_over(&state, &recovering).unwrap().others, 1);
     }
 
     #[test]

@@ -18,6 +18,7 @@ pub(super) fn host_names(node: &Node, others: &[String]) -> BTreeSet<String> {
         .chain([description.hostname.clone(), node.data_addr.to_string()])
         .chain(others.iter().cloned())
         .chain(control)
+        .chain(description.external.public.map(|addr| addr.to_string()))
         .chain(ipv4)
         .chain(ipv6)
         .filter(|name| !name.is_empty() && name.is_ascii())
@@ -31,9 +32,10 @@ mod tests {
 
     #[test]
     fn manager_has_its_host_name_its_addresses_and_configured_names() {
-        let node = node(1);
+        let mut node = node(1);
+        node.description.external.public = Some([203, 0, 113, 7].into());
         let names = host_names(&node, &["swarm.example".to_owned()]);
-        for name in ["localhost", "swarm.example", &node.description.hostname] {
+        for name in ["localhost", "swarm.example", "203.0.113.7", &node.description.hostname] {
             assert!(names.contains(name), "{name}: {names:?}");
         }
         assert!(names.contains(&node.data_addr.to_string()));

@@ -69,6 +69,7 @@ async fn founded(dir: &Path) -> World {
         upstream: None,
         authorities: Arc::new(crate::acme::NoAuthorities),
         metrics: Registry::default(),
+        answering: tokio::sync::watch::Sender::default().subscribe(),
     })
     .await
     .unwrap();
@@ -148,6 +149,7 @@ async fn settings(dir: &Path, credentials: &Credentials) -> ManagerConfig {
         upstream: None,
         authorities: Arc::new(crate::acme::NoAuthorities),
         metrics: Registry::default(),
+        answering: tokio::sync::watch::Sender::default().subscribe(),
     }
 }
 

@@ -27,6 +27,7 @@ enum Kind {
     PreparedTasks,
     NetworkGrowth,
     Encryption,
+    AcrossNat(String),
     OldVolume(String),
     Constraint(usize),
     MaxPerNode,
@@ -148,6 +149,7 @@ fn split(rejection: &FilterFailure) -> (Kind, Option<u64>) {
         FilterFailure::PreparedTasks => (Kind::PreparedTasks, None),
         FilterFailure::NetworkGrowth => (Kind::NetworkGrowth, None),
         FilterFailure::Encryption => (Kind::Encryption, None),
+        FilterFailure::AcrossNat(network) => (Kind::AcrossNat(network.clone()), None),
         FilterFailure::OldVolume(name) => (Kind::OldVolume(name.clone()), None),
         FilterFailure::Constraint(at) => (Kind::Constraint(*at), None),
         FilterFailure::MaxPerNode => (Kind::MaxPerNode, None),
@@ -200,6 +202,10 @@ fn state(kind: &Kind, spec: &TaskSpec) -> String {
         Kind::PreparedTasks => "of an older release, unable to prepare tasks".to_owned(),
         Kind::NetworkGrowth => "of an older release, without added subnets".to_owned(),
         Kind::Encryption => "unable to encrypt".to_owned(),
+        Kind::AcrossNat(network) => format!(
+            "across NAT from tasks on the unencrypted network {network} (only encrypted networks \
+             cross NAT)"
+        ),
         Kind::OldVolume(name) => format!("about to delete an older volume {name}"),
         Kind::Constraint(at) => {
             spec.constraints.get(*at).map_or_else(|| "not matching".to_owned(), attribute::describe)
@@ -239,6 +245,7 @@ fn wanted(kind: &Kind, spec: &TaskSpec) -> String {
         | Kind::PreparedTasks
         | Kind::NetworkGrowth
         | Kind::Encryption
+        | Kind::AcrossNat(_)
         | Kind::OldVolume(_)
         | Kind::Constraint(_)
         | Kind::MaxPerNode
@@ -264,6 +271,7 @@ fn amount(kind: &Kind, number: u64) -> String {
         | Kind::PreparedTasks
         | Kind::NetworkGrowth
         | Kind::Encryption
+        | Kind::AcrossNat(_)
         | Kind::OldVolume(_)
         | Kind::Constraint(_)
         | Kind::MaxPerNode

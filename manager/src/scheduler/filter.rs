@@ -29,6 +29,8 @@ pub(super) enum FilterFailure {
     NetworkGrowth,
     /// The task is on an encrypted network, which the node does not support.
     Encryption,
+    /// There may be NAT between it and other tasks on this unencrypted network.
+    AcrossNat(String),
     /// It still has to delete an older volume of this name.
     OldVolume(String),
     /// Index of the constraint that it does not meet.

@@ -3,6 +3,7 @@
 mod replacement;
 mod volume_affinity;
 
+use crate::nat::NatFilter;
 use crate::scheduler::filter::filter_capacity;
 use crate::scheduler::image_locality::ImageLocality;
 use crate::scheduler::index::NodeIndex;
@@ -151,7 +152,9 @@ impl Scheduler {
             .filter(|_| needed)
             .flat_map(|info| info.node.volume_removals.values().cloned())
             .collect();
+        let networks = tasks.iter().flat_map(|task| task.spec.networks.iter().map(|net| net.id));
         let mut round = Round {
+            nat: NatFilter::of(&self.seen, networks),
             pending_removals,
             volumes,
             encrypted: encrypted.map(|net| net.id).collect(),
@@ -193,6 +196,8 @@ struct Round<'a> {
     pending_removals: BTreeSet<String>,
     /// Encrypted networks.
     encrypted: BTreeSet<NetworkId>,
+    /// Where the tasks of unencrypted networks are, including those of this round.
+    nat: NatFilter,
     waiting: usize,
     now: Timestamp,
     placement: Placement,
@@ -255,7 +260,7 @@ impl Round<'_> {
         for task in rest.by_ref() {
             let now = self.now;
             match ranked.place(self.index, &mut |info| assigned(task, info, now)) {
-                Some(placed) => self.placement.tasks.push(placed),
+                Some(placed) => self.assign(placed),
                 None => {
                     let reason = ranked.refusals.summary(&task.spec);
                     self.wait(task, &reason);
@@ -268,6 +273,12 @@ impl Round<'_> {
         }
     }
 
+    fn assign(&mut self, task: Task) {
+        let state = self.state;
+        self.nat.add(&task, |node| state.node(node));
+        self.placement.tasks.push(task);
+    }
+
     fn record(&mut self, task: &Task) {
         if let Some(volumes) = &mut self.volumes {
             volumes.record(task);
@@ -275,10 +286,12 @@ impl Round<'_> {
     }
 
     fn group(&self, task: &Task, home: Option<BTreeSet<NodeId>>) -> TaskGroup {
+        let replaced = task.replaces.and_then(|id| self.state.task(id));
         TaskGroup {
             service: task.service,
             spec: task.spec.clone(),
             encrypted: self.is_encrypted(task),
+            nat: self.nat.for_task(&task.spec, replaced.map(|old| &**old)),
             grown: self.state.is_on_grown_network(&task.spec),
             single: (!self.pending_removals.is_empty()).then(|| task.clone()),
             home,
@@ -309,7 +322,7 @@ impl Round<'_> {
                 let task = assigned(task, info, self.now);
                 self.index.add(&task);
                 self.record(&task);
-                self.placement.tasks.push(task);
+                self.assign(task);
             }
         }
     }

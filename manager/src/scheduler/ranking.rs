@@ -1,5 +1,6 @@
 //! Ranks the nodes that passed the filters (scoring): even spread first, then load.
 
+use crate::nat::NatFilter;
 use crate::scheduler::attribute;
 use crate::scheduler::explain::FilterFailures;
 use crate::scheduler::filter::{FilterFailure, filter_capacity, filter_node, filter_volumes};
@@ -21,6 +22,8 @@ pub(super) struct TaskGroup {
     pub(super) spec: Shared<TaskSpec>,
     /// Whether one of their networks is encrypted.
     pub(super) encrypted: bool,
+    /// Where the other tasks on their unencrypted networks are.
+    pub(super) nat: NatFilter,
     /// Whether one of their networks has added subnets.
     pub(super) grown: bool,
     /// The group's only task, if its volumes matter.
@@ -52,6 +55,11 @@ impl TaskGroup {
             .or_else(|| older.then_some(FilterFailure::PreparedTasks))
             .or_else(|| wrong.then_some(FilterFailure::Architecture))
             .or_else(|| filter_volumes(info, self.single.as_ref()?))
+            .or_else(|| self.filter_nat(info))
+    }
+
+    fn filter_nat(&self, info: &NodeInfo) -> Option<FilterFailure> {
+        self.nat.refusal(&info.node).map(|network| FilterFailure::AcrossNat(network.to_string()))
     }
 
     /// Counts the service's tasks that stay on a node.
@@ -141,7 +149,10 @@ impl RankedNodes {
         index: &mut NodeIndex,
         give: &mut dyn FnMut(&NodeInfo) -> Task,
     ) -> Option<Task> {
-        self.tree.place(index, &self.wanted, &mut self.refusals, give)
+        let task = self.tree.place(index, &self.wanted, &mut self.refusals, give)?;
+        let index = &*index;
+        self.wanted.nat.add(&task, |node| index.get(node).map(|info| &info.node));
+        Some(task)
     }
 }
 
@@ -182,8 +193,10 @@ impl Tree {
                     PeekMut::pop(best);
                     continue;
                 };
-                // A node that is full for one task of the group is full for all of them.
-                if let Some(rejection) = filter_capacity(info, wanted.service, &wanted.spec) {
+                // A node that is full for one task of the group is full for all of them. So is one
+                // across NAT from those that were just placed.
+                let rejection = filter_capacity(info, wanted.service, &wanted.spec);
+                if let Some(rejection) = rejection.or_else(|| wanted.filter_nat(info)) {
                     refusals.add(&info.node.description.hostname, &rejection);
                     PeekMut::pop(best);
                     continue;

@@ -1,6 +1,7 @@
 //! Finds running tasks to move for an even spread, after a node joined or came back (a
 //! descheduler).
 
+use crate::nat::NatFilter;
 use crate::scheduler::attribute;
 use crate::scheduler::index::NodeIndex;
 use crate::scheduler::ranking::{RankedNodes, TaskGroup};
@@ -31,6 +32,7 @@ pub fn misplaced(state: &State, service: &Service, now: Timestamp) -> Vec<Arc<Ta
         service: service.id,
         spec: spec.clone(),
         encrypted: encrypted.any(|network| spec.networks.iter().any(|n| n.id == network.id)),
+        nat: NatFilter::of(state, spec.networks.iter().map(|network| network.id)),
         grown: state.is_on_grown_network(spec),
         single: None,
         home: None,

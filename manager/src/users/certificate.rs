@@ -1,6 +1,6 @@
 //! Issues client certificates for users. Pure, except for the randomness of serial numbers.
 
-use crate::managers::manager_addrs;
+use crate::managers::client_addrs;
 use crate::store::State;
 use crate::users::Certified;
 use crate::users::change::NewUser;
@@ -86,7 +86,7 @@ pub(super) fn response(
     let chain_der = chain.certificates().iter();
     // Both roots during a rotation, so that the bundle is valid before and after it.
     let roots = authority.trust().roots();
-    let managers = manager_addrs(state);
+    let managers = client_addrs(state);
     Ok(wire::UserCertificate {
         chain_der: chain_der.map(|der| der.as_ref().to_vec()).collect(),
         root_der: roots.map(|root| root.der().to_vec()).collect(),

@@ -24,6 +24,7 @@ pub(crate) const MANAGER: &[Layer] = &[
             "consensus",
             "keys",
             "drain",
+            "nat",
             "store",
             "propose",
             // Only the leader orders certificates for HTTP routes.
@@ -42,6 +43,7 @@ pub(crate) const MANAGER: &[Layer] = &[
             "entropy",
             "logs",
             "managers",
+            "nat",
             "status",
             "quorum",
             // The format of backups.
@@ -87,11 +89,12 @@ pub(crate) const MANAGER: &[Layer] = &[
             "volume_jobs",
             "http_routing",
             "attachments",
+            "nat",
         ],
         NO_ENGINE,
     ),
     // Standalone containers on attachable networks.
-    layer("attachments", &["store", "allocator"], PURE),
+    layer("attachments", &["store", "allocator", "nat"], PURE),
     // Key rotation, and which node receives which key.
     layer("keys", &["store"], PURE),
     // The nodes that may still send traffic to stopping tasks.
@@ -102,7 +105,16 @@ pub(crate) const MANAGER: &[Layer] = &[
     layer("http_routing", &["store"], PURE),
     layer(
         "ca",
-        &["request_context", "store", "propose", "entropy", "managers", "status", "allocator"],
+        &[
+            "request_context",
+            "store",
+            "propose",
+            "entropy",
+            "managers",
+            "status",
+            "allocator",
+            "nat",
+        ],
         NO_ENGINE,
     ),
     layer(
@@ -121,7 +133,7 @@ pub(crate) const MANAGER: &[Layer] = &[
     // Opens and creates logs while no manager runs on them.
     layer(
         "recovery",
-        &["request_context", "store", "consensus", "ca", "allocator", "vault"],
+        &["request_context", "store", "consensus", "ca", "allocator", "vault", "nat"],
         NO_ENGINE,
     ),
     // Users and their certificates; the API handles their RPCs.
@@ -142,6 +154,8 @@ pub(crate) const MANAGER: &[Layer] = &[
     // Routes streams into tasks to the right agent; does not check permissions.
     layer("access", &["sessions"], NO_ENGINE),
     layer("managers", &["store"], PURE),
+    // External addresses of nodes, and what cannot cross NAT.
+    layer("nat", &["store"], PURE),
     // Tracks which versions of secrets and configs are in use.
     layer("secret_or_config", &["store", "registry_logins"], PURE),
     // Which secrets an image is pulled with.
@@ -168,7 +182,7 @@ pub(crate) const MANAGER: &[Layer] = &[
     layer("vault", &[], NO_ENGINE),
     // These three never import each other.
     layer("orchestrator", &["store", "volumes", "admission"], PURE),
-    layer("scheduler", &["store", "volumes"], PURE),
+    layer("scheduler", &["store", "volumes", "nat"], PURE),
     layer("allocator", &["store"], PURE),
     // Turns the Raft crate into a `Proposer`: log entries in, store changes out.
     layer("consensus", &["request_context", "store", "propose", "entropy", "vault"], NO_ENGINE),

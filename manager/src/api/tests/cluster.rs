@@ -7,7 +7,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use tonic::{Code, Request, Status};
 use weft_pki::JoinToken;
 use weft_proto::command::{Change, Precondition};
-use weft_proto::object::ObjectKey;
+use weft_proto::object::{ObjectKey, PeerPath};
 use weft_proto::wire::control_server::Control;
 use weft_proto::{NodeId, Role, defaults, wire};
 
@@ -89,6 +89,26 @@ async fn the_cluster_shows_its_digest_and_members_and_no_secret() {
     assert_eq!(shown.members.len(), 1);
     let text = format!("{shown:?}");
     assert!(!text.contains("WFTKN") && !text.contains("PRIVATE"), "{text}");
+}
+
+#[tokio::test]
+async fn the_mesh_stays_encrypted_while_a_path_crosses_nat() {
+    for path in [PeerPath::Direct, PeerPath::Relay(node(3).id)] {
+        let mut home = node(2);
+        home.description.peer_paths.insert(node(1).id, path);
+        let harness = harness(vec![node(1).into(), home.into()]);
+        let encrypt = |on| {
+            let request =
+                wire::UpdateClusterRequest { ingress_encrypted: Some(on), ..Default::default() };
+            harness.control.update_cluster(Request::new(request))
+        };
+        encrypt(true).await.unwrap();
+        if path == PeerPath::Direct {
+            encrypt(false).await.unwrap();
+        } else {
+            refused(encrypt(false).await, Code::FailedPrecondition, &["n2 reaches n1 across NAT"]);
+        }
+    }
 }
 
 /// Reports one manager as lagging.

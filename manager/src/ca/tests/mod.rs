@@ -1,6 +1,7 @@
 //! Tests joining and renewing over an in-memory store.
 
 mod issue;
+mod nat;
 mod new_cluster;
 mod over_tls;
 mod pending;

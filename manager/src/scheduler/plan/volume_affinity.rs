@@ -39,7 +39,7 @@ impl Round<'_> {
             let now = self.now;
             if let Some(placed) = ranked.place(self.index, &mut |info| assigned(task, info, now)) {
                 self.record(&placed);
-                self.placement.tasks.push(placed);
+                self.assign(placed);
                 return;
             }
             refusals = ranked.refusals.summary(&task.spec);

@@ -1,4 +1,5 @@
 mod golden;
+mod nat;
 mod plan;
 mod rebalance;
 mod reference;

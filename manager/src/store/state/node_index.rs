@@ -1,10 +1,10 @@
-//! Indexes the managers and the nodes of older releases. Most writes ask for them, and they are few
-//! however large the cluster is.
+//! Indexes the managers, the nodes of older releases and those with NAT. Most writes ask for them,
+//! and they are usually few however large the cluster is.
 
 use super::State;
 use rpds::RedBlackTreeSetSync;
 use std::sync::Arc;
-use weft_proto::object::{Feature, Node};
+use weft_proto::object::{Feature, Node, PeerPath};
 use weft_proto::{NodeId, Role};
 
 #[derive(Clone, Debug, Default)]
@@ -12,11 +12,16 @@ pub(super) struct NodeIndex {
     managers: RedBlackTreeSetSync<NodeId>,
     /// Nodes that lack some feature.
     older: RedBlackTreeSetSync<NodeId>,
+    with_nat: RedBlackTreeSetSync<NodeId>,
 }
 
 impl NodeIndex {
-    fn set(&mut self, id: NodeId, is_manager: bool, is_older: bool) {
-        for (set, is_member) in [(&mut self.managers, is_manager), (&mut self.older, is_older)] {
+    fn set(&mut self, id: NodeId, is_manager: bool, is_older: bool, has_nat: bool) {
+        for (set, is_member) in [
+            (&mut self.managers, is_manager),
+            (&mut self.older, is_older),
+            (&mut self.with_nat, has_nat),
+        ] {
             // Any change would copy a part of the tree.
             match (set.contains(&id), is_member) {
                 (false, true) => set.insert_mut(id),
@@ -54,15 +59,23 @@ impl State {
         self.managers().find(|node| lacks(node, feature))
     }
 
+    /// Returns the nodes that are behind NAT, or reach another one across NAT, by ID.
+    pub fn nodes_with_nat(&self) -> impl Iterator<Item = &Arc<Node>> {
+        self.node_index.with_nat.iter().filter_map(|id| self.node(*id))
+    }
+
     pub(super) fn put_node(&mut self, node: Arc<Node>) {
         let is_manager = node.manager.is_some() || node.spec.role == Role::Manager;
         let is_older = Feature::ALL.into_iter().any(|feature| lacks(&node, feature));
-        self.node_index.set(node.id, is_manager, is_older);
+        let mut paths = node.description.peer_paths.values();
+        let has_nat = !node.description.external.is_empty()
+            || paths.any(|path| matches!(path, PeerPath::Nat(_) | PeerPath::Relay(_)));
+        self.node_index.set(node.id, is_manager, is_older, has_nat);
         self.nodes.insert_mut(node.id, node);
     }
 
     pub(super) fn remove_node(&mut self, id: NodeId) {
-        self.node_index.set(id, false, false);
+        self.node_index.set(id, false, false, false);
         self.nodes.remove_mut(&id);
     }
 }
