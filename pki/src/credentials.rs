@@ -1,6 +1,7 @@
 //! Holds a node's credentials, and reloads them without a restart: new connections use the newest.
 
 use std::fmt;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -16,8 +17,8 @@ use crate::issue::validity_of;
 use crate::revocation_list::Revoked;
 use crate::verify::check_chain;
 use crate::{
-    CertificateChain, IdentityError, NodeIdentity, PrivateKey, RootCert, RootDigest, TrustBundle,
-    timestamp, tls,
+    AddressBook, Alternative, CertificateChain, IdentityError, NodeIdentity, PrivateKey, RootCert,
+    RootDigest, TrustBundle, timestamp, tls,
 };
 
 /// A node's key, certificate chain and trusted roots, checked to match.
@@ -40,6 +41,7 @@ pub struct LiveCredentials {
     replacing: Mutex<()>,
     clock: Arc<dyn TimeProvider>,
     revoked: Revoked,
+    address_book: Mutex<Option<AddressBook>>,
     summary: watch::Sender<NodeCertificate>,
 }
 
@@ -203,6 +205,7 @@ impl LiveCredentials {
             replacing: Mutex::default(),
             clock,
             revoked: Revoked::none(),
+            address_book: Mutex::default(),
             summary,
         }))
     }
@@ -250,6 +253,17 @@ impl LiveCredentials {
     /// until the identity's last certificate has expired.
     pub fn set_revoked(&self, identities: impl IntoIterator<Item = NodeIdentity>) {
         self.revoked.replace(identities.into_iter().collect());
+    }
+
+    /// Replaces the address book, which each new connection of a [`channel`](crate::channel)
+    /// consults.
+    pub fn set_address_book(&self, book: AddressBook) {
+        *self.address_book.lock() = Some(book);
+    }
+
+    pub(crate) fn alternatives(&self, advertised: SocketAddr) -> Vec<Alternative> {
+        let book = self.address_book.lock().clone();
+        book.map(|book| book(advertised)).unwrap_or_default()
     }
 
     pub(crate) fn revoked(&self) -> &Revoked {

@@ -14,7 +14,8 @@ use rustls::pki_types::ServerName;
 use rustls::time_provider::{DefaultTimeProvider, TimeProvider};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
-use tokio::time::timeout;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint};
@@ -25,13 +26,16 @@ use crate::transport::disconnect::Disconnect;
 use crate::transport::error::LATE_REFUSAL;
 use crate::transport::lifetime::time_left;
 use crate::{
-    IdentityError, LiveCredentials, NodeIdentity, PeerCertError, RootDigest, UserCredentials,
-    timestamp, tls,
+    Alternative, IdentityError, LiveCredentials, NodeIdentity, PeerCertError, RootDigest,
+    UserCredentials, timestamp, tls,
 };
 
 /// Timeout for connecting, TCP and TLS together: enough for three round trips between continents,
 /// and short enough that a client with several managers soon tries the next.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(1500);
+
+/// Head start of each address of a manager over the next one: the minimum that RFC 8305 recommends.
+const ATTEMPT_DELAY: Duration = Duration::from_millis(100);
 
 /// Keepalive interval of an idle connection, closed when no reply comes within
 /// [`KEEPALIVE_TIMEOUT`]: a dead peer is detected within 4 s.
@@ -72,16 +76,65 @@ impl Expect {
 /// connection fails as `Cancelled` before anything is sent, and should be retried. A call that
 /// cannot connect carries a [`ConnectError`]; see [`connect_error`](crate::connect_error) and
 /// [`explain`](crate::explain).
+///
+/// If the [address book](LiveCredentials::set_address_book) has alternatives to `addr`, the first
+/// of all addresses to complete a handshake is used.
 pub fn channel(addr: SocketAddr, live: Arc<LiveCredentials>, expect: Expect) -> Channel {
     lazy(addr, move || {
         let live = live.clone();
         async move {
-            let config = own_config(&live, expect)?;
-            let mut stream = dial(addr, config).await?;
-            stream.disconnect = Some(peer_disconnect(&stream.tls, addr, &live)?);
+            let alternatives = live.alternatives(addr);
+            let stream = if alternatives.is_empty() {
+                reach_as_node(addr, &live, expect).await?
+            } else {
+                race(addr, alternatives, &live, expect).await?
+            };
             Ok(TokioIo::new(stream))
         }
     })
+}
+
+async fn reach_as_node(
+    addr: SocketAddr,
+    live: &LiveCredentials,
+    expect: Expect,
+) -> Result<ClientStream, ConnectError> {
+    let config = own_config(live, expect)?;
+    let mut stream = dial(addr, config).await?;
+    stream.disconnect = Some(peer_disconnect(&stream.tls, addr, live)?);
+    Ok(stream)
+}
+
+/// Connects to all addresses of a manager, each after a delay or a failure ("happy eyeballs"). The
+/// error is that of the advertised address, which the user knows.
+async fn race(
+    advertised: SocketAddr,
+    mut alternatives: Vec<Alternative>,
+    live: &Arc<LiveCredentials>,
+    expect: Expect,
+) -> Result<ClientStream, ConnectError> {
+    alternatives.insert(0, Alternative { addr: advertised, node: None, is_preferred: false });
+    alternatives.sort_by_key(|alternative| !alternative.is_preferred);
+    let mut waiting = alternatives.into_iter();
+    // Dropping it ends the attempts that have lost.
+    let mut attempts = JoinSet::new();
+    let mut failure = ConnectError::Timeout { addr: advertised };
+    loop {
+        if let Some(Alternative { addr, node, .. }) = waiting.next() {
+            let (live, expect) = (live.clone(), Expect { node: expect.node.or(node), ..expect });
+            attempts.spawn(async move { (addr, reach_as_node(addr, &live, expect).await) });
+        }
+        let ended = tokio::select! {
+            ended = attempts.join_next() => ended,
+            () = sleep(ATTEMPT_DELAY), if !waiting.as_slice().is_empty() => continue,
+        };
+        match ended {
+            None => return Err(failure),
+            Some(Ok((_, Ok(stream)))) => return Ok(stream),
+            Some(Ok((addr, Err(error)))) if addr == advertised => failure = error,
+            Some(Ok(_) | Err(_)) => {}
+        }
+    }
 }
 
 /// Returns a channel for a node without a valid certificate, which only connects to a manager of
@@ -161,7 +214,7 @@ fn peer_disconnect(
     Ok(Disconnect::new(async move {
         tokio::select! {
             () = revoked => io::ErrorKind::ConnectionAborted,
-            () = tokio::time::sleep(lasts) => io::ErrorKind::TimedOut,
+            () = sleep(lasts) => io::ErrorKind::TimedOut,
         }
     }))
 }

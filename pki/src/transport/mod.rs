@@ -1,6 +1,7 @@
 //! Opens and accepts mutually authenticated TLS connections.
 
 mod accept;
+mod address_book;
 mod connect;
 mod disconnect;
 mod error;
@@ -11,6 +12,7 @@ mod removed_status;
 mod server;
 
 pub use accept::{serve_hosts, serve_incoming, source as source_network};
+pub use address_book::{AddressBook, Alternative};
 pub use connect::{Expect, channel, enrol_channel, user_channel, user_channel_to_any};
 pub use error::{ConnectError, connect_error, explain};
 pub use in_process::{InProcessStream, channel_as};
