@@ -31,7 +31,8 @@ pub(crate) struct DaemonArgs {
     /// Name of this node [default: the machine's hostname]
     #[arg(long, value_name = "NAME")]
     pub(crate) hostname: Option<String>,
-    /// Address advertised to other nodes, if it has changed since this node joined: IP[:PORT]
+    /// Address advertised to other nodes, if it has changed since this node joined: IP[:PORT],
+    /// which may be a public address that is forwarded to this node
     #[arg(long, value_name = "ADDR")]
     pub(crate) advertise_addr: Option<String>,
     /// Address to serve /healthz and /readyz on, for external load balancers: IP:PORT, or off

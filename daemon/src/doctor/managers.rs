@@ -86,6 +86,7 @@ fn clock(skew: Duration, addr: SocketAddr) -> Finding {
 pub(super) async fn probe(paths: &Paths, managers: &[SocketAddr]) -> Vec<ManagerProbe> {
     let credentials = Keystore::new(paths.identity()).load().ok();
     let live = credentials.and_then(|credentials| LiveCredentials::new(credentials).ok());
+    let live = live.inspect(|live| crate::node::install_address_book(live, paths));
     let asked: FuturesOrdered<_> = managers
         .iter()
         .map(|addr| {

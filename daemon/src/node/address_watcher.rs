@@ -1,6 +1,7 @@
 //! Watches this machine's addresses. When the data path address disappears, the node switches to
 //! the one that replaced it on the same interface. A manager that used it for control traffic too
-//! advertises the new address; it still reaches its peers, which learn the address from it.
+//! advertises the new address; it still reaches its peers, which learn the address from it. A
+//! public address that is on no interface stays.
 
 use crate::node::advertise_addr::{AdvertiseAddr, own_links};
 use crate::node::handle::NodeHandle;

@@ -35,28 +35,23 @@ impl AdvertiseAddr {
         Ok(AdvertiseAddr(addr))
     }
 
-    /// Parses an address and checks that it belongs to this machine. An interface name resolves to
-    /// its address, as in Docker.
-    pub(crate) fn parse_own(text: &str) -> anyhow::Result<AdvertiseAddr> {
-        let links = own_links()?;
-        let advertise = match of_link(text, &links)? {
-            Some(addr) => AdvertiseAddr::parse(&addr)?,
-            None => AdvertiseAddr::parse(text)?,
-        };
-        let own: Vec<IpAddr> = links.into_iter().map(|(_, addr)| addr).collect();
-        if !own.contains(&advertise.0.ip()) {
-            bail!("{} is not an address of this node, which has {}", advertise.0.ip(), list(&own));
+    /// Parses an address, or the name of one of `links`, which means its address as in Docker.
+    pub(super) fn resolve(text: &str, links: &[(String, IpAddr)]) -> anyhow::Result<AdvertiseAddr> {
+        AdvertiseAddr::parse(of_link(text, links)?.as_deref().unwrap_or(text))
+    }
+
+    /// Checks that the address is on one of `links`.
+    pub(super) fn check_own(self, links: &[(String, IpAddr)]) -> anyhow::Result<()> {
+        let own: Vec<IpAddr> = links.iter().map(|(_, addr)| *addr).collect();
+        if !own.contains(&self.0.ip()) {
+            bail!("{} is not an address of this node, which has {}", self.0.ip(), list(&own));
         }
-        Ok(advertise)
+        Ok(())
     }
 
-    /// Detects the only address of this machine, preferring a single IPv4 address to IPv6 ones, as
+    /// Chooses the only address of this machine, preferring a single IPv4 address to IPv6 ones, as
     /// most machines have both. Fails if there are several.
-    pub(crate) fn detect() -> anyhow::Result<AdvertiseAddr> {
-        Self::choose(&own_links()?)
-    }
-
-    fn choose(links: &[(String, IpAddr)]) -> anyhow::Result<AdvertiseAddr> {
+    pub(super) fn choose(links: &[(String, IpAddr)]) -> anyhow::Result<AdvertiseAddr> {
         let own: Vec<IpAddr> = links
             .iter()
             .filter(|(link, addr)| !addr.is_loopback() && !is_container_link(link))
@@ -219,13 +214,14 @@ mod tests {
         assert!(of_link("eth0:x", &links).is_err());
         let error = of_link("eth2", &links).unwrap_err().to_string();
         assert!(error.contains("192.0.2.3, 192.0.2.4"), "{error}");
-        assert!(AdvertiseAddr::parse_own("lo").is_ok());
+        assert!(AdvertiseAddr::resolve("lo", &own_links().unwrap()).is_ok());
     }
 
     #[test]
     fn an_address_of_another_machine_is_rejected() {
-        let error = AdvertiseAddr::parse_own("192.0.2.77").unwrap_err().to_string();
+        let check = |text| AdvertiseAddr::parse(text).unwrap().check_own(&own_links().unwrap());
+        let error = check("192.0.2.77").unwrap_err().to_string();
         assert!(error.contains("is not an address of this node"), "{error}");
-        assert!(AdvertiseAddr::parse_own("127.0.0.1:5").is_ok());
+        assert!(check("127.0.0.1:5").is_ok());
     }
 }

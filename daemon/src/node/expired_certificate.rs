@@ -62,7 +62,7 @@ impl NodeHandle {
         let request = wire::IssueRequest {
             token: token.to_owned(),
             csr_der,
-            description: Some((&self.description()).into()),
+            description: Some((&self.description(&node.file)).into()),
             data_addr: node.file.data_addr.to_string(),
             advertise_addr: node.file.advertise_addr.to_string(),
             proof: Some(proof),

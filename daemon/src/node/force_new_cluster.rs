@@ -1,7 +1,7 @@
 //! Recovers a cluster that has permanently lost its quorum (`weft cluster init
 //! --force-new-cluster`): this manager continues alone, with the state it has.
 
-use crate::node::advertise_addr::AdvertiseAddr;
+use crate::node::addresses::{LocalNetwork, forwarding_note};
 use crate::node::handle::{NodeHandle, Running};
 use crate::node::node_file::NodeFile;
 use crate::node::paths::{Paths, copy_dir};
@@ -53,11 +53,7 @@ impl NodeHandle {
                  manager"
             )
         };
-        let mut file = node.file.clone();
-        if !request.advertise_addr.is_empty() {
-            let advertise = AdvertiseAddr::parse_own(&request.advertise_addr)?;
-            file.move_to(advertise.0);
-        }
+        let mut file = LocalNetwork::read()?.moved_node(&node.file, &request.advertise_addr, "")?;
         if let Some(manager) = node.manager.as_ref()
             && finds_quorum(manager).await
         {
@@ -77,6 +73,7 @@ impl NodeHandle {
             // Role assignments from before the recovery are obsolete.
             file.standing = taken.snapshot.revision;
             file.managers = vec![file.advertise_addr];
+            file.manager_aliases.clear();
             file.switch_log = true;
             // Commit point of the recovery.
             file.store(&self.config.paths.node_file())?;
@@ -99,6 +96,7 @@ impl NodeHandle {
         let mut fenced: Vec<String> =
             taken.fenced.iter().map(|node| node.description.hostname.clone()).collect();
         fenced.sort();
+        let note = forwarding_note(&node.file, taken.cluster.settings.data_ports.wireguard);
         Ok(wire::InitResponse {
             node_id: node.identity.node.to_string(),
             cluster_id: node.identity.cluster.to_string(),
@@ -106,6 +104,7 @@ impl NodeHandle {
             addr: node.file.advertise_addr.to_string(),
             fenced,
             revision: taken.snapshot.revision,
+            warnings: note.into_iter().collect(),
             ..wire::InitResponse::default()
         })
     }
@@ -136,7 +135,7 @@ impl NodeHandle {
         let state = read_offline_state(survivor, &spare, &self.vault).await?;
         let founder = RecoveringNode {
             node: node.identity.node,
-            description: self.description(),
+            description: self.description(file),
             data_addr: file.data_addr,
             advertise_addr: file.advertise_addr,
             at: self.clock.now().into(),

@@ -2,6 +2,7 @@
 
 use crate::control_socket::ControlSwitch;
 use crate::image_registry::resolver::ImageResolver;
+use crate::node::addresses::LocalNetwork;
 use crate::node::advertise_addr::AdvertiseAddr;
 use crate::node::agent_key::AgentKey;
 use crate::node::autolock::LockedNode;
@@ -11,7 +12,7 @@ use crate::node::node_network::node_network;
 use crate::node::paths::remove_dir;
 use crate::node::update_addr::missing_address;
 use crate::node::worker::Worker;
-use crate::node::{DaemonConfig, force_new_cluster};
+use crate::node::{DaemonConfig, address_book, force_new_cluster};
 use crate::router_metrics::RouterMetrics;
 use anyhow::{Context, bail};
 use std::collections::BTreeSet;
@@ -161,12 +162,14 @@ impl NodeHandle {
         self.resume_membership(&mut *self.running.lock().await, file).await
     }
 
-    /// Starts Raft and the control port, if this node is a manager.
+    /// Starts Raft and the control port, if this node is a manager. Every start of a member begins
+    /// here, so this also sets the address book for all its connections.
     pub(super) async fn start_manager(
         &self,
         file: &NodeFile,
         credentials: Arc<LiveCredentials>,
     ) -> anyhow::Result<Option<Manager>> {
+        address_book::install(&credentials, file.clone(), self.assignments.clone());
         let Some(raft_id) = file.raft_id else {
             return Ok(None);
         };
@@ -258,11 +261,14 @@ impl NodeHandle {
     /// Applies the daemon's `--advertise-addr`, and warns if the advertised address no longer
     /// belongs to this machine.
     fn apply_advertise_addr(&self, file: &mut NodeFile) -> anyhow::Result<()> {
-        if let Some(given) = &self.config.advertise_addr {
-            let advertise = AdvertiseAddr::parse_own(given)?;
-            if advertise.0 != file.advertise_addr {
-                tracing::info!(was = %file.advertise_addr, now = %advertise.0, "this node has moved");
-                file.move_to(advertise.0);
+        // An address that is missing at boot must not be taken for a forwarded one.
+        if let Some(given) = &self.config.advertise_addr
+            && AdvertiseAddr::parse(given).ok() != Some(AdvertiseAddr(file.advertise_addr))
+        {
+            let moved = LocalNetwork::read()?.moved_node(file, given, "")?;
+            if moved != *file {
+                tracing::info!(was = %file.advertise_addr, now = %moved.advertise_addr, "this node has moved");
+                *file = moved;
                 file.store(&self.config.paths.node_file())?;
             }
         }

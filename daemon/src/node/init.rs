@@ -1,12 +1,11 @@
 //! Creates a cluster (`weft cluster init`).
 
-use crate::node::advertise_addr::AdvertiseAddr;
+use crate::node::addresses::{LocalNetwork, forwarding_note};
 use crate::node::handle::NodeHandle;
 use crate::node::ingress_pool;
 use crate::node::node_file::NodeFile;
 use anyhow::{Context, bail};
 use ipnet::IpNet;
-use std::net::IpAddr;
 use weft_manager::ca::{BootstrapParams, bootstrap};
 use weft_pki::{LiveCredentials, UnlockKey};
 use weft_proto::object::ClusterSettings;
@@ -24,11 +23,10 @@ impl NodeHandle {
         }
         let mut running = self.running.lock().await;
         self.ensure_not_in_cluster(running.as_ref()).await?;
-        let advertise = match request.advertise_addr.as_str() {
-            "" => AdvertiseAddr::detect()?,
-            given => AdvertiseAddr::parse_own(given)?,
-        };
-        let data_addr = data_addr(&request.data_path_addr, advertise)?;
+        let network = LocalNetwork::read()?;
+        let own = network.new_node(&request.advertise_addr, &request.data_path_addr, None)?;
+        let advertise = own.advertise_addr;
+        let file = NodeFile { raft_id: Some(1), managers: vec![advertise], ..own };
         let host = HostNetwork::read().await.context("cannot read the routes of this machine")?;
         let mut settings = settings(&request)?;
         if request.ingress_pool.is_empty() {
@@ -36,7 +34,10 @@ impl NodeHandle {
                 ingress_pool::choose(&host, &settings.address_pools)?;
         }
         let given = !request.ingress_pool.is_empty();
-        let warnings = ingress_pool::check_created(&host, settings.ingress_pool, given);
+        let warnings = [
+            ingress_pool::check_created(&host, settings.ingress_pool, given),
+            forwarding_note(&file, settings.data_ports.wireguard),
+        ];
         self.config
             .paths
             .forget(&self.vault)
@@ -47,9 +48,9 @@ impl NodeHandle {
         let founding = bootstrap(BootstrapParams {
             unlock_key: unlock_key.clone(),
             settings,
-            description: self.description(),
-            data_addr,
-            advertise_addr: advertise.0,
+            description: self.description(&file),
+            data_addr: file.data_addr,
+            advertise_addr: advertise,
             now: self.clock.now(),
             cluster: rand::random(),
             node: rand::random(),
@@ -59,11 +60,6 @@ impl NodeHandle {
             founding
         } else {
             founding.available(chosen.try_into()?)
-        };
-        let file = NodeFile {
-            raft_id: Some(1),
-            managers: vec![advertise.0],
-            ..NodeFile::of(advertise.0, data_addr)
         };
         let live = LiveCredentials::new(founding.credentials.clone())?;
         let manager = self.start_manager(&file, live.clone()).await?;
@@ -82,21 +78,11 @@ impl NodeHandle {
             node_id: identity.node.to_string(),
             cluster_id: identity.cluster.to_string(),
             worker_token: founding.worker_token.expose().to_owned(),
-            addr: advertise.0.to_string(),
+            addr: advertise.to_string(),
             unlock_key: unlock_key.map_or_else(String::new, |key| key.reveal().as_str().to_owned()),
-            warnings: warnings.into_iter().collect(),
+            warnings: warnings.into_iter().flatten().collect(),
             ..wire::InitResponse::default()
         })
-    }
-}
-
-/// Returns the data path address: the given one, or the advertised one.
-pub(super) fn data_addr(given: &str, advertise: AdvertiseAddr) -> anyhow::Result<IpAddr> {
-    match given {
-        "" => Ok(advertise.0.ip()),
-        given => AdvertiseAddr::parse_own(given)
-            .map(|addr| addr.0.ip())
-            .context("invalid --data-path-addr"),
     }
 }
 

@@ -1,10 +1,10 @@
 //! Joins this node to a cluster (`weft cluster join`).
 
+use crate::node::addresses::{LocalNetwork, forwarding_note};
 use crate::node::advertise_addr::AdvertiseAddr;
-use crate::node::handle::NodeHandle;
-use crate::node::ingress_pool;
-use crate::node::init::data_addr;
+use crate::node::handle::{NodeHandle, Running};
 use crate::node::node_file::NodeFile;
+use crate::node::{address_book, ingress_pool};
 use anyhow::{Context, anyhow, bail};
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -24,7 +24,7 @@ use weft_proto::{ClusterId, JoinTokenId, Role, wire};
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 impl NodeHandle {
-    /// Joins the cluster of the token, through one of its managers.
+    /// Joins the cluster of the token, through one of its managers, and waits until the node works.
     pub(crate) async fn join(
         &self,
         request: wire::JoinRequest,
@@ -39,11 +39,9 @@ impl NodeHandle {
         self.ensure_not_in_cluster(running.as_ref()).await?;
         let token = JoinToken::parse(request.token.trim())?;
         let remote = resolve(&request.remote_addr).await?;
-        let advertise = match request.advertise_addr.as_str() {
-            "" => AdvertiseAddr::for_route_to(remote)?,
-            given => AdvertiseAddr::parse_own(given)?,
-        };
-        let data_addr = data_addr(&request.data_path_addr, advertise)?;
+        let network = LocalNetwork::read()?;
+        let own =
+            network.new_node(&request.advertise_addr, &request.data_path_addr, Some(remote))?;
         self.config
             .paths
             .forget(&self.vault)
@@ -62,9 +60,9 @@ impl NodeHandle {
         let issue = wire::IssueRequest {
             token: request.token.trim().to_owned(),
             csr_der: certificate_request(&key)?,
-            description: Some((&self.description()).into()),
-            data_addr: data_addr.to_string(),
-            advertise_addr: advertise.0.to_string(),
+            description: Some((&self.description(&own)).into()),
+            data_addr: own.data_addr.to_string(),
+            advertise_addr: own.advertise_addr.to_string(),
             proof: None,
             availability: request.availability,
         };
@@ -96,16 +94,45 @@ impl NodeHandle {
             return Ok(self.keep_pending(pending).await);
         }
 
-        let trust = trust(&issued, &token)?;
-        let chain = CertificateChain::from_der(issued.chain_der)?;
+        let node = self.start_joined(own, key, &token, remote, &issued).await?;
+        let (identity, file) = (node.identity, node.file.clone());
+        *running = Some(node);
+        self.note(String::new());
+        // The node is a member now, whatever follows; other requests must not wait for that.
+        drop(running);
+        let mut warnings = ingress_pool::check_joined(&issued.ingress_pool).await;
+        let wireguard_port = self.wait_until_working(identity.node).await?;
+        warnings.extend(forwarding_note(&file, wireguard_port));
+        Ok(wire::JoinResponse {
+            node_id: identity.node.to_string(),
+            cluster_id: identity.cluster.to_string(),
+            role: wire::NodeRole::from(identity.role).into(),
+            waits: false,
+            again: false,
+            warnings,
+        })
+    }
+
+    /// Stores the membership that the manager at `remote` has granted, and starts the node.
+    async fn start_joined(
+        &self,
+        own: NodeFile,
+        key: PrivateKey,
+        token: &JoinToken,
+        remote: SocketAddr,
+        issued: &wire::IssueResponse,
+    ) -> anyhow::Result<Running> {
+        let trust = trust(issued, token)?;
+        let chain = CertificateChain::from_der(issued.chain_der.clone())?;
         let credentials = Credentials::new(key, chain, trust)?;
         let identity = credentials.identity();
         let managers: Vec<SocketAddr> =
             issued.manager_addrs.iter().filter_map(|addr| addr.parse().ok()).collect();
         let file = NodeFile {
             raft_id: (issued.raft_id > 0).then_some(issued.raft_id),
+            manager_aliases: address_book::aliases(&managers, remote),
             managers: if managers.is_empty() { vec![remote] } else { managers },
-            ..NodeFile::of(advertise.0, data_addr)
+            ..own
         };
         if (identity.role == Role::Manager) != file.raft_id.is_some() {
             bail!(
@@ -118,16 +145,7 @@ impl NodeHandle {
         let live = LiveCredentials::new(credentials)?;
         let manager = self.start_manager(&file, live.clone()).await?;
         file.store(&self.config.paths.node_file())?;
-        *running = Some(self.start(file, live, manager).await?);
-        self.note(String::new());
-        Ok(wire::JoinResponse {
-            node_id: identity.node.to_string(),
-            cluster_id: identity.cluster.to_string(),
-            role: wire::NodeRole::from(identity.role).into(),
-            waits: false,
-            again: false,
-            warnings: ingress_pool::check_joined(&issued.ingress_pool).await,
-        })
+        self.start(file, live, manager).await
     }
 
     /// Stores a join request that is pending approval; the client polls for the result.

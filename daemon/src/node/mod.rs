@@ -1,7 +1,9 @@
 //! Runs the daemon, and manages the life cycle of its node: creating, joining and leaving a
 //! cluster, role and address changes, autolock, and recovery.
 
+mod address_book;
 mod address_watcher;
+mod addresses;
 mod advertise_addr;
 mod agent_key;
 mod autolock;
@@ -11,6 +13,7 @@ mod handle;
 mod ingress_pool;
 mod init;
 mod join;
+mod join_check;
 mod leave;
 mod local_api;
 mod node_file;
@@ -23,6 +26,7 @@ mod task_containers;
 mod update_addr;
 mod worker;
 
+pub(crate) use address_book::install_address_book;
 pub(crate) use node_file::NodeFile;
 pub(crate) use paths::Paths;
 

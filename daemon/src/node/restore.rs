@@ -1,8 +1,7 @@
 //! Restores a cluster from a backup (`weft cluster restore`).
 
-use crate::node::advertise_addr::AdvertiseAddr;
+use crate::node::addresses::LocalNetwork;
 use crate::node::handle::NodeHandle;
-use crate::node::init::data_addr;
 use crate::node::node_file::NodeFile;
 use anyhow::{Context, bail};
 use futures::StreamExt;
@@ -56,17 +55,15 @@ impl NodeHandle {
         let mut running = self.running.lock().await;
         self.ensure_not_in_cluster(running.as_ref()).await?;
         let backup = tokio::task::spawn_blocking(move || Backup::decode(&file)).await??;
-        let advertise = match head.advertise_addr.as_str() {
-            "" => AdvertiseAddr::detect()?,
-            given => AdvertiseAddr::parse_own(given)?,
-        };
-        let data_addr = data_addr(&head.data_path_addr, advertise)?;
+        let own =
+            LocalNetwork::read()?.new_node(&head.advertise_addr, &head.data_path_addr, None)?;
+        let advertise = own.advertise_addr;
         let now = self.clock.now();
         let founder = RecoveringNode {
             node: NodeId::from_entropy(rand::random()),
-            description: self.description(),
-            data_addr,
-            advertise_addr: advertise.0,
+            description: self.description(&own),
+            data_addr: own.data_addr,
+            advertise_addr: advertise,
             at: now.into(),
             id: rand::random(),
         };
@@ -81,13 +78,13 @@ impl NodeHandle {
         if let Some(key) = &taken.cluster.unlock_key {
             self.lock_with(key.as_ref())?;
         }
-        create_log(&taken, founder.node, advertise.0, &paths.log(), &self.vault).await?;
+        create_log(&taken, founder.node, advertise, &paths.log(), &self.vault).await?;
         self.keystore.store(&credentials)?;
         let file = NodeFile {
             raft_id: Some(taken.raft_id),
             standing: taken.snapshot.revision,
-            managers: vec![advertise.0],
-            ..NodeFile::of(advertise.0, data_addr)
+            managers: vec![advertise],
+            ..own
         };
         let live = LiveCredentials::new(credentials)?;
         let manager = self.start_manager(&file, live.clone()).await?;
@@ -110,7 +107,7 @@ impl NodeHandle {
         Ok(wire::RestoreResponse {
             node_id: founder.node.to_string(),
             cluster_id: taken.cluster.id.to_string(),
-            addr: advertise.0.to_string(),
+            addr: advertise.to_string(),
             revision: backup.snapshot.revision,
             taken_at_ms: backup.taken_at.as_millis(),
             fenced,

@@ -1,17 +1,18 @@
 //! Changes the advertised address of this node (`weft cluster update-addr`).
 
-use crate::node::advertise_addr::AdvertiseAddr;
+use crate::node::addresses::LocalNetwork;
+use crate::node::advertise_addr::{AdvertiseAddr, own_links};
 use crate::node::handle::{NodeHandle, Running};
-use crate::node::init::data_addr;
 use crate::node::node_file::NodeFile;
 use anyhow::bail;
 use std::net::SocketAddr;
 use weft_proto::wire;
 
 impl NodeFile {
-    /// Changes the advertised address, and the data path address if it was the same.
-    pub(super) fn move_to(&mut self, advertise: SocketAddr) {
-        if self.data_addr == self.advertise_addr.ip() {
+    /// Changes the advertised address, and the data path address if it was the same and the new one
+    /// is on an interface.
+    pub(super) fn move_to(&mut self, advertise: SocketAddr, is_external: bool) {
+        if self.data_addr == self.advertise_addr.ip() && !is_external {
             self.data_addr = advertise.ip();
         }
         let (old, new) = (self.advertise_addr, advertise);
@@ -19,13 +20,22 @@ impl NodeFile {
             *addr = new;
         }
         self.advertise_addr = advertise;
+        self.is_external = is_external;
     }
 }
 
-/// Describes the problem if the machine lacks the advertised address right now. That of a VPN may
-/// appear after the daemon has started.
+/// Describes the problem if the machine lacks the advertised address right now, or the one that it
+/// is forwarded to. That of a VPN may appear after the daemon has started.
 pub(super) fn missing_address(file: &NodeFile) -> Option<String> {
-    let why = AdvertiseAddr::parse_own(&file.advertise_addr.to_string()).err()?;
+    let check = |addr: SocketAddr| AdvertiseAddr(addr).check_own(&own_links()?);
+    if let Some(public) = file.public() {
+        let why = check(SocketAddr::new(file.data_addr, file.advertise_addr.port())).err()?;
+        return Some(format!(
+            "{public} is forwarded to this node's data path address, but {why:#}: set its new \
+             address with \"weft cluster update-addr --data-path-addr IP\""
+        ));
+    }
+    let why = check(file.advertise_addr).err()?;
     Some(format!(
         "this node advertises {}, but {why:#}: set its new address with \"weft cluster \
          update-addr --advertise-addr ADDR\"",
@@ -44,14 +54,9 @@ impl NodeHandle {
         let Some(node) = running.as_ref() else {
             bail!("this node is not part of a cluster: specify the address when it joins one")
         };
-        let mut file = node.file.clone();
-        if !request.advertise_addr.is_empty() {
-            file.move_to(AdvertiseAddr::parse_own(&request.advertise_addr)?.0);
-        }
-        if !request.data_path_addr.is_empty() {
-            file.data_addr =
-                data_addr(&request.data_path_addr, AdvertiseAddr(file.advertise_addr))?;
-        }
+        let network = LocalNetwork::read()?;
+        let file =
+            network.moved_node(&node.file, &request.advertise_addr, &request.data_path_addr)?;
         let response = wire::UpdateAddressResponse {
             advertise_addr: file.advertise_addr.to_string(),
             data_path_addr: file.data_addr.to_string(),
@@ -105,9 +110,20 @@ mod tests {
         let new: SocketAddr = "192.0.2.9:2377".parse().unwrap();
         for (data, moved) in [("192.0.2.1", "192.0.2.9"), ("10.0.0.1", "10.0.0.1")] {
             let mut file = file(data);
-            file.move_to(new);
+            file.move_to(new, false);
             assert_eq!(file.data_addr.to_string(), moved);
             assert_eq!(file.managers[0], new);
         }
+    }
+
+    #[test]
+    fn a_public_address_is_not_missing_but_the_one_that_it_is_forwarded_to_may_be() {
+        let missing = |data: &str, is_external| {
+            let file = NodeFile::of("203.0.113.7:2377".parse().unwrap(), data.parse().unwrap());
+            missing_address(&NodeFile { is_external, ..file })
+        };
+        assert_eq!(missing("127.0.0.1", true), None);
+        assert!(missing("127.0.0.1", false).unwrap().contains("--advertise-addr"));
+        assert!(missing("192.0.2.77", true).unwrap().contains("--data-path-addr"));
     }
 }

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use weft_kernel::netns::Netns;
 use weft_pki::{LiveCredentials, NodeIdentity};
 use weft_proto::finding::Finding;
-use weft_proto::object::NodeDescription;
+use weft_proto::object::{NodeDescription, PeerPaths};
 use weft_proto::time::{Clock, SystemClock};
 use weft_runtime::engine::{
     DiskSpace, EngineChoice, EngineConfig, EngineRuntime, ImageLink, ImageSupport,
@@ -60,13 +60,14 @@ impl DataPlaneFactory {
 
 impl NodeHandle {
     /// Describes this node to the managers.
-    pub(super) fn description(&self) -> NodeDescription {
+    pub(super) fn description(&self, file: &NodeFile) -> NodeDescription {
         let mut description = describe(self.config.hostname.clone(), env!("CARGO_PKG_VERSION"));
         description.generic = self.config.generic.clone();
         description.vip_backend = Some(self.config.vip_backend);
         description.docker_port = self.config.docker_port.as_ref().map(|port| port.addr.port());
         description.wireguard = self.encrypts.as_ref().ok().copied();
         description.encrypts = description.wireguard.is_some();
+        description.external.public = file.public();
         description
     }
 
@@ -136,7 +137,7 @@ impl NodeHandle {
                 answering: self.answering.clone(),
                 peers: peers.clone(),
                 paths: peer_paths.clone(),
-                manager_aliases: Default::default(),
+                manager_aliases: file.manager_aliases.clone(),
                 names: watch::Sender::default(),
             },
         };
@@ -148,7 +149,7 @@ impl NodeHandle {
             state_dir: paths.state_dir.clone(),
             run_dir: paths.run_dir.clone(),
             me: identity.node,
-            description: self.description(),
+            description: self.description(file),
             data_addr: file.data_addr,
             tunnel_key,
             keys,
@@ -231,6 +232,11 @@ impl Worker {
         let desired = self.desired.current().or_else(|| self.assignments().map(Arc::new));
         let named = desired.map(|desired| desired.managers.clone());
         named.filter(|managers| !managers.is_empty()).unwrap_or_else(|| self.known.clone())
+    }
+
+    /// Subscribes to the paths to the peers of the tunnel.
+    pub(crate) fn paths(&self) -> watch::Receiver<PeerPaths> {
+        self.data_plane.plane.paths.subscribe()
     }
 
     /// Reports whether this node can run containers; `None` if they are disabled.

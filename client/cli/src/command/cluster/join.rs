@@ -9,8 +9,9 @@ use clap::Args;
 use std::io;
 use std::io::Read;
 use std::path::{Path, PathBuf};
+use std::pin::pin;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use weft_client::{RequestError, text_file};
 use weft_proto::wire;
 use zeroize::Zeroizing;
@@ -21,11 +22,14 @@ const MAX_TOKEN_BYTES: u64 = 4096;
 /// Polling interval while a join waits for approval.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
+/// A join that takes longer than this says what it is waiting for.
+const PROGRESS_DELAY: Duration = Duration::from_secs(3);
+
 /// Options of `weft cluster join`.
 #[derive(Debug, Args)]
 #[command(mut_arg("advertise_addr", |arg| arg.help(
-    "Address advertised to other nodes: IP[:PORT] (port 2377 if omitted) [default: the source \
-     address of the route to MANAGER]"
+    "Address advertised to other nodes: IP[:PORT] (port 2377 if omitted); may be a public address \
+     that is forwarded to this node [default: the source address of the route to MANAGER]"
 )))]
 pub(crate) struct JoinArgs {
     #[command(flatten)]
@@ -76,8 +80,18 @@ pub(crate) async fn run(context: &CliContext, args: JoinArgs) -> anyhow::Result<
     let client = context.connect_to_node().await?;
     let mut messages = false;
     let joined = loop {
-        let response =
-            client.local().join(request.clone()).await.map_err(RequestError::from)?.into_inner();
+        let mut local = client.local();
+        let mut joining = pin!(local.join(request.clone()));
+        let response = match timeout(PROGRESS_DELAY, &mut joining).await {
+            Ok(response) => response,
+            Err(_) => {
+                if context.terminal.is_some() && !messages {
+                    eprintln!("Waiting for the managers to answer");
+                }
+                joining.await
+            }
+        };
+        let response = response.map_err(RequestError::from)?.into_inner();
         if !response.waits {
             break response;
         }

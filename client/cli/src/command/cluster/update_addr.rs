@@ -12,11 +12,12 @@ use weft_proto::wire;
 #[derive(Debug, Args)]
 #[command(arg_required_else_help = true)]
 pub(crate) struct UpdateAddrArgs {
-    /// New address advertised to other nodes: IP[:PORT] (port 2377 if omitted) [default: unchanged]
+    /// New address advertised to other nodes: IP[:PORT] (port 2377 if omitted); may be a public
+    /// address that is forwarded to this node [default: unchanged]
     #[arg(long, value_name = "ADDR", default_value = "", hide_default_value = true)]
     advertise_addr: String,
     /// New IP address for data path traffic between nodes [default: unchanged, or the new
-    /// advertised address if both were the same]
+    /// advertised address if both were the same and it is on an interface]
     #[arg(long, value_name = "IP", default_value = "", hide_default_value = true)]
     data_path_addr: String,
     /// Output format
