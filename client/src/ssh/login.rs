@@ -55,6 +55,13 @@ impl Login {
         self.ssh(&["ControlMaster=yes", "ControlPersist=no"], line)
     }
 
+    /// Returns the command that prints the settings for the machine, without connecting to it.
+    pub fn settings(&self) -> Command {
+        let mut command = Command::new("ssh");
+        command.arg("-G").args(self.destination.args()).stdin(Stdio::null());
+        command
+    }
+
     fn ssh(&self, options: &[&str], line: &str) -> Command {
         let mut command = Command::new("ssh");
         command.arg("-T").args(OPTIONS.iter().chain(options).flat_map(|option| ["-o", option]));

@@ -173,7 +173,8 @@ fn each_failure_is_explained_and_a_second_run_finishes_the_work() -> anyhow::Res
     let add = format!("{ADD} --role worker root@n2 root@n3 root@n1");
     let tcp = format!("root@n3: cannot join: port 2377/tcp is closed from n3 ({a3}) to n1 ({a1})");
     let udp = format!("port 51840/udp is closed from n1 ({a1}) to n2 ({a2})");
-    let output = laptop.expect(1, &add, &[&tcp, &udp, "root@n2: joined as a worker"])?;
+    let silent = format!("no manager answers through WireGuard ({a1}): open 51840/udp");
+    let output = laptop.expect(1, &add, &[&tcp, &udp, &silent, "root@n2: joined as a worker"])?;
     assert_eq!(output.matches("is closed from").count(), 2, "{output}");
     firewall(&n1, "")?;
     firewall(&n2, "")?;

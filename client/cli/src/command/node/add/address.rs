@@ -4,8 +4,10 @@ use crate::command::node::machines::facts::Facts;
 use anyhow::{Context, bail};
 use ipnet::IpNet;
 use std::convert::Infallible;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
+use weft_proto::Role;
+use weft_proto::object::is_private;
 
 /// Value of `--advertise-addr`, which selects one address on each machine.
 #[derive(Clone, Debug)]
@@ -55,6 +57,31 @@ pub(super) fn advertised(
     }
 }
 
+/// Returns the address that is forwarded to a machine with 1:1 NAT, as in clouds: SSH `dialed` it,
+/// and `reached` another one.
+pub(super) fn forwarded(
+    facts: &Facts,
+    reached: SocketAddr,
+    dialed: &[SocketAddr],
+) -> Option<IpAddr> {
+    let own = reached.ip().to_canonical();
+    let is_own = |ip: IpAddr| ip == own || facts.addresses.iter().any(|(_, addr)| *addr == ip);
+    if dialed.iter().any(|addr| is_own(addr.ip())) {
+        return None;
+    }
+    let usable = dialed.iter().filter(|addr| addr.is_ipv4() == own.is_ipv4());
+    let usable: Vec<&SocketAddr> = usable.collect();
+    let [only] = usable.as_slice() else { return None };
+    // Another port means that only SSH is forwarded, from an address that machines may share.
+    (only.port() == reached.port() && !only.ip().is_loopback()).then_some(only.ip())
+}
+
+/// Returns the forwarded address if a node of this role advertises it. Workers need not be
+/// reachable, so it only helps them if everybody can use it.
+pub(super) fn public(forwarded: Option<IpAddr>, role: Role) -> Option<IpAddr> {
+    forwarded.filter(|addr| role == Role::Manager || !is_private(*addr))
+}
+
 /// Returns a hint for a node at `target` that a node at `source` cannot reach, if a firewall is
 /// not the only likely cause.
 pub(super) fn hint(source: IpAddr, target: IpAddr) -> Option<String> {
@@ -69,8 +96,8 @@ pub(super) fn hint(source: IpAddr, target: IpAddr) -> Option<String> {
     let is_elsewhere = from.octets()[..2] != to.octets()[..2];
     (to.is_private() && is_elsewhere).then(|| {
         format!(
-            "{target} is a private address, and nodes cannot connect through NAT: put them in one \
-             network or VPN, and choose it with --advertise-addr"
+            "{target} is a private address, and may be behind NAT: if so, run \"weft cluster \
+             update-addr --advertise-addr ADDR\" with its public address on each manager"
         )
     })
 }
@@ -95,6 +122,27 @@ mod tests {
         assert!(choose("127.0.0.1", None).contains("--advertise-addr (it has 192.0.2.1 on eth0"));
         assert!(choose("192.0.2.1", Some("eth2")).starts_with("none"));
         assert!(choose("192.0.2.1", Some("0.0.0.0/0")).starts_with("several"));
+    }
+
+    #[test]
+    fn an_address_that_ssh_dialed_is_forwarded_if_the_machine_lacks_it() {
+        let found = |dialed: &[&str]| {
+            let dialed: Vec<SocketAddr> = dialed.iter().map(|addr| addr.parse().unwrap()).collect();
+            forwarded(&debian(""), "10.1.0.1:22".parse().unwrap(), &dialed)
+        };
+        assert_eq!(found(&["[2001:db8::7]:22", "203.0.113.7:22"]), Some([203, 0, 113, 7].into()));
+        for dialed in ["10.1.0.1:22", "192.0.2.1:22", "127.0.0.1:22", "203.0.113.7:2222"] {
+            assert_eq!(found(&[dialed]), None, "{dialed}");
+        }
+        assert_eq!(found(&["203.0.113.7:22", "203.0.113.8:22"]), None);
+    }
+
+    #[test]
+    fn a_worker_advertises_a_forwarded_address_only_if_it_is_not_private() {
+        let (routed, private) = ("203.0.113.7".parse().ok(), "10.9.0.7".parse().ok());
+        assert_eq!(public(routed, Role::Worker), routed);
+        assert_eq!(public(private, Role::Worker), None);
+        assert_eq!(public(private, Role::Manager), private);
     }
 
     #[test]

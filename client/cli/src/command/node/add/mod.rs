@@ -13,7 +13,7 @@ use crate::cli_context::CliContext;
 use crate::command::cluster::acme_settings::AcmeArgs;
 use crate::command::node::add::address::Network;
 use crate::command::node::add::cluster::{Cluster, Target};
-use crate::command::node::add::join::Candidate;
+use crate::command::node::add::join::{Candidate, Joined};
 use crate::command::node::add::plan::{Members, Plan};
 use crate::command::node::machines::machine::Machine;
 use crate::command::node::machines::progress::Progress;
@@ -167,7 +167,8 @@ impl Run<'_> {
                 candidates.iter().map(|other| other.machine.facts.hostname.as_str()).collect();
             let progress = Progress::new(machine.destination(), screen.as_ref());
             let network = self.args.advertise_addr.as_ref();
-            let addr = address::advertised(&machine.facts, machine.session.reached, network);
+            let reached = machine.session.reached.map(|addr| addr.ip());
+            let addr = address::advertised(&machine.facts, reached, network);
             match (plan::plan(&machine.facts, members, &earlier, !self.args.no_engine), addr) {
                 (Ok(Plan::Nothing), _) => {
                     progress.note("already a member");
@@ -178,6 +179,7 @@ impl Run<'_> {
                         machine,
                         progress,
                         addr,
+                        is_chosen: network.is_some(),
                         needs_engine,
                         needs_weft,
                     });
@@ -190,16 +192,19 @@ impl Run<'_> {
 
     /// Joins the cluster, or creates it if there is none yet.
     async fn join(
-        &self,
+        &mut self,
         candidate: &mut Candidate,
         target: &Target,
         cluster: &mut Option<Cluster>,
     ) -> anyhow::Result<()> {
         match (cluster.as_mut(), target) {
             (Some(cluster), _) => {
-                let role = candidate.join(cluster, self.args.role).await?;
+                let Joined { role, problem } = candidate.join(cluster, self.args.role).await?;
                 cluster.remember(self.context, &candidate.machine)?;
                 candidate.progress.note(&format!("joined as a {role}"));
+                if let Some(problem) = problem {
+                    self.fail(candidate.machine.destination(), &problem);
+                }
             }
             // If the context exists, an earlier machine created the cluster and then fell silent.
             (None, Target::New(name)) if !self.context.contexts()?.exists(name) => {

@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, BufReader, Split};
 use tokio::process::{Child, ChildStdout};
 use tokio::time::timeout;
-use weft_proto::object::DataPorts;
+use weft_proto::object::{DataPorts, ExternalAddrs, may_cross_nat};
 
 /// How long a port may stay silent before it counts as closed: 25 UDP packets, or three attempts
 /// of TCP.
@@ -22,8 +22,19 @@ const PATIENCE: Duration = Duration::from_secs(5);
 pub(super) struct Peer {
     pub(super) hostname: String,
     pub(super) data_addr: IpAddr,
+    /// Its address outside of its NAT.
+    pub(super) external: Option<IpAddr>,
     /// Managers only.
     pub(super) control_addr: Option<SocketAddr>,
+}
+
+impl Peer {
+    /// Such nodes find their own path, so a closed port between them need not be a problem.
+    pub(super) fn may_cross_nat(&self, other: &Peer) -> bool {
+        let addrs =
+            |peer: &Peer| (peer.data_addr, ExternalAddrs { public: peer.external, observed: None });
+        may_cross_nat(addrs(self), addrs(other))
+    }
 }
 
 /// A port of one node that another node needs.
@@ -39,6 +50,16 @@ impl<'a> Way<'a> {
     /// The way to a manager's control port; `None` for a worker.
     pub(super) fn control(from: &'a Peer, to: &'a Peer) -> Option<Self> {
         Some(Way { from, to, addr: to.control_addr?, is_tcp: true })
+    }
+
+    /// Returns the same way at the own address of its target, if that is behind NAT.
+    pub(super) fn inside_nat(self) -> Option<Self> {
+        let addr = SocketAddr::new(self.to.data_addr, self.addr.port());
+        (self.to.external.is_some() && addr != self.addr).then_some(Way { addr, ..self })
+    }
+
+    pub(super) fn addr(&self) -> SocketAddr {
+        self.addr
     }
 
     pub(super) fn is_tcp(&self) -> bool {
@@ -58,8 +79,12 @@ impl<'a> Way<'a> {
     }
 }
 
-/// Lists all ways from one node to another.
+/// Lists the ways from one node to another that must be open. Across NAT, `weft cluster join` has
+/// checked what is needed.
 pub(super) fn ways<'a>(from: &'a Peer, to: &'a Peer, ports: DataPorts) -> Vec<Way<'a>> {
+    if from.may_cross_nat(to) {
+        return Vec::new();
+    }
     let udp = |port| Way { from, to, addr: SocketAddr::new(to.data_addr, port), is_tcp: false };
     Way::control(from, to).into_iter().chain([udp(ports.wireguard), udp(ports.vxlan)]).collect()
 }
@@ -190,7 +215,7 @@ mod tests {
     fn peer(hostname: &str, last: u8, is_manager: bool) -> Peer {
         let data_addr = IpAddr::from([192, 0, 2, last]);
         let control_addr = is_manager.then(|| SocketAddr::new(data_addr, 2400));
-        Peer { hostname: hostname.to_owned(), data_addr, control_addr }
+        Peer { hostname: hostname.to_owned(), data_addr, external: None, control_addr }
     }
 
     #[test]
@@ -202,6 +227,20 @@ mod tests {
         };
         assert_eq!(ports(&worker, &manager), [2400, 51841, 4790]);
         assert_eq!(ports(&manager, &worker), [51841, 4790]);
+    }
+
+    #[test]
+    fn no_port_has_to_be_open_between_nodes_that_may_be_across_nat() {
+        let (manager, private) = (peer("a", 1, true), IpAddr::from([10, 0, 0, 2]));
+        let home = Peer { data_addr: private, ..peer("b", 2, false) };
+        let external = Some(IpAddr::from([192, 0, 2, 3]));
+        let cloud = Peer { data_addr: private, external, ..peer("c", 3, true) };
+        for (from, to) in [(&manager, &home), (&home, &manager), (&home, &cloud)] {
+            assert!(ways(from, to, DataPorts::default()).is_empty());
+        }
+        let inside = |to| Way::control(&home, to)?.inside_nat().map(|way| way.addr());
+        assert_eq!(inside(&cloud), Some(SocketAddr::new(private, 2400)));
+        assert_eq!(inside(&manager), None);
     }
 
     #[test]

@@ -28,6 +28,7 @@ pub(super) async fn problems(
     let mut machines = Vec::new();
     let mut ways = Vec::new();
     let mut without_login = Vec::new();
+    let mut crosses_nat = false;
     for (node, from) in nodes.iter().zip(&peers) {
         match machine_of(node, added).or_else(|| machine_of(node, known)) {
             Some(machine) => machines.push((&machine.session, from)),
@@ -36,6 +37,7 @@ pub(super) async fn problems(
         }
         for (other, to) in nodes.iter().zip(&peers) {
             if node.id != other.id && (is_added(node) || is_added(other)) {
+                crosses_nat |= from.may_cross_nat(to);
                 ways.extend(ports::ways(from, to, cluster.ports));
             }
         }
@@ -56,13 +58,13 @@ pub(super) async fn problems(
     for (peer, reason) in &outcome.unchecked {
         eprintln!("Warning: the ports of {} were not checked: {reason:#}", peer.hostname);
     }
-    if !without_login.is_empty() {
+    if !without_login.is_empty() && !(crosses_nat && ways.is_empty()) {
         eprintln!(
             "Warning: the ports from {} were not checked: name these machines too",
             without_login.join(", ")
         );
     }
-    if outcome.open > 0 && outcome.open == ways.len() {
+    if outcome.open > 0 && outcome.open == ways.len() && !crosses_nat {
         eprintln!("All ports between the nodes are open");
     }
     let mut problems = ports::describe(&outcome.closed);

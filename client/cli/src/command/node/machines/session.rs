@@ -2,10 +2,11 @@
 
 use anyhow::{Context, anyhow, ensure};
 use serde::de::DeserializeOwned;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::process::Output;
 use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader};
+use tokio::net::lookup_host;
 use tokio::process::{Child, ChildStdin};
 use weft_client::ssh::{self, Destination, Login};
 
@@ -17,7 +18,7 @@ const MARK: &str = "weft-output:";
 pub(crate) struct Session {
     pub(crate) login: Login,
     /// The machine's own address of the connection.
-    pub(crate) reached: Option<IpAddr>,
+    pub(crate) reached: Option<SocketAddr>,
     _keeps_it_open: ChildStdin,
 }
 
@@ -34,7 +35,10 @@ impl Session {
         let mut lines = BufReader::new(output).split(b'\n');
         while let Some(line) = lines.next_segment().await? {
             if let Some((_, connection)) = String::from_utf8_lossy(&line).split_once(MARK) {
-                let reached = connection.split_whitespace().nth(2).and_then(|ip| ip.parse().ok());
+                let mut words = connection.split_whitespace().skip(2);
+                let ip: Option<IpAddr> = words.next().and_then(|ip| ip.parse().ok());
+                let port: Option<u16> = words.next().and_then(|port| port.parse().ok());
+                let reached = ip.zip(port).map(SocketAddr::from);
                 return Ok(Session { login, reached, _keeps_it_open: input });
             }
         }
@@ -44,6 +48,22 @@ impl Session {
 
     pub(crate) fn destination(&self) -> &Destination {
         self.login.destination()
+    }
+
+    /// Returns the addresses of the destination as `ssh` sees them. Behind NAT, the machine has
+    /// none of them.
+    pub(crate) async fn dialed(&self) -> Option<Vec<SocketAddr>> {
+        let output = self.login.settings().output().await.ok()?;
+        let settings = String::from_utf8(output.stdout).ok()?;
+        let get = |key: &str| settings.lines().find_map(|line| line.strip_prefix(key));
+        let (host, port) = (get("hostname ")?, get("port ")?.parse::<u16>().ok()?);
+        // Behind a jump host, a name may mean another machine than it does here.
+        let is_proxied = get("proxyjump ").or(get("proxycommand ")).is_some();
+        if is_proxied && host.parse::<IpAddr>().is_err() {
+            return None;
+        }
+        let addrs: Vec<SocketAddr> = lookup_host((host, port)).await.ok()?.collect();
+        Some(addrs)
     }
 
     /// Starts a program, with pipes as its standard streams.
