@@ -126,12 +126,16 @@ impl Overview {
 fn nodes(lists: &Lists) -> Vec<NodeRow> {
     let listed = lists.nodes.as_ref();
     let waiting = listed.map(|listed| &listed.waiting).into_iter().flatten();
-    lists
+    let mut rows: Vec<NodeRow> = lists
         .known_nodes()
         .iter()
         .map(|node| NodeRow::new(node, listed))
         .chain(waiting.filter_map(NodeRow::waiting))
-        .collect()
+        .collect();
+    if let Some(listed) = listed {
+        NodeRow::mark_unreachable(&mut rows, listed);
+    }
+    rows
 }
 
 fn tasks(lists: &Lists, nodes: &[NodeRow], now: Timestamp) -> Vec<TaskRow> {

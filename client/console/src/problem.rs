@@ -126,6 +126,13 @@ fn of_node(node: &NodeRow, managers: &Managers) -> Option<Problem> {
             "Run this on the node to check its daemon:",
             "systemctl status weft".to_owned(),
         ),
+        _ if let Some((summary, remedy)) = &node.path_problem => problem(
+            Grade::Problem,
+            format!("Node {summary}"),
+            "Their tasks cannot connect to each other.".to_owned(),
+            &format!("To fix it: {remedy}. Then check on the node:"),
+            "weft doctor".to_owned(),
+        ),
         _ if node.state == "ready" && !node.message.is_empty() => problem(
             Grade::Warning,
             format!("Node {name} needs attention"),

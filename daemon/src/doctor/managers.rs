@@ -4,6 +4,7 @@ use crate::node::Paths;
 use chrono::DateTime;
 use futures::StreamExt;
 use futures::stream::FuturesOrdered;
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -82,8 +83,13 @@ fn clock(skew: Duration, addr: SocketAddr) -> Finding {
     }
 }
 
-/// Probes all managers concurrently. A locked node only opens a connection.
-pub(super) async fn probe(paths: &Paths, managers: &[SocketAddr]) -> Vec<ManagerProbe> {
+/// Probes all managers concurrently, and one that does not respond also at its alias. A locked node
+/// only opens a connection.
+pub(super) async fn probe(
+    paths: &Paths,
+    managers: &[SocketAddr],
+    aliases: &BTreeMap<SocketAddr, SocketAddr>,
+) -> Vec<ManagerProbe> {
     let credentials = Keystore::new(paths.identity()).load().ok();
     let live = credentials.and_then(|credentials| LiveCredentials::new(credentials).ok());
     let live = live.inspect(|live| crate::node::install_address_book(live, paths));
@@ -92,13 +98,23 @@ pub(super) async fn probe(paths: &Paths, managers: &[SocketAddr]) -> Vec<Manager
         .map(|addr| {
             let live = live.clone();
             async move {
-                let response = timeout(TIMEOUT, one(*addr, live)).await;
-                let late = || Err(format!("no response within {} s", TIMEOUT.as_secs()));
-                ManagerProbe { addr: *addr, skew: response.unwrap_or_else(|_| late()) }
+                let mut skew = in_time(*addr, live.clone()).await;
+                if let Some(alias) = aliases.get(addr).filter(|_| skew.is_err()) {
+                    skew = in_time(*alias, live).await.or(skew);
+                }
+                ManagerProbe { addr: *addr, skew }
             }
         })
         .collect();
     asked.collect().await
+}
+
+async fn in_time(
+    addr: SocketAddr,
+    live: Option<Arc<LiveCredentials>>,
+) -> Result<Option<Duration>, String> {
+    let response = timeout(TIMEOUT, one(addr, live)).await;
+    response.unwrap_or_else(|_| Err(format!("no response within {} s", TIMEOUT.as_secs())))
 }
 
 async fn one(

@@ -14,7 +14,9 @@ mod ingress_room;
 mod kernel;
 mod kernel_limits;
 mod managers;
+mod nat;
 mod path_mtu;
+mod peers;
 mod ports;
 mod quorum;
 mod strict_access;
@@ -94,10 +96,18 @@ pub(crate) async fn run_checks(facts: &NodeFacts) -> Findings {
         let known = info.map(|info| addresses(&info.manager_addrs));
         let managers =
             known.filter(|known| !known.is_empty()).unwrap_or_else(|| file.managers.clone());
-        let responses = managers::probe(paths, &managers).await;
+        let network = info.and_then(|info| info.network.as_ref());
+        let mut aliases = nat::manager_aliases(network);
+        if file.advertise_addr.ip() != file.data_addr {
+            let own = SocketAddr::new(file.data_addr, file.advertise_addr.port());
+            aliases.insert(file.advertise_addr, own);
+        }
+        let responses = managers::probe(paths, &managers, &aliases).await;
         found.extend(managers::evaluate(&responses));
         let mut others: BTreeSet<IpAddr> = managers.iter().map(SocketAddr::ip).collect();
         if let Ok(client) = &facts.daemon {
+            let (port, down) = (data_ports.wireguard, peers::nodes_down(client).await);
+            found.extend(info.and_then(|info| peers::evaluate(info, port, down.as_ref())));
             found.extend(quorum::observe(client).await.map(quorum::evaluate));
             found.extend(strict_data::observe(client).await.and_then(strict_data::evaluate));
             found.extend(strict_access::observe(client).await.and_then(strict_access::evaluate));
@@ -106,7 +116,9 @@ pub(crate) async fn run_checks(facts: &NodeFacts) -> Findings {
             others.extend(path_mtu::nodes(client).await);
         }
         others.remove(&file.data_addr);
-        found.extend(path_mtu::evaluate(&path_mtu::observe(file.data_addr, &others).await));
+        others.remove(&file.advertise_addr.ip());
+        let across_nat = nat::addresses(network);
+        found.extend(path_mtu::check(file.data_addr, &others, &across_nat).await);
     }
     found.extend(kernel_limits::check());
     found.extend(check_host_network(info, file.as_ref()).await);

@@ -44,8 +44,22 @@ pub(super) struct PathMtus {
     pub(super) answered: BTreeMap<IpAddr, u32>,
 }
 
+/// Checks the paths to `others`, except those `across_nat`: a ping would not take the path of the
+/// tunnel, or even reach the node.
+pub(super) async fn check(
+    data_addr: IpAddr,
+    others: &BTreeSet<IpAddr>,
+    across_nat: &BTreeSet<IpAddr>,
+) -> Option<Finding> {
+    let mut found = evaluate(&observe(data_addr, &(others - across_nat)).await)?;
+    if !across_nat.is_empty() {
+        found.says.push_str("; nodes across NAT are not tested");
+    }
+    Some(found)
+}
+
 /// Returns no finding if nothing is known.
-pub(super) fn evaluate(path_mtu: &PathMtus) -> Option<Finding> {
+fn evaluate(path_mtu: &PathMtus) -> Option<Finding> {
     let link = path_mtu.link;
     let narrowest = path_mtu.paths.iter().chain(&path_mtu.answered).min_by_key(|(_, path)| **path);
     if let Some((to, path)) = narrowest.filter(|(_, path)| **path < link) {
@@ -74,7 +88,7 @@ pub(super) fn evaluate(path_mtu: &PathMtus) -> Option<Finding> {
 }
 
 /// Reads the kernel's path MTUs and pings the other nodes.
-pub(super) async fn observe(data_addr: IpAddr, others: &BTreeSet<IpAddr>) -> PathMtus {
+async fn observe(data_addr: IpAddr, others: &BTreeSet<IpAddr>) -> PathMtus {
     let link = match Netlink::current() {
         Ok(netlink) => netlink.owner_of(data_addr).await.ok().flatten(),
         Err(_) => None,

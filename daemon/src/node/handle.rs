@@ -359,7 +359,8 @@ impl NodeHandle {
         info.containers = running.worker.container_finding().map(|found| (&found).into());
         if let Some(desired) = running.worker.assignments() {
             info.data_ports = desired.peers.values().next().map(|peer| peer.data_ports.into());
-            info.network = node_network(&desired, running.identity.node, self.config.health_addr);
+            let (me, paths) = (running.identity.node, running.worker.peer_paths());
+            info.network = node_network(&desired, me, &paths, self.config.health_addr);
         }
         if let Some(leader) = running.manager.as_ref().and_then(Manager::leader) {
             info.leader_node_id = leader.node_id.to_string();

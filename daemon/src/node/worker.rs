@@ -43,6 +43,7 @@ pub(crate) struct Worker {
     db: Db,
     desired: DesiredView,
     known: Vec<SocketAddr>,
+    paths: watch::Receiver<PeerPaths>,
 }
 
 /// Configuration for opening the data plane, which is also needed to remove it.
@@ -195,6 +196,7 @@ impl NodeHandle {
             db,
             desired: self.assignments.clone(),
             known: file.managers.clone(),
+            paths: peer_paths.subscribe(),
         })
     }
 }
@@ -242,6 +244,11 @@ impl Worker {
     /// Reports whether this node can run containers; `None` if they are disabled.
     pub(crate) fn container_finding(&self) -> Option<Finding> {
         self.engine.as_ref().map(|engine| engine.finding())
+    }
+
+    /// The paths to the peers that this node probes.
+    pub(crate) fn peer_paths(&self) -> PeerPaths {
+        self.paths.borrow().clone()
     }
 
     /// The last assignments that were saved, if any.

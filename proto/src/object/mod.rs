@@ -14,6 +14,7 @@ mod join_token;
 mod key_ring;
 mod network;
 mod node;
+mod path_problem;
 mod planned_task;
 mod removed_node;
 mod secret_or_config;
@@ -54,6 +55,7 @@ pub use node::{
     AGENT_AWAY, Feature, ManagerStatus, Node, NodeDescription, NodeState, NodeStatus, VipBackend,
     WireguardKind,
 };
+pub use path_problem::{PathProblem, UnreachablePeer, abbreviate_names, path_problems};
 pub use removed_node::RemovedNode;
 pub use secret_or_config::{Data, SecretOrConfig, SecretOrConfigVersion};
 pub use service::{

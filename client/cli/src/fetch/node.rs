@@ -3,7 +3,7 @@
 use crate::render::node::Managers;
 use anyhow::bail;
 use weft_client::{Client, RequestError};
-use weft_proto::object::Node;
+use weft_proto::object::{DataPorts, Node};
 use weft_proto::wire;
 
 /// All nodes, with the managers' view of each other.
@@ -13,6 +13,7 @@ pub(crate) struct Nodes {
     pub(crate) own: String,
     /// Nodes pending approval.
     pub(crate) waiting: Vec<wire::WaitingNode>,
+    pub(crate) data_ports: DataPorts,
 }
 
 /// Fetches all nodes.
@@ -27,6 +28,7 @@ pub(crate) async fn nodes(client: &Client) -> anyhow::Result<Nodes> {
         managers: Managers { leader: response.leader_node_id, members: response.members },
         own: response.self_node_id,
         waiting: response.waiting,
+        data_ports: DataPorts::try_from(response.data_ports.unwrap_or_default())?,
     })
 }
 

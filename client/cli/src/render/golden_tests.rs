@@ -6,7 +6,7 @@ use crate::render::{cluster, network, node, service, task};
 use crate::test_objects;
 use crate::test_objects::UPDATED;
 use std::time::Duration;
-use weft_proto::object::{Network, Node, Service, Task};
+use weft_proto::object::{DataPorts, Network, Node, PeerPath, Service, Task};
 use weft_proto::spec::NetworkSpec;
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
@@ -152,8 +152,49 @@ fn a_ready_node_with_unreachable_tasks_has_a_warning() {
     let problem =
         "n4: other nodes cannot reach its tasks: they send to 192.0.2.4, and it has 192.0.2.44;";
     assert!(text(&moved).contains(problem), "{}", text(&moved));
-    let details = node::inspect(&moved, &Managers::default(), Timestamp::default());
+    let details = node::inspect(&moved, &[], &Managers::default(), Timestamp::default());
     assert!(details.contains("they send to 192.0.2.4"), "{details}");
+}
+
+#[test]
+fn nodes_that_cannot_reach_each_other_are_listed_below_the_table_with_the_clusters_port() {
+    let text = |closed: u32| {
+        let mut nodes: Vec<Node> =
+            (1..=7).map(|n| node(n, false, wire::NodeState::Ready)).collect();
+        for (n, node) in (1..).zip(&mut nodes) {
+            let peers = (1..=closed).filter(|peer| *peer != n);
+            node.description.peer_paths =
+                peers.map(|peer| (node_id(peer), PeerPath::Unreachable)).collect();
+        }
+        let mut rows = node::rows(&nodes, &Managers::default(), "");
+        node::mark_unreachable(&mut rows, &nodes, DataPorts { vxlan: 4789, wireguard: 51820 });
+        node::table(&rows, &Managers::default())
+    };
+    assert!(!text(0).contains("cannot reach"), "{}", text(0));
+    let line = "\n\nn1 cannot reach n2, n3 and 4 more: allow 51820/udp";
+    assert!(text(1).contains(line), "{}", text(1));
+    assert_eq!(text(7).matches("cannot reach").count(), 5);
+    assert!(text(7).contains("\n\nand 1 more"), "{}", text(7));
+}
+
+#[test]
+fn the_details_of_a_node_name_its_external_address_and_its_paths() {
+    let mut nodes: Vec<Node> = (1..=5).map(|n| node(n, n == 1, wire::NodeState::Ready)).collect();
+    nodes[1].description.external.observed = Some([203, 0, 113, 2].into());
+    nodes[1].description.peer_paths = [
+        (node_id(1), PeerPath::Direct),
+        (node_id(3), PeerPath::Relay(node_id(1))),
+        (node_id(4), PeerPath::Nat([203, 0, 113, 4].into())),
+    ]
+    .into();
+    let details = node::inspect(&nodes[1], &nodes, &Managers::default(), Timestamp::default());
+    let value = |key: &str| details.lines().find_map(|line| line.strip_prefix(key)).unwrap().trim();
+    assert_eq!(value("Public address:"), "-");
+    assert_eq!(value("Seen from:"), "203.0.113.2");
+    assert_eq!(
+        value("Paths:"),
+        "n1: direct; n4: direct through NAT at 203.0.113.4; n5: not known; n3: relayed through n1"
+    );
 }
 
 const TASKS: &str = r"ID             NAME        NODE   DESIRED STATE   CURRENT STATE           MESSAGE

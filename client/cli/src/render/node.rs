@@ -4,13 +4,21 @@ use crate::render::table::capitalize;
 use crate::render::{table, time, unit};
 use ipnet::Ipv4Net;
 use serde::Serialize;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
-use weft_proto::object::{Node, NodeDescription, NodeState, PendingNode, VipBackend};
+use weft_proto::object::{
+    DataPorts, Node, NodeDescription, NodeState, PeerPath, PendingNode, VipBackend,
+    abbreviate_names, path_problems,
+};
 use weft_proto::quorum::Margin;
 use weft_proto::spec::{Availability, Labels};
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, wire};
+
+/// Maximum number of lines about unreachable nodes. A port that is closed everywhere would make one
+/// for each node.
+const MAX_PATH_PROBLEMS: usize = 5;
 
 /// Node in a list. The keys of its JSON are stable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -36,6 +44,9 @@ pub(crate) struct NodeRow {
     /// Show the ID in full.
     #[serde(skip)]
     pub(crate) whole: bool,
+    /// The nodes that it cannot reach, and the fix, if it is the likely cause.
+    #[serde(skip)]
+    pub(crate) path_problem: Option<String>,
 }
 
 /// Raft members, with their leader.
@@ -154,6 +165,17 @@ fn row(node: &Node, managers: &Managers, own: &str) -> NodeRow {
         own: node.id.as_str() == own,
         labels: node.spec.labels.clone(),
         whole: false,
+        path_problem: None,
+    }
+}
+
+/// Adds to the rows which nodes cannot reach each other.
+pub(crate) fn mark_unreachable(rows: &mut [NodeRow], nodes: &[Node], ports: DataPorts) {
+    let problems: BTreeMap<_, _> = path_problems(nodes).into_iter().collect();
+    for row in rows {
+        row.path_problem = problems
+            .get(&row.id)
+            .map(|problem| format!("{}: {}", problem.summary(), problem.remedy(ports.wireguard)));
     }
 }
 
@@ -209,6 +231,7 @@ fn pending_row(waiting: &wire::WaitingNode) -> Option<NodeRow> {
         own: false,
         labels: Labels::new(),
         whole: false,
+        path_problem: None,
     })
 }
 
@@ -226,10 +249,17 @@ pub(crate) fn table(rows: &[NodeRow], managers: &Managers) -> String {
         ]
     };
     let mut text = table::table(header, rows.iter().map(line));
-    let unreached = rows.iter().filter(|row| row.status == "ready");
-    for row in unreached.filter(|row| !row.message.is_empty()) {
+    let ready = rows.iter().filter(|row| row.status == "ready");
+    for row in ready.clone().filter(|row| !row.message.is_empty()) {
         let note = table::one_line(&format!("{}: {}", row.hostname, row.message));
         text.push_str(&format!("\n\n{note}"));
+    }
+    let mut problems = ready.filter_map(|row| row.path_problem.as_deref());
+    for problem in problems.by_ref().take(MAX_PATH_PROBLEMS) {
+        text.push_str(&format!("\n\n{}", table::one_line(problem)));
+    }
+    if let more @ 1.. = problems.count() {
+        text.push_str(&format!("\n\nand {more} more: see Paths in \"weft node inspect\""));
     }
     if let Some(margin) = managers.quorum() {
         text.push_str("\n\n");
@@ -249,11 +279,39 @@ fn ipv6(description: &NodeDescription) -> String {
     }
 }
 
-/// Formats all details of a node.
-pub(crate) fn inspect(node: &Node, managers: &Managers, now: Timestamp) -> String {
+/// Lists the other ready nodes by the path that leads from `node` to them.
+fn paths(node: &Node, nodes: &[Node]) -> String {
+    let is_ready = |node: &Node| node.status.state == NodeState::Ready;
+    let hostname = |id: NodeId| {
+        let found = nodes.iter().find(|node| node.id == id);
+        found.map(|node| node.description.hostname.clone())
+    };
+    let (mut direct, mut others) = (Vec::new(), BTreeMap::<String, Vec<&str>>::new());
+    for peer in nodes.iter().filter(|peer| is_ready(node) && is_ready(peer) && peer.id != node.id) {
+        let name = peer.description.hostname.as_str();
+        match node.path_to(peer) {
+            Some(PeerPath::Direct) => direct.push(name),
+            Some(path) => others.entry(path.describe(hostname)).or_default().push(name),
+            None => others.entry("not known".to_owned()).or_default().push(name),
+        }
+    }
+    let mut parts = Vec::new();
+    if !direct.is_empty() {
+        parts.push(format!("{}: direct", abbreviate_names(direct)));
+    }
+    for (path, mut names) in others {
+        names.sort_unstable();
+        parts.push(format!("{}: {path}", names.join(", ")));
+    }
+    if parts.is_empty() { "-".to_owned() } else { parts.join("; ") }
+}
+
+/// Formats all details of a node, which is one of `nodes`.
+pub(crate) fn inspect(node: &Node, nodes: &[Node], managers: &Managers, now: Timestamp) -> String {
     let labels = node.spec.labels.iter().map(|(key, value)| format!("{key}={value}"));
     let description = &node.description;
     let counted = description.generic.iter().map(|(name, count)| format!("{name}={count}"));
+    let or_dash = |addr: Option<IpAddr>| addr.map_or_else(|| "-".to_owned(), |ip| ip.to_string());
     table::pairs(&[
         ("ID", node.id.to_string()),
         ("Hostname", description.hostname.clone()),
@@ -265,7 +323,10 @@ pub(crate) fn inspect(node: &Node, managers: &Managers, now: Timestamp) -> Strin
         ("Manager", managers.manager_status(node).unwrap_or("-").to_owned()),
         ("Control address", node.manager.map_or_else(|| "-".to_owned(), |m| m.addr.to_string())),
         ("Data address", node.data_addr.to_string()),
+        ("Public address", or_dash(description.external.public)),
+        ("Seen from", or_dash(description.external.observed)),
         ("IPv6 addresses", ipv6(description)),
+        ("Paths", paths(node, nodes)),
         (
             "Certificate",
             node.certificate.as_ref().map_or_else(

@@ -2,7 +2,8 @@
 
 use crate::row::Health;
 use serde::Serialize;
-use weft_proto::object::Node;
+use std::collections::BTreeMap;
+use weft_proto::object::{DataPorts, Node, path_problems};
 use weft_proto::wire;
 
 /// A node of the cluster, or one that awaits approval.
@@ -39,6 +40,9 @@ pub struct NodeRow {
     /// Its data path address is not assigned to it, so other nodes cannot reach its tasks.
     #[serde(skip)]
     pub(crate) unreached: bool,
+    /// The nodes that it cannot reach, and the fix, if it is the likely cause.
+    #[serde(skip)]
+    pub(crate) path_problem: Option<(String, String)>,
 }
 
 impl NodeRow {
@@ -89,6 +93,7 @@ impl NodeRow {
             encrypts: description.encrypts,
             labels: labels.map(|label| format!("{}={}", label.key, label.value)).collect(),
             unreached,
+            path_problem: None,
         }
     }
 
@@ -113,7 +118,31 @@ impl NodeRow {
             encrypts: description.encrypts,
             labels: Vec::new(),
             unreached: false,
+            path_problem: None,
         })
+    }
+
+    /// Adds to the rows which nodes cannot reach each other.
+    pub(crate) fn mark_unreachable(rows: &mut [NodeRow], listed: &wire::ListNodesResponse) {
+        let has_paths = |description: &wire::NodeDescription| !description.peer_paths.is_empty();
+        if !listed.nodes.iter().filter_map(|node| node.description.as_ref()).any(has_paths) {
+            return;
+        }
+        let nodes: Vec<Node> =
+            listed.nodes.iter().filter_map(|node| Node::try_from(node.clone()).ok()).collect();
+        let ports = DataPorts::try_from(listed.data_ports.unwrap_or_default()).unwrap_or_default();
+        let problems: BTreeMap<String, _> =
+            path_problems(&nodes).into_iter().map(|(id, one)| (id.to_string(), one)).collect();
+        for row in rows.iter_mut().filter(|row| row.state == "ready") {
+            let Some(problem) = problems.get(&row.id) else {
+                continue;
+            };
+            row.health = Health::Bad;
+            if row.message.is_empty() {
+                row.message = problem.summary();
+            }
+            row.path_problem = Some((problem.summary(), problem.remedy(ports.wireguard)));
+        }
     }
 }
 

@@ -8,7 +8,7 @@ use crate::row::Health;
 use weft_client::fake::NOW_MS;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
-use weft_proto::wire;
+use weft_proto::{NodeId, wire};
 
 const NOW: Timestamp = Timestamp::from_millis(NOW_MS);
 
@@ -80,6 +80,41 @@ fn a_node_that_is_down_is_listed_before_the_affected_services() {
     assert_eq!(titles(&lists), ["Node n1 is down", "web runs, with problems"]);
     lists.services = fixture::services(0, 2);
     assert_eq!(titles(&lists), ["Node n1 is down", "web runs 0 of 2 tasks"]);
+}
+
+#[test]
+fn a_node_that_cannot_reach_the_others_is_one_problem_with_the_port() {
+    let id = |n: u32| NodeId::from_entropy(n.into()).to_string();
+    let node = |n: u32, unreachable: &[u32]| {
+        let kind = || Some(wire::peer_path::Kind::Unreachable(true));
+        let path = |peer: &u32| wire::PeerPath { node_id: id(*peer), kind: kind() };
+        wire::Node {
+            id: id(n),
+            spec: Some(wire::NodeSpec {
+                role: wire::NodeRole::Worker.into(),
+                availability: wire::Availability::Active.into(),
+                labels: Vec::new(),
+            }),
+            description: Some(wire::NodeDescription {
+                hostname: format!("n{n}"),
+                peer_paths: unreachable.iter().map(path).collect(),
+                ..wire::NodeDescription::default()
+            }),
+            status: Some(wire::NodeStatus {
+                state: wire::NodeState::Ready.into(),
+                ..wire::NodeStatus::default()
+            }),
+            number: n,
+            data_addr: format!("192.0.2.{n}"),
+            ..wire::Node::default()
+        }
+    };
+    let mut lists = lists();
+    lists.nodes.as_mut().unwrap().nodes.extend([node(4, &[6]), node(5, &[6]), node(6, &[4, 5])]);
+    assert_eq!(titles(&lists), ["Node n6 cannot reach n4 and n5"]);
+    let overview = Overview::new(&lists, NOW);
+    assert!(overview.problems[0].remedy.contains("51840/udp"), "{:?}", overview.problems);
+    assert_eq!((overview.nodes[4].health, overview.nodes[5].health), (Health::Good, Health::Bad));
 }
 
 #[test]

@@ -115,12 +115,15 @@ impl Check<'_> {
 
     /// Checks that a port of Weft's is open to those who need it.
     fn listener(&self, listener: &Listener) -> Option<Finding> {
-        let Needs { peers, managers, .. } = self.needs;
+        let Needs { peers, peers_without_nat, managers, .. } = self.needs;
         match listener.callers {
             Callers::Clients | Callers::Neighbours => self.open_to_unknown(listener),
             // Nodes may join later.
             Callers::Nodes if peers.is_empty() => self.open_to_unknown(listener),
-            Callers::Nodes | Callers::NodesOnly => self.open_to_nodes(listener, peers),
+            Callers::Nodes => self.open_to_nodes(listener, peers),
+            Callers::NodesWithoutNat | Callers::NodesOnly => {
+                self.open_to_nodes(listener, peers_without_nat)
+            }
             Callers::Managers => self.open_to_nodes(listener, managers),
         }
     }

@@ -1,5 +1,6 @@
 //! Lists the ports of a node that a firewall concerns. Pure.
 
+use crate::doctor::nat;
 use ipnet::IpNet;
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr};
@@ -35,9 +36,12 @@ pub(super) enum Callers {
     Clients,
     /// Load balancers and monitoring. It has no authentication, so it is not for the internet.
     Neighbours,
+    /// Managers that are not across NAT.
     Managers,
     Nodes,
-    /// It has no authentication, so nobody else may.
+    /// Nodes that are not across NAT. A worker opens the paths to the others itself.
+    NodesWithoutNat,
+    /// The same nodes. It has no authentication, so nobody else may.
     NodesOnly,
 }
 
@@ -62,7 +66,9 @@ impl Published {
 pub(in crate::doctor) struct Needs {
     pub(super) listeners: Vec<Listener>,
     pub(super) published: Vec<Published>,
+    /// The addresses that the other nodes send from.
     pub(super) peers: Vec<IpAddr>,
+    pub(super) peers_without_nat: Vec<IpAddr>,
     pub(super) managers: Vec<IpAddr>,
     /// An address that a task may have; `None` without a routing mesh.
     pub(super) task: Option<Ipv4Addr>,
@@ -72,7 +78,7 @@ impl Needs {
     /// `control_port` is `None` on a worker, and `network` without a daemon or a cluster.
     pub(in crate::doctor) fn of(
         control_port: Option<u16>,
-        managers: Vec<IpAddr>,
+        mut managers: Vec<IpAddr>,
         data: DataPorts,
         network: Option<&wire::NodeNetwork>,
     ) -> Needs {
@@ -81,8 +87,12 @@ impl Needs {
             ..wire::NodeNetwork::default()
         };
         let network = network.unwrap_or(&unknown);
+        let across_nat = nat::addresses(Some(network));
+        managers.retain(|addr| !across_nat.contains(addr));
+        let own = network.peer_addrs.iter().filter_map(|addr| addr.parse::<IpAddr>().ok());
+        let peers_without_nat: Vec<_> = own.filter(|addr| !across_nat.contains(addr)).collect();
         let peers: Vec<_> =
-            network.peer_addrs.iter().filter_map(|addr| addr.parse().ok()).collect();
+            peers_without_nat.iter().copied().chain(nat::sources(network)).collect();
         let in_use = !peers.is_empty();
         let mut listeners = Vec::new();
         let mut add = |protocol, number: u32, purpose, callers, required| {
@@ -97,7 +107,9 @@ impl Needs {
             let purpose = "the probe that tells a restart of the daemon from a failed machine";
             add(tcp, defaults::CONTROL_PORT.into(), purpose, Callers::Managers, false);
         }
-        add(udp, data.wireguard.into(), "encrypted networks", Callers::Nodes, in_use);
+        let is_worker = control_port.is_none() && in_use;
+        let callers = if is_worker { Callers::NodesWithoutNat } else { Callers::Nodes };
+        add(udp, data.wireguard.into(), "encrypted networks", callers, in_use);
         add(udp, data.vxlan.into(), "unencrypted networks", Callers::NodesOnly, network.uses_vxlan);
         for port in &network.http_ports {
             add(tcp, *port, "HTTP routes", Callers::Clients, true);
@@ -109,6 +121,7 @@ impl Needs {
             listeners,
             published: network.published.iter().filter_map(published).collect(),
             peers,
+            peers_without_nat,
             managers,
             task: slices.map(|net| Ipv4Addr::from(u32::from(net.network()) + offset)),
         }

@@ -112,3 +112,35 @@ fn a_default_that_drops_forwarded_packets_is_fine_where_published_ports_are_allo
     assert!(drops(outbound));
     assert!(!drops(&format!("{outbound}-A FORWARD -o weft0 -p tcp --dport 80 -j ACCEPT\n")));
 }
+
+#[test]
+fn across_nat_only_a_manager_needs_open_ports() {
+    let peer = wire::node_network::Peer {
+        data_addr: "10.0.0.2".to_owned(),
+        external_addr: "203.0.113.2".to_owned(),
+        may_cross_nat: true,
+        ..wire::node_network::Peer::default()
+    };
+    let network = wire::NodeNetwork {
+        peer_addrs: vec![peer.data_addr.clone()],
+        peers: vec![peer],
+        ..wire::NodeNetwork::default()
+    };
+    let graded = |control_port: Option<u16>| {
+        let saved = "*filter\n:INPUT DROP [0:0]\n:FORWARD ACCEPT [0:0]\nCOMMIT\n";
+        let own = OnLink { net: "192.0.2.1/24".parse().unwrap(), link: "eth0".to_owned() };
+        let managers = vec![IpAddr::from([203, 0, 113, 2])];
+        let check = Check {
+            firewall: &Firewall { tables: Table::from_iptables_save("iptables", saved) },
+            host: &HostNetwork { addresses: vec![own], routes: Vec::new() },
+            needs: &Needs::of(control_port, managers, DataPorts::default(), Some(&network)),
+            files: &BootFiles::default(),
+        };
+        check.evaluate()
+    };
+    let on_worker = graded(None);
+    assert!(on_worker.iter().all(|found| found.grade == Grade::Ok), "{on_worker:#?}");
+    let on_manager = graded(Some(2377));
+    assert!(about(&on_manager, "51840/udp").says.contains("nodes at 203.0.113.2 in"));
+    assert!(!on_manager.iter().any(|found| found.says.contains("4789/udp")), "{on_manager:#?}");
+}

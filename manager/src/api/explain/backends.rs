@@ -7,9 +7,9 @@ use crate::store::State;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
-use weft_proto::NetworkId;
-use weft_proto::object::{NodeState, Task};
+use weft_proto::object::{Node, NodeState, PathProblem, PeerPath, Task};
 use weft_proto::task_state::{DesiredState, TaskState};
+use weft_proto::{NetworkId, NodeId};
 
 /// Holds a task behind a name.
 #[derive(Clone, Debug)]
@@ -22,6 +22,39 @@ pub(super) struct Backend {
     pub(super) addrs: Vec<IpAddr>,
     /// Why it accepts no new connections; `None` if it does.
     pub(super) out: Option<String>,
+    /// How the caller's node reaches its node; `None` unless these are two nodes.
+    pub(super) between: Option<BetweenNodes>,
+}
+
+/// Holds what the state says about the path from one node to another.
+#[derive(Clone, Debug)]
+pub(super) struct BetweenNodes {
+    /// The path, if it is known.
+    pub(super) path: Option<PeerPath>,
+    /// The same in words, as in `relayed through n1`.
+    pub(super) description: Option<String>,
+    /// What to report if it does not work.
+    pub(super) problem: PathProblem,
+}
+
+impl BetweenNodes {
+    fn new(state: &State, from: &Node, to: &Node) -> Self {
+        let path = from.path_to(to);
+        let hostname = |id: NodeId| state.node(id).map(|node| node.description.hostname.clone());
+        BetweenNodes {
+            path,
+            description: path.map(|path| path.describe(hostname)),
+            problem: PathProblem::new(from, &[to]),
+        }
+    }
+
+    pub(super) fn is_unreachable(&self) -> bool {
+        self.path == Some(PeerPath::Unreachable)
+    }
+
+    pub(super) fn may_cross_nat(&self) -> bool {
+        self.problem.peers.iter().any(|peer| peer.may_cross_nat)
+    }
 }
 
 impl Backend {
@@ -47,10 +80,11 @@ pub(super) fn addresses_on(
 }
 
 /// Lists the backends by slot: tasks that are running, should run, or are still draining. `at`
-/// returns the addresses at which the caller reaches a task.
+/// returns the addresses at which the caller, on the node `from`, reaches a task.
 pub(super) fn backends(
     state: &State,
     target: &ResolvedTarget,
+    from: Option<NodeId>,
     at: impl Fn(&Task) -> Vec<IpAddr>,
 ) -> Vec<Backend> {
     let tasks = match target {
@@ -66,12 +100,17 @@ pub(super) fn backends(
         let missed = newest && task.desired == DesiredState::Running;
         !task.status.state.is_terminal() || missed || matches!(target, ResolvedTarget::Task(_))
     });
+    let from = from.and_then(|node| state.node(node));
     let backend = |task: Arc<Task>| {
         let node = task.node.and_then(|node| state.node(node));
         Backend {
             hostname: node.map_or_else(String::new, |node| node.description.hostname.clone()),
             addrs: at(&task),
             out: exclusion_reason(state, &task),
+            between: from
+                .zip(node)
+                .filter(|(from, to)| from.id != to.id)
+                .map(|(from, to)| BetweenNodes::new(state, from, to)),
             task,
         }
     };

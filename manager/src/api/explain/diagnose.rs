@@ -57,8 +57,9 @@ impl Facts<'_> {
 pub(super) fn diagnose(facts: &Facts<'_>) -> (Vec<Finding>, Vec<Row>) {
     let mut found: Vec<Finding> = stale_warning(facts.leaderless).into_iter().collect();
     let common = facts.common();
-    let backends =
-        backends(facts.state, &facts.target, |task| addresses_on(facts.state, task, &common));
+    let backends = backends(facts.state, &facts.target, facts.source.node, |task| {
+        addresses_on(facts.state, task, &common)
+    });
     let hops = [check_caller, check_networks, check_node, check_dns];
     for hop in hops {
         let finding = hop(facts);
@@ -80,6 +81,8 @@ pub(super) fn diagnose(facts: &Facts<'_>) -> (Vec<Finding>, Vec<Row>) {
         if !stops && let Ok(trace) = &facts.seen {
             found.extend(kernel::check_balancers(facts, trace, &backends));
             found.extend(kernel::check_paths(facts, trace, &backends));
+        } else if !stops {
+            found.extend(kernel::reported_unreachable(facts.state.data_ports(), &backends));
         }
     }
     (found, rows(facts, &backends))

@@ -4,7 +4,7 @@ use crate::api::explain::backends::Backend;
 use crate::api::explain::diagnose::Facts;
 use std::collections::BTreeSet;
 use weft_proto::finding::Finding;
-use weft_proto::object::DataPorts;
+use weft_proto::object::{DataPorts, PeerPath};
 use weft_proto::trace;
 use weft_proto::trace::{NetworkPath, ProbeResult, Trace};
 
@@ -221,16 +221,25 @@ pub(super) fn connect_failure(
             restore_hint(host),
         )),
         ProbeResult::Silent => {
-            let remedy = match path.tunnel {
-                None => format!(
+            let is_encrypted = path.tunnel.is_some_and(|tunnel| tunnel.epoch.is_some());
+            if is_encrypted && let Some(found) = unreachable_node(data, backend) {
+                return Some(found);
+            }
+            let across_nat = backend.between.as_ref().filter(|between| between.may_cross_nat());
+            let remedy = match (path.tunnel, across_nat) {
+                (None, _) => format!(
                     "both are on {host}: check the firewall rules of other programs \
                                  there"
                 ),
-                Some(tunnel) => {
-                    let port = match tunnel.epoch {
-                        Some(_) => data.wireguard,
-                        None => data.vxlan,
-                    };
+                (Some(_), Some(between)) if is_encrypted => {
+                    format!("check that {there} is up; {}", between.problem.remedy(data.wireguard))
+                }
+                (Some(_), Some(_)) => format!(
+                    "there may be NAT between {host} and {there}, which only encrypted networks \
+                     cross: use one, or keep the tasks on one side"
+                ),
+                (Some(_), None) => {
+                    let port = if is_encrypted { data.wireguard } else { data.vxlan };
                     format!(
                         "check that {there} is up, and that {port}/udp is open between {host} and \
                          {there} in both directions"
@@ -243,6 +252,24 @@ pub(super) fn connect_failure(
     }
 }
 
+/// Lists the backends on nodes that the caller's node has last reported as unreachable. This stands
+/// in for the connection attempts if that node does not respond.
+pub(super) fn reported_unreachable(data: DataPorts, backends: &[Backend]) -> Vec<Finding> {
+    let taking = backends.iter().filter(|one| one.out.is_none());
+    taking.filter_map(|one| unreachable_node(data, one)).collect()
+}
+
+fn unreachable_node(data: DataPorts, backend: &Backend) -> Option<Finding> {
+    let problem = &backend.between.as_ref().filter(|between| between.is_unreachable())?.problem;
+    let (task, port) = (backend.task.name(), data.wireguard);
+    let message = format!(
+        "nothing comes back from {task} on {}: {} on {port}/udp",
+        backend.hostname,
+        problem.summary()
+    );
+    Some(Finding::problem("way", message, problem.remedy(port)))
+}
+
 /// Suggests how to restore missing kernel state.
 pub(super) fn restore_hint(host: &str) -> String {
     format!(
@@ -251,10 +278,14 @@ pub(super) fn restore_hint(host: &str) -> String {
     )
 }
 
-/// Describes the path to a backend: local or tunneled, encrypted or not, and its MTU.
+/// Describes the path to a backend: local or tunneled, encrypted or not, its MTU, and how the
+/// tunnel gets to its node.
 pub(super) fn describe_path(paths: &[NetworkPath], backend: &Backend) -> String {
+    let between = backend.between.as_ref();
     let Some(path) = paths_to(paths, backend).next() else {
-        return String::new();
+        // "Direct" may only be assumed, and nothing has tested it.
+        let reported = between.filter(|between| between.path != Some(PeerPath::Direct));
+        return reported.and_then(|between| between.description.clone()).unwrap_or_default();
     };
     let mtu = path.mtu;
     match path.tunnel {
@@ -262,7 +293,13 @@ pub(super) fn describe_path(paths: &[NetworkPath], backend: &Backend) -> String 
         Some(tunnel) => {
             let clear = "in clear text".to_owned();
             let how = tunnel.epoch.map_or(clear, |epoch| format!("encrypted, key {epoch}"));
-            format!("{how}, by {}, packets of {mtu} bytes", tunnel.node_addr)
+            let text = format!("{how}, by {}, packets of {mtu} bytes", tunnel.node_addr);
+            // The connection attempt is more recent than the node's report.
+            let answers = matches!(path.reached, ProbeResult::Answers | ProbeResult::Refuses);
+            between
+                .filter(|between| tunnel.epoch.is_some() && !(answers && between.is_unreachable()))
+                .and_then(|between| between.description.as_ref())
+                .map_or_else(|| text.clone(), |route| format!("{text}, {route}"))
         }
     }
 }

@@ -7,7 +7,7 @@ use crate::fixture::TaskFixture;
 use crate::request_context::Scope;
 use std::net::IpAddr;
 use weft_proto::finding::{Finding, Findings};
-use weft_proto::object::{Network, Node, NodeState, Object, Service, Task, VipBackend};
+use weft_proto::object::{Network, Node, NodeState, Object, PeerPath, Service, Task, VipBackend};
 use weft_proto::spec::{NetworkRef, STACK_LABEL};
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::trace::{
@@ -198,6 +198,47 @@ fn unreachable_peer_is_reported_with_the_port_to_open() {
     let tunnel = world.trace().ways[1].tunnel.as_mut().unwrap();
     tunnel.epoch = None;
     world.names("way", &["4789/udp"]);
+}
+
+#[test]
+fn the_details_of_a_backend_name_the_path_to_its_node() {
+    let mut world = World::new();
+    assert!(world.judged().1[1].way.ends_with("bytes, direct"));
+    let outside = IpAddr::from([203, 0, 113, 7]);
+    world.nodes[1].description.external.observed = Some(outside);
+    assert!(world.judged().1[1].way.ends_with("bytes"), "it is not known yet");
+    world.nodes.push(fixture::node(3));
+    for (path, end) in [
+        (PeerPath::Nat(outside), "direct through NAT at 203.0.113.7"),
+        (PeerPath::Relay(fixture::node_id(3)), "relayed through n3"),
+        // The backend has just answered.
+        (PeerPath::Unreachable, "bytes"),
+    ] {
+        world.nodes[0].description.peer_paths.insert(fixture::node_id(2), path);
+        let (verdict, rows) = world.judged();
+        assert!(verdict.broken().is_none() && rows[1].way.ends_with(end), "{rows:?}");
+    }
+}
+
+#[test]
+fn a_node_that_is_reported_as_unreachable_is_named_even_without_a_trace() {
+    let mut world = World::new();
+    world.nodes[0].description.peer_paths.insert(fixture::node_id(2), PeerPath::Unreachable);
+    world.trace().ways[1].reached = ProbeResult::Silent;
+    let parts = ["svc2.3 on n2", "n1 cannot reach n2", "allow 51840/udp"];
+    world.names("way", &parts);
+    assert!(world.judged().1[1].way.ends_with("unreachable"));
+    world.seen = Err("timeout".to_owned());
+    world.names("way", &parts);
+}
+
+#[test]
+fn an_unencrypted_network_across_nat_is_not_blamed_on_a_port() {
+    let mut world = World::new();
+    world.nodes[1].description.external.observed = Some([203, 0, 113, 7].into());
+    world.trace().ways[1].reached = ProbeResult::Silent;
+    world.trace().ways[1].tunnel.as_mut().unwrap().epoch = None;
+    world.names("way", &["only encrypted networks"]);
 }
 
 #[test]

@@ -25,6 +25,7 @@ pub(in crate::api) async fn list(
         members: api.members.members(),
         shown: api.shown(&view),
         waiting: join_token::waiting(&view),
+        data_ports: Some(view.data_ports().into()),
     }))
 }
 

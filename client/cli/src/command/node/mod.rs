@@ -180,6 +180,7 @@ pub(super) async fn run(context: &CliContext, command: NodeCommand) -> anyhow::R
         NodeCommand::Ls(list) => {
             let nodes = fetch::nodes(&client.await?.with_read_options(list.read)).await?;
             let mut rows = render::rows(&nodes.all, &nodes.managers, &nodes.own);
+            render::mark_unreachable(&mut rows, &nodes.all, nodes.data_ports);
             rows.extend(render::pending(&nodes.waiting));
             list.print(rows, |rows| render::table(rows, &nodes.managers))
         }
@@ -208,7 +209,8 @@ async fn inspect(context: &CliContext, client: &Client, args: &InspectArgs) -> a
         Ok(())
     })
     .await;
-    args.details.print(&found, |node| render::inspect(node, &nodes.managers, context.now()))?;
+    let now = context.now();
+    args.details.print(&found, |node| render::inspect(node, &nodes.all, &nodes.managers, now))?;
     missing
 }
 

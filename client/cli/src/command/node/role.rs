@@ -217,6 +217,7 @@ mod tests {
             Node::try_from(node).unwrap()
         };
         Nodes {
+            data_ports: Default::default(),
             all: [1, 2, 3].map(node).into(),
             managers: Managers::default(),
             own: NodeId::from_entropy(1).to_string(),

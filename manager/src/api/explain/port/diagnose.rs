@@ -1,10 +1,11 @@
 //! Diagnoses a connection from outside to a published port, hop by hop.
 
-use super::{NodeTraces, Published, router};
+use super::{NodeTraces, Published, is_external, router};
 use crate::api::explain::backends::Backend;
 use crate::api::explain::diagnose::{check_backends, is_problem, row, stale_warning};
 use crate::api::explain::kernel::{
-    LoadBalancer, connect_failure, join_names, missing_parts, paths_to, restore_hint,
+    LoadBalancer, connect_failure, join_names, missing_parts, paths_to, reported_unreachable,
+    restore_hint,
 };
 use crate::api::explain::resolve::ResolvedTarget;
 use crate::store::State;
@@ -166,6 +167,8 @@ fn check_published(facts: &Facts<'_>) -> Option<Finding> {
     let message = format!("{message}, at addresses in {address} only");
     // Clients from outside never connect to a loopback address.
     let passed_by = match facts.at {
+        // NAT delivers what is sent to its external address to the node's own.
+        Some(at) if is_external(facts.node, at) => !address.contains(&facts.node.data_addr),
         Some(at) => !address.contains(&at),
         None => address.addr().is_loopback(),
     };
@@ -244,7 +247,7 @@ fn check_balancer(facts: &Facts<'_>) -> Option<Finding> {
 /// Checks the path to each backend, the routing mesh on its node, and that its program listens.
 fn check_paths(facts: &Facts<'_>) -> Vec<Finding> {
     let (Some(front), Some(port)) = (facts.entry_trace(), &facts.published) else {
-        return Vec::new();
+        return reported_unreachable(facts.state.data_ports(), &facts.backends);
     };
     let mut found = Vec::new();
     let (mut good, mut nodes) = (BTreeSet::new(), BTreeSet::new());

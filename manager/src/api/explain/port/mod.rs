@@ -19,7 +19,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 use tonic::{Request, Response};
-use weft_proto::object::Node;
+use weft_proto::convert::ConvertError;
+use weft_proto::object::{Node, abbreviate_names};
 use weft_proto::trace::{PortQuery, PortTrace};
 use weft_proto::{NodeId, wire};
 
@@ -97,10 +98,30 @@ fn find_entry_node(state: &State, target: &str) -> Result<Arc<Node>, ApiError> {
     };
     let has = |node: &&Arc<Node>| {
         let mut more = node.description.ipv6_addrs.iter();
-        node.data_addr == addr || more.any(|own| IpAddr::V6(*own) == addr)
+        let is_public = node.description.external.public == Some(addr);
+        node.data_addr == addr || is_public || more.any(|own| IpAddr::V6(*own) == addr)
     };
-    match state.nodes().find(has) {
+    let mut found: Vec<&Arc<Node>> = state.nodes().filter(has).collect();
+    // The neighbors of a node are seen at its public address too, so they come second.
+    if found.is_empty() {
+        found = state.nodes().filter(|node| is_external(node, addr)).collect();
+    }
+    // Nodes behind NAT may have equal own addresses, or share an external one.
+    let is_ambiguous =
+        found.len() > 1 && found.iter().any(|node| !node.description.external.is_empty());
+    if is_ambiguous {
+        let names = abbreviate_names(found.iter().map(|node| node.description.hostname.as_str()));
+        let problem = format!("{addr} is an address of {names}: specify the node by its name");
+        return Err(ApiError::Field(ConvertError::at("node", problem)));
+    }
+    match found.into_iter().next() {
         Some(node) => Ok(Arc::clone(node)),
         None => lookup::node(state, target),
     }
+}
+
+/// Returns true if `addr` is an address of the node outside of its NAT.
+fn is_external(node: &Node, addr: IpAddr) -> bool {
+    let external = node.description.external;
+    [external.public, external.observed].contains(&Some(addr))
 }

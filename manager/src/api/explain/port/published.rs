@@ -71,7 +71,7 @@ impl Published {
     /// Lists the tasks that this node may forward clients to.
     pub(super) fn backends(&self, state: &State, node: &Node) -> Vec<Backend> {
         let service = ResolvedTarget::Service(Arc::clone(&self.service));
-        let mut backends = backends(state, &service, |task| {
+        let mut backends = backends(state, &service, Some(node.id), |task| {
             task.ingress_addr.map(IpAddr::V4).into_iter().collect()
         });
         backends.retain(|one| !self.host_mode || one.task.node == Some(node.id));

@@ -281,3 +281,16 @@ fn entry_node_is_found_by_name_or_address() {
     }
     assert!(find_entry_node(&state, "192.0.2.77").is_err());
 }
+
+#[test]
+fn entry_node_is_found_by_its_address_outside_of_nat_unless_it_shares_that() {
+    let mut world = World::new();
+    let outside = Some(IpAddr::from([203, 0, 113, 7]));
+    let found = |world: &World| find_entry_node(&world.state(), "203.0.113.7").ok().map(|n| n.id);
+    world.nodes[0].description.external.observed = outside;
+    assert_eq!(found(&world), Some(world.nodes[0].id));
+    world.nodes[1].description.external.observed = outside;
+    assert_eq!(found(&world), None);
+    world.nodes[1].description.external.public = outside;
+    assert_eq!(found(&world), Some(world.nodes[1].id));
+}
