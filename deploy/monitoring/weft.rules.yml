@@ -78,7 +78,8 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.instance }} cannot reach node {{ $labels.peer }}'
-          description: UDP between the two nodes may be blocked (port 51840 by default).
+          description: >-
+            That node is down, or UDP is blocked (port 51840 by default). "weft node ls" says where to open it.
       - alert: WeftCertificateExpires
         expr: weft_certificate_expiry_timestamp_seconds - time() < 4 * 3600
         for: 5m
