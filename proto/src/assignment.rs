@@ -10,7 +10,7 @@ use crate::object::{AcmeChallenge, Data, DataPorts, ExternalAddrs, Task, may_cro
 use crate::spec::{Labels, Protocol, SecretOrConfigKind, SecretOrConfigName, VipScheduler};
 use crate::subnets::Subnets;
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 /// One object of a node's assignments.
@@ -167,6 +167,18 @@ pub struct ServiceRecord {
     pub vip: Option<IpAddr>,
     /// Load balancing algorithm for the virtual IP.
     pub scheduler: VipScheduler,
+    /// Its preference for near tasks; `None`: all tasks are equal.
+    pub prefer: Option<Preference>,
+}
+
+/// A service's preference for near tasks: those on the same node, or in the same zone.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Preference {
+    /// Groups of nodes that are near each other. A node is in one of them at most.
+    pub zones: Vec<BTreeSet<NodeNumber>>,
+    /// Ready tasks that this node passes over for nearer ones. Managers leave it empty, since all
+    /// nodes get the same record.
+    pub far: BTreeSet<TaskId>,
 }
 
 /// A task that can serve connections to a published port.
@@ -197,6 +209,8 @@ pub struct PublishedRecord {
     pub more_addresses: Vec<IpNet>,
     /// Tasks that get new connections.
     pub backends: Vec<Backend>,
+    /// The service's preference for near tasks; `None`: all tasks are equal.
+    pub prefer: Option<Preference>,
 }
 
 /// A node of the routing mesh.
@@ -359,6 +373,8 @@ pub struct HttpServiceRecord {
     /// Only stopped services need it, so it opens no port. On a port that is open anyway, its routes
     /// stay in force: their requests must not fall to a route without their guards.
     pub stopped: bool,
+    /// Its preference for near tasks; `None`: all tasks are equal.
+    pub prefer: Option<Preference>,
 }
 
 /// A task that serves HTTP requests.

@@ -206,6 +206,7 @@ pub fn service(n: u8, replicas: u32) -> Service {
             schedule: None,
             endpoint_mode: EndpointMode::Vip,
             vip_scheduler: VipScheduler::Rr,
+            prefer: crate::spec::Prefer::None,
             ports: Vec::new(),
         },
         vips: BTreeMap::new(),

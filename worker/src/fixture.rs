@@ -78,6 +78,7 @@ pub(crate) fn routed(revision: u64, host: &str) -> Desired {
         context: Default::default(),
         backends: Vec::new(),
         secrets: Vec::new(),
+        prefer: None,
     };
     state.http_services.insert(service.service, Arc::new(service));
     state

@@ -163,7 +163,7 @@ pub async fn run(
     let by_kernel = route_http(
         &mut components,
         http_router,
-        &config.state_dir,
+        (config.me, config.state_dir.as_path()),
         desired_rx.clone(),
         config.peers.clone(),
         applied,
@@ -371,7 +371,7 @@ fn register_metrics(
 fn route_http(
     components: &mut JoinSet<&'static str>,
     router: Option<CompanionConfig>,
-    state_dir: &Path,
+    node: (NodeId, &Path),
     desired: watch::Receiver<Arc<Desired>>,
     peers: watch::Receiver<PeerHealth>,
     applied: watch::Sender<u64>,
@@ -381,7 +381,7 @@ fn route_http(
         return applied;
     };
     let (by_kernel, kernel) = watch::channel(0);
-    let routed = http_router::run(router, state_dir, desired, peers, kernel, applied, end.clone());
+    let routed = http_router::run(router, node, desired, peers, kernel, applied, end.clone());
     spawn(components, "HTTP router", routed);
     by_kernel
 }

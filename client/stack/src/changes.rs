@@ -15,6 +15,7 @@ const KEYS: &[(&str, &str)] = &[
     ("update", "deploy.update_config"),
     ("rollback", "deploy.rollback_config"),
     ("endpoint_mode", "deploy.endpoint_mode"),
+    ("prefer", "deploy.labels.weft.prefer"),
     ("task.image.reference", "image"),
     ("task.image.entrypoint", "entrypoint"),
     ("task.image.pull", "pull_policy"),

@@ -39,6 +39,9 @@ pub(crate) fn read(fields: &mut Fields<'_>, spec: &mut wire::ServiceSpec) {
     };
     if let Some(field) = fields.get("labels") {
         spec.labels = labels::read(field);
+        if let Err(error) = spec.take_prefer_label() {
+            field.reject(error.to_string());
+        }
         if spec.labels.iter().any(|label| label.key == CRON_LABEL) {
             field.hint(
                 "schedules are built in, so swarm-cronjob is not needed: use mode: \

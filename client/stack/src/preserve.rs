@@ -7,7 +7,7 @@ use weft_proto::wire;
 
 /// Copies the settings that Compose cannot express from `old` into `spec`: a job's schedule and
 /// concurrency, the load-balancing algorithm, the PROXY protocol, and the address ranges of
-/// published ports.
+/// published ports. The preference for near tasks stays too, unless the file has one.
 #[must_use]
 pub fn preserve_unmanaged_fields(
     mut spec: wire::ServiceSpec,
@@ -25,6 +25,9 @@ pub fn preserve_unmanaged_fields(
         job.max_concurrent = max_concurrent;
     }
     spec.vip_scheduler = before.vip_scheduler;
+    if spec.prefer.is_empty() {
+        spec.prefer = before.prefer;
+    }
     for port in &mut spec.ports {
         keep_address(port, &before.ports);
     }
@@ -97,6 +100,21 @@ mod tests {
             task.host_ports[0].address = "10.0.0.0/8".to_owned();
         });
         assert_eq!(kept, changed);
+    }
+
+    #[test]
+    fn a_preference_for_near_tasks_stays_unless_the_file_has_its_label() {
+        for (keys, expected) in [
+            ("", "node"),
+            ("deploy: {labels: {weft.prefer: none}}", "none"),
+            ("deploy: {labels: [weft.prefer=label=zone]}", "label=zone"),
+        ] {
+            let (kept, _) = again(keys, |spec| spec.prefer = "node".to_owned());
+            assert_eq!(kept.prefer.to_string(), expected);
+            assert!(!kept.labels.contains_key("weft.prefer"));
+        }
+        let error = service("deploy: {labels: {weft.prefer: zone}}").unwrap_err();
+        assert!(error.contains("weft.prefer: expected node, none, or label=KEY"), "{error}");
     }
 
     #[test]

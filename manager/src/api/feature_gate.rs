@@ -42,6 +42,9 @@ pub(super) fn check_service(state: &State, spec: &ServiceSpec) -> Result<(), Api
     if !spec.task.options.requested_node_access().is_none() {
         check_managers(state, Feature::NodeAccess)?;
     }
+    if !spec.prefer.is_none() {
+        check_managers(state, Feature::PreferNear)?;
+    }
     // An older manager would publish the ports.
     if spec.labels.contains_key(STANDBY_LABEL)
         && let Some(node) = state.manager_without(Feature::ComposeOptions)
@@ -216,6 +219,19 @@ mod tests {
         assert_eq!(taken(vec![new.clone().into(), old.clone().into()]), [true; 3]);
         old.description.features.clear();
         assert_eq!(taken(vec![new.into(), old.into()]), [false, false, true]);
+    }
+
+    #[test]
+    fn a_preference_for_near_tasks_waits_for_managers_but_not_for_workers() {
+        let mut service = fixture::service(1, 1);
+        service.spec.prefer = weft_proto::spec::Prefer::Node;
+        let mut old = fixture::node(1);
+        old.description.features.remove(&Feature::PreferNear);
+        let state = fixture::state(vec![old.clone().into(), service.clone().into()]);
+        assert!(check_service(&state, &service.spec).is_ok());
+        assert!(check_promotion(&state, &old).is_err());
+        old.spec.role = Role::Manager;
+        assert!(check_service(&fixture::state(vec![old.into()]), &service.spec).is_err());
     }
 
     #[test]

@@ -5,6 +5,7 @@ use crate::dispatcher::encoded::upserts;
 use crate::dispatcher::http_routes;
 use crate::dispatcher::http_routes::ClusterRoutes;
 use crate::dispatcher::route_sync::RouteSync;
+use crate::dispatcher::zones::preference;
 use crate::http_routing::{ServiceCluster, cluster_of_router};
 use crate::keys::Tunnels;
 use crate::store::{Claim, State};
@@ -159,7 +160,7 @@ pub(super) fn takes_its_ports(view: &State, service: ServiceId) -> bool {
 /// Returns a network with all its endpoints and services.
 pub(super) fn of_network(view: &State, id: NetworkId) -> impl Iterator<Item = Assignment> {
     let endpoints = view.tasks_of_network(id).filter_map(move |task| endpoint(view, task, id));
-    let services = view.services_of_network(id).filter_map(move |found| service(found, id));
+    let services = view.services_of_network(id).filter_map(move |found| service(view, found, id));
     let containers = view.tasks_of_network(id).filter_map(move |task| container_names(task, id));
     network(view, id).into_iter().chain(endpoints).chain(services).chain(containers)
 }
@@ -234,7 +235,7 @@ fn is_ready(task: &Task, node: NodeState) -> bool {
 }
 
 /// Returns a service's record on a network.
-pub(super) fn service(service: &Service, network: NetworkId) -> Option<Assignment> {
+pub(super) fn service(view: &State, service: &Service, network: NetworkId) -> Option<Assignment> {
     let reference = service.spec.task.networks.iter().find(|reference| reference.id == network)?;
     Some(Assignment::Service(ServiceRecord {
         network,
@@ -243,6 +244,7 @@ pub(super) fn service(service: &Service, network: NetworkId) -> Option<Assignmen
         aliases: reference.aliases.clone(),
         vip: service.vips.get(&network).copied(),
         scheduler: service.spec.vip_scheduler,
+        prefer: preference(view, service),
     }))
 }
 
@@ -258,6 +260,7 @@ pub(super) fn container_names(task: &Task, network: NetworkId) -> Option<Assignm
         aliases: reference.aliases.iter().cloned().chain(container.name.parse().ok()).collect(),
         vip: None,
         scheduler: VipScheduler::default(),
+        prefer: None,
     }))
 }
 
@@ -284,6 +287,7 @@ pub(super) fn published(view: &State, protocol: Protocol, number: u16) -> Option
         address: port.address,
         more_addresses: ports.filter_map(|port| port.address).collect(),
         backends: view.tasks_of_service(id).filter_map(backend).collect(),
+        prefer: preference(view, service),
     }))
 }
 

@@ -5,7 +5,7 @@ use crate::dispatcher::assignment::{
     service, takes_its_ports, versions_of,
 };
 use crate::dispatcher::http_routes::RoutesDelta;
-use crate::dispatcher::{assignment, http_routes};
+use crate::dispatcher::{assignment, http_routes, zones};
 use crate::http_routing::{
     ServiceCluster, called_by, challenges, cluster_of_router, users_of_certificate, users_of_secret,
 };
@@ -94,6 +94,9 @@ impl AssignmentDelta {
                 // Part of the tunnels.
                 ObjectKey::KeyRing => {}
             }
+        }
+        for id in zones::rezoned(old, new, changed) {
+            builder.service(id);
         }
         builder.node_access(changed);
         builder.endpoints();
@@ -255,7 +258,7 @@ impl DeltaBuilder<'_> {
             [of(self.old), of(self.new)].concat().into_iter().collect();
         for network in networks {
             self.network_piece(network, AssignmentKey::Service(network, id), |state| {
-                service(state.service(id)?, network)
+                service(state, state.service(id)?, network)
             });
         }
     }

@@ -5,6 +5,7 @@
 use crate::dispatcher::assignment::{Version, backend};
 use crate::dispatcher::delta::AssignmentChange;
 use crate::dispatcher::encoded::upserts;
+use crate::dispatcher::zones::preference;
 use crate::http_routing::{
     ServiceCluster, called_by, challenges, cluster_of_router, clusters_of, find_secret,
     named_secrets, offered,
@@ -52,6 +53,7 @@ fn service(view: &State, id: ServiceId, cluster: &ServiceCluster) -> Option<Assi
             .map(|routes| secrets_of(view, service, routes, cluster))
             .unwrap_or_default(),
         stopped: !is_needed(view, id, cluster),
+        prefer: preference(view, service),
     }))
 }
 

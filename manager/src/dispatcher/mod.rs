@@ -29,6 +29,7 @@ mod session;
 mod snapshot;
 mod sync_state;
 mod volume_removals;
+mod zones;
 
 #[cfg(test)]
 pub(crate) mod tests;

@@ -2,8 +2,8 @@
 
 use crate::assignment::{
     Assignment, AssignmentKey, Assignments, Backend, EndpointRecord, EpochsRecord, HttpBackend,
-    HttpRouterRecord, HttpSecret, HttpServiceRecord, NetworkRecord, PeerRecord, PublishedRecord,
-    SecretOrConfigRecord, ServiceRecord, TunnelRecord,
+    HttpRouterRecord, HttpSecret, HttpServiceRecord, NetworkRecord, PeerRecord, Preference,
+    PublishedRecord, SecretOrConfigRecord, ServiceRecord, TunnelRecord,
 };
 use crate::audit::{Actor, AuditRecord};
 use crate::command::{
@@ -21,7 +21,7 @@ use crate::object::{
 use crate::spec::VipScheduler;
 use crate::task_state::{DesiredState, TASK_STATES};
 use crate::time::Timestamp;
-use proptest::collection::{btree_map, vec};
+use proptest::collection::{btree_map, btree_set, vec};
 use proptest::option;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -262,6 +262,11 @@ fn endpoint_record() -> impl Strategy<Value = EndpointRecord> {
     )
 }
 
+fn preference() -> impl Strategy<Value = Option<Preference>> {
+    let parts = (vec(btree_set(number(), 0..3), 0..3), btree_set(task_id(), 0..3));
+    option::of(parts.prop_map(|(zones, far)| Preference { zones, far })).boxed()
+}
+
 fn service_record() -> impl Strategy<Value = ServiceRecord> {
     let aliases = vec(dns_name(), 0..3);
     (
@@ -271,14 +276,16 @@ fn service_record() -> impl Strategy<Value = ServiceRecord> {
         aliases,
         option::of(ip()),
         select(vec![VipScheduler::Rr, VipScheduler::Sh]),
+        preference(),
     )
-        .prop_map(|(network, service, name, aliases, vip, scheduler)| ServiceRecord {
+        .prop_map(|(network, service, name, aliases, vip, scheduler, prefer)| ServiceRecord {
             network,
             service,
             name,
             aliases,
             vip,
             scheduler,
+            prefer,
         })
 }
 
@@ -287,8 +294,8 @@ fn published_record() -> impl Strategy<Value = PublishedRecord> {
         .prop_map(|(task, addr, port)| Backend { task, addr, port });
     let address = option::of(Just("192.168.56.0/24".parse().unwrap()));
     let ports = (1..=u16::MAX, option::of(1..=u16::MAX), address);
-    (protocol(), ports, name(), vec(backend, 0..3)).prop_map(
-        |(protocol, (port, target, address), service_name, backends)| PublishedRecord {
+    (protocol(), ports, name(), vec(backend, 0..3), preference()).prop_map(
+        |(protocol, (port, target, address), service_name, backends, prefer)| PublishedRecord {
             more_addresses: Vec::from_iter(address),
             protocol,
             port,
@@ -296,6 +303,7 @@ fn published_record() -> impl Strategy<Value = PublishedRecord> {
             target,
             address,
             backends,
+            prefer,
         },
     )
 }
@@ -366,10 +374,10 @@ fn http_service_record() -> impl Strategy<Value = HttpServiceRecord> {
         .prop_map(|(task, name, addr)| HttpBackend { task, name, addr });
     let secret = (text(), secret_or_config_id(), any::<u64>())
         .prop_map(|(name, id, version)| HttpSecret { name, id, version });
-    let parts = (vec(backend, 0..3), vec(secret, 0..3));
+    let parts = (vec(backend, 0..3), vec(secret, 0..3), preference());
     let ports = vec(1..=u16::MAX, 0..3);
     (service_id(), name(), labels(), ports, parts).prop_map(
-        |(service, name, labels, ports, (backends, secrets))| HttpServiceRecord {
+        |(service, name, labels, ports, (backends, secrets, prefer))| HttpServiceRecord {
             service,
             name,
             called_ports: vec![9091],
@@ -379,6 +387,7 @@ fn http_service_record() -> impl Strategy<Value = HttpServiceRecord> {
             ports,
             backends,
             secrets,
+            prefer,
         },
     )
 }

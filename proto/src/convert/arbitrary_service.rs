@@ -9,7 +9,7 @@ use crate::convert::{MAX_REPLICAS, MAX_STOP_GRACE};
 use crate::object::{JobRun, RoutesChange, Service, UpdateState, UpdateStatus};
 use crate::spec::{
     Constraint, EndpointMode, FailureAction, HealthCheck, HostPort, Hostname, Image, Mode,
-    NetworkRef, Port, Ratio, RestartCondition, RestartPolicy, Runtime, ServiceSpec,
+    NetworkRef, Port, Prefer, Ratio, RestartCondition, RestartPolicy, Runtime, ServiceSpec,
     SpreadPreference, TaskSpec, UpdateConfig, UpdateOrder, VipScheduler,
 };
 use ipnet::IpNet;
@@ -231,7 +231,8 @@ pub(crate) fn service_spec() -> impl Strategy<Value = ServiceSpec> {
     let rolls = (update_config(all), update_config(stopping));
     let schedulers = vec![VipScheduler::Rr, VipScheduler::Wrr, VipScheduler::Lc, VipScheduler::Sh];
     let modes = select(vec![EndpointMode::Vip, EndpointMode::Dnsrr]);
-    let endpoint_mode = (modes, select(schedulers));
+    let prefer = select(vec![Prefer::None, Prefer::Node, Prefer::Label("zone".to_owned())]);
+    let endpoint_mode = (modes, select(schedulers), prefer);
     let schedule = option::of(select(vec!["* * * * *", "@daily", "30 4 * * MON"]));
     let runs = (mode(), schedule);
     (name(), labels(), task_spec(), runs, rolls, endpoint_mode, ports())
@@ -242,7 +243,7 @@ pub(crate) fn service_spec() -> impl Strategy<Value = ServiceSpec> {
                 task,
                 (mode, schedule),
                 (update, rollback),
-                (endpoint_mode, vip_scheduler),
+                (endpoint_mode, vip_scheduler, prefer),
                 ports,
             )| {
                 ServiceSpec {
@@ -255,6 +256,7 @@ pub(crate) fn service_spec() -> impl Strategy<Value = ServiceSpec> {
                     schedule: schedule.filter(|_| mode.is_job()).map(|text| text.parse().unwrap()),
                     endpoint_mode,
                     vip_scheduler,
+                    prefer,
                     ports,
                 }
             },

@@ -3,16 +3,18 @@
 
 use crate::addr::IngressSlice;
 use crate::assignment::{
-    Backend, EndpointRecord, NetworkRecord, PeerRecord, PublishedRecord, ServiceRecord,
+    Backend, EndpointRecord, NetworkRecord, PeerRecord, Preference, PublishedRecord, ServiceRecord,
 };
 use crate::convert::cluster::{read_ingress_pool, read_ingress_range};
 use crate::convert::network::{added_subnets, read_vni};
 use crate::convert::node::read_number;
 use crate::convert::{ConvertError, connectivity, field, try_from_wire};
+use crate::id::TaskId;
 use crate::name::DnsName;
 use crate::object::DataPorts;
 use crate::spec::{Protocol, VipScheduler};
 use crate::wire;
+use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 impl From<&NetworkRecord> for wire::NetworkRecord {
@@ -88,6 +90,7 @@ impl From<&ServiceRecord> for wire::ServiceRecord {
             aliases: record.aliases.iter().map(DnsName::to_string).collect(),
             vip: record.vip.map(|vip| vip.to_string()).unwrap_or_default(),
             scheduler: wire::VipScheduler::from(record.scheduler).into(),
+            prefer: record.prefer.as_ref().map(Into::into),
         }
     }
 }
@@ -104,10 +107,33 @@ pub(super) fn read_service(wire: wire::ServiceRecord) -> Result<ServiceRecord, C
             wire.scheduler,
             VipScheduler::default(),
         )?,
+        prefer: wire.prefer.map(read_preference).transpose()?,
     })
 }
 
 try_from_wire!(ServiceRecord => ServiceRecord, read_service, "service");
+
+impl From<&Preference> for wire::Preference {
+    fn from(preference: &Preference) -> Self {
+        let zones = preference.zones.iter().map(|zone| wire::Zone {
+            node_numbers: zone.iter().map(|number| u32::from(number.get())).collect(),
+        });
+        wire::Preference {
+            zones: zones.collect(),
+            far_task_ids: preference.far.iter().map(ToString::to_string).collect(),
+        }
+    }
+}
+
+pub(super) fn read_preference(wire: wire::Preference) -> Result<Preference, ConvertError> {
+    let zones = field::list("prefer.zones", wire.zones, |zone: wire::Zone| {
+        zone.node_numbers.into_iter().map(read_number).collect::<Result<BTreeSet<_>, _>>()
+    })?;
+    let far = field::list("prefer.far_task_ids", wire.far_task_ids, |id: String| {
+        field::parse::<TaskId>("", &id)
+    })?;
+    Ok(Preference { zones, far: far.into_iter().collect() })
+}
 
 impl From<&Backend> for wire::Backend {
     fn from(backend: &Backend) -> Self {
@@ -139,6 +165,7 @@ impl From<&PublishedRecord> for wire::PublishedRecord {
             address: field::shown_or_empty(record.address),
             more_addresses: field::texts(&record.more_addresses),
             backends: record.backends.iter().map(Into::into).collect(),
+            prefer: record.prefer.as_ref().map(Into::into),
         }
     }
 }
@@ -154,6 +181,7 @@ pub(super) fn read_published(wire: wire::PublishedRecord) -> Result<PublishedRec
             field::cidr("", &text)
         })?,
         backends: field::list("backends", wire.backends, read_backend)?,
+        prefer: wire.prefer.map(read_preference).transpose()?,
     })
 }
 

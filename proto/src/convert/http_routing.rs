@@ -2,6 +2,7 @@
 //! routes.
 
 use crate::assignment::{HttpBackend, HttpRouterRecord, HttpSecret, HttpServiceRecord};
+use crate::convert::assignment_record::read_preference;
 use crate::convert::{ConvertError, acme, field, try_from_wire};
 use crate::object::{HttpSettings, RouteSettings};
 use crate::wire;
@@ -44,6 +45,7 @@ impl From<&HttpServiceRecord> for wire::HttpServiceRecord {
             backends: record.backends.iter().map(Into::into).collect(),
             secrets: record.secrets.iter().map(Into::into).collect(),
             stopped: record.stopped,
+            prefer: record.prefer.as_ref().map(Into::into),
         }
     }
 }
@@ -61,6 +63,7 @@ pub(super) fn read_service(
         backends: field::list("backends", wire.backends, read_backend)?,
         secrets: field::list("secrets", wire.secrets, read_secret)?,
         stopped: wire.stopped,
+        prefer: wire.prefer.map(read_preference).transpose()?,
     })
 }
 

@@ -5,8 +5,8 @@ use crate::id::NetworkId;
 use crate::object::{FollowedTag, RoutesChange, Service};
 use crate::shared::Shared;
 use crate::spec::{
-    EndpointMode, FailureAction, HostPort, Port, Protocol, Schedule, ServiceSpec, TaskSpec,
-    VipScheduler,
+    EndpointMode, FailureAction, HostPort, PREFER_LABEL, Port, Prefer, Protocol, Schedule,
+    ServiceSpec, TaskSpec, VipScheduler,
 };
 use crate::time::Timestamp;
 use crate::{defaults, wire};
@@ -117,6 +117,7 @@ pub(super) fn without_task(spec: &ServiceSpec) -> wire::ServiceSpec {
         rollback: Some((&spec.rollback).into()),
         endpoint_mode: wire::EndpointMode::from(spec.endpoint_mode).into(),
         vip_scheduler: wire::VipScheduler::from(spec.vip_scheduler).into(),
+        prefer: if spec.prefer.is_none() { String::new() } else { spec.prefer.to_string() },
         ports: spec.ports.iter().map(Into::into).collect(),
         schedule: spec.schedule.as_ref().map(Schedule::to_string).unwrap_or_default(),
         ..wire::ServiceSpec::default()
@@ -173,11 +174,27 @@ pub(super) fn read_spec_with(
             wire.vip_scheduler,
             VipScheduler::default(),
         )?,
+        prefer: field::optional("prefer", &wire.prefer, field::parse::<Prefer>)?
+            .unwrap_or_default(),
         ports: read_ports(wire.ports)?,
     })
 }
 
 try_from_wire!(ServiceSpec => ServiceSpec, read_spec, "service");
+
+impl wire::ServiceSpec {
+    /// Moves the label [`PREFER_LABEL`] into `prefer`.
+    ///
+    /// # Errors
+    /// Its value is invalid.
+    pub fn take_prefer_label(&mut self) -> Result<(), ConvertError> {
+        if let Some(label) = self.labels.iter().rfind(|label| label.key == PREFER_LABEL) {
+            self.prefer = field::parse::<Prefer>(PREFER_LABEL, &label.value)?.to_string();
+            self.labels.retain(|label| label.key != PREFER_LABEL);
+        }
+        Ok(())
+    }
+}
 
 /// Reads a spec whose `task.networks[].network_id` may be names; `find` resolves them to IDs.
 ///

@@ -17,6 +17,7 @@ mod network;
 mod node;
 mod node_access;
 mod placement;
+mod prefer;
 mod retention;
 mod secret_or_config;
 mod service;
@@ -51,6 +52,7 @@ pub use node_access::{HOST_GATEWAY, HostAddress, NODE_ACCESS_LABEL, NodeAccess};
 pub use placement::{
     Constraint, NODE_IP, ParseConstraintError, ParsePreferenceError, SpreadPreference,
 };
+pub use prefer::{PREFER_LABEL, ParsePreferError, Prefer};
 pub use retention::Retention;
 pub use secret_or_config::{
     FileRef, ParseSecretOrConfigNameError, SecretOrConfigKind, SecretOrConfigName,

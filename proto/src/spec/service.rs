@@ -2,7 +2,7 @@
 
 use crate::name::Name;
 use crate::shared::Shared;
-use crate::spec::{Labels, Mode, Schedule, TaskSpec, UpdateConfig};
+use crate::spec::{Labels, Mode, Prefer, Schedule, TaskSpec, UpdateConfig};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -146,6 +146,9 @@ pub struct ServiceSpec {
     /// Load balancing algorithm of its virtual IP.
     #[serde(default)]
     pub vip_scheduler: VipScheduler,
+    /// The tasks that a node prefers for new connections.
+    #[serde(default, skip_serializing_if = "Prefer::is_none")]
+    pub prefer: Prefer,
     /// Ports published in the routing mesh.
     pub ports: Vec<Port>,
 }

@@ -43,6 +43,7 @@ mod node_access;
 mod orchestration;
 mod package;
 mod peer_failure;
+mod prefer_near;
 mod prepared_updates;
 mod recovery;
 mod registries;

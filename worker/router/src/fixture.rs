@@ -38,6 +38,7 @@ pub(crate) fn service(number: u128, labels: &[(&str, &str)], tasks: &[u128]) -> 
         context: Default::default(),
         backends: tasks.iter().map(task).collect(),
         secrets: Vec::new(),
+        prefer: None,
     }
 }
 

@@ -39,6 +39,8 @@ pub(crate) struct Passthroughs {
 pub(crate) struct Candidate {
     task: Arc<Backend>,
     route: Passthrough,
+    /// It is tried after all near tasks.
+    far: bool,
 }
 
 impl Passthroughs {
@@ -91,16 +93,29 @@ impl Passthroughs {
         let of_route = |entry: &Entry<Arc<RoutedService>>| match &entry.route.action {
             Action::Passthrough(route) => {
                 let tasks = entry.service.backends.iter().cloned();
-                let route = route.clone();
-                tasks.map(|task| Candidate { task, route: route.clone() }).collect()
+                // A client must reach the same task through every node.
+                let sticky = matches!(route.balance, Balance::ClientAddress);
+                let candidate = |task: Arc<Backend>| {
+                    let far = !sticky && entry.service.far.contains(&task.task);
+                    Candidate { task, route: route.clone(), far }
+                };
+                tasks.map(candidate).collect()
             }
             Action::Forward(_) | Action::Redirect(_) | Action::Deny(_) | Action::Refuse(_) => {
                 Vec::new()
             }
         };
         let alike = routes.iter().filter(|entry| entry.route.tls.is_some() == decrypts(routes));
-        let mut all: Vec<Candidate> = alike.flat_map(of_route).collect();
+        let all: Vec<Candidate> = alike.flat_map(of_route).collect();
+        let (mut far, mut near): (Vec<_>, Vec<_>) = all.into_iter().partition(|one| one.far);
         let cursor = self.cursor.replace(self.cursor.get().wrapping_add(1));
+        self.sort(&mut near, cursor, client);
+        self.sort(&mut far, cursor, client);
+        near.into_iter().chain(far).take(ATTEMPTS).collect()
+    }
+
+    /// Sorts candidates by their route's algorithm, best first.
+    fn sort(&self, all: &mut [Candidate], cursor: usize, client: IpAddr) {
         let count = all.len().max(1);
         all.rotate_left(cursor % count);
         let open = self.open.borrow();
@@ -113,8 +128,6 @@ impl Passthroughs {
                 Reverse(u64::MAX - u64::try_from(open).unwrap_or(u64::MAX))
             }
         });
-        all.truncate(ATTEMPTS);
-        all
     }
 
     fn count(&self, task: TaskId) -> impl Drop {

@@ -19,6 +19,7 @@ fn route(tasks: &[Ipv4Addr], port: u16, balance: Balance) -> Entry<Arc<RoutedSer
         id: ServiceId::from_entropy(1),
         name: "web".to_owned(),
         backends: (1..).zip(tasks).map(task).collect(),
+        far: Default::default(),
         secrets: Default::default(),
     };
     Entry {
@@ -73,6 +74,22 @@ fn tasks_are_chosen_by_round_robin_client_address_or_least_connections() {
     }
     drop(busy);
     assert!(passthroughs.open.borrow().is_empty());
+}
+
+#[test]
+fn far_tasks_are_tried_last_unless_the_route_is_sticky() {
+    let passthroughs = Passthroughs::default();
+    let with_far = |balance: Balance, far: &[u128]| {
+        let mut route = route(&[Ipv4Addr::LOCALHOST; 3], 1, balance);
+        let service = Arc::get_mut(&mut route.service).unwrap();
+        service.far = far.iter().copied().map(TaskId::from_entropy).collect();
+        order(&passthroughs, &route, "192.0.2.1")
+    };
+    assert_eq!(with_far(Balance::RoundRobin, &[1]), ["web.2", "web.3", "web.1"]);
+    assert_eq!(with_far(Balance::RoundRobin, &[1]), ["web.3", "web.2", "web.1"]);
+    for far in 1..=3 {
+        assert_eq!(with_far(Balance::ClientAddress, &[far]), with_far(Balance::ClientAddress, &[]));
+    }
 }
 
 /// A client's connection, and the router's end of it.

@@ -269,6 +269,7 @@ impl Services {
                 id: record.service,
                 name: record.name.to_string(),
                 backends: record.backends.iter().map(|task| backend(task, tasks)).collect(),
+                far: record.prefer.as_ref().map(|prefer| prefer.far.clone()).unwrap_or_default(),
                 secrets,
             }),
             routes: routes.into_iter().map(Arc::new).collect(),

@@ -1,6 +1,6 @@
 //! Defines the routing state: one revision of the cluster's routes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
@@ -29,6 +29,8 @@ pub(crate) struct RoutedService {
     pub(crate) name: String,
     /// Tasks that get new requests.
     pub(crate) backends: Vec<Arc<Backend>>,
+    /// Those of them that are passed over while a nearer one is usable.
+    pub(crate) far: BTreeSet<TaskId>,
     /// The data of the secrets that its labels refer to, by the names used there.
     pub(crate) secrets: BTreeMap<String, Data>,
 }

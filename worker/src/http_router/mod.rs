@@ -36,6 +36,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
+use weft_proto::NodeId;
 use weft_proto::error_chain::error_chain;
 use weft_runtime::companion::CompanionConfig;
 
@@ -49,7 +50,7 @@ const BACKOFF_RESET: Duration = Duration::from_secs(30);
 /// running. Forwards the revision of `kernel` to `applied` once the router has applied it too.
 pub fn run(
     config: CompanionConfig,
-    state_dir: &Path,
+    (me, state_dir): (NodeId, &Path),
     desired: watch::Receiver<Arc<Desired>>,
     peers: watch::Receiver<PeerHealth>,
     kernel: watch::Receiver<u64>,
@@ -62,7 +63,7 @@ pub fn run(
     // Read it now, before a manager can send an update.
     let loaded = Arc::clone(&desired.borrow());
     let process = RouterProcess::new(config, state_dir);
-    let supervisor = Supervisor { desired, peers, loaded, process, progress };
+    let supervisor = Supervisor { me, desired, peers, loaded, process, progress };
     async move {
         let work = async {
             tokio::select! {
@@ -76,6 +77,7 @@ pub fn run(
 
 /// Keeps the router process in sync with the desired state.
 struct Supervisor {
+    me: NodeId,
     desired: watch::Receiver<Arc<Desired>>,
     /// Tasks on unresponsive nodes get no new requests.
     peers: watch::Receiver<PeerHealth>,

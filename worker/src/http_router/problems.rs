@@ -153,6 +153,7 @@ mod tests {
             address: None,
             more_addresses: Vec::new(),
             backends: vec![],
+            prefer: None,
         };
         desired.published.insert((Protocol::Tcp, 80), published);
         let stderr = problems(&report(80, ""), &desired);

@@ -7,7 +7,7 @@ use super::progress::{DRAIN_TIMEOUT, Progress};
 use super::{RouterError, Supervisor, process};
 use crate::desired::Desired;
 use crate::http_router::control_socket::{Reports, send};
-use crate::network::peers::{PeerHealth, eject};
+use crate::network::peers::{PeerHealth, eject, prefer_near};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::future::pending;
@@ -45,7 +45,7 @@ impl Supervisor {
         let (read, write) = link.stream.into_split();
         let mut problems = Problems::new(self.process.dir());
         let outcome = tokio::select! {
-            told = send_updates(self.desired.clone(), self.peers.clone(), &self.progress, write) => told,
+            told = send_updates(self.me, self.desired.clone(), self.peers.clone(), &self.progress, write) => told,
             ended = listen(Reports::new(read), &self.desired, &self.progress, &mut problems) => Err(ended),
             () = hang(self.progress.subscribe()) => Err(RouterError::Stuck("has not responded for too long")),
         };
@@ -123,6 +123,7 @@ async fn known(mut desired: DesiredReceiver, loaded: &Arc<Desired>) {
 /// Sends the desired state and every change to the process. Returns when there are no routes and
 /// the last requests have finished.
 async fn send_updates(
+    me: NodeId,
     mut desired: DesiredReceiver,
     mut peers: watch::Receiver<PeerHealth>,
     progress: &ProgressSender,
@@ -132,7 +133,7 @@ async fn send_updates(
     loop {
         let now = Arc::clone(&desired.borrow_and_update());
         let silent = silent(&peers.borrow_and_update());
-        let without = match eject(&now, &silent) {
+        let without = match prefer_near(eject(&now, &silent), me) {
             Cow::Borrowed(_) => None,
             Cow::Owned(without) => Some(Arc::new(without)),
         };

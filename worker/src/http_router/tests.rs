@@ -70,7 +70,7 @@ impl Node {
         let (peers, peers_rx) = watch::channel(PeerHealth::new());
         let running = tokio::spawn(run(
             config,
-            dir.path(),
+            (weft_proto::NodeId::from_entropy(1), dir.path()),
             desired_rx,
             peers_rx,
             kernel_rx,

@@ -86,6 +86,7 @@ impl Cluster {
             aliases: Vec::new(),
             vip: vip.map(ip),
             scheduler: weft_proto::spec::VipScheduler::Rr,
+            prefer: None,
         };
         let key = (record.network, record.service);
         self.desired.services.insert(key, record);

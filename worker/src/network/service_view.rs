@@ -183,10 +183,11 @@ impl<'a> ServiceViews<'a> {
             set.extend(addresses(desired, network, endpoint));
         }
         let vips = services_of(desired, network.id).flat_map(|service| {
-            let vip = Vip {
-                scheduler: service.scheduler,
-                backends: members.get(&service.service).map(Members::backends).unwrap_or_default(),
-            };
+            let mut backends =
+                members.get(&service.service).map(Members::backends).unwrap_or_default();
+            let far = far_addresses(desired, network, service);
+            backends.retain(|addr| !far.contains(addr));
+            let vip = Vip { scheduler: service.scheduler, backends };
             virtual_addresses(self.networks, service).map(move |addr| (addr, vip.clone()))
         });
         let vips = Arc::new(vips.collect());
@@ -202,6 +203,21 @@ impl<'a> ServiceViews<'a> {
         }
         NetworkView { source, vips, names }
     }
+}
+
+/// Returns the addresses of the tasks that a service's virtual IP passes over for nearer ones.
+fn far_addresses(
+    desired: &Desired,
+    network: &NetworkRecord,
+    service: &ServiceRecord,
+) -> BTreeSet<IpAddr> {
+    service
+        .prefer
+        .iter()
+        .flat_map(|prefer| &prefer.far)
+        .filter_map(|task| desired.endpoints.get(&(network.id, *task)))
+        .flat_map(|endpoint| addresses(desired, network, endpoint))
+        .collect()
 }
 
 /// Replaces a new object by an earlier one that is equal.

@@ -3,12 +3,15 @@
 use crate::network::dns::Outcome;
 use crate::network::fixture::{Cluster, data_addr, ip, network, node};
 use crate::network::node_networks::{LocalNode, ServiceView, ViewCache, node_networks};
+use crate::network::peers::prefer_near;
 use hickory_proto::op::Query;
 use hickory_proto::rr::{Name, RecordType};
 use proptest::prelude::*;
+use std::borrow::Cow;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use weft_proto::assignment::Preference;
 use weft_proto::spec::HealthCheck;
 
 const VIP: &str = "10.5.1.100";
@@ -53,6 +56,21 @@ fn lookup(cluster: &Cluster, task: &str, name: &str) -> Vec<u8> {
         return Vec::new();
     };
     answer.records.iter().filter_map(|record| record.data.ip_addr()).map(host).collect()
+}
+
+#[test]
+fn a_virtual_ip_leads_to_near_tasks_while_one_is_ready_and_names_list_all() {
+    let preferring = |vip: Option<&str>, starting: &[&str]| {
+        let mut all = cluster(vip, starting);
+        all.with_ipv6(&[]);
+        all.desired.services.values_mut().for_each(|web| web.prefer = Some(Preference::default()));
+        Cluster { desired: prefer_near(Cow::Owned(all.desired), node(1)).into_owned() }
+    };
+    let near = preferring(Some(VIP), &[]);
+    assert_eq!(backends(&near, "ask.1"), [11, 12]);
+    assert_eq!(lookup(&near, "ask.1", "tasks.web").len(), 3);
+    assert_eq!(lookup(&preferring(None, &[]), "ask.1", "web").len(), 3);
+    assert_eq!(backends(&preferring(Some(VIP), &["web.1", "web.2"]), "ask.1"), [13]);
 }
 
 #[test]

@@ -204,6 +204,7 @@ mod tests {
             address: None,
             more_addresses: Vec::new(),
             backends: vec![backend(1, 1), backend(2, 2)],
+            prefer: None,
         };
         desired.published.insert((Protocol::Tcp, 8080), port);
         desired

@@ -388,6 +388,7 @@ impl World {
                     aliases: vec![format!("{name}-alias").parse().unwrap()],
                     vip: vip.map(ip),
                     scheduler: self.scheduler,
+                    prefer: None,
                 };
                 desired.services.insert((record.network, record.service), record);
             }

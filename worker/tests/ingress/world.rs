@@ -173,6 +173,7 @@ impl World {
             address: None,
             more_addresses: Vec::new(),
             backends: backends.collect(),
+            prefer: None,
         };
         self.desired.published.insert((protocol, port), record);
     }
@@ -197,6 +198,7 @@ impl World {
             context: Default::default(),
             backends: Vec::new(),
             secrets: Vec::new(),
+            prefer: None,
         };
         let services = &mut self.desired.http_services;
         services.insert(service.service, Arc::new(service));

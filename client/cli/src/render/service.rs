@@ -284,12 +284,13 @@ fn resources(resources: Resources) -> String {
 }
 
 /// Lines that are omitted when empty.
-const OPTIONAL: [&str; 13] = [
+const OPTIONAL: [&str; 14] = [
     "Image",
     "Follow tag",
     "Mounts",
     "Options",
     "Files",
+    "Prefer",
     "Host ports",
     "PROXY protocol",
     "Health check",
@@ -372,6 +373,7 @@ pub(crate) fn inspect(
         ("Mounts", container::mounts(&task.mounts)),
         ("Options", container::options(task)),
         ("Endpoint mode", endpoint),
+        ("Prefer", if spec.prefer.is_none() { String::new() } else { spec.prefer.to_string() }),
         ("Ports", ports(&service.ports)),
         ("Host ports", host_ports(&task.host_ports)),
         ("PROXY protocol", introduced.collect::<Vec<_>>().join(", ")),

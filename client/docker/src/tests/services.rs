@@ -13,6 +13,7 @@ pub(super) fn web(replicas: u32, version: u64) -> wire::ListServicesResponse {
         labels: vec![label("traefik.enable", "true")],
         replicated: Some(wire::ReplicatedMode { replicas }),
         schedule: "kept".to_owned(),
+        prefer: "node".to_owned(),
         task: Some(wire::TaskSpec {
             command: vec!["httpd".to_owned()],
             ..wire::TaskSpec::default()
@@ -104,6 +105,7 @@ async fn an_update_succeeds_while_a_rolling_update_changes_the_service() {
     let spec = requests[1].spec.as_ref().unwrap();
     assert_eq!(spec.replicated.unwrap().replicas, 5);
     assert_eq!(spec.schedule, "kept", "Docker's form cannot say it");
+    assert_eq!(spec.prefer, "node");
 }
 
 #[tokio::test]

@@ -39,6 +39,7 @@ fn of_services() -> Vec<(&'static str, Decision)> {
             schedule: Own,
             endpoint_mode: Own,
             vip_scheduler: Own,
+            prefer: Own,
             ports: Nested,
         }
         Port {

@@ -1,6 +1,7 @@
 //! Diagnoses a connection from a task to a name, hop by hop.
 
 use crate::api::explain::backends::{Backend, addresses_on, backends};
+use crate::api::explain::preference::leave_out_far;
 use crate::api::explain::resolve::{ResolvedTarget, networks_of};
 use crate::api::explain::{kernel, node_access};
 use crate::store::State;
@@ -57,9 +58,18 @@ impl Facts<'_> {
 pub(super) fn diagnose(facts: &Facts<'_>) -> (Vec<Finding>, Vec<Row>) {
     let mut found: Vec<Finding> = stale_warning(facts.leaderless).into_iter().collect();
     let common = facts.common();
-    let backends = backends(facts.state, &facts.target, facts.source.node, |task| {
+    let mut backends = backends(facts.state, &facts.target, facts.source.node, |task| {
         addresses_on(facts.state, task, &common)
     });
+    // Names that list tasks have no balancer, and keep all of them.
+    if let (ResolvedTarget::Service(service), Ok(trace)) = (&facts.target, &facts.seen)
+        && !trace.balancers.is_empty()
+        && let Some(node) = facts.source.node.and_then(|node| facts.state.node(node))
+    {
+        leave_out_far(facts.state, service, node, &mut backends, |one| {
+            trace.balancers.iter().flat_map(|balancer| &balancer.to).any(|to| one.is_at(to))
+        });
+    }
     let hops = [check_caller, check_networks, check_node, check_dns];
     for hop in hops {
         let finding = hop(facts);

@@ -10,6 +10,7 @@ mod diagnose;
 mod kernel;
 mod node_access;
 mod port;
+mod preference;
 mod resolve;
 #[cfg(test)]
 mod tests;

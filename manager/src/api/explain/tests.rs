@@ -396,3 +396,20 @@ fn all_names_of_a_service_resolve_to_it_except_from_another_stack() {
         assert!(matches!(resolve(&state, &bank, &ask, name), ResolvedTarget::Nothing));
     }
 }
+
+#[test]
+fn far_tasks_that_the_balancer_leaves_out_are_listed_and_no_fault() {
+    let mut world = World::new();
+    world.web.spec.prefer = "label=zone".parse().unwrap();
+    // As a node of an older release does.
+    assert!(world.judged().1.iter().all(|row| row.takes));
+    world.trace().balancers[0].to = vec![ip(2)];
+    let (verdict, rows) = world.judged();
+    assert_eq!(verdict.broken(), None);
+    let left_out: Vec<_> = rows.iter().filter(|row| !row.takes).map(|row| &row.why).collect();
+    assert_eq!(left_out, ["n1 has a nearer task (--prefer label=zone)"]);
+    for node in &mut world.nodes {
+        node.spec.labels.insert("zone".to_owned(), "a".to_owned());
+    }
+    world.names("balancer", &["although it should"]);
+}

@@ -156,6 +156,7 @@ fn a_service_is_known_by_name_aliases_and_virtual_address() {
         aliases: vec![dns_name("alias1")],
         vip: Some("10.0.1.101".parse().unwrap()),
         scheduler: weft_proto::spec::VipScheduler::Rr,
+        prefer: None,
     };
     assert_eq!(record, Some(Assignment::Service(expected)));
 }

@@ -16,7 +16,7 @@ use weft_proto::assignment::{Assignment, AssignmentKey, Assignments};
 use weft_proto::command::{Change, Command};
 use weft_proto::object::*;
 use weft_proto::spec::{
-    CONTAINER_NAME_LABEL, Image, Labels, NetworkRef, Port, Protocol, STACK_LABEL,
+    CONTAINER_NAME_LABEL, Image, Labels, NetworkRef, Port, Prefer, Protocol, STACK_LABEL,
 };
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
@@ -288,6 +288,11 @@ fn change_of_service(view: &View, n: u8, what: u8) -> Option<Change> {
             address: None,
         });
     }
+    service.spec.prefer = match what >> 6 {
+        0 => Prefer::None,
+        1 => Prefer::Node,
+        _ => Prefer::Label("zone".to_owned()),
+    };
     let networks = &mut service.spec.task.networks;
     networks.clear();
     networks.extend((1..=2).filter(|n| what & (n << 1) != 0).map(reference));
@@ -426,6 +431,10 @@ fn changes(view: &View, event: &Event, next: &mut u8) -> Vec<Change> {
                 None => Some(Change::create(node(number))),
                 Some(node) if what % 8 == 0 => Some(Change::remove(node)),
                 Some(mut node) => {
+                    match n >> 6 {
+                        0 => _ = node.spec.labels.remove("zone"),
+                        zone => _ = node.spec.labels.insert("zone".into(), (zone / 3).to_string()),
+                    }
                     match what % 4 {
                         0 => node.status.state = NodeState::Down,
                         1 => node.status.state = NodeState::Ready,
@@ -579,5 +588,34 @@ fn a_service_that_is_stopped_or_on_standby_leaves_its_ports_alone_until_it_takes
             panic!("{known:?}");
         };
         assert_eq!(!task.spec.host_ports.is_empty(), taken);
+    }
+}
+
+#[test]
+fn a_changed_node_label_changes_the_zones_of_virtual_ips_ports_and_routes() {
+    let mut web = service(1, 1);
+    web.spec.prefer = Prefer::Label("zone".to_owned());
+    web.spec.labels = route_labels(1, 3);
+    web.spec.task.networks = vec![reference(1)];
+    web.ports =
+        vec![Port { protocol: Protocol::Tcp, target: 80, published: Some(81), address: None }];
+    let mut running = task(7, &web).state(TaskState::Running).on(&node(1));
+    running.addresses.insert(network_id(1), IpAddr::from([10, 0, 1, 7]));
+    let mut objects = base();
+    objects.extend([Object::from(node(2)), network(1).into(), web.into(), running.into()]);
+    let mut world = World::new(objects);
+    let (mut agent, snapshot) = world.agent(node_id(1));
+    let mut known = BTreeMap::new();
+    apply(&mut known, snapshot);
+    // Only the second step forms a zone, and the third dissolves it.
+    for (n, zone, changed) in [(1, "a", 0), (2, "a", 3), (2, "b", 3)] {
+        let mut node = Node::clone(world.seen.node(node_id(n)).unwrap());
+        node.spec.labels.insert("zone".to_owned(), zone.to_owned());
+        write(&world.store, vec![Change::update(node)]);
+        world.step();
+        let delta = world.look(&mut agent, true).unwrap();
+        assert_eq!(delta.upserts.len(), changed, "{delta:?}");
+        apply(&mut known, delta);
+        assert_eq!(known, assignments_for(&world.seen, node_id(1)));
     }
 }

@@ -152,7 +152,8 @@ impl State {
             Feature::NatTraversal => {
                 self.nodes().any(|node| node.description.external.public.is_some())
             }
-            Feature::PreferNear => false,
+            // An older worker only balances over all tasks.
+            Feature::PreferNear => services().any(|spec| !spec.prefer.is_none()),
             Feature::Attachments => self.tasks().any(|task| task.standalone.is_some()),
             // A manager that drops this would start them.
             Feature::StoppedServices => self.services().any(|service| service.stopped),

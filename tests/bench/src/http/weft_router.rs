@@ -116,6 +116,7 @@ fn assignments(
                 addr,
             }],
             secrets,
+            prefer: None,
         }));
     }
     Ok(Assignments {

@@ -40,6 +40,8 @@ pub(crate) enum RouteAction {
 pub(crate) struct Upstream {
     pub(crate) forward: Forward,
     pub(crate) targets: Vec<Rc<Target>>,
+    /// The targets to try first; empty if all are equal.
+    near: Vec<Rc<Target>>,
     pub(crate) steps: Steps,
     pub(crate) host: Option<HeaderValue>,
     pub(crate) request_headers: Vec<HeaderOp>,
@@ -136,6 +138,7 @@ impl Upstream {
             key: balance::hash(format!("{}/{}", service.id, route.name).as_bytes()),
             pin: sticky_cookie(&forward.balance),
             cursor: Cell::new(cursor),
+            near: near_targets(&forward.balance, service, &targets),
             forward: forward.clone(),
             targets,
         }
@@ -159,9 +162,20 @@ impl Upstream {
         }
     }
 
-    /// Chooses a task.
+    /// Chooses a task: a near one if any is usable.
     pub(crate) fn choose(&self, input: &BalanceInput<'_>) -> Option<&Rc<Target>> {
-        let targets = &self.targets;
+        if self.near.iter().any(|target| (input.usable)(target)) {
+            self.choose_among(&self.near, input)
+        } else {
+            self.choose_among(&self.targets, input)
+        }
+    }
+
+    fn choose_among<'a>(
+        &self,
+        targets: &'a [Rc<Target>],
+        input: &BalanceInput<'_>,
+    ) -> Option<&'a Rc<Target>> {
         let usable = |at: usize| targets.get(at).is_some_and(|target| (input.usable)(target));
         let token = |at: usize| targets.get(at).map_or(0, |target| target.token);
         let open = |at: usize| targets.get(at).map_or(0, |target| target.open_requests());
@@ -177,6 +191,25 @@ impl Upstream {
         };
         at.and_then(|at| targets.get(at))
     }
+}
+
+/// Selects the near ones of a service's `targets`. A route with session affinity has none, since
+/// its clients must reach the same task through every node.
+fn near_targets(
+    balance: &Balance,
+    service: &RoutedService,
+    targets: &[Rc<Target>],
+) -> Vec<Rc<Target>> {
+    if service.far.is_empty() || !matches!(balance, Balance::LeastRequests | Balance::RoundRobin) {
+        return Vec::new();
+    }
+    service
+        .backends
+        .iter()
+        .zip(targets)
+        .filter(|(task, _)| !service.far.contains(&task.task))
+        .map(|(_, target)| Rc::clone(target))
+        .collect()
 }
 
 /// Returns the sticky cookie of a route. Affinity by application cookie needs one too: the task

@@ -441,6 +441,7 @@ mod tests {
                     addr: Ipv4Addr::new(10, 255, 2, 10),
                     port: 80,
                 }],
+                prefer: None,
             };
             desired.published.insert((protocol, port), record);
         }

@@ -138,6 +138,7 @@ mod tests {
                 context: Default::default(),
                 backends: routed.collect(),
                 secrets: Vec::new(),
+                prefer: None,
             };
             desired.http_services.insert(routes.service, Arc::new(routes));
             let port = PublishedRecord {
@@ -148,6 +149,7 @@ mod tests {
                 address: None,
                 more_addresses: Vec::new(),
                 backends,
+                prefer: None,
             };
             desired.published.insert((port.protocol, port.port), port);
         }

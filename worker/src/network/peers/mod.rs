@@ -14,6 +14,7 @@
 //! - `neighbors`, `traffic` (pure): in a large cluster, choose the peers to probe always, and those
 //!   whose traffic asks for a probe.
 //! - `ejection` (pure): removes backends on unresponsive nodes from the desired state.
+//! - `preference` (pure): then leaves out far backends of services that prefer near ones.
 //! - `prober`: the thread that sends the probes.
 //! - `peer_health`: reachability of each peer, for metrics.
 
@@ -23,10 +24,12 @@ mod failure_detector;
 mod large_cluster_tests;
 mod neighbors;
 mod peer_health;
+mod preference;
 mod prober;
 mod traffic;
 
 pub use ejection::{backend_nodes, eject};
 pub use neighbors::{Group, SMALL_CLUSTER, groups};
 pub use peer_health::{PeerHealth, PeerState};
+pub use preference::prefer_near;
 pub use prober::{Peer, Prober, Targets};

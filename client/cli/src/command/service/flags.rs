@@ -10,7 +10,7 @@ use clap::{Args, ValueEnum};
 use std::time::Duration;
 use weft_proto::convert::signal_name;
 use weft_proto::object::FOLLOW_TAG_LABEL;
-use weft_proto::spec::{Hostname, Schedule};
+use weft_proto::spec::{Hostname, Prefer, Schedule};
 use weft_proto::{defaults, wire};
 
 /// Condition for restarting a task.
@@ -112,6 +112,9 @@ pub(super) struct ServiceFlags {
     /// Load-balancing algorithm of the virtual IP [default: rr]
     #[arg(long, value_enum, value_name = "SCHEDULER")]
     vip_scheduler: Option<VipScheduler>,
+    /// Send new connections only to near tasks while one is ready: node (on the same node), label=KEY (on nodes with the same value of this label) or none [default: none]
+    #[arg(long, value_name = "NEAR")]
+    prefer: Option<Prefer>,
     /// Task runtime: process or container [default: container with --image, otherwise process]
     #[arg(long, value_name = "RUNTIME", value_parser = runtime)]
     runtime: Option<i32>,
@@ -220,6 +223,7 @@ impl ServiceFlags {
             VipScheduler::Sh => wire::VipScheduler::Sh.into(),
         });
         set(&mut spec.vip_scheduler, vip_scheduler);
+        set(&mut spec.prefer, self.prefer.map(String::from));
         Ok(())
     }
 

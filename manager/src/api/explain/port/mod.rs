@@ -10,6 +10,7 @@ mod tests;
 use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::error::ApiError;
 use crate::api::explain::backends::Backend;
+use crate::api::explain::preference::leave_out_far;
 use crate::api::lookup;
 use crate::store::State;
 use diagnose::{Facts, diagnose};
@@ -45,9 +46,15 @@ pub(in crate::api) async fn published_port(
     let (view, leaderless) = api.newest_view().await;
     let node = find_entry_node(&view, request.node.trim())?;
     let published = Published::of(&view, &node, &query);
-    let backends = published.as_ref().map_or_else(Vec::new, |port| port.backends(&view, &node));
+    let mut backends = published.as_ref().map_or_else(Vec::new, |port| port.backends(&view, &node));
+    let seen = api.trace_nodes(&node, &query, &backends).await;
+    if let (Some(port), Some(Ok(entry))) = (&published, seen.get(&node.id)) {
+        leave_out_far(&view, &port.service, &node, &mut backends, |one| {
+            entry.to.iter().any(|to| one.is_at(&to.ip()))
+        });
+    }
     let facts = Facts {
-        seen: api.trace_nodes(&node, &query, &backends).await,
+        seen,
         state: &view,
         node: &node,
         at: request.node.trim().parse().ok(),

@@ -41,6 +41,29 @@ fn round_robin_spreads_requests_evenly() {
 }
 
 #[test]
+fn far_tasks_get_requests_only_of_sticky_routes_and_when_the_near_one_fails() {
+    run(async {
+        let port = numbered(2).await;
+        let with_near = |host: &str, balance: Balance, near: u8| {
+            let forward = Forward { balance, ..Forward::to(port) };
+            let mut service = service(route(host, forward), &[task(1), task(near)]);
+            service.far.insert(task(1).task);
+            service
+        };
+        let rig = Rig::new(vec![
+            with_near("near.io", Balance::RoundRobin, 2),
+            with_near("sticky.io", Balance::ApplicationCookie("id".into()), 2),
+            // Nothing listens at task 3.
+            with_near("failed.io", Balance::RoundRobin, 3),
+        ])
+        .await;
+        assert_eq!(counted(&rig, "near.io", 10).await["2"], 10);
+        assert_eq!(counted(&rig, "sticky.io", 50).await.len(), 2);
+        assert_eq!(counted(&rig, "failed.io", 1).await["1"], 1);
+    });
+}
+
+#[test]
 fn a_canary_gets_its_weight_or_a_share_by_task_count() {
     run(async {
         let port = numbered(3).await;

@@ -16,7 +16,7 @@ use hyper::client::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::rc::Rc;
@@ -64,6 +64,7 @@ pub(super) struct Service {
     pub(super) route: Route,
     pub(super) name: &'static str,
     pub(super) tasks: Vec<Arc<Backend>>,
+    pub(super) far: BTreeSet<TaskId>,
     pub(super) secrets: BTreeMap<String, Data>,
 }
 
@@ -91,7 +92,13 @@ pub(super) fn route(host: &str, forward: Forward) -> Route {
 }
 
 pub(super) fn service(route: Route, tasks: &[Arc<Backend>]) -> Service {
-    Service { route, name: "web", tasks: tasks.to_vec(), secrets: BTreeMap::new() }
+    Service {
+        route,
+        name: "web",
+        tasks: tasks.to_vec(),
+        far: BTreeSet::new(),
+        secrets: BTreeMap::new(),
+    }
 }
 
 pub(super) fn state(services: Vec<Service>, trusted: &[&str]) -> State {
@@ -100,6 +107,7 @@ pub(super) fn state(services: Vec<Service>, trusted: &[&str]) -> State {
             id: ServiceId::from_entropy(number as u128),
             name: service.name.into(),
             backends: service.tasks,
+            far: service.far,
             secrets: service.secrets,
         }),
         route: service.route.into(),

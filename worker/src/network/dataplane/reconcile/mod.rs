@@ -178,7 +178,7 @@ impl<I: IngressPlane> DataPlane<I> {
         if unresponsive != self.unresponsive {
             (self.settled, self.unresponsive) = (None, Arc::clone(&unresponsive));
         }
-        let desired = &*peers::eject(desired, &unresponsive);
+        let desired = &*peers::prefer_near(peers::eject(desired, &unresponsive), self.me);
         self.update_underlay_mtu(&mut problems).await;
         let holds = problems.is_empty() && !self.encryption.needs_round();
         if let Some(settled) = self.settled.take().filter(|_| holds) {

@@ -105,6 +105,7 @@ mod tests {
             address: None,
             more_addresses: Vec::new(),
             backends: Vec::new(),
+            prefer: None,
         };
         state.published.insert((port.protocol, port.port), port);
         assert_eq!(request.update(&state, &active), Change::Mesh);

@@ -121,6 +121,7 @@ mod tests {
                 address: restricted.then(|| "192.0.2.0/24".parse().unwrap()),
                 more_addresses: Vec::new(),
                 backends: nodes.iter().map(backend).collect(),
+                prefer: None,
             };
             desired.published.insert((record.protocol, record.port), record);
         }
