@@ -127,7 +127,19 @@ impl<'a> History<'a> {
             Err(why) => return Protection { backup_problem: Some(why.to_string()), ..protection },
         };
         let is_wanted = settings.schedule.is_some() || settings.standby.is_some();
-        if !is_wanted || current_copies(state, name).is_empty() {
+        if !is_wanted {
+            return protection;
+        }
+        if current_copies(state, name).is_empty() {
+            // A new volume is empty too, and so is one that a restore is about to fill.
+            if settings.schedule.is_some() && newest.is_some() && state.active_job(name).is_none() {
+                protection.backup_problem.get_or_insert_with(|| {
+                    format!(
+                        "volume {name} gets no backup: it is empty now; if it should have data, \
+                         run \"weft volume restore {name}\""
+                    )
+                });
+            }
             return protection;
         }
         let planner = Planner { state, id: VolumeJobId::FIRST, now };

@@ -81,6 +81,32 @@ fn a_backup_starts_at_once_is_retried_and_then_follows_its_schedule() {
 }
 
 #[test]
+fn an_empty_volume_that_has_had_backups_is_a_problem() {
+    let mut rig = backed_up(&[]);
+    let id = due_backup(&mut rig).unwrap();
+    rig.report(id, node_id(1), JobEvent::Done);
+    rig.delete_all_files();
+    assert!(problem(&rig).unwrap().starts_with("volume db gets no backup: it is empty now"));
+    rig.wait(25 * 60);
+    assert_eq!(due_backup(&mut rig), None);
+    assert!(problem(&rig).unwrap().contains("weft volume restore db"));
+}
+
+#[test]
+fn an_empty_volume_without_backups_or_without_a_schedule_is_no_problem() {
+    let mut new = backed_up(&[]);
+    new.delete_all_files();
+    new.wait(25 * 60);
+    assert_eq!(problem(&new), None);
+
+    let mut manual = backed_up(&[("weft.backup.schedule", "manual")]);
+    let id = manual.start(|planner| backup(planner, "db", None)).unwrap();
+    manual.report(id, node_id(1), JobEvent::Done);
+    manual.delete_all_files();
+    assert_eq!(problem(&manual), None);
+}
+
+#[test]
 fn a_failure_in_another_target_is_a_problem_until_any_backup_succeeds() {
     let mut rig = backed_up(&[]);
     let id = BackupTargetId::from_entropy(2);

@@ -144,6 +144,14 @@ impl Rig {
         self.apply(vec![Change::update(node)]);
     }
 
+    /// Stops the database, since a running task always leaves data, and has n1 report no files.
+    pub(super) fn delete_all_files(&mut self) {
+        let known = Service::clone(self.view().service(database().id).unwrap());
+        self.apply(vec![Change::update(Service { stopped: true, ..known })]);
+        self.change_node(1, |node| copy_of(node).content = Content::Empty);
+        assert!(self.current().is_empty());
+    }
+
     pub(super) fn power(&mut self, n: u128, state: NodeState) {
         self.change_node(n, |node| node.status.state = state);
     }
