@@ -4,6 +4,8 @@ use crate::volume_jobs::job::{Job, new_token};
 use crate::volume_jobs::repository::{BYTES_TAG, DUMP_TAG, Open, PROCESS_TAG, open_all};
 use crate::volume_jobs::verify::records;
 use crate::volumes::{ID_ATTRIBUTE, Role};
+use rustix::io::Errno;
+use std::path::Path;
 use std::{fs, io};
 use weft_proto::object::{JobEvent, JobVolume};
 use weft_proto::time::Timestamp;
@@ -62,7 +64,12 @@ pub(super) fn run(job: &Job) -> io::Result<()> {
             return Err(io::Error::other(format!("the backup of volume {name} has no directory")));
         }
         // It is other data than the volume has now, so it must not overwrite the standby of that.
-        _ = rustix::fs::lremovexattr(spare.data(), ID_ATTRIBUTE);
+        remove_id(&spare.data()).map_err(|error| {
+            io::Error::other(format!(
+                "cannot remove the attribute {ID_ATTRIBUTE} from the restored copy of volume \
+                 {name}: {error}"
+            ))
+        })?;
         sync(&spare.dir)?;
         job.update_spare(id, |it| {
             (it.token, it.at, it.bytes) = (token, snapshot.at, size(snapshot))
@@ -73,6 +80,15 @@ pub(super) fn run(job: &Job) -> io::Result<()> {
     job.report_with(JobEvent::Ready, token, String::new())
 }
 
+/// Removes the ID of the data in a directory. It may have none, as on a file system without
+/// extended attributes.
+fn remove_id(dir: &Path) -> Result<(), Errno> {
+    match rustix::fs::lremovexattr(dir, ID_ATTRIBUTE) {
+        Err(Errno::NODATA | Errno::NOTSUP) => Ok(()),
+        result => result,
+    }
+}
+
 /// Returns the newest instant up to `limit` of which all repositories have a backup.
 fn common_time(repositories: &[Open<'_>], limit: Option<Timestamp>) -> Option<Timestamp> {
     let has = |one: &Open<'_>, at| one.snapshots.iter().any(|it| it.is_verified() && it.at == at);
@@ -80,4 +96,26 @@ fn common_time(repositories: &[Open<'_>], limit: Option<Timestamp>) -> Option<Ti
     times.rfind(|at| {
         limit.is_none_or(|limit| *at <= limit) && repositories.iter().all(|one| has(one, *at))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rustix::fs::{XattrFlags, getxattr, setxattr};
+
+    #[test]
+    fn restored_data_loses_its_id_and_need_not_have_one() {
+        let dir = tempfile::tempdir().unwrap();
+        setxattr(dir.path(), ID_ATTRIBUTE, b"1", XattrFlags::CREATE).unwrap();
+        assert_eq!(remove_id(dir.path()), Ok(()));
+        let mut text = [0_u8; 16];
+        assert_eq!(getxattr(dir.path(), ID_ATTRIBUTE, &mut text), Err(Errno::NODATA));
+        assert_eq!(remove_id(dir.path()), Ok(()));
+    }
+
+    #[test]
+    fn another_failure_to_remove_the_id_is_an_error() {
+        let dir = tempfile::tempdir().unwrap();
+        assert_eq!(remove_id(&dir.path().join("gone")), Err(Errno::NOENT));
+    }
 }
