@@ -2,12 +2,15 @@
 
 use crate::api::backup_target;
 use crate::api::control_service::{ControlService, RpcResult};
+use crate::api::error::ApiError;
 use crate::api::idempotency::RequestId;
 use crate::propose::retry::Consistency;
 use crate::request_context::{self, Scope};
 use crate::store::State;
 use crate::volume_jobs::Planner;
 use tonic::{Request, Response, Status};
+use weft_proto::command::{Change, Precondition};
+use weft_proto::object::ObjectKey;
 use weft_proto::{BackupTargetId, Hex, SecretText, VolumeJobId, wire};
 
 /// Beginning of every recovery key, so that people and secret scanners recognize it.
@@ -44,14 +47,20 @@ pub(in crate::api) async fn update_target(
     Ok(Response::new(wire::UpdateBackupTargetResponse { name: request.target }))
 }
 
-/// Returns the recovery key of a target.
+/// Returns the recovery key of a target, once the audit log has a record of that.
 pub(in crate::api) async fn recovery_key(
     api: &ControlService,
     request: Request<wire::GetRecoveryKeyRequest>,
 ) -> RpcResult<wire::GetRecoveryKeyResponse> {
     let view = api.view().await?;
-    let key = &backup_target::find(&view, &request.get_ref().target)?.recovery_key;
-    Ok(Response::new(wire::GetRecoveryKeyResponse { recovery_key: key.expose().to_owned() }))
+    let target = backup_target::find(&view, &request.get_ref().target)?;
+    request_context::set_summary(format!("read the recovery key of backup target {}", target.name));
+    // A transaction that changes nothing still leaves its actor in the audit log.
+    let record =
+        Change::Guard { key: ObjectKey::BackupTarget(target.id), expect: Precondition::Any };
+    api.proposer.propose(vec![record]).await.map_err(ApiError::from)?;
+    let recovery_key = target.recovery_key.expose().to_owned();
+    Ok(Response::new(wire::GetRecoveryKeyResponse { recovery_key }))
 }
 
 /// Removes a target.

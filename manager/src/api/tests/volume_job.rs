@@ -110,6 +110,19 @@ async fn changes_to_targets_and_jobs_leave_a_record() {
 }
 
 #[tokio::test]
+async fn a_recovery_key_is_revealed_only_with_a_record() {
+    let harness = &cluster();
+    add_target(harness).await.unwrap();
+    let read = || {
+        let request = wire::GetRecoveryKeyRequest { target: "offsite".to_owned() };
+        harness.control.get_recovery_key(Request::new(request))
+    };
+    assert_eq!(audited(harness, read()).await, "read the recovery key of backup target offsite");
+    harness.fake.fail(crate::propose::ProposeError::NoLeader("test".to_owned()));
+    refused(read().await.map(drop), Code::Unavailable, &[]);
+}
+
+#[tokio::test]
 async fn a_volume_has_one_job_at_a_time() {
     let harness = &cluster();
     add_target(harness).await.unwrap();

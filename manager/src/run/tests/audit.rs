@@ -24,7 +24,6 @@ const READS: &[&str] = &[
     "Control/ListVolumeJobs",
     "Control/ListBackups",
     "Control/ListBackupTargets",
-    "Control/GetRecoveryKey",
     "Control/ListImages",
     // Nothing can use a layer before `PutImage`.
     "Control/PutLayer",
@@ -50,11 +49,12 @@ const READS: &[&str] = &[
     "Membership/GetStanding",
 ];
 
-/// Changes that need a node with an agent, which this cluster lacks. The API's tests of volume jobs check
+/// Calls that need a node with an agent, which this cluster lacks. The API's tests of volume jobs check
 /// their records.
 const NEED_AN_AGENT: &[&str] = &[
     "Control/AddBackupTarget",
     "Control/UpdateBackupTarget",
+    "Control/GetRecoveryKey",
     "Control/RemoveBackupTarget",
     "Control/StartVolumeJob",
     "Control/CancelVolumeJob",
