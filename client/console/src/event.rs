@@ -69,6 +69,14 @@ struct Observed {
     bad: bool,
 }
 
+impl Observed {
+    fn new(key: Key, meta: Option<wire::Meta>, name: String) -> Self {
+        let meta = meta.unwrap_or_default();
+        let is_new = meta.created_at_ms == meta.updated_at_ms;
+        Observed { key, name, node: String::new(), attributes: Vec::new(), is_new, bad: false }
+    }
+}
+
 impl Tracker {
     /// Returns the revision up to which all changes were processed.
     pub(crate) fn revision(&self) -> u64 {
@@ -170,43 +178,12 @@ fn shown(value: &str) -> &str {
 }
 
 fn observe(object: wire::Object) -> Option<Observed> {
-    let kind = object.kind?;
-    let (word, id, meta) = match &kind {
-        Kind::Node(node) => ("node", &node.id, node.meta),
-        Kind::Network(network) => ("network", &network.id, network.meta),
-        Kind::Service(service) => ("service", &service.id, service.meta),
-        Kind::Task(task) => ("task", &task.id, task.meta),
-        Kind::Secret(secret) => ("secret", &secret.id, secret.meta),
-        Kind::Config(config) => ("config", &config.id, config.meta),
-        Kind::Volume(volume) => ("volume", &volume.id, volume.meta),
-        Kind::User(user) => ("user", &user.id, user.meta),
-        Kind::Cluster(_)
-        | Kind::KeyRing(_)
-        | Kind::JoinToken(_)
-        | Kind::Image(_)
-        | Kind::BackupTarget(_)
-        | Kind::BackupRepository(_)
-        | Kind::VolumeJob(_) => return None,
-    };
-    let meta = meta.unwrap_or_default();
-    let key = (word, id.clone());
-    let is_new = meta.created_at_ms == meta.updated_at_ms;
-    let seen = |name: String, attributes| Observed {
-        key,
-        name,
-        node: String::new(),
-        attributes,
-        is_new,
-        bad: false,
-    };
-    Some(match kind {
+    Some(match object.kind? {
         Kind::Task(task) => {
             let (text, bad) = task_text(&task);
-            Observed {
-                node: task.node_id,
-                bad,
-                ..seen(format!("{}.{}", task.service_name, task.slot), vec![("", text)])
-            }
+            let name = format!("{}.{}", task.service_name, task.slot);
+            let seen = Observed::new(("task", task.id), task.meta, name);
+            Observed { node: task.node_id, attributes: vec![("", text)], bad, ..seen }
         }
         Kind::Node(node) => {
             let spec = node.spec.unwrap_or_default();
@@ -217,10 +194,9 @@ fn observe(object: wire::Object) -> Option<Observed> {
                 ("availability", enum_word(spec.availability().as_str_name())),
                 ("role", enum_word(spec.role().as_str_name())),
             ];
-            Observed {
-                bad: state == wire::NodeState::Down,
-                ..seen(node.description.unwrap_or_default().hostname, attributes)
-            }
+            let name = node.description.unwrap_or_default().hostname;
+            let seen = Observed::new(("node", node.id), node.meta, name);
+            Observed { attributes, bad: state == wire::NodeState::Down, ..seen }
         }
         Kind::Service(service) => {
             let bad = service.update.as_ref().is_some_and(|update| {
@@ -228,24 +204,24 @@ fn observe(object: wire::Object) -> Option<Observed> {
                 matches!(update.state(), State::Paused | State::RollbackPaused)
             });
             let name = service.spec.clone().unwrap_or_default().name;
-            Observed { bad, ..seen(name, service_attributes(service)) }
+            let seen = Observed::new(("service", service.id.clone()), service.meta, name);
+            Observed { attributes: service_attributes(service), bad, ..seen }
         }
-        Kind::Network(network) => seen(network.spec.unwrap_or_default().name, Vec::new()),
-        Kind::Volume(volume) => seen(volume.spec.unwrap_or_default().name, Vec::new()),
+        Kind::Network(network) => {
+            let name = network.spec.unwrap_or_default().name;
+            Observed::new(("network", network.id), network.meta, name)
+        }
+        Kind::Volume(volume) => {
+            let name = volume.spec.unwrap_or_default().name;
+            Observed::new(("volume", volume.id), volume.meta, name)
+        }
         Kind::User(user) => {
             let role = enum_word(user.role().as_str_name());
-            seen(user.name, vec![("role", role), ("stack", user.stack)])
+            let seen = Observed::new(("user", user.id), user.meta, user.name);
+            Observed { attributes: vec![("role", role), ("stack", user.stack)], ..seen }
         }
-        Kind::Secret(object) | Kind::Config(object) => {
-            let version = object
-                .versions
-                .iter()
-                .map(|version| version.number)
-                .max()
-                .unwrap_or_default()
-                .to_string();
-            seen(object.spec.unwrap_or_default().name, vec![("version", version)])
-        }
+        Kind::Secret(secret) => observe_versions("secret", secret),
+        Kind::Config(config) => observe_versions("config", config),
         Kind::Cluster(_)
         | Kind::KeyRing(_)
         | Kind::JoinToken(_)
@@ -254,6 +230,12 @@ fn observe(object: wire::Object) -> Option<Observed> {
         | Kind::BackupRepository(_)
         | Kind::VolumeJob(_) => return None,
     })
+}
+
+fn observe_versions(kind: &'static str, object: wire::Material) -> Observed {
+    let version = object.versions.iter().map(|version| version.number).max().unwrap_or_default();
+    let seen = Observed::new((kind, object.id), object.meta, object.spec.unwrap_or_default().name);
+    Observed { attributes: vec![("version", version.to_string())], ..seen }
 }
 
 /// Returns the last word of a protobuf enum name: `drain` for `AVAILABILITY_DRAIN`.
@@ -411,6 +393,31 @@ mod tests {
         other.follow(change(4, Some(service(3, 1)), service(0, 1)));
         assert_eq!(told(&mut tracker), ["service web created", "service web replicas 2 → 3"]);
         assert_eq!(told(&mut other), ["service web replicas 3 → 0"]);
+    }
+
+    #[test]
+    fn every_watched_kind_has_events_under_its_own_name() {
+        let kinds = [
+            Kind::Node(wire::Node::default()),
+            Kind::Network(wire::Network::default()),
+            service(1, 9),
+            task(TaskState::Running, ""),
+            Kind::Secret(wire::Material::default()),
+            Kind::Config(wire::Material::default()),
+            Kind::Volume(wire::Volume::default()),
+            Kind::User(wire::User::default()),
+            Kind::Cluster(wire::Cluster::default()),
+        ];
+        let mut tracker = Tracker::default();
+        for kind in kinds {
+            tracker.follow(change(1, None, kind));
+        }
+        let found: Vec<&str> = tracker.take_events().iter().map(|event| event.kind).collect();
+        assert_eq!(
+            found,
+            ["node", "network", "service", "task", "secret", "config", "volume", "user"]
+        );
+        assert_eq!(found.len(), KINDS.len());
     }
 
     #[test]
