@@ -160,17 +160,17 @@ http-soak: ## send [REQUESTS=1000000] to HTTP routes, [RATE=1500] per second, wh
 from-swarm: ## type docs/start/from-swarm.md into a swarm with Traefik under load, there and back
 	@deploy/install-deps.sh swarm
 	$(BUILD_WEFT)
-	traefik=$$(deploy/fetch-traefik.sh) && python3 -B tests/from_swarm/check.py $(WEFT) "$$traefik"
+	traefik=$$(deploy/fetch-conda.sh traefik) && python3 -B tests/from_swarm/check.py $(WEFT) "$$traefik"
 
 traefik-judge: ## compare the HTTP router with Traefik, and record its answers [SEED=..] [CASES=..]: only compare
-	traefik=$$(deploy/fetch-traefik.sh) && TRAEFIK=$$traefik SEED=$(SEED) CASES=$(CASES) \
+	traefik=$$(deploy/fetch-conda.sh traefik) && TRAEFIK=$$traefik SEED=$(SEED) CASES=$(CASES) \
 		$(CARGO) test --locked -p weft-router --lib traefik_is_asked_anew -- --ignored --nocapture
 
 .PHONY: discovery
 
 discovery: deps ## run real Traefik and Prometheus with Docker's socket through an upgrade of the daemon [FROM=COMMIT]
 	$(BUILD_WEFT)
-	traefik=$$(deploy/fetch-traefik.sh) && old=$(if $(FROM),$$(CARGO="$(CARGO)" deploy/build-commit.sh "$(FROM)")) && \
+	traefik=$$(deploy/fetch-conda.sh traefik) && old=$(if $(FROM),$$(CARGO="$(CARGO)" deploy/build-commit.sh "$(FROM)")) && \
 		TRAEFIK=$$traefik PROMETHEUS=$$(command -v prometheus) WEFT_FROM=$$old \
 		$(CARGO) test --locked --workspace --test end_to_end docker_socket::real_tools -- --ignored
 
@@ -193,7 +193,7 @@ docker-py: deps ## run docker-py's own tests of Swarm mode on Weft [PEER=1: on D
 .PHONY: compose-judge
 
 compose-judge: ## compare values with Docker Compose, and record its answers [SEED=..] [CASES=..] [STACKS=directory]: only compare
-	compose=$$(deploy/fetch-compose.sh) && COMPOSE=$$compose SEED=$(SEED) CASES=$(CASES) STACKS="$(abspath $(STACKS))" \
+	compose=$$(deploy/fetch-conda.sh docker-compose) && COMPOSE=$$compose SEED=$(SEED) CASES=$(CASES) STACKS="$(abspath $(STACKS))" \
 		$(CARGO) test --locked -p weft-stack --test compose compose_is_asked_anew -- --ignored --nocapture
 
 fuzz: ## fuzz the parsers of HTTP routing for [MINUTES=10] each [TARGET=labels]
@@ -257,7 +257,7 @@ postgres-move: deps ## move PostgreSQL under load [MOVES=20] times, and check ev
 
 bucket-restore: deps ## destroy a cluster with a database, and restore it from an S3 server [WEFT_BINARY=..]
 	$(BUILD_WEFT)
-	weed=$$(deploy/fetch-seaweedfs.sh) && WEED=$$weed WEFT_BINARY="$(abspath $(WEFT_BINARY))" \
+	weed=$$(deploy/fetch-conda.sh weed) && WEED=$$weed WEFT_BINARY="$(abspath $(WEFT_BINARY))" \
 		$(IGNORED) volume_trials::a_destroyed_cluster
 
 volume-chaos: deps ## inject every fault in every phase of volume jobs [ROUNDS=..] [SEED=..] [ONLY=Move,PowerCut] [MACHINES=guests]

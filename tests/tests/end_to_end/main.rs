@@ -23,6 +23,7 @@ mod encryption_at_rest;
 mod exec;
 mod explain;
 mod faults;
+mod fetch_script;
 mod firewalls;
 mod floods;
 mod guests;
