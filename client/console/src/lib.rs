@@ -22,6 +22,7 @@ mod row;
 mod security;
 mod server;
 mod sessions;
+mod sole_copies;
 #[cfg(test)]
 mod tests;
 

@@ -1,9 +1,9 @@
 //! Combines the lists of one manager into the overview that users see. Pure.
 
 use crate::lists::Lists;
-use crate::problem;
 use crate::problem::Problem;
 use crate::row::{Health, NetworkRow, NodeRow, ServiceRow, TaskContext, TaskRow};
+use crate::{problem, sole_copies};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use weft_proto::quorum::Margin;
@@ -105,8 +105,9 @@ impl Overview {
             lists.networks.networks.iter().map(NetworkRow::new).collect();
         networks.sort_by(|a, b| a.name.cmp(&b.name));
         let managers = Managers::new(lists);
+        let volumes = lists.nodes.as_ref().map(|listed| sole_copies::find(&listed.nodes));
         Overview {
-            problems: problem::find(&managers, &nodes, &services),
+            problems: problem::find(&managers, &nodes, &services, &volumes.unwrap_or_default()),
             managers,
             nodes,
             services,

@@ -2,7 +2,11 @@
 
 use crate::overview::Managers;
 use crate::row::{Health, NodeRow, ServiceRow};
+use crate::sole_copies::SoleCopies;
 use serde::Serialize;
+
+/// Maximum number of volumes that a problem names.
+const MAX_VOLUMES: usize = 8;
 
 /// Severity of a problem.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -38,9 +42,10 @@ pub(crate) fn find(
     managers: &Managers,
     nodes: &[NodeRow],
     services: &[ServiceRow],
+    volumes: &SoleCopies<'_>,
 ) -> Vec<Problem> {
     let mut found: Vec<Problem> = no_leader(managers).into_iter().collect();
-    found.extend(nodes.iter().filter_map(|node| of_node(node, managers)));
+    found.extend(nodes.iter().filter_map(|node| of_node(node, managers, volumes)));
     found.extend(services.iter().filter_map(of_service));
     // The sort is stable, so causes come before effects: cluster, nodes, services.
     found.sort_by_key(|problem| problem.grade);
@@ -83,7 +88,7 @@ fn no_leader(managers: &Managers) -> Option<Problem> {
     ))
 }
 
-fn of_node(node: &NodeRow, managers: &Managers) -> Option<Problem> {
+fn of_node(node: &NodeRow, managers: &Managers, volumes: &SoleCopies<'_>) -> Option<Problem> {
     let name = &node.name;
     let problem = |grade, title, why: String, remedy: &str, command: String| {
         Some(Problem {
@@ -100,9 +105,15 @@ fn of_node(node: &NodeRow, managers: &Managers) -> Option<Problem> {
         "down" => problem(
             Grade::Problem,
             format!("Node {name} is down"),
-            sentence(&node.message),
-            "Start the machine or its daemon. If it is permanently lost:",
-            format!("weft node rm --force {name}"),
+            why_down(node, volumes),
+            if node.manager.is_empty() {
+                "Start the machine or its daemon. If it is permanently lost:"
+            } else {
+                "Start the machine or its daemon. If it is permanently lost, remove it. For a \
+                 manager, add --force, which also gives up its volumes:"
+            },
+            // Without --force, the managers refuse to give up data that services need.
+            format!("weft node rm {name}"),
         ),
         "pending" => problem(
             Grade::Warning,
@@ -142,6 +153,19 @@ fn of_node(node: &NodeRow, managers: &Managers) -> Option<Problem> {
         ),
         _ => None,
     }
+}
+
+/// Says why a node is down, and which data would be lost with it.
+fn why_down(node: &NodeRow, volumes: &SoleCopies<'_>) -> String {
+    let why = sentence(&node.message);
+    let Some(names) = volumes.get(node.id.as_str()) else { return why };
+    let noun = if names.len() == 1 { "volume" } else { "volumes" };
+    let listed = names.iter().copied().take(MAX_VOLUMES).collect::<Vec<_>>().join(", ");
+    let more = match names.len().saturating_sub(MAX_VOLUMES) {
+        0 => String::new(),
+        more => format!(" and {more} more"),
+    };
+    format!("{why} It has the only current data of {noun} {listed}{more}.").trim_start().to_owned()
 }
 
 /// Describes how many more manager failures the cluster tolerates.

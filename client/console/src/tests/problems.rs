@@ -118,6 +118,51 @@ fn a_node_that_cannot_reach_the_others_is_one_problem_with_the_port() {
 }
 
 #[test]
+fn a_node_that_is_down_is_not_removed_by_force_and_its_data_is_named() {
+    let copy = |source: &str, content: &str, used: &[(&str, u64)]| wire::DataCopy {
+        source: source.to_owned(),
+        content: content.to_owned(),
+        replicas: used
+            .iter()
+            .map(|&(name, epoch)| wire::ReplicaEpoch { replica: name.to_owned(), epoch })
+            .collect(),
+        ..wire::DataCopy::default()
+    };
+    let node = |name: &str, copies: Vec<wire::DataCopy>| {
+        let mut node = fixture::node(name);
+        node.description.as_mut().unwrap().data =
+            Some(wire::DataReport { copies, ..wire::DataReport::default() });
+        node
+    };
+    let mut lost = node(
+        "n4",
+        vec![
+            copy("/srv/files", "data", &[]),
+            copy("archive", "data", &[]),
+            copy("cache", "empty", &[("web.1", 1)]),
+            copy("db", "data", &[("db.1", 2)]),
+            copy("moved", "data", &[("app.1", 1)]),
+            copy("nfs", "shared", &[("app.1", 1)]),
+            copy("queue", "data", &[("queue.1", 1)]),
+        ],
+    );
+    lost.status.as_mut().unwrap().state = wire::NodeState::Down.into();
+    let other = node(
+        "n5",
+        vec![
+            copy("db", "data", &[("db.1", 1)]),
+            copy("moved", "data", &[("app.1", 2)]),
+            copy("queue", "data", &[("queue.2", 1)]),
+        ],
+    );
+    let mut lists = lists();
+    lists.nodes.as_mut().unwrap().nodes.extend([lost, other]);
+    let problem = &Overview::new(&lists, NOW).problems[0];
+    assert_eq!(problem.why, "It has the only current data of volumes db, queue, archive.");
+    assert_eq!(problem.command, "weft node rm n4");
+}
+
+#[test]
 fn a_failed_task_is_a_problem_until_it_is_replaced() {
     let mut lists = lists();
     lists.services = fixture::services(1, 2);
