@@ -50,6 +50,17 @@ export const scale = (service) => confirm({
   },
 });
 
+export const start = (service) => confirm({
+  title: `Start ${service.name}?`,
+  text: service.schedule ? 'It runs at its next scheduled time.' : 'Its tasks start with its current spec.',
+  line: () => `weft service start ${service.name}`,
+  yes: 'Start',
+  run: async () => {
+    await request(`/api/services/${service.id}/start`, {});
+    return `${service.name} is started.`;
+  },
+});
+
 export const rollBack = (service) => confirm({
   title: `Roll ${service.name} back?`,
   text: 'Its tasks are replaced one after another, using the spec from before the last change.',

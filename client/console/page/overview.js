@@ -22,12 +22,13 @@ function figures() {
   const tasks = [...store.tasks.values()].filter((task) => task.health !== 'past');
   const { managers } = store;
   const healthy = services.filter((service) => service.health === 'good').length;
+  const stopped = services.filter((service) => service.stopped).length;
   const running = tasks.filter((task) => task.state === 'running').length;
   const others = tasks.length - running;
   return h('div.figures', {},
     figure('#/nodes', 'Nodes', `${nodes.filter((node) => node.state === 'ready').length}/${nodes.length}`, 'ready'),
     managers.known && figure('#/nodes', 'Managers', `${managers.reachable}/${managers.voters}`, spare(managers)),
-    figure('#/services', 'Services', `${healthy}/${services.length}`, 'healthy'),
+    figure('#/services', 'Services', `${healthy}/${services.length}`, stopped ? `healthy, ${number(stopped)} stopped` : 'healthy'),
     figure('#/tasks', 'Tasks', number(running), others ? `running, ${number(others)} not` : 'running'));
 }
 

@@ -2,13 +2,16 @@
 
 import { h } from './dom.js';
 import { mayChange, store } from './store.js';
-import { rollBack, scale } from './actions.js';
+import { rollBack, scale, start } from './actions.js';
 import { byHealth, facts, filter, filterText, joined, networkLink, progress, state, table, time } from './components.js';
 import { taskTable } from './tasks.js';
 
 const FILTER = 'Filter by name, stack or image';
 
-const counts = (service) => (service.completed === null ? `${service.running}/${service.wanted}` : `${service.completed}/${service.wanted} done`);
+function counts({ stopped, running, completed, wanted }) {
+  if (stopped) return `${running}/${wanted} stopped`;
+  return completed === null ? `${running}/${wanted}` : `${completed}/${wanted} done`;
+}
 const STATES = { bad: 'needs attention', working: 'changing', good: 'healthy' };
 
 const columns = [
@@ -44,10 +47,11 @@ export function service(id) {
   const found = store.services.get(id);
   if (!found) return { title: 'Service', content: h('p.quiet', {}, 'This service does not exist, or was removed.') };
   const tasks = [...store.tasks.values()].filter((task) => task.service === id).sort(byHealth);
-  const scalable = ['replicated', 'job'].includes(found.mode);
+  const scalable = !found.stopped && ['replicated', 'job'].includes(found.mode);
   return {
     title: found.name,
-    aside: [state(found.health, `${counts(found)}, ${STATES[found.health]}`), mayChange() && h('span.buttons', {},
+    aside: [state(found.health, found.stopped ? counts(found) : `${counts(found)}, ${STATES[found.health]}`), mayChange() && h('span.buttons', {},
+      found.stopped && h('button', { type: 'button', onclick: () => start(found) }, 'Start…'),
       scalable && h('button', { type: 'button', onclick: () => scale(found) }, 'Scale…'),
       found.has_previous && h('button', { type: 'button', onclick: () => rollBack(found) }, 'Roll back…'))],
     content: [

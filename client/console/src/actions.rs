@@ -1,5 +1,5 @@
-//! Handles the changes that the page offers: scale, rollback and node availability. Managers
-//! enforce permissions.
+//! Handles the changes that the page offers: scale, start, rollback and node availability.
+//! Managers enforce permissions.
 
 use crate::error::{ApiError, Result};
 use crate::json::Json;
@@ -15,6 +15,7 @@ use weft_proto::wire;
 pub(crate) fn routes() -> Router<Console> {
     Router::new()
         .route("/api/services/{id}/scale", post(scale))
+        .route("/api/services/{id}/start", post(start))
         .route("/api/services/{id}/rollback", post(roll_back))
         .route("/api/nodes/{id}/availability", post(set_availability))
 }
@@ -52,6 +53,13 @@ async fn scale(
         ..wire::UpdateServiceRequest::default()
     };
     control.update_service(request).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+async fn start(user: User, Path(target): Path<String>) -> Result<StatusCode> {
+    let request = wire::StartServiceRequest { target, ..wire::StartServiceRequest::default() };
+    let mut control = user.cluster.control().await?;
+    control.start_service(request).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

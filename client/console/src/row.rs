@@ -31,7 +31,7 @@ pub enum Health {
     Working,
     /// Healthy.
     Good,
-    /// Finished, and kept as history.
+    /// Finished and kept as history, or stopped.
     Past,
 }
 

@@ -173,6 +173,7 @@ async fn a_page_gets_a_snapshot_and_then_changes() {
     let service = &first["services"]["put"][0];
     for (name, value) in [
         ("name", json!("web")),
+        ("stopped", json!(false)),
         ("running", json!(2)),
         ("wanted", json!(2)),
         ("completed", json!(null)),
@@ -254,4 +255,15 @@ async fn scaling_changes_only_replicas_and_sends_the_version() {
     let wrong = browser.post("/api/services/s1/scale", "{}").await;
     assert_eq!(wrong.status(), StatusCode::BAD_REQUEST);
     assert!(text(wrong).await.contains("replicas"));
+}
+
+#[tokio::test]
+async fn a_stopped_service_can_be_started() {
+    let fake = fixture::cluster(2);
+    fake.set_response("StartService", &wire::StartServiceResponse::default());
+    let browser = Browser::open(fixture::connect(&fake, "ada")).await;
+    let response = browser.post("/api/services/s1/start", "{}").await;
+    assert_eq!(response.status(), StatusCode::NO_CONTENT);
+    let requests: Vec<wire::StartServiceRequest> = fake.requests("StartService");
+    assert_eq!(requests[0].target, "s1");
 }

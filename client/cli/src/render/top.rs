@@ -45,8 +45,12 @@ fn summary(overview: &Overview) -> String {
     let managers = &overview.managers;
     let ready = overview.nodes.iter().filter(|node| node.state == "ready");
     let healthy = overview.services.iter().filter(|service| service.health == Health::Good);
+    let stopped = match overview.services.iter().filter(|service| service.stopped).count() {
+        0 => String::new(),
+        count => format!(" ({count} stopped)"),
+    };
     format!(
-        "{}{}/{} nodes ready, {}/{} services healthy, {} tasks running",
+        "{}{}/{} nodes ready, {}/{} services healthy{stopped}, {} tasks running",
         described(managers),
         ready.count(),
         overview.nodes.len(),
@@ -117,6 +121,7 @@ fn services(overview: &Overview) -> Vec<String> {
     services.sort_by_key(|service| service.health);
     let row = |service: &&ServiceRow| {
         let tasks = match service.completed {
+            _ if service.stopped => format!("{}/{} stopped", service.running, service.wanted),
             Some(completed) => format!("{completed}/{} completed", service.wanted),
             None => format!("{}/{}", service.running, service.wanted),
         };
@@ -185,6 +190,33 @@ mod tests {
         assert!(first.starts_with("2/3 managers, leader n2; 0/0 nodes"), "{first}");
         assert!(text.contains("! Node n40 is down"), "{text}");
         assert!(text.ends_with("TASK   NODE   STATE   MESSAGE"), "{text}");
+    }
+
+    #[test]
+    fn a_stopped_job_is_called_stopped() {
+        let job = ServiceRow {
+            id: "s1".to_owned(),
+            name: "migrate".to_owned(),
+            stack: String::new(),
+            health: Health::Past,
+            says: String::new(),
+            mode: "job",
+            stopped: true,
+            running: 0,
+            wanted: 0,
+            completed: Some(0),
+            runs: String::new(),
+            ports: Vec::new(),
+            networks: Vec::new(),
+            update: None,
+            schedule: String::new(),
+            changed: 0,
+            has_previous: false,
+        };
+        let text =
+            frame(&Overview { services: vec![job], ..overview(0) }, None, Timestamp::default());
+        assert!(text.contains("0/1 services healthy (1 stopped)"), "{text}");
+        assert!(text.contains("0/0 stopped"), "{text}");
     }
 
     #[test]

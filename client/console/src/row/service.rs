@@ -29,6 +29,8 @@ pub struct ServiceRow {
     pub says: String,
     /// `replicated`, `global`, `job` or `global job`.
     pub mode: &'static str,
+    /// It was stopped, and runs no tasks until it is started.
+    pub stopped: bool,
     /// Number of running tasks.
     pub running: u32,
     /// Desired number of running tasks; for a job, of completed tasks.
@@ -104,7 +106,11 @@ impl ServiceRow {
             (_, _, Some(_)) => "global job",
             (None, None, None) => "replicated",
         };
-        let update = service.update.map(|status| UpdateRow::new(&status, tasks));
+        // The progress of an update means nothing without tasks.
+        let update = service
+            .update
+            .filter(|_| !service.stopped)
+            .map(|status| UpdateRow::new(&status, tasks));
         let is_job = mode.ends_with("job");
         let changed = service.meta.unwrap_or_default().updated_at_ms;
         let mut row = ServiceRow {
@@ -114,6 +120,7 @@ impl ServiceRow {
             health: Health::Good,
             says: String::new(),
             mode,
+            stopped: service.stopped,
             running: listing.running,
             wanted: listing.wanted,
             completed: (is_job || listing.completed > 0 && listing.running == 0)
@@ -140,6 +147,10 @@ impl ServiceRow {
 
     /// Returns the health of the service, and the reason for it.
     fn assess(&self, tasks: &[&TaskRow], now: Timestamp) -> (Health, String) {
+        if self.stopped {
+            let health = if self.running == 0 { Health::Past } else { Health::Working };
+            return (health, String::new());
+        }
         let bad = || tasks.iter().filter(|task| task.health == Health::Bad);
         let reasons = |tasks: &mut dyn Iterator<Item = &&TaskRow>| {
             tasks

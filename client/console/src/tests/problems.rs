@@ -181,6 +181,20 @@ fn a_failed_task_is_a_problem_until_it_is_replaced() {
 }
 
 #[test]
+fn a_stopped_service_is_neither_healthy_nor_a_problem() {
+    for (running, health) in [(1, Health::Working), (0, Health::Past)] {
+        let mut lists = lists();
+        lists.services = fixture::services(running, 0);
+        lists.services.services[0].service.as_mut().unwrap().stopped = true;
+        lists.tasks.tasks = vec![fixture::failed(1)];
+        let overview = Overview::new(&lists, NOW);
+        assert!(overview.services[0].stopped);
+        assert_eq!(overview.services[0].health, health);
+        assert_eq!(overview.problems, []);
+    }
+}
+
+#[test]
 fn a_task_gets_some_time_to_start() {
     for (age_ms, health) in [(1_000, Health::Working), (60_000, Health::Bad)] {
         let mut lists = lists();
