@@ -2,6 +2,7 @@
 
 use crate::row::{Health, START_TIMEOUT, TaskRow, stack};
 use serde::Serialize;
+use std::collections::BTreeSet;
 use std::time::Duration;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
@@ -153,9 +154,12 @@ impl ServiceRow {
         }
         let bad = || tasks.iter().filter(|task| task.health == Health::Bad);
         let reasons = |tasks: &mut dyn Iterator<Item = &&TaskRow>| {
+            // A slot that keeps failing has several tasks with the same reason.
+            let mut seen = BTreeSet::new();
             tasks
                 .filter(|task| !task.says.is_empty())
                 .map(|task| format!("{}: {}", task.name, task.says))
+                .filter(|reason| seen.insert(reason.clone()))
                 .take(MAX_REASONS)
                 .collect::<Vec<_>>()
                 .join("; ")

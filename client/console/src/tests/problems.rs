@@ -6,7 +6,7 @@ use crate::overview::Overview;
 use crate::problem::Grade;
 use crate::row::Health;
 use weft_client::fake::NOW_MS;
-use weft_proto::task_state::TaskState;
+use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, wire};
 
@@ -178,6 +178,21 @@ fn a_failed_task_is_a_problem_until_it_is_replaced() {
     let overview = Overview::new(&lists, NOW);
     assert_eq!(overview.problems, []);
     assert_eq!(overview.tasks[1].health, Health::Past);
+}
+
+#[test]
+fn a_slot_that_keeps_failing_gives_its_reason_once() {
+    let mut lists = lists();
+    lists.services = fixture::services(0, 2);
+    let old = |slot| wire::Task {
+        desired_state: DesiredState::Shutdown.number(),
+        ..fixture::failed(slot)
+    };
+    lists.tasks.tasks = [1, 1, 1, 2].map(old).into();
+    assert_eq!(
+        Overview::new(&lists, NOW).services[0].says,
+        "web.1: exit code 7; web.2: exit code 7"
+    );
 }
 
 #[test]
