@@ -100,3 +100,14 @@ async fn a_browser_shows_a_dead_node_and_a_paused_update_to_a_viewer() {
     has(&document, &words);
     assert!(!document.contains("#/audit"), "that is for admins");
 }
+
+#[tokio::test]
+#[ignore = "needs Chromium: run make console"]
+async fn the_menu_and_a_long_event_fit_a_phone_and_a_desktop() {
+    let dir = tempfile::tempdir().unwrap();
+    let page = dir.path().join("layout.html");
+    std::fs::write(&page, include_str!("layout.html")).unwrap();
+    std::fs::write(dir.path().join("console.css"), include_str!("../../page/console.css")).unwrap();
+    let (document, _) = open(&format!("file://{}", page.display())).await;
+    has(&document, &["390 fits", "1440 fits"]);
+}
