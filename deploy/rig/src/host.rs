@@ -40,6 +40,7 @@ struct Inner {
     addr: Ipv4Addr,
     bits: u8,
     guest: Option<GuestConfig>,
+    switch: Netns,
     layout: Layout,
     weft: Mutex<PathBuf>,
     netns: Netns,
@@ -69,6 +70,7 @@ impl Host {
             addr: host.addr,
             bits: rig.subnet.prefix_len(),
             guest: host.guest.clone(),
+            switch: Netns::at(&rig.layout.netns(host.router.as_deref().unwrap_or(WIRE))),
             layout: rig.layout.clone(),
             weft: Mutex::new(rig.weft.clone()),
             netns: Netns::at(&rig.layout.netns(&host.name)),
@@ -122,7 +124,7 @@ impl Host {
         &self.0.name
     }
 
-    /// Address on the rig's network.
+    /// Address on the rig's network, or on its router's.
     pub fn addr(&self) -> Ipv4Addr {
         self.0.addr
     }
@@ -135,6 +137,11 @@ impl Host {
     /// Prefix length of the rig's network.
     pub(crate) fn bits(&self) -> u8 {
         self.0.bits
+    }
+
+    /// The namespace with the bridge that it is connected to.
+    pub(crate) fn switch(&self) -> &Netns {
+        &self.0.switch
     }
 
     /// Configuration of the virtual machine; `None` for a namespace.
@@ -279,6 +286,23 @@ impl Host {
         self.run(command)
     }
 
+    /// Like [`Host::sh`], but returns the output; a non-zero exit status is an error.
+    ///
+    /// # Errors
+    /// As [`Host::run`], and [`RigError::Failed`].
+    pub fn sh_ok(&self, args: &[&str]) -> Result<String, RigError> {
+        let output = self.sh(args)?;
+        if output.success() {
+            return Ok(output.stdout);
+        }
+        Err(RigError::Failed {
+            command: args.join(" "),
+            host: self.name().to_owned(),
+            status: output.status,
+            output: output.combined(),
+        })
+    }
+
     /// Runs `weft` on this host against its daemon.
     ///
     /// # Errors
@@ -366,9 +390,8 @@ impl Host {
     /// # Errors
     /// [`RigError::Link`].
     pub fn narrow(&self, bytes: u32) -> Result<(), RigError> {
-        let wire = Netns::at(&self.layout().netns(WIRE));
         let port = port(self.name());
-        wire.run(|| link::with_links(async |links| links.set_mtu(&port, bytes).await))?
+        self.switch().run(|| link::with_links(async |links| links.set_mtu(&port, bytes).await))?
     }
 
     /// Adds latency, loss or reordering to outgoing packets, with netem options of `tc` (`delay
@@ -399,9 +422,8 @@ impl Host {
 
     fn set_cable(&self, up: bool) -> Result<(), RigError> {
         // Sets the far end of the link down, so that the host keeps its routes, as a real one does.
-        let wire = Netns::at(&self.layout().netns(WIRE));
         let port = port(self.name());
-        wire.run(|| link::with_links(async |links| links.set_up(&port, up).await))?
+        self.switch().run(|| link::with_links(async |links| links.set_up(&port, up).await))?
     }
 
     /// Kills the daemon, its shims, its tasks and everything else on this host, as a power failure

@@ -1,6 +1,7 @@
 //! Creates and removes a rig: a private network with hosts.
 
 use std::fs;
+use std::net::Ipv4Addr;
 use std::os::fd::AsFd;
 use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -16,6 +17,7 @@ use crate::host::{Host, port};
 use crate::layout::Layout;
 use crate::netns::Netns;
 use crate::process::ProcessId;
+use crate::router::Router;
 use crate::state::{HostState, RigState};
 use crate::{guest, link, mounts, poll, subnet, teardown};
 use weft_proto::error_chain::error_chain;
@@ -23,8 +25,8 @@ use weft_proto::error_chain::error_chain;
 /// Namespace with the bridge that connects all hosts.
 pub(crate) const WIRE: &str = "wire";
 
-/// Name of the bridge.
-const BRIDGE: &str = "wire";
+/// Name of the bridge, there and in each router.
+pub(crate) const BRIDGE: &str = "wire";
 
 /// Name of a host's network interface.
 pub const HOST_LINK: &str = "eth0";
@@ -57,13 +59,29 @@ impl Rig {
     /// # Errors
     /// [`RigError::NotRoot`], [`RigError::BadName`], or something could not be created.
     pub fn new(name: &str, weft: &Path) -> Result<Self, RigError> {
+        Self::on_subnet(name, weft, subnet::DEFAULT)
+    }
+
+    /// Like [`Rig::new`], but its network has public addresses, and stands for the internet. Like
+    /// any rig's, it has no connection to the machine's networks.
+    ///
+    /// # Errors
+    /// As [`Rig::new`].
+    pub fn internet(name: &str, weft: &Path) -> Result<Self, RigError> {
+        let rig = Self::on_subnet(name, weft, subnet::INTERNET)?;
+        // It is the default gateway, where packets for private addresses silently end.
+        rig.client()?.sh_ok(&["sysctl", "-qw", "net.ipv4.ip_forward=0"])?;
+        Ok(rig)
+    }
+
+    fn on_subnet(name: &str, weft: &Path, subnet: Ipv4Net) -> Result<Self, RigError> {
         teardown::sweep()?;
         let count = NEXT.fetch_add(1, Ordering::Relaxed);
         let tag = format!("rig-{}-{}-{count}", checked(name)?, std::process::id());
         let state = RigState {
             layout: Layout::test(&tag),
             creator: ProcessId::current(),
-            subnet: subnet::DEFAULT,
+            subnet,
             uplink: false,
             weft: weft.to_owned(),
             hosts: Vec::new(),
@@ -141,7 +159,7 @@ impl Rig {
     /// # Errors
     /// [`RigError::BadName`], [`RigError::NoAddress`], or something could not be created.
     pub fn host(&self, name: &str) -> Result<Host, RigError> {
-        self.host_at(name, self.next(), None)
+        self.host_at(name, self.next(), None, None)
     }
 
     /// Returns the guest of that name, a host with its own kernel. Creates it and powers it on at
@@ -150,9 +168,32 @@ impl Rig {
     /// # Errors
     /// As [`Rig::host`], and [`RigError::Boot`].
     pub fn guest(&self, name: &str, parts: &GuestConfig) -> Result<Host, RigError> {
-        let host = self.host_at(name, self.next(), Some(parts))?;
+        let host = self.host_at(name, self.next(), Some(parts), None)?;
         host.power_on()?;
         Ok(host)
+    }
+
+    /// Creates a host with a default route, which a power failure removes. With `behind`, it is on
+    /// that router's network, and its address ends in that byte.
+    ///
+    /// # Errors
+    /// As [`Rig::guest`], and [`RigError::Failed`].
+    pub fn routed_host(
+        &self,
+        name: &str,
+        guest: Option<&GuestConfig>,
+        behind: Option<(&Router, u8)>,
+    ) -> Result<Host, RigError> {
+        let (router, last) = behind.unzip();
+        let host = self.host_at(name, last.or_else(|| self.next()), guest, router)?;
+        host.power_on()?;
+        host.sh_ok(&["ip", "route", "add", "default", "via", &self.gateway(router).to_string()])?;
+        Ok(host)
+    }
+
+    /// The default gateway of a router's network, or of the rig's own.
+    pub(crate) fn gateway(&self, router: Option<&Router>) -> Ipv4Addr {
+        router.map_or_else(|| subnet::address(self.subnet(), subnet::CLIENT), Router::inner_addr)
     }
 
     /// Last byte of the next host's address.
@@ -167,7 +208,7 @@ impl Rig {
     /// # Errors
     /// As [`Rig::host`].
     pub fn client(&self) -> Result<Host, RigError> {
-        self.host_at(CLIENT, Some(subnet::CLIENT), None)
+        self.host_at(CLIENT, Some(subnet::CLIENT), None, None)
     }
 
     /// Cuts the power of a host that is not a guest. Its processes, its mounts, the daemon's run
@@ -181,8 +222,8 @@ impl Rig {
         // The daemon goes first, or it would see its tasks fail.
         host.kill_daemon()?;
         host.kill_all()?;
-        let wire = Netns::at(&self.layout().netns(WIRE));
-        wire.run(|| link::with_links(async |links| links.remove(&port(host.name())).await))??;
+        host.switch()
+            .run(|| link::with_links(async |links| links.remove(&port(host.name())).await))??;
         let netns = host.netns().path();
         mounts::unmount_below(netns)
             .and_then(|()| fs::remove_file(netns))
@@ -276,16 +317,22 @@ impl Rig {
         name: &str,
         last: Option<u8>,
         guest: Option<&GuestConfig>,
+        router: Option<&Router>,
     ) -> Result<Host, RigError> {
         let mut inner = self.lock();
         if let Some(host) = inner.hosts.iter().find(|host| host.name() == name) {
             return Ok(host.clone());
         }
-        let subnet = inner.state.subnet;
+        let subnet = router.map_or(inner.state.subnet, Router::subnet);
         let no_address = || RigError::NoAddress { subnet, host: name.to_owned() };
         let addr = subnet::address(subnet, last.ok_or_else(no_address)?);
         let layout = inner.state.layout.clone();
-        let state = HostState { name: checked(name)?.to_owned(), addr, guest: guest.cloned() };
+        let state = HostState {
+            name: checked(name)?.to_owned(),
+            addr,
+            guest: guest.cloned(),
+            router: router.map(|router| router.host().name().to_owned()),
+        };
         let host = Host::new(&state, &inner.state);
         inner.state.hosts.push(state);
         inner.state.save()?;
@@ -319,7 +366,7 @@ impl Drop for Rig {
 /// Creates the network namespace of a host, and connects it to the bridge.
 fn connect(host: &Host) -> Result<(), RigError> {
     let netns = Netns::create(host.netns().path())?;
-    plug_in(&Netns::at(&host.layout().netns(WIRE)), &netns, &port(host.name()), HOST_LINK)?;
+    plug_in(host.switch(), &netns, &port(host.name()), HOST_LINK)?;
     if host.guest_config().is_some() {
         return guest::wire(&netns);
     }

@@ -35,11 +35,14 @@ pub struct RigState {
 pub struct HostState {
     /// Its name, also its hostname.
     pub name: String,
-    /// Its address on the rig's network.
+    /// Its address on the rig's network, or on its router's.
     pub addr: Ipv4Addr,
     /// Configuration of the virtual machine; `None` for a network namespace.
     #[serde(default)]
     pub guest: Option<GuestConfig>,
+    /// Name of the router that it is behind; `None` on the rig's own network.
+    #[serde(default)]
+    pub router: Option<String>,
 }
 
 impl RigState {

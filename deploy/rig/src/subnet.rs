@@ -8,6 +8,9 @@ use ipnet::Ipv4Net;
 /// Subnet of every rig that is invisible from outside, and the first choice of the demo.
 pub const DEFAULT: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(10, 77, 0, 0), 24);
 
+/// Subnet of a rig that stands for the internet: not private, and reserved for examples (RFC 5737).
+pub const INTERNET: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(203, 0, 113, 0), 24);
+
 /// Last byte of the first host's address; lower ones are reserved for the machine (.1) and
 /// switches.
 pub const FIRST_HOST: u8 = 11;

@@ -2,7 +2,7 @@
 #![expect(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use weft_rig::leftovers::leftovers;
 use weft_rig::process::ProcessId;
-use weft_rig::{DaemonState, Host, Rig, RigError, contract, poll, process};
+use weft_rig::{DaemonState, Host, Nat, Rig, RigError, contract, poll, process};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -40,6 +40,33 @@ fn running_processes(host: &Host, rig: &Rig) -> Vec<ProcessId> {
         state_dirs: Vec::new(),
     };
     process::owned(&owner).unwrap().iter().map(|process| process.id).collect()
+}
+
+#[test]
+fn hosts_with_one_address_behind_two_routers_appear_at_the_addresses_of_their_routers() {
+    let fake = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fake-weft.sh");
+    let rig = Rig::internet("routers", &fake).unwrap();
+    let public = rig.routed_host("public", None, None).unwrap();
+    let bind = |host: &Host| {
+        let socket = host.netns().run(|| UdpSocket::bind((host.addr(), 7000))).unwrap().unwrap();
+        socket.set_read_timeout(Some(TIMEOUT)).unwrap();
+        socket
+    };
+    let server = bind(&public);
+    for (name, nat) in [("a", Nat::KeepsPorts), ("b", Nat::AcceptsForItself)] {
+        let gateway = Ipv4Addr::new(192, 168, 1, 1);
+        let router = rig.router(&format!("router-{name}"), nat, gateway, None).unwrap();
+        let host = rig.routed_host(name, None, Some((&router, 10))).unwrap();
+        assert_eq!(host.addr(), Ipv4Addr::new(192, 168, 1, 10));
+        let client = bind(&host);
+        client.send_to(b"?", (public.addr(), 7000)).unwrap();
+        let (_, source) = server.recv_from(&mut [0; 1]).unwrap();
+        assert_eq!(source, SocketAddr::from((router.outer_addr(), 7000)));
+        server.send_to(b"!", source).unwrap();
+        client.recv(&mut [0; 1]).unwrap();
+    }
+    drop(server);
+    rig.down().unwrap();
 }
 
 #[test]
