@@ -266,5 +266,13 @@ volume-chaos: deps ## inject every fault in every phase of volume jobs [ROUNDS=.
 		$(if $(MACHINES),WEFT_MACHINES=$(MACHINES)) ROUNDS=$(ROUNDS) SEED=$(SEED) ONLY=$(ONLY) \
 		$(IGNORED) volume_jobs::faults::every_fault_in_every_phase
 
+.PHONY: nat
+
+nat: deps ## run clusters across clouds, home routers and relays [MACHINES=guests] [ONLY=part of a name] [IDLE=300] [WEFT_BINARY=..]
+	$(BUILD_WEFT) --bin weft-rig-init
+	kernel=$$(deploy/build-uml-kernel.sh) && WEFT_UML_KERNEL=$$kernel WEFT_MACHINES=$(MACHINES) IDLE=$(IDLE) \
+		WEFT_BINARY="$(abspath $(WEFT_BINARY))" $(CARGO) nextest run --workspace --locked --run-ignored all --no-capture \
+		-E 'binary(end_to_end) & test(/^nat::.*$(ONLY)/)'
+
 million-files: ## copy [FILES=1000000] tiny files twice, in less than 200 MB of memory
 	$(RUN) --example million_files -- $(FILES)

@@ -39,6 +39,7 @@ mod keys;
 mod large_cluster;
 mod membership;
 mod metrics;
+mod nat;
 mod network_growth;
 mod node_access;
 mod orchestration;
