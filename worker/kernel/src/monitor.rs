@@ -178,11 +178,15 @@ fn take_from(route_socket: &Socket, nft_socket: &Socket) -> Vec<KernelEvent> {
     events
 }
 
+/// Lets tasks wait until a socket that owns its descriptor is readable.
+///
+/// # Errors
+/// Fails if the runtime cannot watch it.
 #[expect(
     deprecated,
     reason = "the replacement is unsafe; the socket owns its descriptor, so this is sound"
 )]
-fn register<S: AsRawFd>(socket: S) -> io::Result<AsyncFd<S>> {
+pub fn register<S: AsRawFd>(socket: S) -> io::Result<AsyncFd<S>> {
     AsyncFd::with_interest(socket, Interest::READABLE)
 }
 

@@ -30,10 +30,11 @@ pub(super) async fn join(
     manager: SocketAddr,
     hostname: String,
     addr: Ipv4Addr,
+    source: Ipv4Addr,
 ) -> anyhow::Result<Node> {
     let (root, key) = (JoinToken::parse(&token)?.root(), PrivateKey::generate()?);
     let hello = wire::Hello {
-        description: Some(description(hostname, addr)),
+        description: Some(description(hostname, addr, source)),
         data_addr: addr.to_string(),
         tunnel_key: TunnelSecret::generate()?.public().as_bytes().to_vec(),
         instance: rand::random::<u64>().max(1),
@@ -61,7 +62,7 @@ pub(super) async fn join(
     Ok(Node { credentials: LiveCredentials::new(credentials)?, hello })
 }
 
-fn description(hostname: String, addr: Ipv4Addr) -> wire::NodeDescription {
+fn description(hostname: String, addr: Ipv4Addr, source: Ipv4Addr) -> wire::NodeDescription {
     wire::NodeDescription {
         hostname,
         os: "linux".to_owned(),
@@ -71,7 +72,7 @@ fn description(hostname: String, addr: Ipv4Addr) -> wire::NodeDescription {
         runtimes: vec!["process".to_owned()],
         encrypts: true,
         ipv6: true,
-        ipv4_nets: vec![format!("{addr}/15")],
+        ipv4_nets: vec![format!("{addr}/15"), format!("{source}/32")],
         features: Feature::ALL.iter().map(|feature| feature.name().to_owned()).collect(),
         ..wire::NodeDescription::default()
     }

@@ -7,14 +7,17 @@ use tokio::runtime::{Builder, Handle};
 use tokio_util::sync::CancellationToken;
 use weft_rig::{Host, Rig};
 
-/// Start of the range reserved for benchmarks (RFC 2544), of which each host has a block.
-const RANGE: Ipv4Addr = Ipv4Addr::new(198, 18, 0, 0);
+/// Start of the shared address space (RFC 6598), of which each host has a block. It is private like
+/// the managers' addresses, so that they do not suspect NAT.
+const RANGE: Ipv4Addr = Ipv4Addr::new(100, 64, 0, 0);
 const BLOCK_BITS: u32 = 13;
 
 /// A host whose kernel answers for the data path addresses of its agents, as their machines would.
 /// The managers reach them by one route, so they take no entries in the neighbor table.
 pub(super) struct Machine {
     block: u32,
+    /// The source of its agents' connections.
+    pub(super) addr: Ipv4Addr,
     runtime: Handle,
     stop: CancellationToken,
     thread: Option<JoinHandle<()>>,
@@ -37,7 +40,7 @@ impl Machine {
                 eprintln!("cannot run simulated agents: {error}");
             }
         });
-        Ok(Machine { block, runtime: handle, stop, thread: Some(thread) })
+        Ok(Machine { block, addr: host.addr(), runtime: handle, stop, thread: Some(thread) })
     }
 
     /// Sockets that its tasks open belong to the host.

@@ -67,7 +67,8 @@ impl Fleet {
             let machine = &self.machines[number % self.machines.len()];
             let addr = machine.address(number / self.machines.len())?;
             let manager = self.managers[number % self.managers.len()];
-            let joining = join::join(token.to_owned(), manager, format!("sim-{number}"), addr);
+            let joining =
+                join::join(token.to_owned(), manager, format!("sim-{number}"), addr, machine.addr);
             let node = machine.runtime().spawn(joining).await?;
             let node = node.with_context(|| format!("agent {number} cannot join"))?;
             let agent = Agent::new(node, Arc::clone(observed));

@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
 use tracing::{debug, info, warn};
 use weft_kernel::echo::{Echo, EchoSocket};
+use weft_kernel::monitor::register;
 use weft_kernel::netlink::LinkIndex;
 use weft_kernel::netns::Netns;
 use weft_proto::NodeId;
@@ -37,7 +38,7 @@ pub struct PathReports {
 
 /// Probes peers until it is stopped or dropped.
 #[derive(Debug)]
-pub(in crate::network::encryption) struct PathFinder {
+pub(crate) struct PathFinder {
     run_dir: PathBuf,
     reports: PathReports,
     decide: watch::Sender<Decisions>,
@@ -53,13 +54,13 @@ struct Running {
 }
 
 impl PathFinder {
-    pub fn new(run_dir: PathBuf, reports: PathReports) -> Self {
+    pub(crate) fn new(run_dir: PathBuf, reports: PathReports) -> Self {
         let (decide, decisions) = watch::channel(Decisions::default());
         Self { run_dir, reports, decide, decisions, running: None }
     }
 
     /// Probes `targets` through the device `wg0` of the namespace `inside`.
-    pub fn set_targets(
+    pub(in crate::network::encryption) fn set_targets(
         &mut self,
         inside: &Netns,
         wg0: LinkIndex,
@@ -72,7 +73,7 @@ impl PathFinder {
         // The failure detector uses the process ID itself.
         let identifier = !u16::try_from(std::process::id() & 0xffff).unwrap_or_default();
         let socket = EchoSocket::open(inside, identifier).map_err(io::Error::other);
-        let socket = socket.and_then(AsyncFd::new).map_err(EncryptionError::Probes)?;
+        let socket = socket.and_then(register).map_err(EncryptionError::Probes)?;
         let (orders, receiver) = watch::channel((targets, wg0));
         let (run_dir, reports, decide) =
             (self.run_dir.clone(), self.reports.clone(), self.decide.clone());
@@ -88,7 +89,7 @@ impl PathFinder {
     }
 
     /// Stops probing, and forgets all results.
-    pub fn stop(&mut self) {
+    pub(crate) fn stop(&mut self) {
         self.running = None;
         publish(&self.decide, Decisions::default());
         publish(&self.reports.paths, PeerPaths::new());
@@ -96,12 +97,12 @@ impl PathFinder {
     }
 
     /// Returns the decisions, and marks them as seen.
-    pub fn take_decisions(&mut self) -> Decisions {
+    pub(in crate::network::encryption) fn take_decisions(&mut self) -> Decisions {
         self.decisions.borrow_and_update().clone()
     }
 
     /// Returns when there are new decisions. Cancel-safe.
-    pub async fn changed(&mut self) {
+    pub(crate) async fn changed(&mut self) {
         if self.decisions.changed().await.is_err() {
             std::future::pending::<()>().await;
         }

@@ -58,7 +58,8 @@ pub(super) async fn problems(
     for (peer, reason) in &outcome.unchecked {
         eprintln!("Warning: the ports of {} were not checked: {reason:#}", peer.hostname);
     }
-    if !without_login.is_empty() && !(crosses_nat && ways.is_empty()) {
+    let has_ports_to_check = !crosses_nat || !ways.is_empty();
+    if has_ports_to_check && !without_login.is_empty() {
         eprintln!(
             "Warning: the ports from {} were not checked: name these machines too",
             without_login.join(", ")
