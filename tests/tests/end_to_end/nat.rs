@@ -120,7 +120,7 @@ fn check_reports(net: &Internet, is_blocked: bool) -> anyhow::Result<()> {
     }
 
     let url = format!("http://{}:{HEALTH_PORT}/metrics", manager.addr());
-    let page = get_from(&net.cluster.client, &url)?;
+    let page = get_from(manager, &url)?;
     let sample =
         page.lines().find(|line| line.starts_with("weft_peer_up{") && line.contains("peer=\"n3\""));
     let value = if is_blocked { " 0" } else { " 1" };

@@ -2,10 +2,8 @@
 
 use ipnet::Ipv4Net;
 use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
 use weft_proto::addr::NodeNumber;
-
-/// File name of the tunnel's network namespace, in the directory of all namespaces.
-pub(super) const NETNS: &str = "encryption";
 
 /// Name of the WireGuard device in its namespace.
 pub(super) const WG0: &str = "wg0";
@@ -22,6 +20,11 @@ const CARRIER_MAX: u8 = 126;
 /// contains nothing else, so they cannot collide with any other subnet. The IPv4 link-local range
 /// reflects that, and IPv6 would cost every packet 20 more bytes.
 pub(super) const POOL: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(169, 254, 0, 0), 16);
+
+/// Returns the path of the tunnel's network namespace.
+pub fn netns_path(run_dir: &Path) -> PathBuf {
+    run_dir.join("netns").join("encryption")
+}
 
 /// Returns a node's tunnel address, which is derived from its number.
 pub fn tunnel_address(number: NodeNumber) -> Ipv4Addr {

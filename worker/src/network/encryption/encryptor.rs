@@ -50,6 +50,14 @@ pub(super) fn device_name(underlay: Underlay) -> &'static str {
     }
 }
 
+/// Returns the directory of the process's files.
+pub(super) fn process_dir(run_dir: &Path, underlay: Underlay) -> PathBuf {
+    run_dir.join(match underlay {
+        Underlay::Network => "encryption",
+        Underlay::Tunnel => "relayed",
+    })
+}
+
 /// Runs `encryptor <directory>`.
 pub fn main(mut args: impl Iterator<Item = OsString>) -> ExitCode {
     let (verb, dir, rest) = (args.next(), args.next(), args.next());

@@ -30,7 +30,7 @@ mod plan;
 mod topology;
 mod wireguard_process;
 
-pub use addresses::tunnel_address;
+pub use addresses::{netns_path, tunnel_address};
 pub use backend::{WireguardChoice, probe};
 pub use encryptor::{ENCRYPTOR, main};
 pub use error::EncryptionError;
@@ -41,7 +41,7 @@ pub use plan::{SharedNetworks, Tunnels, tunnel_mtu, tunnels};
 use crate::desired::Desired;
 use crate::keys::KeyTable;
 use crate::network::rules::TableSync;
-use addresses::{NETNS, RELAYED_PORT};
+use addresses::RELAYED_PORT;
 use device::WireguardDevice;
 use nix::errno::Errno;
 use paths::{Choices, Decisions, PathFinder, Targets};
@@ -421,12 +421,8 @@ impl Encryption {
     }
 
     fn process(&self, underlay: Underlay) -> WireguardProcess {
-        let dir = match underlay {
-            Underlay::Network => "encryption",
-            Underlay::Tunnel => "relayed",
-        };
         WireguardProcess::new(
-            self.node.run_dir.join(dir),
+            encryptor::process_dir(&self.node.run_dir, underlay),
             self.netns_path(),
             underlay,
             &self.config,
@@ -435,6 +431,6 @@ impl Encryption {
     }
 
     fn netns_path(&self) -> PathBuf {
-        self.node.run_dir.join("netns").join(NETNS)
+        netns_path(&self.node.run_dir)
     }
 }

@@ -2,8 +2,8 @@
 //! detection.
 
 use super::EncryptionError;
-use super::addresses::{NETNS, POOL, WG0};
-use super::encryptor::SOCKET;
+use super::addresses::{POOL, WG0, netns_path};
+use super::encryptor::{SOCKET, device_name, process_dir};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::Path;
@@ -13,6 +13,7 @@ use weft_kernel::netns::Netns;
 use weft_kernel::wireguard::{PeerState, Wireguard};
 use weft_proto::object::WireguardKind;
 use weft_wireguard::control::Client;
+use weft_wireguard::device::Underlay;
 use weft_wireguard::engine::Traffic;
 
 /// A peer of the tunnel.
@@ -57,12 +58,20 @@ pub async fn peers(run_dir: &Path) -> Result<BTreeSet<IpAddr>, EncryptionError> 
 /// # Errors
 /// Fails if the peers cannot be read.
 pub async fn tunnel_peers(run_dir: &Path) -> Result<Vec<TunnelPeer>, EncryptionError> {
-    let path = run_dir.join("netns").join(NETNS);
+    device_peers(run_dir, Underlay::Network).await
+}
+
+/// Lists the peers of `wg0` or `wg1`.
+pub(super) async fn device_peers(
+    run_dir: &Path,
+    underlay: Underlay,
+) -> Result<Vec<TunnelPeer>, EncryptionError> {
+    let path = netns_path(run_dir);
     if !Netns::exists(&path) {
         return Ok(Vec::new());
     }
     let netns = Netns::open(&path).map_err(EncryptionError::Namespace)?;
-    let name = IfName::new(WG0)?;
+    let name = IfName::new(device_name(underlay))?;
     let Some(tunnel) = Netlink::open(&netns)?.link(&name).await?.filter(|link| link.up) else {
         return Ok(Vec::new());
     };
@@ -74,7 +83,7 @@ pub async fn tunnel_peers(run_dir: &Path) -> Result<Vec<TunnelPeer>, EncryptionE
         });
         return Ok(peers.collect());
     }
-    let socket = run_dir.join("encryption").join(SOCKET);
+    let socket = process_dir(run_dir, underlay).join(SOCKET);
     let status = tokio::task::spawn_blocking(move || Client::connect(&socket)?.status())
         .await
         .map_err(|_| EncryptionError::Lost)??;
@@ -102,7 +111,7 @@ pub(super) fn traffic(
 ) -> Result<Option<BTreeMap<Ipv4Addr, Traffic>>, EncryptionError> {
     let peers: Option<Vec<(IpAddr, Traffic)>> = match with {
         WireguardKind::Kernel => {
-            let path = run_dir.join("netns").join(NETNS);
+            let path = netns_path(run_dir);
             let netns = Netns::open(&path).map_err(EncryptionError::Namespace)?;
             let known = Wireguard::open_in(&netns)?.peers(&IfName::new(WG0)?)?;
             let peers = known.iter().filter_map(|peer| {
@@ -112,7 +121,8 @@ pub(super) fn traffic(
             Some(peers.collect())
         }
         WireguardKind::Userspace => {
-            let status = Client::connect(&run_dir.join("encryption").join(SOCKET))?.status()?;
+            let status =
+                Client::connect(&process_dir(run_dir, Underlay::Network).join(SOCKET))?.status()?;
             status.peers.iter().map(|peer| Some((peer.address, peer.traffic?))).collect()
         }
     };

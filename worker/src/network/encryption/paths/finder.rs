@@ -133,6 +133,18 @@ impl Finder {
         }
     }
 
+    /// The same for `wg1`.
+    pub(super) fn record_relayed_endpoint(
+        &mut self,
+        peer: Ipv4Addr,
+        carrier: IpAddr,
+        now: Instant,
+    ) {
+        if let Some(peer) = self.peers.get_mut(&peer) {
+            peer.record_relayed_endpoint(carrier, now);
+        }
+    }
+
     pub(super) fn decisions(&self) -> Decisions {
         let peers = || self.peers.values().map(|peer| (peer.target().node, peer));
         Decisions {

@@ -169,6 +169,19 @@ fn another_relay_takes_over_within_two_seconds() {
 }
 
 #[test]
+fn the_relay_in_use_is_reported_even_if_the_peer_chose_it_and_is_left_when_it_fails() {
+    let mut world = World::new(true, &[], &[1, 2]);
+    world.until(PeerPath::Relay(node(1)));
+    world.finder.record_relayed_endpoint(PEER, carrier(2).into(), world.now);
+    assert_eq!(world.path(), Some(PeerPath::Relay(node(2))));
+    let attempt = |world: &World| world.finder.decisions().choices[&node(9)].relay_attempt;
+    let before = attempt(&world);
+    world.relays = vec![1];
+    assert!(world.until(PeerPath::Relay(node(1))) < 2.0);
+    assert_ne!(attempt(&world), before);
+}
+
+#[test]
 fn without_any_path_the_route_is_direct_so_that_the_peers_probes_are_answered() {
     let mut world = World::new(true, &[], &[1]);
     world.until(PeerPath::Relay(node(1)));

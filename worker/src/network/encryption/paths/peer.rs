@@ -49,6 +49,9 @@ pub(super) struct Peer {
     seen_at: Option<IpAddr>,
     route: Option<Route>,
     relay_attempt: Attempt,
+    /// The relay that `wg1` sends to, as it last told. That follows the peer's packets, so while the
+    /// two ends change relays, either's choice may win.
+    seen_relay: Option<NodeId>,
     pub(super) path: Option<PeerPath>,
     pub(super) ejected: bool,
 }
@@ -69,6 +72,7 @@ impl Peer {
             seen_at: None,
             route: None,
             relay_attempt: Attempt::default(),
+            seen_relay: None,
             path: None,
             ejected: false,
         }
@@ -218,6 +222,12 @@ impl Peer {
         }
     }
 
+    pub(super) fn record_relayed_endpoint(&mut self, addr: IpAddr, now: Instant) {
+        let relay = self.relay_addresses().find(|(_, address)| *address == addr);
+        self.seen_relay = relay.map(|(relay, _)| relay);
+        self.decide(now);
+    }
+
     pub(super) fn is_answering(&self) -> bool {
         self.direct.is_up() || self.relayed.as_ref().is_some_and(Probes::is_up)
     }
@@ -248,7 +258,7 @@ impl Peer {
         if route != self.route {
             self.route = route;
             if let Some(Route::Relay(_)) = route {
-                self.relay_attempt = self.relay_attempt.next();
+                (self.relay_attempt, self.seen_relay) = (self.relay_attempt.next(), None);
                 self.relayed.get_or_insert_with(|| Probes::new(now)).hurry(now);
             } else {
                 self.relayed = None;
@@ -291,7 +301,9 @@ impl Peer {
             (Route::Direct, Some(NatPeer { data_addr, .. })) => self.seen_at.map(|addr| {
                 if addr == *data_addr { PeerPath::Direct } else { PeerPath::Nat(addr) }
             }),
-            (Route::Relay(relay), _) => {
+            (Route::Relay(chosen), _) => {
+                let is_up = |relay: &NodeId| self.relays.get(relay).is_some_and(Probes::is_up);
+                let relay = self.seen_relay.filter(is_up).unwrap_or(chosen);
                 self.relayed.as_ref().is_some_and(Probes::is_up).then_some(PeerPath::Relay(relay))
             }
         }

@@ -2,7 +2,8 @@
 
 use super::finder::Finder;
 use super::{Decisions, ProbeKind, Targets};
-use crate::network::encryption::{EncryptionError, tunnel_peers};
+use crate::network::encryption::EncryptionError;
+use crate::network::encryption::peers::device_peers;
 use std::collections::BTreeSet;
 use std::io;
 use std::net::IpAddr;
@@ -20,12 +21,16 @@ use weft_kernel::netns::Netns;
 use weft_proto::NodeId;
 use weft_proto::error_chain::error_chain;
 use weft_proto::object::{PeerPath, PeerPaths};
+use weft_wireguard::device::Underlay;
 
 /// Shortest time between two ticks, so that many peers are served in batches.
 const TICK_MIN: Duration = Duration::from_millis(20);
 
 /// Interval for reading where peers across NAT are: a new address shows in no other way.
 const READ_ENDPOINTS_EVERY: Duration = Duration::from_secs(10);
+
+/// Time for both ends to apply a change, after which the endpoints are read early.
+const SETTLES_AFTER: Duration = Duration::from_secs(1);
 
 /// Where the results are published.
 #[derive(Clone, Debug, Default)]
@@ -158,7 +163,9 @@ async fn run(
         }
         let paths = finder.paths();
         log_changes(&reports.paths.borrow(), &paths);
-        publish(decide, finder.decisions());
+        if publish(decide, finder.decisions()) {
+            read_at = read_at.min(Instant::now() + SETTLES_AFTER);
+        }
         publish(&reports.paths, paths);
         publish(&reports.answering, finder.answering());
     }
@@ -183,18 +190,21 @@ fn receive(socket: &EchoSocket, finder: &mut Finder) -> io::Result<bool> {
 }
 
 async fn read_endpoints(run_dir: &Path, finder: &mut Finder) {
-    let peers = tunnel_peers(run_dir).await.unwrap_or_else(|error| {
-        // The data plane repairs the tunnel.
-        debug!(error = error_chain(&error), "cannot read the endpoints of the tunnel's peers");
-        Vec::new()
-    });
-    for peer in peers {
-        if let (IpAddr::V4(address), Some(endpoint)) = (peer.address, peer.endpoint) {
-            finder.record_endpoint(
-                address,
-                endpoint.ip().to_canonical(),
-                Instant::now().into_std(),
-            );
+    for underlay in [Underlay::Network, Underlay::Tunnel] {
+        let peers = device_peers(run_dir, underlay).await.unwrap_or_else(|error| {
+            // The data plane repairs the tunnel.
+            debug!(error = error_chain(&error), "cannot read the endpoints of the tunnel's peers");
+            Vec::new()
+        });
+        for peer in peers {
+            let (IpAddr::V4(address), Some(endpoint)) = (peer.address, peer.endpoint) else {
+                continue;
+            };
+            let (endpoint, now) = (endpoint.ip().to_canonical(), Instant::now().into_std());
+            match underlay {
+                Underlay::Network => finder.record_endpoint(address, endpoint, now),
+                Underlay::Tunnel => finder.record_relayed_endpoint(address, endpoint, now),
+            }
         }
     }
 }
@@ -214,10 +224,11 @@ fn log_changes(before: &PeerPaths, now: &PeerPaths) {
     }
 }
 
-fn publish<T: PartialEq>(to: &watch::Sender<T>, value: T) {
+/// Returns true if the value is new.
+fn publish<T: PartialEq>(to: &watch::Sender<T>, value: T) -> bool {
     to.send_if_modified(|known| {
         let changed = *known != value;
         *known = value;
         changed
-    });
+    })
 }
