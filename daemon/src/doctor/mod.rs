@@ -117,8 +117,8 @@ pub(crate) async fn run_checks(facts: &NodeFacts) -> Findings {
         }
         others.remove(&file.data_addr);
         others.remove(&file.advertise_addr.ip());
-        let across_nat = nat::addresses(network);
-        found.extend(path_mtu::check(file.data_addr, &others, &across_nat).await);
+        let (others, tunneled) = (&others - &nat::addresses(network), nat::unrelayed(network));
+        found.extend(path_mtu::check(&paths.run_dir, file.data_addr, &others, &tunneled).await);
     }
     found.extend(kernel_limits::check());
     found.extend(check_host_network(info, file.as_ref()).await);

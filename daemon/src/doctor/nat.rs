@@ -11,11 +11,20 @@ fn across_nat(network: Option<&wire::NodeNetwork>) -> impl Iterator<Item = &Peer
 
 /// Returns all addresses of these nodes. Their own ones may belong to other machines here.
 pub(super) fn addresses(network: Option<&wire::NodeNetwork>) -> BTreeSet<IpAddr> {
-    let of_peer = |peer: &Peer| -> [Option<IpAddr>; 3] {
-        let control = peer.control_addr.parse().ok().map(|addr: SocketAddr| addr.ip());
-        [peer.data_addr.parse().ok(), peer.external_addr.parse().ok(), control]
-    };
-    across_nat(network).flat_map(of_peer).flatten().collect()
+    across_nat(network).flat_map(addresses_of).collect()
+}
+
+/// The same for the nodes that answer without a relay.
+pub(super) fn unrelayed(network: Option<&wire::NodeNetwork>) -> BTreeSet<IpAddr> {
+    across_nat(network)
+        .filter(|peer| peer.answers && !peer.relayed)
+        .flat_map(addresses_of)
+        .collect()
+}
+
+fn addresses_of(peer: &Peer) -> impl Iterator<Item = IpAddr> {
+    let control = peer.control_addr.parse().ok().map(|addr: SocketAddr| addr.ip());
+    [peer.data_addr.parse().ok(), peer.external_addr.parse().ok(), control].into_iter().flatten()
 }
 
 /// Returns the addresses that the packets of these nodes come from, unless they are neighbors.

@@ -8,6 +8,7 @@ use nix::sys::socket::getsockopt;
 use nix::sys::socket::sockopt::IpMtu;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, UdpSocket};
+use std::path::Path;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use weft_client::Client;
@@ -17,6 +18,7 @@ use weft_kernel::netns::Netns;
 use weft_proto::defaults::VXLAN_PORT;
 use weft_proto::finding::Finding;
 use weft_proto::wire;
+use weft_worker::network::encryption::{netns_path, tunnel_mtu, tunnel_peers};
 
 /// Common path MTUs: tunnels and VLAN tags reduce it. The smallest passes everywhere.
 const COMMON_MTUS: [u16; 16] =
@@ -44,18 +46,45 @@ pub(super) struct PathMtus {
     pub(super) answered: BTreeMap<IpAddr, u32>,
 }
 
-/// Checks the paths to `others`, except those `across_nat`: a ping would not take the path of the
-/// tunnel, or even reach the node.
+/// Checks the paths to `others`. To the nodes across NAT, of which `tunneled` are reached without a
+/// relay, only a ping through the tunnel takes the right path.
 pub(super) async fn check(
+    run_dir: &Path,
     data_addr: IpAddr,
     others: &BTreeSet<IpAddr>,
-    across_nat: &BTreeSet<IpAddr>,
+    tunneled: &BTreeSet<IpAddr>,
 ) -> Option<Finding> {
-    let mut found = evaluate(&observe(data_addr, &(others - across_nat)).await)?;
-    if !across_nat.is_empty() {
-        found.says.push_str("; nodes across NAT are not tested");
+    let mut observed = observe(data_addr, others).await;
+    let link = observed.link;
+    for (to, size) in ping_through_tunnel(run_dir, data_addr, tunneled, link).await {
+        observed.paths.insert(to, link);
+        observed.answered.insert(to, size);
     }
-    Some(found)
+    evaluate(&observed)
+}
+
+/// Returns the largest encrypted packet that gets to each of `endpoints` and back.
+async fn ping_through_tunnel(
+    run_dir: &Path,
+    data_addr: IpAddr,
+    endpoints: &BTreeSet<IpAddr>,
+    link: u32,
+) -> Vec<(IpAddr, u32)> {
+    if endpoints.is_empty() {
+        return Vec::new();
+    }
+    let (Ok(inside), Ok(peers)) = (Netns::open(netns_path(run_dir)), tunnel_peers(run_dir).await)
+    else {
+        return Vec::new();
+    };
+    let peers: BTreeMap<IpAddr, IpAddr> = peers
+        .iter()
+        .filter_map(|peer| Some((peer.address, peer.endpoint?.ip())))
+        .filter(|(_, endpoint)| endpoints.contains(endpoint))
+        .collect();
+    let overhead = link - tunnel_mtu(link, data_addr);
+    let answered = ping(&inside, &peers.keys().copied().collect(), link, overhead).await;
+    answered.iter().filter_map(|(peer, size)| Some((*peers.get(peer)?, *size))).collect()
 }
 
 /// Returns no finding if nothing is known.
@@ -94,7 +123,10 @@ async fn observe(data_addr: IpAddr, others: &BTreeSet<IpAddr>) -> PathMtus {
         Err(_) => None,
     };
     let link = link.map_or(0, |link| link.mtu);
-    let answered = ping(others, link).await;
+    let answered = match Netns::current() {
+        Ok(netns) => ping(&netns, others, link, 0).await,
+        Err(_) => BTreeMap::new(),
+    };
     let known = others.iter().filter_map(|to| Some((*to, path(data_addr, *to)?)));
     PathMtus { link, paths: known.collect(), answered }
 }
@@ -106,15 +138,20 @@ fn path(from: IpAddr, to: IpAddr) -> Option<u32> {
     getsockopt(&socket, IpMtu).ok()?.try_into().ok()
 }
 
-/// Returns the largest ping that each node replies to, up to the MTU of the link.
-async fn ping(others: &BTreeSet<IpAddr>, link: u32) -> BTreeMap<IpAddr, u32> {
-    let Ok(link) = u16::try_from(link) else {
+/// Returns the largest ping that each node replies to, up to the MTU of the link. Sizes include the
+/// `overhead` that a tunnel adds.
+async fn ping(
+    netns: &Netns,
+    others: &BTreeSet<IpAddr>,
+    link: u32,
+    overhead: u32,
+) -> BTreeMap<IpAddr, u32> {
+    let (Ok(link), Ok(overhead)) = (u16::try_from(link), u16::try_from(overhead)) else {
         return BTreeMap::new();
     };
     let own = u16::try_from(std::process::id() & 0xffff).unwrap_or_default();
-    let socket = Netns::current().map(|netns| EchoSocket::open(&netns, own));
     // Without permission for raw sockets, rely on the kernel's path MTUs.
-    let Ok(Ok(socket)) = socket else {
+    let Ok(socket) = EchoSocket::open(netns, own) else {
         return BTreeMap::new();
     };
     let others: Vec<Ipv4Addr> = others
@@ -134,7 +171,7 @@ async fn ping(others: &BTreeSet<IpAddr>, link: u32) -> BTreeMap<IpAddr, u32> {
         for to in others.iter().filter(|to| open(&largest, to)) {
             let known = largest.get(to).copied().unwrap_or_default();
             for size in sizes.iter().filter(|size| **size > known) {
-                let words = vec![0; size.saturating_sub(HEADERS).into()];
+                let words = vec![0; size.saturating_sub(HEADERS + overhead).into()];
                 // A ping that cannot be sent counts as lost.
                 let _unsent = socket.send_request(*to, *size, &words);
             }
@@ -194,8 +231,9 @@ mod tests {
     async fn the_largest_successful_ping_is_recorded() {
         // The loopback passes everything up to its own MTU.
         let to = BTreeSet::from([IpAddr::from([127, 0, 0, 1])]);
-        let answered = ping(&to, 9000).await;
+        let netns = Netns::current().unwrap();
+        let answered = ping(&netns, &to, 9000, 0).await;
         assert_eq!(answered, BTreeMap::from([(IpAddr::from([127, 0, 0, 1]), 9000)]));
-        assert_eq!(ping(&to, 70_000).await, BTreeMap::new());
+        assert_eq!(ping(&netns, &to, 70_000, 0).await, BTreeMap::new());
     }
 }

@@ -57,8 +57,9 @@ impl PathProblem {
         let needs_no_port = |peer: &UnreachablePeer| peer.may_cross_nat && !peer.is_manager;
         if self.is_manager && self.peers.iter().all(needs_no_port) {
             format!(
-                "allow {port}/udp to {host} (firewall, security group or port forwarding), and out \
-                 of the networks of the others; {behind_nat}"
+                "allow {port}/udp out of the network of {}, and to {host} (firewall, security group \
+                 or port forwarding); {behind_nat}",
+                self.names(|_| true)
             )
         } else if self.is_manager || self.peers.iter().any(|peer| !peer.may_cross_nat) {
             format!(
@@ -269,7 +270,10 @@ mod tests {
     fn the_manager_is_named_if_its_closed_port_leaves_workers_without_a_relay() {
         let mut nodes = cluster(4, 1, true);
         cut(&mut nodes, |_, _| true);
-        assert_only(&nodes, "n1 cannot reach n2, n3 and n4: allow 51840/udp to n1 (");
+        assert_only(
+            &nodes,
+            "n1 cannot reach n2, n3 and n4: allow 51840/udp out of the network of n2, n3 and n4, and to n1 (",
+        );
     }
 
     #[test]
