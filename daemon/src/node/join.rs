@@ -36,6 +36,12 @@ impl NodeHandle {
             let remote = resolve(&request.remote_addr).await?;
             return self.reattest(node, request.token.trim(), remote).await;
         }
+        if running.is_some()
+            && let Ok(remote) = resolve(&request.remote_addr).await
+            && let Some(joined) = self.rejoin(&mut running, request.token.trim(), remote).await?
+        {
+            return Ok(joined);
+        }
         self.ensure_not_in_cluster(running.as_ref()).await?;
         let token = JoinToken::parse(request.token.trim())?;
         let remote = resolve(&request.remote_addr).await?;

@@ -69,12 +69,16 @@ fn check(
         ));
     };
     if lacks_leader {
-        return Err(format!(
-            "the leader does not reach this manager at {}: open {}/tcp on this node, or specify \
-             its public address with \"weft cluster update-addr --advertise-addr ADDR\"",
-            file.advertise_addr,
-            file.advertise_addr.port()
-        ));
+        let (addr, port) = (file.advertise_addr, file.advertise_addr.port());
+        let remedy = if file.is_external {
+            format!("forward {port}/tcp from that address to this node")
+        } else {
+            format!(
+                "open {port}/tcp on this node, or specify its public address with \"weft cluster \
+                 update-addr --advertise-addr ADDR\""
+            )
+        };
+        return Err(format!("the leader does not reach this manager at {addr}: {remedy}"));
     }
     let port = this.data_ports.wireguard;
     // Managers of 0.2.0 do not say which peers are managers.

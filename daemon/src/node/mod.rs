@@ -19,6 +19,7 @@ mod local_api;
 mod node_file;
 mod node_network;
 mod paths;
+mod rejoin;
 mod restore;
 mod role_change;
 mod role_reconciler;

@@ -70,6 +70,8 @@ struct Caller {
     managers: Vec<SocketAddr>,
     advertise: SocketAddr,
     manages: bool,
+    /// It is a manager that knows neither a leader nor other members.
+    is_alone: bool,
 }
 
 /// Reconciles this node's role until `stop`.
@@ -108,6 +110,11 @@ impl NodeHandle {
         }
         if caller.manages {
             self.fetch_desired_role(&caller, turn).await;
+        }
+        // A manager announces a new address to the members in its log. One that the leader has never
+        // reached has none.
+        if caller.is_alone && self.is_listed_elsewhere(&caller) {
+            self.announce(&caller).await?;
         }
         let assigned_role = self.assigned_role.borrow().clone();
         let wanted = match assigned_role {
@@ -175,7 +182,18 @@ impl NodeHandle {
             managers,
             advertise: own,
             manages: running.is_manager(),
+            is_alone: running
+                .manager
+                .as_ref()
+                .is_some_and(|manager| manager.leader().is_none() && manager.others().is_empty()),
         })
+    }
+
+    /// Returns true if the assignments have another address for this manager.
+    fn is_listed_elsewhere(&self, caller: &Caller) -> bool {
+        let me = caller.credentials.current().identity().node;
+        let listed = self.assignments.current().and_then(|it| it.peers.get(&me)?.control_addr);
+        listed.is_some_and(|addr| addr != caller.advertise)
     }
 
     /// Asks another manager for this node's desired role.

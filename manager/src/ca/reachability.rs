@@ -8,7 +8,7 @@ use crate::store::State;
 use futures::future::BoxFuture;
 use std::net::SocketAddr;
 use weft_proto::defaults::CONTROL_PORT;
-use weft_proto::object::is_private;
+use weft_proto::object::{NodeState, is_private};
 
 /// Returns true if a machine answers at an address, even if it refuses the connection.
 pub(super) type Probe = dyn Fn(SocketAddr) -> BoxFuture<'static, bool> + Send + Sync;
@@ -31,4 +31,11 @@ pub(super) fn required(state: &State, joining: &JoiningNode) -> Vec<(SocketAddr,
         required.push((own, CaError::ManagerBehindNat { own, observed, wireguard }));
     }
     required
+}
+
+/// Returns true if a manager behind another NAT has this address too, and would answer the probe.
+pub(super) fn is_of_another(state: &State, joining: &JoiningNode, addr: SocketAddr) -> bool {
+    let outside = joining.description.external.addr();
+    let mut managers = state.managers().filter(|node| node.status.state != NodeState::Down);
+    managers.any(|node| node.data_addr == addr.ip() && node.description.external.addr() != outside)
 }

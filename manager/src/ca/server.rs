@@ -166,7 +166,7 @@ impl CaService {
         // Only the holder of a token may make this manager connect somewhere.
         self.check_admission(&view, token, request)?;
         for (addr, refusal) in reachability::required(&view, &joining) {
-            if !probe(addr).await {
+            if reachability::is_of_another(&view, &joining, addr) || !probe(addr).await {
                 return Err(refusal);
             }
         }

@@ -86,6 +86,14 @@ async fn a_manager_behind_nat_needs_a_public_address() {
 }
 
 #[tokio::test]
+async fn a_manager_with_the_same_private_address_does_not_answer_for_a_new_one() {
+    let harness = probing(true);
+    join_from(&harness, ROUTER, at_home(&harness, 2, Role::Manager, Some(ROUTER))).await.unwrap();
+    let other = join_from(&harness, "203.0.113.8", at_home(&harness, 3, Role::Manager, None)).await;
+    refused(other, Code::FailedPrecondition, &["--advertise-addr 203.0.113.8"]);
+}
+
+#[tokio::test]
 async fn an_unencrypted_mesh_admits_a_node_behind_a_load_balancer_but_not_behind_nat() {
     for answers in [true, false] {
         let harness = probing(answers);

@@ -89,6 +89,74 @@ fn full_packets_pass_routers_with_an_mtu_of_1492() -> anyhow::Result<()> {
 
 #[test]
 #[ignore = "takes minutes: make nat"]
+fn doctor_names_the_mtu_of_a_line_that_drops_fragments() -> anyhow::Result<()> {
+    let net = start("nat-fragments", &[Cloud, Home])?;
+    let home = net.machine("n2")?;
+    let doctor = || anyhow::Ok(home.host.weft(&["doctor"])?.combined());
+    let healthy = doctor()?;
+    ensure!(healthy.contains("packets of 1500 bytes reach all"), "{healthy}");
+    let router = net.router(home);
+    router.set_mtu(1492)?;
+    // The router has reassembled what comes in, and fragments only on the way out.
+    let rules = "table netdev line { chain out { type filter hook egress device eth0 priority 0; \
+                 ip frag-off & 0x3fff != 0 drop; }; }";
+    router.host().sh_ok(&["nft", rules])?;
+    let narrow = doctor()?;
+    // The kernel's WireGuard pads packets, so it finds the next size below.
+    ensure!(narrow.contains("mtu 1492") || narrow.contains("mtu 1480"), "{narrow}");
+    net.cluster.down()
+}
+
+#[test]
+#[ignore = "takes minutes: make nat"]
+fn a_worker_joins_again_after_the_only_manager_has_moved() -> anyhow::Result<()> {
+    let net = start("nat-moved", &[Public, Home])?;
+    let (manager, home) = (net.machine("n1")?, net.machine("n2")?);
+    let id = paths::Reports::read(&net)?.node(home)?.id;
+    let again = net.join(home, "worker")?;
+    ensure!(!again.success() && again.stderr.contains("already a worker"), "{again:?}");
+
+    let new = subnet::address(subnet::INTERNET, 160);
+    manager.host.sh_ok(&words(&format!("ip addr del {}/24 dev eth0", manager.host.addr())))?;
+    manager.host.sh_ok(&words(&format!("ip addr add {new}/24 dev eth0")))?;
+    net.weft(&format!("cluster update-addr --advertise-addr {new}"))?;
+    let token = net.wait("a token", || net.weft("cluster join-token --quiet worker"))?;
+    home.host.weft_ok(&words(&format!("cluster join --token {} {new}", token.trim())))?;
+    net.wait("the same node to reach the manager", || {
+        net.weft("exec web.1 true")?;
+        net.weft("exec web.2 true")?;
+        let reports = paths::Reports::read(&net)?;
+        ensure!(reports.node(home)?.id == id && reports.path(home, manager)? == PeerPath::Direct);
+        let tasks = traffic::web_tasks(&net)?;
+        tasks.iter().try_for_each(|from| traffic::check_from(&net, from, &tasks))
+    })?;
+    net.cluster.down()
+}
+
+#[test]
+#[ignore = "takes minutes: make nat"]
+fn a_manager_that_joined_with_the_wrong_address_votes_once_it_is_corrected() -> anyhow::Result<()> {
+    let mut net = Internet::build("nat-wrong", &Machines::from_env()?, &[Cloud, Cloud, Cloud])?;
+    net.form(2, 0)?;
+    let token = net.weft("cluster join-token --quiet manager")?;
+    let (first, late) = (net.outer_addr(net.machine("n1")?), net.machine("n3")?);
+    let join = |options: &str| {
+        late.host.weft(&words(&format!("cluster join --token {} {first} {options}", token.trim())))
+    };
+    let private = join("")?;
+    ensure!(!private.success() && private.stderr.contains("--advertise-addr"), "{private:?}");
+    let wrong = join(&format!("--advertise-addr {}", subnet::address(subnet::INTERNET, 161)))?;
+    ensure!(!wrong.success() && wrong.stderr.contains("forward 2377/tcp"), "{wrong:?}");
+    let line = format!("cluster update-addr --advertise-addr {}", net.outer_addr(late));
+    late.host.weft_ok(&words(&line))?;
+    let host = late.host.clone();
+    net.cluster.managers.push(host);
+    net.cluster.wait_for_voters(3)?;
+    net.cluster.down()
+}
+
+#[test]
+#[ignore = "takes minutes: make nat"]
 fn idle_paths_outlast_a_udp_timeout_of_30_seconds() -> anyhow::Result<()> {
     let idle = Duration::from_secs(setting("IDLE").map_or(Ok(300), |text| text.parse::<u64>())?);
     let places = [Public, Home, Home, RandomHome];
