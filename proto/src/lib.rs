@@ -34,6 +34,7 @@ mod role;
 mod secret_text;
 mod shared;
 pub mod spec;
+pub mod stats;
 pub mod subnets;
 pub mod task_state;
 pub mod template;

@@ -19,6 +19,7 @@ use crate::reconciler::{
     DRAIN_TIMEOUT, LISTEN_TIMEOUT, MachineStop, NETWORK_TIMEOUT, Reconciler, ReconcilerConfig,
     RoundCounts,
 };
+use crate::stats::Sampler;
 use crate::task::NodeFacts;
 use crate::trace::KernelTracer;
 use crate::volume_jobs::{JobRunner, JobSetting, ManagerCalls};
@@ -190,6 +191,7 @@ pub async fn run(
             let (mut agent, renewal) =
                 build_agent(&config, live, channels, desired_rx.clone(), &runtime, &volumes);
             agent.sessions = sessions;
+            spawn(&mut components, "sampler", Arc::clone(&agent.sampler).run(end.clone()));
             spawn(&mut components, "agent", agent.run(end.clone()));
             spawn(&mut components, "certificate renewal", renewal.run(end.clone()));
             let jobs = volume_jobs(&config, live, &data, &runtime, desired_rx.clone());
@@ -449,6 +451,7 @@ fn build_agent(
             vip_backend: config.description.vip_backend.unwrap_or(VipBackend::Nftables),
             runtime: Arc::clone(runtime),
         }),
+        sampler: Arc::new(Sampler::new(Arc::clone(runtime), config.metrics.clone())),
         clock: Arc::clone(&config.clock),
         seed: config.seed,
     };

@@ -123,6 +123,12 @@ impl Fake {
             backends: vec![backend],
         };
         fake.set_response("Explain", &explained);
+        let stats = wire::GetStatsResponse {
+            services: vec![wire::UsageStats { name: text(), ..Default::default() }],
+            missing: vec![wire::MissingStats { hostname: text(), ..Default::default() }],
+            ..Default::default()
+        };
+        fake.set_response("GetStats", &stats);
         let certificates = vec![wire::HostCertificate {
             host: "web".to_owned(),
             error: text(),

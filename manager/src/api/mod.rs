@@ -58,6 +58,7 @@ mod secret_or_config;
 mod server;
 mod service;
 mod size_limit;
+mod stats;
 mod task;
 mod unrunnable_specs;
 mod update_order;

@@ -4,7 +4,7 @@ use crate::access::Frames;
 use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::handlers::{
     audit, autolock, backup, ca, certificates, cluster, dry_run, image, keys, network, node,
-    registry_login, secret_or_config, service, task, token, user, volume, volume_job, watch,
+    registry_login, secret_or_config, service, stats, task, token, user, volume, volume_job, watch,
 };
 use crate::api::{access, explain};
 use futures::stream::BoxStream;
@@ -304,6 +304,13 @@ impl Control for ControlService {
         request: Request<wire::ExplainPortRequest>,
     ) -> RpcResult<wire::ExplainResponse> {
         explain::published_port(self, request).await
+    }
+
+    async fn get_stats(
+        &self,
+        request: Request<wire::GetStatsRequest>,
+    ) -> RpcResult<wire::GetStatsResponse> {
+        stats::get(self, request).await
     }
 
     type AccessStream = Frames;

@@ -139,6 +139,7 @@ pub(super) const TABLE: &[Rpc] = &[
     rpc("/weft.v1.Control/RemoveConfig", OPERATORS).in_stack().cli("config rm"),
     rpc("/weft.v1.Control/GetKeys", VIEWERS).cli("cluster keys"),
     rpc("/weft.v1.Control/GetProgrammed", VIEWERS).in_stack(),
+    rpc("/weft.v1.Control/GetStats", VIEWERS).in_stack().cli("stats"),
     // The task's node opens a connection on behalf of the task.
     rpc("/weft.v1.Control/Explain", OPERATORS).in_stack().cli("explain"),
     // Nodes open connections here too.

@@ -68,6 +68,7 @@ const CONTROL: &[(&str, For)] = &[
     ("ListServices", For::Viewers),
     ("ListTasks", For::Viewers),
     ("ServiceLogs", For::Viewers),
+    ("GetStats", For::Viewers),
     // The task's node opens a connection on behalf of the task.
     ("Explain", For::Operators),
     ("ExplainPort", For::Operators),
@@ -227,6 +228,7 @@ fn stack_users_may_call_only_stack_aware_rpcs() {
             "Explain",
             "Access",
             "GetProgrammed",
+            "GetStats",
             "Certificates",
             "Watch",
             "RenewUser",

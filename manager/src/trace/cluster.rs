@@ -17,6 +17,10 @@ use weft_proto::{NodeId, wire};
 /// Timeout; longer than another manager waits for an agent.
 const TRACE_TIMEOUT: Duration = Duration::from_secs(18);
 
+/// Timeout for a node's use of resources, which it measures for half a second. The answers of all
+/// other nodes wait this long for a silent one.
+const STATS_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// Traces through the agents of this manager, and through the others.
 pub struct ClusterTraces {
     broker: TraceBroker,
@@ -45,19 +49,32 @@ impl ClusterTraces {
         self.ask(node, order.with_id(0)).await
     }
 
-    /// Queries a node, through whichever manager holds its session.
+    /// Queries a node's use of resources; `None` if it does not respond in time.
+    pub async fn stats(
+        &self,
+        node: NodeId,
+        request: wire::NodeStatsRequest,
+    ) -> Option<wire::NodeStats> {
+        let query = wire::TraceRequest { stats: Some(request), ..wire::TraceRequest::default() };
+        timeout(STATS_TIMEOUT, self.send(node, query)).await.ok()?.ok()?.stats
+    }
+
     async fn ask<T>(&self, node: NodeId, query: wire::TraceRequest) -> Result<T, NoTrace>
     where
         T: TryFrom<wire::Trace, Error = ConvertError>,
     {
-        let response = match self.broker.ask(node, query.clone()).await {
-            Err(NoTrace::NoSession) => self.through_others(node, query).await,
-            response => response,
-        };
-        response?.try_into().map_err(|error| {
+        self.send(node, query).await?.try_into().map_err(|error| {
             tracing::warn!(%node, %error, "malformed trace");
             NoTrace::Silent
         })
+    }
+
+    /// Queries a node, through whichever manager holds its session.
+    async fn send(&self, node: NodeId, query: wire::TraceRequest) -> Result<wire::Trace, NoTrace> {
+        match self.broker.ask(node, query.clone()).await {
+            Err(NoTrace::NoSession) => self.through_others(node, query).await,
+            response => response,
+        }
     }
 
     async fn through_others(

@@ -1,5 +1,6 @@
 //! Traces connections of tasks in the kernels of their nodes (`weft explain`), through whichever
-//! managers hold the agents' sessions.
+//! managers hold the agents' sessions. Requests for the use of resources (`weft stats`) take the
+//! same way.
 
 mod broker;
 mod cluster;

@@ -44,6 +44,7 @@ impl ConnectionQuery {
             name: self.name.clone(),
             port: self.port.map(u32::from).unwrap_or_default(),
             published: None,
+            stats: None,
         }
     }
 }
@@ -73,6 +74,7 @@ impl From<&Trace> for wire::Trace {
             balancers: trace.balancers.iter().map(Into::into).collect(),
             ways: trace.ways.iter().map(Into::into).collect(),
             published: None,
+            stats: None,
         }
     }
 }

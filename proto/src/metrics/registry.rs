@@ -34,6 +34,11 @@ impl Registry {
         Registration { registry: self.clone(), name, source }
     }
 
+    /// Returns the source with this name.
+    pub fn source(&self, name: &str) -> Option<Arc<dyn Source>> {
+        self.lock().get(name).cloned()
+    }
+
     /// Renders all sources. One that takes longer than `limit` is omitted, and the page reports
     /// that.
     pub async fn page(&self, limit: Duration) -> Page {

@@ -171,13 +171,15 @@ pub enum Feature {
     VolumeJobs,
     /// Public addresses that are on no interface, nodes behind NAT, and relays.
     NatTraversal,
+    /// Reports on the use of CPU and memory.
+    Stats,
     /// Services that prefer tasks near their clients.
     PreferNear,
 }
 
 impl Feature {
     /// All features, which this release supports.
-    pub const ALL: [Self; 26] = [
+    pub const ALL: [Self; 27] = [
         Self::TaskOptions,
         Self::Names,
         Self::AddressConstraints,
@@ -203,6 +205,7 @@ impl Feature {
         Self::StoredImages,
         Self::VolumeJobs,
         Self::NatTraversal,
+        Self::Stats,
         Self::PreferNear,
     ];
 
@@ -234,6 +237,7 @@ impl Feature {
             Self::StoredImages => "stored-images",
             Self::VolumeJobs => "volume-jobs",
             Self::NatTraversal => "nat-traversal",
+            Self::Stats => "stats",
             Self::PreferNear => "prefer-near",
         }
     }
@@ -268,6 +272,7 @@ impl Feature {
             Self::StoredImages => "stored images and followed tags",
             Self::VolumeJobs => "moves, standbys and backups of volumes",
             Self::NatTraversal => "nodes behind NAT",
+            Self::Stats => "reports on the use of resources",
             Self::PreferNear => "services that prefer nearby tasks",
         }
     }

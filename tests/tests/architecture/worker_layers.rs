@@ -13,7 +13,11 @@ pub(crate) const WORKER: &[Layer] = &[
     layer("run", ANY, &[]),
     layer("node", ANY, &[]),
     layer("bin", ANY, &[]),
-    layer("agent", &["desired", "observed", "db", "describe", "keys", "volumes"], NO_LINUX),
+    layer(
+        "agent",
+        &["desired", "observed", "db", "describe", "keys", "stats", "volumes"],
+        NO_LINUX,
+    ),
     layer("attachments", &["agent", "desired", "network", "network::dataplane"], &[]),
     layer("cluster_images", &["agent", "desired"], NO_LINUX),
     layer("describe", &[], NO_CLUSTER),
@@ -98,5 +102,6 @@ pub(crate) const WORKER: &[Layer] = &[
         ],
         NO_CLUSTER,
     ),
+    layer("stats", &["desired"], NO_CLUSTER),
     layer("health", &["agent", "desired"], NO_LINUX),
 ];

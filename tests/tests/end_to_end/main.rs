@@ -54,6 +54,7 @@ mod secrets;
 mod services;
 mod ssh;
 mod starting_tasks;
+mod stats;
 mod stored_images;
 mod systemd;
 mod tokens;

@@ -6,6 +6,7 @@ use crate::agent::session::{Session, SessionControl, SessionEnd, Successor};
 use crate::agent::{Managers, Membership, Outbox, Tracer};
 use crate::desired::Desired;
 use crate::keys::KeyTable;
+use crate::stats::Sampler;
 use crate::volumes::VolumeLink;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
@@ -109,6 +110,8 @@ pub struct Agent {
     pub runtime: Arc<dyn Runtime>,
     /// Traces connections of tasks, for `weft explain`.
     pub tracer: Arc<dyn Tracer>,
+    /// Measures the use of resources, for `weft stats`.
+    pub sampler: Arc<Sampler>,
     /// Provides timestamps for reports.
     pub clock: Arc<dyn Clock>,
     /// Seed for the order of managers and for jitter.

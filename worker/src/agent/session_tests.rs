@@ -129,6 +129,7 @@ impl Node {
             sessions: OpenCount::default(),
             runtime: runtime.clone(),
             tracer: Arc::new(FakeTracer),
+            sampler: Arc::new(crate::stats::Sampler::new(runtime.clone(), Default::default())),
             clock: Arc::new(FrozenClock),
             seed: 1,
         };

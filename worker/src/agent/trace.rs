@@ -1,4 +1,5 @@
-//! Runs the connectivity traces that a manager asks for (`weft explain`).
+//! Runs the connectivity traces that a manager asks for (`weft explain`), and answers its
+//! requests for the use of resources (`weft stats`).
 
 use crate::agent::Agent;
 use crate::desired::Desired;
@@ -16,6 +17,9 @@ use weft_proto::wire::agent_message::Kind;
 /// Maximum number of concurrent traces per session. A user runs one; a faulty manager must not make
 /// this node scan the network.
 const MAX_CONCURRENT_TRACES: usize = 8;
+
+/// Maximum number of concurrent requests for the use of resources: one for each viewer.
+const MAX_CONCURRENT_STATS: usize = 64;
 
 /// The node's state at the time of a trace.
 #[derive(Clone, Debug, Default)]
@@ -45,17 +49,22 @@ pub(super) struct RunningTraces {
     tracer: Arc<dyn Tracer>,
     up: mpsc::Sender<wire::AgentMessage>,
     running: JoinSet<()>,
+    /// Apart from the traces, so that viewers cannot crowd those out.
+    measuring: JoinSet<()>,
 }
 
 impl RunningTraces {
     pub(super) fn new(tracer: Arc<dyn Tracer>, up: mpsc::Sender<wire::AgentMessage>) -> Self {
-        RunningTraces { tracer, up, running: JoinSet::new() }
+        RunningTraces { tracer, up, running: JoinSet::new(), measuring: JoinSet::new() }
     }
 
     /// Starts a trace. A refused request gets no reply: the manager times out.
     pub(super) fn begin(&mut self, request: wire::TraceRequest, agent: &Agent) {
         while self.running.try_join_next().is_some() {}
         let id = request.id;
+        if let Some(stats) = request.stats {
+            return self.measure(id, stats, agent);
+        }
         let question = match TraceQuery::try_from(request) {
             Ok(question) if self.running.len() < MAX_CONCURRENT_TRACES => question,
             Ok(_) => return warn!("trace request rejected: too many traces are running"),
@@ -74,6 +83,22 @@ impl RunningTraces {
             };
             let report = wire::TraceReport { id, trace: Some(trace) };
             let kind = Some(Kind::Trace(report));
+            // The session is over if this fails.
+            let _ = up.send(wire::AgentMessage { kind }).await;
+        });
+    }
+
+    fn measure(&mut self, id: u64, request: wire::NodeStatsRequest, agent: &Agent) {
+        while self.measuring.try_join_next().is_some() {}
+        if self.measuring.len() >= MAX_CONCURRENT_STATS {
+            return warn!("request for the use of resources rejected: too many are running");
+        }
+        let desired = Arc::clone(&agent.desired.borrow());
+        let (sampler, up) = (Arc::clone(&agent.sampler), self.up.clone());
+        self.measuring.spawn(async move {
+            let stats = Some(sampler.report(request, &desired).await);
+            let trace = Some(wire::Trace { stats, ..wire::Trace::default() });
+            let kind = Some(Kind::Trace(wire::TraceReport { id, trace }));
             // The session is over if this fails.
             let _ = up.send(wire::AgentMessage { kind }).await;
         });

@@ -21,6 +21,7 @@ mod run;
 mod secret_or_config;
 mod service;
 mod stack;
+mod stats;
 mod top;
 mod user;
 mod version;
@@ -86,6 +87,8 @@ pub enum Command {
     Events(events::EventsArgs),
     /// Display a live view of problems, nodes, services and tasks (press q to quit)
     Top,
+    /// Show the use of CPU and memory, and the traffic of HTTP routes
+    Stats(stats::StatsArgs),
     /// Serve the web console on a local port
     Console(console::ConsoleArgs),
     /// Show the audit log
@@ -162,6 +165,7 @@ async fn dispatch(context: &CliContext, command: Command) -> anyhow::Result<Exit
         Command::DialStdio => dial_stdio::run(context).await?,
         Command::ProbePorts(args) => node::probe::run(&args).await?,
         Command::Top => top::run(context).await?,
+        Command::Stats(args) => stats::run(context, &args).await?,
         Command::Console(args) => console::run(context, &args).await?,
         Command::Events(args) => events::run(context, &args).await?,
         Command::Service(command) => service::run(context, *command).await?,

@@ -26,6 +26,7 @@ pub(crate) mod route_explain;
 pub(crate) mod secret_or_config;
 pub(crate) mod service;
 pub(crate) mod stack;
+pub(crate) mod stats;
 pub(crate) mod table;
 pub(crate) mod task;
 pub mod time;

@@ -15,6 +15,7 @@ pub(super) mod node;
 pub(super) mod registry_login;
 pub(super) mod secret_or_config;
 pub(super) mod service;
+pub(super) mod stats;
 pub(super) mod task;
 pub(super) mod token;
 pub(super) mod user;

@@ -40,6 +40,7 @@ const READS: &[&str] = &[
     "Control/GetCa",
     "Control/GetKeys",
     "Control/GetProgrammed",
+    "Control/GetStats",
     "Control/Explain",
     "Control/ExplainPort",
     "Control/ListUsers",

@@ -37,7 +37,7 @@ impl State {
                 // An older worker would keep its tasks from the nodes, despite the setting.
                 Feature::NodeAccess => role == Role::Manager || self.opens_nodes(),
                 // Nothing of it is stored.
-                Feature::Access => false,
+                Feature::Access | Feature::Stats => false,
                 // A manager that drops them only makes clients read a service again.
                 Feature::SpecVersions => false,
                 Feature::Names
@@ -95,7 +95,7 @@ impl State {
                 self.volumes().next().is_some()
                     || nodes.any(|node| !node.volume_removals.is_empty())
             }
-            Feature::Access | Feature::SpecVersions => false,
+            Feature::Access | Feature::SpecVersions | Feature::Stats => false,
             Feature::RouteGuards => {
                 self.cluster().is_some_and(|cluster| !cluster.settings.routes.is_empty())
                     || self.uses_new_guards()

@@ -1,0 +1,68 @@
+//! `weft stats`.
+
+use crate::cli_context::CliContext;
+use crate::output;
+use crate::output::{Format, ReadArgs};
+use crate::render::stats as render;
+use clap::Args;
+use serde::Serialize;
+use weft_proto::wire;
+
+/// Options of `weft stats`.
+#[derive(Debug, Args)]
+#[command(after_help = "Lists services, those that use the most memory first. CPUS is the number \
+                        of cores in use during the last seconds. Nodes that do not respond are \
+                        named on standard error.\nExample: weft stats --tasks")]
+pub(crate) struct StatsArgs {
+    /// Only show these services (name or ID)
+    #[arg(value_name = "SERVICE")]
+    services: Vec<String>,
+    /// List nodes, with everything that runs on the machine
+    #[arg(long, conflicts_with_all = ["tasks", "routes"])]
+    nodes: bool,
+    /// List tasks
+    #[arg(long, conflicts_with = "routes")]
+    tasks: bool,
+    /// List the HTTP requests, errors and latency of each service in the last five minutes
+    #[arg(long)]
+    routes: bool,
+    /// Output format
+    #[arg(long, value_enum, default_value_t = Format::Table)]
+    format: Format,
+    #[command(flatten)]
+    read: ReadArgs,
+}
+
+pub(super) async fn run(context: &CliContext, args: &StatsArgs) -> anyhow::Result<()> {
+    let client = context.connect().await?.with_read_options(args.read);
+    let request = wire::GetStatsRequest {
+        services: args.services.clone(),
+        history: false,
+        read: client.read_options(),
+    };
+    let stats = match client.control().get_stats(request).await {
+        Ok(response) => response.into_inner(),
+        Err(status) => return Err(client.older_manager(status).await.into()),
+    };
+    client.report_revision(stats.shown.as_ref());
+    if args.nodes {
+        show(args.format, &render::rows(&stats.nodes), render::nodes)?;
+    } else if args.tasks {
+        show(args.format, &render::rows(&stats.tasks), render::tasks)?;
+    } else if args.routes {
+        show(args.format, &render::route_rows(&stats.routes), render::routes)?;
+    } else {
+        show(args.format, &render::rows(&stats.services), render::services)?;
+    }
+    for missing in &stats.missing {
+        eprintln!("weft: {}", render::missing(missing));
+    }
+    Ok(())
+}
+
+fn show<T: Serialize>(format: Format, rows: &[T], table: fn(&[T]) -> String) -> anyhow::Result<()> {
+    match format {
+        Format::Json => output::json(rows),
+        Format::Table => output::text(&table(rows)),
+    }
+}

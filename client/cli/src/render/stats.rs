@@ -1,0 +1,183 @@
+//! Formats the use of CPU and memory, and the traffic of routes.
+
+use crate::render::{table, unit};
+use serde::Serialize;
+use std::cmp::Reverse;
+use weft_proto::spec::Resources;
+use weft_proto::wire;
+
+/// The use of a node, service or task.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub(crate) struct UsageRow {
+    id: String,
+    name: String,
+    /// The node of a task.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    node: String,
+    tasks: u32,
+    /// `None`: not measured.
+    pub(crate) nano_cpus: Option<u64>,
+    pub(crate) memory_bytes: Option<u64>,
+    reserved: Resources,
+    /// Of a node, its capacity.
+    limit: Resources,
+}
+
+impl From<&wire::UsageStats> for UsageRow {
+    fn from(stats: &wire::UsageStats) -> Self {
+        UsageRow {
+            id: stats.id.clone(),
+            name: stats.name.clone(),
+            node: stats.hostname.clone(),
+            tasks: stats.tasks,
+            nano_cpus: stats.usage.as_ref().and_then(|usage| usage.nano_cpus),
+            memory_bytes: stats.usage.as_ref().and_then(|usage| usage.memory_bytes),
+            reserved: stats.reserved.unwrap_or_default().into(),
+            limit: stats.limit.unwrap_or_default().into(),
+        }
+    }
+}
+
+impl UsageRow {
+    /// Formats the cores in use, to a hundredth.
+    pub(crate) fn cpus(&self) -> String {
+        let hundredths = self.nano_cpus.map(|nano| nano.saturating_add(5_000_000) / 10_000_000);
+        or_dash(hundredths.map(|cpus| format!("{}.{:02}", cpus / 100, cpus % 100)))
+    }
+
+    pub(crate) fn memory(&self) -> String {
+        or_dash(self.memory_bytes.map(unit::rounded_bytes))
+    }
+
+    /// Formats the use, reservation and limit of CPU and then of memory.
+    pub(crate) fn cells(&self) -> [String; 6] {
+        let set =
+            |amount: u64, text: fn(u64) -> String| or_dash((amount > 0).then(|| text(amount)));
+        [
+            self.cpus(),
+            set(self.reserved.nano_cpus, unit::cpus),
+            set(self.limit.nano_cpus, unit::cpus),
+            self.memory(),
+            set(self.reserved.memory_bytes, unit::rounded_bytes),
+            set(self.limit.memory_bytes, unit::rounded_bytes),
+        ]
+    }
+}
+
+/// The recent traffic of a service's routes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct RouteRow {
+    id: String,
+    name: String,
+    requests: u64,
+    errors: u64,
+    /// `None` without requests.
+    mean_latency_us: Option<u64>,
+}
+
+/// Returns the rows, those that use the most memory first.
+pub(crate) fn rows(stats: &[wire::UsageStats]) -> Vec<UsageRow> {
+    let mut rows: Vec<UsageRow> = stats.iter().map(UsageRow::from).collect();
+    rows.sort_by_cached_key(|row| (Reverse(row.memory_bytes), row.name.clone()));
+    rows
+}
+
+/// Returns the rows, the busiest first.
+pub(crate) fn route_rows(stats: &[wire::RouteStats]) -> Vec<RouteRow> {
+    let row = |route: &wire::RouteStats| {
+        let recent = route.recent.unwrap_or_default();
+        RouteRow {
+            id: route.service_id.clone(),
+            name: route.service.clone(),
+            requests: recent.requests,
+            errors: recent.errors,
+            mean_latency_us: recent.duration_us.checked_div(recent.requests),
+        }
+    };
+    let mut rows: Vec<RouteRow> = stats.iter().map(row).collect();
+    rows.sort_by_cached_key(|row| (Reverse(row.requests), row.name.clone()));
+    rows
+}
+
+pub(crate) fn nodes(rows: &[UsageRow]) -> String {
+    usage_table(["NODE", "TASKS", "TOTAL"], rows, |row| row.tasks.to_string())
+}
+
+pub(crate) fn services(rows: &[UsageRow]) -> String {
+    usage_table(["SERVICE", "TASKS", "LIMIT"], rows, |row| row.tasks.to_string())
+}
+
+pub(crate) fn tasks(rows: &[UsageRow]) -> String {
+    usage_table(["TASK", "NODE", "LIMIT"], rows, |row| row.node.clone())
+}
+
+fn usage_table(
+    [name, second, limit]: [&str; 3],
+    rows: &[UsageRow],
+    second_cell: fn(&UsageRow) -> String,
+) -> String {
+    let cells = |row: &UsageRow| {
+        let [a, b, c, d, e, f] = row.cells();
+        [row.name.clone(), second_cell(row), a, b, c, d, e, f]
+    };
+    let header = [name, second, "CPUS", "RESERVED", limit, "MEMORY", "RESERVED", limit];
+    table::table(header, rows.iter().map(cells))
+}
+
+pub(crate) fn routes(rows: &[RouteRow]) -> String {
+    let cells = |row: &RouteRow| {
+        let latency = row.mean_latency_us.map(|us| format!("{}.{}ms", us / 1000, us % 1000 / 100));
+        [row.name.clone(), row.requests.to_string(), row.errors.to_string(), or_dash(latency)]
+    };
+    let header = ["SERVICE", "REQUESTS (5 MIN)", "ERRORS (5XX)", "MEAN LATENCY"];
+    table::table(header, rows.iter().map(cells))
+}
+
+/// Says why the numbers of a node are not included.
+pub(crate) fn missing(node: &wire::MissingStats) -> String {
+    table::one_line(&format!("no measurements from node {}: {}", node.hostname, node.reason))
+}
+
+fn or_dash(text: Option<String>) -> String {
+    text.unwrap_or_else(|| "-".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_task_that_takes_the_most_memory_comes_first_and_unmeasured_ones_last() {
+        let task = |name: &str, memory_bytes: Option<u64>| wire::UsageStats {
+            name: name.to_owned(),
+            hostname: "n1".to_owned(),
+            usage: Some(wire::ResourceUsage {
+                nano_cpus: memory_bytes.map(|_| 1_249_000_000),
+                memory_bytes,
+                ..Default::default()
+            }),
+            limit: Some(wire::Resources { nano_cpus: 0, memory_bytes: 1 << 30 }),
+            ..Default::default()
+        };
+        let stats = [task("a.1", None), task("b.1", Some(1 << 20)), task("c.1", Some(9 << 20))];
+        assert_eq!(
+            tasks(&rows(&stats)),
+            "TASK   NODE   CPUS   RESERVED   LIMIT   MEMORY   RESERVED   LIMIT\n\
+             c.1    n1     1.25   -          -       9.0MiB   -          1.0GiB\n\
+             b.1    n1     1.25   -          -       1.0MiB   -          1.0GiB\n\
+             a.1    n1     -      -          -       -        -          1.0GiB"
+        );
+    }
+
+    #[test]
+    fn a_route_without_requests_has_no_latency() {
+        let route = |service: &str, requests: u64| wire::RouteStats {
+            service: service.to_owned(),
+            recent: Some(wire::HttpTraffic { requests, errors: 0, duration_us: requests * 12_340 }),
+            ..Default::default()
+        };
+        let text = routes(&route_rows(&[route("idle", 0), route("web", 4)]));
+        let words: Vec<&str> = text.lines().skip(1).flat_map(str::split_whitespace).collect();
+        assert_eq!(words, ["web", "4", "0", "12.3ms", "idle", "0", "0", "-"]);
+    }
+}

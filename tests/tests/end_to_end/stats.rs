@@ -1,0 +1,39 @@
+//! `weft stats` shows what tasks use, on any node and through any manager.
+
+use anyhow::ensure;
+use weft_tests::Cluster;
+
+/// Keeps 16 MiB in a variable, and then uses all the CPU that it gets.
+const HUNGRY: &str = "x=$(head -c 16777216 /dev/zero | tr '\\0' x); while :; do :; done";
+
+#[test]
+fn a_hungry_task_comes_first_whichever_manager_is_asked() -> anyhow::Result<()> {
+    // An agent has one session, so at least one of the two managers has to ask the other.
+    let cluster = Cluster::start("stats", 2, 0)?;
+    let create = |options: &str, script: &str| {
+        let words = "service create -d".split(' ').chain(options.split(' '));
+        let args: Vec<&str> = words.chain(["--", "sh", "-c", script]).collect();
+        cluster.first_manager().weft_ok(&args)
+    };
+    create("--name calm --constraint node.hostname==n1", "exec sleep 1000")?;
+    let limits = "--limit-cpu 0.25 --limit-memory 256M --reserve-memory 32M";
+    create(&format!("--name hungry --constraint node.hostname==n2 {limits}"), HUNGRY)?;
+    cluster.wait_running("calm", 1)?;
+    cluster.wait_running("hungry", 1)?;
+
+    for manager in cluster.nodes() {
+        let tasks = cluster.wait("the use of both tasks", || {
+            let text = manager.weft_ok(&["stats", "--tasks", "--format", "json"]).ok()?;
+            let tasks: serde_json::Value = serde_json::from_str(&text).ok()?;
+            let is_measured = tasks[0]["memory_bytes"].as_u64()? >= 16 << 20
+                && tasks[0]["nano_cpus"].as_u64()? >= 10_000_000
+                && tasks[1]["memory_bytes"].is_u64();
+            is_measured.then_some(tasks)
+        })?;
+        ensure!(tasks[0]["name"] == "hungry.1" && tasks[0]["node"] == "n2", "{tasks}");
+        assert_eq!(tasks[0]["limit"]["memory_bytes"].as_u64(), Some(256 << 20));
+    }
+    let nodes = cluster.first_manager().weft_ok(&["stats", "--nodes", "hungry"])?;
+    ensure!(nodes.contains("32.0MiB") && !nodes.contains("n1"), "{nodes}");
+    cluster.down()
+}
