@@ -1,47 +1,26 @@
-//! Formats the cluster for `weft top`: problems first, then as much as fits on the screen.
+//! Formats the cluster for `weft top` as text for a pipe, with problems first.
 
 use crate::render::{table, time, unit};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use weft_console::{Health, Managers, NodeRow, Overview, Problem, ServiceRow, TaskRow};
-use weft_proto::access::TerminalSize;
 use weft_proto::time::Timestamp;
 
-/// Formats a frame. Without a terminal size, nothing is truncated.
-pub(crate) fn frame(overview: &Overview, size: Option<TerminalSize>, now: Timestamp) -> String {
-    let height = size.map(|size| usize::from(size.rows));
-    // Each table needs a header line and a separator line.
-    let share = |part: usize| height.map_or(usize::MAX, |height| (height / part).max(3));
-    let mut lines = vec![summary(overview), String::new()];
-    lines.extend(cut(problems(&overview.problems), share(4)));
-    lines.extend(cut(nodes(overview), share(4)));
-    lines.extend(cut(services(overview), share(3)));
-    let left = height.map_or(usize::MAX, |height| height.saturating_sub(lines.len()));
-    lines.extend(cut(tasks(overview, now), left));
-    lines.truncate(height.unwrap_or(usize::MAX));
-    let width = size.map_or(usize::MAX, |size| usize::from(size.columns));
-    let narrow = |line: String| line.chars().take(width).collect::<String>();
-    let lines: Vec<String> = lines.into_iter().map(narrow).collect();
-    lines.join("\n").trim_end().to_owned()
+/// Formats everything, with a gap between the sections.
+pub(crate) fn text(overview: &Overview, now: Timestamp) -> String {
+    let sections = [
+        vec![summary(overview)],
+        problems(&overview.problems),
+        nodes(overview),
+        services(overview),
+        tasks(overview, now),
+    ];
+    let sections = sections.iter().filter(|lines| !lines.is_empty()).map(|lines| lines.join("\n"));
+    sections.collect::<Vec<_>>().join("\n\n").trim_end().to_owned()
 }
 
-/// Truncates a section, and adds the number of hidden lines.
-fn cut(mut lines: Vec<String>, most: usize) -> Vec<String> {
-    if lines.is_empty() {
-        return lines;
-    }
-    // Reserve one line for the gap after the section.
-    let room = most.saturating_sub(1);
-    if lines.len() > room {
-        let hidden = lines.len() - room.saturating_sub(1);
-        lines.truncate(room.saturating_sub(1));
-        lines.push(format!("... and {hidden} more"));
-    }
-    lines.push(String::new());
-    lines
-}
-
-fn summary(overview: &Overview) -> String {
+/// Formats the state of the cluster in one line.
+pub(crate) fn summary(overview: &Overview) -> String {
     let managers = &overview.managers;
     let ready = overview.nodes.iter().filter(|node| node.state == "ready");
     let healthy = overview.services.iter().filter(|service| service.health == Health::Good);
@@ -119,15 +98,18 @@ fn nodes(overview: &Overview) -> Vec<String> {
 fn services(overview: &Overview) -> Vec<String> {
     let mut services: Vec<&ServiceRow> = overview.services.iter().collect();
     services.sort_by_key(|service| service.health);
-    let row = |service: &&ServiceRow| {
-        let tasks = match service.completed {
-            _ if service.stopped => format!("{}/{} stopped", service.running, service.wanted),
-            Some(completed) => format!("{completed}/{} completed", service.wanted),
-            None => format!("{}/{}", service.running, service.wanted),
-        };
-        [service.name.clone(), tasks, service.says.clone()]
-    };
+    let row =
+        |service: &&ServiceRow| [service.name.clone(), task_count(service), service.says.clone()];
     table_lines(["SERVICE", "TASKS", "MESSAGE"], services.iter().map(row))
+}
+
+/// Formats how many tasks a service has, of how many it should have.
+pub(crate) fn task_count(service: &ServiceRow) -> String {
+    match service.completed {
+        _ if service.stopped => format!("{}/{} stopped", service.running, service.wanted),
+        Some(completed) => format!("{completed}/{} completed", service.wanted),
+        None => format!("{}/{}", service.running, service.wanted),
+    }
 }
 
 /// Tasks that need attention, and then those that changed last.
@@ -185,7 +167,7 @@ mod tests {
 
     #[test]
     fn output_to_a_pipe_is_not_truncated() {
-        let text = frame(&overview(40), None, Timestamp::default());
+        let text = super::text(&overview(40), Timestamp::default());
         let first = text.lines().next().unwrap();
         assert!(first.starts_with("2/3 managers, leader n2; 0/0 nodes"), "{first}");
         assert!(text.contains("! Node n40 is down"), "{text}");
@@ -214,18 +196,8 @@ mod tests {
             has_previous: false,
         };
         let text =
-            frame(&Overview { services: vec![job], ..overview(0) }, None, Timestamp::default());
+            super::text(&Overview { services: vec![job], ..overview(0) }, Timestamp::default());
         assert!(text.contains("0/1 services healthy (1 stopped)"), "{text}");
         assert!(text.contains("0/0 stopped"), "{text}");
-    }
-
-    #[test]
-    fn output_to_a_terminal_is_truncated_with_a_count() {
-        let size = TerminalSize { rows: 24, columns: 30 };
-        let text = frame(&overview(40), Some(size), Timestamp::default());
-        assert!(text.lines().count() <= 24, "{text}");
-        assert!(text.lines().all(|line| line.chars().count() <= 30), "{text}");
-        assert!(text.contains("... and 36 more"), "{text}");
-        assert!(text.contains("SERVICE"), "{text}");
     }
 }
