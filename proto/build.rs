@@ -53,6 +53,7 @@ fn main() -> Result<(), Box<dyn Error>> {
             ".weft.v1.UpdateBackupTargetRequest",
             ".weft.v1.GetRecoveryKeyResponse",
             ".weft.v1.RestoreSource",
+            ".weft.v1.AddReceiverRequest",
             // `src/login/credentials.rs` implements `Debug` for this.
             ".weft.v1.RegistryCredentials",
             // `src/zeroized.rs` implements `Debug` for these.

@@ -23,6 +23,8 @@ pub mod managers;
 pub mod membership_service;
 pub mod metrics;
 mod nat;
+mod notifications;
+mod notifier;
 pub mod orchestrator;
 pub mod peer;
 pub mod propose;

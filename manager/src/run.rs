@@ -36,6 +36,7 @@ use crate::leader::{
 use crate::logs::{ClusterLogs, LogBroker};
 use crate::membership_service::MembershipService;
 use crate::metrics::{CallCounts, ManagerMetrics, count_leaders};
+use crate::notifier::Notifier;
 use crate::peer::PeerService;
 use crate::propose::{ProposeError, Proposer};
 use crate::request_context::Grant;
@@ -116,7 +117,8 @@ pub struct ManagerConfig {
     pub images: Option<Arc<dyn ImageRegistries>>,
     /// Downloads images for the cache; with `None`, nodes pull from the registries.
     pub upstream: Option<Arc<dyn Upstream>>,
-    /// Connects to the CA of HTTP routes, and to the API of the DNS provider.
+    /// Connects to the CA of HTTP routes, the API of the DNS provider, and the receivers of
+    /// notifications.
     pub authorities: Arc<dyn AuthorityClients>,
     /// The parts of the daemon that have metrics.
     pub metrics: Registry,
@@ -291,6 +293,7 @@ impl Manager {
             clock: clock.clone(),
             stop: stop.clone(),
         });
+        let control = control.with_http_clients(config.authorities.clone());
         let control = Arc::new(control.with_blobs(blobs.clone()));
         let follow_tags = control.clone().follow_tags(stop.clone());
         let control = ControlServer::from_arc(control);
@@ -352,6 +355,16 @@ impl Manager {
         tasks.spawn(follow_tags);
         let status = raft.status();
         let is_leader = move || status.borrow().is_leader;
+        let notifier = Notifier {
+            me: config.node,
+            proposer: proposer.clone(),
+            is_leader: Box::new(is_leader.clone()),
+            peers: peers.clone(),
+            clients: config.authorities.clone(),
+            clock: config.clock.clone(),
+            entropy: config.entropy.clone(),
+        };
+        tasks.spawn(notifier.run(stop.clone()));
         tasks.spawn(volume_jobs.lead(store.subscribe(), is_leader, stop.clone()));
         tasks.spawn(publish(metrics, config.metrics, stop.clone()));
         tasks.spawn(async move { dispatcher.run().await });

@@ -62,6 +62,7 @@ pub fn secret(n: u8, versions: u64) -> SecretOrConfig {
         },
         versions: (1..=versions).map(|v| (v, data(v))).collect(),
         acme: None,
+        receiver: None,
     }
 }
 
@@ -130,6 +131,7 @@ pub fn node(n: u16) -> Node {
             container_engine: String::new(),
             external: Default::default(),
             peer_paths: Default::default(),
+            disk_nearly_full: false,
             data: Default::default(),
         },
         status: NodeStatus {

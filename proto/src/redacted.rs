@@ -37,6 +37,8 @@ opaque! {
     BackupTarget JobOrder RepositoryOrder StatePart AddBackupTargetRequest
     AddBackupTargetResponse UpdateBackupTargetRequest GetRecoveryKeyResponse RestoreSource
 }
+// It has the URL of a receiver.
+opaque! { AddReceiverRequest }
 
 impl fmt::Debug for wire::ExecStart {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -46,6 +46,7 @@ pub fn describe(hostname: String, version: &str) -> NodeDescription {
         container_engine: String::new(),
         external: Default::default(),
         peer_paths: Default::default(),
+        disk_nearly_full: false,
         data: Default::default(),
     }
 }

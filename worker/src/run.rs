@@ -2,7 +2,7 @@
 
 use crate::agent::{
     Agent, CertificateValidity, CompletedTasks, Dial, Hello, Managers, Membership, Outbox, Renewal,
-    keep_outbox, persist_assignments,
+    keep_outbox, persist_assignments, watch_disk,
 };
 use crate::attachments::{Attachments, ManagerAccess, WithContainers};
 use crate::cluster_images::ManagerImages;
@@ -183,7 +183,8 @@ pub async fn run(
     let volumes = VolumeLink::default();
     let data = open_data(&config, &runtime, desired_rx.clone(), &volumes);
     spawn(&mut components, "volume sync", Arc::clone(&data).run(end.clone()));
-    let channels = AgentChannels { desired, outbox: outbox_rx, applied: applied_rx };
+    let disk = start_disk_watcher(&mut components, &config, &end);
+    let channels = AgentChannels { desired, outbox: outbox_rx, applied: applied_rx, disk };
     // Without an agent the desired state never changes; its channels must stay open.
     let idle_channels = match &config.credentials {
         None => Some(channels),
@@ -307,6 +308,17 @@ fn volume_jobs(
     })
 }
 
+/// Returns whether the disk of the state directory is nearly full.
+fn start_disk_watcher(
+    components: &mut JoinSet<&'static str>,
+    config: &WorkerConfig,
+    end: &CancellationToken,
+) -> watch::Receiver<bool> {
+    let (nearly_full, watcher) = watch_disk(config.state_dir.clone(), end.clone());
+    spawn(components, "disk watcher", watcher);
+    nearly_full
+}
+
 /// Starts a server for health checks and metrics on each configured address.
 fn serve_health(
     components: &mut JoinSet<&'static str>,
@@ -393,6 +405,7 @@ struct AgentChannels {
     desired: watch::Sender<Arc<Desired>>,
     outbox: watch::Receiver<Outbox>,
     applied: watch::Receiver<u64>,
+    disk: watch::Receiver<bool>,
 }
 
 /// Builds the agent and the certificate renewal.
@@ -404,7 +417,7 @@ fn build_agent(
     runtime: &Arc<dyn Runtime>,
     volumes: &VolumeLink,
 ) -> (Agent, Renewal) {
-    let AgentChannels { desired, outbox, applied } = channels;
+    let AgentChannels { desired, outbox, applied, disk } = channels;
     let dial = dialer(live);
     let images = ManagerImages {
         dial: Arc::clone(&dial),
@@ -435,6 +448,7 @@ fn build_agent(
         applied,
         repairs: config.repairs.clone(),
         ipv4_only: config.ipv4_only.clone(),
+        disk_nearly_full: disk,
         paths: config.paths.clone(),
         containers: config.containers.clone(),
         images: config.images.clone(),

@@ -81,6 +81,19 @@ impl Fake {
         fake.set_response("ServiceLogs", &wire::LogLine { note: text(), ..log_line("", false) });
         self.fill_reports();
         self.fill_backups();
+        self.fill_receivers();
+    }
+
+    fn fill_receivers(&self) {
+        let receivers = vec![wire::ReceiverListing {
+            name: text(),
+            format: text(),
+            stack: text(),
+            problems: vec![text()],
+            error: text(),
+            ..Default::default()
+        }];
+        self.cluster.set_response("ListReceivers", &wire::ListReceiversResponse { receivers });
     }
 
     fn fill_backups(&self) {

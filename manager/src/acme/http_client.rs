@@ -1,4 +1,5 @@
-//! Sends requests to ACME servers, over HTTPS only, and to the APIs of DNS providers.
+//! Sends requests to ACME servers, over HTTPS only, to the APIs of DNS providers, and to webhooks.
+//! Redirects are never followed.
 
 use crate::acme::error::OrderError;
 use bytes::Bytes;
@@ -48,6 +49,15 @@ pub trait AuthorityClients: fmt::Debug + Send + Sync {
     fn api_client(&self) -> Result<Box<dyn HttpClient>, OrderError> {
         self.client(None)
     }
+
+    /// Creates a client for webhooks, which may use plain HTTP. Its errors leave the URL out. Blocks
+    /// on disk I/O.
+    ///
+    /// # Errors
+    /// There is no trusted root.
+    fn webhook_client(&self) -> Result<Box<dyn HttpClient>, OrderError> {
+        self.client(None)
+    }
 }
 
 /// Opens a connection to a host and port: directly, or through the machine's proxy.
@@ -63,7 +73,11 @@ impl AuthorityClients for HttpsClients {
     }
 
     fn api_client(&self) -> Result<Box<dyn HttpClient>, OrderError> {
-        Ok(Box::new(HttpsClient { plain_on_loopback: true, ..self.trusting(None)? }))
+        Ok(Box::new(HttpsClient { purpose: Purpose::DnsApi, ..self.trusting(None)? }))
+    }
+
+    fn webhook_client(&self) -> Result<Box<dyn HttpClient>, OrderError> {
+        Ok(Box::new(HttpsClient { purpose: Purpose::Webhook, ..self.trusting(None)? }))
     }
 }
 
@@ -88,7 +102,7 @@ impl HttpsClients {
             .with_root_certificates(roots)
             .with_no_client_auth();
         let tls = TlsConnector::from(Arc::new(config));
-        Ok(HttpsClient { tls, connect: self.0, plain_on_loopback: false })
+        Ok(HttpsClient { tls, connect: self.0, purpose: Purpose::Acme })
     }
 }
 
@@ -107,7 +121,14 @@ impl AuthorityClients for NoAuthorities {
 struct HttpsClient {
     tls: TlsConnector,
     connect: Connector,
-    plain_on_loopback: bool,
+    purpose: Purpose,
+}
+
+#[derive(Clone, Copy)]
+enum Purpose {
+    Acme,
+    DnsApi,
+    Webhook,
 }
 
 impl HttpClient for HttpsClient {
@@ -117,11 +138,15 @@ impl HttpClient for HttpsClient {
     ) -> Pin<Box<dyn Future<Output = Result<BytesResponse, Error>> + Send>> {
         let client = self.clone();
         Box::pin(async move {
-            let requested = request.uri().clone();
+            let requested = match client.purpose {
+                Purpose::Acme | Purpose::DnsApi => format!("{}: ", request.uri()),
+                // Its URL is a secret.
+                Purpose::Webhook => String::new(),
+            };
             timeout(REQUEST_TIMEOUT, send(client, request))
                 .await
                 .unwrap_or_else(|_| Err("request timed out".into()))
-                .map_err(|error| Error::Other(format!("{requested}: {error}").into()))
+                .map_err(|error| Error::Other(format!("{requested}{error}").into()))
         })
     }
 }
@@ -138,6 +163,11 @@ async fn send(
     headers.entry(USER_AGENT).or_insert(HeaderValue::from_static("weft"));
     *request.uri_mut() = Uri::try_from(uri.path_and_query().map_or("/", |path| path.as_str()))?;
     let loopback = host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+    let may_be_plain = match client.purpose {
+        Purpose::Acme => false,
+        Purpose::DnsApi => loopback,
+        Purpose::Webhook => true,
+    };
     match uri.scheme_str() {
         Some("https") => {
             let name = ServerName::try_from(host.to_owned())?;
@@ -145,7 +175,7 @@ async fn send(
                 (client.connect)(host.to_owned(), authority.port_u16().unwrap_or(443)).await?;
             exchange(client.tls.connect(name, stream).await?, request).await
         }
-        Some("http") if client.plain_on_loopback && loopback => {
+        Some("http") if may_be_plain => {
             let stream = TcpStream::connect((host, authority.port_u16().unwrap_or(80))).await?;
             exchange(stream, request).await
         }

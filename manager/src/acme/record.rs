@@ -120,6 +120,7 @@ pub fn internal_secret(
         },
         versions: BTreeMap::new(),
         acme: Some(acme),
+        receiver: None,
     })
 }
 

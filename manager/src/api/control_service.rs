@@ -1,6 +1,7 @@
 //! Defines the control service and the helpers that its RPC handlers share.
 
 use crate::access::{ClusterAccess, Tickets};
+use crate::acme::{AuthorityClients, NoAuthorities};
 use crate::api::error::ApiError;
 use crate::api::registry_timeout::RegistryTimeouts;
 use crate::api::{ImageRegistries, ManagerLocks, Members, Replica, lookup};
@@ -39,6 +40,7 @@ pub struct ControlService {
     pub(super) access: Option<ClusterAccess>,
     pub(super) tickets: Tickets,
     blobs: Option<Arc<Blobs>>,
+    pub(super) http_clients: Arc<dyn AuthorityClients>,
 }
 
 impl ControlService {
@@ -68,6 +70,7 @@ impl ControlService {
             access: None,
             tickets: Tickets::default(),
             blobs: None,
+            http_clients: Arc::new(NoAuthorities),
         }
     }
 
@@ -110,6 +113,13 @@ impl ControlService {
     #[must_use]
     pub fn with_blobs(mut self, blobs: Arc<Blobs>) -> Self {
         self.blobs = Some(blobs);
+        self
+    }
+
+    /// Adds access to the receivers of notifications, for `weft notify test`.
+    #[must_use]
+    pub fn with_http_clients(mut self, clients: Arc<dyn AuthorityClients>) -> Self {
+        self.http_clients = clients;
         self
     }
 

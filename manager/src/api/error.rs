@@ -241,6 +241,10 @@ pub(super) enum ApiError {
          join-token rm)"
     )]
     TooManyTokens(usize),
+    #[error("there are {0} receivers already: remove one first (weft notify ls, weft notify rm)")]
+    TooManyReceivers(usize),
+    #[error("there is no receiver {0}: \"weft notify ls\" lists them")]
+    NoReceiver(Name),
     #[error(transparent)]
     QuorumLoss(#[from] QuorumLoss),
     #[error("cannot read the cluster's root CA: restore the managers from a backup")]
@@ -332,15 +336,16 @@ impl From<ApiError> for Status {
             | ApiError::DemotionPending { .. }
             | ApiError::Rotation(RotationError::UnderWay | RotationError::NotUnderWay)
             | ApiError::TooManyTokens(_)
+            | ApiError::TooManyReceivers(_)
             | ApiError::NotAutolocked
             | ApiError::QuorumLoss(_) => Status::failed_precondition(text),
             ApiError::Refused(_) | ApiError::RootOnNode { .. } | ApiError::RoleChangeNeedsAdmin => {
                 Status::permission_denied(text)
             }
             ApiError::Outdated { .. } | ApiError::ChangedMeanwhile { .. } => Status::aborted(text),
-            ApiError::CreatedButRemoved(_) | ApiError::ForeignVolume { .. } => {
-                Status::not_found(text)
-            }
+            ApiError::CreatedButRemoved(_)
+            | ApiError::ForeignVolume { .. }
+            | ApiError::NoReceiver(_) => Status::not_found(text),
             ApiError::Certificates(error) => error.into(),
             ApiError::Behind { .. } | ApiError::ProgressUnknown => Status::unavailable(text),
             ApiError::Root(_)

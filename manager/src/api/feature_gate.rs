@@ -111,6 +111,11 @@ pub(super) fn check_volume_jobs(state: &State) -> Result<(), ApiError> {
     check_managers(state, Feature::VolumeJobs)
 }
 
+/// Rejects receivers of notifications while a manager would expose their URLs.
+pub(super) fn check_notifications(state: &State) -> Result<(), ApiError> {
+    check_managers(state, Feature::Notifications)
+}
+
 /// Rejects changes to volumes while a manager does not support them.
 pub(super) fn check_volumes(state: &State) -> Result<(), ApiError> {
     check_managers(state, Feature::Volumes)

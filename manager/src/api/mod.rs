@@ -49,6 +49,7 @@ mod mount_changes;
 mod network;
 mod node;
 mod port_validation;
+mod receiver;
 mod redact;
 mod registry_login;
 mod registry_timeout;

@@ -175,6 +175,7 @@ fn put(
             spec: SecretOrConfigSpec { name, labels, template: false },
             versions: BTreeMap::from([(1, version)]),
             acme: None,
+            receiver: None,
         })]);
     };
     let all = Scope::default();

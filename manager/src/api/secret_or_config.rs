@@ -133,6 +133,7 @@ pub(super) fn create(
         spec: spec.clone(),
         versions: BTreeMap::from([(1, version(data))]),
         acme: None,
+        receiver: None,
     };
     Ok(Decision {
         changes: vec![Change::create(secret_or_config.clone())],

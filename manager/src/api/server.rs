@@ -4,7 +4,8 @@ use crate::access::Frames;
 use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::handlers::{
     audit, autolock, backup, ca, certificates, cluster, dry_run, image, keys, network, node,
-    registry_login, secret_or_config, service, stats, task, token, user, volume, volume_job, watch,
+    receiver, registry_login, secret_or_config, service, stats, task, token, user, volume,
+    volume_job, watch,
 };
 use crate::api::{access, explain};
 use futures::stream::BoxStream;
@@ -174,6 +175,34 @@ impl Control for ControlService {
         request: Request<wire::ListBackupTargetsRequest>,
     ) -> RpcResult<wire::ListBackupTargetsResponse> {
         backup::list_targets(self, request).await
+    }
+
+    async fn add_receiver(
+        &self,
+        request: Request<wire::AddReceiverRequest>,
+    ) -> RpcResult<wire::AddReceiverResponse> {
+        receiver::add(self, request).await
+    }
+
+    async fn list_receivers(
+        &self,
+        request: Request<wire::ListReceiversRequest>,
+    ) -> RpcResult<wire::ListReceiversResponse> {
+        receiver::list(self, request).await
+    }
+
+    async fn remove_receiver(
+        &self,
+        request: Request<wire::RemoveReceiverRequest>,
+    ) -> RpcResult<wire::RemoveReceiverResponse> {
+        receiver::remove(self, request).await
+    }
+
+    async fn test_receiver(
+        &self,
+        request: Request<wire::TestReceiverRequest>,
+    ) -> RpcResult<wire::TestReceiverResponse> {
+        receiver::test(self, request).await
     }
 
     async fn put_image(

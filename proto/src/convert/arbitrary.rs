@@ -302,6 +302,7 @@ pub(super) fn description() -> impl Strategy<Value = NodeDescription> {
                     observed: None,
                 },
                 peer_paths: crate::object::PeerPaths::new(),
+                disk_nearly_full: encrypts,
             }
         },
     )
@@ -500,14 +501,16 @@ pub(super) fn secret_or_config() -> impl Strategy<Value = SecretOrConfig> {
         spec,
         versions,
         option::of(acme_record()),
+        option::of(receiver()),
     )
-        .prop_map(|(meta, id, kind, spec, versions, acme)| SecretOrConfig {
+        .prop_map(|(meta, id, kind, spec, versions, acme, receiver)| SecretOrConfig {
             meta,
             id,
             kind,
             spec,
             versions,
             acme,
+            receiver: receiver.map(Box::new),
         })
         .boxed()
 }
@@ -528,6 +531,33 @@ pub(super) fn acme_challenge() -> AcmeChallenge {
         token: "token".to_owned(),
         answer: "token.thumbprint".to_owned(),
     }
+}
+
+fn receiver() -> impl Strategy<Value = crate::object::Receiver> {
+    use crate::object::{
+        DeliveryFailure, MessageFormat, Notification, NotificationStatus, Receiver,
+    };
+    (text(), text(), any::<bool>()).prop_map(|(key, title, full)| {
+        let at = Timestamp::from_millis(7);
+        let message = Notification {
+            id: "m1".to_owned(),
+            status: NotificationStatus::Resolved,
+            key: key.clone(),
+            title: title.clone(),
+            text: "why".to_owned(),
+            at,
+        };
+        Receiver {
+            name: crate::fixture::name("ops"),
+            format: MessageFormat::Slack,
+            stack: full.then(|| crate::fixture::name("shop")),
+            heartbeat: full.then_some(Duration::from_secs(30)),
+            delay: Duration::from_secs(60),
+            open: [(key, title)].into(),
+            outbox: vec![message],
+            failure: full.then(|| DeliveryFailure { since: at, error: "refused".to_owned() }),
+        }
+    })
 }
 
 fn acme_record() -> impl Strategy<Value = AcmeRecord> {

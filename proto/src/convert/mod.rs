@@ -36,6 +36,7 @@ mod network;
 mod node;
 mod object;
 mod raw_fields;
+mod receiver;
 mod secret_or_config;
 mod service;
 mod signal;

@@ -143,6 +143,7 @@ impl From<&NodeDescription> for wire::NodeDescription {
             container_engine: description.container_engine.clone(),
             external: connectivity::wire_external(description.external),
             peer_paths: connectivity::wire_paths(&description.peer_paths),
+            disk_nearly_full: description.disk_nearly_full,
         }
     }
 }
@@ -199,6 +200,7 @@ impl From<wire::NodeDescription> for NodeDescription {
             container_engine: wire.container_engine,
             external: connectivity::read_external(wire.external),
             peer_paths: connectivity::read_paths(wire.peer_paths),
+            disk_nearly_full: wire.disk_nearly_full,
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::assignment::SecretOrConfigRecord;
 use crate::convert::limits::{MAX_FILE_MODE, MAX_SECRET_OR_CONFIG_BYTES};
-use crate::convert::{ConvertError, acme, field, try_from_wire};
+use crate::convert::{ConvertError, acme, field, receiver, try_from_wire};
 use crate::object::{Data, SecretOrConfig, SecretOrConfigVersion};
 use crate::spec::{FileRef, SecretOrConfigKind, SecretOrConfigSpec, TREE_MODE};
 use crate::time::Timestamp;
@@ -34,6 +34,7 @@ impl From<&SecretOrConfig> for wire::Material {
                 })
                 .collect(),
             acme: secret_or_config.acme.as_ref().map(Into::into),
+            receiver: secret_or_config.receiver.as_deref().map(Into::into),
         }
     }
 }
@@ -52,6 +53,8 @@ pub(super) fn read(wire: wire::Material) -> Result<SecretOrConfig, ConvertError>
     }
     let acme =
         wire.acme.map(acme::read_record).transpose().map_err(|error| error.within("acme"))?;
+    let receiver =
+        wire.receiver.map(receiver::read).transpose().map_err(|error| error.within("receiver"))?;
     // An ACME certificate's secret exists before the certificate is issued.
     if versions.is_empty() && acme.is_none() {
         return Err(ConvertError::at("versions", "is empty"));
@@ -63,6 +66,7 @@ pub(super) fn read(wire: wire::Material) -> Result<SecretOrConfig, ConvertError>
         spec: read_spec(spec).map_err(|error| error.within("spec"))?,
         versions,
         acme,
+        receiver: receiver.map(Box::new),
     })
 }
 

@@ -121,7 +121,7 @@ impl SecretOrConfig {
 
     /// Whether the cluster keeps it for itself, so that users can neither see nor mount it.
     pub fn is_internal(&self) -> bool {
-        self.acme.is_some() || self.login_service().is_some()
+        self.acme.is_some() || self.receiver.is_some() || self.login_service().is_some()
     }
 
     fn login_name(&self) -> Option<&str> {

@@ -16,6 +16,7 @@ mod network;
 mod node;
 mod path_problem;
 mod planned_task;
+mod receiver;
 mod removed_node;
 mod secret_or_config;
 mod service;
@@ -56,6 +57,7 @@ pub use node::{
     WireguardKind,
 };
 pub use path_problem::{PathProblem, UnreachablePeer, abbreviate_names, path_problems};
+pub use receiver::{DeliveryFailure, MessageFormat, Notification, NotificationStatus, Receiver};
 pub use removed_node::RemovedNode;
 pub use secret_or_config::{Data, SecretOrConfig, SecretOrConfigVersion};
 pub use service::{

@@ -115,6 +115,9 @@ pub struct NodeDescription {
     /// Its paths to the ready nodes that it cannot reach, and to those that may be across NAT.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub peer_paths: PeerPaths,
+    /// The file system of its state directory has little space left.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub disk_nearly_full: bool,
 }
 
 /// A feature that nodes of an older release lack.
@@ -175,11 +178,13 @@ pub enum Feature {
     Stats,
     /// Services that prefer tasks near their clients.
     PreferNear,
+    /// Receivers of notifications.
+    Notifications,
 }
 
 impl Feature {
     /// All features, which this release supports.
-    pub const ALL: [Self; 27] = [
+    pub const ALL: [Self; 28] = [
         Self::TaskOptions,
         Self::Names,
         Self::AddressConstraints,
@@ -207,6 +212,7 @@ impl Feature {
         Self::NatTraversal,
         Self::Stats,
         Self::PreferNear,
+        Self::Notifications,
     ];
 
     /// Its name.
@@ -239,6 +245,7 @@ impl Feature {
             Self::NatTraversal => "nat-traversal",
             Self::Stats => "stats",
             Self::PreferNear => "prefer-near",
+            Self::Notifications => "notifications",
         }
     }
 
@@ -274,6 +281,7 @@ impl Feature {
             Self::NatTraversal => "nodes behind NAT",
             Self::Stats => "reports on the use of resources",
             Self::PreferNear => "services that prefer nearby tasks",
+            Self::Notifications => "notifications",
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Defines secrets and configs: named, versioned data that is mounted into tasks as files.
 
 use crate::id::SecretOrConfigId;
-use crate::object::{AcmeRecord, Meta, ObjectKey};
+use crate::object::{AcmeRecord, Meta, ObjectKey, Receiver};
 use crate::spec::{SecretOrConfigKind, SecretOrConfigSpec};
 use crate::time::Timestamp;
 use serde::Serialize;
@@ -27,6 +27,9 @@ pub struct SecretOrConfig {
     /// Its purpose, if the cluster created it for internal use; `None`: a user created it.
     #[serde(skip)]
     pub acme: Option<AcmeRecord>,
+    /// The receiver of notifications whose URL it holds. Such a secret is internal too.
+    #[serde(skip)]
+    pub receiver: Option<Box<Receiver>>,
 }
 
 /// One version of the data.

@@ -71,6 +71,9 @@ pub(crate) const MANAGER: &[Layer] = &[
             "admission",
             "blobs",
             "stored_images",
+            "notifications",
+            // Sends test messages.
+            "notifier",
         ],
         NO_ENGINE,
     ),
@@ -176,6 +179,10 @@ pub(crate) const MANAGER: &[Layer] = &[
         &["store", "propose", "entropy", "recovery", "request_context", "volume_jobs"],
         NO_ENGINE,
     ),
+    // What is wrong, who has been told, and in which words.
+    layer("notifications", &["store", "orchestrator", "volume_jobs", "acme", "http_routing"], PURE),
+    // Sends them with the HTTP client of `acme`.
+    layer("notifier", &["notifications", "acme", "store", "propose", "entropy", "logs"], NO_ENGINE),
     layer("status", &["allocator", "propose"], NO_ENGINE),
     layer("entropy", &[], PURE),
     // The keys that encrypt the disk.

@@ -42,6 +42,7 @@ mod metrics;
 mod nat;
 mod network_growth;
 mod node_access;
+mod notifications;
 mod orchestration;
 mod package;
 mod peer_failure;

@@ -8,6 +8,7 @@
 mod access;
 mod certificate_renewal;
 mod completed_tasks;
+mod disk_report;
 #[cfg(test)]
 pub(crate) mod fake_manager;
 mod logs;
@@ -23,6 +24,7 @@ mod trace;
 
 pub use certificate_renewal::Renewal;
 pub use completed_tasks::CompletedTasks;
+pub use disk_report::watch_disk;
 pub use manager_selection::Managers;
 pub use node_role::{Membership, NodeAssignment};
 pub use outbox::{Outbox, keep_outbox};

@@ -197,11 +197,9 @@ impl<'a> Session<'a> {
         let mut logs =
             LogSubscriptions::new(agent.hello.node, Arc::clone(&agent.runtime), up.clone());
         let mut traces = RunningTraces::new(Arc::clone(&agent.tracer), up.clone());
-        let mut outbox = agent.outbox.clone();
-        let mut applied = agent.applied.clone();
-        let mut repairs = agent.repairs.clone();
-        let mut ipv4_only = agent.ipv4_only.clone();
-        let mut containers = agent.containers.clone();
+        let (mut outbox, mut applied) = (agent.outbox.clone(), agent.applied.clone());
+        let (mut repairs, mut disk) = (agent.repairs.clone(), agent.disk_nearly_full.clone());
+        let (mut ipv4_only, mut containers) = (agent.ipv4_only.clone(), agent.containers.clone());
         let mut image_questions = agent.images.question.subscribe();
         // The previous manager may not have responded to the last query.
         image_questions.mark_changed();
@@ -247,6 +245,7 @@ impl<'a> Session<'a> {
                 // The node description has changed.
                 Ok(()) = repairs.changed() => send(&up, self.hello()).await?,
                 Ok(()) = ipv4_only.changed() => send(&up, self.hello()).await?,
+                Ok(()) = disk.changed() => send(&up, self.hello()).await?,
                 Ok(()) = containers.changed() => send(&up, self.hello()).await?,
                 Ok(()) = volumes.changed() => send(&up, self.hello()).await?,
                 Ok(()) = paths.changed() => {
@@ -290,6 +289,7 @@ impl<'a> Session<'a> {
         description.ipv6_addrs = ipv6_addrs();
         description.ipv4_nets = ipv4_nets();
         description.peer_paths = self.paths();
+        description.disk_nearly_full = *self.agent.disk_nearly_full.borrow();
         let volumes = self.agent.volumes.report.borrow().clone();
         let volumes_listed = volumes.names.is_some();
         description.volumes = volumes.names.unwrap_or_default();

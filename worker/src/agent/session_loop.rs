@@ -88,6 +88,8 @@ pub struct Agent {
     pub repairs: watch::Receiver<u64>,
     /// True when the MTU between nodes is too small for IPv6.
     pub ipv4_only: watch::Receiver<bool>,
+    /// True while the disk of the state directory is nearly full.
+    pub disk_nearly_full: watch::Receiver<bool>,
     /// The paths to other nodes.
     pub paths: watch::Receiver<PeerPaths>,
     /// Whether this node runs container images.

@@ -119,6 +119,7 @@ impl Node {
             applied: applied_rx,
             repairs: watch::channel(0).1,
             ipv4_only: watch::channel(false).1,
+            disk_nearly_full: watch::channel(false).1,
             containers: watch::channel(ImageSupport::default()).1,
             images: images.clone(),
             volumes: volumes.clone(),

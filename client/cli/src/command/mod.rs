@@ -15,6 +15,7 @@ mod forward;
 mod image;
 mod network;
 mod node;
+mod notify;
 mod registry;
 mod route;
 mod run;
@@ -91,6 +92,9 @@ pub enum Command {
     Stats(stats::StatsArgs),
     /// Serve the web console on a local port
     Console(console::ConsoleArgs),
+    /// Manage notifications about problems, for Slack, Discord, ntfy and webhooks
+    #[command(subcommand)]
+    Notify(notify::NotifyCommand),
     /// Show the audit log
     Audit(audit::AuditArgs),
     /// Manage users with remote access to the cluster
@@ -146,6 +150,7 @@ async fn dispatch(context: &CliContext, command: Command) -> anyhow::Result<Exit
         Command::Backup(command) => backup::run(context, command).await?,
         Command::Image(command) => image::run(context, command).await?,
         Command::Registry(command) => registry::run(context, command).await?,
+        Command::Notify(command) => notify::run(context, command).await?,
         Command::Audit(args) => audit::run(context, &args).await?,
         Command::User(command) => user::run(context, command).await?,
         Command::Context(command) => context::run(context, command)?,

@@ -19,6 +19,7 @@ pub(crate) mod network;
 pub mod node;
 mod port;
 pub(crate) mod protection;
+pub(crate) mod receiver;
 pub(crate) mod route;
 pub(crate) mod route_certificate;
 pub(crate) mod route_contexts;

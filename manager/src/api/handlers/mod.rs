@@ -12,6 +12,7 @@ pub(super) mod image;
 pub(super) mod keys;
 pub(super) mod network;
 pub(super) mod node;
+pub(super) mod receiver;
 pub(super) mod registry_login;
 pub(super) mod secret_or_config;
 pub(super) mod service;

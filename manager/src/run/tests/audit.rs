@@ -24,6 +24,8 @@ const READS: &[&str] = &[
     "Control/ListVolumeJobs",
     "Control/ListBackups",
     "Control/ListBackupTargets",
+    "Control/ListReceivers",
+    "Control/TestReceiver",
     "Control/ListImages",
     // Nothing can use a layer before `PutImage`.
     "Control/PutLayer",
@@ -108,6 +110,8 @@ const CHANGES: &[(&str, &str)] = &[
     ("Control/CreateConfig", "created config conf"),
     ("Control/UpdateConfig", "changed config conf"),
     ("Control/RemoveConfig", "removed config conf"),
+    ("Control/AddReceiver", "added receiver ops"),
+    ("Control/RemoveReceiver", "removed receiver ops"),
 ];
 
 /// All calls for users and joining nodes. Calls of managers and agents among themselves have no
@@ -260,6 +264,7 @@ async fn change_everything(world: &World) {
     change_tokens(&mut socket).await;
     approve_node(world, &mut socket).await;
     change_secrets_and_configs(&mut socket).await;
+    change_receivers(&mut socket).await;
 }
 
 async fn change_volumes(socket: &mut Socket) {
@@ -377,6 +382,18 @@ async fn change_secrets_and_configs(socket: &mut Socket) {
     socket.create_config(create("conf")).await.unwrap();
     socket.update_config(update("conf")).await.unwrap();
     socket.remove_config(remove("conf")).await.unwrap();
+}
+
+async fn change_receivers(socket: &mut Socket) {
+    let name = "ops".to_owned();
+    let add = wire::AddReceiverRequest {
+        name: name.clone(),
+        url: "https://hooks.test/hunter2".to_owned(),
+        ..wire::AddReceiverRequest::default()
+    };
+    socket.add_receiver(add).await.unwrap();
+    let remove = wire::RemoveReceiverRequest { name, request_id: String::new() };
+    socket.remove_receiver(remove).await.unwrap();
 }
 
 async fn change_people(world: &World, socket: &mut Socket) {

@@ -33,6 +33,7 @@ impl State {
                 | Feature::VolumeJobs
                 | Feature::NatTraversal
                 | Feature::PreferNear
+                | Feature::Notifications
                 | Feature::Attachments => role == Role::Manager,
                 // An older worker would keep its tasks from the nodes, despite the setting.
                 Feature::NodeAccess => role == Role::Manager || self.opens_nodes(),
@@ -67,6 +68,15 @@ impl State {
     fn uses_new_guards(&self) -> bool {
         let mut specs = self.services().flat_map(|service| service_specs(service));
         specs.any(|spec| label_with_new_guards(&spec.labels).is_some())
+    }
+
+    fn uses_stored_images(&self) -> bool {
+        let follows = |service: &Arc<Service>| {
+            service.followed.is_some() || service.spec.labels.contains_key(FOLLOW_TAG_LABEL)
+        };
+        self.images().next().is_some()
+            || self.cluster().is_some_and(|cluster| cluster.settings.image_cache)
+            || self.services().any(follows)
     }
 
     /// Checks whether an object needs a feature.
@@ -137,14 +147,7 @@ impl State {
             Feature::DerivedKeys => {
                 self.key_ring().is_some_and(|ring| ring.epochs.iter().any(|one| one.base.is_some()))
             }
-            Feature::StoredImages => {
-                let follows = |service: &Arc<Service>| {
-                    service.followed.is_some() || service.spec.labels.contains_key(FOLLOW_TAG_LABEL)
-                };
-                self.images().next().is_some()
-                    || self.cluster().is_some_and(|cluster| cluster.settings.image_cache)
-                    || self.services().any(follows)
-            }
+            Feature::StoredImages => self.uses_stored_images(),
             Feature::VolumeJobs => {
                 self.backup_targets().next().is_some() || self.volume_jobs().next().is_some()
             }
@@ -154,6 +157,8 @@ impl State {
             }
             // An older worker only balances over all tasks.
             Feature::PreferNear => services().any(|spec| !spec.prefer.is_none()),
+            // An older manager would treat their URLs as secrets of users.
+            Feature::Notifications => self.secrets_and_configs().any(|it| it.receiver.is_some()),
             Feature::Attachments => self.tasks().any(|task| task.standalone.is_some()),
             // A manager that drops this would start them.
             Feature::StoppedServices => self.services().any(|service| service.stopped),

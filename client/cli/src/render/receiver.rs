@@ -1,0 +1,58 @@
+//! Formats the receivers of notifications.
+
+use crate::render::{table, time};
+use serde::Serialize;
+use std::time::Duration;
+use weft_proto::time::Timestamp;
+use weft_proto::wire;
+
+/// Receiver in a list. The keys of its JSON are stable.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct ReceiverRow {
+    name: String,
+    format: String,
+    /// Empty for the whole cluster.
+    stack: String,
+    heartbeat_ms: Option<u64>,
+    /// Titles of the reported problems that are not over.
+    problems: Vec<String>,
+    /// Number of messages that it has yet to accept.
+    waiting: u64,
+    /// Empty unless deliveries fail.
+    error: String,
+    failing_since: Option<Timestamp>,
+}
+
+impl From<wire::ReceiverListing> for ReceiverRow {
+    fn from(listing: wire::ReceiverListing) -> Self {
+        let (heartbeat_ms, since_ms) = (listing.heartbeat_ms, listing.failing_since_ms);
+        ReceiverRow {
+            name: listing.name,
+            format: listing.format,
+            stack: listing.stack,
+            heartbeat_ms: (heartbeat_ms != 0).then_some(heartbeat_ms),
+            problems: listing.problems,
+            waiting: listing.waiting,
+            error: listing.error,
+            failing_since: (since_ms != 0).then(|| Timestamp::from_millis(since_ms)),
+        }
+    }
+}
+
+/// Formats the table of receivers.
+pub(crate) fn table(rows: &[ReceiverRow], now: Timestamp) -> String {
+    let line = |row: &ReceiverRow| {
+        let gets = match (row.heartbeat_ms, row.stack.as_str()) {
+            (Some(ms), _) => format!("heartbeat every {}", time::span(Duration::from_millis(ms))),
+            (None, "") => "all problems".to_owned(),
+            (None, stack) => format!("problems of stack {stack}"),
+        };
+        let error = match row.failing_since {
+            Some(since) => format!("{} (began {})", row.error, time::ago(now, since)),
+            None => row.error.clone(),
+        };
+        let (problems, waiting) = (row.problems.len().to_string(), row.waiting.to_string());
+        [row.name.clone(), row.format.clone(), gets, problems, waiting, error]
+    };
+    table::table(["NAME", "FORMAT", "GETS", "PROBLEMS", "WAITING", "ERROR"], rows.iter().map(line))
+}
