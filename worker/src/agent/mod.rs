@@ -8,6 +8,7 @@
 mod access;
 mod certificate_renewal;
 mod completed_tasks;
+mod description;
 mod disk_report;
 #[cfg(test)]
 pub(crate) mod fake_manager;

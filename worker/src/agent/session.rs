@@ -2,11 +2,10 @@
 
 use crate::agent::access::AccessStreams;
 use crate::agent::certificate_renewal::learn;
+use crate::agent::description::Description;
 use crate::agent::logs::LogSubscriptions;
-use crate::agent::path_report::path_report;
 use crate::agent::trace::RunningTraces;
 use crate::agent::{Agent, NodeAssignment, Outbox, RevisionCheck, check_revision, status_message};
-use crate::describe::{ipv4_nets, ipv6_addrs};
 use crate::desired::Desired;
 use crate::keys::KeyTable;
 use crate::volumes::VolumeRemovals;
@@ -22,8 +21,7 @@ use tracing::{debug, info, warn};
 use weft_pki::renewal::Policy;
 use weft_proto::assignment::Assignments;
 use weft_proto::convert::ConvertError;
-use weft_proto::object::{NodeCertificate, PeerPaths};
-use weft_proto::spec::Runtime;
+use weft_proto::object::NodeCertificate;
 use weft_proto::wire;
 use weft_proto::wire::agent_message::Kind as Up;
 use weft_proto::wire::dispatcher_client::DispatcherClient;
@@ -169,9 +167,8 @@ impl<'a> Session<'a> {
 
     async fn try_run(&mut self, addr: SocketAddr) -> Result<std::convert::Infallible, SessionEnd> {
         let (up, queue) = mpsc::channel(QUEUE);
-        let mut volumes = self.agent.volumes.report.subscribe();
-        let (mut paths, mut reported) = (self.agent.paths.clone(), self.paths());
-        send(&up, self.hello()).await?;
+        let mut description = Description::new(self.agent);
+        send(&up, Up::Hello(description.hello())).await?;
         let mut node_certificate = self.agent.certificate.clone();
         send(&up, certificate(&mut node_certificate)).await?;
         let channel = (self.agent.dial)(addr);
@@ -198,8 +195,6 @@ impl<'a> Session<'a> {
             LogSubscriptions::new(agent.hello.node, Arc::clone(&agent.runtime), up.clone());
         let mut traces = RunningTraces::new(Arc::clone(&agent.tracer), up.clone());
         let (mut outbox, mut applied) = (agent.outbox.clone(), agent.applied.clone());
-        let (mut repairs, mut disk) = (agent.repairs.clone(), agent.disk_nearly_full.clone());
-        let (mut ipv4_only, mut containers) = (agent.ipv4_only.clone(), agent.containers.clone());
         let mut image_questions = agent.images.question.subscribe();
         // The previous manager may not have responded to the last query.
         image_questions.mark_changed();
@@ -242,17 +237,7 @@ impl<'a> Session<'a> {
                     outbox.mark_unchanged();
                     self.report(&outbox, &up).await?;
                 }
-                // The node description has changed.
-                Ok(()) = repairs.changed() => send(&up, self.hello()).await?,
-                Ok(()) = ipv4_only.changed() => send(&up, self.hello()).await?,
-                Ok(()) = disk.changed() => send(&up, self.hello()).await?,
-                Ok(()) = containers.changed() => send(&up, self.hello()).await?,
-                Ok(()) = volumes.changed() => send(&up, self.hello()).await?,
-                Ok(()) = paths.changed() => {
-                    if std::mem::replace(&mut reported, self.paths()) != reported {
-                        send(&up, self.hello()).await?;
-                    }
-                }
+                () = description.changed() => send(&up, Up::Hello(description.hello())).await?,
                 Ok(()) = image_questions.changed() => send_image_query(&up, &mut image_questions).await?,
                 Ok(()) = node_certificate.changed() => send(&up, certificate(&mut node_certificate)).await?,
                 _ = resend.tick() => {
@@ -269,39 +254,6 @@ impl<'a> Session<'a> {
         let end = async { while let Ok(Some(_)) = down.message().await {} };
         drop(timeout(CLOSE_TIMEOUT, end).await);
         Err(SessionEnd::Left)
-    }
-
-    fn paths(&self) -> PeerPaths {
-        let agent = self.agent;
-        path_report(&agent.paths.borrow(), &agent.desired.borrow(), agent.hello.node)
-    }
-
-    fn hello(&self) -> Up {
-        let mut description = self.agent.hello.description.clone();
-        description.repairs = *self.agent.repairs.borrow();
-        description.ipv6 &= !*self.agent.ipv4_only.borrow();
-        let images = self.agent.containers.borrow().clone();
-        if images.usable {
-            description.runtimes.push(Runtime::Container);
-        }
-        description.container_engine = images.note;
-        // Addresses may appear long after the daemon started.
-        description.ipv6_addrs = ipv6_addrs();
-        description.ipv4_nets = ipv4_nets();
-        description.peer_paths = self.paths();
-        description.disk_nearly_full = *self.agent.disk_nearly_full.borrow();
-        let volumes = self.agent.volumes.report.borrow().clone();
-        let volumes_listed = volumes.names.is_some();
-        description.volumes = volumes.names.unwrap_or_default();
-        description.data = volumes.data;
-        Up::Hello(wire::Hello {
-            description: Some((&description).into()),
-            data_addr: self.agent.hello.data_addr.to_string(),
-            tunnel_key: self.agent.hello.tunnel_key.as_bytes().to_vec(),
-            instance: self.agent.hello.instance,
-            volumes_listed,
-            removed_volumes: volumes.removed.iter().map(ToString::to_string).collect(),
-        })
     }
 
     fn handle(

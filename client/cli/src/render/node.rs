@@ -194,6 +194,7 @@ fn message(node: &Node) -> String {
         }
         IpAddr::V6(_) => join(&node.description.ipv6_addrs),
     };
+    let has = if has.is_empty() { "no address" } else { &has };
     format!(
         "other nodes cannot reach its tasks: they send to {old}, and it has {has}; run \"weft \
          cluster update-addr --advertise-addr ADDR\" on it"

@@ -157,6 +157,29 @@ fn a_manager_that_joined_with_the_wrong_address_votes_once_it_is_corrected() -> 
 
 #[test]
 #[ignore = "takes minutes: make nat"]
+fn a_node_whose_address_was_gone_for_a_while_is_no_longer_reported() -> anyhow::Result<()> {
+    let net = start("nat-lease", &[Public, Home])?;
+    let home = &net.machine("n2")?.host;
+    let ip = |line: String| home.sh_ok(&words(&format!("ip {line}"))).map(drop);
+    let default =
+        format!("route replace default via {}", net.router(net.machine("n2")?).inner_addr());
+    // With a label, the node does not switch to the other address, but its session does.
+    ip(format!("addr del {}/24 dev eth0", home.addr()))?;
+    ip("addr add 192.168.1.99/24 dev eth0 label eth0:float".to_owned())?;
+    ip(default)?;
+    let is_reported = |wanted: bool| {
+        let listed = net.cluster.first_manager().weft(&words("node ls"))?.combined();
+        ensure!(listed.contains("they send to") == wanted, "{listed}");
+        Ok(())
+    };
+    net.wait("the missing address to be reported", || is_reported(true))?;
+    ip(format!("addr add {}/24 dev eth0", home.addr()))?;
+    net.wait("the report to end", || is_reported(false))?;
+    net.cluster.down()
+}
+
+#[test]
+#[ignore = "takes minutes: make nat"]
 fn idle_paths_outlast_a_udp_timeout_of_30_seconds() -> anyhow::Result<()> {
     let idle = Duration::from_secs(setting("IDLE").map_or(Ok(300), |text| text.parse::<u64>())?);
     let places = [Public, Home, Home, RandomHome];
