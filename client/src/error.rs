@@ -83,6 +83,11 @@ pub struct RequestError {
 }
 
 impl RequestError {
+    /// Returns the status code.
+    pub fn code(&self) -> Code {
+        self.code
+    }
+
     /// Reports whether a retry may succeed: there was no leader, or the daemon is still starting.
     pub fn is_transient(&self) -> bool {
         matches!(

@@ -10,6 +10,7 @@ mod error;
 pub mod fake;
 pub mod registry_login;
 mod retry;
+pub mod service_change;
 pub mod ssh;
 mod stale_reads;
 pub mod task_stream;

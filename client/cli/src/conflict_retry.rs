@@ -1,9 +1,7 @@
 //! Retries read-modify-write changes to a service after a version conflict.
 
 use weft_client::RequestError;
-
-/// Maximum number of attempts. Each failed attempt means that a concurrent change succeeded.
-const ATTEMPTS: u32 = 32;
+use weft_client::service_change::ATTEMPTS;
 
 /// Runs a change, and repeats it on the latest version after each conflict. Conflicts are common
 /// during a rolling update, which records its progress in the service.

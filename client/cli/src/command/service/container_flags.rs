@@ -7,9 +7,10 @@ use anyhow::bail;
 use clap::{Args, ValueEnum};
 use std::net::IpAddr;
 use std::path::Path;
+use weft_client::service_change::set_image;
 use weft_proto::convert::capability_name;
 use weft_proto::spec::{HostAddress, ImageRef, NODE_ACCESS_LABEL};
-use weft_proto::{defaults, wire};
+use weft_proto::wire;
 
 /// Image pull policy.
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -136,21 +137,6 @@ impl ContainerFlags {
 /// Omits an empty message, which older managers do not know.
 fn given<T: Default + PartialEq>(message: T) -> Option<T> {
     (message != T::default()).then_some(message)
-}
-
-/// Sets the image. If the service ran a host process, clears the settings that applied only to that
-/// process.
-fn set_image(task: &mut wire::TaskSpec, reference: &ImageRef) {
-    if task.image.is_none() {
-        task.command.clear();
-        if task.stop_signal == defaults::STOP_SIGNAL {
-            task.stop_signal.clear();
-        }
-    }
-    task.set_runtime(wire::Runtime::Container);
-    let image = task.image.get_or_insert_default();
-    image.reference = reference.to_string();
-    image.digest.clear();
 }
 
 /// Repeatable container options of `weft service create`.

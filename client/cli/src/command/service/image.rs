@@ -3,8 +3,8 @@
 
 use crate::command::registry;
 use anyhow::bail;
-use weft_client::Client;
-use weft_proto::spec::{Image, PullPolicy};
+use weft_client::{Client, service_change};
+use weft_proto::spec::Image;
 use weft_proto::wire;
 
 /// Adds the user's credentials for the image's registry to a spec, if `asked`.
@@ -31,76 +31,14 @@ pub(super) async fn attach_login(
     Ok(())
 }
 
-/// Warns if no manager could resolve the image's digest, unless one of the manager's `warnings`
-/// gives the reason. Also says where it comes from, if that is no registry. `before` is the image that it replaces.
+/// Warns if nodes may run different versions of the image, and says where it comes from. `before`
+/// is the image that it replaces.
 pub(super) fn warn_if_unresolved(
     image: Option<&Image>,
     before: Option<&Image>,
     warnings: &[String],
 ) {
-    let changed = image.filter(|_| image != before);
-    let unexplained = changed.filter(|image| !is_explained(image, warnings));
-    if let Some(warning) = unexplained.and_then(unresolved_warning) {
-        eprintln!("Warning: {warning}");
-    }
-    let is_new = |image: &&Image| {
-        before.is_none_or(|it| (&it.reference, &it.digest) != (&image.reference, &image.digest))
-    };
-    if let Some(note) = image.filter(is_new).and_then(source_note) {
+    for note in service_change::image_notes(image, before, warnings) {
         eprintln!("{note}");
-    }
-}
-
-/// Says that a pushed image hides the registry's, or how to push one that no registry has.
-fn source_note(image: &Image) -> Option<String> {
-    let reference = &image.reference;
-    match (&image.digest, image.stored) {
-        (Some(digest), Some(_)) => Some(format!(
-            "Using the {reference} that was pushed to the cluster ({}).",
-            digest.short()
-        )),
-        (None, _) if image.pull != PullPolicy::Never => Some(format!(
-            "If you built it on this machine, run \"weft image push {reference}\", and then \"weft \
-             service update --image {reference}\" for this service."
-        )),
-        _ => None,
-    }
-}
-
-fn is_explained(image: &Image, warnings: &[String]) -> bool {
-    let reference = &image.reference;
-    let names = [format!("image {reference}"), format!("registry {}", reference.registry())];
-    warnings.iter().any(|warning| names.iter().all(|name| warning.contains(name)))
-}
-
-fn unresolved_warning(image: &Image) -> Option<String> {
-    let reference = &image.reference;
-    let known = image.digest.is_some() || reference.digest().is_some();
-    (!known && image.pull != PullPolicy::Never).then(|| {
-        format!(
-            "the registry {} did not return a digest for {reference}: each node resolves this \
-             name on its own, so nodes may run different versions; \"weft service update \
-             --force\" retries the lookup",
-            reference.registry()
-        )
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_image_without_a_digest_may_differ_between_nodes() {
-        let digest = format!("sha256:{}", "0".repeat(64));
-        let mut image = Image::of("r.example/a:1".parse().unwrap());
-        assert!(unresolved_warning(&image).unwrap().contains("r.example/a:1"));
-        image.pull = PullPolicy::Never;
-        assert_eq!(unresolved_warning(&image), None);
-        image.pull = PullPolicy::Missing;
-        image.digest = digest.parse().ok();
-        assert_eq!(unresolved_warning(&image), None);
-        let exact = Image::of(format!("a@{digest}").parse().unwrap());
-        assert_eq!(unresolved_warning(&exact), None);
     }
 }

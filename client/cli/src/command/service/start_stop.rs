@@ -7,7 +7,7 @@ use crate::convergence::wait::WaitArgs;
 use crate::multi_target::{both, each};
 use crate::{fetch, output};
 use clap::Args;
-use weft_client::{Client, Control};
+use weft_client::{Client, Control, service_change};
 use weft_proto::object::Service;
 use weft_proto::wire;
 
@@ -63,8 +63,7 @@ async fn restart(context: &CliContext, client: &Client, target: &str) -> anyhow:
         return start(context, client, old.id.as_str()).await;
     }
     let mut spec = wire::ServiceSpec::from(&old.spec);
-    let task = spec.task.get_or_insert_default();
-    task.force_update = task.force_update.wrapping_add(1);
+    service_change::force_update(spec.task.get_or_insert_default());
     let request = wire::UpdateServiceRequest {
         target: old.id.to_string(),
         version: old.meta.version,

@@ -12,7 +12,7 @@ use crate::value::env::Lookup;
 use crate::value::shell_words::Words;
 use crate::{environment, fetch, output};
 use clap::{Arg, Args};
-use weft_client::{Client, Control, RequestError};
+use weft_client::{Client, Control, RequestError, service_change};
 use weft_proto::object::Service;
 use weft_proto::wire;
 
@@ -102,7 +102,7 @@ fn spec(
         task.command.extend(words);
     }
     if args.force {
-        task.force_update = task.force_update.wrapping_add(1);
+        service_change::force_update(task);
     }
     Ok((spec, warnings))
 }
