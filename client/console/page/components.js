@@ -1,12 +1,17 @@
 // Components that several views share: states, tables, problems, links.
 
 import { h } from './dom.js';
-import { store } from './store.js';
+import { mayChange, store } from './store.js';
 import { ago, clock, number } from './format.js';
 
 const PAGE = 100;
-// How many rows of each table are shown, and the text in its filter.
+// Problems that show the last lines of a task. Each costs a request to its node.
+const WITH_LINES = 5;
+// Tables shorten longer names of other objects.
+const LONG_NAME = 18;
+// How many rows of each table are shown, its order, and the text in its filter.
 const shown = new Map();
+const orders = new Map();
 const typed = new Map();
 let redraw = () => {};
 
@@ -14,23 +19,42 @@ export const onRedraw = (draw) => { redraw = draw; };
 export const refresh = () => redraw();
 
 const RANK = { bad: 0, working: 1, good: 2, past: 3 };
-export const byHealth = (a, b) => RANK[a.health] - RANK[b.health] || a.name.localeCompare(b.name, 'en', { numeric: true });
+const collator = new Intl.Collator('en', { numeric: true });
+export const rank = (row) => RANK[row.health];
+export const byHealth = (a, b) => rank(a) - rank(b) || collator.compare(a.name, b.name);
 
 // A state as text. Its color is only a redundant cue.
 export const state = (health, text) => h(`span.state.${health}`, {}, text);
 export const time = (at) => h('time', { datetime: new Date(at).toISOString(), title: clock(at) }, ago(at));
 
 export const nodeName = (id) => store.nodes.get(id)?.name ?? (id ? id.slice(0, 12) : '');
-export const link = (kind, id, name) => h('a', { href: `#/${kind}/${id}` }, name);
+export const link = (kind, id, name) => h('a', { href: `#/${kind}/${encodeURIComponent(id)}`, title: name.length > LONG_NAME && name }, name);
+export const stackLink = (name) => name && link('stacks', name, name);
 export const serviceLink = (id) => link('services', id, store.services.get(id)?.name ?? id.slice(0, 12));
-export const nodeLink = (id) => (store.nodes.has(id) ? link('nodes', id, nodeName(id)) : h('span.quiet', {}, nodeName(id) || 'no node yet'));
+export const nodeLink = (id, name) => (store.nodes.has(id) ? link('nodes', id, nodeName(id)) : name ?? h('span.quiet', {}, nodeName(id) || 'no node yet'));
 export const networkLink = (id) => link('networks', id, store.networks.get(id)?.name ?? id.slice(0, 12));
 
 export const facts = (pairs) => h('dl.facts', {}, pairs
   .filter(([, value]) => value !== '' && value !== null && value !== undefined && value !== false && !(Array.isArray(value) && !value.length))
   .map(([name, value]) => h('div', {}, h('dt', {}, name), h('dd', {}, value))));
 
-export const joined = (items) => items.flatMap((item, index) => (index ? [', ', item] : [item]));
+export const joined = (items, limit = Infinity) => items.slice(0, limit).flatMap((item, index) => (index ? [', ', item] : [item]))
+  .concat(items.length > limit ? ` and ${number(items.length - limit)} more` : []);
+
+// Links to services by their names.
+export const serviceLinks = (names, limit = 5) => joined(names.map((name, index) => {
+  const found = index < limit && [...store.services.values()].find((service) => service.name === name);
+  return found ? serviceLink(found.id) : name;
+}), limit);
+
+// The start of a message, which the object's own page has in full.
+export const excerpt = (text) => text && h('span.excerpt', { title: text }, text);
+export const pairs = (texts) => texts.length > 0 && h('ul', {}, texts.map((text) => h('li', {}, h('code', {}, text))));
+export const missing = (title) => ({ title, content: h('p.quiet', {}, `This ${title.toLowerCase()} does not exist, or was removed.`) });
+
+// Buttons that open dialogs about an object, as [text, open]. Viewers get none.
+export const buttons = (object, actions) => mayChange() && h('span.buttons', {}, actions.filter(Boolean)
+  .map(([text, open]) => h('button', { type: 'button', 'data-key': text, onclick: () => open(object) }, `${text}…`)));
 
 // A command to copy.
 export const command = (text) => h('span.command', {}, h('code', {}, text), h('button.small', {
@@ -46,32 +70,84 @@ export const command = (text) => h('span.command', {}, h('code', {}, text), h('b
 
 const PLACES = { node: 'nodes', service: 'services' };
 
-export const problems = (list) => h('ul.problems', {}, list.map((problem) => h(`li.${problem.grade}`, { 'data-key': problem.kind + problem.id },
-  h('h3', {}, PLACES[problem.kind] && problem.id ? link(PLACES[problem.kind], problem.id, problem.title) : problem.title),
-  problem.why && h('p', {}, problem.why),
-  h('p.remedy', {}, problem.remedy, ' ', problem.command && command(problem.command)))));
+// The last lines of the task that best explains why a service is unhealthy: the last one to fail.
+export function lastLines(service) {
+  const isFailing = (task) => task.state === 'failed' || (task.health === 'bad' && ['starting', 'running'].includes(task.state));
+  const tasks = [...store.tasks.values()].filter((task) => task.service === service && isFailing(task));
+  // An old failure does not explain a service whose reason names other tasks.
+  const { says, update } = store.services.get(service) ?? {};
+  const [task] = tasks.filter((one) => store.nodes.get(one.node)?.state !== 'down' && (update?.paused || (one.says && says?.includes(`${one.name}: ${one.says}`))))
+    .sort((a, b) => b.since - a.since);
+  return task && h('weft-last-lines', { name: task.name, target: task.id });
+}
+
+export function problems(all) {
+  const explained = all.filter((problem) => problem.kind === 'service').slice(0, WITH_LINES);
+  return h('ul.problems', {}, all.map((problem) => h(`li.${problem.grade}`, { 'data-key': problem.kind + problem.id },
+    h('h3', {}, PLACES[problem.kind] && problem.id ? link(PLACES[problem.kind], problem.id, problem.title) : problem.title),
+    problem.why && h('p', {}, problem.why),
+    explained.includes(problem) && lastLines(problem.id),
+    h('p.remedy', {}, problem.remedy, ' ', problem.command && command(problem.command)))));
+}
 
 // Progress of a rolling update.
 export const progress = (service) => h('div.progress', {},
   h('progress', { max: Math.max(service.wanted, 1), value: service.update.done, 'aria-label': `Update of ${service.name}` }),
   h('span', {}, `${service.update.done} of ${service.wanted} tasks`));
 
-// A table with the first rows, and a button for more. Columns: { name, cell, kind }; on narrow screens `wide`
-// ones are left out, and `note` ones get a line of their own.
-export function table({ label, columns, rows, empty }) {
-  if (!rows.length) return h('p.quiet', {}, empty);
-  const count = shown.get(label) ?? PAGE;
+function sorted(rows, { by }, sign) {
+  const compare = (a, b) => (typeof a === 'string' ? collator.compare(a, b) : (a > b) - (a < b));
+  return rows.map((row) => [typeof by === 'string' ? row[by] : by(row), row]).sort(([a], [b]) => sign * compare(a, b)).map(([, row]) => row);
+}
+
+// Sorts by a column, then the other way, then as at first.
+function sortBy(label, name) {
+  const order = orders.get(label);
+  orders.set(label, order?.name !== name ? { name, sign: 1 } : order.sign > 0 ? { name, sign: -1 } : undefined);
+  redraw();
+}
+
+// A table with the `first` rows, and a button for more. Columns: { name, cell, kind, by }, where `by` is the field or
+// function to sort by. On narrow screens `wide` ones are left out, and `note` and `line` ones get a line of their own.
+export function table({ label, columns: all, without = [], rows: given, empty, first = PAGE }) {
+  if (!given.length) return h('p.quiet', {}, empty);
+  const columns = all.filter((column) => !without.includes(column.name));
+  const count = shown.get(label) ?? first;
+  const order = orders.get(label);
+  const sorting = columns.find((column) => column.by && column.name === order?.name);
+  const rows = sorting ? sorted(given, sorting, order.sign) : given;
+  const head = (column) => h(`th.${column.kind ?? 'plain'}`, { role: 'columnheader', scope: 'col', 'aria-sort': column === sorting && (order.sign > 0 ? 'ascending' : 'descending') },
+    column.by ? h('button', { type: 'button', onclick: () => sortBy(label, column.name) }, column.name) : column.name);
   const cell = (row) => (column) => {
     const content = column.cell(row);
-    const none = content === '' || content === null || content === undefined;
+    const none = !content || content.length === 0;
     return h(`td.${column.kind ?? 'plain'}${none ? '.none' : ''}`, { role: 'cell' }, content);
   };
   return h('div.table', { 'data-key': label },
     h('table', { role: 'table', 'aria-label': label, 'aria-rowcount': rows.length + 1 },
-      h('thead', { role: 'rowgroup' }, h('tr', { role: 'row' }, columns.map((column) => h(`th.${column.kind ?? 'plain'}`, { role: 'columnheader', scope: 'col' }, column.name)))),
+      h('thead', { role: 'rowgroup' }, h('tr', { role: 'row' }, columns.map(head))),
       h('tbody', { role: 'rowgroup' }, rows.slice(0, count).map((row) => h(`tr.${row.health ?? 'plain'}`, { role: 'row', 'data-key': row.key ?? row.id }, columns.map(cell(row)))))),
     rows.length > count && h('button', { type: 'button', onclick: () => { shown.set(label, count + PAGE); redraw(); } },
       `Show ${number(Math.min(PAGE, rows.length - count))} more of ${number(rows.length)}`));
+}
+
+// A table with a filter, whose words must all be in the `text` of a row.
+export function list({ filter: hint, text, controls, ...options }) {
+  const { label, columns, rows: all } = options;
+  if (!all.length && !controls) return table(options);
+  const words = filterText(hint).split(/\s+/).filter(Boolean);
+  const matches = (row) => {
+    const own = text(row).flat().join(' ').toLowerCase();
+    return words.every((word) => own.includes(word));
+  };
+  const rows = words.length ? all.filter(matches) : all;
+  // Narrow tables have no headers to click.
+  const menu = h('select.narrow', { 'aria-label': `Order of ${label}`, onchange: (event) => { orders.set(label, { name: event.target.value, sign: 1 }); redraw(); } },
+    h('option', { value: '' }, 'Sort'),
+    columns.filter((column) => column.by).map(({ name }) => h('option', { value: name, selected: name === orders.get(label)?.name }, name)));
+  return h('div', { 'data-key': hint },
+    h('div.bar', {}, filter(hint), menu, controls, h('span.quiet.count', { role: 'status' }, words.length ? `${number(rows.length)} of ${number(all.length)}` : `${number(all.length)} in all`)),
+    table({ ...options, rows, empty: all.length ? 'Nothing matches the filter.' : options.empty }));
 }
 
 // A field that filters a list, and the text in it.

@@ -16,14 +16,15 @@ export function ago(at) {
   return `${Math.floor(seconds / length)} ${unit} ago`;
 }
 
-const sameDay = (a, b) => a.toDateString() === b.toDateString();
+// Formatters are slow to create.
+const DAY = new Intl.DateTimeFormat('en-CA');
+const TIME = new Intl.DateTimeFormat('en-GB', { timeStyle: 'medium' });
+
+export const day = (at) => DAY.format(at);
+export const dayAndTime = (at) => `${day(at)} ${TIME.format(at)}`;
 
 // Time of day, with the date if it is not today.
-export function clock(at) {
-  const time = new Date(at);
-  const day = sameDay(time, new Date()) ? '' : `${time.toLocaleDateString('en-CA')} `;
-  return day + time.toLocaleTimeString('en-GB');
-}
+export const clock = (at) => (day(at) === day(Date.now()) ? TIME.format(at) : dayAndTime(at));
 
 export function bytes(count) {
   const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];

@@ -3,24 +3,37 @@
 import './logs.js';
 import { h, morph } from './dom.js';
 import { audit, events } from './history.js';
+import { images } from './images.js';
 import { network, networks } from './networks.js';
 import { node, nodes } from './nodes.js';
 import { overview } from './overview.js';
 import { command, onRedraw } from './components.js';
+import { routes } from './routes.js';
+import { file, files } from './secrets.js';
 import { service, services } from './services.js';
-import { request, follow, mayAudit, store } from './store.js';
+import { stack, stacks } from './stacks.js';
+import { request, follow, mayAudit, mayReadSecrets, store } from './store.js';
 import { task, tasks } from './tasks.js';
+import { volume, volumes } from './volumes.js';
 import { clock } from './format.js';
 
 const VIEWS = [
   ['', 'Overview', overview],
+  ['stacks', 'Stacks', stacks, stack],
   ['services', 'Services', services, service],
   ['tasks', 'Tasks', tasks, task],
+  ['routes', 'Routes', routes],
+  ['volumes', 'Volumes', volumes, volume],
+  ['images', 'Images', images],
+  ['secrets', 'Secrets', files('secret'), file('secret')],
+  ['configs', 'Configs', files('config'), file('config')],
   ['nodes', 'Nodes', nodes, node],
   ['networks', 'Networks', networks, network],
   ['events', 'Events', events],
   ['audit', 'Audit', audit],
 ];
+// Who is offered a view, if not everyone is.
+const OFFERED = { audit: mayAudit, nodes: () => !store.me.stack, secrets: mayReadSecrets, configs: mayReadSecrets };
 // Relative times change even when no messages arrive.
 const TICK = 5_000;
 
@@ -39,9 +52,9 @@ async function signOut() {
 
 function header(place) {
   const [health, text] = connection();
-  const shown = VIEWS.filter(([path]) => (path !== 'audit' || mayAudit()) && (path !== 'nodes' || !store.me.stack));
-  const { name, role, stack } = store.me;
-  const permissions = [role, stack && `of stack ${stack}`].filter(Boolean).join(' ');
+  const shown = VIEWS.filter(([path]) => OFFERED[path]?.() ?? true);
+  const { name, role, stack: own } = store.me;
+  const permissions = [role, own && `of stack ${own}`].filter(Boolean).join(' ');
   return h('header', {},
     h('a.brand', { href: '#/' }, 'Weft'),
     store.state !== 'out' && h('nav', { 'aria-label': 'Views' }, shown.map(([path, title]) => h('a', { href: `#/${path}`, 'aria-current': path === place && 'page' }, title))),
@@ -72,15 +85,16 @@ function banner() {
 let drawn = null;
 
 function draw() {
-  const [place, id] = route();
+  const [place, id, tab] = route();
   const [, , all, one] = VIEWS.find(([path]) => path === place) ?? VIEWS[0];
   const started = store.state !== 'connecting' && (store.state === 'live' || store.revision > 0);
   let view = { title: 'Loading the cluster…', content: null };
   if (store.state === 'out') view = signedOut();
-  else if (started) view = id && one ? one(decodeURIComponent(id)) : all();
+  else if (started) view = id && one ? one(decodeURIComponent(id), tab) : all();
   morph(document.querySelector('header'), header(place));
   const main = morph(document.querySelector('main'), h('main', { id: 'main', tabindex: -1 }, banner(),
-    h('div.title', { 'data-key': 'title' }, h('h1', { tabindex: -1 }, view.title), view.aside), view.content));
+    h('div.title', { 'data-key': 'title' }, h('h1', { tabindex: -1 }, view.title), view.aside),
+    h('div', { 'data-key': location.hash }, view.content)));
   document.title = view.title === 'Overview' ? 'Weft' : `${view.title} · Weft`;
   if (drawn !== null && drawn !== location.hash) {
     // The view changed: move the focus to its heading, for screen readers and keyboards.
@@ -121,5 +135,6 @@ document.querySelector('#skip').addEventListener('click', (event) => {
   event.preventDefault();
   document.querySelector('h1')?.focus();
 });
+document.addEventListener('visibilitychange', scheduleDraw);
 setInterval(scheduleDraw, TICK);
 start();

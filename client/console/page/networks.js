@@ -2,7 +2,9 @@
 
 import { h } from './dom.js';
 import { request, mayChange, store } from './store.js';
-import { facts, refresh, state, table } from './components.js';
+import { facts, refresh, stackLink, state, table } from './components.js';
+import { remote } from './remote.js';
+import { routeTable } from './routes.js';
 import { taskTable } from './tasks.js';
 
 const RANK = { bad: 0, working: 1, good: 2 };
@@ -60,9 +62,9 @@ const outside = () => [...store.services.values()]
   .sort((a, b) => a.port.localeCompare(b.port, 'en', { numeric: true }));
 
 const portColumns = [
-  { name: 'Port', kind: 'main', cell: ({ port }) => h('code', {}, port) },
-  { name: 'Service', cell: ({ service }) => h('a', { href: `#/services/${service.id}` }, service.name) },
+  { name: 'Port', kind: 'main', by: 'port', cell: ({ port }) => h('code', {}, port) },
   { name: 'State', kind: 'status', cell: ({ service }) => state(service.health, service.running ? `${service.running} running` : 'no running tasks') },
+  { name: 'Service', by: ({ service }) => service.name, cell: ({ service }) => h('a', { href: `#/services/${service.id}` }, service.name) },
 ];
 
 // The most recent connection check.
@@ -119,6 +121,7 @@ function connectionForm() {
 
 export function networks() {
   const list = [...store.networks.values()].sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
+  const listed = remote('/api/routes').data;
   return {
     title: 'Networks',
     content: [
@@ -127,6 +130,7 @@ export function networks() {
       mayChange() && connectionForm(),
       h('h2', {}, 'Reachable from outside'),
       table({ label: 'Published ports', rows: outside(), columns: portColumns, empty: 'No service publishes a port.' }),
+      listed?.routes.length > 0 && [h('h2', {}, 'Reachable through HTTP routes'), routeTable('Routes', listed)],
     ],
   };
 }
@@ -139,7 +143,7 @@ export function network(id) {
     title: found.name,
     aside: state(found.encrypted ? 'good' : 'working', found.encrypted ? 'encrypted between nodes' : 'clear text between nodes'),
     content: [
-      facts([['Subnets', found.subnets.join(', ')], ['Stack', found.stack], ['Outside', found.internal ? 'not reachable: it is internal' : 'reachable'], ['ID', h('code', {}, found.id)]]),
+      facts([['Subnets', found.subnets.join(', ')], ['Stack', stackLink(found.stack)], ['Outside', found.internal ? 'not reachable: it is internal' : 'reachable'], ['ID', h('code', {}, found.id)]]),
       picture([found]),
       h('h2', {}, 'Tasks'),
       taskTable(`Tasks on ${found.name}`, tasks.sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true })), 'No task is on it.'),

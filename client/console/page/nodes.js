@@ -1,10 +1,12 @@
 // Shows nodes: all of them, and one with its tasks.
 
 import { h } from './dom.js';
-import { mayChange, store } from './store.js';
+import { store } from './store.js';
 import { drain, activate } from './actions.js';
-import { byHealth, facts, state, table, time } from './components.js';
+import { buttons, byHealth, facts, list, missing, rank, state, table, time } from './components.js';
+import { remote } from './remote.js';
 import { taskTable } from './tasks.js';
+import { volumeTable } from './volumes.js';
 import { bytes, cpus } from './format.js';
 
 const tasksOf = (id) => [...store.tasks.values()].filter((task) => task.node === id && task.health !== 'past');
@@ -12,14 +14,14 @@ const STATES = { active: '', pause: 'gets no new tasks', drain: 'drained' };
 const status = (node) => [node.state, STATES[node.availability]].filter(Boolean).join(', ');
 
 const columns = [
-  { name: 'Node', kind: 'main', cell: (node) => h('a', { href: `#/nodes/${node.id}` }, node.name) },
-  { name: 'State', kind: 'status', cell: (node) => state(node.health, status(node)) },
-  { name: 'Manager', cell: (node) => node.manager },
-  { name: 'Tasks', kind: 'number', cell: (node) => h('span', {}, String(node.tasks), h('span.narrow', {}, ' tasks')) },
-  { name: 'CPUs', kind: 'wide number', cell: (node) => cpus(node.nano_cpus) },
-  { name: 'Memory', kind: 'wide number', cell: (node) => bytes(node.memory) },
-  { name: 'Address', kind: 'wide', cell: (node) => node.address },
-  { name: 'Release', kind: 'wide', cell: (node) => node.version },
+  { name: 'Node', kind: 'main', by: 'name', cell: (node) => h('a', { href: `#/nodes/${node.id}` }, node.name) },
+  { name: 'State', kind: 'status', by: rank, cell: (node) => state(node.health, status(node)) },
+  { name: 'Manager', by: 'manager', cell: (node) => node.manager },
+  { name: 'Tasks', kind: 'number', by: (node) => -node.tasks, cell: (node) => h('span', {}, String(node.tasks), h('span.narrow', {}, node.tasks === 1 ? ' task' : ' tasks')) },
+  { name: 'CPUs', kind: 'wide number', by: (node) => -node.nano_cpus, cell: (node) => cpus(node.nano_cpus) },
+  { name: 'Memory', kind: 'wide number', by: (node) => -node.memory, cell: (node) => bytes(node.memory) },
+  { name: 'Address', kind: 'wide', by: 'address', cell: (node) => node.address },
+  { name: 'Release', kind: 'wide', by: 'version', cell: (node) => node.version },
   { name: 'Message', kind: 'note', cell: (node) => node.message },
 ];
 const short = columns.filter((column) => ['Node', 'State', 'Manager', 'Tasks'].includes(column.name));
@@ -27,24 +29,26 @@ const short = columns.filter((column) => ['Node', 'State', 'Manager', 'Tasks'].i
 export function nodeTable(brief) {
   const counts = new Map();
   for (const task of store.tasks.values()) {
-    if (task.health !== 'past') counts.set(task.node, (counts.get(task.node) ?? 0) + 1);
+    if (task.health !== 'past' && task.wanted) counts.set(task.node, (counts.get(task.node) ?? 0) + 1);
   }
   const rows = [...store.nodes.values()].map((node) => ({ ...node, tasks: counts.get(node.id) ?? 0 })).sort(byHealth);
-  return table({ label: brief ? 'Nodes' : 'All nodes', rows, columns: brief ? short : columns, empty: 'You may not see the nodes, or there are none.' });
+  const empty = 'You may not see the nodes, or there are none.';
+  if (brief) return table({ label: 'Nodes', rows, columns: short, empty });
+  return list({ label: 'All nodes', rows, columns, empty, filter: 'Filter by name, address or label', text: (node) => [node.name, node.address, node.labels, status(node)] });
 }
 
 export const nodes = () => ({ title: 'Nodes', content: nodeTable(false) });
 
 export function node(id) {
   const found = store.nodes.get(id);
-  if (!found) return { title: 'Node', content: h('p.quiet', {}, 'This node does not exist, or was removed.') };
-  const change = found.availability === 'active'
-    ? h('button', { type: 'button', onclick: () => drain(found) }, 'Drain…')
-    : h('button', { type: 'button', onclick: () => activate(found) }, 'Activate…');
-  const offered = mayChange() && !store.me.stack && found.state !== 'pending';
+  if (!found) return missing('Node');
+  const change = found.availability === 'active' ? ['Drain', drain] : ['Activate', activate];
+  const offered = !store.me.stack && found.state !== 'pending';
+  const isHere = (volume) => volume.copies.some((copy) => copy.node === id) || volume.spares.some((spare) => spare.hostname === found.name);
+  const volumes = remote('/api/volumes').data?.filter(isHere) ?? [];
   return {
     title: found.name,
-    aside: [state(found.health, status(found)), offered && h('span.buttons', {}, change)],
+    aside: [state(found.health, status(found)), offered && buttons(found, [change])],
     content: [
       found.message && h('p.says', {}, found.message),
       facts([
@@ -58,7 +62,8 @@ export function node(id) {
         ['ID', h('code', {}, found.id)],
       ]),
       h('h2', {}, 'Tasks'),
-      taskTable(`Tasks on ${found.name}`, tasksOf(id).sort(byHealth), 'It runs no tasks.'),
+      taskTable(`Tasks on ${found.name}`, tasksOf(id).sort(byHealth), 'It runs no tasks.', { first: 25, without: ['Node'] }),
+      volumes.length > 0 && [h('h2', {}, 'Volumes'), volumeTable(`Volumes on ${found.name}`, volumes)],
     ],
   };
 }

@@ -42,7 +42,7 @@ export function overview() {
         h('h2', {}, list.length ? `${plural(list.length, 'thing')} ${list.length === 1 ? 'needs' : 'need'} attention` : 'Nothing needs attention'),
         list.length > 0 && problems(list)),
       h('div.columns', {},
-        h('section', {}, h('h2', {}, 'Services'), serviceTable([...store.services.values()].sort(byHealth).slice(0, 25), true),
+        h('section', {}, h('h2', {}, 'Services'), serviceTable('Services', [...store.services.values()].sort(byHealth).slice(0, 25), ['Stack', 'Runs', 'Ports', 'Changed']),
           store.services.size > 25 && h('p', {}, h('a', { href: '#/services' }, `All ${number(store.services.size)} services`))),
         h('div', {},
           store.nodes.size > 0 && h('section', {}, h('h2', {}, 'Nodes'), nodeTable(true)),

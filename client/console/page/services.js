@@ -1,12 +1,12 @@
-// Shows services: all of them, and one with its update, tasks and output.
+// Shows services: all of them, and one with its update, tasks, output and spec.
 
 import { h } from './dom.js';
-import { mayChange, store } from './store.js';
-import { rollBack, scale, start } from './actions.js';
-import { byHealth, facts, filter, filterText, joined, networkLink, progress, state, table, time } from './components.js';
+import { mayReadSecrets, store } from './store.js';
+import { changeImage, changes, remove, restart, rollBack, runNow, scale, start, stop } from './actions.js';
+import { buttons, byHealth, excerpt, facts, joined, lastLines, link, list, missing, networkLink, progress, rank, stackLink, state, table, time } from './components.js';
+import { remote, withRemote } from './remote.js';
+import { routeTable } from './routes.js';
 import { taskTable } from './tasks.js';
-
-const FILTER = 'Filter by name, stack or image';
 
 function counts({ stopped, running, completed, wanted }) {
   if (stopped) return `${running}/${wanted} stopped`;
@@ -15,60 +15,97 @@ function counts({ stopped, running, completed, wanted }) {
 const STATES = { bad: 'needs attention', working: 'changing', good: 'healthy' };
 
 const columns = [
-  { name: 'Service', kind: 'main', cell: (service) => h('a', { href: `#/services/${service.id}` }, service.name) },
-  { name: 'Tasks', kind: 'status', cell: (service) => state(service.health, counts(service)) },
-  { name: 'Runs', kind: 'wide', cell: (service) => h('code', {}, service.runs) },
-  { name: 'Ports', kind: 'wide', cell: (service) => service.ports.join(', ') },
-  { name: 'Changed', kind: 'wide', cell: (service) => time(service.changed) },
-  { name: 'Message', kind: 'note', cell: (service) => (service.update?.active ? [progress(service), service.update.message] : service.says) },
+  { name: 'Service', kind: 'main', by: 'name', cell: (service) => link('services', service.id, service.name) },
+  { name: 'Tasks', kind: 'status', by: rank, cell: (service) => state(service.health, counts(service)) },
+  { name: 'Stack', kind: 'wide', by: 'stack', cell: (service) => stackLink(service.stack) },
+  { name: 'Runs', kind: 'wide', by: 'runs', cell: (service) => h('code', { title: service.runs }, service.runs) },
+  { name: 'Ports', kind: 'wide', cell: (service) => joined(service.ports.map((port) => h('span.whole', {}, port)), 3) },
+  { name: 'Changed', kind: 'wide', by: (service) => -service.changed, cell: (service) => time(service.changed) },
+  { name: 'Message', kind: 'note', cell: (service) => (service.update?.active ? [progress(service), service.update.message] : excerpt(service.says)) },
 ];
-const short = columns.filter((column) => ['Service', 'Tasks', 'Message'].includes(column.name));
 
-export const serviceTable = (rows, brief) => table({ label: brief ? 'Services' : 'All services', rows, columns: brief ? short : columns, empty: 'There are no services.' });
+export const serviceTable = (label, rows, without) => table({ label, rows, columns, without, empty: 'There are no services.' });
 
-export function services() {
-  const text = filterText(FILTER);
-  const matches = (service) => !text || `${service.name} ${service.stack} ${service.runs}`.toLowerCase().includes(text);
-  const rows = [...store.services.values()].filter(matches).sort(byHealth);
-  return { title: 'Services', content: [h('div.bar', {}, filter(FILTER)), serviceTable(rows, false)] };
-}
+export const services = () => ({
+  title: 'Services',
+  content: list({
+    label: 'All services', columns, empty: 'There are no services.', rows: [...store.services.values()].sort(byHealth),
+    filter: 'Filter by name, stack or image', text: (service) => [service.name, service.stack, service.runs, service.ports],
+  }),
+});
 
 function update(service) {
   const { update } = service;
-  if (!update) return null;
-  return h(`section.update`, { 'aria-label': 'Last update' },
-    h('h2', {}, 'Last update'),
-    h('p', {}, state(update.paused ? 'bad' : update.active ? 'working' : 'good', update.state), ' started ', time(update.started)),
-    (update.active || update.paused) && progress(service),
+  if (!update?.active && !update?.paused) return null;
+  return h('section.update', { 'aria-label': 'Update', 'data-key': 'update' },
+    h('h2', {}, 'Update'),
+    h('p', {}, state(update.paused ? 'bad' : 'working', update.state), ', started ', time(update.started)),
+    progress(service),
     update.active && update.message && h('p', {}, update.message));
 }
 
-export function service(id) {
+function status(service, spec) {
+  const tasks = [...store.tasks.values()].filter((task) => task.service === service.id);
+  const ended = tasks.filter((task) => task.health === 'past').sort((a, b) => b.since - a.since);
+  const imageOf = spec?.image ? (task) => spec.other_images[task.id] ?? spec.image : undefined;
+  const last = service.update;
+  return [
+    facts([
+      ['Runs', h('code', {}, service.runs)],
+      ['Mode', service.schedule ? `${service.mode}, at ${service.schedule} (UTC)` : service.mode],
+      ['Stack', stackLink(service.stack)],
+      ['Networks', joined(service.networks.map(networkLink))],
+      ['Published ports', service.ports.join(', ')],
+      ['Changed', time(service.changed)],
+      ['Last update', last && !last.active && !last.paused && [`${last.state}, started `, time(last.started)]],
+    ]),
+    update(service),
+    h('section', { 'data-key': 'tasks' }, h('h2', {}, 'Tasks'),
+      taskTable(`Tasks of ${service.name}`, tasks.filter((task) => task.health !== 'past').sort(byHealth), 'It runs no tasks.', { first: 5, without: ['Service'] }),
+      ended.length > 0 && h('details', { 'data-key': 'ended' }, h('summary', {}, `Ended tasks (${ended.length})`),
+        taskTable(`Ended tasks of ${service.name}`, ended, '', { first: 10, without: ['Service'], imageOf }))),
+    h('section', { 'data-key': 'output' }, h('h2', {}, 'Output'), h('weft-logs', { target: service.id, name: service.name, tasks: tasks.length })),
+    spec?.routed && h('section', { 'data-key': 'routes' }, h('h2', {}, 'Routes'),
+      withRemote('/api/routes', (all) => routeTable(`Routes of ${service.name}`, all, (route) => route.service === service.id))),
+  ];
+}
+
+function settings(spec) {
+  const groups = new Map();
+  for (const setting of spec.settings) groups.set(setting.group, [...groups.get(setting.group) ?? [], setting]);
+  const value = ({ text, link: page }) => {
+    const linked = page && (mayReadSecrets() || !/^(secrets|configs)\//.test(page));
+    return h('code', {}, linked ? h('a', { href: `#/${page}` }, text) : text);
+  };
+  return [
+    spec.rollback && h('section', { 'data-key': 'rollback' }, h('h2', {}, 'What a rollback would change'), changes(spec.rollback)),
+    [...groups].map(([group, own]) => h('section', { 'data-key': group }, h('h2', {}, group),
+      h('dl.settings', {}, own.map(({ name, values }) => h('div', {}, h('dt', {}, name), h('dd', {}, values.map(value))))))),
+  ];
+}
+
+export function service(id, tab) {
   const found = store.services.get(id);
-  if (!found) return { title: 'Service', content: h('p.quiet', {}, 'This service does not exist, or was removed.') };
-  const tasks = [...store.tasks.values()].filter((task) => task.service === id).sort(byHealth);
-  const scalable = !found.stopped && ['replicated', 'job'].includes(found.mode);
+  if (!found) return missing('Service');
+  const path = `/api/services/${id}/spec`;
+  const spec = remote(path).data;
+  const { stopped } = found;
+  const isJob = found.mode.endsWith('job');
+  const tabLink = (name, text) => h('a', { href: `#/services/${id}${name && `/${name}`}`, 'aria-current': name === (tab ?? '') && 'page' }, text);
   return {
     title: found.name,
-    aside: [state(found.health, found.stopped ? counts(found) : `${counts(found)}, ${STATES[found.health]}`), mayChange() && h('span.buttons', {},
-      found.stopped && h('button', { type: 'button', onclick: () => start(found) }, 'Start…'),
-      scalable && h('button', { type: 'button', onclick: () => scale(found) }, 'Scale…'),
-      found.has_previous && h('button', { type: 'button', onclick: () => rollBack(found) }, 'Roll back…'))],
+    aside: [state(found.health, stopped ? counts(found) : `${counts(found)}, ${STATES[found.health]}`), buttons(found, [
+      stopped ? ['Start', start] : isJob ? ['Run now', runNow] : ['Restart', restart],
+      !stopped && ['replicated', 'job'].includes(found.mode) && ['Scale', scale],
+      spec?.image !== '' && ['Change image', changeImage],
+      found.has_previous && ['Roll back', rollBack],
+      !stopped && ['Stop', stop],
+      ['Remove', remove('service')],
+    ])],
     content: [
-      found.says && !found.update?.active && h(`p.says${found.health === 'bad' ? '' : '.calm'}`, {}, found.says),
-      facts([
-        ['Runs', h('code', {}, found.runs)],
-        ['Mode', found.schedule ? `${found.mode}, at ${found.schedule}` : found.mode],
-        ['Stack', found.stack],
-        ['Networks', joined(found.networks.map(networkLink))],
-        ['Published ports', found.ports.join(', ')],
-        ['Changed', time(found.changed)],
-      ]),
-      update(found),
-      h('h2', {}, 'Tasks'),
-      taskTable(`Tasks of ${found.name}`, tasks, 'It has no tasks.'),
-      h('h2', {}, 'Output'),
-      h('weft-logs', { target: found.id, tail: Math.ceil(1000 / Math.max(tasks.length, 5)), 'data-key': found.id }),
+      found.says && !found.update?.active && h(`div.says${found.health === 'bad' ? '' : '.calm'}`, { 'data-key': 'says' }, found.says, found.health === 'bad' && lastLines(id)),
+      h('nav.tabs', { 'aria-label': 'Views of the service', 'data-key': 'tabs' }, tabLink('', 'Status'), tabLink('spec', 'Spec')),
+      tab === 'spec' ? withRemote(path, settings) : status(found, spec),
     ],
   };
 }

@@ -1,5 +1,7 @@
 // Holds the cluster's state as the console streams it, and reconnects when the stream breaks.
 
+import { plain } from './ansi.js';
+
 const LISTS = ['nodes', 'services', 'tasks', 'networks'];
 // Maximum number of retained events.
 const EVENTS = 500;
@@ -28,6 +30,7 @@ export const store = {
 
 export const now = () => Date.now() + store.ahead;
 export const mayChange = () => store.me.role !== 'viewer';
+export const mayReadSecrets = () => store.me.role !== 'viewer';
 export const mayAudit = () => !store.me.stack && ['admin', ''].includes(store.me.role);
 
 // Applies a message from the stream.
@@ -53,8 +56,11 @@ export function apply(message) {
   }
 }
 
+// Messages of health checks and registries may contain escape sequences.
+const withoutCodes = (line) => JSON.parse(line, line.includes('\\u001b') ? (_, value) => (typeof value === 'string' ? plain(value) : value) : undefined);
+
 // Calls `take` with each JSON line of a response.
-export async function lines(response, take) {
+export async function lines(response, take, parse = JSON.parse) {
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = '';
   for (;;) {
@@ -62,7 +68,7 @@ export async function lines(response, take) {
     if (done) return;
     const parts = (rest + value).split('\n');
     rest = parts.pop();
-    for (const part of parts) if (part) take(JSON.parse(part));
+    for (const part of parts) if (part) take(parse(part));
   }
 }
 
@@ -101,7 +107,7 @@ export async function follow(changed) {
         listen();
         apply(message);
         changed();
-      });
+      }, withoutCodes);
     } catch (error) {
       // Browsers give no details about network errors.
       const unreachable = error instanceof TypeError || error.name === 'AbortError';

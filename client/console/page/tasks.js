@@ -2,19 +2,29 @@
 
 import { h } from './dom.js';
 import { store } from './store.js';
-import { number } from './format.js';
-import { byHealth, choice, chosen, facts, filter, filterText, networkLink, nodeLink, nodeName, serviceLink, state, table, time } from './components.js';
+import { byHealth, choice, chosen, excerpt, facts, link, list, networkLink, nodeLink, nodeName, rank, serviceLink, state, table, time } from './components.js';
+import { remote } from './remote.js';
 
-const FILTER = 'Filter by name, node or message';
 const WHICH = 'Which tasks';
 
-const name = { name: 'Task', kind: 'main', cell: (task) => h('a', { href: `#/tasks/${task.id}` }, task.name) };
-const status = { name: 'State', kind: 'status', cell: (task) => state(task.health, task.wanted || task.health === 'past' ? task.state : 'stopping') };
-const node = { name: 'Node', cell: (task) => nodeLink(task.node) };
-const since = { name: 'Since', cell: (task) => time(task.since) };
-const says = { name: 'Message', kind: 'note', cell: (task) => task.says };
+// A node that is down reports nothing, so the last state of its tasks means little.
+const isLost = (task) => task.health !== 'past' && store.nodes.get(task.node)?.state === 'down';
+const condition = (task) => (isLost(task) ? 'unknown' : task.wanted || task.health === 'past' ? task.state : 'stopping');
+const message = (task) => (isLost(task) ? 'its node is down' : task.says);
 
-export const taskTable = (label, rows, empty) => table({ label, rows, empty, columns: [name, status, node, since, says] });
+const columns = [
+  { name: 'Task', kind: 'main', by: 'name', cell: (task) => link('tasks', task.id, task.name) },
+  { name: 'State', kind: 'status', by: (task) => `${rank(task)} ${condition(task)}`, cell: (task) => state(task.health, condition(task)) },
+  { name: 'Service', kind: 'wide', cell: (task) => serviceLink(task.service) },
+  { name: 'Node', by: (task) => nodeName(task.node), cell: (task) => nodeLink(task.node) },
+  { name: 'Since', kind: 'end', by: (task) => -task.since, cell: (task) => time(task.since) },
+  { name: 'Message', kind: 'note', cell: (task) => excerpt(message(task)) },
+];
+
+export function taskTable(label, rows, empty, { imageOf, ...options } = {}) {
+  const image = { name: 'Image', kind: 'wide', by: imageOf, cell: (task) => h('code', { title: imageOf(task) }, imageOf(task)) };
+  return table({ label, rows, empty, columns: imageOf ? [...columns.slice(0, -1), image, columns.at(-1)] : columns, ...options });
+}
 
 const SHOWN = {
   present: (task) => task.health !== 'past',
@@ -23,15 +33,15 @@ const SHOWN = {
 };
 
 export function tasks() {
-  const text = filterText(FILTER);
-  const matches = (task) => !text || `${task.name} ${nodeName(task.node)} ${task.says} ${task.state}`.toLowerCase().includes(text);
-  const rows = [...store.tasks.values()].filter(SHOWN[chosen(WHICH, 'present')]).filter(matches).sort(byHealth);
+  const which = chosen(WHICH, 'present');
   return {
     title: 'Tasks',
-    content: [
-      h('div.bar', {}, filter(FILTER), choice(WHICH, [['present', 'Present'], ['trouble', 'Not running'], ['past', 'Past']]), h('span.quiet', { role: 'status' }, `${number(rows.length)} shown`)),
-      taskTable('All tasks', rows, 'There are no such tasks.'),
-    ],
+    content: list({
+      label: 'All tasks', columns, empty: 'There are no such tasks.',
+      rows: [...store.tasks.values()].filter(SHOWN[which]).sort(which === 'past' ? (a, b) => b.since - a.since : byHealth),
+      filter: 'Filter by name, node or message', text: (task) => [task.name, nodeName(task.node), message(task), condition(task)],
+      controls: choice(WHICH, [['present', 'Present'], ['trouble', 'Not running'], ['past', 'Past']]),
+    }),
   };
 }
 
@@ -39,21 +49,24 @@ export function task(id) {
   const found = store.tasks.get(id);
   if (!found) return { title: 'Task', content: h('p.quiet', {}, 'This task was removed from the history of its slot.') };
   const addresses = found.addresses.map(({ network, addr }) => h('li', {}, addr, ' on ', networkLink(network)));
+  const spec = store.services.has(found.service) ? remote(`/api/services/${found.service}/spec`).data : undefined;
+  const image = spec?.other_images[id] ?? spec?.image;
+  const outdated = found.health === 'past' ? 'an earlier one' : 'outdated; waiting to be replaced';
   return {
     title: found.name,
-    aside: state(found.health, found.state),
+    aside: state(found.health, condition(found)),
     content: [
-      found.says && h(`p.says${found.health === 'bad' ? '' : '.calm'}`, {}, found.says),
+      message(found) && h(`p.says${found.health === 'bad' ? '' : '.calm'}`, { 'data-key': 'says' }, message(found)),
       facts([
         ['Service', serviceLink(found.service)],
         ['Node', nodeLink(found.node)],
         ['Since', time(found.since)],
-        ['Version', found.outdated ? 'outdated; waiting to be replaced' : 'up to date'],
-        ['Addresses', addresses.length && h('ul', {}, addresses)],
+        ['Version', found.outdated ? outdated : 'up to date'],
+        ['Addresses', addresses.length > 0 && h('ul', {}, addresses)],
         ['ID', h('code', {}, found.id)],
+        ['Image', image && h('code', {}, image)],
       ]),
-      h('h2', {}, 'Output'),
-      h('weft-logs', { target: found.id, tail: 500, 'data-key': found.id }),
+      h('section', { 'data-key': 'output' }, h('h2', {}, 'Output'), h('weft-logs', { target: found.id, name: found.name, tasks: 1 })),
     ],
   };
 }

@@ -1,74 +1,49 @@
-//! Handles the changes that the page offers: scale, start, rollback and node availability.
-//! Managers enforce permissions.
+//! Handles the changes that the page offers. Each sends the request of the command that its dialog
+//! shows, and none is forced. Managers enforce permissions and guards.
+
+mod service;
+mod storage;
 
 use crate::error::{ApiError, Result};
 use crate::json::Json;
 use crate::server::{Console, User};
 use axum::Router;
-use axum::extract::Path;
-use axum::http::StatusCode;
+use axum::extract::{FromRequestParts, Path};
+use axum::http::request::Parts;
 use axum::routing::post;
 use serde::Deserialize;
-use weft_client::STALE;
+use weft_client::Client;
 use weft_proto::wire;
 
 pub(crate) fn routes() -> Router<Console> {
     Router::new()
-        .route("/api/services/{id}/scale", post(scale))
-        .route("/api/services/{id}/start", post(start))
-        .route("/api/services/{id}/rollback", post(roll_back))
+        .merge(service::routes())
+        .merge(storage::routes())
         .route("/api/nodes/{id}/availability", post(set_availability))
 }
 
-#[derive(Debug, Deserialize)]
-struct Scale {
-    replicas: u32,
+/// The response to a change: the warnings and notes that its command prints.
+type Notes = Json<Vec<String>>;
+
+/// The signed-in user who requests a change.
+struct Caller {
+    client: Client,
+    console: Console,
 }
 
-async fn scale(
-    user: User,
-    Path(target): Path<String>,
-    Json(scale): Json<Scale>,
-) -> Result<StatusCode> {
-    let mut control = user.cluster.control().await?;
-    let request = wire::ListServicesRequest { target, read: STALE };
-    let found = control.list_services(request).await?.into_inner().services;
-    let service = found.into_iter().find_map(|found| found.service).unwrap_or_default();
-    let mut spec = service.spec.unwrap_or_default();
-    match (&mut spec.replicated, &mut spec.replicated_job) {
-        (Some(mode), _) => mode.replicas = scale.replicas,
-        (None, Some(mode)) => mode.completions = scale.replicas,
-        (None, None) => {
-            return Err(ApiError::invalid(format!(
-                "service {} cannot be scaled: it has one task on every eligible node",
-                spec.name
-            )));
-        }
+impl Caller {
+    fn request_id(&self) -> String {
+        self.console.request_id()
     }
-    let request = wire::UpdateServiceRequest {
-        target: service.id,
-        // Fails instead of overwriting a concurrent change.
-        version: service.meta.unwrap_or_default().version,
-        spec: Some(spec),
-        ..wire::UpdateServiceRequest::default()
-    };
-    control.update_service(request).await?;
-    Ok(StatusCode::NO_CONTENT)
 }
 
-async fn start(user: User, Path(target): Path<String>) -> Result<StatusCode> {
-    let request = wire::StartServiceRequest { target, ..wire::StartServiceRequest::default() };
-    let mut control = user.cluster.control().await?;
-    control.start_service(request).await?;
-    Ok(StatusCode::NO_CONTENT)
-}
+impl FromRequestParts<Console> for Caller {
+    type Rejection = ApiError;
 
-async fn roll_back(user: User, Path(target): Path<String>) -> Result<StatusCode> {
-    let request =
-        wire::RollbackServiceRequest { target, ..wire::RollbackServiceRequest::default() };
-    let mut control = user.cluster.control().await?;
-    control.rollback_service(request).await?;
-    Ok(StatusCode::NO_CONTENT)
+    async fn from_request_parts(parts: &mut Parts, console: &Console) -> Result<Self> {
+        let user = User::from_request_parts(parts, console).await?;
+        Ok(Caller { client: user.cluster.client().await?, console: console.clone() })
+    }
 }
 
 #[derive(Clone, Copy, Debug, Deserialize)]
@@ -88,7 +63,7 @@ async fn set_availability(
     user: User,
     Path(target): Path<String>,
     Json(change): Json<NodeChange>,
-) -> Result<Json<Vec<String>>> {
+) -> Result<Notes> {
     let availability = match change.availability {
         Availability::Active => wire::Availability::Active,
         Availability::Pause => wire::Availability::Pause,

@@ -36,6 +36,13 @@ pub(crate) const FILES: &[File] = &[
     file!("history.js", SCRIPT),
     file!("logs.js", SCRIPT),
     file!("actions.js", SCRIPT),
+    file!("ansi.js", SCRIPT),
+    file!("remote.js", SCRIPT),
+    file!("stacks.js", SCRIPT),
+    file!("routes.js", SCRIPT),
+    file!("volumes.js", SCRIPT),
+    file!("images.js", SCRIPT),
+    file!("secrets.js", SCRIPT),
 ];
 
 pub(crate) fn routes<S: Clone + Send + Sync + 'static>() -> Router<S> {

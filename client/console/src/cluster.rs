@@ -32,15 +32,20 @@ impl Cluster {
         Cluster { connect, client: Arc::default(), user: user.into() }
     }
 
-    /// Returns a client, connecting first if necessary.
+    /// Returns a client for single calls, connecting first if necessary.
     pub(crate) async fn control(&self) -> Result<Control> {
+        Ok(self.client().await?.control())
+    }
+
+    /// Returns a client that can retry calls, connecting first if necessary.
+    pub(crate) async fn client(&self) -> Result<Client> {
         // Held while connecting, so that a user's pages share one connection.
         let mut client = self.client.lock().await;
         if let Some(client) = &*client {
-            return Ok(client.control());
+            return Ok(client.clone());
         }
         let channel = (self.connect)().await.map_err(ApiError::unavailable)?;
-        Ok(client.insert(Client::new(channel)).control())
+        Ok(client.insert(Client::new(channel)).clone())
     }
 
     /// Drops the connection, because it is broken or its manager cannot serve requests.

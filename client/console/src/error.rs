@@ -5,6 +5,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 use tonic::{Code, Status};
+use weft_client::RequestError;
 
 /// Result of a handler.
 pub(crate) type Result<T, E = ApiError> = std::result::Result<T, E>;
@@ -21,6 +22,11 @@ impl ApiError {
     /// The request is invalid.
     pub(crate) fn invalid(message: impl Into<String>) -> Self {
         ApiError::new(StatusCode::BAD_REQUEST, message)
+    }
+
+    /// The object does not exist, or the user may not see it.
+    pub(crate) fn not_found(kind: &str, target: &str) -> Self {
+        ApiError::new(StatusCode::NOT_FOUND, format!("there is no {kind} {target:?}"))
     }
 
     /// The request has no valid session.
@@ -71,6 +77,12 @@ impl From<Status> for ApiError {
             message => message,
         };
         ApiError::new(http, message)
+    }
+}
+
+impl From<RequestError> for ApiError {
+    fn from(error: RequestError) -> Self {
+        ApiError::from(Status::new(error.code(), error.to_string()))
     }
 }
 

@@ -25,6 +25,7 @@ mod sessions;
 mod sole_copies;
 #[cfg(test)]
 mod tests;
+mod views;
 
 pub use cluster::{Cluster, Connect};
 pub use lists::Lists;

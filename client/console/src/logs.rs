@@ -26,6 +26,8 @@ struct LogsQuery {
     target: String,
     /// Number of past lines per task.
     tail: u32,
+    /// `false` ends the stream after the past lines.
+    follow: Option<bool>,
 }
 
 /// A line of output, or a note about it.
@@ -60,7 +62,7 @@ impl From<Result<wire::LogLine, Status>> for Line {
 async fn logs(user: User, Query(query): Query<LogsQuery>) -> Result<Response> {
     let request = wire::ServiceLogsRequest {
         target: query.target,
-        follow: true,
+        follow: query.follow.unwrap_or(true),
         tail: query.tail,
         ..wire::ServiceLogsRequest::default()
     };

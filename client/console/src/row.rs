@@ -53,7 +53,7 @@ macro_rules! rows {
 rows!(NodeRow, ServiceRow, TaskRow, NetworkRow);
 
 /// Returns the stack name from an object's labels; empty if there is none.
-fn stack(labels: &[wire::Label]) -> String {
+pub(crate) fn stack(labels: &[wire::Label]) -> String {
     use weft_proto::spec::{DOCKER_STACK_LABEL, STACK_LABEL};
     let value = |key| labels.iter().find(|label| label.key == key);
     let label = value(STACK_LABEL).or_else(|| value(DOCKER_STACK_LABEL));

@@ -5,7 +5,7 @@ pub use crate::security::Site;
 use crate::cluster::Cluster;
 use crate::error::{ApiError, Result};
 use crate::sessions::Sessions;
-use crate::{actions, assets, audit, explain, live, logs, security, sessions};
+use crate::{actions, assets, audit, explain, live, logs, security, sessions, views};
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, FromRequestParts, Request, State};
 use axum::http::header::SET_COOKIE;
@@ -71,6 +71,7 @@ impl Console {
             .merge(logs::routes())
             .merge(audit::routes())
             .merge(explain::routes())
+            .merge(views::routes())
             .merge(actions::routes())
             .route("/api/sign-in", post(sign_in))
             .route("/api/sign-out", post(sign_out))
@@ -82,6 +83,11 @@ impl Console {
 
     pub(crate) fn clock(&self) -> Arc<dyn Clock> {
         self.0.clock.clone()
+    }
+
+    /// Returns a new idempotency key, with which managers execute a retried request once.
+    pub(crate) fn request_id(&self) -> String {
+        format!("console-{}", self.secret())
     }
 
     fn now(&self) -> Timestamp {

@@ -35,7 +35,7 @@ const CRATES: &[(&str, &[&str])] = &[
     // Translates files to specs, without a cluster.
     ("client/stack", &["proto", "units", "archive"]),
     ("client/docker", &["proto", "client"]),
-    ("client/console", &["proto", "client"]),
+    ("client/console", &["proto", "routes", "client"]),
     ("daemon", ANY),
     // Uses the product as a binary only.
     ("deploy/rig", &["proto", "kernel"]),

@@ -1,0 +1,76 @@
+// Shows HTTP routes and their certificates.
+
+import { h } from './dom.js';
+import { now, store } from './store.js';
+import { byHealth, list, rank, serviceLink, serviceLinks, state, table } from './components.js';
+import { withRemote } from './remote.js';
+import { clock, day, plural } from './format.js';
+
+// A certificate that expires sooner needs attention, unless the cluster renews it. In milliseconds.
+const SOON = 14 * 86_400_000;
+
+function assess(certificate) {
+  const { source, expires, error } = certificate;
+  if (!source) return error ? ['bad', 'no certificate'] : ['working', 'ordered'];
+  if (expires < now()) return ['bad', `expired on ${day(expires)}`];
+  const isDue = error || (source !== 'auto' && expires < now() + SOON);
+  return [isDue ? 'working' : 'good', `${error ? 'not renewed, ' : ''}valid until ${day(expires)}`];
+}
+
+const certificates = (listed) => listed.certificates.map((certificate) => {
+  const [health, status] = assess(certificate);
+  return { ...certificate, key: certificate.host, name: certificate.host, health, status };
+}).sort(byHealth);
+
+function readiness({ problem, port, service }, ready) {
+  if (problem) return ['bad', 'not served'];
+  if (store.services.get(service)?.stopped) return ['past', 'stopped'];
+  if (port === null) return ['good', 'ready'];
+  return ready ? ['good', `${plural(ready, 'task')} ready`] : ['bad', 'no task ready'];
+}
+
+function rows(listed) {
+  const ready = new Map();
+  for (const task of store.tasks.values()) {
+    if (task.state === 'running' && task.wanted && store.nodes.get(task.node)?.state !== 'down') ready.set(task.service, (ready.get(task.service) ?? 0) + 1);
+  }
+  const byHost = new Map(certificates(listed).map((certificate) => [certificate.host, certificate]));
+  return listed.routes.map((route, index) => {
+    const [health, status] = readiness(route, ready.get(route.service));
+    const [certificate] = route.https_names.map((name) => byHost.get(name)).filter(Boolean).sort(byHealth);
+    return { ...route, key: index, name: route.address.replace(/^\w+:\/\//, ''), health, status, certificate };
+  }).sort(byHealth);
+}
+
+// Only a plain host name and path make a link, not a pattern.
+const address = (text) => (/^https?:\/\/[\w.-]+(\/[\w./~-]*)?$/.test(text) ? h('a', { href: text, target: '_blank', rel: 'noopener noreferrer' }, text) : text || 'invalid label');
+const serviceName = (route) => store.services.get(route.service)?.name ?? '';
+
+const columns = [
+  { name: 'Route', kind: 'main', by: 'name', cell: (route) => address(route.address) },
+  { name: 'State', kind: 'status', by: rank, cell: (route) => state(route.health, route.status) },
+  { name: 'Service', kind: 'line', by: serviceName, cell: (route) => h('span.whole', {}, serviceLink(route.service), route.port && h('span.quiet', {}, `:${route.port}`)) },
+  { name: 'Certificate', kind: 'line', by: (route) => route.certificate?.expires ?? Infinity, cell: ({ certificate }) => certificate && state(certificate.health, certificate.status) },
+  { name: 'Details', kind: 'note', cell: (route) => route.problem || route.details },
+];
+
+const certificateColumns = [
+  { name: 'Host', kind: 'main', by: 'host', cell: (row) => row.host },
+  { name: 'State', kind: 'line', by: 'expires', cell: (row) => state(row.health, row.status) },
+  { name: 'Source', kind: 'wide', by: 'source', cell: ({ source }) => (source === 'auto' ? 'automatic' : source && `secret ${source}`) },
+  { name: 'Services', kind: 'wide', cell: (row) => serviceLinks(row.services) },
+  { name: 'Message', kind: 'note', cell: (row) => row.error && `${row.error}${row.next_attempt ? `; next attempt at ${clock(row.next_attempt)}` : ''}` },
+];
+
+const EMPTY = 'There are no routes. The label weft.http.host gives a service one.';
+
+export const routeTable = (label, listed, test = () => true) => table({ label, columns, rows: rows(listed).filter(test), empty: 'No routes.' });
+
+export const routes = () => ({
+  title: 'Routes',
+  content: withRemote('/api/routes', (listed) => [
+    list({ label: 'All routes', columns, rows: rows(listed), empty: EMPTY, filter: 'Filter by host, path or service', text: (route) => [route.address, serviceName(route), route.status] }),
+    listed.certificates.length > 0 && [h('h2', {}, 'Certificates'),
+      list({ label: 'Certificates', columns: certificateColumns, rows: certificates(listed), filter: 'Filter certificates', text: (row) => [row.host, row.services, row.status] })],
+  ]),
+});

@@ -1,0 +1,76 @@
+// Shows stacks: all of them, and one with all that belongs to it. A stack is a label of its objects.
+
+import { h } from './dom.js';
+import { mayChange, mayReadSecrets, store } from './store.js';
+import { byHealth, command, joined, list, missing, networkLink, rank, serviceLink, stackLink, state, time } from './components.js';
+import { number } from './format.js';
+import { remote } from './remote.js';
+import { routeTable } from './routes.js';
+import { fileTable } from './secrets.js';
+import { serviceTable } from './services.js';
+import { volumeTable } from './volumes.js';
+
+function summary(name, services) {
+  const count = (test) => services.filter(test).length;
+  const bad = services.filter((service) => service.health === 'bad');
+  const stopped = count((service) => service.stopped);
+  const healthy = `${count((service) => service.health === 'good')}/${services.length} healthy${stopped ? `, ${stopped} stopped` : ''}`;
+  return {
+    id: name, name, services, bad,
+    health: services.sort(byHealth)[0].health,
+    status: stopped === services.length ? 'stopped' : healthy,
+    running: services.reduce((sum, service) => sum + service.running, 0),
+    changed: Math.max(...services.map((service) => service.changed)),
+  };
+}
+
+function all() {
+  const members = new Map();
+  for (const service of store.services.values()) {
+    if (service.stack) (members.get(service.stack) ?? members.set(service.stack, []).get(service.stack)).push(service);
+  }
+  return [...members].map(([name, services]) => summary(name, services)).sort(byHealth);
+}
+
+const columns = [
+  { name: 'Stack', kind: 'main', by: 'name', cell: (stack) => stackLink(stack.name) },
+  { name: 'Services', kind: 'status', by: rank, cell: (stack) => state(stack.health, stack.status) },
+  { name: 'Running tasks', kind: 'wide number', by: (stack) => -stack.running, cell: (stack) => number(stack.running) },
+  { name: 'Changed', kind: 'wide', by: (stack) => -stack.changed, cell: (stack) => time(stack.changed) },
+  { name: 'Needs attention', kind: 'note', cell: ({ bad }) => joined(bad.map(({ id }) => serviceLink(id)), 5) },
+];
+
+export const stacks = () => ({
+  title: 'Stacks',
+  content: list({
+    label: 'All stacks', columns, rows: all(), empty: ['There are no stacks. Deploy one: ', command('weft stack deploy -c compose.yaml NAME')],
+    filter: 'Filter by name or service', text: (stack) => [stack.name, stack.services.map((service) => service.name)],
+  }),
+});
+
+export function stack(name) {
+  const found = all().find((one) => one.name === name);
+  if (!found) return missing('Stack');
+  const isOwn = (object) => object?.stack === name;
+  const isOwnRoute = (route) => isOwn(store.services.get(route.service));
+  // A kind of which the stack has nothing is left out.
+  const section = (title, content) => content && h('section', { 'data-key': title }, h('h2', {}, title), content);
+  const fetched = (title, draw) => {
+    const { data, error } = remote(`/api/${title.toLowerCase()}`);
+    return section(title, error ? h('p.says', {}, error) : data && draw(data, `${title} of ${name}`));
+  };
+  const files = (kind) => (rows, label) => rows.some(isOwn) && fileTable(kind, label, rows.filter(isOwn));
+  const networks = [...store.networks.values()].filter(isOwn);
+  return {
+    title: name,
+    aside: state(found.health, found.status),
+    content: [
+      section('Services', serviceTable(`Services of ${name}`, found.services, ['Stack'])),
+      fetched('Routes', (listed, label) => listed.routes.some(isOwnRoute) && routeTable(label, listed, isOwnRoute)),
+      fetched('Volumes', (rows, label) => rows.some(isOwn) && volumeTable(label, rows.filter(isOwn))),
+      mayReadSecrets() && [fetched('Secrets', files('secret')), fetched('Configs', files('config'))],
+      section('Networks', networks.length > 0 && h('p', {}, joined(networks.map((network) => networkLink(network.id))))),
+      mayChange() && /^[\w.-]+$/.test(name) && section('Removing it', h('p.quiet', {}, 'This removes all of the above except volumes: ', command(`weft stack rm ${name}`))),
+    ],
+  };
+}

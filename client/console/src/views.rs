@@ -1,0 +1,30 @@
+//! Serves what the live stream leaves out. A page asks for it only while it shows it.
+
+mod images;
+mod routes;
+mod secrets;
+mod service;
+mod settings;
+mod volumes;
+
+use crate::server::Console;
+use axum::Router;
+use axum::routing::get;
+use weft_proto::wire;
+
+pub(crate) fn routes() -> Router<Console> {
+    Router::new()
+        .route("/api/services/{id}/spec", get(service::spec))
+        .route("/api/routes", get(routes::list))
+        .route("/api/volumes", get(volumes::list))
+        .route("/api/volumes/{id}/backups", get(volumes::backups))
+        .route("/api/images", get(images::list))
+        .route("/api/secrets", get(secrets::secrets))
+        .route("/api/configs", get(secrets::configs))
+        .route("/api/configs/{id}/data", get(secrets::config_data))
+}
+
+/// Formats labels as `key=value`.
+fn pairs(labels: &[wire::Label]) -> Vec<String> {
+    labels.iter().map(|label| format!("{}={}", label.key, label.value)).collect()
+}

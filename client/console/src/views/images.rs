@@ -1,0 +1,98 @@
+//! Serves the images that the managers store, and those that services get from registries.
+
+use crate::error::Result;
+use crate::json::Json;
+use crate::server::User;
+use serde::Serialize;
+use std::collections::BTreeMap;
+use tonic::Code;
+use weft_client::STALE;
+use weft_proto::wire;
+use weft_proto::wire::stored_image::Origin;
+
+#[derive(Debug, Serialize)]
+pub(super) struct Images {
+    /// Number of managers, each of which should have every stored image.
+    managers: u32,
+    stored: Vec<Stored>,
+    pulled: Vec<Pulled>,
+}
+
+#[derive(Debug, Serialize)]
+struct Stored {
+    id: String,
+    name: String,
+    /// Empty if it is for the whole cluster.
+    stack: String,
+    digest: String,
+    /// `pushed`, `cached`, or `replaced` if its name went to another image.
+    origin: &'static str,
+    architectures: Vec<String>,
+    /// In bytes, compressed.
+    size: u64,
+    /// In milliseconds of Unix time.
+    created: i64,
+    /// Managers that respond and have all of it.
+    copies: u32,
+    /// Names of the services that run it, or would after a rollback.
+    services: Vec<String>,
+}
+
+#[derive(Debug, Serialize)]
+struct Pulled {
+    name: String,
+    /// Empty if each node resolves the name on its own.
+    digest: String,
+    /// Names of the services that run it.
+    services: Vec<String>,
+}
+
+pub(super) async fn list(user: User) -> Result<Json<Images>> {
+    let mut control = user.cluster.control().await?;
+    let request = wire::ListServicesRequest { target: String::new(), read: STALE };
+    let services = control.list_services(request).await?.into_inner().services;
+    let listed = match control.list_images(wire::ListImagesRequest {}).await {
+        Ok(response) => response.into_inner(),
+        // Older managers store none.
+        Err(status) if status.code() == Code::Unimplemented => wire::ListImagesResponse::default(),
+        Err(status) => return Err(status.into()),
+    };
+    Ok(Json(Images {
+        managers: listed.managers,
+        stored: listed.images.into_iter().map(stored).collect(),
+        pulled: pulled(services),
+    }))
+}
+
+fn stored(listing: wire::ImageListing) -> Stored {
+    let image = listing.image.unwrap_or_default();
+    let origin = match (image.origin(), image.replaced_ms) {
+        (Origin::Cached, _) => "cached",
+        (_, Some(_)) => "replaced",
+        (_, None) => "pushed",
+    };
+    Stored {
+        id: image.id,
+        name: image.name,
+        stack: image.stack,
+        digest: image.digest,
+        origin,
+        architectures: image.processors,
+        size: image.blobs.iter().map(|blob| blob.size).sum(),
+        created: image.meta.map_or(0, |meta| meta.created_at_ms),
+        copies: listing.copies,
+        services: listing.services,
+    }
+}
+
+fn pulled(services: Vec<wire::ServiceListing>) -> Vec<Pulled> {
+    let mut users: BTreeMap<(String, String), Vec<String>> = BTreeMap::new();
+    for spec in services.into_iter().filter_map(|listing| listing.service?.spec) {
+        if let Some(image) = spec.task.and_then(|task| task.image)
+            && image.stored_id.is_empty()
+        {
+            users.entry((image.reference, image.digest)).or_default().push(spec.name);
+        }
+    }
+    users.into_iter().map(|((name, digest), services)| Pulled { name, digest, services }).collect()
+}

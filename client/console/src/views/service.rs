@@ -1,0 +1,119 @@
+//! Serves the whole spec of a service, and what a rollback would change.
+
+use crate::error::{ApiError, Result};
+use crate::json::Json;
+use crate::server::User;
+use crate::views::settings::{NetworkNames, Setting, settings};
+use axum::extract::Path;
+use serde::Serialize;
+use std::collections::{BTreeMap, BTreeSet};
+use weft_client::STALE;
+use weft_proto::wire;
+
+#[derive(Debug, Serialize)]
+pub(super) struct Spec {
+    /// As written; empty for a host process.
+    image: String,
+    /// It has labels of HTTP routes.
+    routed: bool,
+    settings: Vec<Setting>,
+    /// `None` if there is no previous spec.
+    rollback: Option<Rollback>,
+    /// By the ID of a task, its image, if that is not the service's.
+    other_images: BTreeMap<String, String>,
+}
+
+#[derive(Debug, Serialize)]
+struct Rollback {
+    /// The spec of its tasks differs. After a restart it does, without any change to show.
+    replaces_tasks: bool,
+    changes: Vec<Change>,
+}
+
+/// The values of a setting that a rollback removes and adds.
+#[derive(Debug, Serialize)]
+struct Change {
+    name: &'static str,
+    removed: Vec<String>,
+    added: Vec<String>,
+}
+
+pub(super) async fn spec(user: User, Path(target): Path<String>) -> Result<Json<Spec>> {
+    let mut control = user.cluster.control().await?;
+    let request = wire::ListServicesRequest { target: target.clone(), read: STALE };
+    let found = control.list_services(request).await?.into_inner().services;
+    let service = found
+        .into_iter()
+        .find_map(|listing| listing.service)
+        .ok_or_else(|| ApiError::not_found("service", &target))?;
+    let request = wire::ListNetworksRequest { target: String::new(), read: STALE };
+    let networks = control.list_networks(request).await?.into_inner().networks;
+    let request = wire::ListTasksRequest { service: target, node: String::new(), read: STALE };
+    let tasks = control.list_tasks(request).await?.into_inner().tasks;
+    let names: NetworkNames =
+        networks.into_iter().map(|it| (it.id, it.spec.unwrap_or_default().name)).collect();
+    Ok(Json(describe(service, &tasks, &names)))
+}
+
+fn describe(service: wire::Service, tasks: &[wire::Task], networks: &NetworkNames) -> Spec {
+    let spec = service.spec.unwrap_or_default();
+    let image = image_name(spec.task.as_ref());
+    let current = settings(&spec, networks);
+    let rollback = service.previous.map(|previous| {
+        // As managers do, keep the number of replicas and the update settings.
+        let restored = wire::ServiceSpec {
+            replicated: spec.replicated,
+            global: spec.global,
+            replicated_job: spec.replicated_job,
+            global_job: spec.global_job,
+            update: spec.update,
+            rollback: spec.rollback,
+            ..previous
+        };
+        Rollback {
+            replaces_tasks: restored.task != spec.task,
+            changes: changes(&current, &settings(&restored, networks)),
+        }
+    });
+    let other_images = tasks
+        .iter()
+        .map(|task| (task.id.clone(), image_name(task.spec.as_ref())))
+        .filter(|(_, name)| *name != image)
+        .collect();
+    let routed = spec.labels.iter().any(|label| weft_routes::is_route_label(&label.key));
+    Spec { image, routed, settings: current, rollback, other_images }
+}
+
+fn image_name(task: Option<&wire::TaskSpec>) -> String {
+    let image = task.and_then(|task| task.image.as_ref());
+    image.map(|image| image.reference.clone()).unwrap_or_default()
+}
+
+fn changes(current: &[Setting], restored: &[Setting]) -> Vec<Change> {
+    let mut seen = BTreeSet::new();
+    current
+        .iter()
+        .chain(restored)
+        .map(|setting| setting.name)
+        .filter(|name| seen.insert(*name))
+        .map(|name| Change {
+            name,
+            removed: only_in(current, restored, name),
+            added: only_in(restored, current, name),
+        })
+        .filter(|change| !change.removed.is_empty() || !change.added.is_empty())
+        .collect()
+}
+
+/// Returns the values of a setting that `other` lacks.
+fn only_in(own: &[Setting], other: &[Setting], name: &str) -> Vec<String> {
+    let others = texts(other, name);
+    let mut texts = texts(own, name);
+    texts.retain(|text| !others.contains(text));
+    texts
+}
+
+fn texts(settings: &[Setting], name: &str) -> Vec<String> {
+    let named = settings.iter().filter(|setting| setting.name == name);
+    named.flat_map(|setting| &setting.values).map(|value| value.text.clone()).collect()
+}
