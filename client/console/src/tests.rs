@@ -1,8 +1,10 @@
 //! Tests the console through HTTP requests, as browsers send them.
 
+mod actions;
 mod browser;
 mod fixture;
 mod problems;
+mod views;
 
 use crate::assets::FILES;
 use crate::cluster::Cluster;
@@ -68,6 +70,13 @@ impl Browser {
 
     async fn post(&self, path: &str, body: &str) -> Response {
         self.send("POST", path, body).await
+    }
+
+    /// Returns the JSON of a request that must succeed.
+    async fn json(&self, path: &str) -> Value {
+        let response = self.get(path).await;
+        assert_eq!(response.status(), StatusCode::OK, "{path}");
+        serde_json::from_str(&text(response).await).unwrap()
     }
 
     /// Opens the stream, and returns its messages.

@@ -96,7 +96,7 @@ fn an_admin_sees_everything_and_scales(cluster: &Cluster, config: &Path) -> anyh
     let id = web["id"].as_str().context("no ID")?;
     let scaled =
         page.curl(&["-i", "-d", "{\"replicas\": 3}"], &format!("/api/services/{id}/scale"))?;
-    ensure!(scaled.contains("204"), "{scaled}");
+    ensure!(scaled.contains("200 OK"), "{scaled}");
     cluster.wait("the page to show the third task", || {
         let seen = page.first_message().ok()?;
         (service(&seen, "web")?["running"] == 3).then_some(())
@@ -105,25 +105,100 @@ fn an_admin_sees_everything_and_scales(cluster: &Cluster, config: &Path) -> anyh
     ensure!(logs.lines().all(|line| line.starts_with('{')), "{logs}");
     let audit = page.curl(&[], "/api/audit")?;
     ensure!(audit.contains("web"), "{audit}");
+    an_admin_restarts_stops_and_starts(cluster, &page, id)?;
+    an_admin_sees_and_removes_a_volume(cluster, &page)
+}
+
+fn an_admin_restarts_stops_and_starts(
+    cluster: &Cluster,
+    page: &Page<'_>,
+    id: &str,
+) -> anyhow::Result<()> {
+    let act = |action: &str| -> anyhow::Result<()> {
+        let path = format!("/api/services/{id}/{action}");
+        let done = page.curl(&["-i", "-m", "30", "-d", "{}"], &path)?;
+        ensure!(done.contains("200 OK"), "{action}: {done}");
+        Ok(())
+    };
+    let wait_for_running = |count: u32| {
+        cluster.wait("the page to show the number of tasks", || {
+            let seen = page.first_message().ok()?;
+            (service(&seen, "web")?["running"] == count).then_some(())
+        })
+    };
+    act("restart")?;
+    let spec: Value = serde_json::from_str(&page.curl(&[], &format!("/api/services/{id}/spec"))?)?;
+    ensure!(spec["settings"].to_string().contains("weft whoami"), "{spec}");
+    assert_eq!(spec["rollback"], serde_json::json!({"replaces_tasks": true, "changes": []}));
+    act("stop")?;
+    wait_for_running(0)?;
+    act("start")?;
+    wait_for_running(3)
+}
+
+fn an_admin_sees_and_removes_a_volume(cluster: &Cluster, page: &Page<'_>) -> anyhow::Result<()> {
+    cluster.first_manager().weft_ok(&["volume", "create", "scratch"])?;
+    for list in ["routes", "volumes", "images", "secrets", "configs"] {
+        let listed = page.curl(&["-i", "-m", "30"], &format!("/api/{list}"))?;
+        ensure!(listed.contains("200 OK"), "{list}: {listed}");
+        ensure!(listed.contains("scratch") == (list == "volumes"), "{list}: {listed}");
+    }
+    let removed = page.curl(&["-i", "-m", "30", "-d", "{}"], "/api/volumes/scratch/remove")?;
+    ensure!(removed.contains("200 OK"), "{removed}");
+    let left = cluster.first_manager().weft_ok(&["volume", "ls"])?;
+    ensure!(!left.contains("scratch"), "{left}");
+    Ok(())
+}
+
+/// Creates a user with these options, and opens the console as that user.
+fn open_as<'a>(
+    host: &'a Host,
+    config: &Path,
+    name: &str,
+    options: &[&str],
+) -> anyhow::Result<Page<'a>> {
+    let bundle = config.join(format!("{name}.weft")).display().to_string();
+    let create = ["user", "create", name, "--out", bundle.as_str()];
+    host.weft_ok(&[&create[..], options].concat())?;
+    let mut import = Command::new(weft_binary()?);
+    import.args(["context", "import", bundle.as_str(), "--name", name]).env("WEFT_CONFIG", config);
+    let imported = host.run(import)?;
+    ensure!(imported.success(), "{}", imported.combined());
+    Page::open(host, config, &["--context", name])
+}
+
+fn a_user_of_a_stack_cannot_reach_other_services(
+    cluster: &Cluster,
+    config: &Path,
+) -> anyhow::Result<()> {
+    let options = ["--role", "operator", "--stack", "shop"];
+    let page = open_as(cluster.first_manager(), config, "sam", &options)?;
+    ensure!(service(&page.first_message()?, "web").is_none());
+    let mut refusals = vec![page.curl(&["-i"], "/api/services/web/spec")?];
+    for action in ["restart", "run", "stop", "start", "rollback", "remove"] {
+        refusals.push(page.curl(&["-i", "-d", "{}"], &format!("/api/services/web/{action}"))?);
+    }
+    for refused in refusals {
+        ensure!(refused.starts_with("HTTP/1.1 4"), "{refused}");
+    }
     Ok(())
 }
 
 fn a_viewer_can_only_read(cluster: &Cluster, config: &Path) -> anyhow::Result<()> {
     let host = cluster.first_manager();
-    let bundle = config.join("vera.weft").display().to_string();
-    host.weft_ok(&["user", "create", "vera", "--role", "viewer", "--out", &bundle])?;
-    let mut import = Command::new(weft_binary()?);
-    import.args(["context", "import", &bundle, "--name", "vera"]).env("WEFT_CONFIG", config);
-    let imported = host.run(import)?;
-    ensure!(imported.success(), "{}", imported.combined());
-    let page = Page::open(host, config, &["--context", "vera"])?;
+    let page = open_as(host, config, "vera", &["--role", "viewer"])?;
     let seen = page.first_message()?;
     assert_eq!(seen["me"]["role"], "viewer");
     let id = service(&seen, "web").context("no service")?["id"].to_string();
     let scale = format!("/api/services/{}/scale", id.trim_matches('"'));
-    for refused in
-        [page.curl(&["-i", "-d", "{\"replicas\": 0}"], &scale)?, page.curl(&["-i"], "/api/audit")?]
-    {
+    let mut refusals = vec![page.curl(&["-i", "-d", "{\"replicas\": 0}"], &scale)?];
+    for path in ["/api/audit", "/api/secrets", "/api/configs"] {
+        refusals.push(page.curl(&["-i"], path)?);
+    }
+    for action in ["restart", "run", "stop", "start", "rollback", "remove"] {
+        refusals.push(page.curl(&["-i", "-d", "{}"], &format!("/api/services/web/{action}"))?);
+    }
+    for refused in refusals {
         ensure!(refused.contains("403") && refused.contains("not permitted"), "{refused}");
     }
     // The page is notified when the user's permissions are revoked.
@@ -143,6 +218,7 @@ fn users_see_the_cluster_with_their_own_permissions() -> anyhow::Result<()> {
     first_manager.weft_ok(&[&create[..], &["--", "weft", "whoami"]].concat())?;
     an_admin_sees_everything_and_scales(&cluster, config.path())?;
     a_viewer_can_only_read(&cluster, config.path())?;
+    a_user_of_a_stack_cannot_reach_other_services(&cluster, config.path())?;
     let top = first_manager.weft_ok(&["top"])?;
     ensure!(top.starts_with("1/1 managers, leader n1; 2/2 nodes ready"), "{top}");
     ensure!(top.contains("web.3"), "{top}");

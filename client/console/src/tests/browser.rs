@@ -2,12 +2,20 @@
 
 use super::{fixture, random};
 use crate::server::{Console, Site, serve};
+use axum::Router;
+use axum::http::header::CONTENT_TYPE;
+use axum::routing::{get, post};
+use std::process::Stdio;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::process::Command;
+use tokio::sync::mpsc;
+use tokio::time::timeout;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use weft_client::fake::FakeCluster;
 use weft_proto::time::SystemClock;
+use weft_proto::wire;
 
 /// Opens a page, and returns its DOM after a few seconds, along with its console errors.
 async fn open(url: &str) -> (String, String) {
@@ -110,4 +118,96 @@ async fn the_menu_and_a_long_event_fit_a_phone_and_a_desktop() {
     std::fs::write(dir.path().join("console.css"), include_str!("../../page/console.css")).unwrap();
     let (document, _) = open(&format!("file://{}", page.display())).await;
     has(&document, &["390 fits", "1440 fits"]);
+}
+
+/// Lets `clicks.js` confirm every action that the page offers, and returns its report.
+async fn click_everything(cluster: &FakeCluster) -> String {
+    fixture::add_storage(cluster);
+    fixture::accept_changes(cluster);
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let port = listener.local_addr().unwrap().port();
+    let console = Console::new(Site::loopback(port), Arc::new(SystemClock), random);
+    let link = console.invite(fixture::connect(cluster, "ada"));
+    let (sender, mut reports) = mpsc::unbounded_channel::<String>();
+    let html = concat!(
+        include_str!("../../page/index.html"),
+        "<script type=\"module\" src=\"/clicks.js\"></script>"
+    );
+    let script = include_str!("clicks.js");
+    let report = move |text: String| std::future::ready(sender.send(text).unwrap_or_default());
+    let routes = Router::new()
+        .route("/clicks", get(move || async move { ([(CONTENT_TYPE, "text/html")], html) }))
+        .route(
+            "/clicks.js",
+            get(move || async move { ([(CONTENT_TYPE, "text/javascript")], script) }),
+        )
+        .route("/report", post(report))
+        .merge(console.routes());
+    let server = tokio::spawn(async move { axum::serve(listener, routes).await });
+    let home = tempfile::tempdir().unwrap();
+    let mut browser = Command::new("chromium")
+        .args(["--headless", "--no-sandbox", "--disable-gpu"])
+        .arg(format!("--user-data-dir={}", home.path().display()))
+        .arg(format!("http://127.0.0.1:{port}/clicks{}", link.trim_start_matches('/')))
+        .stderr(Stdio::null())
+        .kill_on_drop(true)
+        .spawn()
+        .expect("chromium is missing: run make console");
+    let report = timeout(Duration::from_secs(120), reports.recv()).await.unwrap().unwrap();
+    browser.kill().await.unwrap();
+    server.abort();
+    report
+}
+
+#[tokio::test]
+#[ignore = "needs Chromium: run make console"]
+async fn operators_and_users_of_a_stack_confirm_each_action_with_its_command() {
+    for stack in ["", "shop"] {
+        let cluster = fixture::cluster(2);
+        fixture::limit_to_stack(&cluster, stack);
+        let expected = [
+            "weft service restart web",
+            "weft service scale web=2",
+            "weft service update web --image nginx:1",
+            "weft service stop web",
+            "weft service rm web",
+            "weft volume backup db",
+            "weft volume rm db",
+            "weft image rm i1",
+            "weft secret rm key",
+            "weft config rm key",
+            "finished",
+        ];
+        assert_eq!(click_everything(&cluster).await, expected.join("\n"));
+        let calls = fixture::CHANGES.map(|method| cluster.calls(method));
+        assert_eq!(calls, [3, 0, 1, 0, 1, 1, 1, 1, 1, 1]);
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs Chromium: run make console"]
+async fn a_stopped_service_offers_a_start_and_a_job_a_run() {
+    let cluster = fixture::cluster(2);
+    fixture::change_service(&cluster, |service| {
+        service.stopped = true;
+        service.previous = service.spec.clone();
+    });
+    let report = click_everything(&cluster).await;
+    has(&report, &["weft service start web", "weft service rollback web", "finished"]);
+    assert!(!report.contains("restart") && !report.contains("stop"), "{report}");
+    fixture::change_service(&cluster, |service| {
+        let spec = service.spec.as_mut().unwrap();
+        spec.replicated = None;
+        spec.global_job = Some(wire::GlobalJobMode {});
+    });
+    has(&click_everything(&cluster).await, &["weft service update web --force", "finished"]);
+}
+
+#[tokio::test]
+#[ignore = "needs Chromium: run make console"]
+async fn a_viewer_is_offered_no_action_and_no_secrets() {
+    let cluster = fixture::cluster(2);
+    fixture::show_trouble_to_viewer(&cluster);
+    assert_eq!(click_everything(&cluster).await, "finished");
+    assert_eq!(cluster.calls("ListSecrets") + cluster.calls("ListConfigs"), 0);
 }

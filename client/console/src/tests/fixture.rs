@@ -220,3 +220,94 @@ pub(super) fn limit_to_stack(fake: &FakeCluster, stack: &str) {
     let services = wire::ListServicesResponse { stack: stack.to_owned(), ..services(2, 2) };
     fake.set_response("ListServices", &services);
 }
+
+/// The methods that the actions on services, volumes, images, secrets and configs call.
+pub(super) const CHANGES: [&str; 10] = [
+    "UpdateService",
+    "StartService",
+    "StopService",
+    "RollbackService",
+    "RemoveService",
+    "StartVolumeJob",
+    "RemoveVolume",
+    "RemoveImage",
+    "RemoveSecret",
+    "RemoveConfig",
+];
+
+/// Lets all changes succeed.
+pub(super) fn accept_changes(fake: &FakeCluster) {
+    for method in CHANGES {
+        // An empty message is a valid response of any type.
+        fake.set_response(method, &wire::StopServiceResponse::default());
+    }
+}
+
+/// Changes the service in the list.
+pub(super) fn change_service(fake: &FakeCluster, change: impl FnOnce(&mut wire::Service)) {
+    let mut listed = services(2, 2);
+    change(listed.services[0].service.as_mut().unwrap());
+    fake.set_response("ListServices", &listed);
+}
+
+pub(super) fn label(key: &str, value: &str) -> wire::Label {
+    wire::Label { key: key.to_owned(), value: value.to_owned() }
+}
+
+/// Adds a volume, an unused image, a secret and a config.
+pub(super) fn add_storage(fake: &FakeCluster) {
+    let spec = wire::VolumeSpec {
+        name: "db".to_owned(),
+        labels: vec![label("weft.stack", "shop")],
+        ..wire::VolumeSpec::default()
+    };
+    let standby = wire::SpareCopy {
+        volume: "db".to_owned(),
+        role: "standby".to_owned(),
+        at_ms: 5,
+        bytes: 50,
+    };
+    let volume = wire::VolumeListing {
+        volume: Some(wire::Volume { id: "v1".to_owned(), spec: Some(spec), ..Default::default() }),
+        source: "db".to_owned(),
+        users: vec!["service web".to_owned()],
+        copies: vec![wire::CopyListing {
+            node_id: "n1".to_owned(),
+            hostname: "n1".to_owned(),
+            state: "current".to_owned(),
+            ..wire::CopyListing::default()
+        }],
+        protection: Some(wire::VolumeProtection {
+            backup_at_ms: 7,
+            backup_target: "offsite".to_owned(),
+            spares: vec![wire::SpareListing { spare: Some(standby), hostname: "n2".to_owned() }],
+            ..wire::VolumeProtection::default()
+        }),
+        ..wire::VolumeListing::default()
+    };
+    let bind = wire::VolumeListing { source: "/srv".to_owned(), volume: None, ..volume.clone() };
+    let volumes = wire::ListVolumesResponse { volumes: vec![volume, bind], shown: shown(5) };
+    fake.set_response("ListVolumes", &volumes);
+
+    let image = wire::StoredImage {
+        id: "i1".to_owned(),
+        name: "app:1".to_owned(),
+        blobs: vec![wire::Blob { size: 20, ..wire::Blob::default() }; 2],
+        ..wire::StoredImage::default()
+    };
+    let images = vec![wire::ImageListing { image: Some(image), copies: 1, services: Vec::new() }];
+    let images = wire::ListImagesResponse { images, managers: 1, architectures: Vec::new() };
+    fake.set_response("ListImages", &images);
+
+    // Managers never send the data of a secret. Here it shows that the console would not either.
+    let file = wire::Material {
+        id: "f1".to_owned(),
+        spec: Some(wire::MaterialSpec { name: "key".to_owned(), ..wire::MaterialSpec::default() }),
+        versions: vec![wire::MaterialVersion { number: 2, at_ms: 9, data: b"hunter2".to_vec() }],
+        ..wire::Material::default()
+    };
+    let listing = wire::MaterialListing { material: Some(file), used_by: vec!["web".to_owned()] };
+    let files = wire::ListMaterialsResponse { materials: vec![listing], shown: shown(5) };
+    fake.set_response("ListSecrets", &files);
+    fake.set_response("ListConfigs", &files);
+}

@@ -1,0 +1,133 @@
+//! Each action sends the request of its command, and only for the page's signed-in user.
+
+use super::{ADDRESS, Browser, fixture, text};
+use axum::body::Body;
+use axum::http::{Request, StatusCode};
+use tonic::Status;
+use tower::ServiceExt;
+use weft_client::fake::FakeCluster;
+use weft_proto::wire;
+
+const ACTIONS: [&str; 13] = [
+    "/api/services/s1/scale",
+    "/api/services/s1/image",
+    "/api/services/s1/restart",
+    "/api/services/s1/run",
+    "/api/services/s1/stop",
+    "/api/services/s1/start",
+    "/api/services/s1/rollback",
+    "/api/services/s1/remove",
+    "/api/volumes/db/backup",
+    "/api/volumes/db/remove",
+    "/api/images/i1/remove",
+    "/api/secrets/f1/remove",
+    "/api/configs/f1/remove",
+];
+
+/// Fits every action.
+const BODY: &str = r#"{"replicas": 3, "image": "nginx:2"}"#;
+
+async fn open() -> (FakeCluster, Browser) {
+    let fake = fixture::cluster(2);
+    fixture::accept_changes(&fake);
+    let browser = Browser::open(fixture::connect(&fake, "ada")).await;
+    (fake, browser)
+}
+
+fn updates(fake: &FakeCluster) -> Vec<wire::UpdateServiceRequest> {
+    fake.requests("UpdateService")
+}
+
+#[tokio::test]
+async fn no_action_works_without_a_session_from_another_site_or_by_a_link() {
+    let (fake, browser) = open().await;
+    let anonymous = Browser { routes: browser.routes.clone(), cookie: String::new() };
+    for path in ACTIONS {
+        assert_eq!(anonymous.post(path, BODY).await.status(), StatusCode::UNAUTHORIZED, "{path}");
+        assert_eq!(browser.get(path).await.status(), StatusCode::METHOD_NOT_ALLOWED, "{path}");
+        let foreign = Request::post(path)
+            .header("host", ADDRESS)
+            .header("origin", "http://weft.invalid")
+            .header("cookie", &browser.cookie)
+            .body(Body::from(BODY))
+            .unwrap();
+        let response = browser.routes.clone().oneshot(foreign).await.unwrap();
+        assert_eq!(response.status(), StatusCode::FORBIDDEN, "{path}");
+    }
+    assert_eq!(fixture::CHANGES.map(|method| fake.calls(method)), [0; 10]);
+}
+
+#[tokio::test]
+async fn every_action_passes_on_the_managers_refusal() {
+    let (fake, browser) = open().await;
+    for path in ACTIONS {
+        assert_eq!(browser.post(path, BODY).await.status(), StatusCode::OK, "{path}");
+    }
+    for method in fixture::CHANGES {
+        fake.set_error(method, Status::permission_denied("ask an operator"));
+    }
+    for path in ACTIONS {
+        let response = browser.post(path, BODY).await;
+        assert_eq!(response.status(), StatusCode::FORBIDDEN, "{path}");
+        assert!(text(response).await.contains("ask an operator"), "{path}");
+    }
+}
+
+#[tokio::test]
+async fn a_restart_forces_an_update_and_starts_a_stopped_service_instead() {
+    let (fake, browser) = open().await;
+    browser.post("/api/services/s1/restart", "{}").await;
+    let mut spec = fixture::service(2).spec.unwrap();
+    spec.task.as_mut().unwrap().force_update = 1;
+    assert_eq!(updates(&fake)[0].spec, Some(spec));
+    fixture::change_service(&fake, |service| service.stopped = true);
+    browser.post("/api/services/s1/restart", "{}").await;
+    assert_eq!((fake.calls("UpdateService"), fake.calls("StartService")), (1, 1));
+}
+
+#[tokio::test]
+async fn another_image_is_checked_and_resolved_again_and_warnings_are_shown() {
+    let (fake, browser) = open().await;
+    fixture::change_service(&fake, |service| {
+        let task = service.spec.as_mut().unwrap().task.as_mut().unwrap();
+        task.image.as_mut().unwrap().digest = "sha256:old".to_owned();
+    });
+    let warnings = vec!["it is stopped".to_owned()];
+    let updated = wire::UpdateServiceResponse { warnings, ..Default::default() };
+    fake.set_response("UpdateService", &updated);
+    let invalid = browser.post("/api/services/s1/image", r#"{"image": "NGINX"}"#).await;
+    assert_eq!(invalid.status(), StatusCode::BAD_REQUEST);
+    let response = browser.post("/api/services/s1/image", BODY).await;
+    assert_eq!(text(response).await, r#"["it is stopped"]"#);
+    let request = updates(&fake).remove(0);
+    assert!(request.resolve_image);
+    let image = request.spec.unwrap().task.unwrap().image.unwrap();
+    assert_eq!((image.reference.as_str(), image.digest.as_str()), ("nginx:2", ""));
+}
+
+#[tokio::test]
+async fn an_update_is_repeated_after_a_conflict_and_retried_during_an_election() {
+    let fake = fixture::cluster(2)
+        .fails("UpdateService", Status::aborted("it was changed"))
+        .fails("UpdateService", Status::unavailable("no leader"))
+        .returns("UpdateService", &wire::UpdateServiceResponse::default());
+    let browser = Browser::open(fixture::connect(&fake, "ada")).await;
+    assert_eq!(browser.post("/api/services/s1/run", "{}").await.status(), StatusCode::OK);
+    let sent = updates(&fake);
+    assert_eq!((sent.len(), fake.calls("ListServices")), (3, 2));
+    assert_ne!(sent[0].request_id, sent[1].request_id);
+    assert_eq!(sent[1].request_id, sent[2].request_id, "so that the job runs once");
+}
+
+#[tokio::test]
+async fn a_backup_names_its_volume_and_no_removal_is_forced() {
+    let (fake, browser) = open().await;
+    browser.post("/api/volumes/db/backup", r#"{"to": "offsite"}"#).await;
+    let job = fake.requests::<wire::StartVolumeJobRequest>("StartVolumeJob").remove(0);
+    assert_eq!((job.action.as_str(), job.target.as_str()), ("backup", "offsite"));
+    assert_eq!(job.volumes, ["db"]);
+    browser.post("/api/volumes/db/remove", r#"{"force": true}"#).await;
+    browser.post("/api/images/i1/remove", r#"{"force": true}"#).await;
+    assert!(!fake.requests::<wire::RemoveVolumeRequest>("RemoveVolume")[0].force);
+    assert!(!fake.requests::<wire::RemoveImageRequest>("RemoveImage")[0].force);
+}

@@ -1,0 +1,47 @@
+// Opens the first object of each list, confirms all its actions, and reports their commands and errors.
+
+const report = [];
+const find = (selector) => document.querySelector(selector);
+
+async function until(check) {
+  for (;;) {
+    const found = check();
+    if (found) return found;
+    await new Promise((resume) => setTimeout(resume, 20));
+  }
+}
+
+async function confirm(button) {
+  button.click();
+  const dialog = await until(() => find('dialog'));
+  const input = dialog.querySelector('input');
+  const submit = dialog.querySelector('[type=submit]');
+  if (submit.disabled) {
+    input.value = find('h1').textContent;
+    input.dispatchEvent(new Event('input'));
+  }
+  report.push(dialog.querySelector('.command code').textContent);
+  submit.click();
+  const error = dialog.querySelector('[role=alert]');
+  await until(() => !dialog.isConnected || error.textContent);
+  if (error.textContent) report.push(error.textContent);
+  dialog.remove();
+}
+
+try {
+  await until(() => find('.figures'));
+  for (const list of ['services', 'volumes', 'images', 'secrets', 'configs']) {
+    if (!find(`nav a[href="#/${list}"]`)) continue;
+    location.hash = `#/${list}`;
+    await until(() => find('h1').textContent.toLowerCase() === list && find('td.main'));
+    if (list !== 'images') {
+      find('td.main a').click();
+      await until(() => find('.facts'));
+    }
+    for (const button of document.querySelectorAll('.title .buttons button, td .buttons button')) await confirm(button);
+  }
+  report.push('finished');
+} catch (error) {
+  report.push(error.stack);
+}
+await fetch('/report', { method: 'POST', body: report.join('\n') });

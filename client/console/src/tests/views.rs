@@ -1,0 +1,145 @@
+//! What pages fetch while they are open. Their scripts depend on these keys.
+
+use super::fixture::label;
+use super::{Browser, fixture};
+use axum::http::StatusCode;
+use futures::StreamExt;
+use serde_json::json;
+use weft_client::fake::FakeCluster;
+use weft_proto::wire;
+
+async fn open() -> (FakeCluster, Browser) {
+    let fake = fixture::cluster(2);
+    fixture::add_storage(&fake);
+    let browser = Browser::open(fixture::connect(&fake, "ada")).await;
+    (fake, browser)
+}
+
+#[tokio::test]
+async fn views_need_a_session_and_the_live_stream_does_not_read_them() {
+    let (fake, browser) = open().await;
+    browser.live().await.next().await.unwrap();
+    let anonymous = Browser { routes: browser.routes.clone(), cookie: String::new() };
+    let lists = ["routes", "volumes", "images", "secrets", "configs"];
+    let details = ["services/s1/spec", "volumes/db/backups", "configs/f1/data"];
+    for path in lists.into_iter().chain(details) {
+        let response = anonymous.get(&format!("/api/{path}")).await;
+        assert_eq!(response.status(), StatusCode::UNAUTHORIZED, "{path}");
+    }
+    for method in ["ListCertificates", "ListVolumes", "ListImages", "ListSecrets", "ListConfigs"] {
+        assert_eq!(fake.calls(method), 0, "{method}");
+    }
+}
+
+#[tokio::test]
+async fn a_spec_links_to_its_objects_and_a_rollback_keeps_the_replicas() {
+    let (fake, browser) = open().await;
+    fixture::change_service(&fake, |service| {
+        service.previous = fixture::service(9).spec;
+        let task = service.spec.as_mut().unwrap().task.as_mut().unwrap();
+        task.image.as_mut().unwrap().reference = "nginx:2".to_owned();
+        task.limits = Some(wire::Resources { nano_cpus: 500_000_000, memory_bytes: 512 << 20 });
+    });
+    let spec = browser.json("/api/services/s1/spec").await;
+    let networks = json!({
+        "group": "Network", "name": "Networks",
+        "values": [{"text": "front", "link": "networks/net1"}],
+    });
+    assert!(spec["settings"].as_array().unwrap().contains(&networks), "{spec}");
+    let changes = json!([
+        {"name": "Image", "removed": ["nginx:2"], "added": ["nginx:1"]},
+        {"name": "Limits", "removed": ["CPUs 0.5", "memory 512 MiB"], "added": []},
+    ]);
+    assert_eq!(spec["rollback"], json!({"replaces_tasks": true, "changes": changes}));
+    assert_eq!(spec["other_images"], json!({"t1": "nginx:1", "t2": "nginx:1"}));
+}
+
+#[tokio::test]
+async fn routes_are_read_in_the_managers_context_also_if_it_lists_no_certificates() {
+    let (fake, browser) = open().await;
+    let mut listed = fixture::services(2, 2);
+    let spec = listed.services[0].service.as_mut().unwrap().spec.as_mut().unwrap();
+    spec.labels = vec![label("weft.http.host", "a.test")];
+    listed.route_contexts = vec![wire::RouteContext {
+        service_id: "s1".to_owned(),
+        ports: vec![8080],
+        context: Vec::new(),
+        problems: vec![label("a", "ambiguous")],
+    }];
+    fake.set_response("ListServices", &listed);
+    let all = browser.json("/api/routes").await;
+    assert_eq!(all["routes"][0]["address"], "http://a.test");
+    assert_eq!(all["routes"][0]["service"], "s1");
+    assert_eq!(all["routes"][0]["port"], 8080);
+    assert_eq!(all["routes"][1]["problem"], "label a: ambiguous");
+    assert_eq!(all["certificates"], json!([]));
+}
+
+#[tokio::test]
+async fn a_volume_has_the_size_of_its_newest_copy_and_its_last_job() {
+    let (fake, browser) = open().await;
+    let without_history = json!([{
+        "id": "v1", "name": "db", "stack": "shop", "driver": "", "options": [],
+        "labels": ["weft.stack=shop"], "created": 0, "users": ["service web"],
+        "copies": [
+            {"node": "n1", "hostname": "n1", "state": "current", "replicas": [], "node_down": false},
+        ],
+        "spares": [{"hostname": "n2", "role": "standby", "at": 5, "bytes": 50}],
+        "size": 50, "backed_up": 7, "backup_target": "offsite", "job": null, "problems": [],
+    }]);
+    assert_eq!(browser.json("/api/volumes").await, without_history);
+
+    let backup = |at_ms, bytes, dump| wire::BackupListing {
+        backup: Some(wire::BackupRecord { snapshot: "abc".to_owned(), at_ms, bytes, dump }),
+        volume: "db".to_owned(),
+        target: "offsite".to_owned(),
+    };
+    let backups = vec![backup(6, 60, false), backup(7, 1, true)];
+    fake.set_response("ListBackups", &wire::ListBackupsResponse { backups });
+    let job = wire::VolumeJob {
+        volumes: vec![wire::JobVolume { name: "db".to_owned(), ..wire::JobVolume::default() }],
+        error: "no space".to_owned(),
+        ..wire::VolumeJob::default()
+    };
+    let jobs = vec![wire::JobListing { job: Some(job), ..wire::JobListing::default() }];
+    fake.set_response("ListVolumeJobs", &wire::ListVolumeJobsResponse { jobs });
+    let volumes = browser.json("/api/volumes").await;
+    assert_eq!(volumes[0]["size"], 60, "a dump says nothing about the size");
+    assert_eq!(volumes[0]["job"]["error"], "no space");
+    assert_eq!(
+        browser.json("/api/volumes/db/backups").await[0],
+        json!({"snapshot": "abc", "target": "offsite", "at": 7, "bytes": 1, "dump": true})
+    );
+}
+
+#[tokio::test]
+async fn images_are_stored_or_come_from_registries() {
+    let (_fake, browser) = open().await;
+    let images = browser.json("/api/images").await;
+    assert_eq!(images["stored"][0]["origin"], "pushed");
+    assert_eq!(images["stored"][0]["size"], 40);
+    assert_eq!(images["pulled"], json!([{"name": "nginx:1", "digest": "", "services": ["web"]}]));
+}
+
+#[tokio::test]
+async fn only_the_data_of_configs_can_be_read() {
+    let (_fake, browser) = open().await;
+    let rows = json!([{
+        "id": "f1", "name": "key", "stack": "", "version": 2, "changed": 9, "created": 0,
+        "template": false, "labels": [], "services": ["web"],
+    }]);
+    assert_eq!(browser.json("/api/secrets").await, rows);
+    assert_eq!(browser.json("/api/configs").await, rows);
+    assert_eq!(browser.json("/api/configs/f1/data").await, json!({"bytes": 7, "text": "hunter2"}));
+    assert_eq!(browser.get("/api/secrets/f1/data").await.status(), StatusCode::NOT_FOUND);
+}
+
+#[tokio::test]
+async fn logs_are_followed_unless_only_past_lines_are_requested() {
+    let fake = fixture::cluster(2).streams("ServiceLogs", &[wire::LogLine::default()]);
+    let browser = Browser::open(fixture::connect(&fake, "ada")).await;
+    browser.get("/api/logs?target=t1&tail=5").await;
+    browser.get("/api/logs?target=t1&tail=5&follow=false").await;
+    let requests: Vec<wire::ServiceLogsRequest> = fake.requests("ServiceLogs");
+    assert_eq!((requests[0].follow, requests[1].follow), (true, false));
+}
