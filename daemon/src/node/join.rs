@@ -13,10 +13,11 @@ use tokio::time::timeout;
 use tonic::{Code, Status};
 use weft_pki::renewal::Policy;
 use weft_pki::{
-    CertificateChain, Credentials, JoinToken, LiveCredentials, PrivateKey, RootCert, TrustBundle,
+    CertificateChain, ConnectError, Credentials, JoinToken, LiveCredentials, PrivateKey, RootCert, TrustBundle,
     certificate_request, enrol_channel,
 };
 use weft_proto::defaults::CONTROL_PORT;
+use weft_proto::object::is_private;
 use weft_proto::wire::ca_client::CaClient;
 use weft_proto::{ClusterId, JoinTokenId, Role, wire};
 
@@ -275,10 +276,22 @@ async fn resolve(text: &str) -> anyhow::Result<SocketAddr> {
 /// Converts a manager's error status to a message for the user.
 fn join_error(remote: SocketAddr, status: &Status) -> anyhow::Error {
     match weft_pki::explain(status) {
-        Some(why) => anyhow!("cannot join through {remote}: {why}"),
+        Some(why) => anyhow!("cannot join through {remote}: {why}{}", hairpin_hint(remote, status)),
         None if status.code() == Code::Unavailable => {
             anyhow!("cannot join through {remote}: {}", status.message())
         }
         None => anyhow!("{}", status.message()),
+    }
+}
+
+/// Many routers do not forward a connection to their public address from the inside.
+fn hairpin_hint(remote: SocketAddr, status: &Status) -> &'static str {
+    let is_unanswered = |error: &ConnectError| {
+        matches!(error, ConnectError::Dial { .. } | ConnectError::Timeout { .. })
+    };
+    if !is_private(remote.ip()) && weft_pki::connect_error(status).is_some_and(is_unanswered) {
+        "; from inside the manager's own network, use its private address"
+    } else {
+        ""
     }
 }

@@ -548,9 +548,9 @@ fn receiver() -> impl Strategy<Value = crate::object::Receiver> {
             at,
         };
         Receiver {
-            name: crate::fixture::name("ops"),
+            name: "ops".parse().unwrap(),
             format: MessageFormat::Slack,
-            stack: full.then(|| crate::fixture::name("shop")),
+            stack: full.then(|| "shop".parse().unwrap()),
             heartbeat: full.then_some(Duration::from_secs(30)),
             delay: Duration::from_secs(60),
             open: [(key, title)].into(),

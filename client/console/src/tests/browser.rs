@@ -134,7 +134,10 @@ async fn click_everything(cluster: &FakeCluster) -> String {
         "<script type=\"module\" src=\"/clicks.js\"></script>"
     );
     let script = include_str!("clicks.js");
-    let report = move |text: String| std::future::ready(sender.send(text).unwrap_or_default());
+    let report = move |text: String| {
+ drop(sender.send(text));
+ std::future::ready(())
+ };
     let routes = Router::new()
         .route("/clicks", get(move || async move { ([(CONTENT_TYPE, "text/html")], html) }))
         .route(
