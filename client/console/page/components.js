@@ -144,7 +144,7 @@ export function list({ filter: hint, text, controls, ...options }) {
   // Narrow tables have no headers to click.
   const menu = h('select.narrow', { 'aria-label': `Order of ${label}`, onchange: (event) => { orders.set(label, { name: event.target.value, sign: 1 }); redraw(); } },
     h('option', { value: '' }, 'Sort'),
-    columns.filter((column) => column.by).map(({ name }) => h('option', { value: name, selected: name === orders.get(label)?.name }, name)));
+    columns.filter((column) => column.by && !options.without?.includes(column.name)).map(({ name }) => h('option', { value: name, selected: name === orders.get(label)?.name }, name)));
   return h('div', { 'data-key': hint },
     h('div.bar', {}, filter(hint), menu, controls, h('span.quiet.count', { role: 'status' }, words.length ? `${number(rows.length)} of ${number(all.length)}` : `${number(all.length)} in all`)),
     table({ ...options, rows, empty: all.length ? 'Nothing matches the filter.' : options.empty }));

@@ -5,6 +5,7 @@ import { request, mayChange, store } from './store.js';
 import { facts, refresh, stackLink, state, table } from './components.js';
 import { remote } from './remote.js';
 import { routeTable } from './routes.js';
+import { USAGE } from './stats.js';
 import { taskTable } from './tasks.js';
 
 const RANK = { bad: 0, working: 1, good: 2 };
@@ -146,7 +147,7 @@ export function network(id) {
       facts([['Subnets', found.subnets.join(', ')], ['Stack', stackLink(found.stack)], ['Outside', found.internal ? 'not reachable: it is internal' : 'reachable'], ['ID', h('code', {}, found.id)]]),
       picture([found]),
       h('h2', {}, 'Tasks'),
-      taskTable(`Tasks on ${found.name}`, tasks.sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true })), 'No task is on it.'),
+      taskTable(`Tasks on ${found.name}`, tasks.sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true })), 'No task is on it.', { without: USAGE }),
     ],
   };
 }

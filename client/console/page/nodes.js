@@ -5,6 +5,7 @@ import { store } from './store.js';
 import { drain, activate } from './actions.js';
 import { buttons, byHealth, facts, list, missing, rank, state, table, time } from './components.js';
 import { remote } from './remote.js';
+import { gaps, usageColumns, usagePlots } from './stats.js';
 import { taskTable } from './tasks.js';
 import { volumeTable } from './volumes.js';
 import { bytes, cpus } from './format.js';
@@ -18,8 +19,7 @@ const columns = [
   { name: 'State', kind: 'status', by: rank, cell: (node) => state(node.health, status(node)) },
   { name: 'Manager', by: 'manager', cell: (node) => node.manager },
   { name: 'Tasks', kind: 'number', by: (node) => -node.tasks, cell: (node) => h('span', {}, String(node.tasks), h('span.narrow', {}, node.tasks === 1 ? ' task' : ' tasks')) },
-  { name: 'CPUs', kind: 'wide number', by: (node) => -node.nano_cpus, cell: (node) => cpus(node.nano_cpus) },
-  { name: 'Memory', kind: 'wide number', by: (node) => -node.memory, cell: (node) => bytes(node.memory) },
+  ...usageColumns('nodes'),
   { name: 'Address', kind: 'wide', by: 'address', cell: (node) => node.address },
   { name: 'Release', kind: 'wide', by: 'version', cell: (node) => node.version },
   { name: 'Message', kind: 'note', cell: (node) => node.message },
@@ -37,7 +37,7 @@ export function nodeTable(brief) {
   return list({ label: 'All nodes', rows, columns, empty, filter: 'Filter by name, address or label', text: (node) => [node.name, node.address, node.labels, status(node)] });
 }
 
-export const nodes = () => ({ title: 'Nodes', content: nodeTable(false) });
+export const nodes = () => ({ title: 'Nodes', content: [gaps(), nodeTable(false)] });
 
 export function node(id) {
   const found = store.nodes.get(id);
@@ -61,6 +61,7 @@ export function node(id) {
         ['Release', found.version],
         ['ID', h('code', {}, found.id)],
       ]),
+      offered && h('section', { 'data-key': 'usage' }, h('h2', {}, 'Use of the whole machine'), gaps((other) => other === id), usagePlots('nodes', found)),
       h('h2', {}, 'Tasks'),
       taskTable(`Tasks on ${found.name}`, tasksOf(id).sort(byHealth), 'It runs no tasks.', { first: 25, without: ['Node'] }),
       volumes.length > 0 && [h('h2', {}, 'Volumes'), volumeTable(`Volumes on ${found.name}`, volumes)],

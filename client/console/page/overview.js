@@ -6,6 +6,7 @@ import { eventTable } from './history.js';
 import { nodeTable } from './nodes.js';
 import { byHealth, problems } from './components.js';
 import { serviceTable } from './services.js';
+import { USAGE } from './stats.js';
 import { number, plural } from './format.js';
 
 function spare({ voters, reachable }) {
@@ -42,7 +43,7 @@ export function overview() {
         h('h2', {}, list.length ? `${plural(list.length, 'thing')} ${list.length === 1 ? 'needs' : 'need'} attention` : 'Nothing needs attention'),
         list.length > 0 && problems(list)),
       h('div.columns', {},
-        h('section', {}, h('h2', {}, 'Services'), serviceTable('Services', [...store.services.values()].sort(byHealth).slice(0, 25), ['Stack', 'Runs', 'Ports', 'Changed']),
+        h('section', {}, h('h2', {}, 'Services'), serviceTable('Services', [...store.services.values()].sort(byHealth).slice(0, 25), ['Stack', 'Runs', 'Ports', 'Changed', ...USAGE]),
           store.services.size > 25 && h('p', {}, h('a', { href: '#/services' }, `All ${number(store.services.size)} services`))),
         h('div', {},
           store.nodes.size > 0 && h('section', {}, h('h2', {}, 'Nodes'), nodeTable(true)),

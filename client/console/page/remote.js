@@ -4,7 +4,7 @@ import { h } from './dom.js';
 import { request } from './store.js';
 import { refresh } from './components.js';
 
-// Minimum interval between two fetches of a path, and how long an unused response is kept.
+// Default interval between two fetches of a path, and how long an unused response is kept.
 const INTERVAL = 4_000;
 const KEEP = 60_000;
 const known = new Map();
@@ -25,11 +25,11 @@ async function load(path, entry) {
 }
 
 // Returns the last response for a path, as { data, error }, and fetches it again if it is old.
-export function remote(path) {
+export function remote(path, interval = INTERVAL) {
   for (const [other, { used }] of known) if (other !== path && Date.now() - used > KEEP) known.delete(other);
   const entry = known.get(path) ?? known.set(path, { at: 0 }).get(path);
   entry.used = Date.now();
-  if (!entry.busy && !document.hidden && Date.now() - entry.at > INTERVAL) load(path, entry);
+  if (!entry.busy && !document.hidden && Date.now() - entry.at > interval) load(path, entry);
   return entry;
 }
 

@@ -4,6 +4,7 @@ import { h } from './dom.js';
 import { now, store } from './store.js';
 import { byHealth, list, rank, serviceLink, serviceLinks, state, table } from './components.js';
 import { withRemote } from './remote.js';
+import { gaps, trafficColumns } from './stats.js';
 import { clock, day, plural } from './format.js';
 
 // A certificate that expires sooner needs attention, unless the cluster renews it. In milliseconds.
@@ -69,7 +70,8 @@ export const routeTable = (label, listed, test = () => true) => table({ label, c
 export const routes = () => ({
   title: 'Routes',
   content: withRemote('/api/routes', (listed) => [
-    list({ label: 'All routes', columns, rows: rows(listed), empty: EMPTY, filter: 'Filter by host, path or service', text: (route) => [route.address, serviceName(route), route.status] }),
+    listed.routes.length > 0 && [gaps(), h('p.gaps', {}, 'Requests, errors and latency are those of the last five minutes, for all routes of a service together.')],
+    list({ label: 'All routes', columns: [...columns.slice(0, -1), ...trafficColumns, columns.at(-1)], rows: rows(listed), empty: EMPTY, filter: 'Filter by host, path or service', text: (route) => [route.address, serviceName(route), route.status] }),
     listed.certificates.length > 0 && [h('h2', {}, 'Certificates'),
       list({ label: 'Certificates', columns: certificateColumns, rows: certificates(listed), filter: 'Filter certificates', text: (row) => [row.host, row.services, row.status] })],
   ]),

@@ -6,6 +6,7 @@ import { changeImage, changes, remove, restart, rollBack, runNow, scale, start, 
 import { buttons, byHealth, excerpt, facts, joined, lastLines, link, list, missing, networkLink, progress, rank, stackLink, state, table, time } from './components.js';
 import { remote, withRemote } from './remote.js';
 import { routeTable } from './routes.js';
+import { USAGE, gaps, trafficPlots, usageColumns, usagePlots } from './stats.js';
 import { taskTable } from './tasks.js';
 
 function counts({ stopped, running, completed, wanted }) {
@@ -17,6 +18,7 @@ const STATES = { bad: 'needs attention', working: 'changing', good: 'healthy' };
 const columns = [
   { name: 'Service', kind: 'main', by: 'name', cell: (service) => link('services', service.id, service.name) },
   { name: 'Tasks', kind: 'status', by: rank, cell: (service) => state(service.health, counts(service)) },
+  ...usageColumns('services'),
   { name: 'Stack', kind: 'wide', by: 'stack', cell: (service) => stackLink(service.stack) },
   { name: 'Runs', kind: 'wide', by: 'runs', cell: (service) => h('code', { title: service.runs }, service.runs) },
   { name: 'Ports', kind: 'wide', cell: (service) => joined(service.ports.map((port) => h('span.whole', {}, port)), 3) },
@@ -28,10 +30,10 @@ export const serviceTable = (label, rows, without) => table({ label, rows, colum
 
 export const services = () => ({
   title: 'Services',
-  content: list({
+  content: [gaps(), list({
     label: 'All services', columns, empty: 'There are no services.', rows: [...store.services.values()].sort(byHealth),
     filter: 'Filter by name, stack or image', text: (service) => [service.name, service.stack, service.runs, service.ports],
-  }),
+  })],
 });
 
 function update(service) {
@@ -60,12 +62,15 @@ function status(service, spec) {
       ['Last update', last && !last.active && !last.paused && [`${last.state}, started `, time(last.started)]],
     ]),
     update(service),
+    // Any node may route requests, wherever the tasks run.
+    h('section', { 'data-key': 'usage' }, h('h2', {}, 'Use of all its tasks'),
+      gaps((node) => spec?.routed || tasks.some((task) => task.node === node && task.health !== 'past')), usagePlots('services', service)),
     h('section', { 'data-key': 'tasks' }, h('h2', {}, 'Tasks'),
       taskTable(`Tasks of ${service.name}`, tasks.filter((task) => task.health !== 'past').sort(byHealth), 'It runs no tasks.', { first: 5, without: ['Service'] }),
       ended.length > 0 && h('details', { 'data-key': 'ended' }, h('summary', {}, `Ended tasks (${ended.length})`),
-        taskTable(`Ended tasks of ${service.name}`, ended, '', { first: 10, without: ['Service'], imageOf }))),
+        taskTable(`Ended tasks of ${service.name}`, ended, '', { first: 10, without: ['Service', ...USAGE], imageOf }))),
     h('section', { 'data-key': 'output' }, h('h2', {}, 'Output'), h('weft-logs', { target: service.id, name: service.name, tasks: tasks.length })),
-    spec?.routed && h('section', { 'data-key': 'routes' }, h('h2', {}, 'Routes'),
+    spec?.routed && h('section', { 'data-key': 'routes' }, h('h2', {}, 'Routes'), trafficPlots(service.id),
       withRemote('/api/routes', (all) => routeTable(`Routes of ${service.name}`, all, (route) => route.service === service.id))),
   ];
 }

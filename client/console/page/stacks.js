@@ -8,6 +8,7 @@ import { remote } from './remote.js';
 import { routeTable } from './routes.js';
 import { fileTable } from './secrets.js';
 import { serviceTable } from './services.js';
+import { gaps } from './stats.js';
 import { volumeTable } from './volumes.js';
 
 function summary(name, services) {
@@ -65,7 +66,7 @@ export function stack(name) {
     title: name,
     aside: state(found.health, found.status),
     content: [
-      section('Services', serviceTable(`Services of ${name}`, found.services, ['Stack'])),
+      section('Services', [gaps(), serviceTable(`Services of ${name}`, found.services, ['Stack'])]),
       fetched('Routes', (listed, label) => listed.routes.some(isOwnRoute) && routeTable(label, listed, isOwnRoute)),
       fetched('Volumes', (rows, label) => rows.some(isOwn) && volumeTable(label, rows.filter(isOwn))),
       mayReadSecrets() && [fetched('Secrets', files('secret')), fetched('Configs', files('config'))],

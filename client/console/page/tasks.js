@@ -4,6 +4,7 @@ import { h } from './dom.js';
 import { store } from './store.js';
 import { byHealth, choice, chosen, excerpt, facts, link, list, networkLink, nodeLink, nodeName, rank, serviceLink, state, table, time } from './components.js';
 import { remote } from './remote.js';
+import { USAGE, gaps, usageColumns, usageFacts } from './stats.js';
 
 const WHICH = 'Which tasks';
 
@@ -18,6 +19,7 @@ const columns = [
   { name: 'Service', kind: 'wide', cell: (task) => serviceLink(task.service) },
   { name: 'Node', by: (task) => nodeName(task.node), cell: (task) => nodeLink(task.node) },
   { name: 'Since', kind: 'end', by: (task) => -task.since, cell: (task) => time(task.since) },
+  ...usageColumns('tasks'),
   { name: 'Message', kind: 'note', cell: (task) => excerpt(message(task)) },
 ];
 
@@ -36,12 +38,12 @@ export function tasks() {
   const which = chosen(WHICH, 'present');
   return {
     title: 'Tasks',
-    content: list({
-      label: 'All tasks', columns, empty: 'There are no such tasks.',
+    content: [which !== 'past' && gaps(), list({
+      label: 'All tasks', columns, without: which === 'past' ? USAGE : [], empty: 'There are no such tasks.',
       rows: [...store.tasks.values()].filter(SHOWN[which]).sort(which === 'past' ? (a, b) => b.since - a.since : byHealth),
       filter: 'Filter by name, node or message', text: (task) => [task.name, nodeName(task.node), message(task), condition(task)],
       controls: choice(WHICH, [['present', 'Present'], ['trouble', 'Not running'], ['past', 'Past']]),
-    }),
+    })],
   };
 }
 
@@ -57,10 +59,12 @@ export function task(id) {
     aside: state(found.health, condition(found)),
     content: [
       message(found) && h(`p.says${found.health === 'bad' ? '' : '.calm'}`, { 'data-key': 'says' }, message(found)),
+      found.health !== 'past' && gaps((node) => node === found.node),
       facts([
         ['Service', serviceLink(found.service)],
         ['Node', nodeLink(found.node)],
         ['Since', time(found.since)],
+        ...(found.health === 'past' ? [] : usageFacts('tasks', found)),
         ['Version', found.outdated ? outdated : 'up to date'],
         ['Addresses', addresses.length > 0 && h('ul', {}, addresses)],
         ['ID', h('code', {}, found.id)],

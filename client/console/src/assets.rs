@@ -43,6 +43,8 @@ pub(crate) const FILES: &[File] = &[
     file!("volumes.js", SCRIPT),
     file!("images.js", SCRIPT),
     file!("secrets.js", SCRIPT),
+    file!("stats.js", SCRIPT),
+    file!("plot.js", SCRIPT),
 ];
 
 pub(crate) fn routes<S: Clone + Send + Sync + 'static>() -> Router<S> {

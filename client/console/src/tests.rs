@@ -4,6 +4,7 @@ mod actions;
 mod browser;
 mod fixture;
 mod problems;
+mod stats;
 mod views;
 
 use crate::assets::FILES;

@@ -5,6 +5,7 @@ mod routes;
 mod secrets;
 mod service;
 mod settings;
+mod stats;
 mod volumes;
 
 use crate::server::Console;
@@ -22,6 +23,7 @@ pub(crate) fn routes() -> Router<Console> {
         .route("/api/secrets", get(secrets::secrets))
         .route("/api/configs", get(secrets::configs))
         .route("/api/configs/{id}/data", get(secrets::config_data))
+        .merge(stats::routes())
 }
 
 /// Formats labels as `key=value`.
