@@ -13,8 +13,8 @@ use tokio::time::timeout;
 use tonic::{Code, Status};
 use weft_pki::renewal::Policy;
 use weft_pki::{
-    CertificateChain, ConnectError, Credentials, JoinToken, LiveCredentials, PrivateKey, RootCert, TrustBundle,
-    certificate_request, enrol_channel,
+    CertificateChain, ConnectError, Credentials, JoinToken, LiveCredentials, PrivateKey, RootCert,
+    TrustBundle, certificate_request, enrol_channel,
 };
 use weft_proto::defaults::CONTROL_PORT;
 use weft_proto::object::is_private;

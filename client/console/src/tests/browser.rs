@@ -135,9 +135,9 @@ async fn click_everything(cluster: &FakeCluster) -> String {
     );
     let script = include_str!("clicks.js");
     let report = move |text: String| {
- drop(sender.send(text));
- std::future::ready(())
- };
+        drop(sender.send(text));
+        std::future::ready(())
+    };
     let routes = Router::new()
         .route("/clicks", get(move || async move { ([(CONTENT_TYPE, "text/html")], html) }))
         .route(
