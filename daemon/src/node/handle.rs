@@ -60,6 +60,8 @@ pub(crate) struct NodeHandle {
     pub(super) running: Mutex<Option<Running>>,
     /// Join request of this node that is pending approval.
     pub(super) pending_join: Mutex<Option<PendingJoin>>,
+    /// This node, if it has joined but was not seen to work.
+    pub(super) unfinished_join: Mutex<Option<NodeId>>,
     /// Set instead of `running` while this node is locked. Lock order: after `running`.
     pub(super) locked: Mutex<Option<LockedNode>>,
     /// Keys that encrypt this node's disk.
@@ -126,6 +128,7 @@ impl NodeHandle {
             note: watch::Sender::default(),
             running: Mutex::new(None),
             pending_join: Mutex::new(None),
+            unfinished_join: Mutex::new(None),
             locked: Mutex::new(None),
             images: Arc::default(),
             assignments: DesiredView::default(),

@@ -13,8 +13,8 @@ use tokio::time::timeout;
 use tonic::{Code, Status};
 use weft_pki::renewal::Policy;
 use weft_pki::{
-    CertificateChain, ConnectError, Credentials, JoinToken, LiveCredentials, PrivateKey, RootCert,
-    TrustBundle, certificate_request, enrol_channel,
+    CertificateChain, ConnectError, Credentials, JoinToken, LiveCredentials, NodeIdentity,
+    PrivateKey, RootCert, TrustBundle, certificate_request, enrol_channel,
 };
 use weft_proto::defaults::CONTROL_PORT;
 use weft_proto::object::is_private;
@@ -42,6 +42,16 @@ impl NodeHandle {
             && let Some(joined) = self.rejoin(&mut running, request.token.trim(), remote).await?
         {
             return Ok(joined);
+        }
+        if let Some(node) = running.as_ref()
+            && *self.unfinished_join.lock().await == Some(node.identity.node)
+            && JoinToken::parse(request.token.trim()).is_ok_and(|token| {
+                (token.cluster(), token.role()) == (node.identity.cluster, node.identity.role)
+            })
+        {
+            let (identity, file) = (node.identity, node.file.clone());
+            drop(running);
+            return self.finish_join(identity, &file, Vec::new()).await;
         }
         self.ensure_not_in_cluster(running.as_ref()).await?;
         let token = JoinToken::parse(request.token.trim())?;
@@ -105,11 +115,23 @@ impl NodeHandle {
         let (identity, file) = (node.identity, node.file.clone());
         *running = Some(node);
         self.note(String::new());
+        *self.unfinished_join.lock().await = Some(identity.node);
         // The node is a member now, whatever follows; other requests must not wait for that.
         drop(running);
-        let mut warnings = ingress_pool::check_joined(&issued.ingress_pool).await;
+        let warnings = ingress_pool::check_joined(&issued.ingress_pool).await;
+        self.finish_join(identity, &file, warnings).await
+    }
+
+    /// Waits until a new member works. After a failure, the same join gets here again.
+    async fn finish_join(
+        &self,
+        identity: NodeIdentity,
+        file: &NodeFile,
+        mut warnings: Vec<String>,
+    ) -> anyhow::Result<wire::JoinResponse> {
         let wireguard_port = self.wait_until_working(identity.node).await?;
-        warnings.extend(forwarding_note(&file, wireguard_port));
+        *self.unfinished_join.lock().await = None;
+        warnings.extend(forwarding_note(file, wireguard_port));
         Ok(wire::JoinResponse {
             node_id: identity.node.to_string(),
             cluster_id: identity.cluster.to_string(),

@@ -37,8 +37,8 @@ impl NodeHandle {
                 Ok(port) => return Ok(port),
                 Err(problem) if Instant::now() >= deadline => bail!(
                     "this node joined the cluster, but does not work after {} s: {problem}. It \
-                     stays a member, and recovers by itself once the port is open; to undo the \
-                     join, run \"weft cluster leave --force\"",
+                     stays a member, and recovers by itself once the port is open. Repeat the \
+                     command to check again; to undo the join, run \"weft cluster leave --force\"",
                     TIMEOUT.as_secs()
                 ),
                 Err(_) => {}

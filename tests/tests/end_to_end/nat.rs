@@ -144,6 +144,8 @@ fn blocked_udp_is_reported_and_the_node_recovers_when_it_is_opened() -> anyhow::
     traffic::check(&net, &traffic::web_tasks(&net)?)?;
 
     net.router(blocked).unblock()?;
+    let again = net.join(blocked, "worker")?;
+    ensure!(again.success(), "{again:?}");
     let host = blocked.host.clone();
     net.cluster.workers.push(host);
     paths::wait_until_settled(&net)?;

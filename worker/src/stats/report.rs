@@ -90,8 +90,11 @@ mod tests {
     use tokio::time::Instant;
     use weft_proto::stats::STEP;
 
-    /// One reading per step, of seconds of CPU and bytes of memory of task 1, and requests to `web`.
-    fn readings(rows: &[(Option<(u64, u64)>, Option<u64>)]) -> Vec<Arc<Reading>> {
+    /// Seconds of CPU and bytes of memory of task 1, and requests to `web`.
+    type Row = (Option<(u64, u64)>, Option<u64>);
+
+    /// One reading per step.
+    fn readings(rows: &[Row]) -> Vec<Arc<Reading>> {
         let mut at = Instant::now();
         let mut readings = Vec::new();
         for (task, requests) in rows.iter().copied() {
