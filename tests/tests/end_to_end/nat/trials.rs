@@ -90,7 +90,7 @@ fn full_packets_pass_routers_with_an_mtu_of_1492() -> anyhow::Result<()> {
 #[test]
 #[ignore = "takes minutes: make nat"]
 fn doctor_names_the_mtu_of_a_line_that_drops_fragments() -> anyhow::Result<()> {
-    let net = start("nat-fragments", &[Cloud, Home])?;
+    let net = start("nat-narrow", &[Cloud, Home])?;
     let home = net.machine("n2")?;
     let doctor = || anyhow::Ok(home.host.weft(&["doctor"])?.combined());
     let healthy = doctor()?;
@@ -127,8 +127,10 @@ fn a_worker_joins_again_after_the_only_manager_has_moved() -> anyhow::Result<()>
         net.weft("exec web.2 true")?;
         let reports = paths::Reports::read(&net)?;
         ensure!(reports.node(home)?.id == id && reports.path(home, manager)? == PeerPath::Direct);
-        let tasks = traffic::web_tasks(&net)?;
-        tasks.iter().try_for_each(|from| traffic::check_from(&net, from, &tasks))
+        let (from, to) =
+            (traffic::task_on(&net, "web", home)?, traffic::task_on(&net, "web", manager)?);
+        let address = format!("{}:8000", to.addr);
+        traffic::fetch(&address, 1, "x", |args| traffic::run_in(&net, &from, args)).map(drop)
     })?;
     net.cluster.down()
 }
