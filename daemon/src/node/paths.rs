@@ -53,7 +53,7 @@ impl Paths {
 
     /// Socket on which the HTTP router serves its metrics.
     pub(crate) fn router_metrics(&self) -> PathBuf {
-        self.run_dir.join("metrics.sock")
+        weft_worker::http_router::dir_below(&self.run_dir).join("metrics.sock")
     }
 
     /// Locks the state directory against other daemons. A daemon that was just killed may hold the

@@ -1,10 +1,28 @@
 //! `weft stats` shows what tasks use, on any node and through any manager.
 
 use anyhow::ensure;
-use weft_tests::Cluster;
+use weft_proto::defaults::HEALTH_PORT;
+use weft_tests::{Cluster, get_from};
 
 /// Keeps 16 MiB in a variable, and then uses all the CPU that it gets.
 const HUNGRY: &str = "x=$(head -c 16777216 /dev/zero | tr '\\0' x); while :; do :; done";
+
+/// The router is a process of its own, so only a real one shows that its counters arrive.
+fn check_traffic(cluster: &Cluster) -> anyhow::Result<()> {
+    let manager = cluster.first_manager();
+    let create = "service create --name web --label weft.http.host=web.test \
+                  --label weft.http.port=8000 -- weft whoami";
+    manager.weft_ok(&create.split_whitespace().collect::<Vec<_>>())?;
+    let url = format!("http://{}/", manager.addr());
+    cluster.wait("requests in the statistics and the metrics", || {
+        let curl = ["curl", "-sSf", "--noproxy", "*", "-H", "Host: web.test", &url];
+        cluster.client.sh_ok(&curl).ok()?;
+        let page = get_from(manager, &format!("http://127.0.0.1:{HEALTH_PORT}/metrics")).ok()?;
+        let routes = manager.weft_json(&["stats", "--routes", "--format", "json"]).ok()?;
+        let is_counted = page.contains("weft_http_requests_total{service=\"web\",status=\"2xx\"}");
+        (is_counted && routes[0]["requests"].as_u64()? > 0).then_some(())
+    })
+}
 
 #[test]
 fn a_hungry_task_comes_first_whichever_manager_is_asked() -> anyhow::Result<()> {
@@ -33,6 +51,7 @@ fn a_hungry_task_comes_first_whichever_manager_is_asked() -> anyhow::Result<()> 
         ensure!(tasks[0]["name"] == "hungry.1" && tasks[0]["node"] == "n2", "{tasks}");
         assert_eq!(tasks[0]["limit"]["memory_bytes"].as_u64(), Some(256 << 20));
     }
+    check_traffic(&cluster)?;
     let nodes = cluster.first_manager().weft_ok(&["stats", "--nodes", "hungry"])?;
     ensure!(nodes.contains("32.0MiB") && !nodes.contains("n1"), "{nodes}");
     cluster.down()
