@@ -50,12 +50,8 @@ impl KindFilter {
         Ok(KindFilter(kinds.collect::<Result<_, _>>()?))
     }
 
-    fn all(&self) -> bool {
-        self.0.is_empty()
-    }
-
     fn has(&self, key: ObjectKey) -> bool {
-        self.all() || self.0.contains(&kind_of(key))
+        self.0.is_empty() || self.0.contains(&kind_of(key))
     }
 }
 
@@ -251,12 +247,9 @@ impl Watcher {
         }
         Some(wire::WatchChange {
             revision: delta.revision,
-            // With a filter, the previous event is the reference: nothing was left out since.
-            previous: if self.wanted.all() && !self.filter.is_partial() {
-                delta.previous
-            } else {
-                self.announced
-            },
+            // Every watcher has a filter, which hides internal objects at least. Nothing else was left
+            // out since the last event.
+            previous: self.announced,
             at_ms: delta.at.as_millis(),
             steps,
         })

@@ -46,11 +46,6 @@ impl WatchFilter {
         self.scope.only().is_some()
     }
 
-    /// Returns true when the filter hides anything.
-    pub(super) fn is_partial(&self) -> bool {
-        self.is_limited() || self.role != UserRole::Admin
-    }
-
     /// Checks whether the watcher may see an object, and remembers that they have.
     pub(super) fn shows(&mut self, state: &State, item: &Item) -> bool {
         let sees = self.sees(state, item);
@@ -243,8 +238,6 @@ mod tests {
             assert_eq!(filter(role, stack).shows(&state, &of_shop), shown);
         }
         assert!(WatchFilter::of(None).shows(&state, &node));
-        assert!(!WatchFilter::of(None).is_partial());
-        assert!(filter(UserRole::Viewer, None).is_partial());
     }
 
     #[test]

@@ -136,6 +136,22 @@ fn cluster_of(object: wire::Object) -> Option<wire::Cluster> {
 }
 
 #[tokio::test]
+async fn a_change_of_a_hidden_object_is_no_gap_for_an_admin() {
+    let harness = harness(vec![fixture::network(1).into()]);
+    let mut events = watch(&harness, 0, &[]).await;
+    next(&mut events).await;
+    let request = wire::AddReceiverRequest {
+        name: "ops".to_owned(),
+        url: "http://127.0.0.1:9/".to_owned(),
+        ..wire::AddReceiverRequest::default()
+    };
+    harness.control.add_receiver(Request::new(request)).await.unwrap();
+    relabel(&harness, "a");
+    let change = change(&mut events).await;
+    assert_eq!((change.previous, change.revision), (1, 3));
+}
+
+#[tokio::test]
 async fn only_requested_kinds_are_sent() {
     let harness = harness(vec![fixture::network(1).into(), fixture::service(1, 1).into()]);
     let mut events = watch(&harness, 0, &[wire::ObjectKind::Network]).await;
