@@ -24,7 +24,7 @@ function figures() {
   const { managers } = store;
   const healthy = services.filter((service) => service.health === 'good').length;
   const stopped = services.filter((service) => service.stopped).length;
-  const running = tasks.filter((task) => task.state === 'running').length;
+  const running = tasks.filter((task) => task.state === 'running' && store.nodes.get(task.node)?.state !== 'down').length;
   const others = tasks.length - running;
   return h('div.figures', {},
     figure('#/nodes', 'Nodes', `${nodes.filter((node) => node.state === 'ready').length}/${nodes.length}`, 'ready'),

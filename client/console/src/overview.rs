@@ -118,8 +118,13 @@ impl Overview {
 
     /// Returns the number of running tasks.
     pub fn running(&self) -> usize {
-        let runs =
-            |task: &&TaskRow| task.state == TaskState::Running && task.health != Health::Past;
+        // A node that is down reports nothing, so the last state of its tasks means little.
+        let down: Vec<_> = self.nodes.iter().filter(|node| node.state == "down").collect();
+        let runs = |task: &&TaskRow| {
+            task.state == TaskState::Running
+                && task.health != Health::Past
+                && down.iter().all(|node| node.id != task.node)
+        };
         self.tasks.iter().filter(runs).count()
     }
 }

@@ -202,7 +202,7 @@ fn of_service(service: &ServiceRow) -> Option<Problem> {
                 }
                 None => format!("{name} runs, with problems"),
             };
-            (what, "See its tasks and their logs:", format!("weft service ps {name}"))
+            (what, "See its tasks:", format!("weft service ps {name}"))
         }
     };
     Some(Problem {

@@ -88,7 +88,7 @@ fn of_service<'a>(
         && tasks.iter().any(|task| serves(state, task) && !is_current(task));
 
     let running = format!("{} of {} tasks are running.", count.running, count.wanted);
-    let hint = format!("Run: weft service ps {name}");
+    let hint = format!("Run: weft service {} {name}", if is_failing { "logs" } else { "ps" });
     let mut found = Vec::new();
     if let Some(update) = paused {
         let what = if update.state.is_rollback() { "rollback" } else { "update" };
