@@ -48,7 +48,7 @@ export const serviceLinks = (names, limit = 5) => joined(names.map((name, index)
 }), limit);
 
 // The start of a message, which the object's own page has in full.
-export const excerpt = (text) => text && h('span.excerpt', { title: text }, text);
+export const excerpt = (text, content = text) => text && h('span.excerpt', { title: text }, content);
 export const pairs = (texts) => texts.length > 0 && h('ul', {}, texts.map((text) => h('li', {}, h('code', {}, text))));
 export const missing = (title) => ({ title, content: h('p.quiet', {}, `This ${title.toLowerCase()} does not exist, or was removed.`) });
 

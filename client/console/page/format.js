@@ -16,15 +16,15 @@ export function ago(at) {
   return `${Math.floor(seconds / length)} ${unit} ago`;
 }
 
-// Formatters are slow to create.
-const DAY = new Intl.DateTimeFormat('en-CA');
-const TIME = new Intl.DateTimeFormat('en-GB', { timeStyle: 'medium' });
+// Local time in ISO format. Intl's formatters are slow to create, which would delay the first view.
+const local = (at) => new Date(at - new Date(at).getTimezoneOffset() * 60_000).toISOString();
+const timeOfDay = (at) => local(at).slice(-13, -5);
 
-export const day = (at) => DAY.format(at);
-export const dayAndTime = (at) => `${day(at)} ${TIME.format(at)}`;
+export const day = (at) => local(at).split('T')[0];
+export const dayAndTime = (at) => `${day(at)} ${timeOfDay(at)}`;
 
 // Time of day, with the date if it is not today.
-export const clock = (at) => (day(at) === day(Date.now()) ? TIME.format(at) : dayAndTime(at));
+export const clock = (at) => (day(at) === day(Date.now()) ? timeOfDay(at) : dayAndTime(at));
 
 export function bytes(count) {
   const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];

@@ -2,7 +2,7 @@
 
 import { h } from './dom.js';
 import { request, store } from './store.js';
-import { filter, filterText, link, nodeName, refresh, state, table } from './components.js';
+import { excerpt, filter, filterText, link, nodeName, refresh, state, table } from './components.js';
 import { clock } from './format.js';
 
 const FILTER = 'Filter events';
@@ -13,14 +13,17 @@ const name = (event) => {
   return place && store[place].has(event.id) ? link(place, event.id, event.name) : event.name;
 };
 const at = { name: 'Time', kind: 'time', cell: (row) => h('time', { datetime: new Date(row.at).toISOString() }, clock(row.at)) };
+const happened = (event) => [event.bad ? state('bad', event.text) : event.text, event.node && h('span.quiet', {}, ` on ${nodeName(event.node)}`)];
 const columns = [
   at,
   { name: 'Object', kind: 'main', cell: (event) => [h('span.quiet', {}, `${event.kind} `), name(event)] },
-  { name: 'What happened', kind: 'note', cell: (event) => [event.bad ? state('bad', event.text) : event.text, event.node && h('span.quiet', {}, ` on ${nodeName(event.node)}`)] },
+  { name: 'What happened', kind: 'note.long', cell: happened },
 ];
+// The overview has no room for whole messages.
+const short = [...columns.slice(0, -1), { ...columns.at(-1), cell: (event) => excerpt(event.text, happened(event)) }];
 
-export const eventTable = (label, rows) => table({
-  label, columns, empty: 'Nothing happened in the last 15 minutes.',
+export const eventTable = (label, rows, brief) => table({
+  label, columns: brief ? short : columns, empty: 'Nothing happened in the last 15 minutes.',
   rows: rows.map((event) => ({ ...event, key: `${event.revision} ${event.kind} ${event.id}`, health: undefined })),
 });
 
@@ -56,7 +59,7 @@ export function audit() {
     at,
     { name: 'Who', kind: 'main', cell: (record) => record.actor.replace(/^spiffe:\/\/[^/]+\//, '') },
     { name: 'From', kind: 'wide', cell: (record) => record.origin },
-    { name: 'Change', kind: 'note', cell: (record) => record.summary },
+    { name: 'Change', kind: 'note.long', cell: (record) => record.summary },
   ];
   const content = audited.error
     ? h('p.says', {}, audited.error)

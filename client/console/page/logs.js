@@ -2,7 +2,7 @@
 
 import { h } from './dom.js';
 import { styled } from './ansi.js';
-import { lines } from './store.js';
+import { lines, store } from './store.js';
 import { clock, number, plural } from './format.js';
 
 // Numbers of lines: drawn at first, retained for the search, and in a download.
@@ -12,6 +12,8 @@ const MAX_DOWNLOAD = 100_000;
 const RETRY = 2000;
 // Delay in milliseconds, in which a burst of lines becomes one redraw.
 const BATCH = 100;
+// States of a task that writes no more.
+const ENDED = ['complete', 'shutdown', 'failed', 'rejected', 'orphaned'];
 
 // Calls `take` with the last `tail` lines of each task, and with `follow` also with new ones.
 async function read({ target, tail, follow, signal, opened }, take) {
@@ -46,7 +48,7 @@ function row(line, search, prefix) {
 class Logs extends HTMLElement {
   connectedCallback() {
     const button = (text, onclick) => h('button', { type: 'button', onclick }, text);
-    Object.assign(this, { all: [], drawn: new Map(), count: PAGE, tail: this.each(2 * PAGE), search: null, paused: false, missed: 0, trouble: '' });
+    Object.assign(this, { all: [], drawn: new Map(), count: PAGE, tail: this.each(2 * PAGE), search: null, paused: false, missed: 0, ended: false, trouble: '' });
     this.pause = button('Pause', () => this.setPaused(!this.paused));
     this.older = button('Older lines', () => this.showOlder());
     this.output = h('div.output', { tabindex: 0, role: 'log', 'aria-live': 'off', 'aria-label': 'Output' });
@@ -76,6 +78,11 @@ class Logs extends HTMLElement {
       };
       try {
         await read({ target: this.getAttribute('target'), tail: this.tail, follow: true, signal, opened }, (line) => this.add(line));
+        if (ENDED.includes(store.tasks.get(this.getAttribute('target'))?.state)) {
+          this.ended = true;
+          this.schedule();
+          return;
+        }
         this.trouble = 'The output ended; reconnecting.';
       } catch (error) {
         if (signal.aborted) return;
@@ -162,7 +169,8 @@ class Logs extends HTMLElement {
     this.note.textContent = [
       this.search && `Found in ${number(matching.length)} of the last ${plural((paused ? paused.lines : this.all).length, 'line')}.`,
       paused.complete && (this.tail < this.each(MAX_LINES) ? 'There are no older lines.' : 'Download the output for older lines.'),
-      this.trouble || (paused ? `Paused, with ${plural(this.missed, 'new line')}.` : 'New lines appear automatically.'),
+      !this.all.length && !this.trouble && (this.ended ? 'There is no output.' : 'No output yet.'),
+      this.trouble || (this.ended ? 'The task has ended.' : paused ? `Paused, with ${plural(this.missed, 'new line')}.` : 'New lines appear automatically.'),
     ].filter(Boolean).join(' ');
   }
 

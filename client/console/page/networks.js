@@ -2,7 +2,7 @@
 
 import { h } from './dom.js';
 import { request, mayChange, store } from './store.js';
-import { facts, refresh, stackLink, state, table } from './components.js';
+import { facts, refresh, serviceLink, stackLink, state, table } from './components.js';
 import { remote } from './remote.js';
 import { routeTable } from './routes.js';
 import { USAGE } from './stats.js';
@@ -26,9 +26,12 @@ function members() {
   return found;
 }
 
-const stop = (service, tasks) => h(`a.stop.${worst(tasks)}`, { href: `#/services/${service}` },
-  store.services.get(service)?.name ?? tasks[0].name, tasks.length > 1 && h('span.quiet', {}, ` ×${tasks.length}`),
-  worst(tasks) === 'bad' && h('span.hidden', {}, ', needs attention'));
+function stop(service, tasks) {
+  const name = store.services.get(service)?.name ?? tasks[0].name;
+  return h(`a.stop.${worst(tasks)}`, { href: `#/services/${service}`, title: name },
+    h('span.name', {}, name), tasks.length > 1 && h('span.quiet', {}, ` ×${tasks.length}`),
+    worst(tasks) === 'bad' && h('span.hidden', {}, ', needs attention'));
+}
 
 function row(network, nodes, on) {
   const places = nodes.map((node) => on.get(node.id));
@@ -65,7 +68,7 @@ const outside = () => [...store.services.values()]
 const portColumns = [
   { name: 'Port', kind: 'main', by: 'port', cell: ({ port }) => h('code', {}, port) },
   { name: 'State', kind: 'status', cell: ({ service }) => state(service.health, service.running ? `${service.running} running` : 'no running tasks') },
-  { name: 'Service', by: ({ service }) => service.name, cell: ({ service }) => h('a', { href: `#/services/${service.id}` }, service.name) },
+  { name: 'Service', by: ({ service }) => service.name, cell: ({ service }) => serviceLink(service.id) },
 ];
 
 // The most recent connection check.

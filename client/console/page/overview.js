@@ -47,7 +47,7 @@ export function overview() {
           store.services.size > 25 && h('p', {}, h('a', { href: '#/services' }, `All ${number(store.services.size)} services`))),
         h('div', {},
           store.nodes.size > 0 && h('section', {}, h('h2', {}, 'Nodes'), nodeTable(true)),
-          h('section', {}, h('h2', {}, 'Latest events'), eventTable('Latest events', store.events.slice(0, 10)), h('p', {}, h('a', { href: '#/events' }, 'All events'))))),
+          h('section', {}, h('h2', {}, 'Latest events'), eventTable('Latest events', store.events.slice(0, 10), true), h('p', {}, h('a', { href: '#/events' }, 'All events'))))),
     ],
   };
 }

@@ -16,11 +16,13 @@ function svg(tag, attributes, ...children) {
 }
 
 // `points` are `step` seconds apart and end now; null is a gap. `marks` are horizontal lines, as [name, value].
-export function plot({ name, points, step, format, marks = [] }) {
+// `latest` is newer than the points, and counts for the peak.
+// The scale reaches at least `least`, so that noise which rounds to zero does not fill the plot.
+export function plot({ name, points, step, format, latest, least = 0, marks = [] }) {
   if (points.length < 2 || points.every((value) => value === null)) return null;
-  const peak = Math.max(...points);
+  const peak = Math.max(...points, latest ?? 0);
   const near = marks.filter(([, value]) => value > 0 && value <= FAR * peak);
-  const top = 1.08 * Math.max(peak, ...near.map(([, value]) => value)) || 1;
+  const top = 1.08 * Math.max(peak, least, ...near.map(([, value]) => value)) || 1;
   const x = (index) => Math.max(0, HOUR - (points.length - 1 - index) * step);
   const y = (value) => (HEIGHT * (1 - value / top)).toFixed(1);
   const runs = [[]];

@@ -14,7 +14,7 @@ const columns = (kind) => [
   { name: 'Stack', kind: 'wide', by: 'stack', cell: (file) => stackLink(file.stack) },
   { name: 'Version', kind: 'wide number', by: (file) => -file.version, cell: (file) => String(file.version) },
   { name: 'Changed', kind: 'end', by: (file) => -file.changed, cell: (file) => time(file.changed) },
-  { name: 'Used by', kind: 'note', by: (file) => file.services.length, cell: usedBy },
+  { name: 'Used by', kind: 'note', by: (file) => file.services.length, cell: (file) => [file.services.length > 0 && h('span.narrow', {}, 'used by '), usedBy(file)] },
 ];
 
 export const fileTable = (kind, label, rows) => table({ label, rows, columns: columns(kind), without: ['Stack'] });

@@ -9,11 +9,21 @@ import { routeTable } from './routes.js';
 import { USAGE, gaps, trafficPlots, usageColumns, usagePlots } from './stats.js';
 import { taskTable } from './tasks.js';
 
+// A longer command or image gets a row of its own on the service's page.
+const LONG_COMMAND = 60;
+
 function counts({ stopped, running, completed, wanted }) {
   if (stopped) return `${running}/${wanted} stopped`;
   return completed === null ? `${running}/${wanted}` : `${completed}/${wanted} done`;
 }
 const STATES = { bad: 'needs attention', working: 'changing', good: 'healthy' };
+
+// One port on each line, since running text would break at their arrows.
+const ports = ({ ports: all }, limit) => all.length > 0 && h('ul.whole', {},
+  all.slice(0, limit).map((port) => h('li', {}, port)), all.length > limit && h('li.quiet', {}, `and ${all.length - limit} more`));
+
+// The row has the service's name already, and a long one would fill the excerpt.
+const reason = ({ name, says }) => says.split('; ').map((part) => (part.startsWith(`${name}.`) ? `task ${part.slice(name.length + 1)}` : part)).join('; ');
 
 const columns = [
   { name: 'Service', kind: 'main', by: 'name', cell: (service) => link('services', service.id, service.name) },
@@ -21,9 +31,9 @@ const columns = [
   ...usageColumns('services'),
   { name: 'Stack', kind: 'wide', by: 'stack', cell: (service) => stackLink(service.stack) },
   { name: 'Runs', kind: 'wide', by: 'runs', cell: (service) => h('code', { title: service.runs }, service.runs) },
-  { name: 'Ports', kind: 'wide', cell: (service) => joined(service.ports.map((port) => h('span.whole', {}, port)), 3) },
+  { name: 'Ports', kind: 'wide', cell: (service) => ports(service, 2) },
   { name: 'Changed', kind: 'wide', by: (service) => -service.changed, cell: (service) => time(service.changed) },
-  { name: 'Message', kind: 'note', cell: (service) => (service.update?.active ? [progress(service), service.update.message] : excerpt(service.says)) },
+  { name: 'Message', kind: 'note', cell: (service) => (service.update?.active ? [progress(service), service.update.message] : excerpt(reason(service))) },
 ];
 
 export const serviceTable = (label, rows, without) => table({ label, rows, columns, without, empty: 'There are no services.' });
@@ -53,11 +63,11 @@ function status(service, spec) {
   const last = service.update;
   return [
     facts([
-      ['Runs', h('code', {}, service.runs)],
+      ['Runs', h(service.runs.length > LONG_COMMAND ? 'code.long' : 'code', {}, service.runs)],
       ['Mode', service.schedule ? `${service.mode}, at ${service.schedule} (UTC)` : service.mode],
       ['Stack', stackLink(service.stack)],
       ['Networks', joined(service.networks.map(networkLink))],
-      ['Published ports', service.ports.join(', ')],
+      ['Published ports', ports(service, 5)],
       ['Changed', time(service.changed)],
       ['Last update', last && !last.active && !last.paused && [`${last.state}, started `, time(last.started)]],
     ]),

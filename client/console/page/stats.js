@@ -17,19 +17,24 @@ const show = (value, format) => (value === null || value === undefined ? DASH : 
 const descending = (value) => -(value ?? -1);
 
 const RESOURCES = [
-  { name: 'CPUs', key: 'cpu', format: (nano) => (nano / 1e9).toFixed(2), brief: (nano) => number(nano / 1e9), capacity: 'nano_cpus' },
+  { name: 'CPUs', key: 'cpu', format: (nano) => (nano / 1e9).toFixed(2), brief: (nano) => number(nano / 1e9), capacity: 'nano_cpus', least: 1e7 },
   { name: 'Memory', key: 'memory', format: bytes, brief: bytes, capacity: 'memory' },
 ];
 export const USAGE = RESOURCES.map(({ name }) => name);
 
-// The capacity of a node is known without measurements.
-const amount = (kind, object, { key, capacity }) => stats().data?.[kind][object.id]?.[key] ?? { limit: object[capacity] };
+function amount(kind, object, { key, capacity }) {
+  // The last measurement of a service outlives its tasks for a while.
+  if (object.stopped && !object.running) return {};
+  // The capacity of a node is known without measurements.
+  return stats().data?.[kind][object.id]?.[key] ?? { limit: object[capacity] };
+}
 
 function usage(kind, object, resource) {
   const { used, reserved, limit } = amount(kind, object, resource);
   const { format, brief } = resource;
-  return h('span.usage', {},
-    h('span.used', {}, show(used, format)),
+  const text = show(used, format);
+  return h(`span.usage${text === DASH && !limit && !reserved ? '.unknown' : ''}`, {},
+    h('span.used', {}, text),
     limit > 0 && h('span.quiet', {}, ` of ${brief(limit)}`),
     reserved > 0 && h('small.quiet', {}, h('span.narrow', {}, ', '), `${brief(reserved)} reserved`));
 }
@@ -69,20 +74,24 @@ export function gaps(test = () => true) {
   return h('div.gaps', { 'data-key': 'gaps' }, error && h('p', {}, `${data ? 'Measurements are not up to date' : 'No measurements'}: ${error}`), lines);
 }
 
+// The first measurement comes before the first points of the history.
+const blank = (isMeasured) => (isMeasured ? 'Too few measurements for a plot yet.' : 'Nothing was measured in the last hour.');
+
 // The space of a plot is kept while it loads, so that the page does not jump.
-const card = (name, value, { data, error }, options) => h('figure.plot', { 'data-key': name },
+const card = (name, value, isMeasured, { data, error }, options) => h('figure.plot', { 'data-key': name },
   h('figcaption', {}, h('span.quiet', {}, name), value),
-  (data && plot({ name, step: data.step_seconds, ...options(data) })) ?? h('p.blank', {}, data ? 'Nothing was measured in the last hour.' : error || 'Loading…'));
+  (data && plot({ name, step: data.step_seconds, ...options(data) })) ?? h('p.blank', {}, data ? blank(isMeasured) : error || 'Loading…'));
 
 export const usagePlots = (kind, object) => h('div.plots', {}, RESOURCES.map((resource) => {
-  const { reserved, limit } = amount(kind, object, resource);
+  const { used, reserved, limit } = amount(kind, object, resource);
   const marks = [['reserved', reserved], [kind === 'nodes' ? 'capacity' : 'limit', limit]];
-  return card(resource.name, usage(kind, object, resource), history(kind, object.id), (data) => ({ points: data[resource.key], format: resource.format, marks }));
+  return card(resource.name, usage(kind, object, resource), Number.isFinite(used), history(kind, object.id),
+    (data) => ({ points: data[resource.key], format: resource.format, latest: used, least: resource.least, marks }));
 }));
 
 export const trafficPlots = (service) => h('div.plots', {}, TRAFFIC.map(({ name, key, format, counted }) => {
   const value = h('span', {}, h('span.used', {}, show(traffic(service, key), format)), h('span.quiet', {}, ' in 5 min'));
-  return card(name, value, history('services', service), (data) => ({
+  return card(name, value, Number.isFinite(traffic(service, key)), history('services', service), (data) => ({
     points: data.traffic.map((point) => point[key]),
     format: counted ? (count) => `${format(count)} in ${data.step_seconds} s` : format,
   }));
