@@ -116,3 +116,27 @@ async fn an_unanswered_attempt_reaches_another_task_once_its_own_is_removed() {
         assert_eq!(attempt.join().unwrap().unwrap(), "live");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_connection_fails_when_a_node_and_its_first_backend_arrive_together() {
+    let mut world = World::new();
+    let (b, c) = (world.task(B, &[]), world.task(C, &[]));
+    world.publish(Protocol::Tcp, 8080, &[&b]);
+    world.settle().await;
+    serve(&b.netns, 8000, "b");
+    serve(&c.netns, 8000, "c");
+    let (client, entry) = (world.client.clone(), to(world.hosts[A].ip, 8080));
+    let late = world.hosts.pop().unwrap();
+    for _ in 0..20 {
+        world.publish(Protocol::Tcp, 8080, &[&b]);
+        let peer = world.desired.peers.remove(&late.id).unwrap();
+        world.settle().await;
+        world.desired.peers.insert(late.id, peer);
+        world.publish(Protocol::Tcp, 8080, &[&c]);
+        let client = client.clone();
+        let calls = thread::spawn(move || while call(&client, entry).unwrap().server != "c" {});
+        world.settle().await;
+        calls.join().unwrap();
+    }
+    world.hosts.push(late);
+}

@@ -68,6 +68,21 @@ impl Forwarding {
         })
     }
 
+    /// Adds what this installed state lacks of the `wanted` one, and changes nothing else.
+    pub(super) async fn add_missing(
+        &mut self,
+        devices: &IngressDevices,
+        mut wanted: Forwarding,
+    ) -> Result<(), NetlinkError> {
+        wanted.host.extend(self.host.clone());
+        wanted.inner.extend(self.inner.clone());
+        wanted.neighbours.extend(self.neighbours.clone());
+        wanted.fdb.extend(self.fdb.clone());
+        wanted.apply(devices, self).await?;
+        *self = wanted;
+        Ok(())
+    }
+
     /// Installs this state in place of the one `found`.
     pub(super) async fn apply(
         &self,

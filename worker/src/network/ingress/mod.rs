@@ -186,13 +186,21 @@ impl Ingress {
         let applied = self.applied.take();
         let inner = self.ensure_netns().await?;
         let topology = Topology::of(&mesh, inner.id, underlay).map_err(MeshError::Namespace)?;
-        let applied = applied.filter(|applied| applied.topology == topology);
+        let mut applied = applied.filter(|applied| applied.topology == topology);
         let change = applied.as_ref().and_then(|applied| applied.mesh.differences(&mesh));
         let change = change.as_ref();
         // Install the filter before the rules and devices that let packets in.
         sync_rules(&mut inner.rules, &inner.netlink, netns_rules::rules, change, &mesh)
             .await
             .map_err(MeshError::NetnsRules)?;
+        // A node and its first backend can arrive together, and the rules must not lead nowhere.
+        if let Some(Applied { paths, .. }) = &mut applied
+            && change.is_none_or(|[_, new]| !new.slices.is_empty())
+        {
+            let wanted =
+                Forwarding::of(&paths.devices, &mesh, &paths.links, paths.replies, underlay.local);
+            paths.forwarding.add_missing(&paths.devices, wanted).await?;
+        }
         let changed =
             sync_rules(&mut self.host_rules, &self.host, host_rules::rules, change, &mesh)
                 .await
