@@ -15,6 +15,7 @@ mod kernel;
 mod kernel_limits;
 mod managers;
 mod nat;
+mod notifications;
 mod path_mtu;
 mod peers;
 mod ports;
@@ -112,7 +113,10 @@ pub(crate) async fn run_checks(facts: &NodeFacts) -> Findings {
             found.extend(strict_data::observe(client).await.and_then(strict_data::evaluate));
             found.extend(strict_access::observe(client).await.and_then(strict_access::evaluate));
             found.extend(ingress_room::check(client).await);
-            found.extend(backups::evaluate(&backups::observe(client, info).await, facts.now));
+            let (backups, receivers) =
+                tokio::join!(backups::observe(client, info), notifications::observe(client));
+            found.extend(backups::evaluate(&backups, facts.now));
+            found.extend(notifications::evaluate(&receivers));
             others.extend(path_mtu::nodes(client).await);
         }
         others.remove(&file.data_addr);

@@ -125,6 +125,9 @@ fn a_dead_node_is_one_message_across_leaders_and_a_receiver_that_is_away_gets_th
     wait_for_listing(&cluster, "the error in the list", |ops| {
         ops["error"].as_str().is_some_and(|error| error.contains("503"))
     })?;
+    let doctor = cluster.first_manager().weft(&["doctor"])?.combined();
+    ensure!(doctor.contains("receiver ops gets no messages"), "{doctor}");
+    shown.push_str(&doctor);
     for command in ["notify ls", "notify ls --format json", "secret ls", "audit"] {
         shown.push_str(&weft(&cluster, command)?);
     }
@@ -140,5 +143,31 @@ fn a_dead_node_is_one_message_across_leaders_and_a_receiver_that_is_away_gets_th
     ensure!(text.contains(&format!("{SERVICES} services lack tasks")), "{text}");
     assert_eq!(refused.first(), accepted.last(), "a retry is the same message");
     weft(&cluster, "notify rm ops")?;
+    cluster.down()
+}
+
+#[test]
+fn a_lost_majority_is_one_message_and_the_heartbeat_resumes_when_it_is_back() -> anyhow::Result<()>
+{
+    let cluster = Cluster::start("majority", 2, 0)?;
+    let ((ops, ops_addr), (monitor, monitor_addr)) =
+        (MockReceiver::start(&cluster.client)?, MockReceiver::start(&cluster.client)?);
+    weft(&cluster, &format!("notify add ops http://{ops_addr}/ --development-delay 2s"))?;
+    weft(&cluster, &format!("notify add alive http://{monitor_addr}/ --heartbeat 10s"))?;
+    cluster.wait("a heartbeat", || (!monitor.titles().is_empty()).then_some(()))?;
+
+    let lost = cluster.node("n2")?;
+    lost.kill_daemon()?;
+    cluster.wait("a message about the majority", || (!ops.titles().is_empty()).then_some(()))?;
+    let beats = monitor.titles().len();
+    lost.start_daemon()?;
+    let title = "Manager n1 reaches no majority of the managers";
+    let about_majority = || {
+        let titles = ops.titles().into_iter();
+        titles.filter(|title| title.contains("majority")).collect::<Vec<_>>()
+    };
+    cluster.wait("a message about its return", || (about_majority().len() > 1).then_some(()))?;
+    cluster.wait("the next heartbeat", || (monitor.titles().len() > beats).then_some(()))?;
+    assert_eq!(about_majority(), [title.to_owned(), format!("Resolved: {title}")]);
     cluster.down()
 }
