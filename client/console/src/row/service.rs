@@ -1,8 +1,8 @@
 //! Service rows: how many tasks are running, and why the others are not.
 
-use crate::row::{Health, START_TIMEOUT, TaskRow, stack};
+use crate::row::{Health, START_TIMEOUT, TaskRow, command_line, stack};
 use serde::Serialize;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
@@ -11,6 +11,11 @@ use weft_proto::wire::update_status::State as UpdateState;
 
 /// For this long after a task has failed, its service counts as unhealthy between restart attempts.
 const FAILURE_WINDOW: Duration = Duration::from_secs(60);
+
+/// A replica that has failed this often within [`CRASH_WINDOW`] is in a crash loop, as for
+/// notifications. It would otherwise look healthy whenever it is up.
+const CRASHES: usize = 3;
+const CRASH_WINDOW: Duration = Duration::from_secs(5 * 60);
 
 /// Maximum number of reasons in one message.
 const MAX_REASONS: usize = 3;
@@ -128,7 +133,7 @@ impl ServiceRow {
                 .then_some(listing.completed),
             runs: match &task.image {
                 Some(image) => image.reference.clone(),
-                None => task.command.join(" "),
+                None => command_line(&task.command),
             },
             ports: service
                 .ports
@@ -153,17 +158,6 @@ impl ServiceRow {
             return (health, String::new());
         }
         let bad = || tasks.iter().filter(|task| task.health == Health::Bad);
-        let reasons = |tasks: &mut dyn Iterator<Item = &&TaskRow>| {
-            // A slot that keeps failing has several tasks with the same reason.
-            let mut seen = BTreeSet::new();
-            tasks
-                .filter(|task| !task.says.is_empty())
-                .map(|task| format!("{}: {}", task.name, task.says))
-                .filter(|reason| seen.insert(reason.clone()))
-                .take(MAX_REASONS)
-                .collect::<Vec<_>>()
-                .join("; ")
-        };
         if let Some(update) = self.update.as_ref().filter(|update| update.paused) {
             let what = match update.state {
                 "paused" => "the update is paused",
@@ -178,17 +172,18 @@ impl ServiceRow {
         }
         let done = self.completed.unwrap_or(self.running);
         if bad().next().is_some() {
-            return (Health::Bad, reasons(&mut bad()));
+            return (Health::Bad, reasons(bad()));
         }
         if done >= self.wanted {
-            return (Health::Good, String::new());
+            let crashing = crash_loop(tasks, now).filter(|_| self.completed.is_none() && done > 0);
+            return crashing.map_or((Health::Good, String::new()), |why| (Health::Bad, why));
         }
         let failed = |task: &&&TaskRow| {
             let is_failed = matches!(task.state, TaskState::Failed | TaskState::Rejected);
             is_failed && now.since(Timestamp::from_millis(task.since)) < FAILURE_WINDOW
         };
         if tasks.iter().any(|task| failed(&task)) {
-            return (Health::Bad, reasons(&mut tasks.iter().filter(failed)));
+            return (Health::Bad, reasons(tasks.iter().filter(failed)));
         }
         let current = || tasks.iter().filter(|task| task.is_current());
         let is_stuck = now.since(Timestamp::from_millis(self.changed)) > START_TIMEOUT;
@@ -196,8 +191,39 @@ impl ServiceRow {
             return (Health::Bad, "it has no tasks".to_owned());
         }
         let waiting = |task: &&&TaskRow| task.state != TaskState::Running;
-        (Health::Working, reasons(&mut current().filter(waiting)))
+        (Health::Working, reasons(current().filter(waiting)))
     }
+}
+
+/// Gives each reason once: replicas usually share it, and so do the tasks of one that keeps failing.
+fn reasons<'a>(tasks: impl Iterator<Item = &'a &'a TaskRow>) -> String {
+    let mut by_reason: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    for task in tasks.filter(|task| !task.says.is_empty()) {
+        by_reason.entry(&task.says).or_default().insert(&task.name);
+    }
+    let line = |(why, names): (&str, BTreeSet<&str>)| {
+        let first = names.first().unwrap_or(&"");
+        match names.len() {
+            0 | 1 => format!("{first}: {why}"),
+            count => format!("{first} and {} more: {why}", count - 1),
+        }
+    };
+    by_reason.into_iter().take(MAX_REASONS).map(line).collect::<Vec<_>>().join("; ")
+}
+
+/// Says why the replica that has failed last is in a crash loop, if one is.
+fn crash_loop(tasks: &[&TaskRow], now: Timestamp) -> Option<String> {
+    let failed = tasks.iter().filter(|task| {
+        let is_recent = now.since(Timestamp::from_millis(task.since)) < CRASH_WINDOW;
+        task.state == TaskState::Failed && !task.outdated && is_recent
+    });
+    let mut by_replica: BTreeMap<&str, Vec<&TaskRow>> = BTreeMap::new();
+    for task in failed {
+        by_replica.entry(&task.name).or_default().push(task);
+    }
+    let looping = by_replica.into_values().filter(|failures| failures.len() >= CRASHES);
+    let last = looping.flatten().max_by_key(|task| task.since)?;
+    Some(because(&format!("{} keeps failing", last.name), &last.says))
 }
 
 fn because(what: &str, why: &str) -> String {

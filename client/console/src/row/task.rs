@@ -121,7 +121,9 @@ fn says(status: &wire::TaskStatus, state: TaskState, wanted: bool) -> String {
     };
     let message = match status.message.strip_prefix(RUNNING) {
         Some("") => "",
-        Some(warning) if state == TaskState::Running => warning.trim_start_matches(", "),
+        Some(warning) if state == TaskState::Running => {
+            warning.trim_start_matches(", ").trim_start_matches("though ")
+        }
         Some(_) | None => &status.message,
     };
     // The message of an old task describes its slot, not the task.

@@ -47,6 +47,29 @@ fn a_healthy_cluster_has_no_problems() {
 }
 
 #[test]
+fn a_service_that_keeps_crashing_is_not_healthy_while_it_runs() {
+    let mut lists = lists();
+    let with_failures = |slots: &[u32]| {
+        let failure =
+            |(n, slot): (usize, &u32)| wire::Task { id: format!("f{n}"), ..fixture::failed(*slot) };
+        let failures = slots.iter().enumerate().map(failure);
+        fixture::tasks(failures.chain([fixture::task(1), fixture::task(2)]).collect())
+    };
+    lists.tasks = with_failures(&[1, 1, 2, 2]);
+    assert_eq!(Overview::new(&lists, NOW).problems, []);
+    lists.tasks = with_failures(&[1, 1, 1]);
+    let overview = Overview::new(&lists, NOW);
+    assert_eq!(overview.services[0].health, Health::Bad);
+    assert!(
+        overview.problems[0].why.starts_with("web.1 keeps failing: "),
+        "{:?}",
+        overview.problems
+    );
+    let later = NOW.after(std::time::Duration::from_secs(300));
+    assert_eq!(Overview::new(&lists, later).problems, []);
+}
+
+#[test]
 fn unreachable_managers_are_reported_with_their_effect_on_the_quorum() {
     let mut lists = lists();
     let listed = lists.nodes.as_mut().unwrap();
@@ -189,10 +212,7 @@ fn a_slot_that_keeps_failing_gives_its_reason_once() {
         ..fixture::failed(slot)
     };
     lists.tasks.tasks = [1, 1, 1, 2].map(old).into();
-    assert_eq!(
-        Overview::new(&lists, NOW).services[0].says,
-        "web.1: exit code 7; web.2: exit code 7"
-    );
+    assert_eq!(Overview::new(&lists, NOW).services[0].says, "web.1 and 1 more: exit code 7");
 }
 
 #[test]
