@@ -54,6 +54,8 @@ fn main() -> Result<(), Box<dyn Error>> {
             ".weft.v1.GetRecoveryKeyResponse",
             ".weft.v1.RestoreSource",
             ".weft.v1.AddReceiverRequest",
+            ".weft.v1.Password",
+            ".weft.v1.SignInRequest",
             // `src/login/credentials.rs` implements `Debug` for this.
             ".weft.v1.RegistryCredentials",
             // `src/zeroized.rs` implements `Debug` for these.

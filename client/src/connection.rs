@@ -13,6 +13,7 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status};
 use tower::service_fn;
 use weft_pki::user_channel;
+use weft_proto::console_caller::ConsoleCaller;
 use weft_proto::wire::control_client::ControlClient;
 use weft_proto::wire::local_client::LocalClient;
 use weft_proto::{Name, defaults, wire};
@@ -46,17 +47,29 @@ impl Client {
 
     /// Connects to the daemon that listens on `socket`.
     pub async fn connect(socket: &Path) -> Result<Client, Unreachable> {
+        Client::connect_as(socket, None).await
+    }
+
+    /// Connects to the socket of the shared console, on behalf of a browser.
+    pub async fn connect_console(
+        socket: &Path,
+        caller: &ConsoleCaller,
+    ) -> Result<Client, Unreachable> {
+        Client::connect_as(socket, Some(caller.encode())).await
+    }
+
+    async fn connect_as(socket: &Path, agent: Option<String>) -> Result<Client, Unreachable> {
         let path = socket.to_owned();
         let connector = service_fn(move |_| {
             let path = path.clone();
             async move { UnixStream::connect(path).await.map(TokioIo::new) }
         });
         // The connector ignores this URI.
-        let channel = Endpoint::from_static("http://weft.invalid")
-            .timeout(REQUEST_TIMEOUT)
-            .connect_with_connector(connector)
-            .await
-            .map_err(|error| Unreachable::daemon(socket, &error))?;
+        let endpoint = Endpoint::from_static("http://weft.invalid").timeout(REQUEST_TIMEOUT);
+        let unreachable = |error| Unreachable::daemon(socket, &error);
+        let endpoint =
+            agent.into_iter().try_fold(endpoint, Endpoint::user_agent).map_err(unreachable)?;
+        let channel = endpoint.connect_with_connector(connector).await.map_err(unreachable)?;
         Ok(Client::new(channel))
     }
 

@@ -138,7 +138,12 @@ impl FakeCluster {
 
     async fn respond(self, request: Request) -> Response {
         let method = request.uri().path().rsplit('/').next().unwrap_or_default().to_owned();
-        let body = to_bytes(request.into_body(), usize::MAX).await.unwrap();
+        // The requests of this stream end only after its responses.
+        let body = if method == "Access" {
+            Bytes::new()
+        } else {
+            to_bytes(request.into_body(), usize::MAX).await.unwrap()
+        };
         let message = body.slice(PREFIX_LEN.min(body.len())..);
         self.state().requests.entry(method.clone()).or_default().push(message.clone());
         let result = match self.next_handler(&method) {

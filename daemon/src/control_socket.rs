@@ -24,21 +24,28 @@ use tonic::metadata::MetadataValue;
 use tonic::transport::Server;
 use tower::Service;
 use weft_docker::NOT_A_MANAGER;
-use weft_manager::authz::AuthorizeLayer;
-use weft_manager::run::ControlEndpoint;
+use weft_manager::authz::{Authorize, AuthorizeLayer};
+use weft_manager::run::{ControlEndpoint, Manager};
 use weft_proto::wire::local_server::{Local, LocalServer};
 
 /// Routes cluster requests to the local manager, or rejects them while this node is not a manager.
 #[derive(Debug, Default)]
 pub(crate) struct ControlSwitch {
     manager: ArcSwapOption<ControlEndpoint>,
+    console: ArcSwapOption<Authorize<ControlEndpoint>>,
     refusal: ArcSwapOption<Refusal>,
 }
 
 impl ControlSwitch {
     /// Routes requests to a manager.
-    pub(crate) fn connect(&self, manager: ControlEndpoint) {
-        self.manager.store(Some(Arc::new(manager)));
+    pub(crate) fn connect(&self, manager: &Manager) {
+        self.manager.store(Some(Arc::new(manager.control())));
+        self.console.store(Some(Arc::new(manager.console_control())));
+    }
+
+    /// Returns the service for the socket of the shared console, while this node is a manager.
+    pub(crate) fn console(&self) -> Option<Authorize<ControlEndpoint>> {
+        self.console.load().as_deref().cloned()
     }
 
     /// Reports whether requests are routed to a manager.
@@ -50,6 +57,7 @@ impl ControlSwitch {
     pub(crate) fn refuse(&self, reason: impl Fn() -> String + Send + Sync + 'static) {
         self.refusal.store(Some(Arc::new(Refusal(Box::new(reason)))));
         self.manager.store(None);
+        self.console.store(None);
     }
 }
 

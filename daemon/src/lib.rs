@@ -9,6 +9,7 @@
 
 mod clock;
 mod command;
+mod console_socket;
 mod control_socket;
 mod docker_api;
 mod doctor;

@@ -8,6 +8,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use layer::console_caller;
 pub use layer::{Authorize, AuthorizeLayer};
 pub use stream_revocation::RevocableBody;
 pub use table::{authorize, authorize_stack, rpcs};
@@ -17,6 +18,7 @@ use futures::future::BoxFuture;
 use std::fmt;
 use std::sync::Arc;
 use weft_pki::UserProof;
+use weft_proto::console_caller::SessionToken;
 use weft_proto::object::UserRole;
 use weft_proto::{Name, NodeId};
 
@@ -34,6 +36,15 @@ pub trait Directory: Send + Sync {
     fn grant_changed(&self, user: Arc<UserProof>, grant: Grant) -> BoxFuture<'static, ()>;
 }
 
+/// Looks up the current permissions of the console's sessions.
+pub trait SessionDirectory: Send + Sync {
+    /// Returns the permissions of the session's user; `None` if there is no such session.
+    fn grant(&self, session: &SessionToken) -> Option<Grant>;
+
+    /// Resolves as soon as the session ends, or its permissions differ from `grant`.
+    fn grant_changed(&self, session: SessionToken, grant: Grant) -> BoxFuture<'static, ()>;
+}
+
 /// Identifies a caller by how its connection was authenticated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Caller {
@@ -47,6 +58,8 @@ pub enum Caller {
     User(UserRole),
     /// A client without a certificate, as every node is before it joins.
     Anonymous,
+    /// The shared console, for a browser that is not signed in.
+    Browser,
 }
 
 impl fmt::Display for Caller {
@@ -57,6 +70,7 @@ impl fmt::Display for Caller {
             Caller::Worker => f.write_str("a worker"),
             Caller::User(role) => write!(f, "users of role {role}"),
             Caller::Anonymous => f.write_str("a caller without a certificate"),
+            Caller::Browser => f.write_str("a browser without a session"),
         }
     }
 }
@@ -68,6 +82,15 @@ pub enum Denied {
     #[error("{path} needs a certificate: join the cluster first (weft cluster join)")]
     Unauthenticated {
         /// The RPC.
+        path: String,
+    },
+    /// The call needs a session of the console, and the caller has none.
+    #[error("you are not signed in")]
+    SignedOut,
+    /// The call is not available to sessions of the console.
+    #[error("{path} is not permitted in the console: use the command")]
+    NotInConsole {
+        /// The RPC, by its command.
         path: String,
     },
     /// The certificate is that of an unknown or removed user.

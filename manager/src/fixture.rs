@@ -31,5 +31,7 @@ pub(crate) fn stack_user(n: u128, stack: &str, allow: &[&str]) -> User {
         expires: Timestamp::default(),
         issuer: None,
         allow: allow.iter().map(|text| text.parse().unwrap()).collect(),
+        password: None,
+        sessions: Vec::new(),
     }
 }

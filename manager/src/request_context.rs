@@ -17,7 +17,7 @@ pub use stack_scope::{Grant, Scope};
 use crate::store::State;
 use parking_lot::Mutex;
 use std::future::Future;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use tokio::task::futures::TaskLocalFuture;
 use weft_proto::NodeId;
@@ -36,6 +36,8 @@ pub enum Origin {
     Remote(SocketAddr),
     /// The Unix socket of the node that serves the request.
     Socket,
+    /// A browser at the shared console, with its address if that is known.
+    Console(Option<IpAddr>),
     /// The manager itself, which acts on a setting of a service.
     Manager,
 }
@@ -93,6 +95,8 @@ impl RequestContext {
         let origin = match self.origin {
             Origin::Remote(addr) => addr.to_string(),
             Origin::Socket => format!("socket of {}", audit_summary::node(state, here, changes)),
+            Origin::Console(Some(addr)) => format!("console {addr}"),
+            Origin::Console(None) => "console".to_owned(),
             Origin::Manager => format!("manager {}", audit_summary::node(state, here, changes)),
         };
         let reported = self.summary.lock().clone();

@@ -3,6 +3,7 @@
 mod announce_addr;
 mod autolock;
 mod bulk_channels;
+mod console_sessions;
 mod control_endpoint;
 mod downgrade_guard;
 mod host_names;
@@ -24,7 +25,7 @@ pub use weft_raft::KeyFileError;
 use crate::access::{AccessBroker, ClusterAccess};
 use crate::acme::AuthorityClients;
 use crate::api::{ControlService, ImageRegistries, Replica};
-use crate::authz::{AuthorizeLayer, Directory};
+use crate::authz::{Authorize, AuthorizeLayer, Directory};
 use crate::blobs::{BlobService, BlobStore, Blobs, BlobsConfig, DiskSpace, Upstream};
 use crate::ca::{CaService, CertifyError, certify, certify_host};
 use crate::consensus::{ClusterProposer, ManagerDialer, StoreMachine, raft_config};
@@ -42,6 +43,7 @@ use crate::propose::{ProposeError, Proposer};
 use crate::request_context::Grant;
 use crate::run::autolock::LockFollowers;
 use crate::run::bulk_channels::BulkChannels;
+use crate::run::console_sessions::ConsoleSessions;
 use crate::run::host_names::host_names;
 use crate::run::manager_peers::ManagerPeers;
 use crate::sessions::SessionRegistry;
@@ -212,6 +214,7 @@ pub struct Manager {
     presence: Arc<SessionRegistry>,
     control: ControlEndpoint,
     authorize: AuthorizeLayer,
+    authorize_console: AuthorizeLayer,
     stop: CancellationToken,
     locked: watch::Receiver<u64>,
     tasks: Arc<Mutex<JoinSet<()>>>,
@@ -331,6 +334,7 @@ impl Manager {
             stop.clone().cancelled_owned(),
         );
         let authorize = AuthorizeLayer::tls(store.clone());
+        let sessions = ConsoleSessions { store: store.clone(), clock: config.clock.clone() };
         let serving = weft_pki::server()
             .layer(calls.clone())
             .layer(authorize.clone())
@@ -415,6 +419,7 @@ impl Manager {
             presence,
             control: ControlEndpoint(calls.layer(control)),
             authorize,
+            authorize_console: AuthorizeLayer::console(Arc::new(sessions)),
             stop,
             locked: locked_seen,
             tasks: Arc::new(Mutex::new(tasks)),
@@ -432,6 +437,11 @@ impl Manager {
     /// Returns the control service, for the daemon's Unix socket.
     pub fn control(&self) -> ControlEndpoint {
         self.control.clone()
+    }
+
+    /// Returns the control service with the permissions of sessions, for the console's socket.
+    pub fn console_control(&self) -> Authorize<ControlEndpoint> {
+        self.authorize_console.layer(self.control.clone())
     }
 
     /// Connects to the control service on behalf of a client of another port of this manager. The

@@ -8,11 +8,13 @@
 mod certificate;
 mod change;
 mod error;
+mod sign_in;
 
 #[cfg(test)]
 mod tests;
 
 pub use certificate::{DEFAULT_TTL, TTLS};
+pub(crate) use sign_in::find_session;
 
 use crate::entropy::Entropy;
 use crate::propose::Proposer;
@@ -25,6 +27,7 @@ use std::fmt;
 use std::sync::Arc;
 use tonic::Status;
 use weft_pki::{CertificateChain, UserProof};
+use weft_proto::console_caller::SessionToken;
 use weft_proto::object::{User, UserRole};
 use weft_proto::time::Clock;
 use weft_proto::{CommandId, UserId, wire};
@@ -196,6 +199,42 @@ impl UserService {
             certificate: Some(certificate::response(&view, &chain)?),
             user: Some((&user).into()),
         })
+    }
+
+    /// Starts a session of the console.
+    ///
+    /// # Errors
+    /// The password is wrong, or there is no leader.
+    pub async fn sign_in(
+        &self,
+        local: &State,
+        request: &wire::SignInRequest,
+    ) -> Result<(), Status> {
+        let user = request.user.parse().ok();
+        let token = user.and_then(|user| SessionToken::new(user, &request.secret));
+        let token = token.ok_or(UserError::WrongPassword)?;
+        let password = request.password.as_ref().map_or("", |password| &password.text);
+        // Anyone may try, so a wrong password must cause no work for the other managers.
+        let user = sign_in::authenticate(local, &token, password)?;
+        let session = sign_in::new_session(&token, self.clock.timestamp());
+        request_context::set_actor(format!("user/{}", user.name));
+        request_context::set_summary(format!("signed in, session {}", session.id()));
+        let decide = |state: &State| sign_in::sign_in(state, &token, password, session);
+        transact(&*self.proposer, decide).await?;
+        Ok(())
+    }
+
+    /// Ends a session of the console.
+    ///
+    /// # Errors
+    /// There is no leader.
+    pub async fn sign_out(&self, token: &SessionToken) -> Result<(), Status> {
+        let now = self.clock.timestamp();
+        let id = sign_in::new_session(token, now).id();
+        request_context::set_summary(format!("signed out, session {id}"));
+        let decide = |state: &State| Ok::<_, UserError>(sign_in::sign_out(state, token, now));
+        transact(&*self.proposer, decide).await?;
+        Ok(())
     }
 
     async fn or_fresh(&self, view: Option<View>) -> Result<View, UserError> {

@@ -25,6 +25,12 @@ pub const VXLAN_PORT: u16 = 4789;
 pub const STATE_DIR: &str = "/var/lib/weft";
 /// Directory of a daemon's socket and network namespaces.
 pub const RUN_DIR: &str = "/run/weft";
+/// Directory below [`RUN_DIR`] that the tasks of the shared console mount.
+pub const CONSOLE_DIR: &str = "console";
+/// Socket in [`CONSOLE_DIR`] on which only the sessions of the console have permissions.
+pub const CONSOLE_SOCKET_NAME: &str = "api.sock";
+/// File in [`CONSOLE_DIR`] with the daemon's version.
+pub const CONSOLE_VERSION_NAME: &str = "version";
 /// Name of the socket within the run directory.
 pub const SOCKET_NAME: &str = "weft.sock";
 /// Name of the socket of Docker's API within the run directory.

@@ -10,6 +10,7 @@ pub mod audit;
 pub mod backup;
 mod codec;
 pub mod command;
+pub mod console_caller;
 pub mod convert;
 pub mod defaults;
 pub mod error_chain;

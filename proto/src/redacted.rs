@@ -39,6 +39,8 @@ opaque! {
 }
 // It has the URL of a receiver.
 opaque! { AddReceiverRequest }
+// They have what signs a user in.
+opaque! { Password SignInRequest }
 
 impl fmt::Debug for wire::ExecStart {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -131,6 +131,17 @@ pub enum RunError {
     Panicked(#[source] JoinError),
 }
 
+fn node_facts(config: &WorkerConfig) -> NodeFacts {
+    NodeFacts {
+        id: config.me,
+        hostname: config.description.hostname.clone(),
+        volumes_dir: config.state_dir.join(VOLUMES_DIR),
+        console_dir: config.run_dir.join(weft_proto::defaults::CONSOLE_DIR),
+        hidden_dirs: vec![config.state_dir.clone(), config.run_dir.clone()],
+        program: config.program.clone(),
+    }
+}
+
 /// Runs the worker until `shutdown`. Tasks and networks outlive it: the next start adopts them. Without
 /// an `http_router` no HTTP requests are routed.
 pub async fn run(
@@ -207,13 +218,7 @@ pub async fn run(
     let network = with_containers(&config, network, desired_rx.clone());
     let reconciler = Reconciler::new(ReconcilerConfig {
         desired: desired_rx.clone(),
-        node: NodeFacts {
-            id: config.me,
-            hostname: config.description.hostname,
-            volumes_dir: config.state_dir.join(VOLUMES_DIR),
-            hidden_dirs: vec![config.state_dir, config.run_dir],
-            program: config.program,
-        },
+        node: node_facts(&config),
         resolv_conf: config.resolvers.subscribe(),
         runtime,
         data_guard: Some(data),

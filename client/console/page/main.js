@@ -7,10 +7,11 @@ import { images } from './images.js';
 import { network, networks } from './networks.js';
 import { node, nodes } from './nodes.js';
 import { overview } from './overview.js';
-import { command, onRedraw } from './components.js';
+import { onRedraw } from './components.js';
 import { routes } from './routes.js';
 import { file, files } from './secrets.js';
 import { service, services } from './services.js';
+import { signIn } from './sign-in.js';
 import { stack, stacks } from './stacks.js';
 import { request, follow, mayAudit, mayReadSecrets, store } from './store.js';
 import { task, tasks } from './tasks.js';
@@ -63,18 +64,6 @@ function header(place) {
       name && store.state !== 'out' && h('details', { 'data-key': 'me' }, h('summary', {}, name), h('div', {}, h('p', {}, `You are ${permissions || 'signed in'}.`), h('button', { type: 'button', onclick: signOut }, 'Sign out')))));
 }
 
-function signedOut() {
-  return {
-    title: 'You are not signed in',
-    content: [
-      store.trouble && h('p.says', {}, store.trouble),
-      h('p', {}, 'Run this where you run weft, and open the link that it prints:'),
-      h('p', {}, command('weft console')),
-      h('p.quiet', {}, 'A link works once, within five minutes, and with your own permissions.'),
-    ],
-  };
-}
-
 // Warns that the data may be stale, and since when.
 function banner() {
   if (store.state !== 'broken') return null;
@@ -89,7 +78,7 @@ function draw() {
   const [, , all, one] = VIEWS.find(([path]) => path === place) ?? VIEWS[0];
   const started = store.state !== 'connecting' && (store.state === 'live' || store.revision > 0);
   let view = { title: 'Loading the cluster…', content: null };
-  if (store.state === 'out') view = signedOut();
+  if (store.state === 'out') view = signIn();
   else if (started) view = id && one ? one(decodeURIComponent(id), tab) : all();
   morph(document.querySelector('header'), header(place));
   const main = morph(document.querySelector('main'), h('main', { id: 'main', tabindex: -1 }, banner(),

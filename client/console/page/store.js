@@ -72,15 +72,18 @@ export async function lines(response, take, parse = JSON.parse) {
   }
 }
 
+// The router's own errors are not JSON.
+async function failure(response) {
+  const result = await response.json().catch(() => ({}));
+  return Object.assign(new Error(result.error ?? `the console responded with ${response.status}`), { status: response.status });
+}
+
 // Sends a request to the console, and returns its response. Throws the server's message on failure.
 export async function request(path, body) {
   const options = body === undefined ? {} : { method: 'POST', body: typeof body === 'string' ? body : JSON.stringify(body) };
   const response = await fetch(path, options);
   if (response.ok) return response.status === 204 ? null : response.json();
-  const result = await response.json().catch(() => ({}));
-  const error = new Error(result.error ?? `the console responded with ${response.status}`);
-  error.status = response.status;
-  throw error;
+  throw await failure(response);
 }
 
 // Follows the stream for as long as the page is open and the user is signed in.
@@ -97,11 +100,12 @@ export async function follow(changed) {
       listen();
       const response = await fetch('/api/live', { signal: stop.signal });
       if (response.status === 401) {
+        if (store.revision) store.trouble = 'your session has ended';
         store.state = 'out';
         changed();
         return;
       }
-      if (!response.ok) throw new Error((await response.json()).error);
+      if (!response.ok) throw await failure(response);
       store.events = [];
       await lines(response, (message) => {
         listen();
@@ -111,7 +115,8 @@ export async function follow(changed) {
     } catch (error) {
       // Browsers give no details about network errors.
       const unreachable = error instanceof TypeError || error.name === 'AbortError';
-      trouble = unreachable ? 'the console is not responding; is “weft console” still running?' : error.message;
+      const hint = location.protocol === 'http:' ? '; is “weft console” still running?' : '';
+      trouble = unreachable ? `the console is not responding${hint}` : error.message;
     } finally {
       clearTimeout(timer);
     }

@@ -1,9 +1,10 @@
 // Shows tasks: all of them, and one with its output.
 
 import { h } from './dom.js';
-import { store } from './store.js';
-import { byHealth, choice, chosen, excerpt, facts, link, list, networkLink, nodeLink, nodeName, rank, serviceLink, state, table, time } from './components.js';
+import { mayChange, store } from './store.js';
+import { buttons, byHealth, choice, chosen, excerpt, facts, link, list, networkLink, nodeLink, nodeName, rank, serviceLink, state, table, time } from './components.js';
 import { remote } from './remote.js';
+import { shell } from './shell.js';
 import { USAGE, gaps, usageColumns, usageFacts } from './stats.js';
 
 const WHICH = 'Which tasks';
@@ -47,16 +48,19 @@ export function tasks() {
   };
 }
 
-export function task(id) {
+export function task(id, tab) {
   const found = store.tasks.get(id);
   if (!found) return { title: 'Task', content: h('p.quiet', {}, 'This task was removed from the history of its slot.') };
+  if (tab === 'shell' && mayChange()) {
+    return { title: `Shell in ${found.name}`, aside: [state(found.health, condition(found)), h('span.buttons', {}, link('tasks', id, 'Back to the task'))], content: shell(found) };
+  }
   const addresses = found.addresses.map(({ network, addr }) => h('li', {}, addr, ' on ', networkLink(network)));
   const spec = store.services.has(found.service) ? remote(`/api/services/${found.service}/spec`).data : undefined;
   const image = spec?.other_images[id] ?? spec?.image;
   const outdated = found.health === 'past' ? 'an earlier one' : 'outdated; waiting to be replaced';
   return {
     title: found.name,
-    aside: state(found.health, condition(found)),
+    aside: [state(found.health, condition(found)), condition(found) === 'running' && buttons(found, [['Shell', () => { location.hash = `#/tasks/${id}/shell`; }]])],
     content: [
       message(found) && h(`p.says${found.health === 'bad' ? '' : '.calm'}`, { 'data-key': 'says' }, message(found)),
       found.health !== 'past' && gaps((node) => node === found.node),
@@ -64,7 +68,7 @@ export function task(id) {
         ['Service', serviceLink(found.service)],
         ['Node', nodeLink(found.node)],
         ['Since', time(found.since)],
-        ...(found.health === 'past' ? [] : usageFacts('tasks', found)),
+        ...(found.state === 'running' ? usageFacts('tasks', found) : []),
         ['Version', found.outdated ? outdated : 'up to date'],
         ['Addresses', addresses.length > 0 && h('ul', {}, addresses)],
         ['ID', h('code', {}, found.id)],

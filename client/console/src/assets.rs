@@ -22,6 +22,7 @@ macro_rules! file {
 pub(crate) const FILES: &[File] = &[
     ("/", HTML, include_str!("../page/index.html")),
     file!("console.css", STYLE),
+    file!("shell.css", STYLE),
     file!("icon.svg", SVG),
     file!("main.js", SCRIPT),
     file!("dom.js", SCRIPT),
@@ -45,6 +46,9 @@ pub(crate) const FILES: &[File] = &[
     file!("secrets.js", SCRIPT),
     file!("stats.js", SCRIPT),
     file!("plot.js", SCRIPT),
+    file!("shell.js", SCRIPT),
+    file!("keys.js", SCRIPT),
+    file!("sign-in.js", SCRIPT),
 ];
 
 pub(crate) fn routes<S: Clone + Send + Sync + 'static>() -> Router<S> {

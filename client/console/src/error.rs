@@ -31,10 +31,7 @@ impl ApiError {
 
     /// The request has no valid session.
     pub(crate) fn signed_out() -> Self {
-        ApiError::new(
-            StatusCode::UNAUTHORIZED,
-            "you are not signed in: run \"weft console\", and open the link that it prints",
-        )
+        ApiError::new(StatusCode::UNAUTHORIZED, "you are not signed in")
     }
 
     /// The request has a foreign origin or host.

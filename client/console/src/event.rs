@@ -283,6 +283,8 @@ fn service_attributes(service: wire::Service) -> Attributes {
         ("STATE_UNSPECIFIED", _) => String::new(),
         (state, message) => {
             let state = state.trim_start_matches("STATE_").to_lowercase().replace('_', " ");
+            let is_of_update = matches!(state.as_str(), "completed" | "paused");
+            let state = if is_of_update { format!("update {state}") } else { state };
             let message = Some(message).filter(|message| !message.is_empty());
             message.map_or_else(|| state.clone(), |message| format!("{state}: {message}"))
         }

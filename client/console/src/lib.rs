@@ -1,6 +1,6 @@
 //! Serves a live web view of a cluster, as a client of the cluster's API.
 //!
-//! Users have the permissions of their certificate: each request becomes calls to `weft.v1.Control`
+//! Users have the permissions of their certificate or session: each request becomes calls to `weft.v1.Control`
 //! over that user's connection. `weft top` shows the same [`Overview`] in a terminal.
 #![forbid(unsafe_code)]
 
@@ -17,11 +17,14 @@ mod lists;
 mod live;
 mod logs;
 mod overview;
+mod passwords;
 mod problem;
 mod row;
+mod screen;
 mod security;
 mod server;
 mod sessions;
+mod shell;
 mod sole_copies;
 #[cfg(test)]
 mod tests;
@@ -30,6 +33,7 @@ mod views;
 pub use cluster::{Cluster, Connect};
 pub use lists::Lists;
 pub use overview::{Managers, Overview};
+pub use passwords::Dial;
 pub use problem::{Grade, Problem};
 pub use row::{Health, NetworkRow, NodeRow, ServiceRow, TaskRow, UpdateRow};
 pub use server::{Console, Site, serve};

@@ -2,6 +2,7 @@
 
 use crate::error::{ApiError, Result};
 use axum::http::{HeaderMap, HeaderValue, Method, header};
+use weft_proto::object::UserSession;
 
 /// Content security policy: only the page's own files, with no inline code, other origins or
 /// frames.
@@ -24,8 +25,8 @@ const HEADERS: [(&str, &str); 8] = [
 /// Address at which the page is served.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Site {
-    /// Accepted values of the `Host` header.
-    hosts: [String; 2],
+    /// Accepted values of the `Host` header; `None` behind the router, which has matched it.
+    hosts: Option<[String; 2]>,
     cookie: String,
 }
 
@@ -34,27 +35,36 @@ impl Site {
     /// another site could rebind its own name to this address and read the responses.
     pub fn loopback(port: u16) -> Self {
         Site {
-            hosts: ["127.0.0.1", "localhost"].map(|host| format!("{host}:{port}")),
+            hosts: Some(["127.0.0.1", "localhost"].map(|host| format!("{host}:{port}"))),
             // Browsers share cookies between ports.
             cookie: format!("weft-console-{port}"),
         }
     }
 
-    /// Checks the `Host` header, and the origin of requests that change something.
+    /// A site behind an HTTPS route.
+    pub(crate) fn routed() -> Self {
+        // The prefix keeps the sites of other subdomains from setting it.
+        Site { hosts: None, cookie: "__Host-weft-console".to_owned() }
+    }
+
+    /// Checks the address of a request, and its origin if it changes something or opens a WebSocket.
     pub(crate) fn check(&self, method: &Method, headers: &HeaderMap) -> Result<()> {
-        let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
-        let host = text(header::HOST).unwrap_or_default();
-        if !self.hosts.iter().any(|known| known == host) {
-            return Err(ApiError::foreign(format!(
-                "this page is not served as {host:?}: open http://{}, as \"weft console\" printed it",
-                self.hosts.join(" or http://")
-            )));
-        }
-        if [Method::GET, Method::HEAD].contains(method) {
-            return Ok(());
-        }
-        let own = format!("http://{host}");
-        if text(header::ORIGIN) == Some(&own) {
+        let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
+        let host = text("host").unwrap_or_default();
+        let scheme = match &self.hosts {
+            Some(hosts) if hosts.iter().any(|known| known == host) => "http",
+            Some(hosts) => {
+                return Err(ApiError::foreign(format!(
+                    "this page is not served as {host:?}: open http://{}, as \"weft console\" printed it",
+                    hosts.join(" or http://")
+                )));
+            }
+            None if text("x-forwarded-proto") == Some("https") => "https",
+            None => return Err(ApiError::foreign("the console is served only over HTTPS")),
+        };
+        let only_reads =
+            [Method::GET, Method::HEAD].contains(method) && !headers.contains_key(header::UPGRADE);
+        if only_reads || text("origin") == Some(&format!("{scheme}://{host}")) {
             return Ok(());
         }
         Err(ApiError::foreign("this request does not come from the console's own page"))
@@ -62,8 +72,14 @@ impl Site {
 
     /// Returns the cookie that signs a browser in, or out if the secret is empty.
     pub(crate) fn cookie(&self, secret: &str) -> String {
-        let gone = if secret.is_empty() { "; Max-Age=0" } else { "" };
-        format!("{}={secret}; Path=/; HttpOnly; SameSite=Strict{gone}", self.cookie)
+        let rest = match (&self.hosts, secret) {
+            (Some(_), "") => "; Max-Age=0".to_owned(),
+            (Some(_), _) => String::new(),
+            (None, "") => "; Secure; Max-Age=0".to_owned(),
+            // Phones close their browser whenever they need the memory.
+            (None, _) => format!("; Secure; Max-Age={}", UserSession::TTL.as_secs()),
+        };
+        format!("{}={secret}; Path=/; HttpOnly; SameSite=Strict{rest}", self.cookie)
     }
 
     /// Finds the session secret in the cookies of a request.
@@ -113,6 +129,28 @@ mod tests {
         for other in ["null", "http://127.0.0.1:8091", "https://127.0.0.1:8090"] {
             assert!(!check(Method::POST, &[host, ("origin", other)]), "{other}");
         }
+    }
+
+    #[test]
+    fn a_shared_console_needs_https_and_obeys_no_other_subdomain() {
+        let site = Site::routed();
+        let check = |method, pairs: &[_]| site.check(&method, &headers(pairs)).is_ok();
+        let (host, https) = (("host", "ops.example.com"), ("x-forwarded-proto", "https"));
+        assert!(check(Method::GET, &[host, https]));
+        assert!(!check(Method::GET, &[host, ("x-forwarded-proto", "http")]));
+        assert!(!check(Method::GET, &[host]));
+        for (method, extra) in
+            [(Method::POST, ("accept", "*/*")), (Method::GET, ("upgrade", "websocket"))]
+        {
+            let from = |origin| check(method.clone(), &[host, https, extra, ("origin", origin)]);
+            assert!(from("https://ops.example.com"));
+            for other in ["https://shop.example.com", "http://ops.example.com", "null"] {
+                assert!(!from(other), "{other}");
+            }
+        }
+        let cookie =
+            "__Host-weft-console=abc; Path=/; HttpOnly; SameSite=Strict; Secure; Max-Age=43200";
+        assert_eq!(site.cookie("abc"), cookie);
     }
 
     #[test]

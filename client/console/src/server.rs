@@ -4,8 +4,10 @@ pub use crate::security::Site;
 
 use crate::cluster::Cluster;
 use crate::error::{ApiError, Result};
+use crate::json::Json;
+use crate::passwords::{self, Credentials, Dial, Passwords};
 use crate::sessions::Sessions;
-use crate::{actions, assets, audit, explain, live, logs, security, sessions, views};
+use crate::{actions, assets, audit, explain, live, logs, security, sessions, shell, views};
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, FromRequestParts, Request, State};
 use axum::http::header::SET_COOKIE;
@@ -13,7 +15,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
-use axum::routing::post;
+use axum::routing::{get, post};
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -37,6 +39,8 @@ struct Shared {
     clock: Arc<dyn Clock>,
     random: Random,
     sessions: Mutex<Sessions<Cluster>>,
+    /// Takes the place of `sessions` in a shared console.
+    passwords: Option<Passwords>,
 }
 
 impl fmt::Debug for Console {
@@ -51,7 +55,19 @@ impl Console {
 
     /// Creates a console without sessions. `random` must be cryptographically secure.
     pub fn new(site: Site, clock: Arc<dyn Clock>, random: Random) -> Self {
-        Console(Arc::new(Shared { site, clock, random, sessions: Mutex::default() }))
+        Console(Arc::new(Shared {
+            site,
+            clock,
+            random,
+            sessions: Mutex::default(),
+            passwords: None,
+        }))
+    }
+
+    /// Creates a console behind an HTTPS route, where users sign in with their passwords.
+    pub fn shared(dial: Dial, clock: Arc<dyn Clock>, random: Random) -> Self {
+        let (site, passwords) = (Site::routed(), Some(Passwords(dial)));
+        Console(Arc::new(Shared { site, clock, random, sessions: Mutex::default(), passwords }))
     }
 
     /// Creates a one-time sign-in link for a user, and returns the part that follows the page's
@@ -73,7 +89,9 @@ impl Console {
             .merge(explain::routes())
             .merge(views::routes())
             .merge(actions::routes())
-            .route("/api/sign-in", post(sign_in))
+            .merge(shell::routes())
+            .route("/api/sign-in", get(sign_in_method).post(sign_in))
+            .route("/api/sign-in/password", post(sign_in_with_password))
             .route("/api/sign-out", post(sign_out))
             .fallback(not_found)
             .layer(DefaultBodyLimit::max(BODY_MAX))
@@ -119,16 +137,18 @@ pub async fn serve(
 #[derive(Clone, Debug)]
 pub(crate) struct User {
     pub(crate) cluster: Cluster,
-    ended: CancellationToken,
-    /// Remaining lifetime of the session.
-    left: Duration,
+    /// The sign-out and the remaining lifetime of a session; `None` if the managers keep it.
+    local: Option<(CancellationToken, Duration)>,
 }
 
 impl User {
     /// Resolves when the session expires or the user signs out.
     pub(crate) async fn session_ended(self) {
-        // Both outcomes end the session.
-        let _ = tokio::time::timeout(self.left, self.ended.cancelled()).await;
+        match self.local {
+            // Both outcomes end the session.
+            Some((ended, left)) => drop(tokio::time::timeout(left, ended.cancelled()).await),
+            None => passwords::session_ended(&self.cluster).await,
+        }
     }
 }
 
@@ -136,12 +156,16 @@ impl FromRequestParts<Console> for User {
     type Rejection = ApiError;
 
     async fn from_request_parts(parts: &mut Parts, console: &Console) -> Result<Self> {
+        let secret = console.0.site.secret(&parts.headers).ok_or_else(ApiError::signed_out)?;
+        if let Some(passwords) = &console.0.passwords {
+            return Ok(User {
+                cluster: passwords.find(&parts.headers, secret).await?,
+                local: None,
+            });
+        }
         let now = console.now();
-        let secret = console.0.site.secret(&parts.headers);
-        let session = secret
-            .and_then(|secret| console.sessions().find(secret, now))
-            .ok_or_else(ApiError::signed_out)?;
-        Ok(User { left: session.until.since(now), cluster: session.user, ended: session.ended })
+        let session = console.sessions().find(secret, now).ok_or_else(ApiError::signed_out)?;
+        Ok(User { cluster: session.user, local: Some((session.ended, session.until.since(now))) })
     }
 }
 
@@ -168,12 +192,33 @@ async fn sign_in(State(console): State<Console>, code: String) -> Result<Respons
     Ok((StatusCode::NO_CONTENT, [(SET_COOKIE, cookie)]).into_response())
 }
 
+async fn sign_in_method(State(console): State<Console>) -> Json<&'static str> {
+    Json(if console.0.passwords.is_some() { "password" } else { "link" })
+}
+
+async fn sign_in_with_password(
+    State(console): State<Console>,
+    headers: HeaderMap,
+    Json(credentials): Json<Credentials>,
+) -> Result<Response> {
+    let Some(passwords) = &console.0.passwords else {
+        return Err(not_found().await);
+    };
+    let token = passwords.sign_in(&headers, credentials, console.secret()).await?;
+    let cookie = console.0.site.cookie(&token.encode());
+    Ok((StatusCode::NO_CONTENT, [(SET_COOKIE, cookie)]).into_response())
+}
+
+/// The browser forgets its cookie even if the managers cannot end the session.
 async fn sign_out(State(console): State<Console>, headers: HeaderMap) -> Response {
-    if let Some(secret) = console.0.site.secret(&headers) {
-        console.sessions().sign_out(secret);
-    }
+    let secret = console.0.site.secret(&headers).unwrap_or_default();
+    console.sessions().sign_out(secret);
+    let ended = match &console.0.passwords {
+        Some(passwords) => passwords.sign_out(&headers, secret).await,
+        None => Ok(()),
+    };
     let cookie = console.0.site.cookie("");
-    (StatusCode::NO_CONTENT, [(SET_COOKIE, cookie)]).into_response()
+    ([(SET_COOKIE, cookie)], ended.map(|()| StatusCode::NO_CONTENT)).into_response()
 }
 
 async fn not_found() -> ApiError {

@@ -6,12 +6,11 @@
 use std::collections::HashMap;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
+use weft_proto::object::UserSession;
 use weft_proto::time::Timestamp;
 
 /// How long a sign-in link is valid.
 pub(crate) const LINK_TTL: Duration = Duration::from_secs(5 * 60);
-/// Lifetime of a session: a working day.
-pub(crate) const SESSION_TTL: Duration = Duration::from_secs(12 * 60 * 60);
 /// Maximum number of links, and of sessions. The oldest are evicted.
 const MAX: usize = 1_000;
 
@@ -57,7 +56,7 @@ impl<P: Clone> Sessions<P> {
         self.sessions.retain(|_, session| session.until > now);
         evict_oldest(&mut self.sessions, |session| session.until);
         let session =
-            Session { user, until: now.after(SESSION_TTL), ended: CancellationToken::new() };
+            Session { user, until: now.after(UserSession::TTL), ended: CancellationToken::new() };
         self.sessions.insert(secret, session);
         true
     }
@@ -115,7 +114,7 @@ mod tests {
         let mut sessions = invited();
         assert!(sessions.sign_in("link", "secret".to_owned(), START));
         let session = sessions.find("secret", START).unwrap();
-        assert!(sessions.find("secret", START.after(SESSION_TTL)).is_none());
+        assert!(sessions.find("secret", START.after(UserSession::TTL)).is_none());
         assert!(!session.ended.is_cancelled());
         sessions.sign_out("secret");
         assert!(session.ended.is_cancelled(), "with what is open");

@@ -104,7 +104,7 @@ async fn only_signed_in_users_see_the_cluster() {
     for path in ["/api/live", "/api/logs?target=web&tail=9", "/api/audit"] {
         let response = anonymous.get(path).await;
         assert_eq!(response.status(), StatusCode::UNAUTHORIZED, "{path}");
-        assert!(text(response).await.contains("weft console"), "{path}");
+        assert!(text(response).await.contains("not signed in"), "{path}");
     }
     let response = anonymous.post("/api/services/web/scale", "{\"replicas\": 0}").await;
     assert_eq!(response.status(), StatusCode::UNAUTHORIZED);
@@ -154,7 +154,7 @@ fn the_page_is_complete_small_and_without_inline_code() {
         assert!(html.contains(&format!("=\"{path}\"")), "{path} is not named");
     }
     let size: usize = FILES.iter().map(|(_, _, text)| text.len()).sum();
-    assert!(size < 150_000, "{size} bytes");
+    assert!(size < 170_000, "{size} bytes");
 }
 
 #[tokio::test]
@@ -218,7 +218,7 @@ async fn a_page_gets_a_snapshot_and_then_changes() {
 #[tokio::test]
 async fn users_of_one_stack_see_the_nodes_of_their_tasks() {
     let fake = fixture::cluster(2);
-    fixture::limit_to_stack(&fake, "shop");
+    fixture::set_permissions(&fake, wire::UserRole::Operator, "shop");
     fake.set_error("ListNodes", Status::permission_denied("not for you"));
     let browser = Browser::open(fixture::connect(&fake, "bob")).await;
     let first = browser.live().await.next().await.unwrap();

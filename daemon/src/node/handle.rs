@@ -220,7 +220,7 @@ impl NodeHandle {
         self.assigned_role.send_replace(Membership::Unknown);
         let worker = self.start_worker(identity, &file, Some(live.clone())).await?;
         match &manager {
-            Some(manager) => self.control.connect(manager.control()),
+            Some(manager) => self.control.connect(manager),
             None => {
                 let worker = worker.clone();
                 self.control.refuse(move || not_a_manager(&worker.managers()));

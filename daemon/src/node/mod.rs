@@ -37,7 +37,7 @@ use crate::docker_api::tls_port::DockerPort;
 use crate::node::handle::NodeHandle;
 use crate::node::local_api::LocalService;
 use crate::systemd::ServiceManager;
-use crate::{control_socket, open_files};
+use crate::{console_socket, control_socket, open_files};
 use anyhow::Context;
 use std::sync::Arc;
 use std::time::Duration;
@@ -119,11 +119,12 @@ pub(crate) async fn run(mut config: DaemonConfig) -> anyhow::Result<()> {
         vip_backend = %config.vip_backend,
         "starting the weft daemon"
     );
-    // Tasks mount the Docker socket, so it exists before any starts. Both sockets are served only
-    // after the node has resumed its state.
+    // Tasks mount the sockets of Docker and of the console, so they exist before any starts. All
+    // are served only after the node has resumed its state.
     let engine = config.container_engine.clone();
     let docker =
         DockerSocket::open(config.paths.docker_socket(), engine, config.docker_group).await;
+    let console = console_socket::listen(&config.paths.run_dir)?;
     node.resume().await.context("cannot resume this node's cluster membership")?;
     let socket = control_socket::serve(
         &config.paths.socket(),
@@ -131,6 +132,7 @@ pub(crate) async fn run(mut config: DaemonConfig) -> anyhow::Result<()> {
         node.control(),
         stop.clone(),
     )?;
+    tokio::spawn(console_socket::serve(console, node.control(), stop.clone()));
     let containers = node.task_containers();
     let docker = docker.serve(
         config.paths.socket(),

@@ -26,7 +26,7 @@ impl NodeHandle {
             .await
             .context("cannot start the manager on this node")?;
         if let Some(manager) = manager {
-            self.control().connect(manager.control());
+            self.control().connect(&manager);
             node.put_manager(manager, self.fatal());
         }
         tracing::info!(raft_id, "this node is a manager now");

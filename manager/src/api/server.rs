@@ -177,6 +177,28 @@ impl Control for ControlService {
         backup::list_targets(self, request).await
     }
 
+    async fn sign_in(
+        &self,
+        request: Request<wire::SignInRequest>,
+    ) -> RpcResult<wire::SignInResponse> {
+        user::sign_in(self, request).await
+    }
+
+    async fn check_session(
+        &self,
+        _: Request<wire::CheckSessionRequest>,
+    ) -> RpcResult<wire::CheckSessionResponse> {
+        // The authorization has checked it.
+        Ok(tonic::Response::new(wire::CheckSessionResponse {}))
+    }
+
+    async fn sign_out(
+        &self,
+        request: Request<wire::SignOutRequest>,
+    ) -> RpcResult<wire::SignOutResponse> {
+        user::sign_out(self, request).await
+    }
+
     async fn add_receiver(
         &self,
         request: Request<wire::AddReceiverRequest>,

@@ -1,6 +1,9 @@
 //! Checks every call of a listener against the permission table, as a tower layer.
 
-use crate::authz::{Caller, Denied, Directory, RevocableBody, authorize, authorize_stack};
+use crate::authz::table::authorize_session;
+use crate::authz::{
+    Caller, Denied, Directory, RevocableBody, SessionDirectory, authorize, authorize_stack,
+};
 use crate::request_context;
 use crate::request_context::{Grant, LogLimiter, Origin, RequestContext};
 use futures::future::{BoxFuture, Either, Ready, ready};
@@ -14,9 +17,10 @@ use tokio::time::Instant;
 use tonic::Status;
 use tonic::transport::server::UdsConnectInfo;
 use tower::{Layer, Service};
-use weft_pki::{PeerIdentity, UserProof, peer_of, removed_status};
-use weft_proto::Role;
+use weft_pki::{PeerIdentity, peer_of, removed_status};
+use weft_proto::console_caller::ConsoleCaller;
 use weft_proto::defaults::CALLER_PREFIX;
+use weft_proto::{Name, Role};
 
 /// Identifies the listener that calls come in on.
 #[derive(Clone)]
@@ -26,6 +30,8 @@ enum Listener {
     Tls(Arc<dyn Directory>),
     /// The daemon's Unix socket: any caller that can open it is root on this node.
     Socket,
+    /// The Unix socket of the shared console. Callers have the permissions of their session.
+    Console(Arc<dyn SessionDirectory>),
 }
 
 /// Denies unauthorized calls before any service sees them. This is a layer and not an interceptor
@@ -41,6 +47,7 @@ impl fmt::Debug for Listener {
         f.write_str(match self {
             Listener::Tls(_) => "Tls",
             Listener::Socket => "Socket",
+            Listener::Console(_) => "Console",
         })
     }
 }
@@ -54,6 +61,11 @@ impl AuthorizeLayer {
     /// Creates the layer for the daemon's Unix socket.
     pub fn local() -> Self {
         Self::of(Listener::Socket)
+    }
+
+    /// Creates the layer for the socket of the shared console.
+    pub fn console(sessions: Arc<dyn SessionDirectory>) -> Self {
+        Self::of(Listener::Console(sessions))
     }
 
     fn of(listener: Listener) -> Self {
@@ -97,22 +109,29 @@ where
             tracing::debug!(?peer, %path, "refused a call from a removed node");
             return Either::Left(ready(Ok(removed_status(REMOVED).into_http())));
         }
+        let mut browser = None;
         let admitted = match &self.listener {
             Listener::Socket => authorize(path, Caller::LocalSocket).map(|()| None),
-            Listener::Tls(directory) => admit(peer.as_ref(), path, directory),
+            Listener::Tls(directory) => admit(peer.as_ref(), path, &**directory),
+            Listener::Console(sessions) => {
+                admit_browser(browser.insert(console_caller(request.headers())), path, &**sessions)
+            }
         };
         match admitted {
             Ok(user) => {
-                let (grant, until) = user.map_or((None, None), |user| {
-                    let until = user.until(path);
-                    (Some(user.grant), Some(until))
+                let (grant, until) = user.map(|user| (user.grant, user.until)).unzip();
+                let context = is_audited(path).then(|| {
+                    let context = match &browser {
+                        Some(browser) => browser_context(browser, path),
+                        None => request_context(&request),
+                    };
+                    grant.into_iter().fold(context, RequestContext::granted)
                 });
-                let context = is_audited(path).then(|| request_context(&request, grant));
                 let call = request_context::serve(context, self.inner.call(request));
                 Either::Right(Served { call, until })
             }
             Err(denied) => {
-                self.log_denial(peer.as_ref(), &denied);
+                self.log_denial(peer.as_ref(), browser.as_ref(), &denied);
                 Either::Left(ready(Ok(Status::from(denied).into_http())))
             }
         }
@@ -120,11 +139,18 @@ where
 }
 
 impl<S> Authorize<S> {
-    fn log_denial(&self, peer: Option<&PeerIdentity>, denied: &Denied) {
+    fn log_denial(
+        &self,
+        peer: Option<&PeerIdentity>,
+        browser: Option<&ConsoleCaller>,
+        denied: &Denied,
+    ) {
         let from = peer.map(|peer| peer.remote);
-        let who = peer.and_then(identity);
-        if peer.and_then(|peer| peer.node).map(|node| node.role) == Some(Role::Manager) {
-            // It was demoted, and some of its last calls are still in flight.
+        let who = peer.and_then(identity).or_else(|| browser_identity(browser?));
+        if peer.and_then(|peer| peer.node).map(|node| node.role) == Some(Role::Manager)
+            || *denied == Denied::SignedOut
+        {
+            // Both are normal: the last calls of a demoted manager, and of an expired session.
             tracing::debug!(?who, ?from, %denied, "call denied");
         } else if let Some(skipped) = self.denials.allow(Instant::now()) {
             tracing::warn!(?who, ?from, skipped, %denied, "call denied");
@@ -169,24 +195,33 @@ where
 
 /// Holds a user whose call is authorized.
 struct AdmittedUser {
-    user: Arc<UserProof>,
     grant: Grant,
-    directory: Arc<dyn Directory>,
+    /// Resolves when the user's permissions change.
+    until: BoxFuture<'static, Status>,
 }
 
 impl AdmittedUser {
-    /// Resolves when the user's permissions change.
-    fn until(&self, path: &str) -> BoxFuture<'static, Status> {
-        let grant_changed = self.directory.grant_changed(self.user.clone(), self.grant.clone());
-        let (path, name) = (path.to_owned(), self.user.identity.name.clone());
-        Box::pin(async move {
+    /// Authorizes a call of an authenticated user.
+    fn new(
+        name: Name,
+        grant: Grant,
+        path: &str,
+        grant_changed: impl FnOnce(Grant) -> BoxFuture<'static, ()>,
+    ) -> Result<Self, Denied> {
+        authorize(path, Caller::User(grant.role))?;
+        if let Some(stack) = &grant.stack {
+            authorize_stack(path, stack)?;
+        }
+        let (path, grant_changed) = (path.to_owned(), grant_changed(grant.clone()));
+        let until = Box::pin(async move {
             grant_changed.await;
             tracing::info!(user = %name, %path, "open call closed: the user's permissions changed");
             Status::permission_denied(format!(
                 "the permissions of user {name} were changed, or the user was removed: open \
                  streams are closed"
             ))
-        })
+        });
+        Ok(AdmittedUser { grant, until })
     }
 }
 
@@ -194,20 +229,50 @@ impl AdmittedUser {
 fn admit(
     peer: Option<&PeerIdentity>,
     path: &str,
-    directory: &Arc<dyn Directory>,
+    directory: &dyn Directory,
 ) -> Result<Option<AdmittedUser>, Denied> {
     let Some(user) = peer.and_then(|peer| peer.user.clone()) else {
-        return authorize(path, caller(peer, path, &**directory)).map(|()| None);
+        return authorize(path, caller(peer, path, directory)).map(|()| None);
     };
+    let name = user.identity.name.clone();
     let Some(grant) = directory.grant(&user) else {
-        let name = user.identity.name.clone();
         return Err(Denied::UnknownUser { name });
     };
-    authorize(path, Caller::User(grant.role))?;
-    if let Some(stack) = &grant.stack {
-        authorize_stack(path, stack)?;
-    }
-    Ok(Some(AdmittedUser { user, grant, directory: directory.clone() }))
+    AdmittedUser::new(name, grant, path, |grant| directory.grant_changed(user, grant)).map(Some)
+}
+
+/// Authorizes a call of the shared console. Returns the user, if the browser is signed in.
+fn admit_browser(
+    browser: &ConsoleCaller,
+    path: &str,
+    sessions: &dyn SessionDirectory,
+) -> Result<Option<AdmittedUser>, Denied> {
+    let Some(session) = &browser.session else {
+        return authorize(path, Caller::Browser).map(|()| None);
+    };
+    let grant = sessions.grant(session).ok_or(Denied::SignedOut)?;
+    authorize_session(path)?;
+    let changed = |grant| match path {
+        // The end of the session must not cut the response that confirms it.
+        "/weft.v1.Control/SignOut" => Box::pin(std::future::pending()),
+        _ => sessions.grant_changed(session.clone(), grant),
+    };
+    AdmittedUser::new(session.user().clone(), grant, path, changed).map(Some)
+}
+
+/// Returns the browser for which the shared console makes a call.
+pub(crate) fn console_caller(headers: &http::HeaderMap) -> ConsoleCaller {
+    let agent = headers.get(http::header::USER_AGENT).and_then(|agent| agent.to_str().ok());
+    ConsoleCaller::decode(agent.unwrap_or_default())
+}
+
+fn browser_identity(browser: &ConsoleCaller) -> Option<String> {
+    browser.session.as_ref().map(|session| format!("user/{}", session.user()))
+}
+
+fn browser_context(browser: &ConsoleCaller, path: &str) -> RequestContext {
+    let identity = browser_identity(browser).unwrap_or_else(|| "anonymous".to_owned());
+    RequestContext::new(identity, Origin::Console(browser.addr), path)
 }
 
 /// Error message for any call from a removed node.
@@ -245,7 +310,7 @@ fn identity(peer: &PeerIdentity) -> Option<String> {
 }
 
 /// Builds the request context from the connection's authenticated identity.
-fn request_context<T>(request: &http::Request<T>, grant: Option<Grant>) -> RequestContext {
+fn request_context<T>(request: &http::Request<T>) -> RequestContext {
     let path = request.uri().path();
     let Some(peer) = peer_of(request.extensions()) else {
         let socket = request.extensions().get::<UdsConnectInfo>();
@@ -255,11 +320,7 @@ fn request_context<T>(request: &http::Request<T>, grant: Option<Grant>) -> Reque
         return RequestContext::new(identity, Origin::Socket, path);
     };
     let identity = identity(&peer).unwrap_or_else(|| "anonymous".to_owned());
-    let context = RequestContext::new(identity, Origin::Remote(peer.remote), path);
-    match grant {
-        Some(grant) => context.granted(grant),
-        None => context,
-    }
+    RequestContext::new(identity, Origin::Remote(peer.remote), path)
 }
 
 /// Returns the client of the Docker socket for which the daemon makes a call.
@@ -272,9 +333,10 @@ impl From<Denied> for Status {
     fn from(denied: Denied) -> Status {
         let text = denied.to_string();
         match denied {
-            Denied::Unauthenticated { .. } => Status::unauthenticated(text),
+            Denied::Unauthenticated { .. } | Denied::SignedOut => Status::unauthenticated(text),
             Denied::Forbidden { .. }
             | Denied::OtherThanStack { .. }
+            | Denied::NotInConsole { .. }
             | Denied::UnknownUser { .. } => Status::permission_denied(text),
             Denied::Unknown { .. } => Status::unimplemented(text),
         }

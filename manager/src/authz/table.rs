@@ -16,6 +16,8 @@ const OPERATORS: &[Caller] = &[Caller::LocalSocket, Caller::Manager, ADMIN, OPER
 const VIEWERS: &[Caller] = &[Caller::LocalSocket, Caller::Manager, ADMIN, OPERATOR, VIEWER];
 /// Users with a certificate, for calls about themselves.
 const USERS: &[Caller] = &[ADMIN, OPERATOR, VIEWER];
+/// Browsers that have not signed in: the password in the request is the credential.
+const BROWSERS: &[Caller] = &[Caller::Browser];
 /// Managers among themselves.
 const MANAGERS: &[Caller] = &[Caller::Manager];
 /// All nodes of the cluster.
@@ -121,6 +123,9 @@ pub(super) const TABLE: &[Rpc] = &[
     rpc("/weft.v1.Control/UpdateUser", ROOT).cli("user update"),
     rpc("/weft.v1.Control/RemoveUser", ROOT).cli("user rm"),
     rpc("/weft.v1.Control/RenewUser", USERS).in_stack().cli("user renew"),
+    rpc("/weft.v1.Control/SignIn", BROWSERS),
+    rpc("/weft.v1.Control/CheckSession", USERS).in_stack(),
+    rpc("/weft.v1.Control/SignOut", USERS).in_stack(),
     rpc("/weft.v1.Control/CreateJoinToken", ADMINS).cli("cluster join-token create"),
     rpc("/weft.v1.Control/ListJoinTokens", ADMINS).cli("cluster join-token ls"),
     rpc("/weft.v1.Control/RemoveJoinToken", ADMINS).cli("cluster join-token rm"),
@@ -219,6 +224,19 @@ pub fn authorize_stack(path: &str, stack: &Name) -> Result<(), Denied> {
     Err(Denied::OtherThanStack { path: describe(path), stack: stack.clone() })
 }
 
+/// Checks whether a session of the console may call the RPC at `path`. Of what only admins may do,
+/// the console only reads the audit log: users, tokens and keys need a certificate.
+///
+/// # Errors
+/// The call is denied.
+pub(super) fn authorize_session(path: &str) -> Result<(), Denied> {
+    let is_open = |rpc: &Rpc| rpc.callers.contains(&OPERATOR) || rpc.command == Some("audit");
+    if find(path).is_some_and(is_open) {
+        return Ok(());
+    }
+    Err(Denied::NotInConsole { path: describe(path) })
+}
+
 /// Checks whether `caller` may call the RPC at `path` (`/package.Service/Method`). RPCs missing
 /// from the table are denied.
 ///
@@ -231,6 +249,7 @@ pub fn authorize(path: &str, caller: Caller) -> Result<(), Denied> {
         Some(_) | None if caller == Caller::Anonymous => {
             Err(Denied::Unauthenticated { path: truncated(path) })
         }
+        Some(_) | None if caller == Caller::Browser => Err(Denied::SignedOut),
         Some(allowed) => {
             Err(Denied::Forbidden { path: describe(path), caller, remedy: remedy(allowed, caller) })
         }
@@ -263,9 +282,17 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_session_of_the_console_reaches_no_users_tokens_or_keys() {
+        let allows = |name: &str| authorize_session(&format!("/weft.v1.Control/{name}")).is_ok();
+        assert!(["ListAudit", "UpdateService", "Access"].into_iter().all(allows));
+        let closed = ["CreateUser", "UpdateUser", "GetJoinToken", "Backup", "GetRecoveryKey"];
+        assert!(!closed.into_iter().any(allows));
+    }
+
+    #[test]
     fn every_rpc_that_users_call_names_its_command() {
-        // Other commands use these internally, to wait and to compare managers.
-        let internal = ["GetProgrammed", "StateHash"];
+        // Other commands use these internally, and the console those about sessions.
+        let internal = ["GetProgrammed", "StateHash", "SignIn", "CheckSession", "SignOut"];
         for path in rpcs() {
             let user_facing = ["/weft.v1.Control/", "/weft.v1.Local/"];
             let called = user_facing.iter().any(|service| path.starts_with(service));

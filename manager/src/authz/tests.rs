@@ -16,7 +16,7 @@ const ADMIN: Caller = Caller::User(UserRole::Admin);
 const OPERATOR: Caller = Caller::User(UserRole::Operator);
 const VIEWER: Caller = Caller::User(UserRole::Viewer);
 
-const ALL: [Caller; 7] = [
+const ALL: [Caller; 8] = [
     Caller::LocalSocket,
     Caller::Manager,
     Caller::Worker,
@@ -24,6 +24,7 @@ const ALL: [Caller; 7] = [
     OPERATOR,
     VIEWER,
     Caller::Anonymous,
+    Caller::Browser,
 ];
 
 /// The permitted callers of each RPC, stated a second time and in another way: by the purpose of
@@ -52,6 +53,9 @@ const CONTROL: &[(&str, For)] = &[
     ("GetRecoveryKey", For::Root),
     ("RemoveBackupTarget", For::Root),
     ("ListBackupTargets", For::Viewers),
+    ("SignIn", For::Browsers),
+    ("CheckSession", For::Users),
+    ("SignOut", For::Users),
     ("AddReceiver", For::Root),
     ("ListReceivers", For::Root),
     ("RemoveReceiver", For::Root),
@@ -135,6 +139,8 @@ enum For {
     Root,
     /// Users about themselves.
     Users,
+    /// The shared console, before a user has signed in.
+    Browsers,
     /// The local socket alone.
     Socket,
 }
@@ -148,6 +154,7 @@ impl For {
             For::Admins => &[LocalSocket, Manager, ADMIN],
             For::Root => &[LocalSocket, ADMIN],
             For::Socket => &[LocalSocket],
+            For::Browsers => &[Caller::Browser],
             For::Users => &[ADMIN, OPERATOR, VIEWER],
         }
     }
@@ -236,6 +243,8 @@ fn stack_users_may_call_only_stack_aware_rpcs() {
             "Certificates",
             "Watch",
             "RenewUser",
+            "CheckSession",
+            "SignOut",
         ];
         assert!(about.iter().any(|word| path.contains(word)), "{path}");
     }

@@ -140,6 +140,12 @@ fn of_user(old: &User, new: &User) -> Vec<String> {
     if old.expires != new.expires {
         summary_parts.push("certificate renewed".to_owned());
     }
+    if old.password != new.password {
+        let what = if new.password.is_some() { "new password" } else { "password removed" };
+        summary_parts.push(what.to_owned());
+    } else if old.sessions != new.sessions {
+        summary_parts.push("signed out".to_owned());
+    }
     summary_parts
 }
 

@@ -42,6 +42,8 @@ pub(super) fn create(
         expires: expires(&chain),
         issuer: Some(issuer(state)?),
         allow: wanted.allow.clone(),
+        password: None,
+        sessions: Vec::new(),
     };
     Ok((user, chain))
 }

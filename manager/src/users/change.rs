@@ -3,7 +3,7 @@
 use crate::propose::retry::Decision;
 use crate::store::{Claim, State};
 use crate::users::error::UserError;
-use crate::users::{Certified, DEFAULT_TTL, MAX_USERS, TTLS};
+use crate::users::{Certified, DEFAULT_TTL, MAX_USERS, TTLS, sign_in};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use weft_pki::CertificateChain;
 use weft_proto::command::Change;
 use weft_proto::convert::ConvertError;
 use weft_proto::name::PlainName;
-use weft_proto::object::{Allowance, Cluster, Feature, ObjectKey, User, UserRole};
+use weft_proto::object::{Allowance, Cluster, Feature, KeyDigest, ObjectKey, User, UserRole};
 use weft_proto::spec::stack_of;
 use weft_proto::{Name, UserId, wire};
 
@@ -54,6 +54,10 @@ pub(super) struct UserUpdate {
     stack: Option<Option<Name>>,
     ttl: Option<Duration>,
     allow: Option<BTreeSet<Allowance>>,
+    /// The inner `None` removes the password.
+    password: Option<Option<KeyDigest>>,
+    /// IDs of the sessions to end; none means all.
+    sign_out: Option<Vec<String>>,
 }
 
 impl UserUpdate {
@@ -64,6 +68,8 @@ impl UserUpdate {
             stack: stack.map(read_stack).transpose()?,
             ttl: request.ttl_ms.map(read_ttl).transpose()?,
             allow: request.allow.as_ref().map(|list| read_allowances(&list.words)).transpose()?,
+            password: request.password.as_ref().map(sign_in::read_password).transpose()?,
+            sign_out: request.sign_out.as_ref().map(|list| list.words.clone()),
         })
     }
 }
@@ -195,7 +201,7 @@ pub(super) fn find(state: &State, target: &str) -> Result<Arc<User>, UserError> 
     })
 }
 
-fn find_by_name(state: &State, name: &Name) -> Option<Arc<User>> {
+pub(super) fn find_by_name(state: &State, name: &Name) -> Option<Arc<User>> {
     let ObjectKey::User(id) = state.holder(&Claim::UserName(name.clone()))? else {
         return None;
     };
@@ -221,6 +227,12 @@ pub(super) fn update(
     let leaves = new.operated_stack() != old.operated_stack();
     if let Some(allow) = change.allow.clone().or_else(|| leaves.then(BTreeSet::new)) {
         new.allow = allow;
+    }
+    if let Some(ids) = &change.sign_out {
+        sign_in::end_sessions(&mut new, ids)?;
+    }
+    if let Some(password) = change.password {
+        sign_in::set_password(state, &mut new, password)?;
     }
     check_limit(new.role, new.stack.as_ref())?;
     check_allowances(state, &new)?;

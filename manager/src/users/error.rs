@@ -49,6 +49,12 @@ pub(super) enum UserError {
          or have an admin create another bundle (weft user renew {0})"
     )]
     OtherKey(Name),
+    #[error("{0} runs an older release, which cannot store passwords: upgrade it first")]
+    PasswordTooNew(String),
+    #[error("wrong username or password")]
+    WrongPassword,
+    #[error("user {user} has no session {id:?}: \"weft user sessions\" shows all")]
+    NoSession { user: Name, id: String },
     #[error("an earlier attempt of this request created the user, who was removed since")]
     MadeAndGone,
     #[error("cannot issue a certificate for this request: {0}")]
@@ -72,11 +78,15 @@ impl From<UserError> for Status {
             | UserError::NothingToAllow
             | UserError::OtherKey(_) => Status::invalid_argument(text),
             UserError::NameTaken(_) => Status::already_exists(text),
-            UserError::NotFound(_) | UserError::MadeAndGone => Status::not_found(text),
+            UserError::NotFound(_) | UserError::NoSession { .. } | UserError::MadeAndGone => {
+                Status::not_found(text)
+            }
+            UserError::WrongPassword => Status::unauthenticated(text),
             UserError::TooMany => Status::resource_exhausted(text),
             UserError::NoCluster
             | UserError::StackTooNew { .. }
             | UserError::AllowTooNew(_)
+            | UserError::PasswordTooNew(_)
             | UserError::NodeAccessTooNew(_) => Status::failed_precondition(text),
             UserError::Issue(
                 IssueError::RequestTooLong { .. }

@@ -195,6 +195,8 @@ async fn users_are_bounded() {
         expires: Stopped.timestamp(),
         issuer: None,
         allow: Default::default(),
+        password: None,
+        sessions: Vec::new(),
     };
     fake.write((0..MAX_USERS).map(|n| Change::create(user(n))).collect());
     let one_more = request("alice", wire::UserRole::Viewer, &key());

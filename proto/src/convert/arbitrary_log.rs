@@ -103,6 +103,12 @@ pub(super) fn user() -> impl Strategy<Value = User> {
             expires,
             issuer: issuer.map(Fingerprint::from_bytes),
             allow: issuer.iter().map(|_| crate::object::Allowance::Ports(80, 443)).collect(),
+            password: issuer.map(|_| KeyDigest::from_bytes(key)),
+            sessions: Vec::from_iter(issuer.map(|_| crate::object::UserSession {
+                secret: KeyDigest::from_bytes(key),
+                started: expires,
+                expires,
+            })),
         },
     )
 }

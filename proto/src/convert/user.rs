@@ -2,7 +2,7 @@
 
 use crate::convert::certificate::fingerprint;
 use crate::convert::{ConvertError, field, try_from_wire};
-use crate::object::{KeyDigest, User, UserRole};
+use crate::object::{KeyDigest, User, UserRole, UserSession};
 use crate::time::Timestamp;
 use crate::wire;
 use std::time::Duration;
@@ -20,8 +20,34 @@ impl From<&User> for wire::User {
             expires_ms: user.expires.as_millis(),
             issuer_sha256: user.issuer.map_or_else(Vec::new, |issuer| issuer.as_bytes().to_vec()),
             allow: user.allow.iter().map(ToString::to_string).collect(),
+            password_sha256: user.password.map_or_else(Vec::new, |it| it.as_bytes().to_vec()),
+            sessions: user.sessions.iter().map(Into::into).collect(),
         }
     }
+}
+
+impl From<&UserSession> for wire::UserSession {
+    fn from(session: &UserSession) -> Self {
+        wire::UserSession {
+            secret_sha256: session.secret.as_bytes().to_vec(),
+            started_ms: session.started.as_millis(),
+            expires_ms: session.expires.as_millis(),
+        }
+    }
+}
+
+fn digest(field: &str, bytes: Vec<u8>) -> Result<KeyDigest, ConvertError> {
+    let wrong =
+        |bytes: Vec<u8>| ConvertError::at(field, format!("has {} bytes, not 32", bytes.len()));
+    bytes.try_into().map(KeyDigest::from_bytes).map_err(wrong)
+}
+
+fn session(wire: wire::UserSession) -> Result<UserSession, ConvertError> {
+    Ok(UserSession {
+        secret: digest("secret_sha256", wire.secret_sha256)?,
+        started: Timestamp::from_millis(wire.started_ms),
+        expires: Timestamp::from_millis(wire.expires_ms),
+    })
 }
 
 pub(super) fn read(wire: wire::User) -> Result<User, ConvertError> {
@@ -31,9 +57,8 @@ pub(super) fn read(wire: wire::User) -> Result<User, ConvertError> {
             "is 0: expected a positive validity period",
         ));
     }
-    let key: [u8; 32] = wire.key_sha256.try_into().map_err(|key: Vec<u8>| {
-        ConvertError::at("key_sha256", format!("has {} bytes, not 32", key.len()))
-    })?;
+    let key = digest("key_sha256", wire.key_sha256)?;
+    let password = Some(wire.password_sha256).filter(|bytes| !bytes.is_empty());
     let issuer = match wire.issuer_sha256.as_slice() {
         [] => None,
         bytes => Some(fingerprint("issuer_sha256", bytes)?),
@@ -45,7 +70,9 @@ pub(super) fn read(wire: wire::User) -> Result<User, ConvertError> {
         role: field::enumeration::<wire::UserRole, UserRole>("role", wire.role)?,
         stack: field::optional("stack", &wire.stack, field::parse)?,
         certificate_ttl: Duration::from_millis(wire.certificate_ttl_ms),
-        key: KeyDigest::from_bytes(key),
+        key,
+        password: password.map(|bytes| digest("password_sha256", bytes)).transpose()?,
+        sessions: field::list("sessions", wire.sessions, session)?,
         expires: Timestamp::from_millis(wire.expires_ms),
         issuer,
         allow: field::list("allow", wire.allow, |text| field::parse("", &text))?

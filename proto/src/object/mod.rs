@@ -67,7 +67,7 @@ pub use service::{
 pub use stored_image::{Blob, ImageOrigin, StoredImage};
 pub use task::{NOT_STARTED, Task, TaskStatus};
 pub use task_container::{ContainerId, ContainerStatus, TaskNaming};
-pub use user::{KeyDigest, ParseUserRoleError, User, UserRole};
+pub use user::{KeyDigest, ParseUserRoleError, User, UserRole, UserSession};
 pub use volume::{Volume, VolumeCopy};
 pub use volume_job::{CopyMode, JobEvent, JobKind, JobPhase, JobProgress, JobVolume, VolumeJob};
 

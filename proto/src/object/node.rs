@@ -180,11 +180,13 @@ pub enum Feature {
     PreferNear,
     /// Receivers of notifications.
     Notifications,
+    /// Passwords and sessions of the console.
+    Passwords,
 }
 
 impl Feature {
     /// All features, which this release supports.
-    pub const ALL: [Self; 28] = [
+    pub const ALL: [Self; 29] = [
         Self::TaskOptions,
         Self::Names,
         Self::AddressConstraints,
@@ -213,6 +215,7 @@ impl Feature {
         Self::Stats,
         Self::PreferNear,
         Self::Notifications,
+        Self::Passwords,
     ];
 
     /// Its name.
@@ -246,6 +249,7 @@ impl Feature {
             Self::Stats => "stats",
             Self::PreferNear => "prefer-near",
             Self::Notifications => "notifications",
+            Self::Passwords => "passwords",
         }
     }
 
@@ -282,6 +286,7 @@ impl Feature {
             Self::Stats => "reports on the use of resources",
             Self::PreferNear => "services that prefer nearby tasks",
             Self::Notifications => "notifications",
+            Self::Passwords => "passwords for the console",
         }
     }
 }

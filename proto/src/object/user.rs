@@ -112,6 +112,33 @@ pub struct User {
     /// Exceptions for the user's stack. They hold for all its operators, who share its services.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub allow: BTreeSet<Allowance>,
+    /// Digest of the password for the console; `None`: the user cannot sign in.
+    #[serde(skip)]
+    pub password: Option<KeyDigest>,
+    /// Sessions of the console, the oldest first. Some may have expired.
+    #[serde(skip)]
+    pub sessions: Vec<UserSession>,
+}
+
+/// A browser that is signed in to the console.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct UserSession {
+    /// Digest of the secret in its cookie.
+    pub secret: KeyDigest,
+    /// When the user signed in.
+    pub started: Timestamp,
+    /// When it ends.
+    pub expires: Timestamp,
+}
+
+impl UserSession {
+    /// How long a session lasts: a working day.
+    pub const TTL: Duration = Duration::from_secs(12 * 60 * 60);
+
+    /// Returns the name by which admins end it.
+    pub fn id(&self) -> String {
+        self.secret.to_string().chars().take(12).collect()
+    }
 }
 
 impl User {

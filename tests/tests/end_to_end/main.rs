@@ -8,6 +8,7 @@ mod balancers;
 mod certs;
 mod consistency;
 mod console;
+mod console_shared;
 mod container_promises;
 mod containers;
 mod convergence;

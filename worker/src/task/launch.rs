@@ -28,6 +28,8 @@ pub struct NodeFacts {
     pub hidden_dirs: Vec<PathBuf>,
     /// Directory of the node's volumes. May be hidden.
     pub volumes_dir: PathBuf,
+    /// Directory with the socket of the shared console. May be hidden.
+    pub console_dir: PathBuf,
     /// Path of the daemon's binary, which tasks see as [`PROGRAM`].
     pub program: Option<PathBuf>,
 }

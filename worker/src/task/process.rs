@@ -2,8 +2,9 @@
 
 use crate::task::NodeFacts;
 use std::fmt::Write;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use weft_proto::addr::IngressSlice;
+use weft_proto::defaults::{CONSOLE_DIR, RUN_DIR};
 use weft_proto::object::Task;
 use weft_proto::spec::{
     BindSource, ContainerOptions, MountSource, Propagation, TmpfsSource, VolumeSource,
@@ -21,6 +22,10 @@ pub(super) fn mounts(task: &Task, node: &NodeFacts) -> Result<Vec<Bind>, String>
     let mut binds = Vec::new();
     for mount in &task.spec.mounts {
         let (source, origin) = match &mount.source {
+            // The socket grants nothing without a password, but a writer could replace it.
+            MountSource::Bind(source) if mount.read_only && is_console_dir(source) => {
+                (node.console_dir.clone(), Origin::Daemon)
+            }
             MountSource::Bind(source) => host_dir(source, task, node)?,
             MountSource::Volume(source) => volume(source, &mount.target, task, node)?,
             MountSource::Tmpfs(_) => continue,
@@ -33,6 +38,11 @@ pub(super) fn mounts(task: &Task, node: &NodeFacts) -> Result<Vec<Bind>, String>
         });
     }
     Ok(binds)
+}
+
+/// Its usual path stands for the directory, wherever this daemon has it.
+fn is_console_dir(source: &BindSource) -> bool {
+    Path::new(&source.path) == Path::new(RUN_DIR).join(CONSOLE_DIR)
 }
 
 fn host_dir(

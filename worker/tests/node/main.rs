@@ -140,6 +140,7 @@ impl Node {
         let reconciler = Reconciler::new(ReconcilerConfig {
             desired: desired_rx,
             node: NodeFacts {
+                console_dir: "/run/weft/console".into(),
                 program: None,
                 id: node_id(),
                 hostname: "host".to_owned(),

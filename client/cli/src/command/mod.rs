@@ -90,7 +90,7 @@ pub enum Command {
     Top,
     /// Show the use of CPU and memory, and the traffic of HTTP routes
     Stats(stats::StatsArgs),
-    /// Serve the web console on a local port
+    /// Serve the web console on a local port, or at a host name for a team
     Console(console::ConsoleArgs),
     /// Manage notifications about problems, for Slack, Discord, ntfy and webhooks
     #[command(subcommand)]

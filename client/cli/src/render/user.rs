@@ -46,6 +46,42 @@ pub(crate) fn table(rows: &[UserRow], now: Timestamp) -> String {
     table::table(["NAME", "ROLE", "STACK", "CERTIFICATE"], rows.iter().map(line))
 }
 
+/// Session of the shared console in a list. The keys of its JSON are stable.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct SessionRow {
+    id: String,
+    user: Name,
+    started: Timestamp,
+    expires: Timestamp,
+}
+
+/// Lists the sessions that have not expired.
+pub(crate) fn sessions(users: &[User], now: Timestamp) -> Vec<SessionRow> {
+    let all =
+        users.iter().flat_map(|user| user.sessions.iter().map(move |session| (user, session)));
+    all.filter(|(_, session)| session.expires > now)
+        .map(|(user, session)| SessionRow {
+            id: session.id(),
+            user: user.name.clone(),
+            started: session.started,
+            expires: session.expires,
+        })
+        .collect()
+}
+
+/// Formats the table of sessions.
+pub(crate) fn session_table(rows: &[SessionRow]) -> String {
+    let line = |row: &SessionRow| {
+        [
+            row.user.to_string(),
+            row.id.clone(),
+            time::rfc3339(row.started),
+            time::rfc3339(row.expires),
+        ]
+    };
+    table::table(["USER", "SESSION", "SIGNED IN", "EXPIRES"], rows.iter().map(line))
+}
+
 fn stack(stack: Option<&Name>) -> String {
     stack.map_or_else(|| "-".to_owned(), ToString::to_string)
 }
@@ -70,6 +106,9 @@ pub(crate) fn inspect(user: &User) -> String {
     if !user.allow.is_empty() {
         let allowed: Vec<String> = user.allow.iter().map(ToString::to_string).collect();
         rows.push(("Allowed", allowed.join(",")));
+    }
+    if user.password.is_some() {
+        rows.push(("Console password", "set".to_owned()));
     }
     table::pairs(&rows)
 }
@@ -118,6 +157,8 @@ mod tests {
             expires: Timestamp::from_millis(1_795_187_045_678),
             issuer: None,
             allow: Default::default(),
+            password: None,
+            sessions: Vec::new(),
         }
     }
 

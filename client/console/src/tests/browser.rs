@@ -16,6 +16,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use weft_client::fake::FakeCluster;
 use weft_proto::time::SystemClock;
 use weft_proto::wire;
+use weft_proto::wire::access_frame::Kind;
 
 /// Opens a page, and returns its DOM after a few seconds, along with its console errors.
 async fn open(url: &str) -> (String, String) {
@@ -124,6 +125,12 @@ async fn the_menu_and_a_long_event_fit_a_phone_and_a_desktop() {
 async fn click_everything(cluster: &FakeCluster) -> String {
     fixture::add_storage(cluster);
     fixture::accept_changes(cluster);
+    let shell = [
+        Kind::Begun(wire::AccessBegun::default()),
+        Kind::Data("\x1b[1m<b>bold</b>\x1b[m".into()),
+        Kind::Ended(wire::AccessEnded { code: 3, message: String::new() }),
+    ];
+    cluster.clone().streams("Access", &shell.map(wire::AccessFrame::from));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     let console = Console::new(Site::loopback(port), Arc::new(SystemClock), random);
@@ -164,10 +171,10 @@ async fn click_everything(cluster: &FakeCluster) -> String {
 
 #[tokio::test]
 #[ignore = "needs Chromium: run make console"]
-async fn operators_and_users_of_a_stack_confirm_each_action_with_its_command() {
-    for stack in ["", "shop"] {
+async fn admins_and_users_of_a_stack_confirm_each_action_with_its_command() {
+    for (role, stack) in [(wire::UserRole::Admin, ""), (wire::UserRole::Operator, "shop")] {
         let cluster = fixture::cluster(2);
-        fixture::limit_to_stack(&cluster, stack);
+        fixture::set_permissions(&cluster, role, stack);
         let expected = [
             "weft service restart web",
             "weft service scale web=2",
@@ -179,6 +186,7 @@ async fn operators_and_users_of_a_stack_confirm_each_action_with_its_command() {
             "weft image rm i1",
             "weft secret rm key",
             "weft config rm key",
+            "<b>bold</b> Closed: the shell exited with code 3.",
             "finished",
         ];
         assert_eq!(click_everything(&cluster).await, expected.join("\n"));

@@ -40,6 +40,14 @@ try {
     }
     for (const button of document.querySelectorAll('.title .buttons button, td .buttons button')) await confirm(button);
   }
+  location.hash = '#/tasks/t1';
+  await until(() => find('h1').textContent === 'web.1');
+  if (find('.title .buttons button')) {
+    find('.title .buttons button').click();
+    (await until(() => find('weft-shell > p button'))).click();
+    await until(() => find('weft-shell > p').textContent.startsWith('Closed'));
+    report.push(`${find('.terminal .bold')?.textContent} ${find('weft-shell > p span').textContent}`);
+  }
   report.push('finished');
 } catch (error) {
   report.push(error.stack);

@@ -215,9 +215,10 @@ pub(super) fn show_trouble_to_viewer(fake: &FakeCluster) {
     fake.set_response("ListServices", &listed);
 }
 
-/// Restricts the user to a stack.
-pub(super) fn limit_to_stack(fake: &FakeCluster, stack: &str) {
-    let services = wire::ListServicesResponse { stack: stack.to_owned(), ..services(2, 2) };
+/// Gives the user a role, and restricts them to a stack unless it is empty.
+pub(super) fn set_permissions(fake: &FakeCluster, role: wire::UserRole, stack: &str) {
+    let services =
+        wire::ListServicesResponse { role: role.into(), stack: stack.to_owned(), ..services(2, 2) };
     fake.set_response("ListServices", &services);
 }
 

@@ -1,5 +1,6 @@
 //! Describes a service's spec as named settings, each with a line for each of its values. Pure.
 
+use crate::row::command_line;
 use crate::views::pairs;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -362,17 +363,4 @@ fn span(millis: u64) -> String {
         units.into_iter().find(|(length, _)| millis >= *length && millis.is_multiple_of(*length));
     let (length, unit) = fitting.unwrap_or((1, "ms"));
     format!("{}{unit}", millis / length)
-}
-
-/// Formats a command line, with shell quoting.
-fn command_line(words: &[String]) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=,@%+".contains(c);
-    let quoted = |word: &String| {
-        if !word.is_empty() && word.chars().all(is_plain) {
-            word.clone()
-        } else {
-            format!("'{}'", word.replace('\'', "'\\''"))
-        }
-    };
-    words.iter().map(quoted).collect::<Vec<_>>().join(" ")
 }

@@ -1,7 +1,8 @@
-//! Handles the RPCs that create, list, update, remove and renew users.
+//! Handles the RPCs that create, list, update, remove and renew users, and sign them in.
 
 use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::idempotency::RequestId;
+use crate::authz::console_caller;
 use crate::users::UserService;
 use tonic::{Request, Response, Status};
 use weft_pki::peer_of;
@@ -56,4 +57,23 @@ pub(in crate::api) async fn renew(
     let request = request.into_inner();
     let response = api.users()?.renew(&caller, &request.csr_der).await?;
     Ok(Response::new(response))
+}
+
+pub(in crate::api) async fn sign_in(
+    api: &ControlService,
+    request: Request<wire::SignInRequest>,
+) -> RpcResult<wire::SignInResponse> {
+    let local = api.read(Some(wire::ReadOptions { stale: true, min_revision: 0 })).await?;
+    api.users()?.sign_in(&local, request.get_ref()).await?;
+    Ok(Response::new(wire::SignInResponse {}))
+}
+
+pub(in crate::api) async fn sign_out(
+    api: &ControlService,
+    request: Request<wire::SignOutRequest>,
+) -> RpcResult<wire::SignOutResponse> {
+    if let Some(token) = console_caller(request.metadata().as_ref()).session {
+        api.users()?.sign_out(&token).await?;
+    }
+    Ok(Response::new(wire::SignOutResponse {}))
 }

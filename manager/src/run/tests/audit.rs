@@ -7,6 +7,7 @@ use prost::Message;
 use std::collections::BTreeSet;
 use tower::Layer;
 use weft_pki::PrivateKey;
+use weft_proto::console_caller::{ConsoleCaller, SessionToken};
 use weft_proto::spec::Availability;
 use weft_proto::time::{Clock, SystemClock};
 use weft_proto::wire;
@@ -25,6 +26,7 @@ const READS: &[&str] = &[
     "Control/ListBackups",
     "Control/ListBackupTargets",
     "Control/ListReceivers",
+    "Control/CheckSession",
     "Control/TestReceiver",
     "Control/ListImages",
     // Nothing can use a layer before `PutImage`.
@@ -101,7 +103,9 @@ const CHANGES: &[(&str, &str)] = &[
     ("Control/GetUnlockKey", "rotated the unlock key"),
     ("Control/CreateUser", "created user alice"),
     ("Control/RenewUser", "changed user alice: certificate renewed"),
-    ("Control/UpdateUser", "changed user alice: role viewer"),
+    ("Control/UpdateUser", "changed user alice: role viewer, new password"),
+    ("Control/SignIn", "signed in, session ffe054fe7ae0"),
+    ("Control/SignOut", "signed out, session ffe054fe7ae0"),
     ("Control/RemoveUser", "removed user alice"),
     ("Control/CreateSecret", "created secret pass"),
     ("Control/UpdateSecret", "changed secret pass"),
@@ -384,6 +388,46 @@ async fn change_secrets_and_configs(socket: &mut Socket) {
     socket.remove_config(remove("conf")).await.unwrap();
 }
 
+const PASSWORD: &str = "k7m2p-9xq4w-hd3ra-t6zc8";
+
+/// Signs alice in and out at the console's socket.
+async fn use_console(world: &World) {
+    let browser = |session: Option<SessionToken>| {
+        let agent = ConsoleCaller { session, addr: "192.0.2.7".parse().ok() }.encode();
+        let add_agent = move |mut request: http::Request<tonic::body::Body>| {
+            request.headers_mut().insert("user-agent", agent.parse().unwrap());
+            request
+        };
+        let service = tower::ServiceBuilder::new().map_request(add_agent);
+        ControlClient::new(service.service(world.manager.console_control()))
+    };
+    let secret = "a".repeat(64);
+    let mut session = browser(SessionToken::new("alice".parse().unwrap(), &secret));
+    let sign_in = |user: &str, password: &str| wire::SignInRequest {
+        user: user.to_owned(),
+        password: Some(wire::Password { text: password.to_owned() }),
+        secret: secret.clone(),
+    };
+    let mut refusals = vec![
+        browser(None).sign_in(sign_in("alice", "wrong")).await.unwrap_err(),
+        browser(None).sign_in(sign_in("nobody", PASSWORD)).await.unwrap_err(),
+        browser(None).list_services(wire::ListServicesRequest::default()).await.unwrap_err(),
+        session.check_session(wire::CheckSessionRequest {}).await.unwrap_err(),
+    ];
+    assert_eq!(refusals[0].message(), refusals[1].message(), "names of users stay secret");
+    browser(None).sign_in(sign_in("alice", PASSWORD)).await.unwrap();
+    session.list_services(wire::ListServicesRequest::default()).await.unwrap();
+    let change = session.stop_service(wire::StopServiceRequest::default()).await;
+    assert_eq!(change.unwrap_err().code(), tonic::Code::PermissionDenied, "she is a viewer");
+    let mut events = session.watch(wire::WatchRequest::default()).await.unwrap().into_inner();
+    session.sign_out(wire::SignOutRequest {}).await.unwrap();
+    while let Ok(event) = events.message().await {
+        assert!(event.is_some(), "the stream ended without a reason");
+    }
+    refusals.push(session.check_session(wire::CheckSessionRequest {}).await.unwrap_err());
+    assert!(refusals.iter().all(|it| it.code() == tonic::Code::Unauthenticated), "{refusals:?}");
+}
+
 async fn change_receivers(socket: &mut Socket) {
     let name = "ops".to_owned();
     let add = wire::AddReceiverRequest {
@@ -404,9 +448,11 @@ async fn change_people(world: &World, socket: &mut Socket) {
         role: Some(wire::UserRole::Viewer.into()),
         // So that the next certificate expires at another time.
         ttl_ms: Some(3_600_000),
+        password: Some(wire::Password { text: PASSWORD.to_owned() }),
         ..wire::UpdateUserRequest::default()
     };
     socket.update_user(update).await.unwrap();
+    use_console(world).await;
     let renew = wire::RenewUserRequest { csr_der: weft_pki::certificate_request(&key).unwrap() };
     ControlClient::new(channel).renew_user(renew).await.unwrap();
     let remove = wire::RemoveUserRequest { target };
@@ -436,6 +482,10 @@ async fn every_call_that_changes_something_leaves_a_record() {
         let (who, from) = (&actor.identity, &actor.origin);
         match actor.call.as_str() {
             "Ca/Issue" => assert!(who.starts_with("token/"), "{who}"),
+            "Control/SignIn" | "Control/SignOut" => {
+                assert_eq!((who.as_str(), from.as_str()), ("user/alice", "console 192.0.2.7"));
+                continue;
+            }
             "Control/RenewUser" => assert!(who.ends_with("/user/alice"), "{who}"),
             call if call.starts_with("Membership/") => assert!(who.contains("/worker/"), "{who}"),
             _ => assert_eq!(who, "local"),

@@ -34,6 +34,7 @@ impl State {
                 | Feature::NatTraversal
                 | Feature::PreferNear
                 | Feature::Notifications
+                | Feature::Passwords
                 | Feature::Attachments => role == Role::Manager,
                 // An older worker would keep its tasks from the nodes, despite the setting.
                 Feature::NodeAccess => role == Role::Manager || self.opens_nodes(),
@@ -159,6 +160,7 @@ impl State {
             Feature::PreferNear => services().any(|spec| !spec.prefer.is_none()),
             // An older manager would treat their URLs as secrets of users.
             Feature::Notifications => self.secrets_and_configs().any(|it| it.receiver.is_some()),
+            Feature::Passwords => self.users().any(|user| user.password.is_some()),
             Feature::Attachments => self.tasks().any(|task| task.standalone.is_some()),
             // A manager that drops this would start them.
             Feature::StoppedServices => self.services().any(|service| service.stopped),

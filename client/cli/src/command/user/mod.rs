@@ -1,5 +1,7 @@
 //! `weft user`.
 
+mod sign_in;
+
 use crate::cli_context::CliContext;
 use crate::multi_target::each;
 use crate::output;
@@ -33,6 +35,12 @@ pub(crate) enum UserCommand {
     Rm(RmArgs),
     /// Renew the certificate of the current context's user, or write a new bundle for another user
     Renew(RenewArgs),
+    /// Generate a user's password for the shared console, and end their sessions
+    Password(sign_in::PasswordArgs),
+    /// List who is signed in to the shared console
+    Sessions(sign_in::SessionsArgs),
+    /// End a user's sessions of the shared console
+    SignOut(sign_in::SignOutArgs),
 }
 
 /// Options of `weft user create`.
@@ -144,6 +152,9 @@ pub(super) async fn run(context: &CliContext, command: UserCommand) -> anyhow::R
         UserCommand::Inspect(args) => inspect(context, &args).await,
         UserCommand::Update(args) => update(context, args).await,
         UserCommand::Rm(args) => rm(context, args).await,
+        UserCommand::Password(args) => sign_in::password(context, args).await,
+        UserCommand::Sessions(args) => sign_in::sessions(context, &args).await,
+        UserCommand::SignOut(args) => sign_in::sign_out(context, args).await,
         UserCommand::Renew(args) => match &args.target {
             Some(name) => replace_bundle(context, name, &args.out).await,
             None => renew(context).await,

@@ -1,8 +1,10 @@
 //! `weft console`.
 
+mod shared;
+
 use crate::cli_context::CliContext;
 use anyhow::Context as _;
-use clap::Args;
+use clap::{Args, Subcommand};
 use futures::FutureExt;
 use std::io::{IsTerminal, Write};
 use std::net::Ipv4Addr;
@@ -23,12 +25,18 @@ Examples:
 
   # Over SSH: run the first command on the remote machine and the second locally, then open the link
   weft console --port 8090
-  ssh -L 8090:127.0.0.1:8090 MACHINE";
+  ssh -L 8090:127.0.0.1:8090 MACHINE
+
+  # For a team: people sign in at https://ops.example.com
+  weft console enable ops.example.com
+  weft user password alice";
 
 /// Options of `weft console`.
 #[derive(Debug, Args)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = EXAMPLES, args_conflicts_with_subcommands = true)]
 pub(crate) struct ConsoleArgs {
+    #[command(subcommand)]
+    command: Option<ConsoleCommand>,
     /// Port to listen on, on the loopback address [default: any free port]
     #[arg(long, value_name = "PORT", default_value_t = 0, hide_default_value = true)]
     port: u16,
@@ -37,8 +45,29 @@ pub(crate) struct ConsoleArgs {
     open: bool,
 }
 
-/// Serves the console until Ctrl-C.
+/// Subcommands of `weft console`, for the console that a team shares.
+#[derive(Debug, Subcommand)]
+enum ConsoleCommand {
+    /// Serve the console over HTTPS at a host name, for users with a password
+    Enable(shared::EnableArgs),
+    /// Stop serving the console at its host name
+    Disable,
+    /// Serve the shared console; its tasks run this
+    #[command(hide = true)]
+    Serve,
+}
+
 pub(super) async fn run(context: &CliContext, args: &ConsoleArgs) -> anyhow::Result<()> {
+    match &args.command {
+        None => serve_locally(context, args).await,
+        Some(ConsoleCommand::Enable(args)) => shared::enable(context, args).await,
+        Some(ConsoleCommand::Disable) => shared::disable(context).await,
+        Some(ConsoleCommand::Serve) => shared::serve(context).await,
+    }
+}
+
+/// Serves the console until Ctrl-C.
+async fn serve_locally(context: &CliContext, args: &ConsoleArgs) -> anyhow::Result<()> {
     // Report connection errors in the terminal rather than in the browser.
     context.connect().await?;
     let listener = listen(args.port).await?;

@@ -1,0 +1,133 @@
+// A shell in a task. The console interprets its output; this draws the rows, and sends the keys.
+
+import { h } from './dom.js';
+import { command } from './components.js';
+import { encode, pasted } from './keys.js';
+
+const SCROLLBACK = 2_000;
+// The first 16 colors of a terminal, readable on its dark background.
+const COLORS = '2a303a f47067 57c46f e0b341 5c9dff c987e8 45c3d1 c9d1d9 7b8694 ff938a 7ee092 f5d173 8ab9ff e2a0f0 7adfe9 ffffff'.split(' ');
+// Keys that a phone lacks.
+const KEYS = [['Esc', 'Escape'], ['Tab', 'Tab'], ['Ctrl-C', 'c', true], ['Ctrl-D', 'd', true], ['↑', 'ArrowUp'], ['↓', 'ArrowDown'], ['←', 'ArrowLeft'], ['→', 'ArrowRight']];
+// A phone reports Backspace only if there is something to delete.
+const FILLER = ' ';
+
+function css(color) {
+  if (color === undefined) return undefined;
+  if (Array.isArray(color)) return `rgb(${color})`;
+  if (color < 16) return `#${COLORS[color]}`;
+  if (color >= 232) return css(Array(3).fill(8 + 10 * (color - 232)));
+  return css([36, 6, 1].map((step) => Math.floor((color - 16) / step) % 6).map((level) => level && 55 + 40 * level));
+}
+
+const row = (spans) => h('div', {}, spans.map(({ text, color, background, classes = [] }) => {
+  const span = h(['span', ...classes].join('.'), {}, text);
+  const [ink, paper] = [css(color), css(background)];
+  const inverse = classes.includes('inverse');
+  span.style.color = (inverse ? paper ?? 'var(--paper)' : ink) ?? '';
+  span.style.backgroundColor = (inverse ? ink ?? 'var(--ink)' : paper) ?? '';
+  return span;
+}));
+
+class Shell extends HTMLElement {
+  connectedCallback() {
+    this.modes = {};
+    this.history = h('div');
+    this.screen = h('div');
+    this.ruler = h('span.ruler', { 'aria-hidden': 'true' }, 'x'.repeat(100));
+    this.input = h('textarea', {
+      'aria-label': 'Input of the shell. Shift-Tab leaves it.', autocapitalize: 'off', autocomplete: 'off', autocorrect: 'off', spellcheck: 'false',
+      onkeydown: (event) => this.press(event),
+      oninput: (event) => event.isComposing || this.takeInput(),
+      onpaste: (event) => {
+        event.preventDefault();
+        this.send(pasted(event.clipboardData.getData('text'), this.modes.bracketed_paste));
+      },
+    }, FILLER);
+    this.input.addEventListener('compositionend', () => this.takeInput());
+    this.view = h('div.rows', { onclick: () => getSelection().isCollapsed && this.focusInput() }, this.ruler, this.history, this.screen);
+    this.status = h('p', { role: 'status' });
+    const key = ([text, name, ctrlKey]) => h('button', {
+      type: 'button', onpointerdown: (event) => event.preventDefault(), onclick: () => this.send(encode({ key: name, ctrlKey }, this.modes.application_keys)),
+    }, text);
+    this.replaceChildren(h('div.terminal', {}, this.view, this.input), h('div.keys', {}, KEYS.map(key)), this.status);
+    this.resizes = new ResizeObserver(() => this.socket?.readyState === WebSocket.OPEN && this.socket.send(JSON.stringify(this.size())));
+    this.resizes.observe(this.view);
+    this.offer('It runs as the task\'s user, and its start and end are in the audit log.', 'Open a shell');
+  }
+
+  disconnectedCallback() {
+    this.resizes.disconnect();
+    this.socket?.close();
+  }
+
+  offer(text, action) {
+    this.classList.remove('open');
+    this.status.replaceChildren(h('span', {}, text), h('button.primary', { type: 'button', onclick: () => this.open() }, action));
+  }
+
+  size() {
+    const { width, height } = this.ruler.getBoundingClientRect();
+    const padding = 2 * parseFloat(getComputedStyle(this.view).paddingLeft);
+    return { rows: Math.floor((this.view.clientHeight - padding) / height), columns: Math.floor((this.view.clientWidth - padding) / width * 100) };
+  }
+
+  open() {
+    this.classList.add('open', 'used');
+    this.history.append(...[...this.screen.children].filter((line) => line.textContent.trim()));
+    this.screen.replaceChildren();
+    this.status.replaceChildren(h('span.quiet', {}, 'Leaving this page ends the shell.'));
+    const address = `${location.origin.replace('http', 'ws')}/api/tasks/${this.getAttribute('target')}/shell?${new URLSearchParams(this.size())}`;
+    let ended = 'the connection was lost';
+    this.socket = new WebSocket(address);
+    this.socket.onmessage = ({ data }) => {
+      const message = JSON.parse(data);
+      if (message.ended) ended = message.ended;
+      else this.draw(message);
+    };
+    this.socket.onclose = () => this.offer(`Closed: ${ended}.`, 'Open another shell');
+    this.focusInput();
+  }
+
+  draw({ scrolled, rows, ...modes }) {
+    const following = this.view.scrollHeight - this.view.scrollTop - this.view.clientHeight < 30;
+    this.modes = modes;
+    this.history.append(...scrolled.map(row));
+    while (this.history.childElementCount > SCROLLBACK) this.history.firstChild.remove();
+    const old = [...this.screen.children];
+    rows.forEach((spans, index) => spans && (old[index] ? old[index].replaceWith(row(spans)) : this.screen.append(row(spans))));
+    for (const line of old.slice(rows.length)) line.remove();
+    if (following) this.view.scrollTop = this.view.scrollHeight;
+  }
+
+  focusInput() {
+    this.input.focus({ preventScroll: true });
+    this.input.setSelectionRange(FILLER.length, FILLER.length);
+  }
+
+  press(event) {
+    const codes = event.isComposing ? undefined : encode(event, this.modes.application_keys);
+    if (codes === undefined) return;
+    event.preventDefault();
+    this.send(codes);
+  }
+
+  takeInput() {
+    const { value } = this.input;
+    this.input.value = FILLER;
+    this.send(value ? value.replace(FILLER, '').replaceAll('\n', '\r') : encode({ key: 'Backspace' }));
+  }
+
+  send(text) {
+    if (!text || this.socket?.readyState !== WebSocket.OPEN) return;
+    this.socket.send(new TextEncoder().encode(text));
+    this.view.scrollTop = this.view.scrollHeight;
+  }
+}
+
+customElements.define('weft-shell', Shell);
+
+export const shell = (task) => [
+  h('p', { 'data-key': 'command' }, command(`weft exec -it ${task.id} sh`)),
+  h('weft-shell', { target: task.id, 'data-key': 'shell' }),
+];
