@@ -8,7 +8,6 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use layer::console_caller;
 pub use layer::{Authorize, AuthorizeLayer};
 pub use stream_revocation::RevocableBody;
 pub use table::{authorize, authorize_stack, rpcs};

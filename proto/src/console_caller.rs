@@ -6,6 +6,8 @@
 use crate::Name;
 use std::fmt;
 use std::net::IpAddr;
+use tonic::codegen::http::HeaderMap;
+use tonic::codegen::http::header::USER_AGENT;
 
 const PREFIX: &str = "weft-console/";
 
@@ -68,8 +70,14 @@ impl ConsoleCaller {
         format!("{PREFIX}{session}@{addr}")
     }
 
+    /// Returns the browser for which a call with these headers is made.
+    pub fn of(headers: &HeaderMap) -> Self {
+        let agent = headers.get(USER_AGENT).and_then(|agent| agent.to_str().ok());
+        ConsoleCaller::decode(agent.unwrap_or_default())
+    }
+
     /// Reads a user agent. Anything else is a caller without a session.
-    pub fn decode(agent: &str) -> Self {
+    fn decode(agent: &str) -> Self {
         let own = agent.strip_prefix(PREFIX).and_then(|rest| rest.split(' ').next());
         let (session, addr) = own.and_then(|own| own.split_once('@')).unwrap_or_default();
         ConsoleCaller { session: SessionToken::decode(session), addr: addr.parse().ok() }

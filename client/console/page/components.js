@@ -100,10 +100,11 @@ function sorted(rows, { by }, sign) {
   return rows.map((row) => [typeof by === 'string' ? row[by] : by(row), row]).sort(([a], [b]) => sign * compare(a, b)).map(([, row]) => row);
 }
 
-// Sorts by a column, then the other way, then as at first.
-function sortBy(label, name) {
+// Sorts by a column, then the other way, then as at first. Quantities start with the largest.
+function sortBy(label, { name, kind = '' }) {
   const order = orders.get(label);
-  orders.set(label, order?.name !== name ? { name, sign: 1 } : order.sign > 0 ? { name, sign: -1 } : undefined);
+  const sign = /number|amount/.test(kind) ? -1 : 1;
+  orders.set(label, order?.name !== name ? { name, sign } : order.sign === sign ? { name, sign: -sign } : undefined);
   redraw();
 }
 
@@ -117,7 +118,7 @@ export function table({ label, columns: all, without = [], rows: given, empty, f
   const sorting = columns.find((column) => column.by && column.name === order?.name);
   const rows = sorting ? sorted(given, sorting, order.sign) : given;
   const head = (column) => h(`th.${column.kind ?? 'plain'}`, { role: 'columnheader', scope: 'col', 'aria-sort': column === sorting && (order.sign > 0 ? 'ascending' : 'descending') },
-    column.by ? h('button', { type: 'button', onclick: () => sortBy(label, column.name) }, column.name) : column.name);
+    column.by ? h('button', { type: 'button', onclick: () => sortBy(label, column) }, column.name) : column.name);
   const cell = (row) => (column) => {
     const content = column.cell(row);
     const none = !content || content.length === 0;

@@ -32,7 +32,9 @@ export function morph(old, next) {
     if (old.data !== next.data) old.data = next.data;
     return old;
   }
-  const own = OWN[old.nodeName] ?? [];
+  // Custom elements manage their own classes and children.
+  const custom = old.nodeName.includes('-');
+  const own = custom ? ['class'] : OWN[old.nodeName] ?? [];
   for (const { name } of [...old.attributes]) {
     if (!next.hasAttribute(name) && !own.includes(name)) old.removeAttribute(name);
   }
@@ -40,8 +42,7 @@ export function morph(old, next) {
     if (old.getAttribute(name) !== value) old.setAttribute(name, value);
   }
   for (const handler of HANDLERS) old[handler] = next[handler];
-  // Custom elements manage their own children.
-  if (!old.nodeName.includes('-')) children(old, next);
+  if (!custom) children(old, next);
   return old;
 }
 
@@ -50,10 +51,18 @@ function children(old, next) {
   for (const child of old.childNodes) {
     if (keyOf(child) !== null) keyed.set(keyOf(child), child);
   }
+  const wanted = new Set([...next.childNodes].map(keyOf).filter((key) => key !== null));
   let place = old.firstChild;
+  const drop = () => {
+    const gone = place;
+    place = place.nextSibling;
+    gone.remove();
+  };
   for (const child of [...next.childNodes]) {
     const key = keyOf(child);
     const known = key === null ? null : keyed.get(key);
+    // What is in its way goes, since moving an element would end its shell or reload its logs.
+    while (known && place && !wanted.has(keyOf(place))) drop();
     if (known && known !== place && matches(known, child)) {
       old.insertBefore(known, place);
       morph(known, child);
@@ -63,9 +72,5 @@ function children(old, next) {
       old.insertBefore(child, place);
     }
   }
-  while (place) {
-    const gone = place;
-    place = place.nextSibling;
-    gone.remove();
-  }
+  while (place) drop();
 }

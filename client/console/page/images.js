@@ -17,7 +17,7 @@ const storedColumns = (managers) => [
   digest,
   { name: 'Architectures', kind: 'wide', cell: (image) => image.architectures.join(', ') },
   { name: 'Stored', by: (image) => -image.created, cell: (image) => time(image.created) },
-  { name: 'Size', kind: 'number', by: (image) => -image.size, cell: (image) => bytes(image.size) },
+  { name: 'Size', kind: 'number', by: 'size', cell: (image) => bytes(image.size) },
   usedBy,
   { name: '', kind: 'line', cell: (image) => !image.services.length && buttons(image, [['Remove', remove('image')]]) },
 ];

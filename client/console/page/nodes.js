@@ -18,7 +18,7 @@ const columns = [
   { name: 'Node', kind: 'main', by: 'name', cell: (node) => h('a', { href: `#/nodes/${node.id}` }, node.name) },
   { name: 'State', kind: 'status', by: rank, cell: (node) => state(node.health, status(node)) },
   { name: 'Manager', by: 'manager', cell: (node) => node.manager },
-  { name: 'Tasks', kind: 'number', by: (node) => -node.tasks, cell: (node) => h('span', {}, String(node.tasks), h('span.narrow', {}, node.tasks === 1 ? ' task' : ' tasks')) },
+  { name: 'Tasks', kind: 'number', by: 'tasks', cell: (node) => h('span', {}, String(node.tasks), h('span.narrow', {}, node.tasks === 1 ? ' task' : ' tasks')) },
   ...usageColumns('nodes'),
   { name: 'Address', kind: 'wide', by: 'address', cell: (node) => node.address },
   { name: 'Release', kind: 'wide', by: 'version', cell: (node) => node.version },

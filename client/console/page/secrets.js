@@ -12,7 +12,7 @@ const usedBy = (file, limit) => (file.services.length ? serviceLinks(file.servic
 const columns = (kind) => [
   { name: TITLES[kind], kind: 'main', by: 'name', cell: (file) => link(`${kind}s`, file.id, file.name) },
   { name: 'Stack', kind: 'wide', by: 'stack', cell: (file) => stackLink(file.stack) },
-  { name: 'Version', kind: 'wide number', by: (file) => -file.version, cell: (file) => String(file.version) },
+  { name: 'Version', kind: 'wide number', by: 'version', cell: (file) => String(file.version) },
   { name: 'Changed', kind: 'end', by: (file) => -file.changed, cell: (file) => time(file.changed) },
   { name: 'Used by', kind: 'note', by: (file) => file.services.length, cell: (file) => [file.services.length > 0 && h('span.narrow', {}, 'used by '), usedBy(file)] },
 ];

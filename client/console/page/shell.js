@@ -5,6 +5,8 @@ import { command } from './components.js';
 import { encode, pasted } from './keys.js';
 
 const SCROLLBACK = 2_000;
+// Pasted text is split, because the console limits the size of a message.
+const MESSAGE_BYTES = 16_384;
 // The first 16 colors of a terminal, readable on its dark background.
 const COLORS = '2a303a f47067 57c46f e0b341 5c9dff c987e8 45c3d1 c9d1d9 7b8694 ff938a 7ee092 f5d173 8ab9ff e2a0f0 7adfe9 ffffff'.split(' ');
 // Keys that a phone lacks.
@@ -120,7 +122,8 @@ class Shell extends HTMLElement {
 
   send(text) {
     if (!text || this.socket?.readyState !== WebSocket.OPEN) return;
-    this.socket.send(new TextEncoder().encode(text));
+    const bytes = new TextEncoder().encode(text);
+    for (let sent = 0; sent < bytes.length; sent += MESSAGE_BYTES) this.socket.send(bytes.subarray(sent, sent + MESSAGE_BYTES));
     this.view.scrollTop = this.view.scrollHeight;
   }
 }

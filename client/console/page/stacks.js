@@ -36,7 +36,7 @@ function all() {
 const columns = [
   { name: 'Stack', kind: 'main', by: 'name', cell: (stack) => stackLink(stack.name) },
   { name: 'Services', kind: 'status', by: rank, cell: (stack) => state(stack.health, stack.status) },
-  { name: 'Running tasks', kind: 'wide number', by: (stack) => -stack.running, cell: (stack) => number(stack.running) },
+  { name: 'Running tasks', kind: 'wide number', by: 'running', cell: (stack) => number(stack.running) },
   { name: 'Changed', kind: 'wide', by: (stack) => -stack.changed, cell: (stack) => time(stack.changed) },
   { name: 'Needs attention', kind: 'note', cell: ({ bad }) => joined(bad.map(({ id }) => serviceLink(id)), 5) },
 ];

@@ -13,8 +13,6 @@ const DASH = '–';
 const stats = () => remote('/api/stats');
 const history = (kind, id) => remote(`/api/stats/${kind}/${id}`, STEP);
 const show = (value, format) => (value === null || value === undefined ? DASH : format(value));
-// The largest first, and those that were not measured last.
-const descending = (value) => -(value ?? -1);
 
 const RESOURCES = [
   { name: 'CPUs', key: 'cpu', format: (nano) => (nano / 1e9).toFixed(2), brief: (nano) => number(nano / 1e9), capacity: 'nano_cpus', least: 1e7 },
@@ -43,7 +41,7 @@ function usage(kind, object, resource) {
 export const usageColumns = (kind) => RESOURCES.map((resource) => ({
   name: resource.name,
   kind: 'line.amount',
-  by: (row) => descending(amount(kind, row, resource).used),
+  by: (row) => amount(kind, row, resource).used ?? -1,
   cell: (row) => [h('span.narrow', {}, `${resource.name} `), usage(kind, row, resource)],
 }));
 
@@ -60,7 +58,7 @@ const traffic = (service, key) => stats().data?.routes[service]?.[key];
 export const trafficColumns = TRAFFIC.map(({ name, key, format }) => {
   const value = (route) => (route.problem ? null : traffic(route.service, key));
   const cell = (text) => [h('span.narrow', {}, `${name} `), h(text === DASH ? 'span.unknown' : 'span.used', {}, text)];
-  return { name, kind: 'line.amount', by: (route) => descending(value(route)), cell: (route) => cell(show(value(route), format)) };
+  return { name, kind: 'line.amount', by: (route) => value(route) ?? -1, cell: (route) => cell(show(value(route), format)) };
 });
 
 // Names the nodes whose numbers are missing, of those whose ID passes `test`.

@@ -40,7 +40,7 @@ const columns = [
   { name: 'State', kind: 'status', by: rank, cell: (volume) => state(volume.health, volume.status) },
   { name: 'Used by', kind: 'wide', cell: users },
   { name: 'Node', by: (volume) => volume.places[0]?.hostname ?? '', cell: places },
-  { name: 'Size', kind: 'wide number', by: (volume) => -(volume.size ?? -1), cell: ({ size }) => (size === null ? '' : bytes(size)) },
+  { name: 'Size', kind: 'wide number', by: (volume) => volume.size ?? -1, cell: ({ size }) => (size === null ? '' : bytes(size)) },
   { name: 'Standby', kind: 'wide', cell: standby },
   { name: 'Last backup', kind: 'end', by: (volume) => -volume.backed_up, cell: (volume) => [h('span.narrow', {}, 'last backup: '), lastBackup(volume)] },
   { name: 'Message', kind: 'note', cell: (volume) => excerpt(volume.says) },
@@ -66,7 +66,7 @@ const copyColumns = [
 ];
 const backupColumns = [
   { name: 'Time', kind: 'main', by: 'at', cell: (backup) => dayAndTime(backup.at) },
-  { name: 'Size', kind: 'number', by: (backup) => -backup.bytes, cell: (backup) => bytes(backup.bytes) },
+  { name: 'Size', kind: 'number', by: 'bytes', cell: (backup) => bytes(backup.bytes) },
   { name: 'Target', by: 'target', cell: (backup) => backup.target },
   { name: 'Content', kind: 'end', cell: (backup) => (backup.dump ? 'dump' : 'files') },
   { name: 'Snapshot', kind: 'wide', cell: (backup) => h('code', {}, backup.snapshot.slice(0, 8)) },

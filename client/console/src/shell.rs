@@ -27,7 +27,7 @@ const COMMAND: [&str; 3] = ["sh", "-c", "command -v bash >/dev/null && exec bash
 const FRAME_INTERVAL: Duration = Duration::from_millis(25);
 /// Bytes of output that are interpreted at once. Eight of them can ask for 65,535 characters.
 const STEP: usize = 128;
-/// Maximum size of a message from the page, and so of pasted text.
+/// Maximum size of a message from the page.
 const MESSAGE_MAX: usize = 1 << 20;
 
 type Page = SplitSink<WebSocket, Message>;

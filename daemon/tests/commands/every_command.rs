@@ -246,7 +246,7 @@ fn only_a_few_files_write_to_the_terminal_directly() {
         "command/service/logs.rs",
     ];
     // A build's output is that of the user's own engine.
-    let without_text = ["command/console.rs", "command/image/engine.rs", "terminal.rs"];
+    let without_text = ["command/console/mod.rs", "command/image/engine.rs", "terminal.rs"];
     let allowed = filtering.into_iter().chain(raw).chain(without_text).map(str::to_owned);
     assert_eq!(found, allowed.collect());
 }

@@ -113,9 +113,11 @@ where
         let admitted = match &self.listener {
             Listener::Socket => authorize(path, Caller::LocalSocket).map(|()| None),
             Listener::Tls(directory) => admit(peer.as_ref(), path, &**directory),
-            Listener::Console(sessions) => {
-                admit_browser(browser.insert(console_caller(request.headers())), path, &**sessions)
-            }
+            Listener::Console(sessions) => admit_browser(
+                browser.insert(ConsoleCaller::of(request.headers())),
+                path,
+                &**sessions,
+            ),
         };
         match admitted {
             Ok(user) => {
@@ -258,12 +260,6 @@ fn admit_browser(
         _ => sessions.grant_changed(session.clone(), grant),
     };
     AdmittedUser::new(session.user().clone(), grant, path, changed).map(Some)
-}
-
-/// Returns the browser for which the shared console makes a call.
-pub(crate) fn console_caller(headers: &http::HeaderMap) -> ConsoleCaller {
-    let agent = headers.get(http::header::USER_AGENT).and_then(|agent| agent.to_str().ok());
-    ConsoleCaller::decode(agent.unwrap_or_default())
 }
 
 fn browser_identity(browser: &ConsoleCaller) -> Option<String> {

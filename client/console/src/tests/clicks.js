@@ -1,5 +1,8 @@
 // Opens the first object of each list, confirms all its actions, and reports their commands and errors.
 
+import { refresh } from './components.js';
+import { store } from './store.js';
+
 const report = [];
 const find = (selector) => document.querySelector(selector);
 
@@ -8,6 +11,17 @@ async function until(check) {
     const found = check();
     if (found) return found;
     await new Promise((resume) => setTimeout(resume, 20));
+  }
+}
+
+// Redraws the page with a banner, and then without it.
+async function loseAndRegainConnection() {
+  for (const state of ['broken', 'live']) {
+    await until(() => {
+      store.state = state;
+      refresh();
+      return Boolean(find('.banner')) === (state === 'broken');
+    });
   }
 }
 
@@ -46,7 +60,9 @@ try {
     find('.title .buttons button').click();
     (await until(() => find('weft-shell > p button'))).click();
     await until(() => find('weft-shell > p').textContent.startsWith('Closed'));
-    report.push(`${find('.terminal .bold')?.textContent} ${find('weft-shell > p span').textContent}`);
+    await loseAndRegainConnection();
+    const output = find('.terminal .bold');
+    report.push(`${output?.checkVisibility() && output.textContent} ${find('weft-shell > p span').textContent}`);
   }
   report.push('finished');
 } catch (error) {

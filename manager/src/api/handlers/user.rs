@@ -2,10 +2,10 @@
 
 use crate::api::control_service::{ControlService, RpcResult};
 use crate::api::idempotency::RequestId;
-use crate::authz::console_caller;
 use crate::users::UserService;
 use tonic::{Request, Response, Status};
 use weft_pki::peer_of;
+use weft_proto::console_caller::ConsoleCaller;
 use weft_proto::wire;
 
 pub(in crate::api) async fn create(
@@ -72,7 +72,7 @@ pub(in crate::api) async fn sign_out(
     api: &ControlService,
     request: Request<wire::SignOutRequest>,
 ) -> RpcResult<wire::SignOutResponse> {
-    if let Some(token) = console_caller(request.metadata().as_ref()).session {
+    if let Some(token) = ConsoleCaller::of(request.metadata().as_ref()).session {
         api.users()?.sign_out(&token).await?;
     }
     Ok(Response::new(wire::SignOutResponse {}))
