@@ -3,6 +3,7 @@
 use super::*;
 use crate::fixture::*;
 use crate::http_routing::{certificate_secret, wanted};
+use crate::notifications::reported_titles;
 use crate::store::State;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -82,6 +83,24 @@ fn each_set_of_hosts_gets_one_certificate_once_there_is_an_account() {
     then.push(created.clone().into());
     let planned = plan_at(&world(then), 0);
     assert_eq!((planned.changes, planned.order), (vec![], Some(created.id)));
+}
+
+#[test]
+fn receivers_hear_of_a_failed_order_while_a_route_needs_its_certificate() {
+    let reported = |route: &str, error: &str, valid| {
+        let known = certificate(1, &["a.test"], |known| {
+            (known.error, known.valid) = (error.to_owned(), valid);
+        });
+        let mut titles =
+            reported_titles(&world(vec![routed(1, route), known.into()]), at(70 * DAY));
+        titles.retain(|title| title.contains("certificate"));
+        titles.concat()
+    };
+    let valid = Some((at(0), at(90 * DAY)));
+    assert_eq!(reported("a.test", "refused", None), "The certificate for a.test was not issued");
+    assert_eq!(reported("a.test", "refused", valid), "The certificate for a.test was not renewed");
+    assert_eq!(reported("a.test", "", valid), "");
+    assert_eq!(reported("b.test", "refused", valid), "");
 }
 
 #[test]

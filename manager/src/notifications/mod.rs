@@ -20,6 +20,8 @@ mod timeline;
 
 pub(crate) use outbox::{enqueue, record_attempt, retry_delay};
 pub(crate) use problems::problems;
+#[cfg(test)]
+pub(crate) use problems::reported_titles;
 pub(crate) use request::{Webhook, check_url};
 pub(crate) use stored::{MAX_NAME, new_secret, receiver, receivers, update};
 pub(crate) use timeline::Timeline;

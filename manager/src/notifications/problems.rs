@@ -199,3 +199,10 @@ fn of_certificates(state: &State, now: Timestamp) -> Vec<Problem> {
     }
     found
 }
+
+/// Returns the titles of the problems that are reported.
+#[cfg(test)]
+pub(crate) fn reported_titles(state: &State, now: Timestamp) -> Vec<String> {
+    let found = problems(state, now).into_iter();
+    found.filter(|problem| !problem.inhibited).map(|problem| problem.title).collect()
+}

@@ -62,6 +62,24 @@ fn set_paused(rig: &mut Rig, paused: bool) {
 }
 
 #[test]
+fn receivers_hear_of_a_backup_that_has_failed_or_is_overdue() {
+    let is_reported = |rig: &Rig| {
+        let titles = crate::notifications::reported_titles(&rig.view(), rig.now);
+        titles.iter().any(|title| title == "The backup of volume db is failing or overdue")
+    };
+    let mut rig = backed_up(&[("weft.backup.schedule", "@hourly")]);
+    let first = due_backup(&mut rig).unwrap();
+    rig.report(first, node_id(1), JobEvent::Failed);
+    assert!(is_reported(&rig));
+    rig.wait(11);
+    let second = due_backup(&mut rig).unwrap();
+    rig.report(second, node_id(1), JobEvent::Done);
+    assert!(!is_reported(&rig));
+    rig.wait(180);
+    assert!(is_reported(&rig));
+}
+
+#[test]
 fn a_backup_starts_at_once_is_retried_and_then_follows_its_schedule() {
     let mut rig = backed_up(&[("weft.backup.schedule", "@hourly")]);
     let first = due_backup(&mut rig).unwrap();
