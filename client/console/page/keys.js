@@ -6,7 +6,7 @@ const NUMBERED = { Insert: 2, Delete: 3, PageUp: 5, PageDown: 6, F5: 15, F6: 17,
 const PLAIN = { Enter: '\r', Tab: '\t', Escape: '\x1b', Backspace: '\x7f' };
 
 // Returns the codes of a key; nothing for text, which arrives as input, and for the browser's shortcuts.
-export function encode({ key, ctrlKey = false, altKey = false, shiftKey = false, metaKey = false }, applicationKeys) {
+export function encode({ key, code = '', ctrlKey = false, altKey = false, shiftKey = false, metaKey = false }, applicationKeys) {
   if (metaKey || (key === 'Insert' && (shiftKey || ctrlKey)) || (key === 'Tab' && shiftKey)) return undefined;
   const modifiers = 1 + shiftKey + 2 * altKey + 4 * ctrlKey;
   const letter = ARROWS[key] ?? FUNCTIONS[key];
@@ -17,8 +17,10 @@ export function encode({ key, ctrlKey = false, altKey = false, shiftKey = false,
   // Both together are AltGr, and on a Mac, Option types characters.
   if (ctrlKey === altKey) return undefined;
   if (altKey) return /^[a-z.]$/.test(key) && !navigator.platform.startsWith('Mac') ? `\x1b${key}` : undefined;
-  if (/^v$/i.test(key) || (shiftKey && /^[a-z]$/i.test(key))) return undefined;
-  return /^[ @-_a-z]$/.test(key) ? String.fromCharCode(key.charCodeAt(0) & 31) : undefined;
+  // Layouts without Latin letters have their control characters where a US keyboard has them.
+  const latin = /^[^\x00-\x7f]$/.test(key) && code.startsWith('Key') ? code.slice(3) : key;
+  if (/^v$/i.test(latin) || (shiftKey && /^[a-z]$/i.test(latin))) return undefined;
+  return /^[ @-_a-z]$/.test(latin) ? String.fromCharCode(latin.charCodeAt(0) & 31) : undefined;
 }
 
 // Control characters are dropped, so that pasted text cannot end its own brackets.

@@ -14,17 +14,25 @@ const KEYS = [['Esc', 'Escape'], ['Tab', 'Tab'], ['Ctrl-C', 'c', true], ['Ctrl-D
 // A phone reports Backspace only if there is something to delete.
 const FILLER = ' ';
 
-function css(color) {
-  if (color === undefined) return undefined;
-  if (Array.isArray(color)) return `rgb(${color})`;
-  if (color < 16) return `#${COLORS[color]}`;
-  if (color >= 232) return css(Array(3).fill(8 + 10 * (color - 232)));
-  return css([36, 6, 1].map((step) => Math.floor((color - 16) / step) % 6).map((level) => level && 55 + 40 * level));
+function rgb(color) {
+  if (color === undefined || Array.isArray(color)) return color;
+  if (color < 16) return COLORS[color].match(/../g).map((hex) => parseInt(hex, 16));
+  if (color >= 232) return Array(3).fill(8 + 10 * (color - 232));
+  return [36, 6, 1].map((step) => Math.floor((color - 16) / step) % 6).map((level) => level && 55 + 40 * level);
+}
+
+const css = (color) => color && `rgb(${color})`;
+const brightness = ([red, green, blue]) => 0.3 * red + 0.59 * green + 0.11 * blue;
+
+// Programs choose backgrounds for other palettes than this one: text that would vanish on them becomes black or white.
+function readable(ink, paper) {
+  if (!paper || Math.abs(brightness(ink ?? rgb(7)) - brightness(paper)) >= 80) return ink;
+  return rgb(brightness(paper) > 128 ? 16 : 15);
 }
 
 const row = (spans) => h('div', {}, spans.map(({ text, color, background, classes = [] }) => {
   const span = h(['span', ...classes].join('.'), {}, text);
-  const [ink, paper] = [css(color), css(background)];
+  const [ink, paper] = [css(readable(rgb(color), rgb(background))), css(rgb(background))];
   const inverse = classes.includes('inverse');
   span.style.color = (inverse ? paper ?? 'var(--paper)' : ink) ?? '';
   span.style.backgroundColor = (inverse ? ink ?? 'var(--ink)' : paper) ?? '';
@@ -71,7 +79,7 @@ class Shell extends HTMLElement {
   size() {
     const { width, height } = this.ruler.getBoundingClientRect();
     const padding = 2 * parseFloat(getComputedStyle(this.view).paddingLeft);
-    return { rows: Math.floor((this.view.clientHeight - padding) / height), columns: Math.floor((this.view.clientWidth - padding) / width * 100) };
+    return { rows: Math.floor(this.view.clientHeight / height), columns: Math.floor((this.view.clientWidth - padding) / width * 100) };
   }
 
   open() {

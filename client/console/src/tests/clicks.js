@@ -1,6 +1,7 @@
 // Opens the first object of each list, confirms all its actions, and reports their commands and errors.
 
 import { refresh } from './components.js';
+import { encode } from './keys.js';
 import { store } from './store.js';
 
 const report = [];
@@ -13,6 +14,12 @@ async function until(check) {
     await new Promise((resume) => setTimeout(resume, 20));
   }
 }
+
+// Ctrl-C on an English, a Dvorak and a Russian keyboard; then AltGr and Ctrl-V, which are left to the browser.
+const KEYS = [
+  [{ key: 'c', code: 'KeyC' }, '\x03'], [{ key: 'c', code: 'KeyI' }, '\x03'], [{ key: 'с', code: 'KeyC' }, '\x03'],
+  [{ key: '@', code: 'KeyQ', altKey: true }, undefined], [{ key: 'м', code: 'KeyV' }, undefined],
+];
 
 // Redraws the page with a banner, and then without it.
 async function loseAndRegainConnection() {
@@ -63,6 +70,9 @@ try {
     await loseAndRegainConnection();
     const output = find('.terminal .bold');
     report.push(`${output?.checkVisibility() && output.textContent} ${find('weft-shell > p span').textContent}`);
+  }
+  for (const [key, codes] of KEYS) {
+    if (encode({ ctrlKey: true, ...key }) !== codes) report.push(`wrong codes for ${JSON.stringify(key)}`);
   }
   report.push('finished');
 } catch (error) {
