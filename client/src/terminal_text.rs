@@ -1,5 +1,6 @@
 //! Keeps other people's text from controlling a terminal. Labels, the output of health checks and
 //! the errors of registries may contain escape sequences, which can clear or forge the screen.
+//! Commands are quoted, so that their arguments cannot be mistaken either.
 
 use std::borrow::Cow;
 use std::io::{self, IsTerminal};
@@ -58,6 +59,19 @@ pub fn for_stdout(text: &str) -> Cow<'_, str> {
 /// the log viewers of CI systems act on escape sequences as well.
 pub fn for_stderr(text: &str) -> Cow<'_, str> {
     if io::stderr().is_terminal() { Cow::Owned(message(text)) } else { escaped(text) }
+}
+
+/// Formats a command line, with shell quoting.
+pub fn command_line(words: &[String]) -> String {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=,@%+".contains(c);
+    let quoted = |word: &String| {
+        if !word.is_empty() && word.chars().all(is_plain) {
+            word.clone()
+        } else {
+            format!("'{}'", word.replace('\'', "'\\''"))
+        }
+    };
+    words.iter().map(quoted).collect::<Vec<_>>().join(" ")
 }
 
 #[cfg(test)]

@@ -46,7 +46,7 @@ pub(crate) async fn serve(
         let manager = control.console();
         async move {
             let Some(mut manager) = manager else {
-                let status = Status::unavailable("this node is no manager, or is locked");
+                let status = Status::unavailable("this node is not a manager, or is locked");
                 return Ok::<_, Infallible>(status.into_http());
             };
             Ok(manager.call(request).await?.map(Body::new))

@@ -59,16 +59,3 @@ pub(crate) fn stack(labels: &[wire::Label]) -> String {
     let label = value(STACK_LABEL).or_else(|| value(DOCKER_STACK_LABEL));
     label.map(|label| label.value.clone()).unwrap_or_default()
 }
-
-/// Formats a command line, with shell quoting.
-pub(crate) fn command_line(words: &[String]) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=,@%+".contains(c);
-    let quoted = |word: &String| {
-        if !word.is_empty() && word.chars().all(is_plain) {
-            word.clone()
-        } else {
-            format!("'{}'", word.replace('\'', "'\\''"))
-        }
-    };
-    words.iter().map(quoted).collect::<Vec<_>>().join(" ")
-}

@@ -4,17 +4,12 @@ use crate::notifications::problems::{Problem, is_down, is_recovering};
 use crate::orchestrator;
 use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 use weft_proto::NodeId;
+use weft_proto::defaults::{CRASH_LOOP_EXITS, CRASH_LOOP_WINDOW};
 use weft_proto::object::{Service, Task, UpdateState};
 use weft_proto::spec::stack_of;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
-
-/// A service is failing when one replica has exited this often within [`EXIT_WINDOW`]. Such a service
-/// is complete between its restarts, so it would never be short for long.
-const FAILING_EXITS: usize = 3;
-const EXIT_WINDOW: Duration = Duration::from_secs(5 * 60);
 
 /// The services that lack tasks only because a node is down or has just returned, by that node.
 pub(super) type Stranded<'a> = BTreeMap<NodeId, Vec<&'a Service>>;
@@ -74,11 +69,11 @@ fn of_service<'a>(
     let mut exits: BTreeMap<u32, usize> = BTreeMap::new();
     for task in &tasks {
         let has_exited = has_failed(task) || task.status.state == TaskState::Complete;
-        if has_exited && now.since(task.status.at) < EXIT_WINDOW && is_current(task) {
+        if has_exited && now.since(task.status.at) < CRASH_LOOP_WINDOW && is_current(task) {
             *exits.entry(task.slot).or_default() += 1;
         }
     }
-    let is_failing = exits.values().any(|exits| *exits >= FAILING_EXITS);
+    let is_failing = exits.values().any(|exits| *exits >= CRASH_LOOP_EXITS);
     let is_troubled = is_failing || missing > 0;
     // While old tasks serve, the trouble is that of the update: it ends, or says so by pausing.
     let update = service.update.as_ref();
@@ -109,7 +104,7 @@ fn of_service<'a>(
         });
         // A recent failure says more than the task that waits to replace it.
         let telling = telling.max_by_key(|task| {
-            (has_failed(task) && now.since(task.status.at) < EXIT_WINDOW, task.status.at)
+            (has_failed(task) && now.since(task.status.at) < CRASH_LOOP_WINDOW, task.status.at)
         });
         let what = if is_failing { "is failing" } else { "lacks tasks" };
         let lines = [running, telling.map(|task| reason(task)).unwrap_or_default(), hint];

@@ -6,6 +6,7 @@ use serde::Serialize;
 use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
 use std::time::Duration;
+use weft_client::terminal_text::command_line;
 use weft_proto::object::{Network, Service, UpdateState};
 use weft_proto::spec::{
     EndpointMode, FailureAction, HealthCheck, HostPort, ImageRef, Labels, Mode, Port, Ratio,
@@ -217,22 +218,6 @@ pub(crate) fn replicas(row: &ServiceRow) -> String {
 /// Computes the start of a job's next scheduled run.
 pub(crate) fn next_run(service: &Service, now: Timestamp) -> Option<Timestamp> {
     service.spec.schedule.as_ref()?.next_after(now)
-}
-
-/// Formats a command line, with shell quoting.
-fn command_line(words: &[String]) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=,@%+".contains(c);
-    words
-        .iter()
-        .map(|word| {
-            if !word.is_empty() && word.chars().all(plain) {
-                word.clone()
-            } else {
-                format!("'{}'", word.replace('\'', "'\\''"))
-            }
-        })
-        .collect::<Vec<_>>()
-        .join(" ")
 }
 
 /// Maximum length of a command in the table.

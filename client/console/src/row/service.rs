@@ -1,9 +1,11 @@
 //! Service rows: how many tasks are running, and why the others are not.
 
-use crate::row::{Health, START_TIMEOUT, TaskRow, command_line, stack};
+use crate::row::{Health, START_TIMEOUT, TaskRow, stack};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use weft_client::terminal_text::command_line;
+use weft_proto::defaults::{CRASH_LOOP_EXITS, CRASH_LOOP_WINDOW};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
@@ -11,11 +13,6 @@ use weft_proto::wire::update_status::State as UpdateState;
 
 /// For this long after a task has failed, its service counts as unhealthy between restart attempts.
 const FAILURE_WINDOW: Duration = Duration::from_secs(60);
-
-/// A replica that has failed this often within [`CRASH_WINDOW`] is in a crash loop, as for
-/// notifications. It would otherwise look healthy whenever it is up.
-const CRASHES: usize = 3;
-const CRASH_WINDOW: Duration = Duration::from_secs(5 * 60);
 
 /// Maximum number of reasons in one message.
 const MAX_REASONS: usize = 3;
@@ -214,14 +211,14 @@ fn reasons<'a>(tasks: impl Iterator<Item = &'a &'a TaskRow>) -> String {
 /// Says why the replica that has failed last is in a crash loop, if one is.
 fn crash_loop(tasks: &[&TaskRow], now: Timestamp) -> Option<String> {
     let failed = tasks.iter().filter(|task| {
-        let is_recent = now.since(Timestamp::from_millis(task.since)) < CRASH_WINDOW;
+        let is_recent = now.since(Timestamp::from_millis(task.since)) < CRASH_LOOP_WINDOW;
         task.state == TaskState::Failed && !task.outdated && is_recent
     });
     let mut by_replica: BTreeMap<&str, Vec<&TaskRow>> = BTreeMap::new();
     for task in failed {
         by_replica.entry(&task.name).or_default().push(task);
     }
-    let looping = by_replica.into_values().filter(|failures| failures.len() >= CRASHES);
+    let looping = by_replica.into_values().filter(|failures| failures.len() >= CRASH_LOOP_EXITS);
     let last = looping.flatten().max_by_key(|task| task.since)?;
     Some(because(&format!("{} keeps failing", last.name), &last.says))
 }

@@ -1,9 +1,9 @@
 //! Describes a service's spec as named settings, each with a line for each of its values. Pure.
 
-use crate::row::command_line;
 use crate::views::pairs;
 use serde::Serialize;
 use std::collections::BTreeMap;
+use weft_client::terminal_text::command_line;
 use weft_proto::wire;
 
 /// Names of networks, by ID.

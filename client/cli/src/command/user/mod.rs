@@ -1,8 +1,10 @@
 //! `weft user`.
 
+mod requests;
 mod sign_in;
 
 use crate::cli_context::CliContext;
+use crate::command::user::requests::{fetch, send_update};
 use crate::multi_target::each;
 use crate::output;
 use crate::output::row_format::DisplayFields;
@@ -12,10 +14,10 @@ use anyhow::{Context as _, bail, ensure};
 use clap::{Args, Subcommand};
 use std::path::{Path, PathBuf};
 use weft_client::contexts::{Bundle, Remote};
-use weft_client::{Client, Control, RequestError, contexts};
+use weft_client::{Control, RequestError, contexts};
 use weft_pki::{CertificateChain, PrivateKey, RootCert, certificate_request};
 use weft_proto::name::PlainName;
-use weft_proto::object::{Allowance, User, UserRole};
+use weft_proto::object::{Allowance, UserRole};
 use weft_proto::time::Timestamp;
 use weft_proto::{Name, wire};
 
@@ -205,15 +207,9 @@ async fn replace_bundle(context: &CliContext, name: &Name, out: &Path) -> anyhow
     let request = wire::UpdateUserRequest {
         target: name.to_string(),
         csr_der: certificate_request(&key)?,
-        request_id: context.request_id(),
         ..wire::UpdateUserRequest::default()
     };
-    let client = context.connect().await?;
-    let update = |mut control: Control| {
-        let request = request.clone();
-        async move { control.update_user(request).await }
-    };
-    let Some(certificate) = client.retry(update).await?.certificate else {
+    let Some(certificate) = send_update(context, request).await?.certificate else {
         bail!(
             "this manager's release cannot issue a new bundle: update weft there, or remove the \
              user and create it again"
@@ -271,14 +267,6 @@ fn bundle(key: PrivateKey, certificate: wire::UserCertificate) -> anyhow::Result
     .context("unexpected response from the manager")
 }
 
-async fn fetch(client: &Client, target: &str, stale: bool) -> anyhow::Result<Vec<User>> {
-    let request = wire::ListUsersRequest { target: target.to_owned(), stale };
-    let users =
-        client.control().list_users(request).await.map_err(RequestError::from)?.into_inner().users;
-    let users: Result<_, _> = users.into_iter().map(User::try_from).collect();
-    Ok(users?)
-}
-
 async fn inspect(context: &CliContext, args: &InspectArgs) -> anyhow::Result<()> {
     let client = context.connect().await?;
     let mut users = Vec::new();
@@ -306,15 +294,9 @@ async fn update(context: &CliContext, args: UpdateArgs) -> anyhow::Result<()> {
         stack: args.stack,
         allow: args.allow.map(|_| wire::Words { words: allow.clone() }),
         ttl_ms: args.ttl,
-        request_id: context.request_id(),
         ..wire::UpdateUserRequest::default()
     };
-    let client = context.connect().await?;
-    let update = |mut control: Control| {
-        let request = request.clone();
-        async move { control.update_user(request).await }
-    };
-    let user = client.retry(update).await?.user.unwrap_or_default();
+    let user = send_update(context, request).await?.user.unwrap_or_default();
     confirm_allowances(&allow, &user)?;
     output::text(&user.name)
 }

@@ -1,11 +1,11 @@
 //! `weft user password`, `sessions` and `sign-out`.
 
 use crate::cli_context::CliContext;
+use crate::command::user::requests::{fetch, send_update};
 use crate::output::{self, FormatArgs};
 use crate::render::user as render;
 use anyhow::ensure;
 use clap::Args;
-use weft_client::RequestError;
 use weft_proto::object::User;
 use weft_proto::wire;
 
@@ -53,11 +53,7 @@ fn generate(random: [u8; 20]) -> String {
 }
 
 async fn update(context: &CliContext, request: wire::UpdateUserRequest) -> anyhow::Result<User> {
-    let request = wire::UpdateUserRequest { request_id: context.request_id(), ..request };
-    let client = context.connect().await?;
-    let sent = client
-        .send(&request, |mut control, request| async move { control.update_user(request).await });
-    Ok(sent.await?.user.unwrap_or_default().try_into()?)
+    Ok(send_update(context, request).await?.user.unwrap_or_default().try_into()?)
 }
 
 pub(super) async fn password(context: &CliContext, args: PasswordArgs) -> anyhow::Result<()> {
@@ -77,11 +73,8 @@ pub(super) async fn password(context: &CliContext, args: PasswordArgs) -> anyhow
 }
 
 pub(super) async fn sessions(context: &CliContext, args: &SessionsArgs) -> anyhow::Result<()> {
-    let request =
-        wire::ListUsersRequest { target: args.target.clone().unwrap_or_default(), stale: false };
-    let listed = context.connect().await?.control().list_users(request).await;
-    let users = listed.map_err(RequestError::from)?.into_inner().users;
-    let users: Vec<User> = users.into_iter().map(User::try_from).collect::<Result<_, _>>()?;
+    let target = args.target.as_deref().unwrap_or_default();
+    let users = fetch(&context.connect().await?, target, false).await?;
     let rows = render::sessions(&users, context.now());
     args.output.print(&rows, |_| Vec::new(), render::session_table)
 }
