@@ -36,8 +36,12 @@ impl TlsInfo {
 
     /// Returns a node's info, which is the cluster's unless another root issued its certificate.
     pub(crate) fn of_node(node: &wire::Node, ca: &wire::GetCaResponse, cluster: &Self) -> Self {
-        let issuer = node.certificate.as_ref().map(|own| Hex(&own.issuer_sha256).to_string());
-        if issuer.as_ref() == Some(&ca.digest) { cluster.clone() } else { TlsInfo::default() }
+        let has_current_root = match &node.certificate {
+            Some(own) => Hex(&own.issuer_sha256).to_string() == ca.digest,
+            // A new node reports its certificate only in its first session.
+            None => ca.rotation.is_none(),
+        };
+        if has_current_root { cluster.clone() } else { TlsInfo::default() }
     }
 }
 
@@ -60,7 +64,17 @@ mod tests {
         let of = |node| TlsInfo::of_node(&node, &ca, &cluster);
         assert_eq!(of(node(&[0x0a, 0xff])), cluster);
         assert_eq!(of(node(&[1])), TlsInfo::default());
-        assert_eq!(of(wire::Node::default()), TlsInfo::default());
+    }
+
+    #[test]
+    fn a_node_that_has_not_reported_yet_has_the_root_unless_it_is_being_rotated() {
+        let cluster = TlsInfo { trust_root: "root".to_owned(), ..TlsInfo::default() };
+        let of = |rotation| {
+            let ca = wire::GetCaResponse { rotation, ..wire::GetCaResponse::default() };
+            TlsInfo::of_node(&wire::Node::default(), &ca, &cluster)
+        };
+        assert_eq!(of(None), cluster);
+        assert_eq!(of(Some(wire::RotationProgress::default())), TlsInfo::default());
     }
 
     #[test]
