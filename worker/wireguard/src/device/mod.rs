@@ -1,12 +1,14 @@
 //! Connects the engine to a TUN device and a UDP socket: one thread for each direction, and one for
 //! timers. Packets keep their order in each direction.
 
+mod fragments;
 mod output;
 mod udp_socket;
 
 use crate::engine::{BUFFER, Engine, Status, TICK};
 use crate::key::Secret;
 use crate::spec::DeviceSpec;
+use fragments::FragmentQueue;
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use output::Output;
@@ -196,23 +198,23 @@ impl Handle {
 /// Encrypts packets from the TUN device and sends them to peers.
 fn encrypt_loop(shared: &Shared) -> io::Error {
     let (mut packet, mut buffer) = (vec![0; BUFFER], vec![0; BUFFER]);
-    let mut out = Output::new(shared);
+    let (mut out, mut fragments) = (Output::new(shared), FragmentQueue::default());
     loop {
         if let Err(error) = wait_readable(&shared.tun) {
             return error;
         }
         let now = Instant::now();
+        let mut send =
+            |packet: &[u8]| shared.engine.from_tunnel(packet, now, &mut buffer, &mut out);
         for _ in 0..READ_BATCH {
             match shared.tun.receive(&mut packet) {
-                Ok(length) => {
-                    let packet = packet.get(..length).unwrap_or_default();
-                    shared.engine.from_tunnel(packet, now, &mut buffer, &mut out);
-                }
+                Ok(length) => fragments.push(packet.get(..length).unwrap_or_default(), &mut send),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => return error,
             }
         }
+        fragments.flush(&mut send);
         out.flush();
     }
 }
