@@ -75,7 +75,7 @@ pub(super) fn events(
         proposer,
         views: replica.store.subscribe(),
         wanted: KindFilter::read(request)?,
-        needs_resync: filter.is_limited() && resumes,
+        needs_resync: filter.is_limited() && request.since_revision != 0,
         filter,
         position: since,
         announced: request.since_revision,
@@ -231,13 +231,13 @@ impl Watcher {
         let known = &mut self.known;
         let steps: Vec<_> = steps
             .flat_map(|step| {
-                let mut steps = filter.steps(&view, step);
                 let new = known.as_mut().is_some_and(|known| known.insert(step.key()));
-                let mut before = delta.before.iter().filter(|_| new);
-                if let ([only], Some(before)) =
-                    (&mut steps[..], before.find(|item| item.key() == step.key()))
-                {
-                    only.before = Some(object_to_api(before));
+                let before = delta.before.iter().find(|item| new && item.key() == step.key());
+                // Without a snapshot, the watcher meets each object as it was before its first change.
+                let was_visible = new && filter.shows(&view, before.unwrap_or(step.item()));
+                let mut steps = filter.steps(&view, step);
+                if let [only] = &mut steps[..] {
+                    only.before = before.filter(|_| was_visible).map(object_to_api);
                 }
                 steps
             })

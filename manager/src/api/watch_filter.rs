@@ -118,11 +118,13 @@ impl WatchFilter {
         }
     }
 
-    /// Reports the tasks of a service that entered the stack.
+    /// Reports the tasks of a service that entered the stack, unless it has left again.
     fn tasks(&mut self, state: &State, service: ServiceId) -> Vec<wire::WatchStep> {
         let tasks = state.tasks_of_service(service).cloned().map(Item::Task);
-        let seen = &mut self.seen;
-        tasks.filter(|item| seen.insert(item.key())).map(|item| put(&item)).collect()
+        tasks
+            .filter(|item| !self.seen.contains(&item.key()) && self.shows(state, item))
+            .map(|item| put(&item))
+            .collect()
     }
 
     /// Reports the tasks of a service that left it.

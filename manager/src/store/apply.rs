@@ -43,10 +43,15 @@ pub enum Step {
 }
 
 impl Step {
+    /// Returns the object.
+    pub fn item(&self) -> &Item {
+        let (Step::Put(item) | Step::Deleted(item)) = self;
+        item
+    }
+
     /// Returns the object's key.
     pub fn key(&self) -> ObjectKey {
-        let (Step::Put(item) | Step::Deleted(item)) = self;
-        item.key()
+        self.item().key()
     }
 }
 

@@ -2,6 +2,7 @@ use super::*;
 use futures::FutureExt;
 use std::time::Duration;
 use weft_proto::command::Change;
+use weft_proto::spec::STACK_LABEL;
 use weft_proto::wire::watch_event::Kind as Event;
 use weft_proto::wire::watch_step::Kind as Step;
 
@@ -238,6 +239,41 @@ async fn watch_since_a_time_gets_later_changes_without_a_snapshot() {
     let mut none = since(i64::MAX).await;
     relabel(&harness, "c");
     assert_eq!(change(&mut none).await.revision, 4);
+}
+
+#[tokio::test]
+async fn user_of_a_stack_gets_its_past_and_nothing_of_other_stacks() {
+    let service = |n| fixture::service(n, 1);
+    let task = fixture::task(1, &service(2));
+    let user = fixture::stack_user(1, "shop", &[]);
+    let harness = harness(vec![user.into(), service(1).into(), service(2).into(), task.into()]);
+    let stored = |n| harness.fake.view().service(service(n).id).unwrap().as_ref().clone();
+    let assign = |n, stack: &str| {
+        let mut service = stored(n);
+        service.spec.labels.insert(STACK_LABEL.to_owned(), stack.to_owned());
+        harness.fake.write(vec![Change::update(service)]);
+    };
+    for (n, stack) in [(1, "bank"), (1, "shop"), (2, "shop"), (2, "bank")] {
+        assign(n, stack);
+    }
+    let request = wire::WatchRequest { since_ms: 1_500, ..wire::WatchRequest::default() };
+    let watch = harness.control.watch(Request::new(request));
+    let mut events = stack_users::as_user(&harness, 1, watch).await.unwrap().into_inner();
+    for (revision, is_put) in [(3, true), (4, true), (5, false)] {
+        let change = change(&mut events).await;
+        let [step] = &change.steps[..] else {
+            panic!("the task belongs to another stack by now: {change:?}");
+        };
+        assert_eq!((change.revision, matches!(step.kind, Some(Step::Put(_)))), (revision, is_put));
+        assert_eq!(step.before, None, "it belonged to another stack");
+    }
+
+    // An object that has not changed since the watch began is still reported when it is removed.
+    let request = wire::WatchRequest { since_ms: i64::MAX, ..wire::WatchRequest::default() };
+    let watch = harness.control.watch(Request::new(request));
+    let mut events = stack_users::as_user(&harness, 1, watch).await.unwrap().into_inner();
+    harness.fake.write(vec![Change::remove(stored(1))]);
+    assert!(matches!(change(&mut events).await.steps[0].kind, Some(Step::Deleted(_))));
 }
 
 #[tokio::test]
