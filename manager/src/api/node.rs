@@ -9,7 +9,7 @@ use crate::volumes;
 use std::sync::Arc;
 use weft_proto::command::Change;
 use weft_proto::convert::{ConvertError, labels};
-use weft_proto::object::{Content, Node, NodeState};
+use weft_proto::object::{Content, Node, NodeState, is_private};
 use weft_proto::spec::{Availability, DataSource, Labels};
 use weft_proto::{NodeId, Role, wire};
 
@@ -193,6 +193,20 @@ pub(super) fn remove(
     changes.push(Change::remove(node.clone()));
     changes.extend(loss.changes);
     Ok(Decision { changes, outcome: node.id })
+}
+
+/// Warns about the promotion of a node behind NAT. It is not refused: the managers may reach the
+/// node's own address through a VPN.
+pub(super) fn promotion_note(node: &Node) -> Option<String> {
+    let external = node.description.external;
+    let is_hidden = external.public.is_none() && is_private(node.data_addr);
+    let observed = external.observed.filter(|_| is_hidden && node.spec.role == Role::Worker)?;
+    let (host, own) = (&node.description.hostname, node.data_addr);
+    Some(format!(
+        "{host} is behind NAT, and gets no vote unless the other managers can reach it at {own}: \
+         forward its ports and run \"weft cluster update-addr --advertise-addr {observed}\" on it, \
+         or undo this with \"weft node demote {host}\""
+    ))
 }
 
 /// Describes how draining this node affects the data of its tasks.

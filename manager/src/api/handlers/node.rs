@@ -52,8 +52,9 @@ pub(in crate::api) async fn update(
         .transact_idempotent(id, Consistency::Linearizable, |state| {
             let node = node::find(state, &request.target, this)?;
             node::check_version(&node, request.version)?;
-            if edit.drains() {
-                notes = node::drain_notes(state, &node);
+            notes = if edit.drains() { node::drain_notes(state, &node) } else { Vec::new() };
+            if request.role() == wire::NodeRole::Manager {
+                notes.extend(node::promotion_note(&node));
             }
             node::update(state, &node, &edit, &api.members.members())
         })

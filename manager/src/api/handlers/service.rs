@@ -17,6 +17,7 @@ use crate::users::caller_role;
 use std::sync::Arc;
 use tonic::{Request, Response};
 use weft_proto::object::Service;
+use weft_proto::spec::Prefer;
 use weft_proto::{CommandId, Name, ServiceId, wire};
 
 /// Creates a service.
@@ -325,5 +326,20 @@ fn warnings(state: &State, scope: &Scope, service: &Service, sent_login: bool) -
     warnings.extend(update_order::warning(state, service));
     warnings.extend(port_validation::warning(&service.spec));
     warnings.extend(mount_changes::ignored_options(state, service));
+    // The users of a stack may not probe the labels of all nodes.
+    warnings.extend(unknown_zone_label(state, service).filter(|_| scope.only().is_none()));
     warnings
+}
+
+/// Warns if a service prefers tasks by a label that no node has, which is probably a typo.
+fn unknown_zone_label(state: &State, service: &Service) -> Option<String> {
+    let Prefer::Label(key) = &service.spec.prefer else {
+        return None;
+    };
+    state.nodes().all(|node| !node.spec.labels.contains_key(key)).then(|| {
+        format!(
+            "no node has the label {key}, so each node prefers only its own tasks: add it with \
+             \"weft node update --label-add {key}=VALUE NODE\""
+        )
+    })
 }

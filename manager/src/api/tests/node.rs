@@ -205,6 +205,28 @@ async fn promotion_sets_the_desired_role_but_no_raft_id_yet() {
 }
 
 #[tokio::test]
+async fn promotion_behind_nat_warns_unless_the_node_has_a_public_address() {
+    let outside = Some([203, 0, 113, 7].into());
+    for (public, observed, warnings) in [(None, outside, 1), (outside, outside, 0), (None, None, 0)]
+    {
+        let mut worker = node(2);
+        worker.data_addr = [192, 168, 1, 10].into();
+        worker.description.external.public = public;
+        worker.description.external.observed = observed;
+        let harness = harness(vec![manager(1).into(), worker.into()]);
+        let request = wire::UpdateNodeRequest {
+            target: "n2".to_owned(),
+            role: Some(wire::NodeRole::Manager.into()),
+            ..wire::UpdateNodeRequest::default()
+        };
+        let response = harness.control.update_node(Request::new(request)).await.unwrap();
+        let notes = response.into_inner().notes;
+        assert_eq!(notes.len(), warnings, "{notes:?}");
+        assert!(notes.iter().all(|note| note.contains("--advertise-addr 203.0.113.7")));
+    }
+}
+
+#[tokio::test]
 async fn a_node_of_an_older_release_manages_only_what_it_can_read() {
     let mut old = node(2);
     old.description.features.clear();

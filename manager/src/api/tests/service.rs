@@ -358,3 +358,20 @@ async fn rebalancing_works_for_any_number_of_moving_tasks() {
     assert_eq!(spread().await, 30, "the same ones, as long as they move");
     assert_eq!(moving(), 30);
 }
+
+#[tokio::test]
+async fn preferring_a_label_that_no_node_has_is_a_warning() {
+    let mut labeled = node(1);
+    labeled.spec.labels.insert("zone".to_owned(), "a".to_owned());
+    for (key, expected) in [("zone", 0), ("zoen", 1)] {
+        let harness = harness(vec![labeled.clone().into()]);
+        let mut spec = service(1, 1).spec;
+        spec.prefer = weft_proto::spec::Prefer::Label(key.to_owned());
+        let request =
+            wire::CreateServiceRequest { spec: Some((&spec).into()), ..Default::default() };
+        let response = harness.control.create_service(Request::new(request)).await.unwrap();
+        let warnings = response.into_inner().warnings;
+        assert_eq!(warnings.len(), expected, "{warnings:?}");
+        assert!(warnings.iter().all(|warning| warning.contains("no node has the label zoen")));
+    }
+}

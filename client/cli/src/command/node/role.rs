@@ -98,9 +98,12 @@ async fn one(client: &Client, args: &RoleArgs, target: &str, role: Role) -> anyh
         role: Some(wire::NodeRole::from(role).into()),
         ..wire::UpdateNodeRequest::default()
     };
-    let updated =
-        client.control().update_node(request).await.map_err(RequestError::from)?.into_inner().node;
-    let updated = Node::try_from(updated.unwrap_or_default())?;
+    let response =
+        client.control().update_node(request).await.map_err(RequestError::from)?.into_inner();
+    for note in &response.notes {
+        eprintln!("{note}");
+    }
+    let updated = Node::try_from(response.node.unwrap_or_default())?;
     let mut change = Change {
         id: updated.id.to_string(),
         hostname: updated.description.hostname.clone(),
