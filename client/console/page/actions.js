@@ -59,6 +59,7 @@ function confirm({ title, text, more, field, line, yes, path, body = () => ({}),
     h('p.quiet', {}, 'Equivalent command:'), shown, error,
     h('div.buttons', {}, h('button', { type: 'button', autofocus: !field, onclick: () => dialog.close() }, 'Cancel'), submit)));
   dialog.addEventListener('close', () => dialog.remove());
+  addEventListener('hashchange', () => dialog.close(), { once: true });
   document.body.append(dialog);
   dialog.showModal();
 }

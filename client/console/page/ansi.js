@@ -36,12 +36,12 @@ function restyle(old, parameters) {
   return style;
 }
 
-// Splits a line into [text, classes].
-export function styled(text) {
+// Splits a line into parts, as [text, classes]. Its style at the end is that of the next line's start.
+export function styled(text, start = {}) {
   // A progress bar overwrites its line.
   const line = text.split('\r').findLast(plain) ?? '';
   const parts = [];
-  let [style, at] = [{}, 0];
+  let [style, at] = [start, 0];
   const take = (end) => end > at && parts.push([line.slice(at, end), Object.values(style).filter(Boolean).join(' ')]);
   for (const match of line.matchAll(CODES)) {
     take(match.index);
@@ -49,5 +49,5 @@ export function styled(text) {
     at = match.index + match[0].length;
   }
   take(line.length);
-  return parts;
+  return { parts, style };
 }

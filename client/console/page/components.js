@@ -48,7 +48,7 @@ export const serviceLinks = (names, limit = 5) => joined(names.map((name, index)
 }), limit);
 
 // The start of a message, which the object's own page has in full.
-export const excerpt = (text, content = text) => text && h('span.excerpt', { title: text }, content);
+export const excerpt = (text, content) => text && h('span.excerpt', { title: text }, content ?? prose(text));
 export const pairs = (texts) => texts.length > 0 && h('ul', {}, texts.map((text) => h('li', {}, h('code', {}, text))));
 export const missing = (title) => ({ title, content: h('p.quiet', {}, `This ${title.toLowerCase()} does not exist, or was removed.`) });
 
@@ -56,8 +56,14 @@ export const missing = (title) => ({ title, content: h('p.quiet', {}, `This ${ti
 export const buttons = (object, actions) => mayChange() && h('span.buttons', {}, actions.filter(Boolean)
   .map(([text, open]) => h('button', { type: 'button', 'data-key': text, onclick: () => open(object) }, `${text}…`)));
 
+// Lines break between the words of a command, rather than at the dashes of an option.
+const words = (text) => h('code.words', {}, text.split(/( )/).map((word) => (word === ' ' ? word : h('span', {}, word))));
+
+// A manager's message, in which commands are in backticks.
+export const prose = (text) => text.split(/`(weft [^`]+)`/).map((part, index) => (index % 2 ? words(part) : part));
+
 // A command to copy.
-export const command = (text) => h('span.command', {}, h('code', {}, text), h('button.small', {
+export const command = (text) => h('span.command', {}, words(text), h('button.small', {
   type: 'button',
   'aria-label': `Copy ${text}`,
   onclick: async (event) => {
@@ -74,9 +80,9 @@ const PLACES = { node: 'nodes', service: 'services' };
 export function lastLines(service) {
   const isFailing = (task) => task.state === 'failed' || (task.health === 'bad' && ['starting', 'running'].includes(task.state));
   const tasks = [...store.tasks.values()].filter((task) => task.service === service && isFailing(task));
-  // An old failure does not explain a service whose reason names other tasks.
+  // An old failure does not explain a service that has another reason.
   const { says, update } = store.services.get(service) ?? {};
-  const [task] = tasks.filter((one) => store.nodes.get(one.node)?.state !== 'down' && (update?.paused || (one.says && says?.includes(`${one.name}: ${one.says}`))))
+  const [task] = tasks.filter((one) => store.nodes.get(one.node)?.state !== 'down' && (update?.paused || (one.says && says?.includes(`: ${one.says}`))))
     .sort((a, b) => b.since - a.since);
   return task && h('weft-last-lines', { name: task.name, target: task.id });
 }
@@ -85,7 +91,7 @@ export function problems(all) {
   const explained = all.filter((problem) => problem.kind === 'service').slice(0, WITH_LINES);
   return h('ul.problems', {}, all.map((problem) => h(`li.${problem.grade}`, { 'data-key': problem.kind + problem.id },
     h('h3', {}, PLACES[problem.kind] && problem.id ? link(PLACES[problem.kind], problem.id, problem.title) : problem.title),
-    problem.why && h('p', {}, problem.why),
+    problem.why && h('p', {}, prose(problem.why)),
     explained.includes(problem) && lastLines(problem.id),
     h('p.remedy', {}, problem.remedy, ' ', problem.command && command(problem.command)))));
 }

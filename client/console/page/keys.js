@@ -5,6 +5,11 @@ const FUNCTIONS = { F1: 'P', F2: 'Q', F3: 'R', F4: 'S' };
 const NUMBERED = { Insert: 2, Delete: 3, PageUp: 5, PageDown: 6, F5: 15, F6: 17, F7: 18, F8: 19, F9: 20, F10: 21 };
 const PLAIN = { Enter: '\r', Tab: '\t', Escape: '\x1b', Backspace: '\x7f' };
 
+// Layouts without Latin letters have their shortcuts where a US keyboard has them.
+const inLatin = (key, code) => (/^[^\x00-\x7f]$/.test(key) && code.startsWith('Key') ? code.slice(3) : key);
+
+export const isCopy = ({ key, code, ctrlKey, shiftKey, metaKey }) => (metaKey || (ctrlKey && shiftKey)) && /^c$/i.test(inLatin(key, code));
+
 // Returns the codes of a key; nothing for text, which arrives as input, and for the browser's shortcuts.
 export function encode({ key, code = '', ctrlKey = false, altKey = false, shiftKey = false, metaKey = false }, applicationKeys) {
   if (metaKey || (key === 'Insert' && (shiftKey || ctrlKey)) || (key === 'Tab' && shiftKey)) return undefined;
@@ -17,8 +22,7 @@ export function encode({ key, code = '', ctrlKey = false, altKey = false, shiftK
   // Both together are AltGr, and on a Mac, Option types characters.
   if (ctrlKey === altKey) return undefined;
   if (altKey) return /^[a-z.]$/.test(key) && !navigator.platform.startsWith('Mac') ? `\x1b${key}` : undefined;
-  // Layouts without Latin letters have their control characters where a US keyboard has them.
-  const latin = /^[^\x00-\x7f]$/.test(key) && code.startsWith('Key') ? code.slice(3) : key;
+  const latin = inLatin(key, code);
   if (/^v$/i.test(latin) || (shiftKey && /^[a-z]$/i.test(latin))) return undefined;
   return /^[ @-_a-z]$/.test(latin) ? String.fromCharCode(latin.charCodeAt(0) & 31) : undefined;
 }

@@ -20,8 +20,11 @@ async function read({ target, tail, follow, signal, opened }, take) {
   const response = await fetch(`/api/logs?${new URLSearchParams({ target, tail, follow })}`, { signal });
   if (!response.ok) throw new Error((await response.json()).error);
   opened?.();
+  const styles = new Map();
   await lines(response, (line) => {
-    const parts = styled(line.note || line.text);
+    const source = `${line.task} ${line.err} ${Boolean(line.note)}`;
+    const { parts, style } = styled(line.note || line.text, styles.get(source));
+    styles.set(source, style);
     take({ ...line, parts, text: parts.map(([text]) => text).join('') });
   });
 }

@@ -90,7 +90,8 @@ async function check(event) {
 
 const backends = [
   { name: 'Task', kind: 'main', cell: (backend) => backend.task || backend.addr },
-  { name: 'Connections', kind: 'status', cell: (backend) => state(backend.takes ? 'good' : 'bad', backend.takes ? 'accepting' : 'not accepting') },
+  // Ready means that it is sent connections, not that this one would succeed.
+  { name: 'State', kind: 'status', cell: (backend) => (backend.takes ? 'ready' : state('bad', 'not ready')) },
   { name: 'Node', cell: (backend) => backend.node },
   { name: 'Path', kind: 'note', cell: (backend) => [backend.way, backend.why].filter(Boolean).join('; ') },
 ];
@@ -100,8 +101,11 @@ function explained() {
   if (checked.busy) return h('p.quiet', {}, 'Querying the nodes…');
   if (checked.error) return h('p.says', {}, checked.error);
   const { findings, backends: rows, task } = checked.response;
+  const broken = findings.find((finding) => finding.grade === 'bad');
+  const { name, port } = checked.way;
   return [
-    h('h3', {}, `From ${task} to ${checked.way.name}`),
+    h('h3', {}, `From ${task} to ${name}${port ? `, port ${port}` : ''}`),
+    broken ? h('p.says', {}, `Broken: ${broken.says}`) : h('p', {}, h('strong', {}, 'No problems found.')),
     h('ol.findings', {}, findings.map((finding) => h('li', {}, state(finding.grade, finding.says), finding.remedy && h('p', {}, finding.remedy)))),
     rows.length > 0 && table({ label: 'Backend tasks', rows: rows.map((row) => ({ ...row, key: row.addr })), columns: backends, empty: '' }),
   ];

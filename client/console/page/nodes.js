@@ -5,13 +5,14 @@ import { store } from './store.js';
 import { drain, activate } from './actions.js';
 import { buttons, byHealth, facts, list, missing, rank, state, table, time } from './components.js';
 import { remote } from './remote.js';
-import { gaps, usageColumns, usagePlots } from './stats.js';
+import { USAGE, gaps, usageColumns, usagePlots } from './stats.js';
 import { taskTable } from './tasks.js';
 import { volumeTable } from './volumes.js';
 import { bytes, cpus } from './format.js';
 
 const tasksOf = (id) => [...store.tasks.values()].filter((task) => task.node === id && task.health !== 'past');
 const STATES = { active: '', pause: 'gets no new tasks', drain: 'drained' };
+const SINCE = { ready: 'Ready since', down: 'Down since', pending: 'Waiting since' };
 const status = (node) => [node.state, STATES[node.availability]].filter(Boolean).join(', ');
 
 const columns = [
@@ -32,36 +33,40 @@ export function nodeTable(brief) {
     if (task.health !== 'past' && task.wanted) counts.set(task.node, (counts.get(task.node) ?? 0) + 1);
   }
   const rows = [...store.nodes.values()].map((node) => ({ ...node, tasks: counts.get(node.id) ?? 0 })).sort(byHealth);
-  const empty = 'You may not see the nodes, or there are none.';
-  if (brief) return table({ label: 'Nodes', rows, columns: short, empty });
-  return list({ label: 'All nodes', rows, columns, empty, filter: 'Filter by name, address or label', text: (node) => [node.name, node.address, node.labels, status(node)] });
+  const empty = 'None of your tasks has a node.';
+  // The users of a stack get only the nodes of its tasks, without their roles and measurements.
+  const without = store.me.stack ? ['Manager', ...USAGE] : [];
+  if (brief) return table({ label: 'Nodes', rows, columns: short, without, empty });
+  return list({ label: 'All nodes', rows, columns, without, empty, filter: 'Filter by name, address or label', text: (node) => [node.name, node.address, node.labels, status(node)] });
 }
 
-export const nodes = () => ({ title: 'Nodes', content: [gaps(), nodeTable(false)] });
+export const nodesTitle = () => (store.me.stack ? 'Nodes of your tasks' : 'Nodes');
+export const nodes = () => ({ title: nodesTitle(), content: [gaps(), nodeTable(false)] });
 
 export function node(id) {
   const found = store.nodes.get(id);
   if (!found) return missing('Node');
-  const change = found.availability === 'active' ? ['Drain', drain] : ['Activate', activate];
+  const changes = [found.availability !== 'active' && ['Activate', activate], found.availability !== 'drain' && ['Drain', drain]];
   const offered = !store.me.stack && found.state !== 'pending';
   const isHere = (volume) => volume.copies.some((copy) => copy.node === id) || volume.spares.some((spare) => spare.hostname === found.name);
   const volumes = remote('/api/volumes').data?.filter(isHere) ?? [];
   return {
     title: found.name,
-    aside: [state(found.health, status(found)), offered && buttons(found, [change])],
+    aside: [state(found.health, status(found)), offered && buttons(found, changes)],
     content: [
-      found.message && h('p.says', {}, found.message),
+      found.message && h('p.says.sentence', {}, found.message),
       facts([
         ['Manager', found.manager],
         ['Address', found.address],
-        ['In this state since', time(found.since)],
+        [SINCE[found.state] ?? 'Since', time(found.since)],
         ['Size', found.memory > 0 && `${cpus(found.nano_cpus)}, ${bytes(found.memory)}`],
         ['Encrypted networks', found.encrypts ? 'yes' : 'not possible on this node'],
         ['Labels', found.labels.join(', ')],
         ['Release', found.version],
         ['ID', h('code', {}, found.id)],
       ]),
-      offered && h('section', { 'data-key': 'usage' }, h('h2', {}, 'Use of the whole machine'), gaps((other) => other === id), usagePlots('nodes', found)),
+      // A node keeps its own history.
+      offered && found.state !== 'down' && h('section', { 'data-key': 'usage' }, h('h2', {}, 'Use of the whole machine'), gaps((other) => other === id), usagePlots('nodes', found)),
       h('h2', {}, 'Tasks'),
       taskTable(`Tasks on ${found.name}`, tasksOf(id).sort(byHealth), 'It runs no tasks.', { first: 25, without: ['Node'] }),
       volumes.length > 0 && [h('h2', {}, 'Volumes'), volumeTable(`Volumes on ${found.name}`, volumes)],

@@ -3,7 +3,7 @@
 import { h } from './dom.js';
 import { store } from './store.js';
 import { eventTable } from './history.js';
-import { nodeTable } from './nodes.js';
+import { nodeTable, nodesTitle } from './nodes.js';
 import { byHealth, problems } from './components.js';
 import { serviceTable } from './services.js';
 import { USAGE } from './stats.js';
@@ -25,12 +25,13 @@ function figures() {
   const healthy = services.filter((service) => service.health === 'good').length;
   const stopped = services.filter((service) => service.stopped).length;
   const running = tasks.filter((task) => task.state === 'running' && store.nodes.get(task.node)?.state !== 'down').length;
-  const others = tasks.length - running;
+  const missing = services.filter((service) => !service.stopped && service.completed === null)
+    .reduce((sum, service) => sum + Math.max(0, service.wanted - service.running), 0);
   return h('div.figures', {},
-    figure('#/nodes', 'Nodes', `${nodes.filter((node) => node.state === 'ready').length}/${nodes.length}`, 'ready'),
+    figure('#/nodes', nodesTitle(), `${nodes.filter((node) => node.state === 'ready').length}/${nodes.length}`, 'ready'),
     managers.known && figure('#/nodes', 'Managers', `${managers.reachable}/${managers.voters}`, spare(managers)),
     figure('#/services', 'Services', `${healthy}/${services.length}`, stopped ? `healthy, ${number(stopped)} stopped` : 'healthy'),
-    figure('#/tasks', 'Tasks', number(running), others ? `running, ${number(others)} not` : 'running'));
+    figure('#/tasks', 'Tasks', number(running), missing ? `running, ${number(missing)} missing` : 'running'));
 }
 
 export function overview() {
@@ -46,7 +47,7 @@ export function overview() {
         h('section', {}, h('h2', {}, 'Services'), serviceTable('Services', [...store.services.values()].sort(byHealth).slice(0, 25), ['Stack', 'Runs', 'Ports', 'Changed', ...USAGE]),
           store.services.size > 25 && h('p', {}, h('a', { href: '#/services' }, `All ${number(store.services.size)} services`))),
         h('div', {},
-          store.nodes.size > 0 && h('section', {}, h('h2', {}, 'Nodes'), nodeTable(true)),
+          store.nodes.size > 0 && h('section', {}, h('h2', {}, nodesTitle()), nodeTable(true)),
           h('section', {}, h('h2', {}, 'Latest events'), eventTable('Latest events', store.events.slice(0, 10), true), h('p', {}, h('a', { href: '#/events' }, 'All events'))))),
     ],
   };

@@ -3,7 +3,7 @@
 import { h } from './dom.js';
 import { mayReadSecrets, store } from './store.js';
 import { changeImage, changes, remove, restart, rollBack, runNow, scale, start, stop } from './actions.js';
-import { buttons, byHealth, excerpt, facts, joined, lastLines, link, list, missing, networkLink, progress, rank, stackLink, state, table, time } from './components.js';
+import { buttons, byHealth, excerpt, facts, joined, lastLines, link, list, missing, networkLink, progress, prose, rank, stackLink, state, table, time } from './components.js';
 import { remote, withRemote } from './remote.js';
 import { routeTable } from './routes.js';
 import { USAGE, gaps, trafficPlots, usageColumns, usagePlots } from './stats.js';
@@ -118,7 +118,7 @@ export function service(id, tab) {
       ['Remove', remove('service')],
     ])],
     content: [
-      found.says && !found.update?.active && h(`div.says${found.health === 'bad' ? '' : '.calm'}`, { 'data-key': 'says' }, found.says, found.health === 'bad' && lastLines(id)),
+      found.says && !found.update?.active && h(`div.says${found.health === 'bad' ? '' : '.calm'}`, { 'data-key': 'says' }, prose(found.says), found.health === 'bad' && lastLines(id)),
       h('nav.tabs', { 'aria-label': 'Views of the service', 'data-key': 'tabs' }, tabLink('', 'Status'), tabLink('spec', 'Spec')),
       tab === 'spec' ? withRemote(path, settings) : status(found, spec),
     ],

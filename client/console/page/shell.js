@@ -2,7 +2,7 @@
 
 import { h } from './dom.js';
 import { command } from './components.js';
-import { encode, pasted } from './keys.js';
+import { encode, isCopy, pasted } from './keys.js';
 
 const SCROLLBACK = 2_000;
 // Pasted text is split, because the console limits the size of a message.
@@ -11,6 +11,7 @@ const MESSAGE_BYTES = 16_384;
 const COLORS = '2a303a f47067 57c46f e0b341 5c9dff c987e8 45c3d1 c9d1d9 7b8694 ff938a 7ee092 f5d173 8ab9ff e2a0f0 7adfe9 ffffff'.split(' ');
 // Keys that a phone lacks.
 const KEYS = [['Esc', 'Escape'], ['Tab', 'Tab'], ['Ctrl-C', 'c', true], ['Ctrl-D', 'd', true], ['↑', 'ArrowUp'], ['↓', 'ArrowDown'], ['←', 'ArrowLeft'], ['→', 'ArrowRight']];
+const MODIFIERS = ['Control', 'Shift', 'Alt', 'AltGraph', 'Meta'];
 // A phone reports Backspace only if there is something to delete.
 const FILLER = ' ';
 
@@ -47,7 +48,6 @@ class Shell extends HTMLElement {
     this.ruler = h('span.ruler', { 'aria-hidden': 'true' }, 'x'.repeat(100));
     this.input = h('textarea', {
       'aria-label': 'Input of the shell. Shift-Tab leaves it.', autocapitalize: 'off', autocomplete: 'off', autocorrect: 'off', spellcheck: 'false',
-      onkeydown: (event) => this.press(event),
       oninput: (event) => event.isComposing || this.takeInput(),
       onpaste: (event) => {
         event.preventDefault();
@@ -55,12 +55,12 @@ class Shell extends HTMLElement {
       },
     }, FILLER);
     this.input.addEventListener('compositionend', () => this.takeInput());
-    this.view = h('div.rows', { onclick: () => getSelection().isCollapsed && this.focusInput() }, this.ruler, this.history, this.screen);
+    this.view = h('div.rows', { tabindex: -1, onclick: () => getSelection().isCollapsed && this.focusInput() }, this.ruler, this.history, this.screen);
     this.status = h('p', { role: 'status' });
     const key = ([text, name, ctrlKey]) => h('button', {
       type: 'button', onpointerdown: (event) => event.preventDefault(), onclick: () => this.send(encode({ key: name, ctrlKey }, this.modes.application_keys)),
     }, text);
-    this.replaceChildren(h('div.terminal', {}, this.view, this.input), h('div.keys', {}, KEYS.map(key)), this.status);
+    this.replaceChildren(h('div.terminal', { onkeydown: (event) => this.press(event) }, this.view, this.input), h('div.keys', {}, KEYS.map(key)), this.status);
     this.resizes = new ResizeObserver(() => this.socket?.readyState === WebSocket.OPEN && this.socket.send(JSON.stringify(this.size())));
     this.resizes.observe(this.view);
     this.offer('It runs as the task\'s user, and its start and end are in the audit log.', 'Open a shell');
@@ -116,6 +116,13 @@ class Shell extends HTMLElement {
   }
 
   press(event) {
+    if (isCopy(event)) {
+      event.preventDefault();
+      if (!getSelection().isCollapsed) navigator.clipboard.writeText(getSelection().toString());
+      return;
+    }
+    // Selecting text takes the focus from the input, and typing brings it back.
+    if (event.target === this.view && !MODIFIERS.includes(event.key)) this.focusInput();
     const codes = event.isComposing ? undefined : encode(event, this.modes.application_keys);
     if (codes === undefined) return;
     event.preventDefault();

@@ -21,7 +21,7 @@ async function submit(event) {
   }
 }
 
-const trouble = () => h('p.says', { role: 'alert', hidden: !store.trouble }, store.trouble);
+const trouble = () => h('p.says.sentence', { role: 'alert', hidden: !store.trouble }, store.trouble);
 const field = (text, input) => h('label', {}, text, h('input', { required: true, autocapitalize: 'off', spellcheck: 'false', ...input }));
 
 const form = () => ({

@@ -2,7 +2,7 @@
 
 import { h } from './dom.js';
 import { mayChange, store } from './store.js';
-import { buttons, byHealth, choice, chosen, excerpt, facts, link, list, networkLink, nodeLink, nodeName, rank, serviceLink, state, table, time } from './components.js';
+import { buttons, byHealth, choice, chosen, excerpt, facts, link, list, networkLink, nodeLink, nodeName, prose, rank, serviceLink, state, table, time } from './components.js';
 import { remote } from './remote.js';
 import { shell } from './shell.js';
 import { USAGE, gaps, usageColumns, usageFacts } from './stats.js';
@@ -13,13 +13,14 @@ const WHICH = 'Which tasks';
 const isLost = (task) => task.health !== 'past' && store.nodes.get(task.node)?.state === 'down';
 const condition = (task) => (isLost(task) ? 'unknown' : task.wanted || task.health === 'past' ? task.state : 'stopping');
 const message = (task) => (isLost(task) ? 'its node is down' : task.says);
+const since = (task) => (isLost(task) ? store.nodes.get(task.node) : task).since;
 
 const columns = [
   { name: 'Task', kind: 'main', by: 'name', cell: (task) => link('tasks', task.id, task.name) },
   { name: 'State', kind: 'status', by: (task) => `${rank(task)} ${condition(task)}`, cell: (task) => state(task.health, condition(task)) },
   { name: 'Service', kind: 'wide', cell: (task) => serviceLink(task.service) },
   { name: 'Node', by: (task) => nodeName(task.node), cell: (task) => nodeLink(task.node) },
-  { name: 'Since', kind: 'end', by: (task) => -task.since, cell: (task) => time(task.since) },
+  { name: 'Since', kind: 'end', by: (task) => -since(task), cell: (task) => time(since(task)) },
   ...usageColumns('tasks'),
   { name: 'Message', kind: 'note', cell: (task) => excerpt(message(task)) },
 ];
@@ -62,12 +63,12 @@ export function task(id, tab) {
     title: found.name,
     aside: [state(found.health, condition(found)), condition(found) === 'running' && buttons(found, [['Shell', () => { location.hash = `#/tasks/${id}/shell`; }]])],
     content: [
-      message(found) && h(`p.says${found.health === 'bad' ? '' : '.calm'}`, { 'data-key': 'says' }, message(found)),
+      message(found) && h(`p.says${found.health === 'bad' ? '' : '.calm'}`, { 'data-key': 'says' }, prose(message(found))),
       found.health !== 'past' && gaps((node) => node === found.node),
       facts([
         ['Service', serviceLink(found.service)],
         ['Node', nodeLink(found.node)],
-        ['Since', time(found.since)],
+        ['Since', time(since(found))],
         ...(found.state === 'running' ? usageFacts('tasks', found) : []),
         ['Version', found.outdated ? outdated : 'up to date'],
         ['Addresses', addresses.length > 0 && h('ul', {}, addresses)],

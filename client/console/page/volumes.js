@@ -2,7 +2,7 @@
 
 import { h } from './dom.js';
 import { backUp, remove } from './actions.js';
-import { buttons, byHealth, excerpt, facts, joined, link, list, missing, nodeLink, pairs, rank, serviceLinks, stackLink, state, table, time } from './components.js';
+import { buttons, byHealth, excerpt, facts, joined, link, list, missing, nodeLink, pairs, prose, rank, serviceLinks, stackLink, state, table, time } from './components.js';
 import { remote, withRemote } from './remote.js';
 import { bytes, dayAndTime } from './format.js';
 
@@ -17,7 +17,8 @@ function assess(volume) {
   const places = current.length ? current : copies.filter((copy) => copy.state !== 'absent');
   const wrong = [
     ...copies.filter((copy) => LOST.includes(copy.state)).map((copy) => `its data on ${copy.hostname} is ${copy.state}`),
-    ...places.filter((copy) => copy.node_down && copy.state !== 'shared').map((copy) => `${copy.hostname} is down`),
+    ...places.filter((copy) => copy.node_down && copy.state !== 'shared').map((copy) => `${copy.hostname} is down`)
+      .filter((text) => !volume.problems.some((problem) => problem.includes(`node ${text}`))),
     ...volume.problems,
   ];
   if (job?.phase === 'failed' && !wrong.some((text) => text.includes(job.error))) wrong.push(`the last ${job.kind} failed: ${job.error}`);
@@ -84,7 +85,7 @@ export function volume(name) {
     title: name,
     aside: [state(found.health, found.status), found.id && buttons(found, [!isRunning(job) && ['Back up now', backUp], ['Remove', remove('volume')]])],
     content: withRemote('/api/volumes', () => [
-      found.says && h(`p.says${found.health === 'bad' ? '' : '.calm'}`, {}, found.says),
+      found.says && h(`p.says${found.health === 'bad' ? '' : '.calm'}`, {}, prose(found.says)),
       facts([
         ['Used by', users(found)],
         ['Stack', stackLink(found.stack)],

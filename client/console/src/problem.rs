@@ -45,7 +45,8 @@ pub(crate) fn find(
     volumes: &SoleCopies<'_>,
 ) -> Vec<Problem> {
     let mut found: Vec<Problem> = no_leader(managers).into_iter().collect();
-    found.extend(nodes.iter().filter_map(|node| of_node(node, managers, volumes)));
+    let of_nodes = nodes.iter().filter_map(|node| of_node(node, managers, volumes));
+    found.extend(of_nodes.map(|problem| if managers.known { problem } else { for_admin(problem) }));
     found.extend(services.iter().filter_map(of_service));
     // The sort is stable, so causes come before effects: cluster, nodes, services.
     found.sort_by_key(|problem| problem.grade);
@@ -153,6 +154,12 @@ fn of_node(node: &NodeRow, managers: &Managers, volumes: &SoleCopies<'_>) -> Opt
         ),
         _ => None,
     }
+}
+
+/// Replaces the fix of a node's problem for the users of a stack, who have no access to nodes.
+fn for_admin(problem: Problem) -> Problem {
+    let remedy = "Tell an administrator of the cluster.".to_owned();
+    Problem { remedy, command: String::new(), ..problem }
 }
 
 /// Says why a node is down, and which data would be lost with it.

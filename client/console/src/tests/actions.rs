@@ -8,7 +8,7 @@ use tower::ServiceExt;
 use weft_client::fake::FakeCluster;
 use weft_proto::wire;
 
-const ACTIONS: [&str; 13] = [
+const ACTIONS: [&str; 15] = [
     "/api/services/s1/scale",
     "/api/services/s1/image",
     "/api/services/s1/restart",
@@ -22,10 +22,12 @@ const ACTIONS: [&str; 13] = [
     "/api/images/i1/remove",
     "/api/secrets/f1/remove",
     "/api/configs/f1/remove",
+    "/api/nodes/n1/availability",
+    "/api/explain",
 ];
 
 /// Fits every action.
-const BODY: &str = r#"{"replicas": 3, "image": "nginx:2"}"#;
+const BODY: &str = r#"{"replicas": 3, "image": "nginx:2", "availability": "drain", "task": "web.1", "name": "db"}"#;
 
 async fn open() -> (FakeCluster, Browser) {
     let fake = fixture::cluster(2);
@@ -54,7 +56,7 @@ async fn no_action_works_without_a_session_from_another_site_or_by_a_link() {
         let response = browser.routes.clone().oneshot(foreign).await.unwrap();
         assert_eq!(response.status(), StatusCode::FORBIDDEN, "{path}");
     }
-    assert_eq!(fixture::CHANGES.map(|method| fake.calls(method)), [0; 10]);
+    assert_eq!(fixture::CHANGES.map(|method| fake.calls(method)), [0; 12]);
 }
 
 #[tokio::test]

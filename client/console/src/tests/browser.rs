@@ -186,12 +186,17 @@ async fn admins_and_users_of_a_stack_confirm_each_action_with_its_command() {
             "weft image rm i1",
             "weft secret rm key",
             "weft config rm key",
+            "weft node update n1 --availability drain",
+            "No problems found.",
             "<b>bold</b> Closed: the shell exited with code 3.",
             "finished",
         ];
+        let has_nodes = stack.is_empty();
+        let expected: Vec<_> =
+            expected.into_iter().filter(|line| has_nodes || !line.contains("node")).collect();
         assert_eq!(click_everything(&cluster).await, expected.join("\n"));
         let calls = fixture::CHANGES.map(|method| cluster.calls(method));
-        assert_eq!(calls, [3, 0, 1, 0, 1, 1, 1, 1, 1, 1]);
+        assert_eq!(calls, [3, 0, 1, 0, 1, 1, 1, 1, 1, 1, has_nodes.into(), 1]);
     }
 }
 

@@ -1,7 +1,7 @@
 // Opens the first object of each list, confirms all its actions, and reports their commands and errors.
 
 import { refresh } from './components.js';
-import { encode } from './keys.js';
+import { encode, isCopy } from './keys.js';
 import { store } from './store.js';
 
 const report = [];
@@ -49,9 +49,40 @@ async function confirm(button) {
   dialog.remove();
 }
 
+async function checkConnection() {
+  location.hash = '#/networks';
+  await until(() => find('.picture'));
+  const form = find('form.bar');
+  if (!form) return;
+  form.elements.task.value = 'web.1';
+  form.elements.name.value = 'db';
+  form.requestSubmit();
+  report.push((await until(() => find('[role=status] h3 + p'))).textContent);
+}
+
+// A dialog must not stay over the page of another object.
+async function leaveDialog() {
+  location.hash = '#/services';
+  (await until(() => find('h1').textContent === 'Services' && find('td.main a'))).click();
+  await until(() => find('.facts'));
+  find('.title .buttons button')?.click();
+  history.back();
+  await until(() => find('h1').textContent === 'Services' && !find('dialog'));
+}
+
+function typeAfterSelecting() {
+  const rows = find('.terminal .rows');
+  const press = (key) => rows.dispatchEvent(new KeyboardEvent('keydown', { key, bubbles: true }));
+  rows.focus();
+  press('Control');
+  if (document.activeElement !== rows) report.push('Ctrl has ended the selection');
+  press('a');
+  if (document.activeElement !== find('.terminal textarea')) report.push('keys are lost after selecting');
+}
+
 try {
   await until(() => find('.figures'));
-  for (const list of ['services', 'volumes', 'images', 'secrets', 'configs']) {
+  for (const list of ['services', 'volumes', 'images', 'secrets', 'configs', 'nodes']) {
     if (!find(`nav a[href="#/${list}"]`)) continue;
     location.hash = `#/${list}`;
     await until(() => find('h1').textContent.toLowerCase() === list && find('td.main'));
@@ -61,6 +92,8 @@ try {
     }
     for (const button of document.querySelectorAll('.title .buttons button, td .buttons button')) await confirm(button);
   }
+  await checkConnection();
+  await leaveDialog();
   location.hash = '#/tasks/t1';
   await until(() => find('h1').textContent === 'web.1');
   if (find('.title .buttons button')) {
@@ -68,11 +101,13 @@ try {
     (await until(() => find('weft-shell > p button'))).click();
     await until(() => find('weft-shell > p').textContent.startsWith('Closed'));
     await loseAndRegainConnection();
+    typeAfterSelecting();
     const output = find('.terminal .bold');
     report.push(`${output?.checkVisibility() && output.textContent} ${find('weft-shell > p span').textContent}`);
   }
   for (const [key, codes] of KEYS) {
     if (encode({ ctrlKey: true, ...key }) !== codes) report.push(`wrong codes for ${JSON.stringify(key)}`);
+    if (isCopy({ ctrlKey: true, shiftKey: true, ...key }) !== (codes !== undefined)) report.push(`wrong copying for ${JSON.stringify(key)}`);
   }
   report.push('finished');
 } catch (error) {

@@ -222,8 +222,8 @@ pub(super) fn set_permissions(fake: &FakeCluster, role: wire::UserRole, stack: &
     fake.set_response("ListServices", &services);
 }
 
-/// The methods that the actions on services, volumes, images, secrets and configs call.
-pub(super) const CHANGES: [&str; 10] = [
+/// The methods that the actions call.
+pub(super) const CHANGES: [&str; 12] = [
     "UpdateService",
     "StartService",
     "StopService",
@@ -234,6 +234,8 @@ pub(super) const CHANGES: [&str; 10] = [
     "RemoveImage",
     "RemoveSecret",
     "RemoveConfig",
+    "UpdateNode",
+    "Explain",
 ];
 
 /// Lets all changes succeed.

@@ -186,6 +186,17 @@ fn a_node_that_is_down_is_not_removed_by_force_and_its_data_is_named() {
 }
 
 #[test]
+fn the_user_of_a_stack_gets_no_command_for_a_node() {
+    let mut lists = Lists { nodes: None, ..lists() };
+    let mut down = fixture::node("n1");
+    down.status.as_mut().unwrap().state = wire::NodeState::Down.into();
+    lists.tasks.nodes = vec![down];
+    let problem = &Overview::new(&lists, NOW).problems[0];
+    assert_eq!((&*problem.title, &*problem.command), ("Node n1 is down", ""));
+    assert!(problem.remedy.contains("administrator"), "{problem:?}");
+}
+
+#[test]
 fn a_failed_task_is_a_problem_until_it_is_replaced() {
     let mut lists = lists();
     lists.services = fixture::services(1, 2);
