@@ -1,80 +1,81 @@
 //! The page in a real browser, with a thousand tasks. `make console` runs it: CI has no browser.
 
 use super::{fixture, random};
-use crate::server::{Console, Site, serve};
+use crate::security::POLICY;
+use crate::server::{Console, Site};
 use axum::Router;
-use axum::http::header::CONTENT_TYPE;
+use axum::http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE};
 use axum::routing::{get, post};
-use std::process::Stdio;
+use std::fs::File;
+use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
+use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::process::Command;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
-use tokio_util::sync::{CancellationToken, DropGuard};
 use weft_client::fake::FakeCluster;
 use weft_proto::time::SystemClock;
 use weft_proto::wire;
 use weft_proto::wire::access_frame::Kind;
 
-/// Opens a page, and returns its DOM after a few seconds, along with its console errors.
-async fn open(url: &str) -> (String, String) {
-    let home = tempfile::tempdir().unwrap();
-    let output = Command::new("chromium")
-        .args(["--headless", "--no-sandbox", "--disable-gpu", "--dump-dom"])
-        .args(["--virtual-time-budget=3000", "--enable-logging=stderr"])
-        .arg(format!("--user-data-dir={}", home.path().display()))
+/// Returns a command that opens a page in a new profile.
+fn chromium(profile: &TempDir, url: &str) -> Command {
+    let mut command = Command::new("chromium");
+    command
+        .args(["--headless", "--no-sandbox", "--disable-gpu", "--enable-logging=stderr"])
+        .arg(format!("--user-data-dir={}", profile.path().display()))
         .arg(url)
-        .output()
-        .await
-        .expect("chromium is missing: run make console");
-    let errors = String::from_utf8_lossy(&output.stderr).into_owned();
-    let messages = errors.lines().filter(|line| line.contains("CONSOLE"));
-    let document = String::from_utf8_lossy(&output.stdout).into_owned();
-    (document, messages.collect::<Vec<_>>().join("\n"))
+        .kill_on_drop(true);
+    command
 }
 
-/// The page of a cluster.
-struct Page {
-    console: Console,
-    cluster: FakeCluster,
-    address: String,
-    _stop: DropGuard,
+const NO_CHROMIUM: &str = "chromium is missing: run make console";
+
+/// Runs a script in the page, signed in if there is a cluster, and returns what it posts to
+/// `/report`. Fails if the browser's console has errors of scripts or of the security policy.
+async fn run(script: &'static str, cluster: Option<&FakeCluster>) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let port = listener.local_addr().unwrap().port();
+    let console = Console::new(Site::loopback(port), Arc::new(SystemClock), random);
+    let link = cluster.map(|cluster| console.invite(fixture::connect(cluster, "ada")));
+    let (sender, mut reports) = mpsc::unbounded_channel::<String>();
+    let html = concat!(
+        include_str!("../../page/index.html"),
+        "<script type=\"module\" src=\"/test.js\"></script>"
+    );
+    let page = ([(CONTENT_TYPE, "text/html"), (CONTENT_SECURITY_POLICY, POLICY)], html);
+    let report = move |text: String| {
+        drop(sender.send(text));
+        ready(())
+    };
+    let routes = Router::new()
+        .route("/test", get(move || ready(page)))
+        .route("/test.js", get(move || ready(([(CONTENT_TYPE, "text/javascript")], script))))
+        .route("/report", post(report))
+        .merge(console.routes());
+    let server = tokio::spawn(async move { axum::serve(listener, routes).await });
+    let profile = tempfile::tempdir().unwrap();
+    let log = profile.path().join("stderr");
+    let fragment = link.as_deref().unwrap_or_default().trim_start_matches('/');
+    let mut browser = chromium(&profile, &format!("http://127.0.0.1:{port}/test{fragment}"))
+        .stderr(File::create(&log).unwrap())
+        .spawn()
+        .expect(NO_CHROMIUM);
+    let report = timeout(Duration::from_secs(120), reports.recv()).await;
+    browser.kill().await.unwrap();
+    server.abort();
+    let log = std::fs::read_to_string(log).unwrap();
+    let errors: Vec<_> = log.lines().filter(|line| line.contains("CONSOLE")).collect();
+    assert_eq!(errors, [""; 0]);
+    report.unwrap().unwrap()
 }
 
-impl Page {
-    async fn serve(cluster: FakeCluster) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let port = listener.local_addr().unwrap().port();
-        let console = Console::new(Site::loopback(port), Arc::new(SystemClock), random);
-        let stop = CancellationToken::new();
-        tokio::spawn(serve(listener, console.clone(), stop.clone()));
-        Page {
-            console,
-            cluster,
-            address: format!("http://127.0.0.1:{port}"),
-            _stop: stop.drop_guard(),
-        }
-    }
-
-    /// Signs a user in, and returns the DOM once the page has loaded the cluster. A headless
-    /// browser may dump it too early.
-    async fn load_signed_in(&self) -> String {
-        for _ in 0..ATTEMPTS {
-            let link = self.console.invite(fixture::connect(&self.cluster, "ada"));
-            let (document, messages) = open(&format!("{}{link}", self.address)).await;
-            assert_eq!(messages, "", "the scripts complain");
-            if !document.contains("Loading the cluster") {
-                return document;
-            }
-        }
-        panic!("the page shows nothing");
-    }
+/// Returns the HTML of the first view.
+async fn first_view(cluster: Option<&FakeCluster>) -> String {
+    run(include_str!("first-view.js"), cluster).await
 }
-
-/// How often to load a page before giving up.
-const ATTEMPTS: usize = 20;
 
 fn has(document: &str, words: &[&str]) {
     for word in words {
@@ -85,10 +86,9 @@ fn has(document: &str, words: &[&str]) {
 #[tokio::test]
 #[ignore = "needs Chromium: run make console"]
 async fn a_browser_shows_a_thousand_tasks_and_nothing_without_a_session() {
-    let page = Page::serve(fixture::cluster(1_000)).await;
     let words = ["Nothing needs attention", "1,000", "1000/1000", "Live"];
-    has(&page.load_signed_in().await, &words);
-    let (document, _) = open(&page.address).await;
+    has(&first_view(Some(&fixture::cluster(1_000))).await, &words);
+    let document = first_view(None).await;
     has(&document, &["You are not signed in"]);
     assert!(!document.contains("1000/1000"), "{document}");
 }
@@ -98,7 +98,7 @@ async fn a_browser_shows_a_thousand_tasks_and_nothing_without_a_session() {
 async fn a_browser_shows_a_dead_node_and_a_paused_update_to_a_viewer() {
     let cluster = fixture::cluster(2);
     fixture::show_trouble_to_viewer(&cluster);
-    let document = Page::serve(cluster).await.load_signed_in().await;
+    let document = first_view(Some(&cluster)).await;
     let words = [
         "2 things need attention",
         "Node n2 is down",
@@ -117,8 +117,9 @@ async fn the_menu_and_a_long_event_fit_a_phone_and_a_desktop() {
     let page = dir.path().join("layout.html");
     std::fs::write(&page, include_str!("layout.html")).unwrap();
     std::fs::write(dir.path().join("console.css"), include_str!("../../page/console.css")).unwrap();
-    let (document, _) = open(&format!("file://{}", page.display())).await;
-    has(&document, &["390 fits", "1440 fits"]);
+    let mut browser = chromium(&dir, &format!("file://{}", page.display()));
+    let output = browser.args(["--dump-dom", "--virtual-time-budget=3000"]).output().await;
+    has(&String::from_utf8_lossy(&output.expect(NO_CHROMIUM).stdout), &["390 fits", "1440 fits"]);
 }
 
 /// Lets `clicks.js` confirm every action that the page offers, and returns its report.
@@ -131,42 +132,7 @@ async fn click_everything(cluster: &FakeCluster) -> String {
         Kind::Ended(wire::AccessEnded { code: 3, message: String::new() }),
     ];
     cluster.clone().streams("Access", &shell.map(wire::AccessFrame::from));
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let port = listener.local_addr().unwrap().port();
-    let console = Console::new(Site::loopback(port), Arc::new(SystemClock), random);
-    let link = console.invite(fixture::connect(cluster, "ada"));
-    let (sender, mut reports) = mpsc::unbounded_channel::<String>();
-    let html = concat!(
-        include_str!("../../page/index.html"),
-        "<script type=\"module\" src=\"/clicks.js\"></script>"
-    );
-    let script = include_str!("clicks.js");
-    let report = move |text: String| {
-        drop(sender.send(text));
-        std::future::ready(())
-    };
-    let routes = Router::new()
-        .route("/clicks", get(move || async move { ([(CONTENT_TYPE, "text/html")], html) }))
-        .route(
-            "/clicks.js",
-            get(move || async move { ([(CONTENT_TYPE, "text/javascript")], script) }),
-        )
-        .route("/report", post(report))
-        .merge(console.routes());
-    let server = tokio::spawn(async move { axum::serve(listener, routes).await });
-    let home = tempfile::tempdir().unwrap();
-    let mut browser = Command::new("chromium")
-        .args(["--headless", "--no-sandbox", "--disable-gpu"])
-        .arg(format!("--user-data-dir={}", home.path().display()))
-        .arg(format!("http://127.0.0.1:{port}/clicks{}", link.trim_start_matches('/')))
-        .stderr(Stdio::null())
-        .kill_on_drop(true)
-        .spawn()
-        .expect("chromium is missing: run make console");
-    let report = timeout(Duration::from_secs(120), reports.recv()).await.unwrap().unwrap();
-    browser.kill().await.unwrap();
-    server.abort();
-    report
+    run(include_str!("clicks.js"), Some(cluster)).await
 }
 
 #[tokio::test]
