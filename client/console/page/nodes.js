@@ -40,7 +40,7 @@ export function nodeTable(brief) {
   return list({ label: 'All nodes', rows, columns, without, empty, filter: 'Filter by name, address or label', text: (node) => [node.name, node.address, node.labels, status(node)] });
 }
 
-export const nodesTitle = () => (store.me.stack ? 'Nodes of your tasks' : 'Nodes');
+export const nodesTitle = () => (store.me.stack ? 'Nodes in use' : 'Nodes');
 export const nodes = () => ({ title: nodesTitle(), content: [gaps(), nodeTable(false)] });
 
 export function node(id) {

@@ -93,15 +93,31 @@ class Shell extends HTMLElement {
     this.socket.onmessage = ({ data }) => {
       const message = JSON.parse(data);
       if (message.ended) ended = message.ended;
-      else this.draw(message);
+      else this.receive(message);
     };
     this.socket.onclose = () => this.offer(`Closed: ${ended}.`, 'Open another shell');
     this.focusInput();
   }
 
-  draw({ scrolled, rows, ...modes }) {
-    const following = this.view.scrollHeight - this.view.scrollTop - this.view.clientHeight < 30;
+  // Frames that arrive faster than they are drawn are merged. Otherwise Ctrl-C would show long after a flood.
+  receive({ scrolled, rows, ...modes }) {
+    const earlier = this.undrawn;
     this.modes = modes;
+    this.undrawn = {
+      scrolled: [...earlier?.scrolled ?? [], ...scrolled].slice(-SCROLLBACK),
+      rows: rows.map((spans, index) => spans ?? earlier?.rows[index]),
+    };
+    if (earlier) return;
+    setTimeout(() => {
+      const started = performance.now();
+      this.draw(this.undrawn);
+      this.undrawn = null;
+      this.drawTime = performance.now() - started;
+    }, this.drawTime);
+  }
+
+  draw({ scrolled, rows }) {
+    const following = this.view.scrollHeight - this.view.scrollTop - this.view.clientHeight < 30;
     this.history.append(...scrolled.map(row));
     while (this.history.childElementCount > SCROLLBACK) this.history.firstChild.remove();
     const old = [...this.screen.children];

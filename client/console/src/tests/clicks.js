@@ -100,6 +100,7 @@ try {
     find('.title .buttons button').click();
     (await until(() => find('weft-shell > p button'))).click();
     await until(() => find('weft-shell > p').textContent.startsWith('Closed'));
+    await until(() => find('.terminal .bold'));
     await loseAndRegainConnection();
     typeAfterSelecting();
     const output = find('.terminal .bold');
