@@ -1,7 +1,7 @@
 //! Turns the output of a shell into rows of styled text, so that no escape code reaches the browser.
 //! Pure.
 
-use avt::{Color, Observation, Observer, Pen, Row, Terminal};
+use avt::{Cell, Color, Observation, Observer, Pen, Row, Terminal};
 use serde::Serialize;
 use std::collections::VecDeque;
 use weft_proto::access::TerminalSize;
@@ -78,7 +78,7 @@ pub(crate) struct Frame {
 }
 
 #[derive(Default)]
-struct Scrollback(VecDeque<Row>);
+struct Scrollback(VecDeque<Vec<Cell>>);
 
 impl Observer for Scrollback {
     type Output = ();
@@ -87,7 +87,10 @@ impl Observer for Scrollback {
         if self.0.len() == SCROLLBACK {
             self.0.pop_front();
         }
-        self.0.push_back(row.clone());
+        // Most of a row is usually blank.
+        let cells = row.cells();
+        let used = cells.iter().rposition(|cell| *cell != Cell::default()).map_or(0, |at| at + 1);
+        self.0.push_back(cells.get(..used).unwrap_or_default().to_vec());
     }
 
     fn end(&mut self, _: &mut Observation<'_>) {}
@@ -139,7 +142,7 @@ impl Screen {
         let cursor = self.terminal.cursor();
         let draw = |(index, row): (usize, &Row)| {
             let column = cursor.col.min(row.len().saturating_sub(1));
-            spans(row, (cursor.visible && cursor.row == index).then_some(column))
+            spans(row.cells(), (cursor.visible && cursor.row == index).then_some(column))
         };
         let now: Vec<_> = self.terminal.screen().visible_rows().enumerate().map(draw).collect();
         let changed = |(index, row)| (self.shown.get(index) != Some(row)).then(|| Vec::clone(row));
@@ -154,9 +157,9 @@ impl Screen {
     }
 }
 
-fn spans(row: &Row, cursor: Option<usize>) -> Vec<Span> {
+fn spans(cells: &[Cell], cursor: Option<usize>) -> Vec<Span> {
     let mut spans: Vec<Span> = Vec::new();
-    for (column, cell) in row.cells().iter().enumerate().filter(|(_, cell)| cell.width() > 0) {
+    for (column, cell) in cells.iter().enumerate().filter(|(_, cell)| cell.width() > 0) {
         let wide = cell.width() > 1;
         let style = Style::new(cell.pen(), wide, cursor == Some(column));
         match spans.last_mut() {

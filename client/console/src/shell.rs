@@ -15,7 +15,7 @@ use serde_json::json;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex, sink};
 use tokio::sync::{mpsc, watch};
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::{Instant, interval};
 use weft_client::task_stream::{StreamError, TaskStream};
 use weft_proto::access::{AccessOperation, CHUNK, ExecSpec, TerminalSize};
 use weft_proto::wire;
@@ -25,6 +25,8 @@ use weft_proto::wire::access_frame::Kind;
 const COMMAND: [&str; 3] = ["sh", "-c", "command -v bash >/dev/null && exec bash; exec sh"];
 /// Minimum interval between two frames.
 const FRAME_INTERVAL: Duration = Duration::from_millis(25);
+/// Maximum interval between two frames while there is output.
+const MAX_FRAME_INTERVAL: Duration = Duration::from_millis(250);
 /// Bytes of output that are interpreted at once. Eight of them can ask for 65,535 characters.
 const STEP: usize = 128;
 /// Maximum size of a message from the page.
@@ -123,14 +125,16 @@ async fn draw(
     page: &mut Page,
 ) {
     let mut frames = interval(FRAME_INTERVAL);
-    frames.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let (mut buffer, mut changed) = ([0; STEP], true);
     loop {
         tokio::select! {
             biased;
             Ok(()) = sizes.changed() => screen.resize(*sizes.borrow_and_update()),
             _ = frames.tick(), if changed => {
+                let started = Instant::now();
                 send(page, &screen.frame()).await;
+                // Most time is left for reading a flood, whose end Ctrl-C waits for.
+                frames.reset_after(FRAME_INTERVAL.max(started.elapsed() * 4).min(MAX_FRAME_INTERVAL));
                 changed = false;
                 continue;
             }
