@@ -96,16 +96,21 @@ const backends = [
   { name: 'Path', kind: 'note', cell: (backend) => [backend.way, backend.why].filter(Boolean).join('; ') },
 ];
 
+function verdict(findings) {
+  const [broken, warning] = ['bad', 'working'].map((grade) => findings.find((finding) => finding.grade === grade));
+  if (broken) return h('p.says', {}, `Broken: ${broken.says}`);
+  return warning ? h('p.says.calm', {}, `Warning: ${warning.says}`) : h('p', {}, h('strong', {}, 'No problems found.'));
+}
+
 function explained() {
   if (!checked) return null;
   if (checked.busy) return h('p.quiet', {}, 'Querying the nodes…');
   if (checked.error) return h('p.says', {}, checked.error);
   const { findings, backends: rows, task } = checked.response;
-  const broken = findings.find((finding) => finding.grade === 'bad');
   const { name, port } = checked.way;
   return [
     h('h3', {}, `From ${task} to ${name}${port ? `, port ${port}` : ''}`),
-    broken ? h('p.says', {}, `Broken: ${broken.says}`) : h('p', {}, h('strong', {}, 'No problems found.')),
+    verdict(findings),
     h('ol.findings', {}, findings.map((finding) => h('li', {}, state(finding.grade, finding.says), finding.remedy && h('p', {}, finding.remedy)))),
     rows.length > 0 && table({ label: 'Backend tasks', rows: rows.map((row) => ({ ...row, key: row.addr })), columns: backends, empty: '' }),
   ];

@@ -126,6 +126,13 @@ async fn the_menu_and_a_long_event_fit_a_phone_and_a_desktop() {
 async fn click_everything(cluster: &FakeCluster) -> String {
     fixture::add_storage(cluster);
     fixture::accept_changes(cluster);
+    let warning = wire::Finding {
+        grade: wire::finding::Grade::Warning.into(),
+        says: "n2 did not respond".to_owned(),
+        ..wire::Finding::default()
+    };
+    let explained = wire::ExplainResponse { findings: vec![warning], ..Default::default() };
+    cluster.set_response("Explain", &explained);
     let shell = [
         Kind::Begun(wire::AccessBegun::default()),
         Kind::Data("\x1b[1m<b>bold</b>\x1b[m".into()),
@@ -153,7 +160,7 @@ async fn admins_and_users_of_a_stack_confirm_each_action_with_its_command() {
             "weft secret rm key",
             "weft config rm key",
             "weft node update n1 --availability drain",
-            "No problems found.",
+            "Warning: n2 did not respond",
             "<b>bold</b> Closed: the shell exited with code 3.",
             "finished",
         ];
