@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use std::sync::Arc;
 use std::time::Duration;
 use weft_pki::proof::verify_proof;
-use weft_pki::renewal::{Policy, RenewalAction};
+use weft_pki::renewal::{Policy, RenewalAction, renewal_action};
 use weft_pki::root_rotation::{PendingReason, RotationError};
 use weft_pki::{
     Authority, Credentials, Expect, JoinToken, NodeIdentity, PrivateKey, Root, RootCert,
@@ -326,7 +326,7 @@ fn a_node_follows_the_certificate_policy() {
     let issuing = root_rotation::step(&spreading, &[]).unwrap();
     let done = root_rotation::step(&issuing, &[]).unwrap();
     let due = |held: &Credentials, cluster: &Cluster| {
-        weft_pki::renewal::renewal_action(held, Some(&policy_of(cluster)), now(), 0.5)
+        renewal_action(held, Some(&policy_of(cluster)), now(), 0.5)
     };
     let held = issued(&none, Role::Worker, 1);
     assert!(matches!(due(&held, &none), RenewalAction::Later(_)));
@@ -353,15 +353,19 @@ fn a_node_follows_the_certificate_policy() {
     let mut longer = none;
     longer.settings.certificate_ttl = DAY * 2;
     assert!(matches!(due(&held, &longer), RenewalAction::Later(_)));
-    for ttl in [2_u64, 7, 60, 3600] {
-        longer.settings.certificate_ttl = std::time::Duration::from_secs(ttl);
+    let cases = [2_u64, 7, 60, 3600].map(|ttl| [0, 499, 500, 999].map(|millis| (ttl, millis)));
+    for (ttl, millis) in cases.into_iter().flatten() {
+        longer.settings.certificate_ttl = Duration::from_secs(ttl);
         let authority = Authority::of(&longer).unwrap();
         let key = PrivateKey::generate().unwrap();
         let request = weft_pki::certificate_request(&key).unwrap();
         let ttl = longer.settings.certificate_ttl;
-        let chain = authority.issue(&request, &held.identity(), now(), ttl).unwrap();
+        // Dates are rounded to seconds, which must not make a new certificate due or too long.
+        let issued_at = now() + Duration::from_millis(millis);
+        let chain = authority.issue(&request, &held.identity(), issued_at, ttl).unwrap();
         let fresh = Credentials::new(key, chain, authority.trust().clone()).unwrap();
-        assert!(matches!(due(&fresh, &longer), RenewalAction::Later(_)), "{ttl:?}");
+        let action = renewal_action(&fresh, Some(&policy_of(&longer)), issued_at, 0.0);
+        assert!(matches!(action, RenewalAction::Later(_)), "{ttl:?} at {millis} ms: {action:?}");
     }
 }
 
