@@ -207,7 +207,11 @@ impl RaftNode {
         inner.tasks.lock().spawn(watchdog);
         let compaction = compaction::run(Arc::downgrade(&inner));
         inner.tasks.lock().spawn(compaction);
-        let heartbeat_timer = heartbeat_timer::run(Arc::downgrade(&inner), config.timing.heartbeat);
+        let heartbeat_timer = heartbeat_timer::run(
+            Arc::downgrade(&inner),
+            inner.status.subscribe(),
+            config.timing.heartbeat,
+        );
         inner.tasks.lock().spawn(heartbeat_timer);
         let election = fast_election::run(
             Arc::downgrade(&inner),

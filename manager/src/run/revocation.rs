@@ -10,8 +10,8 @@ use weft_pki::{LiveCredentials, NodeIdentity};
 use weft_proto::{ClusterId, NodeId, Role};
 use weft_raft::{RaftNode, RaftStatus};
 
-/// Polling interval. Together with [`GRACE`] and the replication delay, every manager that follows
-/// the log rejects a removed node within a second.
+/// Shortest interval between two checks. Together with [`GRACE`] and the replication delay, every
+/// manager that follows the log rejects a removed node within a second.
 const PERIOD: Duration = Duration::from_millis(100);
 /// Delay before a removed node is cut off: until then it may receive the response to its own
 /// departure, or the message that it was removed.
@@ -25,17 +25,27 @@ pub(super) async fn follow(
     live: Arc<LiveCredentials>,
     stop: CancellationToken,
 ) {
+    let (mut views, mut status) = (store.subscribe(), raft.status());
     let mut refused = Refused::default();
-    loop {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = sleep(PERIOD) => {}
+    let work = async {
+        loop {
+            let view = views.borrow_and_update().clone();
+            let members = raft_members(&status.borrow_and_update());
+            if refused.update(&view, &members, Instant::now()) {
+                live.set_revoked(refused.identities(cluster));
+            }
+            drop(view);
+            sleep(PERIOD).await;
+            if !refused.is_in_grace() {
+                // `store` and `raft` own the senders, so neither wait can fail.
+                tokio::select! {
+                    _ = views.changed() => {}
+                    _ = status.changed() => {}
+                }
+            }
         }
-        let members = raft_members(&raft.status().borrow());
-        if refused.update(&store.view(), &members, Instant::now()) {
-            live.set_revoked(refused.identities(cluster));
-        }
-    }
+    };
+    stop.run_until_cancelled(work).await;
 }
 
 /// Returns the members of the Raft group. A removed manager must stay connected until the others
@@ -73,6 +83,11 @@ impl Refused {
         }
         self.nodes = refused;
         true
+    }
+
+    /// Returns true while a removed node is not rejected yet.
+    fn is_in_grace(&self) -> bool {
+        self.missed.len() > self.nodes.len()
     }
 
     /// Returns the identities of the rejected nodes in both roles: a manager may have been a
@@ -137,7 +152,9 @@ mod tests {
         assert!(!watch.update(100, &[1]));
         assert!(!watch.update(499, &[1]));
         assert!(watch.refuses().is_empty());
+        assert!(watch.refused.is_in_grace());
         assert!(watch.update(500, &[1]));
+        assert!(!watch.refused.is_in_grace());
         let all = watch.refuses();
         let roles = all.iter().map(|identity| identity.role);
         assert_eq!(roles.collect::<Vec<_>>(), [Role::Worker, Role::Manager]);

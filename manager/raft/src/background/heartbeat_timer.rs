@@ -6,17 +6,27 @@
 //! count, and this task triggers the heartbeats in between.
 
 use crate::node::Inner;
+use crate::status::RaftStatus;
 use std::sync::Weak;
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 /// Runs until the member is dropped. Only a leader that is not paused sends heartbeats: openraft
 /// would log each one that is suppressed.
-pub(crate) async fn run(inner: Weak<Inner>, every: Duration) {
+pub(crate) async fn run(
+    inner: Weak<Inner>,
+    mut status: watch::Receiver<RaftStatus>,
+    every: Duration,
+) {
     let mut ticks = interval(every);
     // One heartbeat is enough after a pause.
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
+        // A single member has nobody to send to, and each trigger would wake the engine.
+        if status.wait_for(|status| status.members.len() > 1).await.is_err() {
+            return;
+        }
         ticks.tick().await;
         let Some(inner) = inner.upgrade() else {
             return;

@@ -8,7 +8,7 @@ use std::sync::Weak;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// Interval between two checks.
+/// Interval between two checks of a write in progress.
 const PERIOD: Duration = Duration::from_millis(100);
 
 /// A disk counts as hung when a write takes this many times as long as the slowest recent one.
@@ -26,6 +26,9 @@ pub(crate) async fn run(inner: Weak<Inner>, slow: Duration, dead: Duration) {
             return;
         };
         let Some(since) = inner.writer.busy_since() else {
+            drop(inner);
+            // A write that starts from now on cannot be late any sooner.
+            sleep(slow.min(dead).saturating_sub(PERIOD)).await;
             continue;
         };
         let busy = since.elapsed();
