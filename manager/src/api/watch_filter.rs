@@ -20,6 +20,9 @@ pub(super) struct WatchFilter {
     role: UserRole,
     scope: Scope,
     seen: BTreeSet<ObjectKey>,
+    /// Services that were removed while in the stack. Their tasks outlive them, and a watcher
+    /// without a snapshot may not have seen those.
+    removed: BTreeSet<ServiceId>,
 }
 
 impl WatchFilter {
@@ -38,6 +41,7 @@ impl WatchFilter {
             role,
             scope: stack.map_or_else(Scope::default, Scope::stack),
             seen: BTreeSet::new(),
+            removed: BTreeSet::new(),
         }
     }
 
@@ -77,7 +81,11 @@ impl WatchFilter {
             Item::Task(task) => match state.service(task.service) {
                 Some(service) => self.scope.has(&service.spec.labels),
                 // Tasks of a removed service stay visible until they are deleted.
-                None => !limited || self.seen.contains(&item.key()),
+                None => {
+                    !limited
+                        || self.seen.contains(&item.key())
+                        || self.removed.contains(&task.service)
+                }
             },
         }
     }
@@ -113,6 +121,12 @@ impl WatchFilter {
                 } else {
                     self.sees(state, item)
                 };
+                if let Item::Service(service) = item
+                    && self.is_limited()
+                    && saw
+                {
+                    self.removed.insert(service.id);
+                }
                 saw.then(|| deleted(item)).into_iter().collect()
             }
         }

@@ -277,6 +277,34 @@ async fn user_of_a_stack_gets_its_past_and_nothing_of_other_stacks() {
 }
 
 #[tokio::test]
+async fn user_of_a_stack_sees_the_tasks_of_its_removed_services_stop() {
+    let services = [(1, "bank"), (2, "shop")].map(|(n, stack)| {
+        let mut service = fixture::service(n, 1);
+        service.spec.labels.insert(STACK_LABEL.to_owned(), stack.to_owned());
+        service
+    });
+    let tasks = [fixture::task(1, &services[0]), fixture::task(2, &services[1])];
+    let mut objects = vec![fixture::stack_user(1, "shop", &[]).into()];
+    objects.extend(services.iter().cloned().map(Into::into));
+    objects.extend(tasks.iter().cloned().map(Into::into));
+    let harness = harness(objects);
+    let view = harness.fake.view();
+    for (service, task) in services.iter().zip(&tasks) {
+        let service = view.service(service.id).unwrap().as_ref().clone();
+        harness.fake.write(vec![Change::remove(service)]);
+        harness.fake.write(vec![Change::update(view.task(task.id).unwrap().as_ref().clone())]);
+    }
+    let request = wire::WatchRequest { since_ms: 1_500, ..wire::WatchRequest::default() };
+    let watch = harness.control.watch(Request::new(request));
+    let mut events = stack_users::as_user(&harness, 1, watch).await.unwrap().into_inner();
+    let removal = change(&mut events).await;
+    assert_eq!(removal.revision, 4, "the first two changes are of another stack");
+    let stop = change(&mut events).await;
+    assert_eq!(stop.revision, 5);
+    assert!(matches!(stop.steps[0].kind, Some(Step::Put(_))) && stop.steps[0].before.is_some());
+}
+
+#[tokio::test]
 async fn unknown_revision_causes_a_resync() {
     let harness = harness(vec![fixture::network(1).into()]);
     let mut events = watch(&harness, 900, &[]).await;
