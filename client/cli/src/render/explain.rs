@@ -3,7 +3,7 @@
 use crate::render::finding::lines;
 use crate::render::table;
 use serde::Serialize;
-use weft_proto::finding::{Finding, Findings};
+use weft_proto::finding::{Finding, Findings, Grade};
 use weft_proto::wire;
 
 /// Diagnosed connection. The keys of its JSON are stable.
@@ -75,9 +75,13 @@ pub(crate) fn text(of: &Explained) -> String {
         let rows = table::table(header, of.backends.iter().map(row));
         text.push_str(&format!("\n{rows}\n"));
     }
-    let verdict = match of.findings.broken() {
-        Some(found) => format!("Broken: {}. {}", found.about, found.says),
-        None => "No problems found.".to_owned(),
+    let warning = of.findings.0.iter().find(|found| found.grade == Grade::Warning);
+    let verdict = match (of.findings.broken(), warning) {
+        (Some(found), _) => format!("Broken: {}. {}", found.about, found.says),
+        (None, Some(found)) => {
+            format!("No problems found, but a warning: {}. {}", found.about, found.says)
+        }
+        (None, None) => "No problems found.".to_owned(),
     };
     text + "\n" + &table::one_line(&verdict)
 }
@@ -128,5 +132,7 @@ Broken: way. nothing comes back from web.2";
         assert_eq!(json["findings"][0]["grade"], "ok");
         of.findings.0.truncate(1);
         assert!(text(&of).ends_with("No problems found."));
+        of.findings.0.push(Finding::warning("way", "web.1 is relayed", ""));
+        assert!(text(&of).ends_with("but a warning: way. web.1 is relayed"));
     }
 }
