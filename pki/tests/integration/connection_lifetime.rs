@@ -69,7 +69,7 @@ async fn a_client_that_renews_in_time_loses_no_call() {
     let (begun, mut renewed) = (Instant::now(), Instant::now());
     let (mut calls, mut repeated, mut connections) = (0, 0, BTreeSet::new());
     while begun.elapsed() < SHORT * 3 {
-        if renewed.elapsed() > SHORT / 2 {
+        if renewed.elapsed() > SHORT / 6 {
             worker.swap(short(Role::Worker, 20)).unwrap();
             manager.live.swap(short(Role::Manager, 10)).unwrap();
             renewed = Instant::now();
