@@ -30,8 +30,15 @@ pub(crate) struct Client {
     /// How long the client may read nothing. Outlasts a request, whose last bytes may be buffered.
     stall: Cell<Duration>,
     tunnel: RefCell<Option<JoinHandle<()>>>,
-    /// Set when a response has waited too long for the client to read more of it.
-    pub(crate) stuck: Rc<Cell<bool>>,
+    /// Shared with each response that waits for the client to read more of it.
+    waiting: Rc<()>,
+}
+
+/// Counts the connection as blocked until dropped. With HTTP/2 a response waits for flow control,
+/// which the socket does not show.
+#[derive(Debug)]
+pub(crate) struct WaitsForClient {
+    _count: Rc<()>,
 }
 
 impl Client {
@@ -59,7 +66,7 @@ impl Client {
             open: Cell::new(0),
             activity: Cell::new(activity),
             tunnel: RefCell::default(),
-            stuck: Rc::default(),
+            waiting: Rc::default(),
         }
     }
 
@@ -79,9 +86,9 @@ impl Client {
         self.stall.set(if self.open.get() > 1 { limit.max(self.stall.get()) } else { limit });
     }
 
-    /// Returns how long the client may read nothing.
-    pub(crate) fn stall(&self) -> Duration {
-        self.stall.get()
+    /// Records that a response waits for the client to read more of it.
+    pub(crate) fn wait_for_read(&self) -> WaitsForClient {
+        WaitsForClient { _count: self.waiting.clone() }
     }
 
     /// Marks a request as complete.
@@ -117,10 +124,9 @@ impl Client {
             http2: self.http2,
             read: self.traffic.read(),
             written: self.traffic.written(),
-            blocked: self.traffic.blocked(),
-            stuck: self.stuck.take(),
+            blocked: self.traffic.blocked() || Rc::strong_count(&self.waiting) > 1,
         };
-        let limits = Limits { stall: self.stall(), ..self.worker.limits };
+        let limits = Limits { stall: self.stall.get(), ..self.worker.limits };
         let (activity, verdict) = self.activity.get().check(&snapshot, &limits);
         self.activity.set(activity);
         if verdict == Verdict::Keep && self.worker.shutdown.is_cancelled() {
@@ -175,9 +181,8 @@ struct Snapshot {
     http2: bool,
     read: u64,
     written: u64,
+    /// Data is waiting for the client to read.
     blocked: bool,
-    /// A response has waited too long for the client to read more of it.
-    stuck: bool,
 }
 
 /// The activity recorded by earlier checks. Times are in milliseconds.
@@ -194,23 +199,32 @@ struct Activity {
     /// Bytes written so far, and when writing last made progress.
     written: u64,
     written_since: u64,
+    /// Data was waiting for the client at the last check.
+    blocked: bool,
 }
 
 impl Activity {
     fn begin(now: u64) -> Self {
-        Self { since: now, read: 0, fresh: true, head_since: None, written: 0, written_since: now }
+        Self {
+            since: now,
+            read: 0,
+            fresh: true,
+            head_since: None,
+            written: 0,
+            written_since: now,
+            blocked: false,
+        }
     }
 
     fn check(mut self, snapshot: &Snapshot, limits: &Limits) -> (Self, Verdict) {
         let after = |since: u64| snapshot.now.saturating_sub(since);
-        // A browser that pauses a video still reads other streams on the same connection.
-        if snapshot.stuck && snapshot.written == self.written {
-            return (self, Verdict::Close);
-        }
-        if !snapshot.blocked || snapshot.written != self.written {
+        // Any write is progress: a browser that pauses a video still reads other streams on the
+        // same connection.
+        if !(self.blocked && snapshot.blocked) || snapshot.written != self.written {
             self.written = snapshot.written;
             self.written_since = snapshot.now;
         }
+        self.blocked = snapshot.blocked;
         if after(self.written_since) >= millis(limits.stall) {
             return (self, Verdict::Close);
         }
@@ -250,15 +264,8 @@ impl Activity {
 mod tests {
     use super::*;
 
-    const SNAPSHOT: Snapshot = Snapshot {
-        now: 0,
-        open: false,
-        http2: false,
-        read: 0,
-        written: 0,
-        blocked: false,
-        stuck: false,
-    };
+    const SNAPSHOT: Snapshot =
+        Snapshot { now: 0, open: false, http2: false, read: 0, written: 0, blocked: false };
 
     /// Checks a connection repeatedly, and returns the second at which it was no longer kept.
     fn ended(mut activity: Activity, snapshot: impl Fn(u64) -> Snapshot) -> Option<(u64, Verdict)> {
@@ -298,5 +305,7 @@ mod tests {
         assert_eq!(ended(Activity { fresh: false, ..Activity::begin(0) }, last_bytes), closed);
         let slow = |now| Snapshot { written: now, ..stalled(now) };
         assert_eq!(ended(Activity::begin(0), slow), None);
+        let later = |now| Snapshot { blocked: now >= 50_000, ..stalled(now) };
+        assert_eq!(ended(Activity::begin(0), later), Some((950, Verdict::Close)), "never early");
     }
 }

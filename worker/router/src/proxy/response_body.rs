@@ -2,6 +2,7 @@
 
 use crate::filter::Gzip;
 use crate::proxy::Timer;
+use crate::proxy::client_connection::WaitsForClient;
 use crate::proxy::error::ProxyError;
 use crate::proxy::request_context::RequestContext;
 use crate::upstream::{Transfer, UpstreamResponse};
@@ -40,15 +41,15 @@ pub(crate) struct ResponseBody {
     payload: Payload,
     context: Option<Box<RequestContext>>,
     timer: Option<Timer>,
-    /// True if a frame was returned and the next one has not been polled for yet.
-    waits_for_client: bool,
+    /// Set if a frame was returned and the next one has not been polled for yet.
+    waits_for_client: Option<WaitsForClient>,
     ended: bool,
 }
 
 impl ResponseBody {
     /// `context` is `None` if the request is tracked elsewhere.
     pub(crate) fn new(payload: Payload, context: Option<Box<RequestContext>>) -> Self {
-        Self { payload, context, timer: None, waits_for_client: false, ended: false }
+        Self { payload, context, timer: None, waits_for_client: None, ended: false }
     }
 
     /// Checks whether a frame would exceed the route's size limit, and records that.
@@ -72,11 +73,7 @@ impl ResponseBody {
         };
         context.sent += frame.data_ref().map_or(0, Bytes::len) as u64;
         if !ended {
-            let worker = &context.client.worker;
-            let stall = context.client.stall();
-            let timer = self.timer.get_or_insert_with(|| worker.timers.timer(stall));
-            timer.set_flag(stall, &context.client.stuck);
-            self.waits_for_client = true;
+            self.waits_for_client = Some(context.client.wait_for_read());
         }
     }
 
@@ -108,7 +105,7 @@ impl Body for ResponseBody {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
         let this = &mut *self;
-        if std::mem::take(&mut this.waits_for_client)
+        if this.waits_for_client.take().is_some()
             && let (Some(timer), Payload::Task(download)) = (&this.timer, &this.payload)
         {
             timer.set(download.idle);

@@ -32,8 +32,6 @@ struct TimerSlab {
 struct Entry {
     due: u64,
     waker: Option<Waker>,
-    /// Set when the timer fires.
-    flag: Option<Rc<Cell<bool>>>,
     at_shutdown: bool,
 }
 
@@ -67,7 +65,7 @@ impl Timers {
     }
 
     fn enter(&self, limit: Duration, at_shutdown: bool) -> Timer {
-        let entry = Entry { due: self.due(limit), waker: None, flag: None, at_shutdown };
+        let entry = Entry { due: self.due(limit), waker: None, at_shutdown };
         let mut slab = self.0.slab.borrow_mut();
         let TimerSlab { entries, free } = &mut *slab;
         let slot = match free.pop() {
@@ -116,7 +114,6 @@ impl Timers {
             }
             if entry.due <= now {
                 over.extend(entry.waker.take());
-                entry.flag.take().inspect(|flag| flag.set(true));
             }
         }
         let left = slab.entries.len() > slab.free.len();
@@ -137,19 +134,9 @@ pub(crate) struct Timer {
 impl Timer {
     /// Resets the timer.
     pub(crate) fn set(&self, limit: Duration) {
-        self.change(limit, None);
-    }
-
-    /// Resets the timer to set a flag when it fires, for owners that may never be polled again.
-    pub(crate) fn set_flag(&self, limit: Duration, flag: &Rc<Cell<bool>>) {
-        self.change(limit, Some(flag.clone()));
-    }
-
-    fn change(&self, limit: Duration, flag: Option<Rc<Cell<bool>>>) {
         let due = self.timers.due(limit);
         if let Some(entry) = self.timers.0.slab.borrow_mut().entries.get_mut(self.slot) {
             entry.due = due;
-            entry.flag = flag;
         }
     }
 
@@ -177,7 +164,6 @@ impl Drop for Timer {
         let mut slab = self.timers.0.slab.borrow_mut();
         let old = slab.entries.get_mut(self.slot).map(|entry| {
             entry.due = NEVER;
-            entry.flag = None;
             entry.at_shutdown = false;
             entry.waker.take()
         });
@@ -208,22 +194,6 @@ mod tests {
         assert!(timer.poll(&cx).is_ready());
         timer.set(Duration::from_secs(1));
         assert!(timer.poll(&cx).is_pending());
-    }
-
-    #[test]
-    fn a_timer_sets_its_flag_without_being_polled() {
-        let timers = Timers::new();
-        let flag = Rc::default();
-        let timer = timers.timer(Duration::ZERO);
-        timer.set_flag(Duration::ZERO, &flag);
-        timer.set(Duration::ZERO);
-        timers.0.slab.borrow_mut().entries[0].due = 0;
-        timers.tick(false);
-        assert!(!flag.get(), "asked in time");
-        timer.set_flag(Duration::ZERO, &flag);
-        timers.0.slab.borrow_mut().entries[0].due = 0;
-        timers.tick(false);
-        assert!(flag.get());
     }
 
     #[test]
