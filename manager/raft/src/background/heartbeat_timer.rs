@@ -23,9 +23,13 @@ pub(crate) async fn run(
     // One heartbeat is enough after a pause.
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        // A single member has nobody to send to, and each trigger would wake the engine.
-        if status.wait_for(|status| status.members.len() > 1).await.is_err() {
-            return;
+        if leads_alone(&status.borrow()) {
+            // There is nobody to send to and no election to start, so the engine needs no timer.
+            set_engine_timer(&inner, false);
+            if status.wait_for(|status| !leads_alone(status)).await.is_err() {
+                return;
+            }
+            set_engine_timer(&inner, true);
         }
         ticks.tick().await;
         let Some(inner) = inner.upgrade() else {
@@ -35,5 +39,15 @@ pub(crate) async fn run(
         if sends && inner.raft.trigger().heartbeat().await.is_err() {
             return;
         }
+    }
+}
+
+fn leads_alone(status: &RaftStatus) -> bool {
+    status.is_leader && status.members.len() == 1
+}
+
+fn set_engine_timer(inner: &Weak<Inner>, on: bool) {
+    if let Some(inner) = inner.upgrade() {
+        inner.raft.runtime_config().tick(on);
     }
 }

@@ -29,6 +29,30 @@ async fn followers_name_the_leader_and_see_what_it_writes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn the_first_member_starts_elections_although_it_had_no_timer_while_alone() {
+    let mut cluster = Cluster::of_one(10_000).await;
+    // Several heartbeat intervals, in which it notices that it is alone.
+    tokio::time::sleep(Duration::from_millis(500)).await;
+    for number in [2, 3] {
+        cluster.join(number).await;
+    }
+    cluster.settle().await;
+    // Only the first member has this entry and stays, so nobody else can be elected.
+    cluster.stop(3).await;
+    cluster.write("a", "1").await;
+    if cluster.leader().await == 1 {
+        cluster.node(1).transfer_leader(id(2)).await.unwrap();
+    }
+    cluster.write("b", "1").await;
+    cluster.kill(2);
+    // The broken connection causes one early attempt, which fails without a majority.
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    cluster.start(3).await.unwrap();
+    cluster.write("c", "1").await;
+    assert_eq!(cluster.leader().await, 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn killed_leaders_lose_no_acknowledged_write() {
     let mut cluster = Cluster::of_three(10_000).await;
     let mut acknowledged = Vec::new();
