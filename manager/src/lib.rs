@@ -11,6 +11,7 @@ pub mod attachments;
 pub mod authz;
 pub mod blobs;
 pub mod ca;
+mod compat;
 pub mod consensus;
 pub mod dispatcher;
 pub mod drain;

@@ -14,6 +14,7 @@ pub mod console_caller;
 pub mod convert;
 pub mod defaults;
 pub mod error_chain;
+pub mod feature;
 pub mod finding;
 #[cfg(any(test, feature = "test-util"))]
 pub mod fixture;

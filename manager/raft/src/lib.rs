@@ -75,7 +75,7 @@ pub use peers::Dialer;
 pub use proposal::Applied;
 pub use records::RecordError;
 pub use recovery::{force_new_cluster, new_cluster_with_state};
-pub use release_mark::{Generation, refuse_older_releases};
+pub use release_mark::refuse_older_releases;
 pub use seal::{EncryptionContext, SealError, Sealer, Sealing};
 pub use server::RaftService;
 pub use state_machine::{Capture, RestoreError, StateMachine};

@@ -12,39 +12,30 @@ use crate::records::RecordError;
 use crate::segment;
 use std::io;
 use std::path::Path;
+use weft_proto::feature::Release;
 
 /// Number of the mark among the segments.
 pub(crate) const NUMBER: u64 = 0;
 
-/// The oldest release that reads a log correctly. Add one for features that managers of the last
-/// release would misread.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Generation {
-    /// Release 0.2.0.
-    Second = 2,
-    /// Release 0.3.0.
-    Third = 3,
-}
+/// The highest mark that this release opens.
+pub(crate) const GENERATION: u8 = Release::CURRENT as u8;
 
-/// This release's generation.
-pub(crate) const GENERATION: u8 = Generation::Third as u8;
-
-/// Marks the log in `dir`, durably, so that releases before `generation` refuse it. Does nothing if
+/// Marks the log in `dir`, durably, so that releases before `release` refuse it. Does nothing if
 /// they do already. Blocks on the disk.
 ///
 /// # Errors
 /// The mark cannot be written.
-pub fn refuse_older_releases(dir: &Path, generation: Generation) -> io::Result<()> {
-    mark(&Directory::open(&dir.join(WAL_DIR))?, generation)
+pub fn refuse_older_releases(dir: &Path, release: Release) -> io::Result<()> {
+    mark(&Directory::open(&dir.join(WAL_DIR))?, release)
 }
 
-pub(crate) fn mark(disk: &dyn Disk, generation: Generation) -> io::Result<()> {
+pub(crate) fn mark(disk: &dyn Disk, release: Release) -> io::Result<()> {
     let (name, unfinished) = (segment::name(NUMBER), segment::unfinished(NUMBER));
     let names = disk.names()?;
-    let bytes = segment::encode_mark(generation as u8);
+    let bytes = segment::encode_mark(release as u8);
     if names.contains(&name) {
         let found = segment::decode_mark(&read_all(disk.open(&name)?.as_ref())?);
-        if found.is_ok_and(|found| found >= generation as u8) {
+        if found.is_ok_and(|found| found >= release as u8) {
             return Ok(());
         }
     }

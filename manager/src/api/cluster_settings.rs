@@ -8,7 +8,7 @@ use crate::store::State;
 use ipnet::IpNet;
 use std::time::Duration;
 use weft_proto::convert::ConvertError;
-use weft_proto::object::Cluster;
+use weft_proto::object::{Cluster, Feature};
 use weft_proto::{defaults, wire};
 
 /// Maximum number of networks that may read metrics. Every node gets them with each of its peers.
@@ -39,11 +39,11 @@ pub(super) fn update(
     }
     ingress_ranges::update(state, &mut cluster.settings, request)?;
     if let Some(strict) = request.strict_data {
-        feature_gate::check_data_identity(state)?;
+        feature_gate::check(state, Feature::DataIdentity)?;
         cluster.settings.strict_data = strict;
     }
     if changes_metrics_clients(request) {
-        feature_gate::check_strict_access(state)?;
+        feature_gate::check(state, Feature::StrictAccess)?;
         let clients = &mut cluster.settings.metrics_clients;
         let removed = read_networks(&request.metrics_clients_rm)?;
         clients.extend(read_networks(&request.metrics_clients_add)?);
@@ -61,7 +61,7 @@ pub(super) fn update(
             http_routes::route_settings::change(state, &old.settings.routes, change)?;
     }
     if let Some(strict) = request.strict_access {
-        feature_gate::check_strict_access(state)?;
+        feature_gate::check(state, Feature::StrictAccess)?;
         cluster.settings.strict_access = strict;
     }
     if let Some(open) = request.node_access {
@@ -71,7 +71,7 @@ pub(super) fn update(
         cluster.settings.node_access = open;
     }
     if let Some(on) = request.image_cache {
-        feature_gate::check_stored_images(state)?;
+        feature_gate::check(state, Feature::StoredImages)?;
         cluster.settings.image_cache = on;
     }
     if let Some(http) = &request.http {

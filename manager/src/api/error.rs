@@ -11,6 +11,7 @@ use crate::api::lookup::TargetError;
 use crate::api::secret_or_config::SecretOrConfigError;
 use crate::api::unrunnable_specs::InfeasibleError;
 use crate::ca::CaError;
+use crate::compat::TooNew;
 use crate::propose::ProposeError;
 use crate::quorum::QuorumLoss;
 use crate::volume_jobs::JobError;
@@ -21,7 +22,7 @@ use tonic::Status;
 use weft_pki::root_rotation::RotationError;
 use weft_proto::convert::{ConvertError, MAX_SPEC_BYTES};
 use weft_proto::object::NodeState;
-use weft_proto::spec::{Constraint, Protocol};
+use weft_proto::spec::Protocol;
 use weft_proto::{Name, NetworkId};
 
 /// Describes a rejected request. Nothing has changed, except after [`ProposeError::NoLeader`], when
@@ -53,26 +54,8 @@ pub(super) enum ApiError {
         "the spec of {kind} {name} is too large: {size} bytes (limit {MAX_SPEC_BYTES}); {remedy}"
     )]
     TooLarge { kind: &'static str, name: String, size: usize, remedy: &'static str },
-    #[error(
-        "the name {name:?} has capitals, '_' or '.', which {node} cannot read yet: upgrade it first"
-    )]
-    NameTooNew { name: String, node: String },
-    #[error("{node} does not support {what} yet: upgrade it first")]
-    OptionTooNew { what: String, node: String },
-    #[error("{node} cannot read constraint {constraint} yet: upgrade it first")]
-    ConstraintTooNew { constraint: Constraint, node: String },
-    #[error(
-        "{node} cannot read the fraction or unit in label {label} yet: upgrade it first, or use a \
-         whole number, e.g. 1500ms or 1536M"
-    )]
-    LabelTooNew { label: String, node: String },
-    #[error("{node} would ignore label {label}, since it runs an older release: upgrade it first")]
-    RouteLabelTooNew { label: String, node: String },
-    #[error(
-        "{node} cannot use logins of single repositories or credential helpers yet: upgrade it \
-         first, or log in to the whole registry with a password"
-    )]
-    LoginTooNew { node: String },
+    #[error(transparent)]
+    TooNew(#[from] TooNew),
     #[error(
         "registry {registry} refuses the login ({why}): check the username and password, or store \
          it anyway with --no-verify"
@@ -133,16 +116,6 @@ pub(super) enum ApiError {
          this limit"
     )]
     RootOnNode { what: String, stack: Name },
-    #[error(
-        "{node} runs release {version}, which does not support {what}, and all managers must: \
-         upgrade it first"
-    )]
-    OlderManager { node: String, version: String, what: &'static str },
-    #[error(
-        "{0} runs an older release, which would keep its tasks from the nodes despite \
-         --node-access: upgrade it first, or give single services that option"
-    )]
-    NodeAccessTooNew(String),
     /// No task can be reached; holds the reason.
     #[error("{0}")]
     NotRunning(String),
@@ -313,17 +286,10 @@ impl From<ApiError> for Status {
             ) => Status::already_exists(text),
             ApiError::NetworkUsed { .. }
             | ApiError::CannotGrow { .. }
-            | ApiError::NameTooNew { .. }
-            | ApiError::OptionTooNew { .. }
-            | ApiError::ConstraintTooNew { .. }
-            | ApiError::LabelTooNew { .. }
-            | ApiError::RouteLabelTooNew { .. }
-            | ApiError::LoginTooNew { .. }
+            | ApiError::TooNew(_)
             | ApiError::LoginRefused { .. }
             | ApiError::CannotEncrypt(_)
             | ApiError::MeshAcrossNat { .. }
-            | ApiError::OlderManager { .. }
-            | ApiError::NodeAccessTooNew(_)
             | ApiError::VolumeUsed { .. }
             | ApiError::VolumeInRunningTask { .. }
             | ApiError::NodeHasVolumes { .. }

@@ -5,54 +5,44 @@
 //! reject its assignments. [`State::missing_feature`] is the reverse check, for nodes that join.
 
 use crate::api::error::ApiError;
+use crate::compat::{self, Unsupported};
 use crate::store::{State, address_constraint, new_name_of_network, new_name_of_service};
 use std::sync::Arc;
 use weft_proto::Role;
 use weft_proto::object::{Feature, Node, STANDBY_LABEL, Task};
 use weft_proto::spec::{NetworkSpec, ServiceSpec, TaskSpec};
 
+/// Checks that all nodes that need a feature support it.
+pub(super) fn check(state: &State, feature: Feature) -> Result<(), ApiError> {
+    Ok(compat::check(state, feature)?)
+}
+
 /// Checks the names and constraints in the spec of a service.
 pub(super) fn check_service(state: &State, spec: &ServiceSpec) -> Result<(), ApiError> {
-    let constraint = address_constraint(&spec.task);
-    if let (Some(constraint), Some(node)) =
-        (constraint, state.node_without(Feature::AddressConstraints))
-    {
-        return Err(ApiError::ConstraintTooNew {
-            constraint: constraint.clone(),
-            node: node.description.hostname.clone(),
-        });
-    }
-    if let Some(label) = weft_routes::label_with_extended_units(&spec.labels)
-        && let Some(node) = state.node_without(Feature::LabelUnits)
-    {
-        return Err(ApiError::LabelTooNew {
-            label: label.to_owned(),
-            node: node.description.hostname.clone(),
-        });
-    }
+    compat::check_part(state, Feature::AddressConstraints, || {
+        address_constraint(&spec.task).cloned().map(Unsupported::Constraint)
+    })?;
+    compat::check_part(state, Feature::LabelUnits, || {
+        Some(Unsupported::Unit(weft_routes::label_with_extended_units(&spec.labels)?.to_owned()))
+    })?;
+    // Any node may become a router.
     if let Some(label) = weft_routes::label_with_new_guards(&spec.labels)
         && let Some(node) = state.node_without(Feature::RouteGuards)
     {
-        return Err(ApiError::RouteLabelTooNew {
-            label: label.to_owned(),
-            node: node.description.hostname.clone(),
-        });
+        return Err(Unsupported::Label(label.to_owned()).on(node).into());
     }
     check_compose_option(state, || spec.compose_option())?;
     if !spec.task.options.requested_node_access().is_none() {
-        check_managers(state, Feature::NodeAccess)?;
+        check(state, Feature::NodeAccess)?;
     }
     if !spec.prefer.is_none() {
-        check_managers(state, Feature::PreferNear)?;
+        check(state, Feature::PreferNear)?;
     }
     // An older manager would publish the ports.
     if spec.labels.contains_key(STANDBY_LABEL)
         && let Some(node) = state.manager_without(Feature::ComposeOptions)
     {
-        return Err(ApiError::RouteLabelTooNew {
-            label: STANDBY_LABEL.to_owned(),
-            node: node.description.hostname.clone(),
-        });
+        return Err(Unsupported::Label(STANDBY_LABEL.to_owned()).on(node).into());
     }
     check_name(state, new_name_of_service(spec))
 }
@@ -62,12 +52,7 @@ pub(super) fn check_compose_option(
     state: &State,
     what: impl FnOnce() -> Option<String>,
 ) -> Result<(), ApiError> {
-    match state.node_without(Feature::ComposeOptions).and_then(|node| Some((node, what()?))) {
-        Some((node, what)) => {
-            Err(ApiError::OptionTooNew { what, node: node.description.hostname.clone() })
-        }
-        None => Ok(()),
-    }
+    Ok(compat::check_part(state, Feature::ComposeOptions, || what().map(Unsupported::Described))?)
 }
 
 /// Checks the names in the spec of a network.
@@ -76,70 +61,44 @@ pub(super) fn check_network(state: &State, spec: &NetworkSpec) -> Result<(), Api
 }
 
 fn check_name(state: &State, name: Option<&str>) -> Result<(), ApiError> {
-    match (name, state.node_without(Feature::Names)) {
-        (Some(name), Some(node)) => Err(ApiError::NameTooNew {
-            name: name.to_owned(),
-            node: node.description.hostname.clone(),
-        }),
-        _ => Ok(()),
-    }
+    Ok(compat::check_part(state, Feature::Names, || Some(Unsupported::Name(name?.to_owned())))?)
 }
 
 /// Rejects images, mounts and container options while a manager would drop them from the state.
 pub(super) fn check_task_options(state: &State, spec: &TaskSpec) -> Result<(), ApiError> {
     if spec.needs_task_options() {
-        check_managers(state, Feature::TaskOptions)?;
+        check(state, Feature::TaskOptions)?;
     }
     if spec.needs_file_trees() {
-        check_managers(state, Feature::FileTrees)?;
+        check(state, Feature::FileTrees)?;
     }
     Ok(())
 }
 
-/// Rejects stopped services while an older manager would start them.
-pub(super) fn check_stopped_services(state: &State) -> Result<(), ApiError> {
-    check_managers(state, Feature::StoppedServices)
-}
-
-/// Rejects stored images and followed tags while a manager would drop them.
-pub(super) fn check_stored_images(state: &State) -> Result<(), ApiError> {
-    check_managers(state, Feature::StoredImages)
-}
-
 /// Rejects moves, standbys and backups while a manager does not support them.
 pub(super) fn check_volume_jobs(state: &State) -> Result<(), ApiError> {
-    check_managers(state, Feature::VolumeJobs)
-}
-
-/// Rejects receivers of notifications while a manager would expose their URLs.
-pub(super) fn check_notifications(state: &State) -> Result<(), ApiError> {
-    check_managers(state, Feature::Notifications)
+    check(state, Feature::VolumeJobs)
 }
 
 /// Rejects changes to volumes while a manager does not support them.
 pub(super) fn check_volumes(state: &State) -> Result<(), ApiError> {
-    check_managers(state, Feature::Volumes)
+    check(state, Feature::Volumes)
 }
 
-/// Rejects choices between copies, and the setting `strict_data`, while a manager would drop them.
-pub(super) fn check_data_identity(state: &State) -> Result<(), ApiError> {
-    check_managers(state, Feature::DataIdentity)
-}
-
-/// Rejects changes to the ranges of the ingress pool while a manager would drop them.
+/// Rejects changes to the ranges of the ingress pool while a manager would drop them. Workers
+/// matter only once slices of those ranges are given out.
 pub(super) fn check_ingress_ranges(state: &State) -> Result<(), ApiError> {
-    check_managers(state, Feature::IngressGrowth)
-}
-
-/// Rejects the setting `strict_access` while a manager would not enforce it.
-pub(super) fn check_strict_access(state: &State) -> Result<(), ApiError> {
-    check_managers(state, Feature::StrictAccess)
+    let feature = Feature::IngressGrowth;
+    refuse(state.manager_without(feature), Unsupported::OnManager(feature))
 }
 
 /// Rejects the setting `node_access` while the tasks of any node would not get it.
 pub(super) fn check_node_access(state: &State) -> Result<(), ApiError> {
-    let older = state.node_without(Feature::NodeAccess);
-    older.map_or(Ok(()), |node| Err(ApiError::NodeAccessTooNew(node.description.hostname.clone())))
+    refuse(state.node_without(Feature::NodeAccess), Unsupported::NodeAccess)
+}
+
+fn refuse(older: Option<&Arc<Node>>, what: Unsupported) -> Result<(), ApiError> {
+    older.map_or(Ok(()), |node| Err(what.on(node).into()))
 }
 
 /// Checks whether a node reports on its data, and applies choices between copies.
@@ -150,16 +109,6 @@ pub(super) fn reports_data(node: &Node) -> bool {
 /// Checks whether a node deletes the data of removed volumes.
 pub(super) fn deletes_volumes(node: &Node) -> bool {
     node.description.features.contains(&Feature::Volumes)
-}
-
-/// Rejects changes to the HTTP routing settings while a manager would drop them.
-pub(super) fn check_http_settings(state: &State) -> Result<(), ApiError> {
-    check_managers(state, Feature::HttpRouting)
-}
-
-/// Rejects changes to entry points and middlewares while a manager would drop them.
-pub(super) fn check_route_settings(state: &State) -> Result<(), ApiError> {
-    check_managers(state, Feature::RouteGuards)
 }
 
 /// Returns a manager that does not support HTTP routing.
@@ -186,23 +135,10 @@ pub(super) fn check_access(state: &State, task: &Task, node: &Arc<Node>) -> Resu
     )))
 }
 
-/// Checks that every manager, and every node that is being promoted, supports a feature.
-fn check_managers(state: &State, feature: Feature) -> Result<(), ApiError> {
-    state.manager_without(feature).map_or(Ok(()), |older| Err(older_manager(older, feature)))
-}
-
 /// Checks that a node supports every feature in use before it becomes a manager.
 pub(super) fn check_promotion(state: &State, node: &Node) -> Result<(), ApiError> {
     let missing = state.missing_feature(&node.description.features, Role::Manager);
-    missing.map_or(Ok(()), |feature| Err(older_manager(node, feature)))
-}
-
-fn older_manager(node: &Node, feature: Feature) -> ApiError {
-    ApiError::OlderManager {
-        node: node.description.hostname.clone(),
-        version: node.description.version.clone(),
-        what: feature.description(),
-    }
+    missing.map_or(Ok(()), |feature| Err(Unsupported::OnManager(feature).on(node).into()))
 }
 
 #[cfg(test)]

@@ -38,7 +38,7 @@ pub(super) fn check_label(state: &State, spec: &ServiceSpec) -> Result<(), ApiEr
     let Some(text) = spec.labels.get(FOLLOW_TAG_LABEL) else {
         return Ok(());
     };
-    feature_gate::check_stored_images(state)?;
+    feature_gate::check(state, Feature::StoredImages)?;
     let problem = if interval(spec).is_none() {
         format!("invalid interval {text:?}: expected 5s to 365d, e.g. 5m")
     } else if followable(spec).is_none() {

@@ -13,7 +13,7 @@ use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
 use weft_proto::command::Change;
 use weft_proto::convert::ConvertError;
-use weft_proto::object::{Blob, ImageOrigin, Meta, StoredImage};
+use weft_proto::object::{Blob, Feature, ImageOrigin, Meta, StoredImage};
 use weft_proto::oci::{Compression, Config, Manifest};
 use weft_proto::spec::{
     CLUSTER_REGISTRY, Digest, ImageRef, Runtime, image_architecture, runs_images_for,
@@ -49,7 +49,7 @@ impl Push {
         scope: &Scope,
         request: wire::PutImageRequest,
     ) -> Result<Self, ApiError> {
-        feature_gate::check_stored_images(state)?;
+        feature_gate::check(state, Feature::StoredImages)?;
         let invalid = |field, problem: String| ApiError::Field(ConvertError::at(field, problem));
         let name =
             request.name.parse::<ImageRef>().map_err(|it| invalid("name", it.to_string()))?;
@@ -151,7 +151,7 @@ impl Push {
         image: &StoredImage,
         now: Timestamp,
     ) -> Result<Decision<bool>, ApiError> {
-        feature_gate::check_stored_images(state)?;
+        feature_gate::check(state, Feature::StoredImages)?;
         let old = state.image(image.id);
         let unchanged = old.is_some_and(|old| old.is_current());
         let mut changes = Vec::new();

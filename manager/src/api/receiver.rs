@@ -10,7 +10,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 use weft_proto::command::Change;
 use weft_proto::convert::ConvertError;
-use weft_proto::object::{MessageFormat, Receiver, SecretOrConfig};
+use weft_proto::object::{Feature, MessageFormat, Receiver, SecretOrConfig};
 use weft_proto::{Name, SecretOrConfigId, wire};
 
 /// Maximum number of receivers: every problem is a write for each.
@@ -68,7 +68,7 @@ pub(super) fn read(
 }
 
 pub(super) fn add(state: &State, secret: &SecretOrConfig) -> Result<Decision<()>, ApiError> {
-    feature_gate::check_notifications(state)?;
+    feature_gate::check(state, Feature::Notifications)?;
     // An earlier attempt of the same request has added it.
     if state.secret_or_config(secret.id).is_some() {
         return Ok(Decision { changes: Vec::new(), outcome: () });
@@ -181,6 +181,6 @@ mod tests {
         let missing = used.missing_feature(&old.description.features, Role::Manager);
         assert_eq!(missing, Some(Feature::Notifications));
         let mixed = fixture::state(vec![old.into()]);
-        assert!(matches!(add(&mixed, &ops(1)), Err(ApiError::OlderManager { .. })));
+        assert!(matches!(add(&mixed, &ops(1)), Err(ApiError::TooNew(_))));
     }
 }

@@ -3,6 +3,7 @@
 
 use crate::api::error::ApiError;
 use crate::api::{lookup, relabel, secret_or_config};
+use crate::compat::{self, Unsupported};
 use crate::propose::retry::Decision;
 use crate::registry_logins;
 use crate::request_context::Scope;
@@ -118,7 +119,7 @@ pub(super) fn not_stored_warning(state: &State) -> Option<String> {
 
 /// Returns the host name of a node that only knows one password for each registry.
 fn older_node(state: &State) -> Option<&str> {
-    state.node_without(Feature::ScopedLogins).map(|node| node.description.hostname.as_str())
+    compat::older_node(state, Feature::ScopedLogins).map(|node| node.description.hostname.as_str())
 }
 
 /// Stores the login that all services share for a registry or a path in it. `spelled` is its name
@@ -131,9 +132,9 @@ pub(super) fn log_in(
     new_id: NewId<'_>,
 ) -> Result<Decision<()>, ApiError> {
     let mut names = BTreeSet::from([scope.secret()]);
-    if let Some(node) = older_node(state) {
+    if let Some(node) = compat::older_node(state, Feature::ScopedLogins) {
         if !scope.is_registry() || credentials.helper.is_some() {
-            return Err(ApiError::LoginTooNew { node: node.to_owned() });
+            return Err(Unsupported::Login.on(node).into());
         }
         // That node looks for the spelling of the image's name.
         names.extend(login_secret(spelled));

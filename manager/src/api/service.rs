@@ -15,7 +15,7 @@ use crate::{admission, orchestrator, scheduler};
 use std::sync::Arc;
 use weft_proto::command::{Change, Precondition};
 use weft_proto::convert::resolve_networks;
-use weft_proto::object::{ObjectKey, Service, Task};
+use weft_proto::object::{Feature, ObjectKey, Service, Task};
 use weft_proto::spec::{HOST_NETWORK, NetworkRef, ServiceSpec, TaskSpec, stack_of};
 use weft_proto::time::Timestamp;
 use weft_proto::{NetworkId, ServiceId, wire};
@@ -38,7 +38,7 @@ pub(super) fn create_stopped(
     id: ServiceId,
     spec: &wire::ServiceSpec,
 ) -> Result<Decision<Service>, ApiError> {
-    feature_gate::check_stopped_services(state)?;
+    feature_gate::check(state, Feature::StoppedServices)?;
     create_as(state, scope, id, spec, true)
 }
 
@@ -149,7 +149,7 @@ pub(super) fn switch(
     stop: bool,
 ) -> Result<Decision<Service>, ApiError> {
     if stop {
-        feature_gate::check_stopped_services(state)?;
+        feature_gate::check(state, Feature::StoppedServices)?;
     }
     let old = lookup::service(state, scope, target)?;
     let service = if stop { orchestrator::stopped(&old) } else { orchestrator::started(&old) };

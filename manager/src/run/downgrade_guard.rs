@@ -8,13 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
-use weft_proto::Role;
+use weft_proto::feature::Release;
 use weft_proto::object::{Feature, ObjectKey};
-use weft_raft::Generation;
-
-/// Features whose fields a manager of release 0.2.0 would drop from its state.
-const THIRD_GENERATION: [Feature; 3] =
-    [Feature::NetworkGrowth, Feature::IngressGrowth, Feature::DerivedKeys];
 
 /// Minimum interval between checks.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -22,85 +17,117 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// Returns when the log has the newest mark, or at `stop`. Until then the binary can be downgraded.
 pub(super) async fn follow(store: Arc<Store>, dir: PathBuf, stop: CancellationToken) {
     let mut views = store.subscribe();
-    let work = async {
-        let mut marked = None;
-        // The last revision that used no such feature.
-        let mut checked = None;
-        loop {
-            let view = views.borrow_and_update().clone();
-            let changed = checked.and_then(|revision| store.changes_since(revision).ok());
-            let needed = next_mark(&view, changed.as_deref(), marked);
-            checked = needed.is_none().then(|| view.revision());
-            if let Some((generation, feature)) = needed {
-                let dir = dir.clone();
-                let mark = move || weft_raft::refuse_older_releases(&dir, generation);
-                match tokio::task::spawn_blocking(mark).await {
-                    Ok(Ok(())) if generation == Generation::Third => return,
-                    Ok(Ok(())) => marked = Some(generation),
-                    Ok(Err(error)) => {
-                        let what = feature.description();
-                        tracing::warn!(%error, what, "cannot protect this log from older releases");
-                    }
-                    // The daemon is shutting down.
-                    Err(_) => return,
+    let mut marked = None;
+    // The last revision that needed no higher mark.
+    let mut checked = None;
+    // One more check follows the stop, since a downgrade begins with one.
+    let mut is_last = false;
+    loop {
+        let view = views.borrow_and_update().clone();
+        let changed = checked.and_then(|revision| store.changes_since(revision).ok());
+        let needed = newer_feature(&view, changed.as_deref(), marked);
+        checked = needed.is_none().then(|| view.revision());
+        drop(view);
+        if let Some(feature) = needed {
+            let dir = dir.clone();
+            let mark = move || weft_raft::refuse_older_releases(&dir, feature.release());
+            match tokio::task::spawn_blocking(mark).await {
+                Ok(Ok(())) => marked = Some(feature.release()),
+                Ok(Err(error)) => {
+                    let what = feature.description();
+                    tracing::warn!(%error, what, "cannot protect this log from older releases");
+                    views.mark_changed();
                 }
-            }
-            sleep(PAUSE).await;
-            if views.changed().await.is_err() {
-                return;
+                // The daemon is shutting down.
+                Err(_) => return,
             }
         }
-    };
-    tokio::select! {
-        () = stop.cancelled() => {}
-        () = work => {}
+        if is_last || marked == Some(Release::CURRENT) {
+            return;
+        }
+        let next = async {
+            sleep(PAUSE).await;
+            views.changed().await
+        };
+        is_last = !matches!(stop.run_until_cancelled(next).await, Some(Ok(())));
     }
 }
 
-/// Returns the mark that the state needs beyond `marked`, and the feature that needs it.
-fn next_mark(
+/// Returns the feature that needs the highest mark beyond `marked`. `changed`: the changes since a
+/// state without one. Most are of tasks, services and nodes, which need a feature by themselves or
+/// not at all, so the others are not scanned again.
+fn newer_feature(
     state: &State,
     changed: Option<&[Arc<ChangeSet>]>,
-    marked: Option<Generation>,
-) -> Option<(Generation, Feature)> {
-    if let Some(feature) = THIRD_GENERATION.into_iter().find(|feature| state.uses(*feature)) {
-        return Some((Generation::Third, feature));
-    }
-    let feature = marked.is_none().then(|| newer_feature(state, changed));
-    Some((Generation::Second, feature.flatten()?))
-}
-
-/// Returns a feature in use that the first release lacks. `changed`: the changes since a state
-/// without one. Most are of tasks, services and nodes, which need a feature by themselves or not at
-/// all, so the others are not scanned again.
-fn newer_feature(state: &State, changed: Option<&[Arc<ChangeSet>]>) -> Option<Feature> {
+    marked: Option<Release>,
+) -> Option<Feature> {
     let by_itself = |key: &ObjectKey| {
-        matches!(key, ObjectKey::Task(_) | ObjectKey::Service(_) | ObjectKey::Node(_))
+        // What a removed node leaves behind may need a feature.
+        matches!(key, ObjectKey::Node(id) if state.node(*id).is_some())
+            || matches!(key, ObjectKey::Task(_) | ObjectKey::Service(_))
     };
     let keys: Option<BTreeSet<ObjectKey>> =
         changed.map(|sets| sets.iter().flat_map(|set| &set.changed).copied().collect());
-    let excerpt = keys.filter(|keys| keys.iter().all(by_itself)).map(|keys| state.excerpt(keys));
-    excerpt.as_ref().unwrap_or(state).missing_feature(&BTreeSet::new(), Role::Manager)
+    let excerpt = keys
+        .filter(|keys| keys.iter().all(by_itself))
+        // The cluster's settings tell which ingress slices of a node are added ones.
+        .map(|keys| state.excerpt(keys.into_iter().chain([ObjectKey::Cluster])));
+    excerpt.as_ref().unwrap_or(state).newest_stored_feature(marked)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::{cluster, service, service_id, state};
+    use crate::fixture::{cluster, service, service_id, state, task, task_id};
+    use weft_proto::object::{Cluster, FOLLOW_TAG_LABEL, Object, Service};
+    use weft_proto::spec::Prefer;
+
+    /// A cluster that the first release created.
+    fn upgraded() -> Cluster {
+        let mut cluster = cluster();
+        (cluster.settings.strict_access, cluster.settings.strict_data) = (false, false);
+        cluster
+    }
+
+    fn stopped() -> Service {
+        Service { stopped: true, ..service(1, 1) }
+    }
 
     #[test]
     fn only_changed_services_are_checked_unless_something_else_changed() {
-        let mut stopped = service(1, 1);
-        stopped.stopped = true;
-        let state = state(vec![cluster().into(), stopped.into(), service(2, 1).into()]);
+        let state = state(vec![upgraded().into(), stopped().into(), service(2, 1).into()]);
         let after = |key| {
             let set = ChangeSet { revision: 1, changed: vec![key] };
-            newer_feature(&state, Some(&[Arc::new(set)]))
+            newer_feature(&state, Some(&[Arc::new(set)]), None)
         };
         let found = Some(Feature::StoppedServices);
         assert_eq!(after(ObjectKey::Service(service_id(2))), None);
         assert_eq!(after(ObjectKey::Service(service_id(1))), found);
         assert_eq!(after(ObjectKey::Cluster), found);
-        assert_eq!(newer_feature(&state, None), found);
+        assert_eq!(newer_feature(&state, None, None), found);
+    }
+
+    #[test]
+    fn the_mark_is_that_of_the_newest_release_whose_state_a_downgrade_would_drop() {
+        let mark = |cluster: Cluster, object: Object, marked| {
+            let state = state(vec![cluster.into(), stopped().into(), object]);
+            newer_feature(&state, None, marked).map(Feature::release)
+        };
+        let (plain, mut near, mut follows) = (service(2, 1), service(2, 1), service(2, 1));
+        near.spec.prefer = Prefer::Node;
+        follows.spec.labels.insert(FOLLOW_TAG_LABEL.to_owned(), "5m".to_owned());
+        for service in [near, follows] {
+            let marks = [None, Some(Release::V0_2), Some(Release::V0_3)]
+                .map(|marked| mark(upgraded(), service.clone().into(), marked));
+            assert_eq!(marks, [Some(Release::V0_3), Some(Release::V0_3), None]);
+        }
+
+        let mut strict = upgraded();
+        strict.settings.strict_access = true;
+        assert_eq!(mark(strict, plain.clone().into(), None), Some(Release::V0_3));
+
+        let mut prepared = task(1, &plain);
+        prepared.replaces = Some(task_id(2));
+        assert_eq!(mark(upgraded(), prepared.into(), None), Some(Release::V0_2));
     }
 }

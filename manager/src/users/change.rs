@@ -1,5 +1,6 @@
 //! Validates user requests and decides on the changes to the state. Pure.
 
+use crate::compat::{self, Unsupported};
 use crate::propose::retry::Decision;
 use crate::store::{Claim, State};
 use crate::users::error::UserError;
@@ -130,13 +131,11 @@ fn check_allowances(state: &State, user: &User) -> Result<(), UserError> {
         return Err(UserError::NothingToAllow);
     }
     let is_limited = allows || (state.strict_access() && user.role == UserRole::Operator);
-    if user.allow.iter().any(|allowance| !allowance.node_access().is_none())
-        && let Some(node) = state.manager_without(Feature::NodeAccess)
-    {
-        return Err(UserError::NodeAccessTooNew(node.description.hostname.clone()));
+    if user.allow.iter().any(|allowance| !allowance.node_access().is_none()) {
+        compat::check_part(state, Feature::NodeAccess, || Some(Unsupported::NodeAccessAllowance))?;
     }
-    let older = state.manager_without(Feature::StrictAccess).filter(|_| is_limited);
-    older.map_or(Ok(()), |node| Err(UserError::AllowTooNew(node.description.hostname.clone())))
+    let part = || is_limited.then_some(Unsupported::Allowance);
+    Ok(compat::check_part(state, Feature::StrictAccess, part)?)
 }
 
 /// Records the stack that a user leaves, since the services that the user wrote stay. Forgets
@@ -163,13 +162,7 @@ fn check_limit(role: UserRole, stack: Option<&Name>) -> Result<(), UserError> {
 /// Rejects the name of a stack that nodes of the first release cannot read.
 fn check_stack_is_known(state: &State, stack: Option<&Name>) -> Result<(), UserError> {
     let new = stack.filter(|stack| stack.as_str().parse::<PlainName>().is_err());
-    match (new, state.node_without(Feature::Names)) {
-        (Some(stack), Some(node)) => Err(UserError::StackTooNew {
-            stack: stack.clone(),
-            node: node.description.hostname.clone(),
-        }),
-        _ => Ok(()),
-    }
+    Ok(compat::check_part(state, Feature::Names, || new.cloned().map(Unsupported::StackName))?)
 }
 
 /// Creates a user; `certified` builds the object and its certificate.

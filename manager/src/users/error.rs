@@ -1,5 +1,6 @@
 //! Defines the errors of user management, and maps them to gRPC status codes.
 
+use crate::compat::TooNew;
 use crate::propose::ProposeError;
 use crate::users::MAX_USERS;
 use tonic::Status;
@@ -18,10 +19,8 @@ pub(super) enum UserError {
          \"weft user renew {0}\", or remove it first (weft user rm {0})"
     )]
     NameTaken(Name),
-    #[error(
-        "the stack name {stack} has capitals or '_', which {node} cannot read yet: upgrade it first"
-    )]
-    StackTooNew { stack: Name, node: String },
+    #[error(transparent)]
+    TooNew(#[from] TooNew),
     #[error("there is no user {0:?}: \"weft user ls\" shows all")]
     NotFound(String),
     #[error("there are {MAX_USERS} users already: remove unused ones")]
@@ -36,21 +35,10 @@ pub(super) enum UserError {
     )]
     NothingToAllow,
     #[error(
-        "{0} runs an older release, which supports neither --allow nor strict access: upgrade it first"
-    )]
-    AllowTooNew(String),
-    /// A manager could not read the allowance.
-    #[error(
-        "{0} runs an older release, which cannot allow host-gateway or node-access: upgrade it first"
-    )]
-    NodeAccessTooNew(String),
-    #[error(
         "the request is for another key than that of user {0}: renew with the key in the bundle, \
          or have an admin create another bundle (weft user renew {0})"
     )]
     OtherKey(Name),
-    #[error("{0} runs an older release, which cannot store passwords: upgrade it first")]
-    PasswordTooNew(String),
     #[error("wrong username or password")]
     WrongPassword,
     #[error("user {user} has no session {id:?}: \"weft user sessions\" shows all")]
@@ -83,11 +71,7 @@ impl From<UserError> for Status {
             }
             UserError::WrongPassword => Status::unauthenticated(text),
             UserError::TooMany => Status::resource_exhausted(text),
-            UserError::NoCluster
-            | UserError::StackTooNew { .. }
-            | UserError::AllowTooNew(_)
-            | UserError::PasswordTooNew(_)
-            | UserError::NodeAccessTooNew(_) => Status::failed_precondition(text),
+            UserError::NoCluster | UserError::TooNew(_) => Status::failed_precondition(text),
             UserError::Issue(
                 IssueError::RequestTooLong { .. }
                 | IssueError::BadRequest(_)

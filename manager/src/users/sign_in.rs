@@ -3,6 +3,7 @@
 //! Passwords are generated, with 100 random bits. Nobody can guess one, so a fast digest is enough,
 //! and no lockout is needed, which strangers could use against a user.
 
+use crate::compat::{self, Unsupported};
 use crate::propose::retry::Decision;
 use crate::store::State;
 use crate::users::change::find_by_name;
@@ -51,9 +52,7 @@ pub(super) fn set_password(
     user: &mut User,
     password: Option<KeyDigest>,
 ) -> Result<(), UserError> {
-    if let Some(node) = password.and(state.manager_without(Feature::Passwords)) {
-        return Err(UserError::PasswordTooNew(node.description.hostname.clone()));
-    }
+    compat::check_part(state, Feature::Passwords, || password.and(Some(Unsupported::Password)))?;
     user.password = password;
     user.sessions.clear();
     Ok(())
@@ -207,6 +206,6 @@ mod tests {
         old.description.features.remove(&Feature::Passwords);
         let state = state(vec![old.into(), node(2).into()]);
         let refused = set_password(&state, &mut user(), user().password);
-        assert!(matches!(refused, Err(UserError::PasswordTooNew(_))));
+        assert!(matches!(refused, Err(UserError::TooNew(_))));
     }
 }

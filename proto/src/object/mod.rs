@@ -28,6 +28,7 @@ mod user;
 mod volume;
 mod volume_job;
 
+pub use crate::feature::Feature;
 pub use acme::{AcmeAccount, AcmeCertificate, AcmeChallenge, AcmeDnsRecord, AcmeOrder, AcmeRecord};
 pub use allowance::{Allowance, ParseAllowanceError};
 pub use backup_target::{
@@ -53,7 +54,7 @@ pub use join_token::{IssuedToken, PendingNode};
 pub use key_ring::{KeyBase, KeyEpoch, KeyPhase, KeyRing};
 pub use network::Network;
 pub use node::{
-    AGENT_AWAY, Feature, ManagerStatus, Node, NodeDescription, NodeState, NodeStatus, VipBackend,
+    AGENT_AWAY, ManagerStatus, Node, NodeDescription, NodeState, NodeStatus, VipBackend,
     WireguardKind,
 };
 pub use path_problem::{PathProblem, UnreachablePeer, abbreviate_names, path_problems};

@@ -38,6 +38,7 @@ pub(crate) const MANAGER: &[Layer] = &[
         &[
             "request_context",
             "users",
+            "compat",
             "store",
             "propose",
             "entropy",
@@ -142,7 +143,7 @@ pub(crate) const MANAGER: &[Layer] = &[
     // Users and their certificates; the API handles their RPCs.
     layer(
         "users",
-        &["request_context", "store", "propose", "entropy", "managers", "status", "ca"],
+        &["request_context", "store", "compat", "propose", "entropy", "managers", "status", "ca"],
         NO_ENGINE,
     ),
     // Knows callers and RPCs, but not what the RPCs do.
@@ -156,6 +157,8 @@ pub(crate) const MANAGER: &[Layer] = &[
     layer("trace", &["logs", "sessions"], NO_ENGINE),
     // Routes streams into tasks to the right agent; does not check permissions.
     layer("access", &["sessions"], NO_ENGINE),
+    // Which requests wait for the upgrade of a node.
+    layer("compat", &["store"], PURE),
     layer("managers", &["store"], PURE),
     // External addresses of nodes, and what cannot cross NAT.
     layer("nat", &["store"], PURE),

@@ -2,17 +2,18 @@
 
 use super::mem_disk::MemDisk;
 use crate::disk::{Disk, read_all};
-use crate::release_mark::{GENERATION, Generation, NUMBER, mark};
+use crate::release_mark::{GENERATION, NUMBER, mark};
 use crate::seal::Sealing;
 use crate::tests::power_failure::open;
 use crate::{RecordError, segment};
+use weft_proto::feature::Release;
 
 #[test]
 fn the_release_that_marked_a_log_opens_it_and_a_newer_mark_is_refused() {
     let disk = MemDisk::default();
     drop(open(&disk, &Sealing::default()).unwrap());
     for _ in 0..2 {
-        mark(&disk, Generation::Third).unwrap();
+        mark(&disk, Release::CURRENT).unwrap();
     }
     let names = disk.names().unwrap();
     let marks = names.iter().filter(|name| name.starts_with("00000000"));
@@ -36,8 +37,8 @@ fn a_release_that_reads_the_mark_as_a_segment_reports_that_it_is_too_old() {
 #[test]
 fn a_mark_rises_and_never_falls() {
     let disk = MemDisk::default();
-    let marked = [Generation::Second, Generation::Third, Generation::Second].map(|generation| {
-        mark(&disk, generation).unwrap();
+    let marked = [Release::V0_2, Release::V0_3, Release::V0_2].map(|release| {
+        mark(&disk, release).unwrap();
         let file = disk.open(&segment::name(NUMBER)).unwrap();
         segment::decode_mark(&read_all(file.as_ref()).unwrap()).unwrap()
     });

@@ -18,7 +18,7 @@ use crate::volume_jobs;
 use crate::volumes::highest_epoch;
 use std::collections::BTreeSet;
 use weft_proto::command::{Change, Precondition};
-use weft_proto::object::{Content, DataChoice, Node, ObjectKey, Replica, Task};
+use weft_proto::object::{Content, DataChoice, Feature, Node, ObjectKey, Replica, Task};
 use weft_proto::spec::DataSource;
 use weft_proto::task_state::TaskState;
 use weft_proto::wire;
@@ -32,7 +32,7 @@ pub(super) fn choose(
 ) -> Result<Decision<wire::UseVolumeResponse>, ApiError> {
     let source: DataSource = request.source.parse().map_err(ChoiceError::Source)?;
     check_scope(state, scope, &source)?;
-    feature_gate::check_data_identity(state)?;
+    feature_gate::check(state, Feature::DataIdentity)?;
     volume_jobs::check_not_switching(state, source.as_str())?;
     let hostname = node.description.hostname.clone();
     if !feature_gate::reports_data(node) {

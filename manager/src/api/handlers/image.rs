@@ -13,7 +13,7 @@ use futures::{Stream, StreamExt};
 use std::time::Duration;
 use tokio::time::timeout;
 use tonic::{Request, Response, Status};
-use weft_proto::object::Blob;
+use weft_proto::object::{Blob, Feature};
 use weft_proto::wire;
 
 /// Longest silence of a client within an upload. Until then, no other can resume it.
@@ -109,7 +109,7 @@ pub(in crate::api) async fn put_layer(
     api: &ControlService,
     mut chunks: impl Stream<Item = Result<wire::PutLayerRequest, Status>> + Send + Unpin + 'static,
 ) -> RpcResult<BoxStream<'static, Result<wire::PutLayerResponse, Status>>> {
-    feature_gate::check_stored_images(&api.proposer.local_view())?;
+    feature_gate::check(&api.proposer.local_view(), Feature::StoredImages)?;
     let head = next(&mut chunks).await?;
     let layer = head.layer.ok_or(ApiError::Incomplete("layer"))?;
     let layer = Blob::try_from(layer).map_err(ApiError::Field)?;
@@ -147,7 +147,7 @@ async fn next(
 
 pub(in crate::api) async fn list(api: &ControlService) -> RpcResult<wire::ListImagesResponse> {
     let view = api.view().await?;
-    feature_gate::check_stored_images(&view)?;
+    feature_gate::check(&view, Feature::StoredImages)?;
     let (copies, managers) = api.blobs()?.copies().await;
     Ok(Response::new(wire::ListImagesResponse {
         images: image::listings(&view, &Scope::current(), &copies),

@@ -4,7 +4,7 @@ use crate::api::error::ApiError;
 use crate::api::feature_gate;
 use crate::store::State;
 use std::collections::BTreeSet;
-use weft_proto::object::RouteSettings;
+use weft_proto::object::{Feature, RouteSettings};
 use weft_proto::spec::Labels;
 use weft_proto::wire;
 use weft_routes::{EntryPoint, EntryPointError};
@@ -45,7 +45,7 @@ pub(in crate::api) fn change(
     old: &RouteSettings,
     change: &wire::RouteSettingsChange,
 ) -> Result<RouteSettings, ApiError> {
-    feature_gate::check_route_settings(state)?;
+    feature_gate::check(state, Feature::RouteGuards)?;
     Ok(RouteSettings {
         entry_points: entry_points(old.entry_points.clone(), change)?,
         middlewares: middlewares(old.middlewares.clone(), change)?,

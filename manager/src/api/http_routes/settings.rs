@@ -6,7 +6,7 @@ use crate::api::{feature_gate, port_validation};
 use crate::store::State;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
-use weft_proto::object::HttpSettings;
+use weft_proto::object::{Feature, HttpSettings};
 use weft_proto::{Name, wire};
 
 /// Why a setting is rejected.
@@ -37,7 +37,7 @@ pub(in crate::api) fn read(
     if new == *old {
         return Ok(new);
     }
-    feature_gate::check_http_settings(state)?;
+    feature_gate::check(state, Feature::HttpRouting)?;
     // The router may always return to its usual ports, to wait behind the proxy that it replaces.
     let usual = HttpSettings::default();
     for port in [new.port, new.tls_port] {

@@ -2,11 +2,15 @@
 //! unknown fields, and names of a newer form look like corruption to older managers and agents.
 
 use crate::store::state::State;
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use weft_proto::Role;
+use weft_proto::feature::{Downgrade, Needs, Release};
 use weft_proto::name::PlainName;
-use weft_proto::object::{Data, FOLLOW_TAG_LABEL, Feature, HttpSettings, Service, User, UserRole};
+use weft_proto::object::{
+    Data, FOLLOW_TAG_LABEL, Feature, HttpSettings, STANDBY_LABEL, Service, User, UserRole,
+};
 use weft_proto::spec::{Constraint, NODE_IP, NetworkSpec, ServiceSpec, TaskSpec};
 use weft_proto::template::{Template, TemplateContext};
 use weft_routes::{label_with_extended_units, label_with_new_guards};
@@ -15,44 +19,61 @@ impl State {
     /// Returns a feature that is in use, is required for this role, and is not among the `known`
     /// ones. Workers need fewer, since they get no tasks that they cannot run.
     pub fn missing_feature(&self, known: &BTreeSet<Feature>, role: Role) -> Option<Feature> {
-        Feature::ALL
+        let mut unknown = Feature::ALL.into_iter().filter(|feature| !known.contains(feature));
+        unknown.find(|feature| match role {
+            Role::Manager => self.uses(*feature),
+            Role::Worker => self.uses_on_all_workers(*feature),
+        })
+    }
+
+    fn uses_on_all_workers(&self, feature: Feature) -> bool {
+        if feature == Feature::RouteGuards {
+            // An older router would serve such a route without its guard.
+            self.uses_new_guards()
+        } else if feature == Feature::NodeAccess {
+            // An older worker would keep its tasks from the nodes, despite the setting.
+            self.opens_nodes()
+        } else if feature == Feature::ComposeOptions {
+            self.uses_compose_options()
+        } else {
+            feature.needs() == Needs::AllNodes && self.uses(feature)
+        }
+    }
+
+    /// Returns a feature of the newest release after `known` that a downgrade would drop from the
+    /// state.
+    pub fn newest_stored_feature(&self, known: Option<Release>) -> Option<Feature> {
+        let mut newer = Feature::ALL;
+        newer.sort_by_key(|feature| Reverse(feature.release()));
+        newer
             .into_iter()
-            .filter(|feature| match feature {
-                // An older router would serve such a route without its guard.
-                Feature::RouteGuards => role == Role::Manager || self.uses_new_guards(),
-                Feature::TaskOptions
-                | Feature::Volumes
-                | Feature::HttpRouting
-                | Feature::StoppedServices
-                | Feature::DataIdentity
-                | Feature::ClusterCertificates
-                | Feature::StrictAccess
-                | Feature::FileTrees
-                | Feature::DerivedKeys
-                | Feature::StoredImages
-                | Feature::VolumeJobs
-                | Feature::NatTraversal
-                | Feature::PreferNear
-                | Feature::Notifications
-                | Feature::Passwords
-                | Feature::Attachments => role == Role::Manager,
-                // An older worker would keep its tasks from the nodes, despite the setting.
-                Feature::NodeAccess => role == Role::Manager || self.opens_nodes(),
-                // Nothing of it is stored.
-                Feature::Access | Feature::Stats => false,
-                // A manager that drops them only makes clients read a service again.
-                Feature::SpecVersions => false,
-                Feature::Names
-                | Feature::AddressConstraints
-                | Feature::IngressGrowth
-                | Feature::LabelUnits
-                | Feature::PreparedTasks
-                | Feature::ComposeOptions
-                | Feature::NetworkGrowth
-                | Feature::ScopedLogins => true,
-            })
-            .filter(|feature| !known.contains(feature))
-            .find(|feature| self.uses(*feature))
+            .filter(|feature| Some(feature.release()) > known)
+            .filter(|feature| feature.downgrade() == Downgrade::Refused)
+            .find(|feature| self.uses(*feature) || self.has_setting_of(*feature))
+    }
+
+    /// Checks for settings that may have no effect yet. They keep no older manager from joining,
+    /// since the others still have them, but a downgrade would switch them off.
+    fn has_setting_of(&self, feature: Feature) -> bool {
+        self.cluster().is_some_and(|cluster| {
+            let settings = &cluster.settings;
+            [
+                (Feature::StrictAccess, settings.strict_access),
+                (Feature::StrictAccess, !settings.metrics_clients.is_empty()),
+                (Feature::DataIdentity, settings.strict_data),
+                (Feature::IngressGrowth, !settings.ingress_ranges.is_empty()),
+            ]
+            .contains(&(feature, true))
+        })
+    }
+
+    fn uses_compose_options(&self) -> bool {
+        let mut specs = self.services().flat_map(|service| service_specs(service));
+        let templates = self.secrets_and_configs().filter(|file| file.spec.template);
+        let mut versions = templates.flat_map(|file| file.versions.values());
+        specs.any(|spec| spec.compose_option().is_some())
+            || self.tasks().any(|task| task.spec.compose_option().is_some())
+            || versions.any(|version| is_template_program(&version.data))
     }
 
     /// Checks whether a network has added subnets.
@@ -80,7 +101,8 @@ impl State {
             || self.services().any(follows)
     }
 
-    /// Checks whether an object needs a feature.
+    /// Checks whether an object needs a feature. The downgrade guard also asks an excerpt with the
+    /// cluster and the tasks, services and nodes that changed, so these must show it by themselves.
     pub fn uses(&self, feature: Feature) -> bool {
         let services = || self.services().flat_map(|service| service_specs(service));
         match feature {
@@ -106,6 +128,7 @@ impl State {
                 self.volumes().next().is_some()
                     || nodes.any(|node| !node.volume_removals.is_empty())
             }
+            // Nothing is stored, or nothing that an older manager must keep.
             Feature::Access | Feature::SpecVersions | Feature::Stats => false,
             Feature::RouteGuards => {
                 self.cluster().is_some_and(|cluster| !cluster.settings.routes.is_empty())
@@ -168,12 +191,11 @@ impl State {
                 services().any(|spec| label_with_extended_units(&spec.labels).is_some())
             }
             Feature::ComposeOptions => {
-                let templates = self.secrets_and_configs().filter(|file| file.spec.template);
-                let mut versions = templates.flat_map(|file| file.versions.values());
-                services().any(|spec| spec.compose_option().is_some())
-                    || self.tasks().any(|task| task.spec.compose_option().is_some())
-                    || versions.any(|version| is_template_program(&version.data))
+                // An older manager would publish the ports of a standby.
+                self.uses_compose_options()
+                    || services().any(|spec| spec.labels.contains_key(STANDBY_LABEL))
             }
+            Feature::DataHistory => false,
             Feature::AddressConstraints => {
                 services().any(|spec| address_constraint(&spec.task).is_some())
                     || self.tasks().any(|task| address_constraint(&task.spec).is_some())
@@ -287,6 +309,10 @@ mod tests {
         deletes.volume_removals = [(weft_proto::VolumeId::FIRST, "db".to_owned())].into();
         let volumes = [None, Some(Feature::Volumes)];
         assert_eq!(lacked(vec![deletes.into()]), volumes);
+
+        let mut standby = fixture::service(1, 1);
+        standby.spec.labels.insert(STANDBY_LABEL.to_owned(), "true".to_owned());
+        assert_eq!(lacked(vec![standby.into()]), [None, Some(Feature::ComposeOptions)]);
 
         named.id = fixture::service_id(2);
         let state = fixture::state(vec![contained.into(), named.into()]);

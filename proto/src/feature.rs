@@ -1,0 +1,254 @@
+//! Lists the features that older releases lack, one row each.
+//!
+//! The managers derive from a row which requests wait for an upgrade, which machines may join, and
+//! which releases may open their log. A new row also needs an arm in the managers' `State::uses`,
+//! and a line in `docs/guides/upgrading.md`, which the test below prints.
+
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// A release that brought features. Its number is stored in the mark of a manager's log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Release {
+    /// 0.2.0.
+    V0_2 = 2,
+    /// 0.3.0.
+    V0_3 = 3,
+    /// 0.4.0.
+    V0_4 = 4,
+}
+
+impl Release {
+    /// The release of this program.
+    pub const CURRENT: Self = Self::V0_4;
+}
+
+impl fmt::Display for Release {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "0.{}.0", *self as u8)
+    }
+}
+
+/// The nodes that must support a feature before it is used.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Needs {
+    /// All managers, since an older one would drop it from the state.
+    Managers,
+    /// All managers, and the nodes on which it is used. Older workers may stay and join.
+    ManagersAndItsNodes,
+    /// All nodes, since an older agent would reject or misread its assignments.
+    AllNodes,
+}
+
+/// What happens when a manager is downgraded after the cluster has used a feature.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Downgrade {
+    /// The older release refuses to open the log. This is the default.
+    Refused,
+    /// It may open the log, for this reason.
+    Harmless(&'static str),
+}
+
+struct Row {
+    name: &'static str,
+    release: Release,
+    needs: Needs,
+    description: &'static str,
+    downgrade: Downgrade,
+}
+
+macro_rules! features {
+    (@downgrade) => { Downgrade::Refused };
+    (@downgrade $why:literal) => { Downgrade::Harmless($why) };
+    ($(
+        $(#[$doc:meta])*
+        $variant:ident = $name:literal, $release:ident, $needs:ident, $description:literal
+        $(, harmless: $why:literal)?;
+    )*) => {
+        /// A feature that nodes of an older release lack.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+        pub enum Feature {
+            $($(#[$doc])* #[serde(rename = $name)] $variant,)*
+        }
+
+        impl Feature {
+            /// All features, which this release supports.
+            pub const ALL: [Self; [$($name),*].len()] = [$(Self::$variant),*];
+
+            const fn row(self) -> &'static Row {
+                match self {
+                    $(Self::$variant => &Row {
+                        name: $name,
+                        release: Release::$release,
+                        needs: Needs::$needs,
+                        description: $description,
+                        downgrade: features!(@downgrade $($why)?),
+                    },)*
+                }
+            }
+        }
+    };
+}
+
+features! {
+    /// Images, mounts and container options.
+    TaskOptions = "task-options", V0_2, ManagersAndItsNodes,
+        "images, mounts and container options";
+    /// Names with `_` and uppercase letters; aliases and host names with dots.
+    Names = "names", V0_2, AllNodes,
+        "names with uppercase letters, '_' or '.'";
+    /// Placement constraints on the addresses of nodes.
+    AddressConstraints = "address-constraints", V0_2, AllNodes,
+        "constraints on node.ip";
+    /// Volumes as objects of the cluster.
+    Volumes = "volumes", V0_2, Managers,
+        "volumes";
+    /// Exec, port forwarding and file copies in running tasks.
+    Access = "access", V0_2, ManagersAndItsNodes,
+        "exec, port forwarding and file copies in running tasks",
+        harmless: "nothing is stored";
+    /// HTTP routing.
+    HttpRouting = "http-routing", V0_2, ManagersAndItsNodes,
+        "HTTP routing";
+    /// Stopped services.
+    StoppedServices = "stopped-services", V0_2, Managers,
+        "stopped services";
+    /// Fractions and more units in the sizes and durations of route labels.
+    LabelUnits = "label-units", V0_3, AllNodes,
+        "fractions and the units ns, us, d, w and T in route labels";
+    /// Reports on the content and the users of data, and choices between copies.
+    DataIdentity = "data-identity", V0_3, ManagersAndItsNodes,
+        "choices between copies of data";
+    /// Tasks that are prepared before the tasks that they replace are stopped.
+    PreparedTasks = "prepared-tasks", V0_3, AllNodes,
+        "tasks that are prepared before an update stops the old ones",
+        harmless: "only updates that are under way use it";
+    /// Registry logins of single repositories and services, and credential helpers.
+    ScopedLogins = "scoped-logins", V0_3, AllNodes,
+        "registry logins of single repositories and services";
+    /// Routes that refuse what they cannot guard, forward authentication, and the context of labels.
+    RouteGuards = "route-guards", V0_3, ManagersAndItsNodes,
+        "shared middlewares, mapped entry points and forward authentication";
+    /// Default certificates, and certificates that are ordered through DNS.
+    ClusterCertificates = "cluster-certificates", V0_3, ManagersAndItsNodes,
+        "default certificates and DNS challenges";
+    /// The setting `strict_access`, and what administrators allow single stacks.
+    StrictAccess = "strict-access", V0_3, Managers,
+        "strict access";
+    /// The version of the spec of a service or node, apart from that of its status.
+    SpecVersions = "spec-versions", V0_3, Managers,
+        "versions of specs",
+        harmless: "clients read a service again";
+    /// Files that a stack sends to the nodes, options of a tmpfs, and slashes in volume names.
+    FileTrees = "file-trees", V0_3, ManagersAndItsNodes,
+        "files that are deployed with a stack, and newer mount options";
+    /// Tasks that may connect to the addresses of nodes, and `host-gateway`.
+    NodeAccess = "node-access", V0_3, ManagersAndItsNodes,
+        "access to the nodes' addresses and host-gateway";
+    /// Several slices of the ingress pool for one node, and several ranges of that pool.
+    IngressGrowth = "ingress-growth", V0_3, AllNodes,
+        "added ranges of the ingress pool, and over 241 tasks on a node";
+    /// Standalone containers on attachable networks.
+    Attachments = "attachments", V0_3, ManagersAndItsNodes,
+        "standalone containers on overlay networks";
+    /// Templates with conditions, and the other options that Compose files need.
+    ComposeOptions = "compose-options", V0_3, AllNodes,
+        "templates with conditions and newer Compose options";
+    /// Networks with several IPv4 subnets.
+    NetworkGrowth = "network-growth", V0_3, AllNodes,
+        "networks with added subnets";
+    /// Data-plane keys that nodes derive from those of an earlier epoch.
+    DerivedKeys = "derived-keys", V0_3, Managers,
+        "the key rotation of large clusters";
+    /// Images that the managers store, and services that follow a tag.
+    StoredImages = "stored-images", V0_3, ManagersAndItsNodes,
+        "stored images and followed tags";
+    /// Moves, standbys and backups of volumes.
+    VolumeJobs = "volume-jobs", V0_3, ManagersAndItsNodes,
+        "moves, standbys and backups of volumes";
+    /// Public addresses that are on no interface, nodes behind NAT, and relays.
+    NatTraversal = "nat-traversal", V0_3, ManagersAndItsNodes,
+        "nodes behind NAT";
+    /// Reports on the use of CPU and memory.
+    Stats = "stats", V0_3, ManagersAndItsNodes,
+        "reports on the use of resources",
+        harmless: "nothing is stored";
+    /// Services that prefer tasks near their clients.
+    PreferNear = "prefer-near", V0_3, ManagersAndItsNodes,
+        "services that prefer nearby tasks";
+    /// Receivers of notifications.
+    Notifications = "notifications", V0_3, Managers,
+        "notifications";
+    /// Passwords and sessions of the console.
+    Passwords = "passwords", V0_3, Managers,
+        "passwords for the console";
+    /// Which data a backup holds, more settings of backup targets, and volumes that outlive nodes.
+    DataHistory = "data-history", V0_4, Managers,
+        "the history of data in backups, default and read-only backup targets, and volumes that \
+         wait for data that was lost with a node";
+}
+
+impl Feature {
+    /// Returns the name by which nodes report it.
+    pub fn name(self) -> &'static str {
+        self.row().name
+    }
+
+    /// Returns a description for error messages and the manual.
+    pub fn description(self) -> &'static str {
+        self.row().description
+    }
+
+    /// Returns the first release that has it.
+    pub fn release(self) -> Release {
+        self.row().release
+    }
+
+    /// Returns the nodes that must support it.
+    pub fn needs(self) -> Needs {
+        self.row().needs
+    }
+
+    /// Returns what a downgrade does once it has been used.
+    pub fn downgrade(self) -> Downgrade {
+        self.row().downgrade
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MANUAL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/guides/upgrading.md");
+
+    fn line(feature: Feature) -> String {
+        let (first, rest) = feature.description().split_at(1);
+        let available = match feature.needs() {
+            Needs::Managers => "Once all managers are upgraded",
+            Needs::ManagersAndItsNodes => "On upgraded nodes, once all managers are upgraded",
+            Needs::AllNodes => "Once all nodes are upgraded",
+        };
+        let downgrade = match feature.downgrade() {
+            Downgrade::Refused => "Refused".to_owned(),
+            Downgrade::Harmless(why) => format!("Possible: {why}"),
+        };
+        let (first, release) = (first.to_uppercase(), feature.release());
+        format!("| {first}{rest} | {release} | {available} | {downgrade} |")
+    }
+
+    #[test]
+    fn the_table_in_the_manual_has_the_same_rows() {
+        let mut features = Feature::ALL;
+        features.sort_by_key(|feature| feature.release());
+        let expected = features.map(line).join("\n");
+        let manual = std::fs::read_to_string(MANUAL).unwrap();
+        let table = manual.lines().skip_while(|line| !line.starts_with("| Feature |")).skip(2);
+        let found: Vec<_> = table.take_while(|line| line.starts_with('|')).collect();
+        assert!(found.join("\n") == expected, "the rows in {MANUAL} must be:\n{expected}");
+    }
+
+    #[test]
+    fn no_feature_is_newer_than_this_release() {
+        assert_eq!(Feature::ALL.map(Feature::release).into_iter().max(), Some(Release::CURRENT));
+    }
+}
