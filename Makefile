@@ -231,12 +231,16 @@ keys-soak: ## rotate keys every second for [MINUTES=10] while leaders die and no
 	$(RUN) --example chaos -- keys --minutes $(or $(MINUTES),10) \
 		$(if $(SEED),--seed $(SEED))
 
-.PHONY: data-model postgres-trial data-upgrade
+.PHONY: data-life-planners data-model postgres-trial data-upgrade
 
 data-model: deps ## check containers' data after each of [STEPS=2000] random steps [SEED=..] [ARGS=--keep-going]
 	$(BUILD_WEFT)
 	$(RUN) --example data -- model $(if $(STEPS),--steps $(STEPS)) $(if $(SEED),--seed $(SEED)) \
 		$(if $(SERVICES),--services $(SERVICES)) $(ARGS)
+
+data-life-planners: ## check 100,000 random steps through backups, standbys and recoveries, on the planners alone
+	$(CARGO) test --locked --config profile.test.package.weft-manager.opt-level=1 -p weft-manager --lib \
+		data_life -- --ignored --nocapture
 
 postgres-trial: deps ## put PostgreSQL under load through updates and power cuts, and check every row
 	$(BUILD_WEFT)

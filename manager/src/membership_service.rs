@@ -115,7 +115,6 @@ fn plan_departure(
                 &quorum::departing_managers(state, members),
             )
             .map_err(|reason| Status::failed_precondition(reason.to_string()))?;
-            changes.extend(quorum::serialize_removals(state));
         }
         let loss = volumes::without_node(state, id);
         if !loss.missed.is_empty() && !force {
@@ -125,7 +124,8 @@ fn plan_departure(
             )));
         }
         changes.push(Change::remove(Node::clone(node)));
-        changes.extend(loss.changes);
+        changes
+            .extend(loss.with_guard(node.manager.and_then(|_| quorum::serialize_removals(state))));
     }
     Ok(Decision { changes, outcome: () })
 }

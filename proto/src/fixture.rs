@@ -97,6 +97,7 @@ pub fn cluster() -> Cluster {
         settings: ClusterSettings { ingress_encrypted: false, ..defaults::settings() },
         keys_wanted: 0,
         former_stacks: Default::default(),
+        lost_copies: Vec::new(),
     }
 }
 

@@ -1,5 +1,6 @@
 //! Defines timestamps of the cluster's state, and the clock they come from.
 
+use chrono::{DateTime, SecondsFormat, Utc};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -38,6 +39,13 @@ impl Timestamp {
     /// Time elapsed since `earlier`; zero if that is in the future.
     pub fn since(self, earlier: Timestamp) -> Duration {
         Duration::from_millis(u64::try_from(self.0.saturating_sub(earlier.0)).unwrap_or(0))
+    }
+
+    /// Formats it in RFC 3339, UTC, with milliseconds: `2026-11-20T15:04:05.678Z`.
+    pub fn rfc3339(self) -> String {
+        let limit = if self.0 < 0 { DateTime::<Utc>::MIN_UTC } else { DateTime::<Utc>::MAX_UTC };
+        let time = DateTime::from_timestamp_millis(self.0).unwrap_or(limit);
+        time.to_rfc3339_opts(SecondsFormat::Millis, true)
     }
 }
 

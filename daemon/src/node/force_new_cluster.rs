@@ -104,7 +104,7 @@ impl NodeHandle {
             addr: node.file.advertise_addr.to_string(),
             fenced,
             revision: taken.snapshot.revision,
-            warnings: note.into_iter().collect(),
+            warnings: note.into_iter().chain(taken.warnings.iter().cloned()).collect(),
             ..wire::InitResponse::default()
         })
     }

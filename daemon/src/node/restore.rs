@@ -12,7 +12,7 @@ use weft_manager::recovery::{
 };
 use weft_manager::request_context;
 use weft_manager::store::State;
-use weft_manager::volume_jobs::{RestoreSource, restore_everything};
+use weft_manager::volume_jobs::{RestoreSource, from_backup, restore_everything};
 use weft_pki::LiveCredentials;
 use weft_proto::backup::Backup;
 use weft_proto::convert::read_credentials;
@@ -113,6 +113,7 @@ impl NodeHandle {
             fenced,
             workers: u32::try_from(taken.others).unwrap_or(u32::MAX),
             volumes,
+            warnings: taken.warnings,
         })
     }
 }
@@ -129,9 +130,7 @@ fn recovered(
             service.stopped = true;
         }
     }
-    // Their nodes may be far ahead of the backup by now.
-    snapshot.objects.retain(|object| !matches!(object, Object::VolumeJob(job) if !job.required));
-    let state = State::from_snapshot(snapshot);
+    let state = from_backup(snapshot);
     let Some(source) = head.source else {
         return Ok((take_over(&state, founder)?, Vec::new()));
     };

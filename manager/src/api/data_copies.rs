@@ -3,9 +3,9 @@
 use crate::api::feature_gate;
 use crate::request_context::Scope;
 use crate::store::State;
-use crate::volumes::SUPERSEDED;
+use crate::volumes::{SUPERSEDED, awaited};
 use std::collections::{BTreeMap, BTreeSet};
-use weft_proto::object::{Content, DataCopy, DataEpoch, Node, NodeState, Replica, Task};
+use weft_proto::object::{Content, DataCopy, DataEpoch, LostCopy, Node, NodeState, Replica, Task};
 use weft_proto::spec::DataSource;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
@@ -115,7 +115,23 @@ impl<'a> Copies<'a> {
             node_down: is_down(copy.node),
             in_use: copy.report.is_some_and(|report| report.in_use),
         };
-        self.all.iter().map(listing).collect()
+        let lost = |lost: LostCopy| wire::CopyListing {
+            state: Content::Missing.name().to_owned(),
+            replicas: lost.replicas.keys().filter(|r| visible(r)).map(Replica::to_string).collect(),
+            hostname: lost.hostname,
+            node_down: true,
+            ..wire::CopyListing::default()
+        };
+        self.all
+            .iter()
+            .map(listing)
+            .chain(awaited(self.state, self.source).into_iter().map(lost))
+            .collect()
+    }
+
+    /// Checks whether a node has data in it on its own disk.
+    pub(super) fn has_local_data(&self) -> bool {
+        self.all.iter().any(|copy| copy.content() == Some(Content::Data))
     }
 
     /// Describes the copies for an error message, as in `n1 (outdated), n3 (current)`.

@@ -25,6 +25,21 @@ use weft_proto::object::NodeState;
 use weft_proto::spec::Protocol;
 use weft_proto::{Name, NetworkId};
 
+fn node_has_volumes(node: &str, volumes: &[String], ways_back: &[String]) -> String {
+    let (volumes, force) = (volumes.join(", "), format!("\"weft node rm --force {node}\""));
+    if ways_back.is_empty() {
+        return format!(
+            "node {node} has the only data of volume {volumes}, and services are waiting for it: \
+             start the node again, or discard the data with {force}"
+        );
+    }
+    format!(
+        "node {node} has the current data of volume {volumes}, and services are waiting for it: start \
+         the node again; {}; {force} removes it anyway, and gives up the data that has no other copy",
+        ways_back.join("; ")
+    )
+}
+
 /// Describes a rejected request. Nothing has changed, except after [`ProposeError::NoLeader`], when
 /// the outcome is unknown, and after [`ProposeError::Unseen`].
 #[derive(Debug, thiserror::Error)]
@@ -143,11 +158,8 @@ pub(super) enum ApiError {
     Choice(#[from] ChoiceError),
     #[error(transparent)]
     Image(#[from] ImageError),
-    #[error(
-        "node {node} has the only data of volume {}, and services are waiting for it: start the \
-         node again, or discard the data with \"weft node rm --force {node}\"", volumes.join(", ")
-    )]
-    NodeHasVolumes { node: String, volumes: Vec<String> },
+    #[error("{}", node_has_volumes(node, volumes, ways_back))]
+    NodeHasVolumes { node: String, volumes: Vec<String>, ways_back: Vec<String> },
     #[error("only admins may change the role of a node")]
     RoleChangeNeedsAdmin,
     #[error("service {name} has no previous spec to roll back to: {why}")]

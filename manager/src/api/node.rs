@@ -147,15 +147,31 @@ pub(super) fn revoke(
     if node.id == this {
         return Err(ApiError::RevokesItself { node: node.description.hostname.clone() });
     }
-    let mut changes = Vec::new();
+    removal(state, node, volumes::without_node(state, node.id), members)
+}
+
+fn removal(
+    state: &State,
+    node: &Node,
+    loss: volumes::Loss,
+    members: &[wire::ManagerMember],
+) -> Result<Decision<NodeId>, ApiError> {
     if node.manager.is_some() {
         let name = &node.description.hostname;
         check_removal(members, node.id.as_str(), name, &departing_managers(state, members))?;
-        changes.extend(serialize_removals(state));
     }
-    changes.push(Change::remove(node.clone()));
-    changes.extend(volumes::without_node(state, node.id).changes);
+    let mut changes = vec![Change::remove(node.clone())];
+    changes.extend(loss.with_guard(node.manager.and_then(|_| serialize_removals(state))));
     Ok(Decision { changes, outcome: node.id })
+}
+
+/// Returns the data that a node's removal gives up, and warnings about that which tasks wait for.
+pub(super) fn removal_effects(loss: volumes::Loss) -> (Vec<String>, Vec<String>) {
+    let volumes::Loss { mut lost, awaited, ways_back, .. } = loss;
+    lost.retain(|name| awaited.iter().all(|copy| copy.source.as_str() != name));
+    let names: Vec<String> = awaited.iter().map(|copy| copy.source.describe()).collect();
+    let warning = format!("tasks go on waiting for {}: {}", names.join(", "), ways_back.join("; "));
+    (lost, Vec::from_iter((!awaited.is_empty()).then_some(warning)))
 }
 
 /// Removes a node that is down. A manager must also have lost contact with the others, since it
@@ -182,17 +198,10 @@ pub(super) fn remove(
         return Err(ApiError::NodeHasVolumes {
             node: node.description.hostname.clone(),
             volumes: loss.missed,
+            ways_back: loss.ways_back,
         });
     }
-    let mut changes = Vec::new();
-    if node.manager.is_some() {
-        let name = &node.description.hostname;
-        check_removal(members, node.id.as_str(), name, &departing_managers(state, members))?;
-        changes.extend(serialize_removals(state));
-    }
-    changes.push(Change::remove(node.clone()));
-    changes.extend(loss.changes);
-    Ok(Decision { changes, outcome: node.id })
+    removal(state, node, loss, members)
 }
 
 /// Warns about the promotion of a node behind NAT. It is not refused: the managers may reach the

@@ -2,7 +2,7 @@
 
 use crate::api::data_copies::Copies;
 use crate::api::error::ApiError;
-use crate::api::{data_copies, feature_gate, lookup};
+use crate::api::{data_copies, feature_gate, lookup, volume_job};
 use crate::propose::retry::Decision;
 use crate::request_context::Scope;
 use crate::store::State;
@@ -11,7 +11,7 @@ use crate::{admission, volume_jobs, volumes};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use weft_proto::command::Change;
-use weft_proto::object::{Meta, Node, Service, Task, Volume};
+use weft_proto::object::{BackupRepository, Meta, Node, Service, Task, Volume};
 use weft_proto::spec::{
     DataSource, Labels, MountSource, TaskSpec, VolumeSpec, is_protection_label, stack_of,
 };
@@ -164,9 +164,20 @@ fn listing(
             names.map(|name| format!("service {name}")).collect()
         }
     };
+    let writes =
+        |task: Task| task.data_mounts(None).iter().any(|it| it.source == *source && it.writable);
+    let is_clusters = match source {
+        DataSource::Volume(name) => state.volume_named(name).is_some_and(|it| it.is_kept_by_node()),
+        DataSource::Bind(_) => mounted_by(state, scope, source)
+            .any(|it| Task::all_planned(it.id, &it.spec).any(writes)),
+    };
+    let copies = Copies::of(state, source);
+    // Until `add_protection` finds one.
+    let no_backup = is_clusters && copies.has_local_data();
     wire::VolumeListing {
         source: source.to_string(),
-        copies: Copies::of(state, source).listings(scope),
+        copies: copies.listings(scope),
+        protection: no_backup.then(|| wire::VolumeProtection { no_backup, ..Default::default() }),
         users,
         ..wire::VolumeListing::default()
     }
@@ -271,6 +282,12 @@ pub(super) fn remove(
     if rest.copies.is_empty() {
         let removed = spare_removals(state, &volume, &changes);
         changes.extend(removed);
+        changes.extend(volumes::end_wait(state, &[name], |_| true));
+        changes.extend(keep_labels(state, &volume));
+        let history = volume_jobs::History::of(state);
+        notes.extend(history.spares(name).iter().map(|(node, spare)| {
+            format!("{name}: its {} copy on {} is deleted", spare.role, hostname(state, *node))
+        }));
     }
     if !volume.is_kept_by_node() {
         notes.push(format!("{name}: its driver decides whether the data is deleted"));
@@ -286,6 +303,41 @@ pub(super) fn remove(
         changes.push(Change::update(rest));
     }
     Ok(Decision { changes, outcome: Removed { id: volume.id, name: name.clone(), notes } })
+}
+
+/// Leaves the labels of a volume with its backups, for when it is restored.
+fn keep_labels(state: &State, volume: &Volume) -> Vec<Change> {
+    let VolumeSpec { name, labels, .. } = &volume.spec;
+    let own = state.backup_repositories().filter(|it| {
+        it.volume.as_ref() == Some(name)
+            && it.stack.as_deref() == stack_of(labels)
+            && it.labels != *labels
+    });
+    own.filter(|_| volume_jobs::has_history(state))
+        .map(|it| Change::update(BackupRepository { labels: labels.clone(), ..(**it).clone() }))
+        .collect()
+}
+
+/// Warns about the volumes of a service that are empty although they have a backup.
+pub(super) fn unrestored(state: &State, scope: &Scope, service: &Service) -> Vec<String> {
+    if service.spec.task.mounts.is_empty() || state.backup_repositories().next().is_none() {
+        return Vec::new();
+    }
+    let tasks = Task::all_planned(service.id, &service.spec);
+    let names: BTreeSet<String> = tasks
+        .flat_map(|task| Vec::from_iter(task.volumes(None).into_iter().map(|(name, _)| name)))
+        .collect();
+    let warning = |name: &String| {
+        let own = state.backup_repositories().filter(|it| it.volume.as_ref() == Some(name));
+        let visible = own.filter(|it| volume_job::sees(scope, it.stack.as_ref()));
+        let at = visible.filter_map(|it| Some(it.backups.last()?.at)).max()?.rfc3339();
+        let is_empty =
+            volumes::current_copies(state, name).is_empty() && state.active_job(name).is_none();
+        is_empty.then(|| {
+            format!("volume {name} is empty, but has a backup: \"weft volume restore {name} --at {at}\" brings that data back")
+        })
+    };
+    names.iter().filter_map(warning).collect()
 }
 
 /// Has the nodes that only keep spare copies of a volume delete those too.

@@ -1,16 +1,16 @@
 //! Turns users' requests into volume jobs, and shows them what they may see of those. Pure.
 
-use crate::admission;
 use crate::api::error::ApiError;
 use crate::api::{feature_gate, lookup, node};
 use crate::propose::retry::Decision;
 use crate::request_context::Scope;
 use crate::store::State;
-use crate::volume_jobs::{self, History, JobError, Planner, Replacement};
+use crate::volume_jobs::{self, History, JobError, Planner, Replacement, Settings};
+use crate::{admission, volumes};
 use std::sync::Arc;
 use std::time::Duration;
 use weft_proto::command::Change;
-use weft_proto::object::{JobKind, VolumeJob};
+use weft_proto::object::{Feature, JobKind, JobPhase, SpareCopy, VolumeJob};
 use weft_proto::spec::{STACK_LABEL, VolumeSpec, is_volume_name};
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, wire};
@@ -60,25 +60,21 @@ pub(super) fn start(
         let spec = VolumeSpec { name: name.to_owned(), labels, ..VolumeSpec::default() };
         admission::check_volume(state, scope, &spec)?;
     }
-    job.dry_run = request.dry_run;
+    job.dry_run |= request.dry_run;
     if request.max_downtime_ms != 0 && job.kind == JobKind::Move {
         job.limit = Some(Duration::from_millis(request.max_downtime_ms));
     }
     let mut changes = Vec::new();
     // A restore by hand takes the place of one that tasks wait for, but of no other volume's.
-    for other in state.open_jobs().filter(|other| other.is_active()) {
+    let names: Vec<&str> = job.names().collect();
+    for other in state.open_jobs().filter(|other| other.is_active() && other.required) {
         if other.names().any(|name| job.has(name)) {
-            if !other.names().all(|name| job.has(name)) {
-                let text =
-                    format!("the {} is waiting: name all of these volumes", other.describe());
-                return Err(JobError::Refused(text).into());
-            }
-            changes.extend(volume_jobs::cancel(state, other, planner.now)?);
+            changes.extend(volume_jobs::release(state, other, &names, planner.now)?);
         }
     }
     changes.push(Change::create(job.clone()));
     // Only the nodes can tell what a move would take.
-    if job.dry_run && job.kind != JobKind::Move {
+    if request.dry_run && job.kind != JobKind::Move {
         changes.clear();
     }
     Ok(Decision { changes, outcome: job })
@@ -108,6 +104,7 @@ fn plan(
         new_name: new_name.as_deref(),
         node,
         force: request.force,
+        newest: request.newest,
     };
     let target = target.as_deref();
     let job = match (request.action.as_str(), names.as_slice(), node) {
@@ -122,6 +119,16 @@ fn plan(
             let target = super::backup_target::find(state, &request.target)?;
             volume_jobs::cluster_backup(planner, target)
         }
+        ("list-target", [], _) if scope.is_admin() => {
+            volume_jobs::list(planner, super::backup_target::find(state, &request.target)?, None)
+        }
+        ("remove-backup", [name], _) if scope.is_admin() => {
+            feature_gate::check(state, Feature::DataHistory)?;
+            volume_jobs::remove_backup(planner, name, &request.snapshot)
+        }
+        ("list-target" | "remove-backup", ..) if !scope.is_admin() => Err(JobError::Refused(
+            "only admins manage backup targets and delete backups".to_owned(),
+        )),
         ("cluster-backup", ..) => {
             Err(JobError::Refused("only admins back the cluster up".to_owned()))
         }
@@ -165,26 +172,61 @@ pub(super) fn find<'a>(
     Ok(found.ok_or_else(|| JobError::NotFound(missing()))?)
 }
 
+/// Cancels a job, or takes the volume `target` out of a restore that tasks wait for. Returns warnings.
+pub(super) fn cancel(
+    state: &State,
+    job: &VolumeJob,
+    target: &str,
+    now: Timestamp,
+) -> Result<Decision<Vec<String>>, ApiError> {
+    if !job.is_active() || !job.required {
+        let changes = job.is_active().then(|| volume_jobs::cancel(state, job, now)).transpose()?;
+        return Ok(Decision { changes: changes.unwrap_or_default(), outcome: Vec::new() });
+    }
+    let names = if job.has(target) { vec![target] } else { job.names().collect() };
+    let mut changes = volume_jobs::release(state, job, &names, now)?;
+    changes.extend(volumes::end_wait(state, &names, |_| true));
+    let warning =
+        |name: &&str| format!("volume {name} is not restored: its tasks start without its data");
+    Ok(Decision { changes, outcome: names.iter().map(warning).collect() })
+}
+
 fn hostname(state: &State, node: Option<NodeId>) -> String {
     node.and_then(|id| state.node(id)).map(|it| it.description.hostname.clone()).unwrap_or_default()
 }
 
-pub(super) fn listing(state: &State, scope: &Scope, job: &VolumeJob) -> wire::JobListing {
+pub(super) fn listing(
+    state: &State,
+    scope: &Scope,
+    job: &VolumeJob,
+    now: Timestamp,
+) -> wire::JobListing {
+    let restart = volume_jobs::restart(state, job, now);
+    let mut shown = VolumeJob { error: redacted(scope, &job.error), ..job.clone() };
+    // Clients are without the service until its tasks are ready.
+    shown.progress.downtime += restart.took;
     wire::JobListing {
-        job: Some(wire::VolumeJob { error: redacted(scope, &job.error), ..job.into() }),
+        job: Some((&shown).into()),
         from_hostname: hostname(state, job.from),
         to_hostname: hostname(state, job.to),
+        starting: restart.starting,
+        task_error: restart.error.unwrap_or_default(),
+        warnings: [volume_jobs::warnings(state, job), restart.waiting].concat(),
     }
 }
 
-/// Lists the active jobs, and the last finished one of each kind and volume, oldest first.
-pub(super) fn list(state: &State, scope: &Scope) -> Vec<wire::JobListing> {
+/// Lists the active jobs, and the last finished one of each kind and volume, oldest first. Listings of
+/// targets are routine, and show only if they fail.
+pub(super) fn list(state: &State, scope: &Scope, now: Timestamp) -> Vec<wire::JobListing> {
     let history = History::of(state);
-    let visible = state.volume_jobs().filter(|job| sees(scope, job.stack.as_ref()));
-    let mut jobs: Vec<_> =
-        visible.filter(|job| job.is_active() || history.is_newest(job)).collect();
+    let mut jobs: Vec<_> = state
+        .volume_jobs()
+        .filter(|job| sees(scope, job.stack.as_ref()))
+        .filter(|job| !job.is_listing() || job.phase == JobPhase::Failed)
+        .filter(|job| job.is_active() || history.is_newest(job))
+        .collect();
     jobs.sort_by_key(|job| job.meta.created_at);
-    jobs.into_iter().map(|job| listing(state, scope, job)).collect()
+    jobs.into_iter().map(|job| listing(state, scope, job, now)).collect()
 }
 
 /// Adds their backups, spare copies and jobs to the listings of volumes.
@@ -201,17 +243,22 @@ pub(super) fn add_protection(
         let target = protection.backup.and_then(|(_, id)| state.backup_target(id));
         let spares =
             history.spares(&listed.source).iter().map(|(node, spare)| wire::SpareListing {
-                spare: Some((*spare).into()),
+                spare: Some((&SpareCopy { role: history.role(spare), ..(*spare).clone() }).into()),
                 hostname: hostname(state, Some(*node)),
             });
         let problems = protection.backup_problem.iter().chain(&protection.standby_problem);
         let job = state.active_job(&listed.source).filter(|job| sees(scope, job.stack.as_ref()));
+        let no_backup = listed.protection.as_ref().is_some_and(|it| it.no_backup)
+            && protection.backup.is_none();
         let protection = wire::VolumeProtection {
             backup_at_ms: protection.backup.map_or(0, |(at, _)| at.as_millis()),
             backup_target: target.map(|target| target.name.to_string()).unwrap_or_default(),
             spares: spares.collect(),
-            job: job.map(|job| listing(state, scope, job)),
+            job: job.map(|job| listing(state, scope, job, now)),
             problems: problems.map(|problem| redacted(scope, problem)).collect(),
+            no_backup,
+            manual: no_backup
+                && Settings::read(&volume.spec.labels).is_ok_and(|it| it.schedule.is_none()),
         };
         listed.protection = Some(protection).filter(|it| *it != wire::VolumeProtection::default());
     }

@@ -118,6 +118,7 @@ pub fn bootstrap(params: BootstrapParams) -> Result<BootstrappedCluster, Bootstr
         previous_root: None,
         keys_wanted: 0,
         former_stacks: Default::default(),
+        lost_copies: Vec::new(),
     };
     let manager = ManagerStatus { raft_id: FIRST_RAFT_ID, addr: params.advertise_addr };
     let node = new_node(

@@ -244,6 +244,38 @@ fn a_written_volume_of_an_image_is_waited_for_and_an_outdated_one_is_never_used(
 }
 
 #[test]
+fn after_a_recovery_tasks_wait_for_the_data_of_the_nodes_that_it_has_removed() {
+    for (service, source) in [(db(), "db"), (with_bind(1), DIR)] {
+        let mut rig = cluster_of(3, &[service]);
+        let (first, view) = (rig.place().unwrap(), rig.store.view());
+        let (lost, mut changes) = crate::volumes::lost_with(&view, &[first]);
+        changes.push(Change::remove(Node::clone(view.node(first).unwrap())));
+        changes.extend(crate::volumes::set_lost(&view, lost));
+        rig.write(changes);
+        rig.forget_progress();
+        rig.settle();
+        let message = rig.place().unwrap_err();
+        assert!(
+            message.contains(&format!("{source} was on node n1, which was removed")),
+            "{message}"
+        );
+        rig.choose(source, 3);
+        assert_eq!(rig.place(), Ok(node_id(3)));
+    }
+}
+
+#[test]
+fn data_that_was_restored_on_an_excluded_node_is_not_left_behind() {
+    let mut rig = cluster_of(2, &[]);
+    rig.put(1, "db", Content::Data);
+    rig.change_node(node_id(1), |node| {
+        node.description.data.copies.values_mut().for_each(|it| it.choice = 7)
+    });
+    rig.add(pinned(db(), 2));
+    assert!(rig.place().unwrap_err().contains("node n1, which has volume db"));
+}
+
+#[test]
 fn a_task_moves_only_to_a_node_where_its_bind_mount_has_content() {
     for content in [Content::Data, Content::Shared] {
         let mut rig = cluster_of(3, &[with_bind(1)]);

@@ -145,7 +145,7 @@ fn of_paths(state: &State, now: Timestamp) -> Vec<Problem> {
 fn of_backups(state: &State, now: Timestamp) -> Vec<Problem> {
     let history = History::of(state);
     let mut found = Vec::new();
-    for target in state.backup_targets().filter(|target| !target.paused) {
+    for target in state.backup_targets().filter(|target| !target.paused || !target.is_writable()) {
         if history.target(target, now).backup_problem.is_some() {
             let name = &target.name;
             let title =

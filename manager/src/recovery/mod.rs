@@ -10,6 +10,7 @@ mod backup;
 mod new_log;
 mod offline_state;
 mod takeover;
+mod warnings;
 
 pub use backup::create_backup;
 pub use new_log::{CreateLogError, create_log};

@@ -2,8 +2,9 @@
 
 use crate::allocator::{AllocateError, choose_node_number};
 use crate::ca::new_node;
+use crate::recovery::warnings::warnings;
 use crate::store::{State, apply};
-use crate::{nat, request_context};
+use crate::{nat, request_context, volumes};
 use std::net::{IpAddr, SocketAddr};
 use weft_proto::command::{Change, Command, Conflict, StoreSnapshot};
 use weft_proto::object::{Cluster, ManagerStatus, Node, NodeDescription};
@@ -52,6 +53,8 @@ pub struct RecoveredCluster {
     pub fenced: Vec<Node>,
     /// Count of remaining nodes, without the new manager.
     pub others: usize,
+    /// What users must know about the data of the removed nodes, and about the backup targets.
+    pub warnings: Vec<String>,
 }
 
 /// Explains why the state cannot be taken over.
@@ -114,6 +117,12 @@ fn take_over_without(
         .collect();
     let index = state.revision().saturating_add(INDEX_JUMP);
     let mut changes: Vec<Change> = fenced.iter().cloned().map(Change::remove).collect();
+    // Nobody has given the data of these nodes up, so its tasks wait.
+    let (lost, records) = volumes::lost_with(state, &Vec::from_iter(fenced.iter().map(|it| it.id)));
+    cluster.lost_copies.extend(lost);
+    changes.extend(records);
+    // The cluster that had this state may still be running, and this one a rehearsal.
+    changes.extend(state.backup_targets().map(|target| Change::update(target.unconfirmed())));
     changes.push(Change::update(cluster));
     changes.push(Change::Put {
         object: node(state, recovering, raft_id)?.into(),
@@ -131,6 +140,7 @@ fn take_over_without(
     Ok(RecoveredCluster {
         cluster: Cluster::clone(cluster),
         raft_id,
+        warnings: warnings(state, &applied.state, &fenced),
         fenced,
         others: applied.state.nodes().count().saturating_sub(1),
         snapshot: applied.state.to_snapshot(),

@@ -84,9 +84,11 @@ impl Scheduler {
             return;
         };
         self.room |= self.index.sync(&self.seen, state, changed);
-        // A task may be waiting for a volume that is free now.
-        self.room |=
-            changed.iter().any(|key| matches!(key, ObjectKey::Volume(_) | ObjectKey::VolumeJob(_)));
+        // A task may be waiting for a volume that is free now, or has to be told of a backup.
+        self.room |= state.lost_copies() != self.seen.lost_copies()
+            || changed
+                .iter()
+                .any(|key| matches!(key, ObjectKey::Volume(_) | ObjectKey::VolumeJob(_)));
         for changed in changed {
             let ObjectKey::Task(id) = changed else {
                 continue;

@@ -114,7 +114,7 @@ pub(super) fn claims_of(item: &Item) -> Vec<Claim> {
             vec![Claim::ImageName(Box::new((image.stack.clone(), image.name.clone())))]
         }
         Item::BackupTarget(target) => vec![Claim::BackupTargetName(target.name.clone())],
-        Item::VolumeJob(job) if job.is_active() => {
+        Item::VolumeJob(job) if job.is_active() && !job.is_listing() => {
             let state =
                 job.target.filter(|_| job.volumes.is_empty()).map(|id| format!("target {id}"));
             job.names().chain(state.as_deref()).map(|name| Claim::VolumeJob(name.into())).collect()

@@ -3,22 +3,19 @@
 use crate::propose::ProposeError;
 use crate::store::{State, View};
 use crate::volume_job_service::VolumeJobService;
-use crate::volume_jobs::{self, History};
+use crate::volume_jobs;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 use weft_proto::command::Change;
-use weft_proto::object::{Feature, JobPhase, Object};
-use weft_proto::{VolumeId, VolumeJobId};
+use weft_proto::object::{JobPhase, Object};
 
 /// Interval at which schedules and timeouts are checked.
 const TICK: Duration = Duration::from_secs(1);
 /// Shortest pause between two rounds, so that a busy cluster is not searched for every change.
 const MIN_PAUSE: Duration = Duration::from_millis(20);
-/// Maximum number of records that one transaction deletes.
-const MAX_DELETED: usize = 100;
 
 impl VolumeJobService {
     /// Runs until `stop`. Every change depends on the versions that it was decided on, so a deposed
@@ -57,20 +54,7 @@ impl VolumeJobService {
 
     async fn round(&self, state: &State, schedules: bool) {
         let now = self.clock.timestamp();
-        let mut transactions: Vec<Vec<Change>> = Vec::new();
-        for job in state.open_jobs() {
-            let mut new_id = || VolumeId::from_entropy(self.entropy.bits());
-            transactions.push(volume_jobs::advance(state, job, now, &mut new_id));
-        }
-        if schedules && state.manager_without(Feature::VolumeJobs).is_none() {
-            let history = History::of(state);
-            let id = VolumeJobId::from_entropy(self.entropy.bits());
-            transactions
-                .extend(volume_jobs::due(&history, id, now).map(|job| vec![Change::create(job)]));
-            transactions
-                .push(volume_jobs::expired(&history, now).into_iter().take(MAX_DELETED).collect());
-        }
-        for changes in transactions.into_iter().filter(|changes| !changes.is_empty()) {
+        for changes in volume_jobs::round(state, now, schedules, &mut || self.entropy.bits()) {
             for change in &changes {
                 if let Change::Put { object: Object::VolumeJob(job), .. } = change {
                     let (phase, error) = (job.phase, &job.error);

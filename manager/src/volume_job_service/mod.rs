@@ -9,7 +9,7 @@ use crate::propose::retry::{Decision, transact};
 use crate::propose::{ProposeError, Proposer};
 use crate::recovery::create_backup;
 use crate::store::State;
-use crate::volume_jobs::{self, Report};
+use crate::volume_jobs::{self, Answer, Report};
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use relay::Relay;
@@ -87,6 +87,7 @@ impl wire::volume_jobs_server::VolumeJobs for VolumeJobService {
         let id: VolumeJobId = wire.job_id.parse().map_err(invalid)?;
         let backups =
             |one: wire::BackupRepository| one.backups.into_iter().map(Into::into).collect();
+        let catalog = wire.catalog.into_iter().map(TryInto::try_into);
         let report = Report {
             node,
             event: wire.event.parse().map_err(invalid)?,
@@ -94,17 +95,24 @@ impl wire::volume_jobs_server::VolumeJobs for VolumeJobService {
             token: wire.token,
             error: wire.error,
             backups: wire.repositories.into_iter().map(backups).collect(),
+            opened: wire.opened,
+            stored: wire.stored.and_then(|index| usize::try_from(index).ok()),
+            catalog: catalog.collect::<Result<_, _>>().map_err(invalid)?,
         };
         let record = |state: &State| {
             let mut new_id = || BackupRepositoryId::from_entropy(self.entropy.bits());
             let now = self.clock.timestamp();
             let record = |job: &Arc<_>| volume_jobs::record(state, job, &report, now, &mut new_id);
-            let changes = state.volume_job(id).map(record).unwrap_or_default();
-            Ok::<_, ProposeError>(Decision { changes, outcome: () })
+            let unknown = || (Vec::new(), Answer { ended: true, ..Answer::default() });
+            let (changes, outcome) = state.volume_job(id).map_or_else(unknown, record);
+            Ok::<_, ProposeError>(Decision { changes, outcome })
         };
         // Reports of nodes are no entries for the audit log.
-        crate::request_context::serve(None, transact(&*self.proposer, record)).await?;
-        Ok(Response::new(wire::JobReportResponse {}))
+        let recorded =
+            crate::request_context::serve(None, transact(&*self.proposer, record)).await?;
+        let Answer { ended, restore_at, expired } = recorded.outcome;
+        let restore_at_ms = restore_at.iter().map(|at| at.as_millis()).collect();
+        Ok(Response::new(wire::JobReportResponse { ended, restore_at_ms, expired }))
     }
 
     type RelayStream = relay::Frames;

@@ -3,14 +3,14 @@
 use crate::store::State;
 use crate::volume_jobs::error::refuse;
 use crate::volume_jobs::group::{self, Names, hostname, is_down};
-use crate::volume_jobs::{JobError, orders, restore, start};
+use crate::volume_jobs::{History, JobError, Planner, has_history, orders, restore, source, start};
 use crate::volumes::{self, WAITING_FOR_DATA, current_copies, highest_epoch, mounts_volume};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use weft_proto::command::Change;
 use weft_proto::object::{
-    Content, DataChoice, DataCopy, JobKind, JobPhase, JobProgress, Meta, Node, Task, Volume,
-    VolumeJob,
+    BackupRepository, Content, DataChoice, DataCopy, JobKind, JobPhase, JobProgress, JobVolume,
+    Meta, Node, Task, Volume, VolumeJob,
 };
 use weft_proto::spec::{DataSource, Mode, STACK_LABEL, VolumeSpec};
 use weft_proto::task_state::TaskState;
@@ -74,8 +74,12 @@ fn obstacle(state: &State, job: &VolumeJob, now: Timestamp) -> Option<String> {
     if let Some(node) = needed.into_iter().find(|node| is_down(state, *node)) {
         return Some(format!("node {} is down", hostname(state, node)));
     }
-    if job.target.is_some_and(|id| state.backup_target(id).is_none()) {
-        return Some("its backup target was removed".to_owned());
+    match job.target.map(|id| state.backup_target(id)) {
+        Some(None) => return Some("its backup target was removed".to_owned()),
+        Some(Some(target)) if job.writes_to_target() && !target.is_writable() => {
+            return start::check_writable(target).err().map(|why| why.to_string());
+        }
+        Some(Some(_)) | None => {}
     }
     let limit = job.limit.filter(|limit| job.holds_tasks() && now.since(job.since) > *limit)?;
     let remedy = if job.kind == JobKind::Move { "; --max-downtime allows more" } else { "" };
@@ -85,11 +89,17 @@ fn obstacle(state: &State, job: &VolumeJob, now: Timestamp) -> Option<String> {
 /// Gives a required restore a node, once one can run the volumes' services.
 fn place(state: &State, job: &mut VolumeJob, now: Timestamp) {
     let (failed_on, names) = (job.to, job.names().map(str::to_owned).collect::<Names>());
-    if job.target.is_none() || failed_on.is_some() && now.since(job.since) < RETRY_DELAY {
+    if failed_on.is_none() && !find_target(state, job, now)
+        || job.target.is_none()
+        || failed_on.is_some() && now.since(job.since) < RETRY_DELAY
+    {
         return;
     }
+    // Jobs for the other volumes of the same tasks may be placed in this round too.
+    let all = state.volumes().map(|volume| volume.spec.name.clone()).collect();
+    let together = group::closure(state, names.clone(), &all);
     let node = restore::siblings(state, &names)
-        .or_else(|| group::choose_node(state, &names, |node| Some(node.id) != failed_on))
+        .or_else(|| group::choose_node(state, &together, |node| Some(node.id) != failed_on))
         .or_else(|| group::choose_node(state, &names, |_| true));
     match node {
         Some(_) => {
@@ -100,6 +110,21 @@ fn place(state: &State, job: &mut VolumeJob, now: Timestamp) {
         None => "no node can run its services yet: join one that meets their constraints"
             .clone_into(&mut job.error),
     }
+}
+
+/// Gives a required restore the target with the newest backup. Returns false while there is none.
+fn find_target(state: &State, job: &mut VolumeJob, now: Timestamp) -> bool {
+    let Some(first) = job.volumes.first() else { return false };
+    let planner = Planner { state, id: job.id, now };
+    match source::target_with(&History::of(state), planner, (&first.origin, first.at), None) {
+        Ok(target) => {
+            job.target = Some(target.id);
+            return true;
+        }
+        Err(JobError::NotFound(_)) => "it has no backup".clone_into(&mut job.error),
+        Err(why) => job.error = why.to_string(),
+    }
+    false
 }
 
 /// Checks whether the tasks may be stopped now.
@@ -201,15 +226,23 @@ fn complete(
         ..job.clone()
     };
     let mut changes = vec![Change::update(done)];
+    if job.kind != JobKind::Move {
+        let has_it = |replica: &_| job.volumes.iter().any(|it| it.replicas.contains_key(replica));
+        changes.extend(volumes::end_wait(state, &Vec::from_iter(job.names()), has_it));
+        changes.extend(restored_backups(state, job));
+    }
     for name in job.names() {
         let known = state.volume_named(name).map(|volume| Volume::clone(volume));
         let mut volume = known.unwrap_or_else(|| {
-            let labels = job.stack.iter().map(|stack| (STACK_LABEL.to_owned(), stack.clone()));
-            let spec = VolumeSpec {
-                name: name.to_owned(),
-                labels: labels.collect(),
-                ..VolumeSpec::default()
-            };
+            // A volume that was removed gets its settings back with its data.
+            let is_own = job.volumes.iter().any(|it| it.name == name && it.origin == name);
+            let repository = job
+                .target
+                .filter(|_| is_own)
+                .and_then(|id| state.backup_repository(id, Some(name)));
+            let mut labels = repository.map(|it| it.labels.clone()).unwrap_or_default();
+            labels.extend(job.stack.iter().map(|stack| (STACK_LABEL.to_owned(), stack.clone())));
+            let spec = VolumeSpec { name: name.to_owned(), labels, ..VolumeSpec::default() };
             Volume { meta: Meta::default(), id: new_id(), spec, slot: None, copies: [].into() }
         });
         let slots = left.and_then(|node| volume.copies.remove(&node)).unwrap_or_default().slots;
@@ -219,6 +252,21 @@ fn complete(
         changes.push(volumes::put(volume));
     }
     changes
+}
+
+/// Marks the backups that the new data of a job's volumes goes on from, so that it counts as backed up.
+fn restored_backups(state: &State, job: &VolumeJob) -> Vec<Change> {
+    let mark = |repository: &BackupRepository| {
+        let is_own =
+            |it: &&JobVolume| repository.volume.as_ref() == Some(&it.name) && it.origin == it.name;
+        let volume = job.volumes.iter().find(is_own)?;
+        let mut marked = repository.clone();
+        let backup = marked.backups.iter_mut().rfind(|backup| Some(backup.at) <= volume.at)?;
+        backup.restored_as = copy_on(state, job.to, &volume.name)?.data;
+        (marked != *repository).then(|| Change::update(marked))
+    };
+    let used = state.backup_repositories().filter(|it| job.target.is_none_or(|id| id == it.target));
+    used.filter(|_| has_history(state)).filter_map(|repository| mark(repository)).collect()
 }
 
 /// A node keeps its copy if a user has chosen that since.
@@ -250,6 +298,34 @@ pub fn cancel(state: &State, job: &VolumeJob, now: Timestamp) -> Result<Vec<Chan
         refuse!("the {} is nearly done; the data that it replaces is kept", job.describe());
     }
     Ok(abandon(state, job.clone(), JobPhase::Cancelled, now))
+}
+
+/// Takes volumes out of a required restore, which goes on for its others; with all of them, cancels it.
+///
+/// # Errors
+/// It is replacing their data right now.
+pub fn release(
+    state: &State,
+    job: &VolumeJob,
+    names: &[&str],
+    now: Timestamp,
+) -> Result<Vec<Change>, JobError> {
+    let mut rest = job.clone();
+    rest.volumes.retain(|volume| !names.contains(&volume.name.as_str()));
+    if rest.volumes.is_empty() {
+        return cancel(state, job, now);
+    }
+    if job.phase > JobPhase::Copying {
+        refuse!("the {} is nearly done", job.describe());
+    }
+    let error = String::new();
+    Ok(vec![Change::update(VolumeJob {
+        phase: JobPhase::Waiting,
+        since: now,
+        to: None,
+        error,
+        ..rest
+    })])
 }
 
 fn abandon(state: &State, mut job: VolumeJob, end: JobPhase, now: Timestamp) -> Vec<Change> {

@@ -7,7 +7,9 @@ use crate::volumes::{CurrentCopy, current_copies, mounts_volume};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use weft_proto::NodeId;
-use weft_proto::object::{Content, Feature, Node, NodeState, Task};
+use weft_proto::object::{
+    BackupTarget, Content, Feature, JobKind, JobPhase, Node, NodeState, Task,
+};
 use weft_proto::spec::{Availability, DataSource, is_volume_name, stack_of};
 
 /// Names of volumes.
@@ -38,6 +40,38 @@ pub(super) fn check_node(state: &State, id: NodeId) -> Result<(), JobError> {
         Some(node) if node.status.state == NodeState::Ready => Ok(()),
         Some(_) | None => refuse!("node {host} is down"),
     }
+}
+
+/// Checks whether a node leaves it to the managers which backups it restores and deletes.
+pub(super) fn asks_managers(state: &State, node: Option<NodeId>) -> bool {
+    let node = node.and_then(|id| state.node(id));
+    node.is_some_and(|node| node.description.features.contains(&Feature::DataHistory))
+}
+
+fn ready_managers(state: &State) -> impl Iterator<Item = &Arc<Node>> {
+    state.nodes().filter(|node| node.manager.is_some() && responds(node))
+}
+
+/// Checks whether a manager can back the cluster's state up now.
+pub fn has_ready_manager(state: &State) -> bool {
+    ready_managers(state).next().is_some()
+}
+
+/// Chooses the manager that works with a target.
+pub(super) fn manager_for(state: &State, target: &BackupTarget) -> Result<NodeId, JobError> {
+    // The last one that succeeded has reached the target, and has a cache of it.
+    let succeeded = |node: NodeId| {
+        state.volume_jobs().any(|job| {
+            (job.kind, job.target, job.from)
+                == (JobKind::ClusterBackup, Some(target.id), Some(node))
+                && job.phase != JobPhase::Failed
+        })
+    };
+    let Some(manager) = ready_managers(state).min_by_key(|node| (!succeeded(node.id), node.number))
+    else {
+        refuse!("no manager is ready");
+    };
+    Ok(manager.id)
 }
 
 /// Returns the only current copy of a volume, if it has one.

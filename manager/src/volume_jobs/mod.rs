@@ -12,26 +12,48 @@
 //! phase without losing a write.
 
 mod advance;
+mod catalog;
 mod cluster_restore;
 mod error;
 mod group;
+mod history;
+mod last_copy;
+mod listing;
 mod orders;
+mod outcome;
+mod present;
 mod report;
 mod restore;
+mod round;
 mod schedule;
 mod settings;
+mod source;
 mod start;
 mod status;
 #[cfg(test)]
 mod tests;
 
-pub use advance::{advance, cancel};
-pub use cluster_restore::{RestoreSource, restore_everything};
+pub use advance::{advance, cancel, release};
+pub use cluster_restore::{RestoreSource, from_backup, restore_everything};
 pub use error::{JobError, check_not_switching};
+pub use group::has_ready_manager;
+pub use history::History;
+pub use listing::list;
 pub use orders::{digest, orders, participants, peer};
-pub use report::{Report, record};
-pub use restore::{Replacement, discard, promote, recover, restore, verify};
-pub use schedule::{due, expired};
+pub use outcome::{Restart, restart, warnings};
+pub use present::Present;
+pub use report::{Answer, Report, record};
+pub use restore::{Replacement, discard, promote, recover, remove_backup, restore, verify};
+pub use round::round;
+pub use schedule::due;
 pub use settings::{Settings, check_labels};
 pub use start::{Planner, backup, cluster_backup, relocate};
-pub use status::{History, Protection};
+pub use status::Protection;
+
+use crate::store::State;
+use weft_proto::object::Feature;
+
+/// Checks whether every manager keeps the history of data. Until then, none of it is stored.
+pub fn has_history(state: &State) -> bool {
+    state.manager_without(Feature::DataHistory).is_none()
+}

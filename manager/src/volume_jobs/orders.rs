@@ -1,13 +1,14 @@
 //! Tells each node its part in the jobs.
 
 use crate::store::State;
-use crate::volume_jobs::Settings;
-use crate::volume_jobs::group::responds;
+use crate::volume_jobs::group::{asks_managers, responds};
+use crate::volume_jobs::present::Lineage;
+use crate::volume_jobs::{Present, Settings};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use weft_proto::convert::wire_credentials;
 use weft_proto::object::{
-    BackupLocation, BackupTarget, JobKind, JobPhase, VolumeJob, repository_password,
+    BackupLocation, BackupTarget, DataId, JobKind, JobPhase, VolumeJob, repository_password,
     repository_path,
 };
 use weft_proto::spec::Retention;
@@ -70,6 +71,10 @@ pub fn orders(state: &State, node: NodeId) -> Vec<wire::JobOrder> {
         {
             order.location = target.location.to_string();
             order.target_name = target.name.to_string();
+            order.writer_ms = target.writer().as_millis();
+            order.append_only = target.append_only;
+            order.read_catalog =
+                job.volumes.is_empty() && job.is_listing() && !target.is_writable();
             let token = repository_password(&target.recovery_key, job.id.as_str());
             token.expose().clone_into(&mut order.access_token);
             let paths = repositories(state, job, target);
@@ -97,14 +102,24 @@ fn repositories(
     let order = |volume: Option<&str>| {
         let path = repository_path(volume);
         let settings = volume.and_then(|name| Settings::of(state, name).ok());
+        let known = state.backup_repository(target.id, volume);
+        let present = Present::of_repository(state, target, volume);
+        // Release 0.3.0 prunes by time alone, so it may do that only among backups of one data.
+        let mut backups = known.iter().flat_map(|known| &known.backups);
+        let may_prune = !target.append_only
+            && !asks_managers(state, job.worker())
+            && backups.all(|it| !it.foreign && present.lineage(it.data, it.at) == Lineage::Present);
         let keep = settings.as_ref().map_or_else(Retention::default, |settings| settings.keep);
         wire::RepositoryOrder {
             password: repository_password(&target.recovery_key, &path).expose().to_owned(),
             path,
             // If that of the state is gone, the target is not what it was.
-            create: job.kind == JobKind::Backup
-                || state.backup_repository(target.id, None).is_none(),
-            keep: keep.to_string(),
+            create: job.writes_to_target()
+                && target.is_writable()
+                && (job.kind == JobKind::Backup || volume.is_none() && known.is_none()),
+            optional: job.is_listing() && volume.is_some() && known.is_none(),
+            keep: if may_prune { keep } else { Retention::MOST }.to_string(),
+            data_id: DataId::number(present.id),
             dump: settings.and_then(|settings| settings.dump).unwrap_or_default(),
         }
     };

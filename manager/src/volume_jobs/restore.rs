@@ -3,8 +3,8 @@
 use crate::store::State;
 use crate::volume_jobs::error::refuse;
 use crate::volume_jobs::group::{self, Names, hostname};
-use crate::volume_jobs::start::{check_plain, has_standby, target_of};
-use crate::volume_jobs::{JobError, Planner, Settings, relocate};
+use crate::volume_jobs::start::{check_plain, check_writable, has_standby};
+use crate::volume_jobs::{History, JobError, Planner, has_history, relocate, source};
 use weft_proto::NodeId;
 use weft_proto::object::{
     BackupRepository, JobKind, JobPhase, JobVolume, SpareCopy, SpareRole, VolumeJob,
@@ -24,12 +24,14 @@ pub struct Replacement<'a> {
     pub node: Option<NodeId>,
     /// A node with the current data that is down counts as switched off.
     pub force: bool,
+    /// Each volume gets its newest backup, even if those are from different instants.
+    pub newest: bool,
 }
 
 impl Replacement<'_> {
-    fn volume(&self, origin: &str, at: Timestamp) -> JobVolume {
+    fn volume(&self, origin: &str, at: Option<Timestamp>) -> JobVolume {
         let name = self.new_name.unwrap_or(origin);
-        JobVolume { origin: origin.to_owned(), at: Some(at), ..JobVolume::named(name) }
+        JobVolume { origin: origin.to_owned(), at, ..JobVolume::named(name) }
     }
 
     fn is_in_time(&self, at: Timestamp) -> bool {
@@ -37,27 +39,7 @@ impl Replacement<'_> {
     }
 }
 
-/// Returns the backups of a volume in the target that a user has named, else in its own, else in the
-/// one with its newest backup.
-fn repository<'a>(
-    state: &'a State,
-    name: &str,
-    target: Option<&str>,
-) -> Result<&'a BackupRepository, JobError> {
-    let named = target.map(|target| target_of(state, name, Some(target))).transpose()?;
-    let own = Settings::of(state, name).ok().and_then(|settings| settings.target);
-    let own = own.and_then(|own| state.backup_target_named(&own)).map(|own| own.id);
-    let found = state
-        .backup_repositories()
-        .filter(|one| one.volume.as_deref() == Some(name) && !one.backups.is_empty())
-        .filter(|one| named.is_none_or(|named| named.id == one.target))
-        .max_by_key(|one| (Some(one.target) == own, one.backups.last().map(|last| last.at)));
-    let missing =
-        || format!("volume {name} has no backup: \"weft backup ls\" lists all that there are");
-    Ok(found.ok_or_else(|| JobError::NotFound(missing()))?)
-}
-
-/// Plans a restore from backups.
+/// Plans a restore from backups. Which ones it takes is decided when its node has listed the target.
 ///
 /// # Errors
 /// There is no such backup, or the volume cannot be replaced now.
@@ -66,40 +48,32 @@ pub fn restore(
     wanted: Replacement<'_>,
     target: Option<&str>,
 ) -> Result<VolumeJob, JobError> {
-    let repositories = wanted.names.iter().map(|name| repository(planner.state, name, target));
-    let repositories = repositories.collect::<Result<Vec<_>, _>>()?;
-    let wanted = Replacement { at: common_time(&repositories, wanted).or(wanted.at), ..wanted };
-    let (mut volumes, mut found) = (Vec::new(), None);
-    for (name, repository) in wanted.names.iter().zip(repositories) {
-        if found.is_some_and(|other: &BackupRepository| other.target != repository.target) {
-            refuse!("the volumes have their backups in different targets: restore them one by one");
-        }
-        found = Some(repository);
-        let Some(backup) = repository.backups.iter().rfind(|one| wanted.is_in_time(one.at)) else {
-            refuse!("volume {name} has no backup that old: \"weft backup ls {name}\" lists them");
-        };
-        if backup.dump && wanted.new_name.is_none() {
+    let (state, history) = (planner.state, History::of(planner.state));
+    let mut repositories: Vec<BackupRepository> = Vec::new();
+    for name in wanted.names {
+        let found = source::target_with(&history, planner, (name, wanted.at), target)?;
+        if repositories.first().is_some_and(|other| other.target != found.id) {
             refuse!(
-                "this backup of volume {name} is a dump, which only its program can load: \
-                 --as NAME restores it as the file \"dump\" of a new volume"
+                "the volumes have their newest backups in different targets: restore them one by \
+                 one, or name a target with --from"
             );
         }
-        volumes.push(wanted.volume(name, backup.at));
+        repositories.extend(history.repository((name, Some(found.id))).cloned());
     }
+    let volumes = wanted.names.iter().map(|name| wanted.volume(name, wanted.at)).collect();
     let mut job = replacing(planner, JobKind::Restore, volumes, wanted)?;
-    job.target = found.map(|repository| repository.target);
-    check_together(planner.state, &job)?;
+    job.target = repositories.first().map(|repository| repository.target);
+    if has_history(state) && group::asks_managers(state, job.to) {
+        job.newest = wanted.newest;
+    } else {
+        let times = source::choose(&job.volumes, &repositories, wanted.newest)?;
+        job.volumes.iter_mut().zip(times).for_each(|(volume, at)| volume.at = Some(at));
+    }
+    check_together(state, &job)?;
     if wanted.new_name.is_none() && job.stack.is_none() {
-        job.stack = found.and_then(|repository| repository.stack.clone());
+        job.stack = repositories.pop().and_then(|repository| repository.stack);
     }
     planner.finish(job)
-}
-
-/// Returns the newest wanted instant of which all repositories have a backup. Their retentions may differ.
-fn common_time(repositories: &[&BackupRepository], wanted: Replacement<'_>) -> Option<Timestamp> {
-    let has = |one: &BackupRepository, at| one.backups.iter().any(|backup| backup.at == at);
-    let mut times = repositories.first()?.backups.iter().map(|backup| backup.at);
-    times.rfind(|at| wanted.is_in_time(*at) && repositories.iter().all(|one| has(one, *at)))
 }
 
 /// Rejects a restore that would take a volume to another node than the others of its tasks, if those
@@ -146,7 +120,7 @@ pub fn recover(
                  {name}\" lists its spare copies"
             ))
         })?;
-        Ok(wanted.volume(name, at))
+        Ok(wanted.volume(name, Some(at)))
     };
     let volumes = wanted.names.iter().map(newest).collect::<Result<_, JobError>>()?;
     let job = replacing(planner, JobKind::Recover, volumes, wanted)?;
@@ -255,7 +229,8 @@ pub fn verify(
     target: Option<&str>,
 ) -> Result<VolumeJob, JobError> {
     let state = planner.state;
-    let repository = repository(state, name, target)?;
+    let history = History::of(state);
+    let target = source::target_with(&history, planner, (name, None), target)?;
     let copy = group::only_copy(state, name).and_then(|copy| group::readable(state, name, copy));
     let Some(node) = copy.ok().or_else(|| group::choose_node(state, &Names::new(), |_| true))
     else {
@@ -263,9 +238,43 @@ pub fn verify(
     };
     planner.finish(VolumeJob {
         to: Some(node),
-        target: Some(repository.target),
-        stack: repository.stack.clone(),
+        target: Some(target.id),
+        stack: history.repository((name, Some(target.id))).and_then(|it| it.stack.clone()),
         ..planner.job(JobKind::Verify, &Names::from([name.to_owned()]))
+    })
+}
+
+/// Plans to delete the backup of a volume whose snapshot ID starts with `id`.
+///
+/// # Errors
+/// There is not exactly one, or its target may not be changed.
+pub fn remove_backup(planner: Planner<'_>, name: &str, id: &str) -> Result<VolumeJob, JobError> {
+    let state = planner.state;
+    let own = state.backup_repositories().filter(|it| it.volume.as_deref() == Some(name));
+    let backups = own.flat_map(|it| it.backups.iter().map(move |backup| (it, backup)));
+    let found: Vec<_> =
+        backups.filter(|(_, it)| !id.is_empty() && it.snapshot.starts_with(id)).collect();
+    let ([(repository, backup)], Some(target)) =
+        (found.as_slice(), found.first().and_then(|(it, _)| state.backup_target(it.target)))
+    else {
+        let problem = if found.is_empty() { "no backup" } else { "several backups" };
+        return Err(JobError::NotFound(format!(
+            "volume {name} has {problem} whose snapshot ID starts with {id:?}: \"weft backup ls {name}\" lists them"
+        )));
+    };
+    check_writable(target)?;
+    if target.append_only {
+        refuse!(
+            "backup target {} is append-only: delete the snapshot with restic, from a machine that may",
+            target.name
+        );
+    }
+    planner.finish(VolumeJob {
+        volumes: vec![JobVolume { at: Some(backup.at), ..JobVolume::named(name) }],
+        to: Some(group::manager_for(state, target)?),
+        target: Some(target.id),
+        stack: repository.stack.clone(),
+        ..planner.job(JobKind::Discard, &Names::new())
     })
 }
 

@@ -1,16 +1,25 @@
 //! Starts the jobs that are due, and deletes the records of old ones.
 
-use crate::volume_jobs::start::standby;
+use crate::volume_jobs::last_copy::needless_spares;
+use crate::volume_jobs::start::{backup_with, standby};
 use crate::volume_jobs::status::STATE_INTERVAL;
-use crate::volume_jobs::{History, Planner, Settings, backup, cluster_backup, discard, group};
+use crate::volume_jobs::{History, Planner, Settings, cluster_backup, discard, group, listing};
+use crate::volumes::{awaited, set_lost, ways_back};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use weft_proto::VolumeJobId;
 use weft_proto::command::Change;
-use weft_proto::object::{BackupTarget, JobKind, JobPhase, SpareRole, Volume, VolumeJob};
+use weft_proto::object::{BackupTarget, JobKind, JobPhase, LostCopy, Volume, VolumeJob};
+use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 
 /// Pause before a backup that has failed is tried again, unless its schedule is earlier.
-const RETRY_DELAY: Duration = Duration::from_secs(10 * 60);
+pub(super) const RETRY_DELAY: Duration = Duration::from_secs(10 * 60);
+/// How long a program may take to set its files up, as `initdb` does.
+const SETUP_TIME: Duration = Duration::from_secs(10 * 60);
+/// How long a job makes others of its kind wait for its node: without any progress, and at most.
+const STALLED_TURN: Duration = Duration::from_secs(60);
+const LONGEST_TURN: Duration = Duration::from_secs(15 * 60);
 /// Shortest pause between backups of the state, which follow changes to it.
 const STATE_DELAY: Duration = Duration::from_secs(5 * 60);
 /// How long the record of every job is kept, for the command that waits for it.
@@ -18,7 +27,8 @@ const KEEP_ANY: Duration = Duration::from_secs(60);
 /// How long the newest record of its kind is kept, unless schedules and warnings depend on it.
 const KEEP_NEWEST: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// Returns a job that is due. A node runs one scheduled job of each kind at a time.
+/// Returns a job that is due. On a node, the scheduled jobs of a kind take turns, but one that hangs
+/// or takes long stops no other.
 pub fn due<'a>(history: &History<'a>, id: VolumeJobId, now: Timestamp) -> Option<VolumeJob> {
     let state = history.state;
     let planner = Planner { state, id, now };
@@ -26,55 +36,97 @@ pub fn due<'a>(history: &History<'a>, id: VolumeJobId, now: Timestamp) -> Option
     let of_volumes = volumes.flat_map(|volume| of_volume(history, planner, volume));
     let targets = state.backup_targets().filter(|target| is_state_due(history, target, now));
     let of_state = targets.filter_map(|target| Some((now, cluster_backup(planner, target).ok()?)));
-    let is_free = |job: &VolumeJob| {
-        let same = |other: &VolumeJob| (other.kind, other.worker()) == (job.kind, job.worker());
-        !state.open_jobs().any(|other| other.is_active() && same(other))
+    let listings =
+        state.backup_targets().filter_map(|it| Some((now, listing::due(history, planner, it)?)));
+    let queue = |job: &VolumeJob| (job.kind, job.worker(), job.target.filter(|_| job.is_listing()));
+    let has_turn = |job: &VolumeJob| {
+        job.is_active()
+            && now.since(job.meta.updated_at) < STALLED_TURN
+            && now.since(job.meta.created_at) < LONGEST_TURN
     };
-    let candidates = of_volumes.chain(of_state).filter(|(_, job)| is_free(job));
+    let is_free =
+        |job: &VolumeJob| !state.open_jobs().any(|it| has_turn(it) && queue(it) == queue(job));
+    let candidates = of_volumes.chain(of_state).chain(listings).filter(|(_, job)| is_free(job));
     candidates.min_by_key(|(since, _)| *since).map(|(_, job)| job)
 }
 
 /// Returns the jobs of a volume that are due, each with the time since when.
-fn of_volume<'a>(
-    history: &History<'a>,
+fn of_volume(
+    history: &History<'_>,
     planner: Planner<'_>,
-    volume: &'a Volume,
+    volume: &Volume,
 ) -> Vec<(Timestamp, VolumeJob)> {
-    let (state, name) = (history.state, volume.spec.name.as_str());
-    let Ok(settings) = Settings::read(&volume.spec.labels) else { return Vec::new() };
-    let is_due = |at: &Timestamp| *at <= planner.now;
-    let mut jobs = Vec::new();
-    let target = settings.target.as_ref().and_then(|name| state.backup_target_named(name));
-    if let (Some(schedule), Some(target)) = (&settings.schedule, target.filter(|it| !it.paused)) {
-        let subject = (name, Some(target.id));
-        let job = history.last(subject, JobKind::Backup);
-        let last = history.backed_up(subject).max(job.map(|job| job.meta.created_at));
-        let next = last.map_or(Some(Timestamp::default()), |last| schedule.next_after(last));
-        let retry = job.filter(|job| job.phase == JobPhase::Failed);
-        let at = next.into_iter().chain(retry.map(|job| job.since.after(RETRY_DELAY))).min();
-        jobs.extend(at.filter(is_due).and_then(|at| Some((at, backup(planner, name, None).ok()?))));
-    }
-    let last = history.last((name, None), JobKind::Standby);
+    let name = volume.spec.name.as_str();
+    let Ok(settings) = Settings::of(history.state, name) else { return Vec::new() };
+    let mut jobs = Vec::from_iter(due_backup(history, planner, name, &settings));
     if let Some(interval) = settings.standby {
-        let at = Some(last.map_or(Timestamp::default(), |job| job.since.after(interval)));
-        jobs.extend(at.filter(is_due).and_then(|at| Some((at, standby(planner, name).ok()?))));
+        let last = history.last((name, None), JobKind::Standby);
+        let at = last.map_or(Timestamp::default(), |job| job.since.after(interval));
+        jobs.extend(
+            (at <= planner.now).then(|| Some((at, standby(planner, name).ok()?))).flatten(),
+        );
     }
-    jobs.extend(needless_standby(history, planner, name).map(|job| (planner.now, job)));
+    let mut needless = needless_spares(history, name, planner.now).into_iter();
+    let deletion =
+        needless.find_map(|(node, spare)| discard(planner, name, node, Some(spare.at)).ok());
+    jobs.extend(deletion.map(|job| (planner.now, job)));
     jobs
 }
 
-/// Plans to delete a standby whose volume is intact, and has a newer one or wants none.
-fn needless_standby(history: &History<'_>, planner: Planner<'_>, name: &str) -> Option<VolumeJob> {
-    let state = history.state;
-    let mut standbys = history.spares(name).iter().filter(|(_, it)| it.role == SpareRole::Standby);
-    standbys.find_map(|(node, spare)| {
-        let from = group::readable(state, name, group::only_copy(state, name).ok()?).ok()?;
-        let is_wanted = group::on_node(state, name, from)
-            .iter()
-            .any(|name| Settings::of(state, name).map_or(true, |it| it.standby.is_some()));
-        let is_needless = !is_wanted || history.standby(name) > Some(spare.at);
-        is_needless.then(|| discard(planner, name, *node, Some(spare.at)).ok())?
-    })
+/// Plans a volume's scheduled backup. It takes the other volumes of its tasks along only where that is
+/// what their own schedules ask for, since an extra backup may push an older one out.
+fn due_backup(
+    history: &History<'_>,
+    planner: Planner<'_>,
+    name: &str,
+    settings: &Settings,
+) -> Option<(Timestamp, VolumeJob)> {
+    let due_since = |name: &str, settings: &Settings| {
+        next_backup(history, name, settings).filter(|at| *at <= planner.now)
+    };
+    let since = due_since(name, settings)?;
+    let target = history.state.backup_target_named(settings.target.as_ref()?)?;
+    let is_retry = history.failed((name, Some(target.id)), JobKind::Backup).is_some();
+    // A dump is of another instant anyway, and may fail or hang.
+    let joins = |other: &str| {
+        Settings::of(history.state, other).is_ok_and(|its| {
+            let is_due =
+                due_since(other, &its).is_some() || its.schedule == settings.schedule && !is_retry;
+            is_due && its.dump.is_none() && settings.dump.is_none()
+        })
+    };
+    Some((since, backup_with(planner, name, None, joins).ok()?))
+}
+
+/// Returns when a volume's next backup is due.
+fn next_backup(history: &History<'_>, name: &str, settings: &Settings) -> Option<Timestamp> {
+    let (state, schedule) = (history.state, settings.schedule.as_ref()?);
+    let target = state.backup_target_named(settings.target.as_ref()?).filter(|it| !it.paused)?;
+    let (volume, subject) = (&state.volume_named(name)?.meta, (name, Some(target.id)));
+    let job = history.last(subject, JobKind::Backup).filter(|job| job.since >= volume.created_at);
+    let backups = history.of_present(subject);
+    let Some(last) = backups.last().copied().max(job.map(|job| job.meta.created_at)) else {
+        let tasks = group::live_tasks(state, [name].into_iter());
+        let starting = tasks.filter(|task| task.status.state == TaskState::Starting);
+        return Some(
+            starting.map(|task| task.status.at.after(SETUP_TIME)).max().unwrap_or_default(),
+        );
+    };
+    let early = match (job, backups.as_slice()) {
+        (Some(job), _) if history.failed(subject, JobKind::Backup).is_some() => {
+            Some(job.since.after(RETRY_DELAY))
+        }
+        // The volume has got other data since.
+        (Some(job), []) if job.phase == JobPhase::Done => Some(job.since.after(RETRY_DELAY)),
+        // Without a health check, nothing tells whether its program was still setting it up.
+        (Some(job), [first])
+            if job.since < volume.updated_at.after(SETUP_TIME) && *first >= volume.updated_at =>
+        {
+            Some(job.since.after(SETUP_TIME))
+        }
+        _ => None,
+    };
+    schedule.next_after(last).into_iter().chain(early).min()
 }
 
 /// The state is backed up every hour, soon after users have changed it, and at once when it has a
@@ -96,14 +148,36 @@ fn is_state_due(history: &History<'_>, target: &BackupTarget, now: Timestamp) ->
         && if last.phase == JobPhase::Done {
             age >= STATE_INTERVAL
                 || age >= STATE_DELAY && changed()
+                || is_newer(target.meta.updated_at)
                 || repositories.any(|one| is_newer(one.meta.created_at))
         } else {
             age >= RETRY_DELAY
         }
 }
 
+/// Returns the change that forgets the lost copies which no task has to wait for any more: those that
+/// were replaced, and those that were empty and turn out to have no backup.
+pub(super) fn settled_losses(history: &History<'_>, now: Timestamp) -> Option<Change> {
+    let state = history.state;
+    let planner = Planner { state, id: VolumeJobId::FIRST, now };
+    let may_have_data = |lost: &LostCopy| {
+        let name = lost.source.as_str();
+        !lost.was_empty
+            || !ways_back(state, &lost.source, &[]).is_empty()
+            || state
+                .backup_targets()
+                .any(|target| listing::is_awaited(history, planner, target, name))
+    };
+    let mut seen = BTreeSet::new();
+    let sources = state.lost_copies().iter().map(|lost| &lost.source).filter(|it| seen.insert(*it));
+    set_lost(
+        state,
+        sources.flat_map(|source| awaited(state, source)).filter(may_have_data).collect(),
+    )
+}
+
 /// Returns the changes that delete the records of jobs that nothing needs any more.
-pub fn expired(history: &History<'_>, now: Timestamp) -> Vec<Change> {
+pub(super) fn expired(history: &History<'_>, now: Timestamp) -> Vec<Change> {
     let state = history.state;
     let is_needed = |job: &VolumeJob| {
         let has_subject = job.target.is_none_or(|id| state.backup_target(id).is_some())

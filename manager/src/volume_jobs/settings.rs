@@ -28,7 +28,7 @@ const SECOND: Duration = Duration::from_secs(1);
 pub struct Settings {
     /// Name of the backup target.
     pub target: Option<String>,
-    /// When it is backed up; `None` without a target, or if only on request.
+    /// When it is backed up if it has a target; `None`: only on request.
     pub schedule: Option<Schedule>,
     /// Which backups are kept.
     pub keep: Retention,
@@ -64,8 +64,6 @@ impl Settings {
         let target = text(TARGET)?;
         let schedule = match labels.get(SCHEDULE).map_or(DEFAULT_SCHEDULE, String::as_str) {
             MANUAL => None,
-            _ if target.is_none() && !labels.contains_key(SCHEDULE) => None,
-            _ if target.is_none() => return Err(invalid(SCHEDULE, format!("it needs {TARGET}"))),
             text => Some(text.parse().map_err(|why| invalid(SCHEDULE, why))?),
         };
         Ok(Settings {
@@ -80,13 +78,37 @@ impl Settings {
         })
     }
 
-    /// Returns the settings of a volume; the defaults if it does not exist.
+    /// Returns the settings of a volume, with the cluster's default target unless it names one; the
+    /// defaults if it does not exist.
     ///
     /// # Errors
     /// A value is invalid.
     pub fn of(state: &State, name: &str) -> Result<Self, JobError> {
-        Settings::read(state.volume_named(name).map_or(&Labels::new(), |one| &one.spec.labels))
+        let volume = state.volume_named(name);
+        let mut settings = Settings::read(volume.map_or(&Labels::new(), |one| &one.spec.labels))?;
+        if settings.target.is_none() && volume.is_some_and(|volume| volume.is_kept_by_node()) {
+            settings.target = default_target(state);
+        }
+        Ok(settings)
     }
+}
+
+fn default_target(state: &State) -> Option<String> {
+    state.backup_targets().find(|target| target.is_default).map(|target| target.name.to_string())
+}
+
+/// Checks whether labels name a target, rather than leave it to the cluster's default.
+pub(super) fn names_target(labels: &Labels) -> bool {
+    labels.contains_key(TARGET)
+}
+
+/// Rejects a schedule that would have no effect.
+pub(super) fn check_schedule(state: &State, labels: &Labels) -> Result<(), JobError> {
+    let has_schedule = labels.get(SCHEDULE).is_some_and(|schedule| schedule != MANUAL);
+    if has_schedule && !names_target(labels) && default_target(state).is_none() {
+        return Err(invalid(SCHEDULE, format!("it needs {TARGET}, or a default target")));
+    }
+    Ok(())
 }
 
 fn value<T, E: Display>(
@@ -116,6 +138,7 @@ pub fn check_labels(
         let known = KNOWN.join(", ");
         return Err(JobError::Invalid(format!("unknown label {key}: volumes take {known}")));
     }
+    check_schedule(state, labels)?;
     match Settings::read(labels)?.target.filter(|_| new(TARGET)) {
         Some(name) if state.backup_target_named(&name).is_none() => Err(no_target(&name)),
         Some(_) | None => Ok(()),

@@ -8,7 +8,8 @@ use crate::volume_jobs::{JobError, Settings, orders};
 use crate::volumes::{current_copies, mounts_volume, pinning_volumes};
 use std::time::Duration;
 use weft_proto::object::{
-    BackupLocation, BackupTarget, CopyMode, JobKind, JobVolume, Node, SpareRole, VolumeJob,
+    BackupLocation, BackupTarget, CopyMode, JobKind, JobVolume, Node, SpareRole, TargetAccess,
+    VolumeJob,
 };
 use weft_proto::spec::{Mode, stack_of};
 use weft_proto::time::Timestamp;
@@ -45,7 +46,8 @@ impl Planner<'_> {
                 || job.kind == JobKind::ClusterBackup
                     && (other.kind, other.target) == (job.kind, job.target);
             let cleans = job.to.is_some_and(|node| other.cleanup.contains(&node));
-            shares && (other.is_active() && !(other.required && job.required) || cleans)
+            let lists = job.is_listing() || other.is_listing();
+            shares && !lists && (other.is_active() && !(other.required && job.required) || cleans)
         };
         if let Some(other) = state.open_jobs().find(|other| conflicts(other)) {
             return Err(JobError::Busy(other.describe()));
@@ -177,7 +179,7 @@ pub(super) fn has_standby(node: &Node, name: &str) -> bool {
     spares.any(|spare| spare.volume == name && spare.role == SpareRole::Standby)
 }
 
-/// Returns the target that a user has named, else the volume's own, else the only one.
+/// Returns the target that a user has named, else the volume's own or the default, else the only one.
 pub(super) fn target_of<'a>(
     state: &'a State,
     name: &str,
@@ -206,19 +208,48 @@ pub fn backup(
     name: &str,
     target: Option<&str>,
 ) -> Result<VolumeJob, JobError> {
+    backup_with(planner, name, target, |_| true)
+}
+
+/// As [`backup`], with only those of the other volumes that `join`.
+pub(super) fn backup_with(
+    planner: Planner<'_>,
+    name: &str,
+    target: Option<&str>,
+    join: impl Fn(&str) -> bool,
+) -> Result<VolumeJob, JobError> {
     let state = planner.state;
     let target = target_of(state, name, target)?;
+    check_writable(target)?;
     let from = group::readable(state, name, group::only_copy(state, name)?)?;
     let mut names = group::on_node(state, name, from);
     names.retain(|other| {
         let own = Settings::of(state, other).ok().and_then(|settings| settings.target);
         let copy =
             group::only_copy(state, other).and_then(|copy| group::readable(state, other, copy));
-        other == name || own.is_some_and(|own| own == target.name.as_str()) && copy == Ok(from)
+        other == name
+            || own.is_some_and(|own| own == target.name.as_str()) && copy == Ok(from) && join(other)
     });
     names.iter().try_for_each(|name| check_owner(state, target, name))?;
     let job = planner.with_mode(planner.job(JobKind::Backup, &names))?;
     planner.finish(VolumeJob { from: Some(from), target: Some(target.id), ..job })
+}
+
+/// Rejects a change to a target that may be another cluster's.
+pub(super) fn check_writable(target: &BackupTarget) -> Result<(), JobError> {
+    let name = &target.name;
+    match target.access {
+        TargetAccess::Writable => Ok(()),
+        TargetAccess::ReadOnly => refuse!(
+            "backup target {name} is read-only: if no other cluster writes to it, run \"weft backup \
+             target update {name} --resume\""
+        ),
+        TargetAccess::Unconfirmed => refuse!(
+            "backup target {name} is paused, because another cluster may write to it: this one was \
+             recovered, or has found another's backups there. If this is the real cluster and the other \
+             is gone, run \"weft backup target update {name} --resume\""
+        ),
+    }
 }
 
 /// Keeps a volume out of the repository of an earlier one with its name in another stack, whose users
@@ -241,21 +272,10 @@ fn check_owner(state: &State, target: &BackupTarget, name: &str) -> Result<(), J
 /// # Errors
 /// No manager can make it now.
 pub fn cluster_backup(planner: Planner<'_>, target: &BackupTarget) -> Result<VolumeJob, JobError> {
-    let state = planner.state;
-    // The last one that succeeded has reached the target, and has a cache of it.
-    let succeeded = |node: NodeId| {
-        state.volume_jobs().any(|job| {
-            (job.kind, job.target, job.from)
-                == (JobKind::ClusterBackup, Some(target.id), Some(node))
-                && job.error.is_empty()
-        })
-    };
-    let managers = state.nodes().filter(|node| node.manager.is_some() && group::responds(node));
-    let Some(manager) = managers.min_by_key(|node| (!succeeded(node.id), node.number)) else {
-        refuse!("no manager is ready");
-    };
+    check_writable(target)?;
+    let manager = group::manager_for(planner.state, target)?;
     let job = planner.job(JobKind::ClusterBackup, &Names::new());
-    planner.finish(VolumeJob { from: Some(manager.id), target: Some(target.id), ..job })
+    planner.finish(VolumeJob { from: Some(manager), target: Some(target.id), ..job })
 }
 
 /// Plans the update of a volume's standby, with the volumes that its tasks use too.

@@ -2,9 +2,10 @@
 
 use crate::store::State;
 use crate::volumes::copies::{Copies, Copy, SUPERSEDED};
+use crate::volumes::lost::spares;
 use std::collections::BTreeSet;
 use weft_proto::NodeId;
-use weft_proto::object::{Content, DataEpoch, Node, NodeState, Replica, Task};
+use weft_proto::object::{Content, DataEpoch, LostCopy, Node, NodeState, Replica, Task};
 
 /// How a task comes by a source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,6 +40,10 @@ pub(super) enum Undecided {
     Several,
     /// The current copy was on a node that was removed, and an older one is left.
     OnlyOutdated,
+    /// The current copy was lost with its node.
+    Removed(LostCopy),
+    /// No node has the volume, but there is a spare copy or a backup of it.
+    OnlySpare,
 }
 
 /// A task and the copies of one of its sources.
@@ -59,7 +64,50 @@ pub(super) struct Question<'a> {
 
 impl<'a> Question<'a> {
     pub(super) fn affinity(&self) -> Result<Affinity, Undecided> {
-        match self.own_copy()? {
+        let is_own =
+            |lost: &&LostCopy| self.replica.is_some_and(|it| lost.replicas.contains_key(it));
+        let missed = self.copies.lost.iter().find(is_own);
+        // A bind mount may have the same files on other nodes.
+        if let Some(lost) = missed.filter(|_| self.kind != Kind::Bind) {
+            return Err(Undecided::Removed(lost.clone()));
+        }
+        let own = self.own_copy()?;
+        let affinity = self.by_copies(own)?;
+        if affinity.required.is_some() || missed.is_none() && own.is_some_and(Copy::is_chosen) {
+            return Ok(affinity);
+        }
+        // It would start on nothing. That is right for a new replica beside others that have their own.
+        let is_siblings =
+            |lost: &LostCopy| lost.replicas.keys().any(|other| self.is_sibling(other));
+        let shared =
+            self.copies.lost.iter().find(|lost| self.kind != Kind::Bind && !is_siblings(lost));
+        match missed.or(shared) {
+            Some(lost) => Err(Undecided::Removed(lost.clone())),
+            None if self.has_only_spares() => Err(Undecided::OnlySpare),
+            None => Ok(affinity),
+        }
+    }
+
+    /// Checks for data that has left no other trace than a spare copy or a backup, as when it has moved
+    /// to a manager after the state was saved from which the cluster was restored.
+    fn has_only_spares(&self) -> bool {
+        let (state, name) = (self.state, self.copies.source.as_str());
+        let is_blank =
+            |copy: &Copy<'_>| copy.content == Content::Absent && !copy.in_use && !copy.is_chosen();
+        let has_backup = || {
+            let since = state.volume_named(name).map(|volume| volume.meta.created_at);
+            let mut own =
+                state.backup_repositories().filter(|it| it.volume.as_deref() == Some(name));
+            self.copies.all.iter().any(|copy| !copy.slots.is_empty())
+                && own.any(|it| it.backups.last().map(|backup| backup.at) > since)
+        };
+        self.kind != Kind::Bind
+            && self.copies.all.iter().all(is_blank)
+            && (spares(state, name).next().is_some() || has_backup())
+    }
+
+    fn by_copies(&self, own: Option<&'a Copy<'a>>) -> Result<Affinity, Undecided> {
+        match own {
             Some(own) if own.content.is_lost() => {
                 Err(Undecided::Lost(own.hostname().to_owned(), own.content))
             }
@@ -184,7 +232,14 @@ impl<'a> Question<'a> {
         } else if self.copies.all.iter().any(|copy| copy.has_data() && self.was_superseded(copy)) {
             return Err(Undecided::OnlyOutdated);
         } else if usable.is_empty() {
-            None
+            // Data that was restored for it is not left behind because its constraints exclude that node.
+            let restored = self.nodes(|copy| {
+                copy.has_data()
+                    && copy.is_chosen()
+                    && copy.replicas.is_empty()
+                    && copy.slots.is_empty()
+            });
+            Some(restored).filter(|nodes| !nodes.is_empty())
         } else {
             let served = self.copies.all.iter().filter(|copy| self.is_siblings(copy)).count();
             if self.kind != Kind::Bind && usable.len() > self.replicas.saturating_sub(served).max(1)
@@ -232,13 +287,14 @@ impl<'a> Question<'a> {
     fn is_siblings(&self, copy: &Copy<'_>) -> bool {
         let task = self.task;
         let placed = |(service, slot): &(_, u32)| *service == task.service && *slot != task.slot;
-        let claimed = |other: &Replica| {
-            other.service == task.service_name
-                && other.slot != task.slot
-                && !self.copies.is_outdated_for(copy, other)
-        };
+        let claimed =
+            |other: &Replica| self.is_sibling(other) && !self.copies.is_outdated_for(copy, other);
         self.replica.is_some()
             && (copy.slots.iter().any(placed) || copy.replicas.keys().any(claimed))
+    }
+
+    fn is_sibling(&self, other: &Replica) -> bool {
+        other.service == self.task.service_name && other.slot != self.task.slot
     }
 
     fn nodes(&self, keep: impl Fn(&Copy<'a>) -> bool) -> BTreeSet<NodeId> {

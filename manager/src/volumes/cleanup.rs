@@ -1,47 +1,65 @@
-//! Removes volume records that refer to deleted nodes and services.
+//! Updates the records of volumes when nodes and services are removed.
 
-use crate::store::{Claim, State};
+use crate::store::State;
 use crate::volumes::copies::SUPERSEDED;
 use crate::volumes::image_declared::adopt;
-use crate::volumes::{VolumeTable, pinning_volumes, usage};
+use crate::volumes::lost::{exists, set_lost};
+use crate::volumes::{VolumeTable, pinning_volumes, usage, ways_back};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use weft_proto::command::Change;
-use weft_proto::object::{Content, DataChoice, Node, Replica, Task, Volume};
+use weft_proto::object::{Content, DataChoice, Feature, LostCopy, Node, Object, Task, Volume};
+use weft_proto::spec::{DataSource, is_protection_label};
 use weft_proto::{NodeId, ServiceId, VolumeId};
 
 /// What is lost with a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Loss {
-    /// Changes that remove the records of its volumes.
+    /// Changes that take the node out of the records of its volumes.
     pub changes: Vec<Change>,
     /// Volumes of which it has the last copy, and volumes and bind mounts with a replica's data.
     pub lost: Vec<String>,
     /// Those of them that a service waits for.
     pub missed: Vec<String>,
+    /// The copies that tasks go on waiting for, because a backup or a spare copy can replace them.
+    pub awaited: Vec<LostCopy>,
+    /// The commands that do that.
+    pub ways_back: Vec<String>,
 }
 
-/// Returns what is lost when a node leaves the cluster.
+impl Loss {
+    /// Returns its changes, with one that only touches the cluster unless they change that anyway.
+    pub fn with_guard(mut self, guard: Option<Change>) -> Vec<Change> {
+        let is_cluster = |it: &Change| matches!(it, Change::Put { object: Object::Cluster(_), .. });
+        let is_needed = !self.changes.iter().any(is_cluster);
+        self.changes.extend(guard.filter(|_| is_needed));
+        self.changes
+    }
+}
+
+/// Returns what is lost when a user removes a node. That gives up the data which is nowhere else.
 pub fn without_node(state: &State, node: NodeId) -> Loss {
-    let mut loss = Loss::default();
-    for volume in state.volumes() {
-        let Some(copy) = volume.copies.get(&node) else {
-            continue;
-        };
-        let mut rest = Volume::clone(volume);
-        rest.copies.remove(&node);
-        let kept = volume.is_kept_by_node();
-        let last = rest.copies.is_empty();
-        loss.changes.push(if kept && last { Change::remove(rest) } else { Change::update(rest) });
-        if !kept {
-            continue;
-        }
+    let (mut awaited, changes) = lost_with(state, &[node]);
+    let mut loss = Loss { changes, ..Loss::default() };
+    awaited.retain(|lost| {
+        let ways = ways_back(state, &lost.source, &[node]);
+        loss.ways_back.extend_from_slice(&ways);
+        !ways.is_empty()
+    });
+    // An older manager would drop the record.
+    let knows = |it: &Arc<Node>| it.description.features.contains(&Feature::DataHistory);
+    if state.managers().filter(|other| other.id != node).all(knows) {
+        loss.changes.extend(set_lost(state, [state.lost_copies(), &awaited].concat()));
+        loss.awaited = awaited;
+    }
+    for volume in state.volumes().filter(|volume| volume.is_kept_by_node()) {
+        let Some(copy) = volume.copies.get(&node) else { continue };
         let name = &volume.spec.name;
         let missed = copy.slots.iter().any(|(id, _)| state.service(*id).is_some());
         if missed {
             loss.missed.push(name.clone());
         }
-        if missed || last && volume.slot.is_none() {
+        if missed || volume.copies.len() == 1 && volume.slot.is_none() {
             loss.lost.push(name.clone());
         }
     }
@@ -53,6 +71,57 @@ pub fn without_node(state: &State, node: NodeId) -> Loss {
         names.dedup();
     }
     loss
+}
+
+/// Returns the current copies on some nodes, and the changes that take these nodes out of the records
+/// of volumes. A record outlives its last node, since it has the settings of backups and standby.
+pub fn lost_with(state: &State, nodes: &[NodeId]) -> (Vec<LostCopy>, Vec<Change>) {
+    let table = VolumeTable::new(state);
+    let removed = nodes.iter().filter_map(|id| state.node(*id));
+    let reported =
+        removed.flat_map(|node| node.description.data.copies.keys().map(move |it| (node, it)));
+    let lost: Vec<LostCopy> =
+        reported.filter_map(|(node, source)| current_copy(&table, node, source, nodes)).collect();
+    let change = |volume: &Arc<Volume>| {
+        let mut rest = Volume::clone(volume);
+        rest.copies.retain(|node, _| !nodes.contains(node));
+        let is_needed = !rest.copies.is_empty()
+            || rest.slot.is_none()
+            || !rest.is_kept_by_node()
+            || rest.spec.labels.keys().any(|key| is_protection_label(key))
+            || lost.iter().any(|lost| lost.source.as_str() == rest.spec.name);
+        if is_needed { Change::update(rest) } else { Change::remove(rest) }
+    };
+    let affected =
+        state.volumes().filter(|it| nodes.iter().any(|node| it.copies.contains_key(node)));
+    let changes = affected.map(change).collect();
+    (lost, changes)
+}
+
+/// Describes a node's copy of a source, if tasks would miss it.
+fn current_copy(
+    table: &VolumeTable<'_>,
+    node: &Node,
+    source: &DataSource,
+    gone: &[NodeId],
+) -> Option<LostCopy> {
+    let (state, copies) = (table.state, table.copies(source));
+    let own =
+        copies.all.iter().find(|it| it.node.id == node.id && it.content != Content::Shared)?;
+    let mut replicas = own.replicas.clone();
+    replicas.retain(|replica, _| !copies.is_outdated_for(own, replica));
+    let is_missed = match source {
+        DataSource::Bind(_) => own.had_data() && replicas.keys().any(|it| exists(state, it)),
+        DataSource::Volume(name) => {
+            let volume = state.volume_named(name).filter(|volume| volume.is_kept_by_node())?;
+            let is_last = own.replicas.is_empty()
+                && copies.all.iter().all(|it| gone.contains(&it.node.id) || !it.has_data());
+            let may_be_written = own.in_use && volume.slot.is_none();
+            own.had_data() && is_last || !replicas.is_empty() && (own.had_data() || may_be_written)
+        }
+    };
+    let (source, hostname) = (source.clone(), own.hostname().to_owned());
+    is_missed.then_some(LostCopy { source, hostname, replicas, was_empty: !own.had_data() })
 }
 
 /// Adds the data that replicas have used last on a node, and marks their older copies on other
@@ -88,10 +157,6 @@ fn without_current_copies(state: &State, node: &Node, loss: &mut Loss) {
         }
     }
     loss.changes.extend(marked.into_values().map(Change::update));
-}
-
-fn exists(state: &State, replica: &Replica) -> bool {
-    state.holder(&Claim::ServiceName(replica.service.folded())).is_some()
 }
 
 /// Drops the slots of services that are gone or do not mount a volume any more, and adds volumes that only

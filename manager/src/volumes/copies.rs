@@ -4,7 +4,7 @@ use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use weft_proto::ServiceId;
-use weft_proto::object::{Content, DataCopy, DataEpoch, Feature, Node, Replica, Volume};
+use weft_proto::object::{Content, DataCopy, DataEpoch, Feature, LostCopy, Node, Replica, Volume};
 use weft_proto::spec::DataSource;
 use weft_proto::time::Timestamp;
 
@@ -55,6 +55,8 @@ impl Copy<'_> {
 pub(super) struct Copies<'a> {
     pub(super) source: &'a DataSource,
     pub(super) all: Vec<Copy<'a>>,
+    /// Those that were lost with their nodes, with the replicas that have no other since.
+    pub(super) lost: Vec<LostCopy>,
     /// The highest epoch of each replica.
     newest: BTreeMap<Replica, DataEpoch>,
 }
@@ -79,7 +81,16 @@ impl<'a> Copies<'a> {
                 *known = (*known).max(*epoch);
             }
         }
-        Copies { source, all, newest }
+        let unreplaced = |lost: &LostCopy| {
+            let mut open = lost.clone();
+            // The machine may have joined again, with the same epoch.
+            open.replicas.retain(|one, epoch| newest.get(one).is_none_or(|newest| newest < epoch));
+            let is_unused = lost.replicas.is_empty() && !all.iter().any(Copy::has_data);
+            (is_unused || !open.replicas.is_empty()).then_some(open)
+        };
+        let lost = state.lost_copies().iter().filter(|lost| lost.source == *source);
+        let lost = lost.filter_map(unreplaced).collect();
+        Copies { source, all, lost, newest }
     }
 
     /// Checks whether a replica has used this copy, and a newer one since.

@@ -56,5 +56,6 @@ pub fn highest_epoch(state: &State, replica: &Replica) -> DataEpoch {
         .filter_map(|task| task.data_epoch);
     let volumes = state.volume_jobs().flat_map(|job| &job.volumes);
     let of_jobs = volumes.filter_map(|volume| volume.replicas.get(replica).copied());
-    on_nodes.chain(of_tasks).chain(of_jobs).max().unwrap_or_default()
+    let lost = state.lost_copies().iter().filter_map(|lost| lost.replicas.get(replica).copied());
+    on_nodes.chain(of_tasks).chain(of_jobs).chain(lost).max().unwrap_or_default()
 }

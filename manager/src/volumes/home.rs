@@ -5,7 +5,9 @@ use crate::store::State;
 use crate::volumes::affinity::{Affinity, Kind, Question, Undecided};
 use crate::volumes::copies::{Copies, Copy};
 use crate::volumes::location::VolumeTable;
-use crate::volumes::{is_kept, is_replicated, moving_job, switching_job};
+use crate::volumes::{
+    advice, describe_lost, is_kept, is_replicated, moving_job, switching_job, ways_back,
+};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use weft_proto::NodeId;
@@ -106,6 +108,7 @@ impl VolumeTable<'_> {
         if let Some(job) = task.replaces.and_then(|_| moving_job(self.state, task)) {
             return Ok(Home { required: Some(job.to.into_iter().collect()), ..home });
         }
+        let mut exclusions: Vec<(DataSource, BTreeSet<NodeId>)> = Vec::new();
         for (source, kind) in self.sources(task) {
             let copies = self.copies(&source);
             let advice = || self.advice(task, &copies, now);
@@ -133,10 +136,19 @@ impl VolumeTable<'_> {
             }
             home.preferred.extend(affinity.preferred);
             home.avoided.extend(affinity.avoided);
-            home.excluded.extend(affinity.excluded);
+            home.excluded.extend(&affinity.excluded);
             if self.strict || kind == Kind::Volume {
                 home.preferred.extend(self.placed_with(&source, task));
             }
+            exclusions.push((source, affinity.excluded));
+        }
+        if let (Some(required), Some(cause)) = (&home.required, &home.cause)
+            && let Some((other, _)) = exclusions
+                .iter()
+                .find(|(it, nodes)| *it != cause.source && required.is_subset(nodes))
+            && let Some(node) = required.first().and_then(|id| self.state.node(*id))
+        {
+            return Err(beside_outdated(&cause.source, other, &node.description.hostname));
         }
         Ok(home)
     }
@@ -232,31 +244,21 @@ impl VolumeTable<'_> {
         let several = replicas_with(self.state, task, copies.source) > 1;
         let replica =
             if several { format!(" --replica {}", task.replica()) } else { String::new() };
-        let command = format!("weft volume use {} NODE{replica}", copies.source);
+        let source = copies.source;
         let with_data = copies.all.iter().filter(|copy| copy.has_data()).count();
         let listed = copies.all.iter().filter(|copy| copy.had_data()).count();
         let outdated = copies.all.iter().any(|copy| copies.is_outdated(copy));
-        if with_data > 0 && (listed > 1 || outdated) {
-            format!(
-                "copies: {}; `{command}` chooses one, and with `--empty` starts without the data",
-                copies.describe(now)
-            )
-        } else {
-            let remedy = if has_backup(self.state, copies.source) {
-                format!("`weft volume restore {}` restores its backup", copies.source)
-            } else {
-                "there is no other copy".to_owned()
-            };
-            format!("{remedy}; `{command} --empty` starts without the data")
+        if with_data == 0 || listed == 1 && !outdated && copies.lost.is_empty() {
+            return advice(self.state, source, &replica);
         }
+        let mut ways = ways_back(self.state, source, &[]);
+        ways.push(format!(
+            "copies: {}; `weft volume use {source} NODE{replica}` chooses one, and with `--empty` \
+             starts without the data",
+            copies.describe(now)
+        ));
+        ways.join("; ")
     }
-}
-
-fn has_backup(state: &State, source: &DataSource) -> bool {
-    let DataSource::Volume(name) = source else { return false };
-    state
-        .backup_repositories()
-        .any(|one| one.volume.as_ref() == Some(name) && !one.backups.is_empty())
 }
 
 /// Returns how many replicas of the task's service mount a source.
@@ -276,11 +278,24 @@ fn explain(source: &DataSource, why: &Undecided) -> String {
             format!("{source} on node {node} was removed and created again, with other files")
         }
         Undecided::Lost(node, _) => format!("{source} on node {node} is empty, but had data"),
+        Undecided::Removed(lost) => describe_lost(lost),
+        Undecided::OnlySpare => format!("no node has {source} any more"),
         Undecided::Several => format!("several nodes have data in {source}"),
         Undecided::OnlyOutdated => {
             format!("the current copy of {source} was on a node that was removed")
         }
     }
+}
+
+/// Explains that one source of a task is only on a node that has no usable copy of another.
+fn beside_outdated(source: &DataSource, other: &DataSource, host: &str) -> Wait {
+    Wait::for_data(&format!(
+        "{} is on {host}, whose copy of {} is outdated or lost; `weft volume use {other} {host} \
+         --empty` takes that copy as it is, and `weft volume use {source} NODE --empty` starts \
+         elsewhere without the former",
+        source.describe(),
+        other.describe()
+    ))
 }
 
 /// Explains that two sources of a task are on different nodes.

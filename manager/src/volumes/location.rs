@@ -75,7 +75,8 @@ impl<'a> VolumeTable<'a> {
                     .map(String::as_str)
                     .chain(used.map(DataSource::as_str))
             };
-            self.state.nodes().flat_map(|node| of_node(node)).collect()
+            let lost = self.state.lost_copies().iter().map(|lost| lost.source.as_str());
+            self.state.nodes().flat_map(|node| of_node(node)).chain(lost).collect()
         });
         let prefix = task.volume_prefix();
         names

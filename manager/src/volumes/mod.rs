@@ -15,15 +15,17 @@ mod home;
 mod image_declared;
 mod jobs;
 mod location;
+mod lost;
 mod start_check;
 mod usage;
 
-pub use cleanup::{Loss, tidy, without_node};
+pub use cleanup::{Loss, lost_with, tidy, without_node};
 pub use copies::SUPERSEDED;
 pub use current::{CurrentCopy, current_copies, highest_epoch};
 pub use home::{Home, WAITING_FOR_DATA, Wait};
 pub use jobs::{holding_job, mounts_volume, moving_job, switching_job};
 pub use location::VolumeTable;
+pub use lost::{advice, awaited, describe_lost, end_wait, set_lost, ways_back};
 pub use start_check::{may_start, misplaced};
 pub use usage::users;
 

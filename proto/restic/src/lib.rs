@@ -1,16 +1,22 @@
 //! Runs the `restic` program, version 0.14 or later. All functions block.
 //!
 //! A snapshot counts only once it has the tag [`VERIFIED`]: restic also saves one when files were
-//! unreadable, or when the program that fed it has died.
+//! unreadable, or when the program that fed it has died. Nor does its exit code show that a tag was
+//! added or a snapshot removed: only a new listing does.
 #![forbid(unsafe_code)]
 
+mod error;
 mod process;
 mod repository;
 mod snapshot;
+mod stall;
+mod version;
 
-pub use process::{Call, ResticError};
+pub use error::ResticError;
+pub use process::Call;
 pub use repository::Repository;
 pub use snapshot::Snapshot;
+pub use version::{HOW_TO_INSTALL, Version};
 
 use std::io::{BufRead, Read};
 

@@ -1,59 +1,35 @@
-//! Runs one call of restic, and explains its failure.
+//! Runs one call of restic.
 
-use crate::Repository;
+use crate::error::{classify, last_words};
+use crate::stall::{STALL_TIMEOUT, Stall, bytes_read};
+use crate::{Repository, ResticError};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use std::ffi::OsString;
 use std::io::{self, Read, Write};
 use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// Bytes that are kept from the end of restic's standard error, and lines that are shown of them.
+/// Interval at which its progress is looked at.
+const STALL_INTERVAL: Duration = Duration::from_secs(10);
+/// How long it has to remove its lock when it is interrupted.
+const INTERRUPT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Bytes that are kept from the end of its standard error.
 const TAIL_BYTES: usize = 16 << 10;
-const TAIL_LINES: usize = 6;
-/// Exit code of a backup without some of its files.
-const INCOMPLETE: i32 = 3;
-/// Exit code of a wrapper whose program does not exist.
-const NOT_FOUND: i32 = 127;
+/// How it begins to report that the target does not delete a snapshot.
+const REFUSED_DELETION: &[u8] = b"Remove(<snapshot/";
 
-/// Why a call of restic has failed. Its own words follow `restic: `.
-#[derive(Debug, thiserror::Error)]
-pub enum ResticError {
-    /// It is not installed.
-    #[error("the program restic is not installed: install it, as with \"apt-get install restic\"")]
-    NotInstalled,
-    /// The password does not fit.
-    #[error("the target has backups that were made with another recovery key")]
-    WrongKey,
-    /// The repository does not exist, or cannot be reached.
-    #[error("cannot open the backups in the target: restic: {0}")]
-    NoRepository(String),
-    /// The target does not respond.
-    #[error("the backup target does not respond within {} s; check that it is up and can be reached from here: restic: {said}", .after.as_secs())]
-    Timeout {
-        /// The time that it had.
-        after: Duration,
-        /// What restic has said meanwhile.
-        said: String,
-    },
-    /// Another restic works on the repository, or was killed.
-    #[error(
-        "the backups are locked, for at most 30 minutes if that restic was killed: restic: {0}"
-    )]
-    Locked(String),
-    /// A backup lacks some files.
-    #[error("some files cannot be read: restic: {0}")]
-    Incomplete(String),
-    /// Any other failure.
-    #[error("restic: {0}")]
-    Failed(String),
-    /// The caller has ended it.
-    #[error("it was cancelled")]
+/// How a call has ended.
+enum Ending {
+    Exited(ExitStatus),
     Cancelled,
-    /// Its input or output has failed.
-    #[error(transparent)]
-    Io(#[from] io::Error),
+    Timeout,
+    Stalled,
+    RefusedDeletion,
 }
 
 /// Writes restic's standard input.
@@ -130,21 +106,32 @@ impl<'a> Call<'a> {
         })?;
         let input = child.stdin.take().zip(self.feed.take());
         let (output, errors) = (child.stdout.take(), child.stderr.take());
-        let (status, fed, read, said) = thread::scope(|scope| {
+        let is_refused = AtomicBool::new(false);
+        let (ending, fed, read, said) = thread::scope(|scope| {
             let fed = scope.spawn(|| input.map_or(Ok(()), |(mut input, feed)| feed(&mut input)));
             let read = scope.spawn(|| output.map_or(Ok(()), |mut output| read(&mut output)));
-            let said = scope.spawn(|| errors.map(tail).unwrap_or_default());
-            (self.wait(&mut child), fed.join(), read.join(), said.join().unwrap_or_default())
+            let said = scope.spawn(|| errors.map(|it| tail(it, &is_refused)).unwrap_or_default());
+            (
+                self.wait(&mut child, &is_refused),
+                fed.join(),
+                read.join(),
+                said.join().unwrap_or_default(),
+            )
         });
-        let Some(status) = status? else {
-            return Err(ResticError::Timeout { after: self.timeout, said });
+        let status = match ending? {
+            Ending::Exited(status) => status,
+            Ending::Cancelled => return Err(ResticError::Cancelled),
+            Ending::Timeout => return Err(ResticError::Timeout { after: self.timeout, said }),
+            Ending::Stalled => return Err(ResticError::Stalled { after: STALL_TIMEOUT, said }),
+            Ending::RefusedDeletion => return Err(ResticError::Failed(said)),
         };
+        let is_backup = self.args.first().is_some_and(|command| command == "backup");
         let panicked = |_| Err(io::Error::other("internal error"));
         match fed.unwrap_or_else(panicked) {
             Err(error) if error.kind() != io::ErrorKind::BrokenPipe || status.success() => {
                 Err(error.into())
             }
-            Ok(()) | Err(_) if !status.success() => Err(classify(status, said)),
+            Ok(()) | Err(_) if !status.success() => Err(classify(status, is_backup, said)),
             Ok(()) | Err(_) => Ok(read.unwrap_or_else(panicked)?),
         }
     }
@@ -160,7 +147,7 @@ impl<'a> Call<'a> {
             command.env_remove(other);
         }
         command.envs(repository.credentials.iter().map(|(key, value)| (key, value.expose())));
-        command.env("RESTIC_REPOSITORY", &repository.location);
+        command.env("RESTIC_REPOSITORY", repository.signed_in_location().expose());
         command.env("RESTIC_PASSWORD", repository.password.expose());
         command.env("RESTIC_PROGRESS_FPS", "1").env("TZ", "UTC");
         if let Some(dir) = &repository.work_dir {
@@ -174,55 +161,53 @@ impl<'a> Call<'a> {
         command
     }
 
-    /// Returns `None` after the timeout.
-    fn wait(&self, child: &mut Child) -> Result<Option<ExitStatus>, ResticError> {
-        let mut waited = Duration::ZERO;
-        loop {
+    fn wait(&self, child: &mut Child, is_refused: &AtomicBool) -> io::Result<Ending> {
+        let (begun, mut stall, mut next_look) = (Instant::now(), Stall::default(), Duration::ZERO);
+        let ending = loop {
             if let Some(status) = child.try_wait()? {
-                return Ok(Some(status));
+                return Ok(Ending::Exited(status));
             }
-            let is_cancelled = (self.repository.is_cancelled)();
-            if is_cancelled || waited > self.timeout {
-                child.kill()?;
-                child.wait()?;
-                return if is_cancelled { Err(ResticError::Cancelled) } else { Ok(None) };
+            let elapsed = begun.elapsed();
+            if (self.repository.is_cancelled)() {
+                break Ending::Cancelled;
+            } else if elapsed > self.timeout {
+                break Ending::Timeout;
+            } else if is_refused.load(Ordering::Relaxed) {
+                // Some versions retry for a minute, which an append-only target would cost every time.
+                break Ending::RefusedDeletion;
+            } else if elapsed >= next_look {
+                next_look = elapsed + STALL_INTERVAL;
+                if bytes_read(child.id()).is_some_and(|bytes| stall.has_stalled(bytes, elapsed)) {
+                    break Ending::Stalled;
+                }
             }
             thread::sleep(POLL_INTERVAL);
-            waited += POLL_INTERVAL;
-        }
+        };
+        interrupt(child).map(|()| ending)
     }
 }
 
-/// Reads a stream to its end, and returns its last lines as one.
-fn tail(mut stream: impl Read) -> String {
+/// Ends restic. If it were just killed, its lock would keep other nodes out for 30 minutes.
+fn interrupt(child: &mut Child) -> io::Result<()> {
+    let begun = Instant::now();
+    if kill(Pid::from_raw(child.id().cast_signed()), Signal::SIGINT).is_ok() {
+        while child.try_wait()?.is_none() && begun.elapsed() < INTERRUPT_TIMEOUT {
+            thread::sleep(POLL_INTERVAL);
+        }
+    }
+    child.kill()?;
+    child.wait().map(drop)
+}
+
+/// Reads standard error to its end, and returns its last lines as one.
+fn tail(mut stream: impl Read, is_refused: &AtomicBool) -> String {
     let (mut kept, mut buffer) = (Vec::new(), [0; 4096]);
     while let Ok(count @ 1..) = stream.read(&mut buffer) {
         kept.extend(&buffer[..count]);
         kept.drain(..kept.len().saturating_sub(TAIL_BYTES));
+        if kept.windows(REFUSED_DELETION.len()).any(|text| text == REFUSED_DELETION) {
+            is_refused.store(true, Ordering::Relaxed);
+        }
     }
-    let text = String::from_utf8_lossy(&kept);
-    // Go's stack traces say nothing to users.
-    let is_trace = |line: &&str| line.starts_with(['\t', ' ']) || !line.trim().contains(' ');
-    let mut lines: Vec<&str> = text.lines().filter(|line| !is_trace(line)).collect();
-    // Its last words repeat what its retries have said.
-    if let Some(fatal) = lines.iter().rposition(|line| line.starts_with("Fatal:")) {
-        let mut index = 0..;
-        lines.retain(|line| index.next() >= Some(fatal) || !line.contains("retrying after"));
-    }
-    lines.dedup();
-    lines[lines.len().saturating_sub(TAIL_LINES)..].join("; ")
-}
-
-fn classify(status: ExitStatus, said: String) -> ResticError {
-    match status.code() {
-        Some(NOT_FOUND) => ResticError::NotInstalled,
-        Some(INCOMPLETE) => ResticError::Incomplete(said),
-        _ if said.contains("wrong password") => ResticError::WrongKey,
-        _ if said.contains("already locked") => ResticError::Locked(said),
-        _ if said.contains("unable to open config file") => ResticError::NoRepository(
-            said.replace("; Is there a repository at the following location?", ""),
-        ),
-        None => ResticError::Failed(format!("it was ended by {status}")),
-        Some(_) => ResticError::Failed(said),
-    }
+    last_words(&kept)
 }

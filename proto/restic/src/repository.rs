@@ -1,6 +1,6 @@
 //! Describes a repository, and prepares the calls of restic for it.
 
-use crate::{Call, ResticError, Snapshot, snapshot};
+use crate::{Call, ResticError, Snapshot, Version, snapshot};
 use std::ffi::OsString;
 use std::fmt;
 use std::path::Path;
@@ -49,6 +49,25 @@ impl Repository {
         }
     }
 
+    /// Returns the location with the login of a REST server in it, since restic reads that from its
+    /// own variables only from 0.16.1 on.
+    pub(crate) fn signed_in_location(&self) -> SecretText {
+        let encoded = |name| {
+            let bytes = self.credentials.get(name)?.expose().bytes();
+            Some(bytes.map(|byte| format!("%{byte:02X}")).collect::<String>())
+        };
+        let url = self.location.split_once("://").filter(|(scheme, rest)| {
+            scheme.starts_with("rest:") && !rest.split('/').next().unwrap_or(rest).contains('@')
+        });
+        match url.zip(encoded("RESTIC_REST_USERNAME")) {
+            Some(((scheme, rest), user)) => {
+                let password = encoded("RESTIC_REST_PASSWORD").unwrap_or_default();
+                format!("{scheme}://{user}:{password}@{rest}").into()
+            }
+            None => self.location.as_str().into(),
+        }
+    }
+
     /// Prepares a call of restic.
     pub fn call<'a>(&'a self, args: &[&str]) -> Call<'a> {
         Call::new(self, args)
@@ -64,6 +83,7 @@ impl Repository {
     /// # Errors
     /// The repository cannot be opened.
     pub fn snapshots(&self) -> Result<Vec<Snapshot>, ResticError> {
+        Version::installed()?;
         let list = self.read(&["snapshots", "--json"]).timeout(OPEN_TIMEOUT);
         let mut snapshots = snapshot::parse(&list.output()?)?;
         snapshots.sort_by_key(|snapshot| snapshot.at);
@@ -98,7 +118,27 @@ impl Repository {
     ) -> Result<(), ResticError> {
         let into = into.to_string_lossy();
         let mut args = vec!["restore", snapshot, "--target", &into];
+        args.extend(Version::installed()?.restores_holes().then_some("--sparse"));
         args.extend(only.iter().flat_map(|path| ["--include", path]));
         self.read(&args).run()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_login_of_a_rest_server_goes_into_its_location_unless_that_has_one() {
+        let login = [("RESTIC_REST_USERNAME", "a"), ("RESTIC_REST_PASSWORD", "@/")];
+        let login = Credentials::from(login.map(|(key, value)| (key.to_owned(), value.into())));
+        for (location, expected) in [
+            ("rest:https://host/x@y", "rest:https://%61:%40%2F@host/x@y"),
+            ("rest:https://me:pw@host/x", "rest:https://me:pw@host/x"),
+            ("s3:https://host/x", "s3:https://host/x"),
+        ] {
+            let repository = Repository::new(location.to_owned(), "".into(), login.clone());
+            assert_eq!(repository.signed_in_location().expose(), expected);
+        }
     }
 }

@@ -223,6 +223,7 @@ pub(super) fn cluster() -> impl Strategy<Value = Cluster> {
             previous_root: previous.map(|(certificate, cross)| PreviousRoot { certificate, cross }),
             keys_wanted,
             former_stacks: "shop".parse().into_iter().filter(|_| keys_wanted % 2 == 0).collect(),
+            lost_copies: super::arbitrary_volume_job::lost_copies(keys_wanted),
         },
     )
 }

@@ -2,8 +2,9 @@
 
 use crate::convert::arbitrary::{at, meta, name, node_id, text, volume_name};
 use crate::object::{
-    BackupLocation, BackupRecord, BackupRepository, BackupTarget, CopyMode, DataEpoch, JobKind,
-    JobPhase, JobProgress, JobVolume, Object, ObjectKey, Replica, SpareCopy, SpareRole, VolumeJob,
+    BackupLocation, BackupRecord, BackupRepository, BackupTarget, CopyMode, DataEpoch, DataId,
+    JobKind, JobPhase, JobProgress, JobVolume, LostCopy, Object, ObjectKey, Replica, SpareCopy,
+    SpareRole, TargetAccess, VolumeJob,
 };
 use crate::time::Timestamp;
 use crate::{BackupRepositoryId, BackupTargetId, SecretText, VolumeJobId};
@@ -17,8 +18,20 @@ use std::time::Duration;
 pub(super) fn spares() -> BoxedStrategy<Vec<SpareCopy>> {
     let role = select(vec![SpareRole::Standby, SpareRole::Retired, SpareRole::Diverged]);
     let spare = (volume_name(), role, at(), any::<u64>())
-        .prop_map(|(volume, role, at, bytes)| SpareCopy { volume, role, at, bytes });
+        .prop_map(|(volume, role, at, bytes)| SpareCopy { volume, role, at, bytes, data: None });
     vec(spare, 0..3).boxed()
+}
+
+/// Derived from a number, since the cluster's strategy has no room for another.
+pub(super) fn lost_copies(number: u64) -> Vec<LostCopy> {
+    let replica = Replica::try_from("db.1".to_owned());
+    let lost = |source| LostCopy {
+        source,
+        hostname: "n1".to_owned(),
+        replicas: replica.iter().map(|replica| (replica.clone(), DataEpoch(number))).collect(),
+        was_empty: number.is_multiple_of(3),
+    };
+    ["db", "/srv/db"].iter().filter_map(|source| source.parse().ok()).map(lost).collect()
 }
 
 pub(super) fn job_object() -> BoxedStrategy<Object> {
@@ -59,31 +72,56 @@ fn target() -> impl Strategy<Value = BackupTarget> {
     ];
     let secret = || text().prop_map(SecretText::from);
     let credentials = btree_map("AWS_[A-Z]{1,8}", secret(), 0..3);
-    (meta(), target_id(), name(), location, credentials, secret(), any::<bool>()).prop_map(
-        |(meta, id, name, location, credentials, recovery_key, paused)| BackupTarget {
-            meta,
-            id,
-            name,
-            location,
-            credentials,
-            recovery_key,
-            paused,
+    let access =
+        select(vec![TargetAccess::Writable, TargetAccess::ReadOnly, TargetAccess::Unconfirmed]);
+    let settings = (any::<[bool; 3]>(), access, vec(at(), 0..3));
+    (meta(), target_id(), name(), location, credentials, secret(), settings).prop_map(
+        |(meta, id, name, location, credentials, recovery_key, settings)| {
+            let ([paused, append_only, is_default], access, confirmed_at) = settings;
+            BackupTarget {
+                meta,
+                credentials,
+                paused,
+                access,
+                append_only,
+                is_default,
+                confirmed_at,
+                ..BackupTarget::new(id, name, location, recovery_key)
+            }
         },
     )
 }
 
+fn backups() -> BoxedStrategy<Vec<BackupRecord>> {
+    let writer = option::of((1..i64::MAX).prop_map(Timestamp::from_millis));
+    let backup = (text(), at(), any::<[u64; 3]>(), any::<[bool; 2]>(), writer).prop_map(
+        |(snapshot, at, [bytes, data, restored_as], [dump, foreign], writer)| BackupRecord {
+            snapshot,
+            at,
+            bytes,
+            dump,
+            data: DataId::known(data),
+            writer,
+            foreign,
+            restored_as: DataId::known(restored_as),
+        },
+    );
+    vec(backup, 0..3).boxed()
+}
+
 fn repository() -> impl Strategy<Value = BackupRepository> {
-    let backup = (text(), at(), any::<u64>(), any::<bool>())
-        .prop_map(|(snapshot, at, bytes, dump)| BackupRecord { snapshot, at, bytes, dump });
     let (volume, stack) = (option::of(volume_name()), option::of("[a-z]{1,8}"));
-    (meta(), repository_id(), target_id(), volume, stack, vec(backup, 0..3)).prop_map(
-        |(meta, id, target, volume, stack, backups)| BackupRepository {
+    let labels = btree_map("[a-z]{1,8}", "[a-z]{0,8}", 0..3);
+    (meta(), repository_id(), target_id(), volume, stack, backups(), backups(), labels).prop_map(
+        |(meta, id, target, volume, stack, backups, missing, labels)| BackupRepository {
             meta,
             id,
             target,
             volume,
             stack,
             backups,
+            missing,
+            labels,
         },
     )
 }
@@ -130,12 +168,12 @@ fn job() -> impl Strategy<Value = VolumeJob> {
     let node = || option::of(node_id());
     let what = (meta(), job_id(), kind, vec(job_volume(), 0..3), option::of("[a-z]{1,8}"));
     let places = (node(), node(), node(), option::of(target_id()), btree_set(node_id(), 0..3));
-    let how = (mode, limit, any::<[bool; 3]>());
+    let how = (mode, limit, any::<[bool; 5]>());
     let status = (phase, at(), any::<[u64; 2]>(), progress(), text());
     (what, places, how, status).prop_map(|(what, places, how, status)| {
         let (meta, id, kind, volumes, stack) = what;
         let (from, to, via, target, cleanup) = places;
-        let (mode, limit, [dry_run, force, required]) = how;
+        let (mode, limit, [dry_run, force, required, newest, opened]) = how;
         let (phase, since, [choice, token], progress, error) = status;
         VolumeJob {
             meta,
@@ -154,6 +192,8 @@ fn job() -> impl Strategy<Value = VolumeJob> {
             dry_run,
             force,
             required,
+            newest,
+            opened,
             choice,
             token,
             progress,

@@ -1,7 +1,9 @@
 //! Converts backup targets and their repositories.
 
 use crate::convert::{ConvertError, field, try_from_wire};
-use crate::object::{BackupRecord, BackupRepository, BackupTarget, Credentials};
+use crate::object::{
+    BackupRecord, BackupRepository, BackupTarget, Credentials, DataId, TargetAccess,
+};
 use crate::time::Timestamp;
 use crate::wire;
 
@@ -60,6 +62,10 @@ impl From<&BackupTarget> for wire::BackupTarget {
             credentials: wire_credentials(&target.credentials),
             recovery_key: target.recovery_key.expose().to_owned(),
             paused: target.paused,
+            access: if target.is_writable() { String::new() } else { target.access.to_string() },
+            append_only: target.append_only,
+            is_default: target.is_default,
+            confirmed_at_ms: target.confirmed_at.iter().map(|at| at.as_millis()).collect(),
         }
     }
 }
@@ -73,6 +79,11 @@ pub(super) fn read(wire: wire::BackupTarget) -> Result<BackupTarget, ConvertErro
         credentials: read_credentials(wire.credentials)?,
         recovery_key: wire.recovery_key.into(),
         paused: wire.paused,
+        access: field::optional("access", &wire.access, field::parse)?
+            .unwrap_or(TargetAccess::Writable),
+        append_only: wire.append_only,
+        is_default: wire.is_default,
+        confirmed_at: wire.confirmed_at_ms.into_iter().map(Timestamp::from_millis).collect(),
     })
 }
 
@@ -87,6 +98,8 @@ impl From<&BackupRepository> for wire::BackupRepository {
             volume: repository.volume.clone().unwrap_or_default(),
             stack: repository.stack.clone().unwrap_or_default(),
             backups: repository.backups.iter().map(Into::into).collect(),
+            missing: repository.missing.iter().map(Into::into).collect(),
+            labels: field::wire_labels(&repository.labels),
         }
     }
 }
@@ -101,8 +114,12 @@ pub(super) fn read_repository(
         volume: field::optional("volume", &wire.volume, field::parse)?,
         stack: field::optional("stack", &wire.stack, field::parse)?,
         backups: wire.backups.into_iter().map(Into::into).collect(),
+        missing: wire.missing.into_iter().map(Into::into).collect(),
+        labels: field::labels(wire.labels)?,
     })
 }
+
+try_from_wire!(BackupRepository => BackupRepository, read_repository, "backup_repository");
 
 impl From<&BackupRecord> for wire::BackupRecord {
     fn from(backup: &BackupRecord) -> Self {
@@ -111,6 +128,10 @@ impl From<&BackupRecord> for wire::BackupRecord {
             at_ms: backup.at.as_millis(),
             bytes: backup.bytes,
             dump: backup.dump,
+            data_id: DataId::number(backup.data),
+            writer_ms: backup.writer.map_or(0, Timestamp::as_millis),
+            foreign: backup.foreign,
+            restored_as: DataId::number(backup.restored_as),
         }
     }
 }
@@ -122,6 +143,10 @@ impl From<wire::BackupRecord> for BackupRecord {
             at: Timestamp::from_millis(wire.at_ms),
             bytes: wire.bytes,
             dump: wire.dump,
+            data: DataId::known(wire.data_id),
+            writer: (wire.writer_ms != 0).then(|| Timestamp::from_millis(wire.writer_ms)),
+            foreign: wire.foreign,
+            restored_as: DataId::known(wire.restored_as),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Converts the cluster object and its settings.
 
 use crate::convert::limits::{INGRESS_PREFIXES, KEY_ROTATIONS, SUBNET_PREFIXES_V6};
-use crate::convert::{ConvertError, certificate, field, try_from_wire};
+use crate::convert::{ConvertError, certificate, data, field, try_from_wire};
 use crate::defaults::AUTO_PORTS;
 use crate::object::{Cluster, ClusterSettings, DataPorts, HttpSettings};
 use crate::{defaults, wire};
@@ -25,6 +25,7 @@ impl From<&Cluster> for wire::Cluster {
             previous_root: cluster.previous_root.as_ref().map(Into::into),
             keys_wanted: cluster.keys_wanted,
             former_stacks: cluster.former_stacks.iter().map(ToString::to_string).collect(),
+            lost_copies: cluster.lost_copies.iter().map(Into::into).collect(),
             unlock_key: cluster.unlock_key.as_ref().map_or_else(Vec::new, |key| key.to_vec()),
         }
     }
@@ -55,6 +56,7 @@ pub(super) fn read(mut wire: wire::Cluster) -> Result<Cluster, ConvertError> {
             .iter()
             .map(|stack| field::parse("former_stacks", stack))
             .collect::<Result<_, _>>()?,
+        lost_copies: field::list("lost_copies", take(&mut wire.lost_copies), data::read_lost)?,
         unlock_key: read_unlock_key(take(&mut wire.unlock_key))?,
     })
 }

@@ -1,8 +1,10 @@
 //! Converts the nodes' reports about their data, and users' choices between copies. Reading drops
 //! what is invalid, as for the rest of a node's description.
 
+use crate::convert::{ConvertError, field};
 use crate::object::{
-    Content, DataChoice, DataCopy, DataEpoch, DataReport, Replica, SpareCopy, SpareRole,
+    Content, DataChoice, DataCopy, DataEpoch, DataId, DataReport, LostCopy, Replica, SpareCopy,
+    SpareRole,
 };
 use crate::spec::DataSource;
 use crate::time::Timestamp;
@@ -18,6 +20,7 @@ impl From<&DataReport> for wire::DataReport {
             in_use: copy.in_use,
             modified_ms: copy.modified.map_or(0, Timestamp::as_millis),
             choice: copy.choice,
+            data_id: DataId::number(copy.data),
         });
         let spares = report.spares.iter().map(Into::into).collect();
         wire::DataReport { number: report.number, copies: copies.collect(), spares }
@@ -31,6 +34,7 @@ impl From<&SpareCopy> for wire::SpareCopy {
             role: spare.role.to_string(),
             at_ms: spare.at.as_millis(),
             bytes: spare.bytes,
+            data_id: DataId::number(spare.data),
         }
     }
 }
@@ -42,6 +46,7 @@ impl From<wire::SpareCopy> for SpareCopy {
             role: wire.role.parse().unwrap_or(SpareRole::Diverged),
             at: Timestamp::from_millis(wire.at_ms),
             bytes: wire.bytes,
+            data: DataId::known(wire.data_id),
         }
     }
 }
@@ -57,12 +62,33 @@ impl From<wire::DataReport> for DataReport {
                 in_use: copy.in_use,
                 modified: (copy.modified_ms != 0).then(|| Timestamp::from_millis(copy.modified_ms)),
                 choice: copy.choice,
+                data: DataId::known(copy.data_id),
             };
             Some((copy.source.parse().ok()?, read))
         });
         let spares = wire.spares.into_iter().map(Into::into).collect();
         DataReport { number: wire.number, copies: copies.collect(), spares }
     }
+}
+
+impl From<&LostCopy> for wire::LostCopy {
+    fn from(lost: &LostCopy) -> Self {
+        wire::LostCopy {
+            source: lost.source.to_string(),
+            hostname: lost.hostname.clone(),
+            replicas: wire_replicas(&lost.replicas),
+            was_empty: lost.was_empty,
+        }
+    }
+}
+
+pub(super) fn read_lost(wire: wire::LostCopy) -> Result<LostCopy, ConvertError> {
+    Ok(LostCopy {
+        source: field::parse("source", &wire.source)?,
+        hostname: wire.hostname,
+        replicas: read_replicas(wire.replicas),
+        was_empty: wire.was_empty,
+    })
 }
 
 /// Converts choices to their wire form.

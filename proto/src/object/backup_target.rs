@@ -1,7 +1,9 @@
 //! Defines the places that hold backups, and the lists of what they have.
 
 use crate::id::{BackupRepositoryId, BackupTargetId, NodeId};
-use crate::object::Meta;
+use crate::named_enum::named_enum;
+use crate::object::{DataId, Meta};
+use crate::spec::Labels;
 use crate::time::Timestamp;
 use crate::{Hex, Name, SecretText};
 use aws_lc_rs::digest::{SHA256, digest};
@@ -33,6 +35,73 @@ pub struct BackupTarget {
     pub recovery_key: SecretText,
     /// No backup starts by a schedule.
     pub paused: bool,
+    /// Whether this cluster may write to it. If not, it is paused too.
+    pub access: TargetAccess,
+    /// Nothing in it is deleted.
+    pub append_only: bool,
+    /// Volumes that name no target are backed up to it.
+    pub is_default: bool,
+    /// When users have confirmed that this cluster may write to it, oldest first.
+    pub confirmed_at: Vec<Timestamp>,
+}
+
+named_enum! {
+    /// Whether a cluster may write to a target.
+    TargetAccess {
+        /// It may.
+        Writable = "writable",
+        /// A user has said that it only restores from it.
+        ReadOnly = "read-only",
+        /// Another cluster with the same state may be the real one, until a user says otherwise.
+        Unconfirmed = "unconfirmed",
+    }
+}
+
+impl BackupTarget {
+    /// Describes a target that gets backups, and is not the default.
+    pub fn new(
+        id: BackupTargetId,
+        name: Name,
+        location: BackupLocation,
+        recovery_key: SecretText,
+    ) -> Self {
+        BackupTarget {
+            meta: Meta::default(),
+            id,
+            name,
+            location,
+            credentials: Credentials::new(),
+            recovery_key,
+            paused: false,
+            access: TargetAccess::Writable,
+            append_only: false,
+            is_default: false,
+            confirmed_at: Vec::new(),
+        }
+    }
+
+    /// Checks whether this cluster may write to it.
+    pub fn is_writable(&self) -> bool {
+        self.access == TargetAccess::Writable
+    }
+
+    /// Returns it as a cluster has it that may not be the only one with this state.
+    #[must_use]
+    pub fn unconfirmed(&self) -> Self {
+        let access = if self.is_writable() { TargetAccess::Unconfirmed } else { self.access };
+        BackupTarget { access, paused: true, ..self.clone() }
+    }
+
+    /// Returns since when this cluster may write to it. Its snapshots have that time as a tag, which
+    /// tells them from those of a cluster that was restored from the same state.
+    pub fn writer(&self) -> Timestamp {
+        self.confirmed_at.last().copied().unwrap_or(self.meta.created_at)
+    }
+
+    /// Checks whether a writer is this cluster, or the one whose backups were attached.
+    pub fn knows(&self, writer: Timestamp) -> bool {
+        writer <= self.meta.created_at || self.confirmed_at.contains(&writer)
+    }
 }
 
 /// Where a backup target is.
@@ -144,10 +213,30 @@ pub struct BackupRepository {
     pub stack: Option<String>,
     /// Oldest first.
     pub backups: Vec<BackupRecord>,
+    /// Those that have vanished from the target although their retention keeps them, oldest first.
+    pub missing: Vec<BackupRecord>,
+    /// The labels of the volume, which it gets again if it is restored after its removal.
+    pub labels: Labels,
+}
+
+impl BackupRepository {
+    /// Describes one without backups.
+    pub fn new(id: BackupRepositoryId, target: BackupTargetId, volume: Option<&str>) -> Self {
+        BackupRepository {
+            meta: Meta::default(),
+            id,
+            target,
+            volume: volume.map(str::to_owned),
+            stack: None,
+            backups: Vec::new(),
+            missing: Vec::new(),
+            labels: Labels::new(),
+        }
+    }
 }
 
 /// A backup that was read back.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BackupRecord {
     /// restic's ID of the snapshot.
     pub snapshot: String,
@@ -157,6 +246,14 @@ pub struct BackupRecord {
     pub bytes: u64,
     /// It has the output of a command instead of the volume's files.
     pub dump: bool,
+    /// The data that it shows; release 0.3.0 did not record that.
+    pub data: Option<DataId>,
+    /// The [`BackupTarget::writer`] of the cluster that made it, if that is known.
+    pub writer: Option<Timestamp>,
+    /// Another cluster has made it.
+    pub foreign: bool,
+    /// The data that went on from it, after a restore or a failover.
+    pub restored_as: Option<DataId>,
 }
 
 #[cfg(test)]

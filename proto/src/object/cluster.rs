@@ -43,6 +43,8 @@ pub struct Cluster {
     pub keys_wanted: u64,
     /// Stacks that an operator used to be limited to, and whose services that user may have written.
     pub former_stacks: BTreeSet<Name>,
+    /// Data that tasks wait for, although its node was removed.
+    pub lost_copies: Vec<crate::object::LostCopy>,
 }
 
 impl fmt::Debug for Cluster {

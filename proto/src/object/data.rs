@@ -63,6 +63,24 @@ impl DataEpoch {
     }
 }
 
+/// Tells the data of a volume from other data that had or gets its name. Moves and standbys keep it,
+/// while a restore, a failover and a start without the data change it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct DataId(pub u64);
+
+impl DataId {
+    /// Reads a number in which 0 stands for an unknown ID.
+    pub fn known(number: u64) -> Option<Self> {
+        (number != 0).then_some(DataId(number))
+    }
+
+    /// Returns the number of an ID; 0 if it is unknown.
+    pub fn number(id: Option<Self>) -> u64 {
+        id.map_or(0, |id| id.0)
+    }
+}
+
 /// The data on a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DataReport {
@@ -88,6 +106,23 @@ pub struct SpareCopy {
     pub at: Timestamp,
     /// Size of its files; 0 if that is not known.
     pub bytes: u64,
+    /// The data that it is a copy of, if that is known.
+    #[serde(skip)]
+    pub data: Option<DataId>,
+}
+
+/// The current copy of a volume or bind mount, whose node was removed from the cluster. Tasks wait
+/// until its data is back, or a user gives it up.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LostCopy {
+    /// Where the data was.
+    pub source: DataSource,
+    /// Host name of the node.
+    pub hostname: String,
+    /// The replicas whose copy it was, with their epochs.
+    pub replicas: BTreeMap<Replica, DataEpoch>,
+    /// A task used it, but the node had reported no data yet.
+    pub was_empty: bool,
 }
 
 named_enum! {
@@ -127,6 +162,9 @@ pub struct DataCopy {
     /// ID of the last [`DataChoice`] that the node has applied to it; 0: none.
     #[serde(default, skip_serializing)]
     pub choice: u64,
+    /// The ID of its data, if it is a volume that has one.
+    #[serde(skip)]
+    pub data: Option<DataId>,
 }
 
 /// What a copy holds.

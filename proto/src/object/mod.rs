@@ -32,8 +32,8 @@ pub use crate::feature::Feature;
 pub use acme::{AcmeAccount, AcmeCertificate, AcmeChallenge, AcmeDnsRecord, AcmeOrder, AcmeRecord};
 pub use allowance::{Allowance, ParseAllowanceError};
 pub use backup_target::{
-    BackupLocation, BackupRecord, BackupRepository, BackupTarget, Credentials, repository_password,
-    repository_path,
+    BackupLocation, BackupRecord, BackupRepository, BackupTarget, Credentials, TargetAccess,
+    repository_password, repository_path,
 };
 pub use certificate::{
     Fingerprint, NodeCertificate, ParseFingerprintError, PreviousRoot, RootRotation, RotationStage,
@@ -47,7 +47,8 @@ pub use connectivity::{
     ExternalAddrs, MAX_PEER_PATHS, PeerPath, PeerPaths, is_private, may_cross_nat,
 };
 pub use data::{
-    Content, DataChoice, DataCopy, DataEpoch, DataMount, DataReport, Replica, SpareCopy, SpareRole,
+    Content, DataChoice, DataCopy, DataEpoch, DataId, DataMount, DataReport, LostCopy, Replica,
+    SpareCopy, SpareRole,
 };
 pub use hostname_template::HOSTNAME_MAX;
 pub use join_token::{IssuedToken, PendingNode};

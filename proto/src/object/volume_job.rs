@@ -24,7 +24,7 @@ named_enum! {
         Verify = "verify",
         /// Updates the standby copies of volumes.
         Standby = "standby",
-        /// Deletes the spare copies of volumes on a node.
+        /// Deletes the spare copies of volumes on a node, or with a target one backup.
         Discard = "discard",
     }
 }
@@ -119,19 +119,23 @@ pub struct VolumeJob {
     pub mode: CopyMode,
     /// The longest pause, or the longest downtime.
     pub limit: Option<Duration>,
-    /// It ends before anything is copied.
+    /// It ends before anything is copied. One with a target then only lists the backups.
     pub dry_run: bool,
     /// A user has said that the node with the current data is switched off.
     pub force: bool,
     /// The data is nowhere else. Tasks wait until the job is done, and it is retried if it fails.
     pub required: bool,
+    /// Each volume gets its newest backup, even if those are from different instants.
+    pub newest: bool,
+    /// Its node has reported what the target had before the job.
+    pub opened: bool,
     /// ID of the choice that makes the new copies current; 0 before the switch.
     pub choice: u64,
     /// Identifies the complete copy; 0 until there is one.
     pub token: u64,
     /// As last reported.
     pub progress: JobProgress,
-    /// Why it has failed, or waits.
+    /// Why it has failed, or waits; once it is done, a warning.
     pub error: String,
     /// The nodes that have yet to clean up after it.
     pub cleanup: BTreeSet<NodeId>,
@@ -144,7 +148,8 @@ pub struct JobVolume {
     pub name: String,
     /// The volume whose backup or spare copy it gets; usually itself.
     pub origin: String,
-    /// The time of that backup or copy; `None`: the newest.
+    /// The time of that backup or copy. Until a restore has listed its target: the latest time that it
+    /// may take, if any.
     pub at: Option<Timestamp>,
     /// The replicas whose current copy it becomes, with their new epochs.
     pub replicas: BTreeMap<Replica, DataEpoch>,
@@ -192,6 +197,8 @@ impl VolumeJob {
             dry_run: false,
             force: false,
             required: false,
+            newest: false,
+            opened: false,
             choice: 0,
             token: 0,
             progress: JobProgress::default(),
@@ -214,6 +221,9 @@ impl VolumeJob {
     pub fn describe(&self) -> String {
         let names = self.names().collect::<Vec<_>>().join(", ");
         let kind = match self.kind {
+            JobKind::ClusterBackup if self.dry_run => return "listing of the backups".to_owned(),
+            JobKind::Verify if self.dry_run => "listing of the backups",
+            JobKind::Discard if self.target.is_some() => "deletion of a backup",
             JobKind::ClusterBackup => return "backup of the cluster's state".to_owned(),
             JobKind::Move => "move",
             JobKind::Restore => "restore",
@@ -224,6 +234,18 @@ impl VolumeJob {
             JobKind::Discard => "deletion of the spare copies",
         };
         format!("{kind} of volume{} {names}", if self.volumes.len() == 1 { "" } else { "s" })
+    }
+
+    /// Checks whether it only lists what its target has. Such a job is in no other's way.
+    pub fn is_listing(&self) -> bool {
+        self.dry_run && matches!(self.kind, JobKind::Verify | JobKind::ClusterBackup)
+    }
+
+    /// Checks whether it changes its target.
+    pub fn writes_to_target(&self) -> bool {
+        let writes =
+            matches!(self.kind, JobKind::Backup | JobKind::ClusterBackup | JobKind::Discard);
+        writes && self.target.is_some() && !self.dry_run
     }
 
     /// Checks whether it has not finished.

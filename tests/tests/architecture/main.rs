@@ -5,6 +5,7 @@
 
 mod crates;
 mod cycles;
+mod deletions;
 mod files;
 mod imports;
 mod layers;

@@ -137,7 +137,7 @@ pub(crate) const MANAGER: &[Layer] = &[
     // Opens and creates logs while no manager runs on them.
     layer(
         "recovery",
-        &["request_context", "store", "consensus", "ca", "allocator", "vault", "nat"],
+        &["request_context", "store", "consensus", "ca", "allocator", "vault", "nat", "volumes"],
         NO_ENGINE,
     ),
     // Users and their certificates; the API handles their RPCs.

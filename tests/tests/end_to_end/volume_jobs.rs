@@ -7,4 +7,6 @@ mod containers;
 mod failover;
 mod faults;
 mod ledger;
+mod rest_server;
 mod rounds;
+mod targets;

@@ -112,6 +112,24 @@ impl Source {
         Ok(())
     }
 
+    /// Writes a pass that empties the files of the copy other than references, which gives their room
+    /// back. The next pass fills them again.
+    ///
+    /// # Errors
+    /// The disk or `out` failed. The manifest is then of no use.
+    pub fn empty_files(&self, out: &mut dyn Write) -> io::Result<()> {
+        for known in self.manifest.entries() {
+            let (key, entry) = known?;
+            if entry.meta.kind() == Kind::File && entry.meta.size > 0 && !entry.referenced {
+                Op::new(Verb::Open, &key).write(&[], out)?;
+                self.manifest.remove_hashes(&key, 1)?;
+                let meta = Meta { size: 0, ..entry.meta };
+                self.manifest.put(&key, &Entry { meta, ..Entry::default() })?;
+            }
+        }
+        Op::default().write(&[], out)
+    }
+
     /// Writes one pass. `progress` is told how many bytes were read, and can end the pass.
     ///
     /// # Errors

@@ -54,6 +54,20 @@ impl Pair {
     }
 }
 
+#[test]
+fn a_copy_gives_its_room_back_and_is_complete_again_after_the_next_pass() {
+    let pair = Pair::new();
+    pair.write("small", 0, b"text");
+    pair.write("large", 2 * crate::blocks::CHUNK, &[7; 100_000]);
+    fs::hard_link(pair.from.join("large"), pair.from.join("other-name")).unwrap();
+    pair.copy(&trusting());
+    let mut stream = Vec::new();
+    pair.source.empty_files(&mut stream).unwrap();
+    apply(&mut stream.as_slice(), &pair.to).unwrap();
+    assert_eq!(survey(&pair.to, 0).unwrap().allocated, 0);
+    pair.copy(&trusting());
+}
+
 /// Every file counts as settled as soon as it was read.
 fn trusting() -> Pass {
     Pass { settled_before: Some(i64::MAX), ..Pass::default() }

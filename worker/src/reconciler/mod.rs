@@ -123,6 +123,8 @@ struct SettledNetworks {
 #[derive(Clone, Copy, Debug)]
 struct TaskRecord {
     reported: TaskState,
+    /// The state that the cluster has shown last.
+    shown: TaskState,
     stop: StopPolicy,
     network_failing_since: Option<Instant>,
     /// When the task was first due to stop.
@@ -336,6 +338,7 @@ impl<N: Network> Reconciler<N> {
         for task in desired.tasks.values() {
             let fresh = TaskRecord {
                 reported: task.status.state,
+                shown: task.status.state,
                 stop: stop_policy(task),
                 network_failing_since: None,
                 stopping_since: None,
@@ -343,6 +346,11 @@ impl<N: Network> Reconciler<N> {
                 slow_reported: false,
             };
             let record = tasks.entry(task.id).or_insert(fresh);
+            // A cluster that was restored from a backup has to hear the rest again. The task is never
+            // started again, since it still counts as having been started.
+            if task.status.state < std::mem::replace(&mut record.shown, task.status.state) {
+                record.reported = record.reported.min(TaskState::Starting);
+            }
             record.reported = record.reported.max(task.status.state);
             record.stop = fresh.stop;
             record.stopping_since = match task.desired {

@@ -192,6 +192,26 @@ async fn a_task_is_run_and_its_exit_is_reported() {
     world.until(|w| w.network.0.lock().active.is_empty()).await;
 }
 
+#[tokio::test]
+async fn a_cluster_that_was_restored_from_a_backup_hears_again_that_a_task_has_ended() {
+    let showing = |state| {
+        let mut shown = task(1);
+        shown.status.state = state;
+        shown
+    };
+    let mut world = World::start();
+    world.want(1, [task(1)]);
+    world.reported(1, TaskState::Running).await;
+    world.runtime.exit(task_id(1), ExitReason::Code(1));
+    world.reported(1, TaskState::Failed).await;
+    world.want(2, [showing(TaskState::Failed)]);
+    drop(world.applied.wait_for(|applied| *applied == 2).await.unwrap());
+    world.runtime.take_calls();
+    world.want(3, [showing(TaskState::Assigned)]);
+    world.reported(1, TaskState::Failed).await;
+    assert_eq!(world.runtime.take_calls(), []);
+}
+
 #[tokio::test(start_paused = true)]
 async fn jobs_that_finish_together_do_not_cause_a_round_each() {
     const TASKS: usize = 60;

@@ -9,20 +9,24 @@ use crate::volume_jobs::job::Job;
 use crate::volume_jobs::remove_dir;
 use crate::volume_jobs::repository::{DUMP_TAG, Open, PROCESS_TAG, open_all, store};
 use crate::volume_jobs::verify::{Stored, accept};
-use crate::volumes::Located;
+use crate::volumes::{Located, Role, Spare};
 use std::io::{self, BufReader, BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 use std::{fs, thread};
 use weft_proto::access::ExecSpec;
-use weft_proto::object::{CopyMode, JobEvent};
+use weft_proto::object::{CopyMode, DataId, JobEvent};
 use weft_proto::time::Timestamp;
 use weft_restic::ResticError;
 use weft_runtime::access::access_of;
 use weft_runtime::{ProgramEvent, TaskObservation};
-use weft_snapshot::{Source, apply};
+use weft_snapshot::{Source, apply, check_room};
 
+/// The directory with the layer, below the volume's work directory.
+const DIRECTORY: &str = "backup";
+/// A file in that, which exists while the layer has no copies.
+const EMPTIED: &str = "emptied";
 /// Files that tasks have written within this time are copied.
 const QUIET_TIME: Duration = Duration::from_secs(10 * 60);
 /// Number of attempts. The last one copies every file.
@@ -47,45 +51,89 @@ const IN_OVERLAY: [&str; 8] = [
     "sh",
 ];
 
+/// A volume whose backup fails does not keep the others from theirs.
 pub(super) fn run(job: &Job) -> io::Result<()> {
     let order = job.order();
-    let repositories = open_all(job, order.target()?)?;
+    let (repositories, _) = open_all(job, order.target()?)?;
     let volumes = order.job.names().map(|name| job.locate(name)).collect::<io::Result<Vec<_>>>()?;
-    let (mut stored, mut files) = (Vec::new(), Vec::new());
-    for (volume, repository) in volumes.iter().zip(&repositories) {
-        let dumped = repository.order.dump.as_ref().map(|it| dump(job, volume, repository, it));
-        stored.push(dumped.transpose()?);
-        files.extend(repository.order.dump.is_none().then_some((volume.clone(), repository)));
-    }
-    let mut of_files =
-        if files.is_empty() { Vec::new() } else { store_files(job, &files)? }.into_iter();
-    for (stored, repository) in stored.into_iter().zip(&repositories) {
-        if let Some(stored) = stored.or_else(|| of_files.next()) {
-            accept(job, repository, &stored)?;
+    let (files, dumps): (Vec<_>, Vec<_>) =
+        volumes.into_iter().zip(&repositories).partition(|(_, it)| it.order.dump.is_none());
+    let mut outcome = Ok(());
+    let mut finish = |(volume, repository): &(Located, &Open<'_>), stored: io::Result<Stored>| {
+        let data = DataId::known(volume.lineage);
+        let accepted = stored.and_then(|stored| accept(job, repository, &stored, data));
+        outcome = std::mem::replace(&mut outcome, Ok(())).and(accepted);
+    };
+    // Files first, because a dump may hang.
+    if let Some(first) = files.first() {
+        match with_layers(job, &files) {
+            Ok(stored) => files.iter().zip(stored).for_each(|(one, it)| finish(one, Ok(it))),
+            Err(error) => finish(first, Err(error)),
         }
     }
+    for one @ (volume, repository) in &dumps {
+        let command = repository.order.dump.as_deref().unwrap_or_default();
+        finish(one, dump(job, volume, repository, command));
+    }
+    outcome?;
     job.report(JobEvent::Done)
+}
+
+/// Stores the files of volumes, and gives the room of their copies back, however that ends.
+fn with_layers(job: &Job, files: &[(Located, &Open<'_>)]) -> io::Result<Vec<Stored>> {
+    let dirs = files.iter().map(|(volume, _)| Ok(job.work_dir(volume)?.join(DIRECTORY)));
+    let dirs = dirs.collect::<io::Result<Vec<PathBuf>>>()?;
+    dirs.iter().for_each(|dir| drop(fs::remove_file(dir.join(EMPTIED))));
+    let stored = store_files(job, files, &dirs);
+    let removed = dirs.iter().try_for_each(|dir| remove_unless_emptied(dir));
+    stored.and_then(|stored| removed.map(|()| stored))
+}
+
+/// Removes the layer in a work directory, if a backup was interrupted while it had copies of files.
+pub(super) fn drop_unfinished(spare: &Spare) -> io::Result<()> {
+    if spare.role == Role::Work {
+        remove_unless_emptied(&spare.dir.join(DIRECTORY))
+    } else {
+        Ok(())
+    }
+}
+
+fn remove_unless_emptied(dir: &Path) -> io::Result<()> {
+    if dir.join(EMPTIED).exists() { Ok(()) } else { remove_dir(dir) }
+}
+
+/// Keeps only the names and references of a layer. They take no room for content, and tell restic
+/// next time which files it need not read.
+fn empty(layer: &Copying, dir: &Path) -> io::Result<()> {
+    fill_layer(dir, &mut |out| layer.source.empty_files(out))?;
+    layer.finish(token(layer.referenced_before))?;
+    fs::write(dir.join(EMPTIED), "")
 }
 
 fn tags(volume: &Located) -> &'static [&'static str] {
     if volume.of_process { &["--tag", PROCESS_TAG] } else { &[] }
 }
 
-fn store_files(job: &Job, files: &[(Located, &Open<'_>)]) -> io::Result<Vec<Stored>> {
+fn store_files(
+    job: &Job,
+    files: &[(Located, &Open<'_>)],
+    dirs: &[PathBuf],
+) -> io::Result<Vec<Stored>> {
     let volumes: Vec<Located> = files.iter().map(|(volume, _)| volume.clone()).collect();
     let names: Vec<&str> = volumes.iter().map(|volume| volume.name.as_str()).collect();
-    measure(job, &volumes)?;
+    let sizes = measure(job, &volumes)?;
     let is_stop = job.order().job.mode == CopyMode::Stop;
-    let dirs = volumes.iter().map(|it| Ok(job.work_dir(it)?.join("backup")));
-    let dirs = dirs.collect::<io::Result<Vec<PathBuf>>>()?;
     let deliver = &mut |index: usize, fill: Fill<'_>| fill_layer(&dirs[index], fill);
-    let quiet_since = quiet_since(job, &names);
+    // Where copies could take half of the free room, only files that change from now on are copied.
+    let needed = sizes.iter().sum::<u64>().saturating_mul(2);
+    let has_room = volumes.iter().all(|volume| check_room(&volume.path, needed).is_ok());
+    let quiet_since = if has_room { quiet_since(job, &names) } else { job.now() };
     let mut parents: Vec<_> = files.iter().map(|(_, repository)| repository.parent()).collect();
     for attempt in 1..=ATTEMPTS {
         // Tasks are stopped only once.
         let references = (!is_stop && attempt < ATTEMPTS).then_some(quiet_since);
         let layers =
-            volumes.iter().zip(&dirs).map(|(volume, dir)| layer(job, volume, dir, references));
+            volumes.iter().zip(dirs).map(|(volume, dir)| layer(job, volume, dir, references));
         let mut layers = layers.collect::<io::Result<Vec<_>>>()?;
         let at = capture(job, &names, &mut layers, deliver)?;
         if is_stop {
@@ -111,7 +159,8 @@ fn store_files(job: &Job, files: &[(Located, &Open<'_>)]) -> io::Result<Vec<Stor
             let listing = layer.stats.listing;
             stored.push(snapshot.map(|snapshot| {
                 parents[index] = Some(snapshot.clone());
-                Stored { snapshot, entries: listing.entries, bytes: listing.bytes }
+                let (entries, bytes) = (listing.entries, listing.bytes);
+                Stored { snapshot, at, entries, bytes, allocated: sizes[index].min(bytes) }
             }));
         }
         let has_references = layers.iter().any(|layer| layer.stats.references > 0);
@@ -123,6 +172,7 @@ fn store_files(job: &Job, files: &[(Located, &Open<'_>)]) -> io::Result<Vec<Stor
         let is_void = has_references && layers.iter().any(|it| it.stats.broken_references > 0);
         let is_retried = |it: &Result<_, _>| matches!(it, Ok(_) | Err(ResticError::Incomplete(_)));
         if !is_void || !stored.iter().all(is_retried) {
+            layers.iter().zip(dirs).try_for_each(|(layer, dir)| empty(layer, dir))?;
             return stored.into_iter().collect::<Result<_, _>>().map_err(io::Error::other);
         }
     }
@@ -247,9 +297,10 @@ fn dump(job: &Job, volume: &Located, repository: &Open<'_>, command: &str) -> io
         }
     };
     let args = [&["--stdin", "--stdin-filename", "dump", "--tag", DUMP_TAG], tags(volume)].concat();
-    let snapshot = repository
-        .locking(|| store(job, repository.backup(job.now(), None, &args).feed(&mut feed)));
+    let at = job.now();
+    let snapshot =
+        repository.locking(|| store(job, repository.backup(at, None, &args).feed(&mut feed)));
     let snapshot = snapshot.map_err(io::Error::other)?;
     job.progress(|progress| progress.total_bytes += bytes);
-    Ok(Stored { snapshot, entries: 1, bytes })
+    Ok(Stored { snapshot, at, entries: 1, bytes, allocated: bytes })
 }

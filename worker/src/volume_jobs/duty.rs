@@ -2,7 +2,7 @@
 
 use crate::volume_jobs::job::{Job, Order};
 use crate::volume_jobs::{
-    backup, receive, rest_server, restore, send, state_backup, switch, verify,
+    backup, forget, list, receive, rest_server, restore, send, state_backup, switch, verify,
 };
 use std::io;
 use std::time::Duration;
@@ -21,12 +21,15 @@ pub(super) enum Duty {
     Backup,
     StateBackup,
     Verify,
+    List,
     /// With the start of the attempt, since a required restore has several.
     Restore(Timestamp),
     /// Serves a target on this node's disk.
     Serve,
     Install,
     Discard,
+    /// Deletes a backup.
+    Forget,
     CleanUp,
 }
 
@@ -44,6 +47,8 @@ impl Duty {
         }
         match job.kind {
             JobKind::Move | JobKind::Standby => Some(Duty::Send),
+            JobKind::ClusterBackup | JobKind::Verify if job.is_listing() => Some(Duty::List),
+            JobKind::Discard if job.target.is_some() => Some(Duty::Forget),
             JobKind::Backup => Some(Duty::Backup),
             JobKind::ClusterBackup => Some(Duty::StateBackup),
             JobKind::Verify => Some(Duty::Verify),
@@ -70,7 +75,7 @@ impl Duty {
                 return;
             }
         }
-        if !matches!(job.order().job.kind, JobKind::Standby) {
+        if job.order().job.kind != JobKind::Standby && self != Duty::List {
             info!(duty = ?self, "this node has done its part in the {what}");
         }
     }
@@ -82,6 +87,8 @@ impl Duty {
             Duty::Backup => backup::run(job),
             Duty::StateBackup => state_backup::run(job),
             Duty::Verify => verify::run(job),
+            Duty::List => list::run(job),
+            Duty::Forget => forget::run(job),
             Duty::Restore(_) => restore::run(job),
             Duty::Serve => rest_server::serve(job),
             Duty::Install => switch::install(job),

@@ -16,9 +16,8 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use weft_proto::convert::{ConvertError, read_credentials};
 use weft_proto::object::{
-    BackupLocation, BackupRecord, Credentials, JobEvent, JobProgress, VolumeJob,
+    BackupLocation, BackupRecord, Credentials, DataId, JobEvent, JobProgress, VolumeJob,
 };
-use weft_proto::spec::Retention;
 use weft_proto::time::Timestamp;
 use weft_proto::{Name, SecretText, wire};
 
@@ -43,6 +42,11 @@ pub(super) struct Target {
     pub(super) location: BackupLocation,
     pub(super) credentials: Credentials,
     pub(super) access_token: SecretText,
+    /// Tells this cluster's snapshots from those of another with the same state.
+    pub(super) writer: Option<Timestamp>,
+    pub(super) append_only: bool,
+    /// A listing also reports the repositories that the newest backup of the state has.
+    pub(super) read_catalog: bool,
     /// In the order of the job's volumes.
     pub(super) repositories: Vec<RepositoryOrder>,
 }
@@ -52,7 +56,10 @@ pub(super) struct RepositoryOrder {
     pub(super) path: String,
     pub(super) password: SecretText,
     pub(super) create: bool,
-    pub(super) keep: Retention,
+    /// It is not known to exist.
+    pub(super) optional: bool,
+    /// For a volume whose directory has no ID.
+    pub(super) data: Option<DataId>,
     pub(super) dump: Option<String>,
 }
 
@@ -64,7 +71,8 @@ impl TryFrom<wire::JobOrder> for Order {
             path: one.path,
             password: one.password.into(),
             create: one.create,
-            keep: one.keep.parse().unwrap_or_default(),
+            optional: one.optional,
+            data: DataId::known(one.data_id),
             dump: Some(one.dump).filter(|dump| !dump.is_empty()),
         };
         let target = match wire.location.as_str() {
@@ -77,6 +85,9 @@ impl TryFrom<wire::JobOrder> for Order {
                 location: location.parse().map_err(ConvertError::new)?,
                 credentials: read_credentials(wire.credentials)?,
                 access_token: wire.access_token.into(),
+                writer: (wire.writer_ms != 0).then(|| Timestamp::from_millis(wire.writer_ms)),
+                append_only: wire.append_only,
+                read_catalog: wire.read_catalog,
                 repositories: wire.repositories.into_iter().map(repository).collect(),
             }),
         };
@@ -98,8 +109,9 @@ pub(super) struct Job {
     pub(super) handle: Handle,
     pub(super) orders: watch::Receiver<Arc<Order>>,
     progress: Arc<Mutex<JobProgress>>,
-    /// What the repositories have, as far as the job got.
+    /// What the repositories had when they were last listed.
     pub(super) backups: Mutex<Vec<Vec<BackupRecord>>>,
+    warnings: Mutex<Vec<String>>,
     reporter: JoinHandle<()>,
 }
 
@@ -135,6 +147,7 @@ impl Job {
             orders,
             progress,
             backups: Mutex::default(),
+            warnings: Mutex::default(),
             reporter,
         }
     }
@@ -201,12 +214,40 @@ impl Job {
         if self.is_cancelled() { Err(cancelled()) } else { Ok(()) }
     }
 
+    /// Notes something that users must know even if the job succeeds.
+    pub(super) fn warn(&self, warning: String) {
+        tracing::warn!("the {}: {warning}", self.order().job.describe());
+        self.warnings.lock().push(warning);
+    }
+
     pub(super) fn report(&self, event: JobEvent) -> io::Result<()> {
-        self.report_with(event, 0, String::new())
+        let warnings = self.warnings.lock().join("; ");
+        self.report_with(event, 0, warnings)
     }
 
     /// Returns once the managers have recorded an event.
     pub(super) fn report_with(&self, event: JobEvent, token: u64, error: String) -> io::Result<()> {
+        self.send(event, wire::JobReport { token, error, ..wire::JobReport::default() }).map(drop)
+    }
+
+    /// Reports what the repositories have, and returns what the managers make of that.
+    ///
+    /// # Errors
+    /// They have ended the job.
+    pub(super) fn consult(&self, report: wire::JobReport) -> io::Result<wire::JobReportResponse> {
+        let response = self.send(JobEvent::Progress, report)?;
+        if response.ended {
+            Err(io::Error::other("the managers have ended it"))
+        } else {
+            Ok(response)
+        }
+    }
+
+    fn send(
+        &self,
+        event: JobEvent,
+        report: wire::JobReport,
+    ) -> io::Result<wire::JobReportResponse> {
         let repository = |backups: &Vec<BackupRecord>| wire::BackupRepository {
             backups: backups.iter().map(Into::into).collect(),
             ..wire::BackupRepository::default()
@@ -215,14 +256,15 @@ impl Job {
             job_id: self.order().job.id.to_string(),
             event: event.to_string(),
             progress: Some((&*self.progress.lock()).into()),
-            token,
-            error,
             repositories: self.backups.lock().iter().map(repository).collect(),
+            ..report
         };
-        while self.wait(self.setting.managers.report(report.clone()))?.is_err() {
+        loop {
+            if let Ok(response) = self.wait(self.setting.managers.report(report.clone()))? {
+                return Ok(response);
+            }
             self.sleep(RETRY_DELAY)?;
         }
-        Ok(())
     }
 
     pub(super) fn locate(&self, name: &str) -> io::Result<Located> {

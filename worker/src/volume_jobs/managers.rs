@@ -74,11 +74,14 @@ impl ManagerCalls {
         read.collect::<Result<_, _>>().map_err(|error| error.to_string())
     }
 
-    pub(super) async fn report(&self, report: wire::JobReport) -> Result<(), String> {
+    pub(super) async fn report(
+        &self,
+        report: wire::JobReport,
+    ) -> Result<wire::JobReportResponse, String> {
         let send = |mut client: Client| {
             let report = report.clone();
             async move { client.report(report).await }
         };
-        self.call(send).await.map(drop)
+        self.call(send).await
     }
 }

@@ -7,8 +7,10 @@
 mod backup;
 mod capture;
 mod duty;
+mod forget;
 mod job;
 mod link;
+mod list;
 mod managers;
 mod receive;
 mod repository;
@@ -16,12 +18,13 @@ mod rest_server;
 mod restore;
 mod send;
 mod state_backup;
+mod sweep;
 mod switch;
 mod verify;
 
 pub(crate) use managers::ManagerCalls;
 
-use crate::volumes::{DataRequests, NodeData, Role};
+use crate::volumes::{DataRequests, NodeData};
 use duty::Duty;
 use job::{Job, Order};
 use std::collections::BTreeMap;
@@ -30,7 +33,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 use tokio::sync::{Notify, watch};
-use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::task::JoinHandle;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
@@ -87,6 +90,7 @@ impl JobRunner {
         // The digest for which the managers last had no orders.
         let mut idle_at = Some(0);
         let rounds = async {
+            sweep::after_crash(&self.setting.data).await;
             loop {
                 let digest = requests.borrow_and_update().as_ref().map_or(0, |it| it.jobs);
                 let is_busy = idle_at != Some(digest)
@@ -130,7 +134,10 @@ impl JobRunner {
         });
         for order in &orders {
             let is_in_the_way = |(id, started): (&VolumeJobId, &Started)| {
-                let shares = started.order.borrow().job.names().any(|name| order.job.has(name));
+                let other = &started.order.borrow().job;
+                let shares = other.names().any(|name| order.job.has(name))
+                    && !other.is_listing()
+                    && !order.job.is_listing();
                 *id == order.job.id || shares && !started.ended.is_cancelled()
             };
             if let Some(duty) =
@@ -170,31 +177,13 @@ impl JobRunner {
         Started { duty, order, cancel, ended }
     }
 
-    /// Deletes the spares that have expired or were given up, in the background.
+    /// Tidies the spares up, in the background.
     fn sweep(&mut self) {
         if self.sweep.as_ref().is_some_and(|sweep| !sweep.is_finished()) {
             return;
         }
         let (data, now) = (Arc::clone(&self.setting.data), self.setting.clock.timestamp());
-        self.sweep = Some(tokio::spawn(async move {
-            for (id, spare) in data.spares().await {
-                if spare.role != Role::Trash && spare.expires.is_none_or(|at| at > now) {
-                    continue;
-                }
-                let remove = async {
-                    data.update_spares(|all| {
-                        _ = all.entry(id).and_modify(|it| it.role = Role::Trash)
-                    })
-                    .await?;
-                    let removed = spawn_blocking(move || remove_dir(&spare.dir)).await;
-                    removed.map_err(|it| it.to_string())?.map_err(|it| it.to_string())?;
-                    data.update_spares(|all| _ = all.remove(&id)).await
-                };
-                if let Err(error) = remove.await {
-                    warn!(error, "cannot delete a spare copy");
-                }
-            }
-        }));
+        self.sweep = Some(tokio::spawn(async move { sweep::sweep(&data, now).await }));
     }
 }
 

@@ -16,12 +16,23 @@ use weft_snapshot::{Pass, Source, Spool, apply, check_room, copy_pass, survey, s
 
 /// Serves the sender for as long as the job lasts: it may have to start over after the commit.
 pub(super) fn run(job: &Job) -> io::Result<()> {
+    let served = serve(job);
+    let mut own = job.spares().into_values().filter(|spare| job.order().job.has(&spare.volume));
+    served.and(own.try_for_each(|spare| drop_journal(&spare)))
+}
+
+fn serve(job: &Job) -> io::Result<()> {
     loop {
         match session(job) {
             Err(error) if link::is_broken(&error) => job.sleep(link::RETRY_DELAY / 5)?,
             ended => return ended,
         }
     }
+}
+
+/// Gives the room of changes back that will never be applied to a spare.
+pub(super) fn drop_journal(spare: &Spare) -> io::Result<()> {
+    if spare.journal { Ok(()) } else { remove_dir(&journal(spare)) }
 }
 
 fn session(job: &Job) -> io::Result<()> {

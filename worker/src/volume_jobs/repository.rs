@@ -9,14 +9,22 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use weft_proto::object::{BackupLocation, JobKind, repository_path};
+use weft_proto::object::{BackupLocation, BackupRecord, DataId, JobKind, repository_path};
 use weft_proto::time::Timestamp;
+use weft_proto::wire;
 use weft_restic::{Call, Repository, ResticError, Snapshot};
 
-/// Tags of snapshots: the output of a command; a volume of tasks without an image; the size.
+/// Tags of snapshots: the output of a command; a volume of tasks without an image; the size, with and
+/// without holes; the ID of the data; and the cluster that has made it.
 pub(super) const DUMP_TAG: &str = "weft-dump";
 pub(super) const PROCESS_TAG: &str = "weft-process";
 pub(super) const BYTES_TAG: &str = "weft-bytes=";
+pub(super) const ALLOCATED_TAG: &str = "weft-allocated=";
+pub(super) const DATA_TAG: &str = "weft-data=";
+pub(super) const WRITER_TAG: &str = "weft-writer=";
+
+/// Maximum number of backups that are reported of a repository. Only an append-only one gets more.
+const MAX_REPORTED: usize = 5_000;
 
 /// restic ends with the daemon, and yields to tasks.
 const WRAPPER: [&str; 6] = ["setpriv", "--pdeathsig", "KILL", "nice", "-n", "5"];
@@ -25,6 +33,8 @@ const WRAPPER: [&str; 6] = ["setpriv", "--pdeathsig", "KILL", "nice", "-n", "5"]
 pub(super) struct Open<'a> {
     pub(super) restic: Repository,
     pub(super) order: &'a RepositoryOrder,
+    /// Its place among those of the job.
+    pub(super) index: usize,
     /// As they were when it was opened, oldest first.
     pub(super) snapshots: Vec<Snapshot>,
     /// Has what this node remembers about it.
@@ -32,13 +42,41 @@ pub(super) struct Open<'a> {
     _forwarder: Option<Forwarder>,
 }
 
-/// Opens all of the job's repositories, and creates those that it may.
-pub(super) fn open_all<'a>(job: &Job, target: &'a Target) -> io::Result<Vec<Open<'a>>> {
+/// Opens all of the job's repositories, and creates those that it may. Returns what the managers say to
+/// their backups, before anything is added or removed.
+pub(super) fn open_all<'a>(
+    job: &Job,
+    target: &'a Target,
+) -> io::Result<(Vec<Open<'a>>, wire::JobReportResponse)> {
     job.step("opening the target");
-    target.repositories.iter().map(|order| open(job, target, order)).collect()
+    let repositories =
+        target.repositories.iter().enumerate().map(|(at, it)| open(job, target, at, it));
+    let repositories = repositories.collect::<io::Result<Vec<_>>>()?;
+    *job.backups.lock() = repositories.iter().map(|it| records(&it.snapshots)).collect();
+    let response = job.consult(wire::JobReport { opened: true, ..wire::JobReport::default() })?;
+    Ok((repositories, response))
 }
 
-fn open<'a>(job: &Job, target: &Target, order: &'a RepositoryOrder) -> io::Result<Open<'a>> {
+fn records(snapshots: &[Snapshot]) -> Vec<BackupRecord> {
+    let record = |it: &Snapshot| BackupRecord {
+        snapshot: it.id.clone(),
+        at: it.at,
+        bytes: it.number(BYTES_TAG).unwrap_or(0),
+        dump: it.has(DUMP_TAG),
+        data: it.number(DATA_TAG).and_then(DataId::known),
+        writer: it.number(WRITER_TAG).map(Timestamp::from_millis),
+        ..BackupRecord::default()
+    };
+    let verified = || snapshots.iter().filter(|it| it.is_verified());
+    verified().skip(verified().count().saturating_sub(MAX_REPORTED)).map(record).collect()
+}
+
+fn open<'a>(
+    job: &Job,
+    target: &Target,
+    index: usize,
+    order: &'a RepositoryOrder,
+) -> io::Result<Open<'a>> {
     let (setting, mut forwarder) = (&job.setting, None);
     let location = match &target.location {
         BackupLocation::Node(node) if *node == setting.me => {
@@ -57,18 +95,12 @@ fn open<'a>(job: &Job, target: &Target, order: &'a RepositoryOrder) -> io::Resul
     };
     let id = job.order().job.target.map(|id| id.to_string()).unwrap_or_default();
     let dir = setting.state_dir.join("restic").join(id).join(&order.path);
-    DirBuilder::new().recursive(true).mode(0o700).create(&dir)?;
-    // What a restic that was killed has left.
-    for entry in fs::read_dir(&dir)? {
-        let entry = entry?;
-        if entry.file_name().as_encoded_bytes().starts_with(b"restic-temp") {
-            fs::remove_file(entry.path())?;
-        }
-    }
+    // A listing may run beside another job, whose files these are.
+    let work_dir = (!job.order().job.is_listing()).then(|| prepare(&dir)).transpose()?;
     let cancel = job.cancel.clone();
     let restic = Repository {
         wrapper: WRAPPER.map(Into::into).into(),
-        work_dir: Some(dir.clone()),
+        work_dir,
         is_cancelled: Arc::new(move || cancel.is_cancelled()),
         ..Repository::new(location, order.password.clone(), target.credentials.clone())
     };
@@ -81,15 +113,29 @@ fn open<'a>(job: &Job, target: &Target, order: &'a RepositoryOrder) -> io::Resul
             }
             Err(other) => Err(other),
         },
+        Err(ResticError::NoRepository(_)) if order.optional => Ok(Vec::new()),
         listed => listed,
     };
     Ok(Open {
         restic,
         order,
+        index,
         snapshots: snapshots.map_err(io::Error::other)?,
         dir,
         _forwarder: forwarder,
     })
+}
+
+/// Creates restic's work directory, without what a restic that was killed has left.
+fn prepare(dir: &Path) -> io::Result<PathBuf> {
+    DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
+    for entry in fs::read_dir(dir)? {
+        let entry = entry?;
+        if entry.file_name().as_encoded_bytes().starts_with(b"restic-temp") {
+            fs::remove_file(entry.path())?;
+        }
+    }
+    Ok(dir.to_owned())
 }
 
 /// Keeps backups from going to the node's own disk, below a mount point with nothing mounted on it.
@@ -123,6 +169,15 @@ impl Open<'_> {
         args.extend(["--time", &time, "--tag", &tag]);
         args.extend(parent.map_or(vec!["--force"], |parent| vec!["--parent", parent]));
         self.restic.call(&[&args, more].concat())
+    }
+
+    /// Lists the snapshots again, also for the job's next report.
+    pub(super) fn list(&self, job: &Job) -> io::Result<Vec<Snapshot>> {
+        let snapshots = self.restic.snapshots().map_err(io::Error::other)?;
+        if let Some(backups) = job.backups.lock().get_mut(self.index) {
+            *backups = records(&snapshots);
+        }
+        Ok(snapshots)
     }
 
     /// Returns the snapshot from which restic learns which files it has read before.

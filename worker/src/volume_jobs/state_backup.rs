@@ -22,12 +22,12 @@ pub(super) fn run(job: &Job) -> io::Result<()> {
     let target = order.target()?;
     // The state has the cluster's keys, so it stays off the disk.
     let dir = job.setting.run_dir.join(format!("backup-{}", target.name));
-    for repository in open_all(job, target)? {
+    for repository in open_all(job, target)?.0 {
         remove_dir(&dir)?;
         fs::create_dir(&dir)?;
         let stored = store_state(job, &repository, &dir);
         remove_dir(&dir)?;
-        accept(job, &repository, &stored?)?;
+        accept(job, &repository, &stored?, None)?;
     }
     job.report(JobEvent::Done)
 }
@@ -70,5 +70,11 @@ fn store_state(job: &Job, repository: &Open<'_>, dir: &Path) -> io::Result<Store
     });
     let directories = if files.len() > 1 { 2 } else { 0 };
     let entries = files.len() as u64 + directories;
-    Ok(Stored { snapshot: snapshot.map_err(io::Error::other)?, entries, bytes })
+    Ok(Stored {
+        snapshot: snapshot.map_err(io::Error::other)?,
+        at,
+        entries,
+        bytes,
+        allocated: bytes,
+    })
 }

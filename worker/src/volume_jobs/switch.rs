@@ -2,19 +2,11 @@
 
 use crate::volume_jobs::job::Job;
 use crate::volume_jobs::{receive, send};
-use crate::volumes::{Role, Spare};
+use crate::volumes::{Role, Spare, remove_id};
 use std::io;
-use std::time::Duration;
 use tracing::error;
 use weft_proto::object::{DataChoice, JobEvent, JobKind, JobPhase, JobVolume, VolumeJob};
 use weft_snapshot::{Pass, Source, survey};
-
-/// How long the old copy of a volume that has moved is kept.
-const KEEP_RETIRED: Duration = Duration::from_secs(24 * 60 * 60);
-
-fn is_complete(spare: &Spare) -> bool {
-    matches!(spare.role, Role::Standby | Role::Retired | Role::Diverged)
-}
 
 /// Installs the job's copies. The managers see from the node's report that this is done.
 pub(super) fn install(job: &Job) -> io::Result<()> {
@@ -26,7 +18,7 @@ pub(super) fn install(job: &Job) -> io::Result<()> {
         }
         let is_wanted = |spare: &Spare| match order.job.kind == JobKind::Recover {
             true => {
-                spare.volume == volume.origin && Some(spare.at) == volume.at && is_complete(spare)
+                spare.volume == volume.origin && Some(spare.at) == volume.at && spare.is_complete()
             }
             false => {
                 spare.volume == volume.name
@@ -41,6 +33,10 @@ pub(super) fn install(job: &Job) -> io::Result<()> {
         if !spare.data().is_dir() {
             return Err(io::Error::other(format!("{} was deleted", spare.data().display())));
         }
+        if order.job.kind == JobKind::Recover {
+            // Backups and other copies of its data may have later writes, and must outlast it.
+            remove_id(&spare.data())?;
+        }
         missing.push((volume, id));
     }
     for (volume, id) in missing {
@@ -52,7 +48,8 @@ pub(super) fn install(job: &Job) -> io::Result<()> {
 
 /// Records the size of the data that was put aside.
 fn measure(job: &Job, name: &str) -> io::Result<()> {
-    let unmeasured = |spare: &Spare| spare.volume == name && is_complete(spare) && spare.bytes == 0;
+    let unmeasured =
+        |spare: &Spare| spare.volume == name && spare.is_complete() && spare.bytes == 0;
     for (id, spare) in job.spares().into_iter().filter(|(_, spare)| unmeasured(spare)) {
         let bytes = survey(&spare.data(), 0).map_or(0, |found| found.allocated);
         job.update_spare(id, |spare| spare.bytes = bytes)?;
@@ -60,11 +57,11 @@ fn measure(job: &Job, name: &str) -> io::Result<()> {
     Ok(())
 }
 
-/// Deletes spare copies on a user's request, or a standby that is not needed any more.
+/// Deletes the spare copies that a user or the managers have given up.
 pub(super) fn discard(job: &Job) -> io::Result<()> {
     let order = job.order();
     job.change(job.setting.data.update_spares(|all| {
-        for spare in all.values_mut().filter(|spare| is_complete(spare)) {
+        for spare in all.values_mut().filter(|spare| spare.is_complete()) {
             let is_meant = |volume: &JobVolume| {
                 volume.name == spare.volume && volume.at.is_none_or(|at| at == spare.at)
             };
@@ -98,7 +95,7 @@ pub(super) fn clean_up(job: &Job) -> io::Result<()> {
     job.report(JobEvent::Cleaned)
 }
 
-/// Reads the old copy of a moved volume in full. It may expire only if the new one got all of it.
+/// Reads the old copy of a moved volume in full. The managers delete it only if the new one got all of it.
 fn compare(
     job: &Job,
     moved: &VolumeJob,
@@ -125,8 +122,8 @@ fn compare(
     job.change(job.setting.data.update_spares(|all| {
         for (other, spare) in all.iter_mut().filter(|(_, spare)| spare.volume == name) {
             if other == id && changes == 0 {
-                (spare.role, spare.expires) = (Role::Retired, Some(now.after(KEEP_RETIRED)));
-            } else if other == work_id || spare.role == Role::Retired {
+                spare.role = Role::Retired;
+            } else if other == work_id {
                 spare.role = Role::Trash;
             }
         }

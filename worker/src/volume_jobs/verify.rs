@@ -1,12 +1,17 @@
-//! Reads backups back, lets them count, and removes those that are no longer kept.
+//! Reads backups back, and lets them count.
 
+use crate::volume_jobs::forget::forget;
 use crate::volume_jobs::job::Job;
-use crate::volume_jobs::repository::{BYTES_TAG, DUMP_TAG, Open, open_all};
+use crate::volume_jobs::repository::{
+    ALLOCATED_TAG, BYTES_TAG, DATA_TAG, Open, WRITER_TAG, open_all,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::{fs, io};
-use weft_proto::object::{BackupRecord, JobEvent};
+use weft_proto::object::{DataId, JobEvent};
 use weft_proto::spec::Digester;
+use weft_proto::time::Timestamp;
+use weft_proto::wire;
 use weft_restic::{ResticError, Snapshot, VERIFIED};
 
 /// A repository with no more packs than this is read in full every time.
@@ -20,8 +25,11 @@ const CHECKED: &str = "checked.json";
 /// A snapshot that does not count yet, and what it should have.
 pub(super) struct Stored {
     pub(super) snapshot: String,
+    pub(super) at: Timestamp,
     pub(super) entries: u64,
     pub(super) bytes: u64,
+    /// Without the holes of sparse files.
+    pub(super) allocated: u64,
 }
 
 /// What this node has read of a repository.
@@ -35,53 +43,74 @@ struct Checked {
 /// Reads all backups in the job's repositories.
 pub(super) fn run(job: &Job) -> io::Result<()> {
     let order = job.order();
-    for repository in open_all(job, order.target()?)? {
+    for repository in open_all(job, order.target()?)?.0 {
         job.step("reading all backups");
         drop(fs::remove_file(repository.dir.join(CHECKED)));
-        read_back(job, &repository)?;
-        job.backups.lock().push(records(&repository.snapshots));
+        read_back(job, &repository).map_err(damaged)?;
     }
     job.report(JobEvent::Done)
 }
 
-/// Verifies a snapshot and tags it. Only then are older ones removed.
-pub(super) fn accept(job: &Job, repository: &Open<'_>, stored: &Stored) -> io::Result<()> {
+/// Verifies a snapshot of `data`, and tags it. Only then are older ones removed.
+pub(super) fn accept(
+    job: &Job,
+    repository: &Open<'_>,
+    stored: &Stored,
+    data: Option<DataId>,
+) -> io::Result<()> {
     job.step("reading the backup back");
-    let restic = &repository.restic;
     compare_tree(repository, stored)?;
-    read_back(job, repository)?;
-    let tags = format!("{VERIFIED},{BYTES_TAG}{}", stored.bytes);
-    let tagged =
-        repository.locking(|| restic.call(&["tag", "--add", &tags, &stored.snapshot]).run());
-    let mut snapshots = tagged.and_then(|()| restic.snapshots()).map_err(io::Error::other)?;
-    let times = snapshots.iter().filter(|it| it.is_verified()).map(|it| it.at).collect();
-    let kept = repository.order.keep.keep(&times);
-    // Snapshots that people have made themselves are not Weft's to remove.
-    let is_own = |it: &Snapshot| it.number::<i64>(Snapshot::TIME_TAG).is_some();
-    let is_old = |it: &mut Snapshot| is_own(it) && !(it.is_verified() && kept.contains(&it.at));
-    let old: Vec<String> = snapshots.extract_if(.., is_old).map(|it| it.id).collect();
-    job.backups.lock().push(records(&snapshots));
-    if old.is_empty() {
-        return Ok(());
+    match read_back(job, repository) {
+        // Damage to older backups must not keep new ones from counting.
+        Err(error @ ResticError::Failed(_)) => {
+            repository.restic.read(&["dump", &stored.snapshot, "/"]).run().map_err(damaged)?;
+            job.warn(format!("the new backup is intact, but {}", damaged(error)));
+        }
+        checked => checked.map_err(io::Error::other)?,
     }
-    job.step("removing old backups");
-    // The managers list the new one now, in case this node is lost meanwhile.
-    job.report(JobEvent::Progress)?;
-    let args: Vec<&str> =
-        ["forget", "--prune"].into_iter().chain(old.iter().map(String::as_str)).collect();
-    repository.locking(|| restic.call(&args).run()).map_err(|error| {
-        io::Error::other(format!("the backup is stored, but old ones cannot be removed: {error}"))
-    })
+    let snapshots = tag(job, repository, stored, data.or(repository.order.data))?;
+    let report = wire::JobReport {
+        stored: u32::try_from(repository.index).ok(),
+        ..wire::JobReport::default()
+    };
+    let mut old = job.consult(report)?.expired;
+    if !job.order().target()?.append_only {
+        // Left by backups that have failed. Those that people have made themselves have no such tag.
+        let is_own = |it: &&Snapshot| it.number::<i64>(Snapshot::TIME_TAG).is_some();
+        old.extend(
+            snapshots.iter().filter(is_own).filter(|it| !it.is_verified()).map(|it| it.id.clone()),
+        );
+    }
+    if let Err(error) = forget(job, repository, &old) {
+        job.warn(format!("the backup is stored, but {error}"));
+    }
+    Ok(())
 }
 
-pub(super) fn records(snapshots: &[Snapshot]) -> Vec<BackupRecord> {
-    let record = |it: &Snapshot| BackupRecord {
-        snapshot: it.id.clone(),
-        at: it.at,
-        bytes: it.number(BYTES_TAG).unwrap_or(0),
-        dump: it.has(DUMP_TAG),
-    };
-    snapshots.iter().filter(|it| it.is_verified()).map(record).collect()
+/// Marks a snapshot as verified, and returns the listing that shows it so.
+fn tag(
+    job: &Job,
+    repository: &Open<'_>,
+    stored: &Stored,
+    data: Option<DataId>,
+) -> io::Result<Vec<Snapshot>> {
+    let mut tags =
+        format!("{VERIFIED},{BYTES_TAG}{},{ALLOCATED_TAG}{}", stored.bytes, stored.allocated);
+    tags.extend(data.map(|data| format!(",{DATA_TAG}{}", data.0)));
+    tags.extend(job.order().target()?.writer.map(|at| format!(",{WRITER_TAG}{}", at.as_millis())));
+    // restic stores the snapshot anew, and deletes the old one. It may exit with 0 if the first step
+    // fails, and with an error if only the second does, as in an append-only target.
+    let call = || repository.restic.call(&["tag", "--add", &tags, &stored.snapshot]).run();
+    let tagged = repository.locking(call);
+    let snapshots = repository.list(job)?;
+    if snapshots.iter().any(|it| it.is_verified() && it.at == stored.at) {
+        return Ok(snapshots);
+    }
+    let said = tagged.err().map(|error| format!(": {error}")).unwrap_or_default();
+    Err(io::Error::other(format!(
+        "the target has not stored the tag {VERIFIED}, so this backup does not count, and no older one \
+         was removed; check that the target takes new files, and lets restic delete those in locks/{said}"
+    )))
 }
 
 #[derive(Deserialize)]
@@ -113,15 +142,15 @@ fn compare_tree(repository: &Open<'_>, stored: &Stored) -> io::Result<()> {
 }
 
 /// Reads the packs that this node has not read before, and each day a part of the others.
-fn read_back(job: &Job, repository: &Open<'_>) -> io::Result<()> {
+fn read_back(job: &Job, repository: &Open<'_>) -> Result<(), ResticError> {
     let (restic, path) = (&repository.restic, repository.dir.join(CHECKED));
     let known = fs::read(&path).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
     let (known, day): (Checked, _) = (known.unwrap_or_default(), job.now().as_millis() / DAY_MS);
-    let listed = restic.read(&["list", "packs"]).output().map_err(io::Error::other)?;
+    let listed = restic.read(&["list", "packs"]).output()?;
     let packs: BTreeSet<String> =
         String::from_utf8_lossy(&listed).lines().map(str::to_owned).collect();
     let new: Vec<&String> = packs.difference(&known.packs).collect();
-    // After damage was found, no backup counts until everything could be read again.
+    // After damage was found, everything is read again until it is gone.
     drop(fs::remove_file(&path));
     let part = format!("--read-data-subset={}/{PARTS}", day % PARTS + 1);
     let mut check = vec!["check"];
@@ -131,19 +160,19 @@ fn read_back(job: &Job, repository: &Open<'_>) -> io::Result<()> {
         new.into_iter().try_for_each(|pack| read_pack(repository, pack))?;
         check.extend((day != known.day).then_some(part.as_str()));
     }
-    restic.read(&check).run().map_err(damaged)?;
-    fs::write(path, serde_json::to_vec(&Checked { packs, day })?)
+    restic.read(&check).run()?;
+    Ok(fs::write(path, serde_json::to_vec(&Checked { packs, day }).map_err(io::Error::from)?)?)
 }
 
 /// A pack is named after its hash.
-fn read_pack(repository: &Open<'_>, pack: &str) -> io::Result<()> {
+fn read_pack(repository: &Open<'_>, pack: &str) -> Result<(), ResticError> {
     let mut digester = Digester::default();
     let read = repository.restic.read(&["cat", "pack", pack]);
-    read.stream(|output| io::copy(output, &mut digester).map(drop)).map_err(damaged)?;
+    read.stream(|output| io::copy(output, &mut digester).map(drop))?;
     if digester.finish().hex() == pack {
         return Ok(());
     }
-    Err(damaged(ResticError::Failed(format!("pack {pack} does not match its hash"))))
+    Err(ResticError::Failed(format!("pack {pack} does not match its hash")))
 }
 
 fn damaged(error: ResticError) -> io::Error {
@@ -151,6 +180,7 @@ fn damaged(error: ResticError) -> io::Error {
         return io::Error::other(error);
     }
     io::Error::other(format!(
-        "the backups in the target are damaged or cannot be read; back up to another target now: {error}"
+        "backups in the target are damaged or cannot be read; back up to another target now, and see \
+         \"Damaged backups\" in the guide to backups: {error}"
     ))
 }

@@ -1,19 +1,21 @@
 //! Looks at a volume's directory or a bind mount's source on disk. Blocks, on a network file system
 //! possibly for ever.
 
-use rustix::fs::{XattrFlags, getxattr, setxattr, statfs};
+use rustix::fs::{XattrFlags, getxattr, lremovexattr, setxattr, statfs};
+use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 use std::fs::{self, DirEntry, File, Metadata};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use weft_proto::object::DataId;
 use weft_proto::time::Timestamp;
 use weft_runtime::engine::has_only_deployed_files;
 
 /// Extended attribute of a volume's directory with its [`DataId`]. A file would keep `initdb` from
 /// using the directory, and containers can neither see nor change the namespace `trusted`.
-pub(crate) const ID_ATTRIBUTE: &str = "trusted.weft.data";
+const ID_ATTRIBUTE: &str = "trusted.weft.data";
 
 /// Maximum number of entries that one inspection reads: about 50 ms with a warm cache.
 const MAX_ENTRIES: usize = 20_000;
@@ -38,11 +40,6 @@ const SHARED: [u32; 13] = [
 
 /// Magic numbers of tmpfs and ramfs.
 const IN_MEMORY: [u32; 2] = [0x0102_1994, 0x8584_58f6];
-
-/// Tells a volume from a later one of the same name.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(transparent)]
-pub(super) struct DataId(pub(super) u64);
 
 /// Changes whenever a file in a directory tree is created, written or removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -86,6 +83,8 @@ pub(super) struct Query {
     pub(super) walk: bool,
     /// Gives it this ID unless it has one.
     pub(super) mark: Option<DataId>,
+    /// An ID that it does not keep if it is empty.
+    pub(super) former: Option<DataId>,
 }
 
 pub(super) fn inspect(path: &Path, query: Query) -> Found {
@@ -114,9 +113,12 @@ fn try_inspect(path: &Path, query: Query) -> io::Result<Found> {
         },
         touched: root.modified()?.into(),
         in_memory: !query.volume && IN_MEMORY.contains(&kind),
-        id: query.volume.then(|| read_id(path).or_else(|| write_id(path, query.mark?))).flatten(),
         ..Files::default()
     };
+    if query.volume {
+        let own = read_id(path).filter(|id| !files.empty || Some(*id) != query.former);
+        files.id = own.or_else(|| write_id(path, query.mark?));
+    }
     if query.walk {
         (files.fingerprint, files.modified) = walk(path, &root);
     }
@@ -159,7 +161,8 @@ fn walk(path: &Path, root: &Metadata) -> (Option<Fingerprint>, Option<Timestamp>
     (Some(Fingerprint(sum)), modified)
 }
 
-fn read_id(path: &Path) -> Option<DataId> {
+/// Returns the ID of the data in a directory.
+pub(crate) fn read_id(path: &Path) -> Option<DataId> {
     let mut text = [0; 16];
     let length = getxattr(path, ID_ATTRIBUTE, &mut text).ok()?;
     let text = std::str::from_utf8(text.get(..length)?).ok()?;
@@ -169,10 +172,23 @@ fn read_id(path: &Path) -> Option<DataId> {
 /// Returns `None` on a file system without extended attributes.
 fn write_id(path: &Path, id: DataId) -> Option<DataId> {
     let text = format!("{:016x}", id.0);
-    setxattr(path, ID_ATTRIBUTE, text.as_bytes(), XattrFlags::CREATE).ok()?;
+    setxattr(path, ID_ATTRIBUTE, text.as_bytes(), XattrFlags::empty()).ok()?;
     // If a power failure took it back, the volume would pass for another one.
     File::open(path).and_then(|dir| dir.sync_all()).ok()?;
     Some(id)
+}
+
+/// Makes the files in a directory other data than they were, durably. They may have no ID, as on a
+/// file system without extended attributes.
+pub(crate) fn remove_id(path: &Path) -> io::Result<()> {
+    match lremovexattr(path, ID_ATTRIBUTE) {
+        Ok(()) => File::open(path)?.sync_all(),
+        Err(Errno::NODATA | Errno::NOTSUP) => Ok(()),
+        Err(errno) => Err(io::Error::other(format!(
+            "cannot remove the attribute {ID_ATTRIBUTE} from {}: {errno}",
+            path.display()
+        ))),
+    }
 }
 
 #[cfg(test)]
@@ -181,9 +197,34 @@ mod tests {
     use std::os::unix::net::UnixListener;
 
     fn files(path: &Path, mark: Option<u64>) -> Files {
-        let found = inspect(path, Query { volume: true, walk: true, mark: mark.map(DataId) });
+        let mark = mark.map(DataId);
+        let found = inspect(path, Query { volume: true, walk: true, mark, former: None });
         let Found::Local(files) = found else { panic!("{found:?}") };
         files
+    }
+
+    #[test]
+    fn restored_data_loses_its_id_and_need_not_have_one() {
+        let dir = tempfile::tempdir().unwrap();
+        assert_eq!(files(dir.path(), Some(1)).id, Some(DataId(1)));
+        remove_id(dir.path()).unwrap();
+        assert_eq!(read_id(dir.path()), None);
+        remove_id(dir.path()).unwrap();
+        assert!(remove_id(&dir.path().join("gone")).is_err());
+    }
+
+    #[test]
+    fn a_volume_that_starts_over_gets_another_id_unless_it_has_files() {
+        let dir = tempfile::tempdir().unwrap();
+        files(dir.path(), Some(1));
+        let (mark, former) = (Some(DataId(2)), Some(DataId(1)));
+        let start_over = || inspect(dir.path(), Query { volume: true, walk: false, mark, former });
+        fs::write(dir.path().join("file"), "data").unwrap();
+        start_over();
+        assert_eq!(read_id(dir.path()), former);
+        fs::remove_file(dir.path().join("file")).unwrap();
+        start_over();
+        assert_eq!(read_id(dir.path()), mark);
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Tracks what the node's volumes and bind mounts hold, and which tasks write to them.
 
 use crate::desired::Desired;
-use crate::volumes::inspect::{DataId, Found, Query};
+use crate::volumes::inspect::{Found, Query};
 use crate::volumes::ledger::{Ledger, LedgerFile};
 use crate::volumes::record::Record;
 use crate::volumes::survey::Survey;
@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::PathBuf;
 use tracing::error;
-use weft_proto::object::{Content, DataReport, Replica, Task};
+use weft_proto::object::{Content, DataId, DataReport, Replica, Task};
 use weft_proto::spec::DataSource;
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, TaskId};
@@ -115,6 +115,7 @@ impl Inventory {
             volume: false,
             walk: walk || record.is_some_and(Record::needs_fingerprint),
             mark: record.filter(|record| record.wants_id()).map(|_| DataId((self.new_id)())),
+            former: record.and_then(Record::former_id),
         };
         let Some(found) = self.survey.inspect(source, record, query).await else {
             self.found.remove(source);

@@ -16,7 +16,7 @@ mod sync;
 mod tests;
 mod writers;
 
-pub(crate) use inspect::ID_ATTRIBUTE;
+pub(crate) use inspect::{read_id, remove_id};
 pub(crate) use spares::{Located, Role, Spare, SpareId};
 
 use crate::desired::Desired;

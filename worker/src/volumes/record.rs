@@ -1,10 +1,10 @@
 //! Compares what a node remembers about a volume or bind mount with what it finds there. Pure.
 
-use crate::volumes::inspect::{DataId, Fingerprint, Found};
+use crate::volumes::inspect::{Fingerprint, Found};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use weft_proto::object::{Content, DataChoice, DataCopy, DataEpoch, Replica};
+use weft_proto::object::{Content, DataChoice, DataCopy, DataEpoch, DataId, Replica};
 
 /// What the node remembers about a source that its tasks have used.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,6 +15,10 @@ pub(super) struct Record {
     /// The directory that the volume is bound to by its options. It outlives the volume.
     pub(super) device: Option<PathBuf>,
     id: Option<DataId>,
+    /// Its ID before a choice, until it is inspected again. If it is empty then, it gets a new one, so
+    /// that what tasks write next does not pass for a later state of the former data.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    former_id: Option<DataId>,
     has_data: bool,
     /// Its fingerprint with only the files that the engine copied from an image.
     image_files: Option<Fingerprint>,
@@ -88,6 +92,10 @@ impl Record {
         self.device.is_none() && (!self.has_data || self.id.is_none())
     }
 
+    pub(super) fn former_id(&self) -> Option<DataId> {
+        self.former_id
+    }
+
     /// Takes in what was found. `written`: a task could write to it since the last update.
     pub(super) fn update(&mut self, found: Found, written: bool) {
         let files = match found {
@@ -103,6 +111,7 @@ impl Record {
             return;
         }
         self.id = files.map_or(self.id, |files| files.id);
+        self.former_id = None;
         if content == Content::Data {
             self.image_files = None;
             let fingerprint = files.and_then(|files| files.fingerprint);
@@ -154,7 +163,8 @@ impl Record {
     /// Accepts whatever it holds now. Does nothing if the choice was applied before.
     pub(super) fn choose(&mut self, choice: &DataChoice) {
         if self.choice != choice.id {
-            (self.choice, self.has_data, self.id) = (choice.id, false, None);
+            self.former_id = self.id.take().or(self.former_id);
+            (self.choice, self.has_data) = (choice.id, false);
             self.pending.retain(|replica, _| !choice.replicas.contains_key(replica));
             self.replicas.extend(choice.replicas.clone());
         }
@@ -177,6 +187,10 @@ impl Record {
                 && (in_use || !self.pending.is_empty()),
             modified: None,
             choice: self.choice,
+            data: match found {
+                Some(Found::Local(files)) if content == Content::Data => files.id,
+                Some(_) | None => self.id.filter(|_| self.has_data),
+            },
         }
     }
 }

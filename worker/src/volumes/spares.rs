@@ -12,7 +12,7 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use tokio::task::spawn_blocking;
-use weft_proto::object::{Content, SpareCopy, SpareRole};
+use weft_proto::object::{Content, DataId, SpareCopy, SpareRole};
 use weft_proto::spec::DataSource;
 use weft_proto::time::Timestamp;
 use weft_runtime::VolumeStorage;
@@ -56,7 +56,7 @@ pub(crate) struct Spare {
     pub(crate) lineage: u64,
     /// It has a committed journal, which must be applied before it is used.
     pub(crate) journal: bool,
-    /// When it is deleted.
+    /// When it is deleted, if it is a work directory. The managers decide about complete copies.
     pub(crate) expires: Option<Timestamp>,
 }
 
@@ -66,6 +66,11 @@ impl Spare {
         self.dir.join("data")
     }
 
+    /// Checks whether it has all files of a volume, as at one instant.
+    pub(crate) fn is_complete(&self) -> bool {
+        matches!(self.role, Role::Standby | Role::Retired | Role::Diverged)
+    }
+
     pub(super) fn report(&self) -> Option<SpareCopy> {
         let role = match self.role {
             Role::Standby => SpareRole::Standby,
@@ -73,7 +78,8 @@ impl Spare {
             Role::Diverged => SpareRole::Diverged,
             Role::Incoming | Role::Work | Role::Trash => return None,
         };
-        Some(SpareCopy { volume: self.volume.clone(), role, at: self.at, bytes: self.bytes })
+        let data = DataId::known(self.lineage);
+        Some(SpareCopy { volume: self.volume.clone(), role, at: self.at, bytes: self.bytes, data })
     }
 }
 

@@ -8,12 +8,15 @@ use crate::render::volume_job::ListedJob;
 use crate::{fetch, output};
 use anyhow::{Context, bail};
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use weft_client::Client;
 use weft_proto::object::{JobPhase, VolumeJob};
+use weft_proto::time::Timestamp;
 use weft_proto::wire;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(150);
+/// How long tasks may take to be ready on their new data: to pull an image, and to recover a database.
+const READY_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 /// Returns the request for an action on volumes.
 pub(crate) fn request(action: &str, volumes: Vec<String>) -> wire::StartVolumeJobRequest {
@@ -88,7 +91,7 @@ impl<'a> JobRunner<'a> {
     }
 }
 
-/// Shows the progress of a job until it has ended, also across elections and restarts.
+/// Shows the progress of a job until it has ended and its tasks are ready, also across elections and restarts.
 ///
 /// # Errors
 /// It has failed, or was cancelled.
@@ -100,6 +103,7 @@ pub(crate) async fn follow(
     mut announce: bool,
 ) -> anyhow::Result<ListedJob> {
     let mut reporter = TransferReporter::new(what, context.terminal.as_ref());
+    let mut switched = None;
     loop {
         match fetch::volume_jobs(client, id).await {
             Ok(mut found) => {
@@ -112,7 +116,24 @@ pub(crate) async fn follow(
                 }
                 let progress = &listed.job.progress;
                 match listed.job.phase {
-                    JobPhase::Done => return Ok(listed),
+                    JobPhase::Done
+                        if listed.starting.is_empty() && listed.task_error.is_empty() =>
+                    {
+                        reporter.suspend(|| output::warnings(&listed.warnings()));
+                        return Ok(listed);
+                    }
+                    JobPhase::Done => {
+                        let waited = switched.get_or_insert_with(Instant::now).elapsed();
+                        check_tasks(&listed, waited, context.now())?;
+                        reporter.say(&format!(
+                            "waiting for {} to be ready",
+                            listed.starting.join(", ")
+                        ));
+                    }
+                    JobPhase::Waiting if listed.job.to.is_some() => bail!(
+                        "the {what} failed, and is tried again while its tasks wait: {}",
+                        listed.job.error
+                    ),
                     JobPhase::Failed => bail!("the {what} failed: {}", listed.job.error),
                     JobPhase::Cancelled => bail!("the {what} was cancelled"),
                     JobPhase::Copying | JobPhase::Finishing => {
@@ -129,4 +150,17 @@ pub(crate) async fn follow(
         }
         sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Fails if the tasks of a job that is done do not come back.
+fn check_tasks(listed: &ListedJob, waited: Duration, now: Timestamp) -> anyhow::Result<()> {
+    let problem = match listed.task_error.as_str() {
+        "" if waited < READY_TIMEOUT => return Ok(()),
+        "" => format!("{} is still not ready", listed.starting.join(", ")),
+        error => error.to_owned(),
+    };
+    bail!(
+        "{} But {problem}; see \"weft service ps\" and \"weft service logs\"",
+        listed.outcome(now)
+    )
 }

@@ -6,11 +6,11 @@ use tonic::{Response, Status};
 use weft_client::{Client, RequestError};
 use weft_proto::wire;
 
-/// Fetches the backups of a volume, or all with an empty name.
-pub(crate) async fn backups(client: &Client, volume: &str) -> anyhow::Result<Vec<BackupRow>> {
+/// Fetches the backups of a volume, or all with an empty name; and those that are missing.
+pub(crate) async fn backups(client: &Client, volume: &str) -> anyhow::Result<[Vec<BackupRow>; 2]> {
     let request = wire::ListBackupsRequest { volume: volume.to_owned() };
-    let response = client.control().list_backups(request).await;
-    Ok(read(client, response).await?.backups.into_iter().map(BackupRow::from).collect())
+    let listed = read(client, client.control().list_backups(request).await).await?;
+    Ok([listed.backups, listed.missing].map(|rows| rows.into_iter().map(BackupRow::from).collect()))
 }
 
 /// Fetches all backup targets.

@@ -17,6 +17,8 @@ pub(crate) struct Protection {
     /// The one that is running.
     job: Option<JobRow>,
     pub(crate) problems: Vec<String>,
+    /// It has data on a node's disk, and no backup of that.
+    pub(crate) no_backup: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -51,6 +53,7 @@ impl TryFrom<wire::VolumeProtection> for Protection {
             spares: listed.spares.into_iter().map(spare).collect(),
             job: listed.job.map(ListedJob::try_from).transpose()?.map(|job| job.row()),
             problems: listed.problems,
+            no_backup: listed.no_backup,
         })
     }
 }
@@ -63,7 +66,8 @@ impl Protection {
             |it: &Spare| format!("{} on {} ({})", it.role, it.hostname, time::ago(now, it.at));
         let job = self.job.iter().map(|job| format!("{} in progress", job.kind));
         let warning = (!self.problems.is_empty()).then(|| "see warning".to_owned());
-        backup.chain(self.spares.iter().map(spare)).chain(job).chain(warning).collect()
+        let none = self.no_backup.then(|| "no backup".to_owned());
+        backup.chain(none).chain(self.spares.iter().map(spare)).chain(job).chain(warning).collect()
     }
 
     /// Lists its lines among the details of a volume.
@@ -77,6 +81,7 @@ impl Protection {
         self.backup
             .iter()
             .map(backup)
+            .chain(self.no_backup.then(|| ("Backup", "none".to_owned())))
             .chain(self.spares.iter().map(spare))
             .chain(self.job.iter().map(|job| ("Job", format!("{} ({})", job.kind, job.phase))))
             .chain(self.problems.iter().map(|problem| ("Problem", problem.clone())))

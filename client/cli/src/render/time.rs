@@ -1,6 +1,5 @@
 //! Formats times and durations.
 
-use chrono::{DateTime, SecondsFormat, Utc};
 use std::time::Duration;
 use weft_proto::time::Timestamp;
 
@@ -51,10 +50,7 @@ pub(crate) fn span(duration: Duration) -> String {
 
 /// Formats a time in RFC 3339, UTC, with milliseconds: `2026-11-20T15:04:05.678Z`.
 pub fn rfc3339(at: Timestamp) -> String {
-    let millis = at.as_millis();
-    let limit = if millis < 0 { DateTime::<Utc>::MIN_UTC } else { DateTime::<Utc>::MAX_UTC };
-    let time = DateTime::from_timestamp_millis(millis).unwrap_or(limit);
-    time.to_rfc3339_opts(SecondsFormat::Millis, true)
+    at.rfc3339()
 }
 
 #[cfg(test)]

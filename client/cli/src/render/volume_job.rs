@@ -3,6 +3,7 @@
 use crate::render::unit::rounded_bytes;
 use crate::render::{table, time};
 use serde::Serialize;
+use std::collections::{BTreeMap, BTreeSet};
 use weft_proto::convert::ConvertError;
 use weft_proto::object::{CopyMode, JobKind, JobPhase, VolumeJob};
 use weft_proto::time::Timestamp;
@@ -14,6 +15,11 @@ pub(crate) struct ListedJob {
     pub(crate) job: VolumeJob,
     from: String,
     to: String,
+    /// The tasks that are not ready yet on the data that it has put in place.
+    pub(crate) starting: Vec<String>,
+    /// Why one of them has failed, if one has.
+    pub(crate) task_error: String,
+    warnings: Vec<String>,
 }
 
 impl TryFrom<wire::JobListing> for ListedJob {
@@ -24,6 +30,9 @@ impl TryFrom<wire::JobListing> for ListedJob {
             job: VolumeJob::try_from(listing.job.unwrap_or_default())?,
             from: table::one_line(&listing.from_hostname),
             to: table::one_line(&listing.to_hostname),
+            starting: listing.starting.iter().map(|task| table::one_line(task)).collect(),
+            task_error: table::one_line(&listing.task_error),
+            warnings: listing.warnings,
         })
     }
 }
@@ -44,6 +53,8 @@ pub(crate) struct JobRow {
     downtime_ms: u64,
     error: String,
     started_at: Timestamp,
+    /// For each volume, the time of the backup or spare copy that it has got.
+    restored_from: BTreeMap<String, Timestamp>,
 }
 
 impl ListedJob {
@@ -62,7 +73,19 @@ impl ListedJob {
             downtime_ms: u64::try_from(progress.downtime.as_millis()).unwrap_or(u64::MAX),
             error: job.error.clone(),
             started_at: job.meta.created_at,
+            restored_from: job
+                .volumes
+                .iter()
+                .filter(|_| job.kind.switches() && job.phase == JobPhase::Done)
+                .filter_map(|volume| Some((volume.name.clone(), volume.at?)))
+                .collect(),
         }
+    }
+
+    /// Lists what users must know about a job that has succeeded.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let own = Some(&self.job.error).filter(|warning| !warning.is_empty());
+        own.into_iter().chain(&self.warnings).map(|warning| table::one_line(warning)).collect()
     }
 
     /// Formats its volumes, as in `volumes db, files`.
@@ -170,6 +193,9 @@ impl ListedJob {
             }
             JobKind::ClusterBackup => format!("Backed up the cluster's state: {size}."),
             JobKind::Verify => format!("All backups of {volumes} are intact."),
+            JobKind::Discard if self.job.target.is_some() => {
+                format!("Deleted the backup of {volumes} from {at}.")
+            }
             JobKind::Discard => format!("Deleted the spare copies of {volumes} on {to}."),
         }
     }
@@ -178,6 +204,10 @@ impl ListedJob {
 /// Formats the table; `whole` shows IDs in full.
 pub(crate) fn table(rows: &[JobRow], now: Timestamp, whole: bool) -> String {
     let or_none = |text: &str| if text.is_empty() { "-" } else { text }.to_owned();
+    let source = |row: &JobRow| {
+        let times: BTreeSet<_> = row.restored_from.values().map(|at| time::rfc3339(*at)).collect();
+        if times.is_empty() { row.from.clone() } else { Vec::from_iter(times).join(", ") }
+    };
     let line = |row: &JobRow| {
         let size = rounded_bytes(row.total_bytes);
         let progress = match row.total_bytes {
@@ -191,7 +221,7 @@ pub(crate) fn table(rows: &[JobRow], now: Timestamp, whole: bool) -> String {
             table::id(&row.id, whole || is_active),
             row.kind.to_string(),
             or_none(&row.volumes.join(", ")),
-            or_none(&row.from),
+            or_none(&source(row)),
             or_none(&row.to),
             row.phase.to_string(),
             progress,
@@ -212,9 +242,19 @@ mod tests {
 
     fn listed(kind: JobKind) -> ListedJob {
         let start = Timestamp::from_millis(0);
-        let volumes = vec![JobVolume { at: Some(start), ..JobVolume::named("db") }];
+        let volumes = vec![JobVolume::named("db")];
         let job = VolumeJob::new(VolumeJobId::from_entropy(1), kind, volumes, start);
-        ListedJob { job, from: "n1".to_owned(), to: "n2".to_owned() }
+        let (from_hostname, to_hostname) = ("n1".to_owned(), "n2".to_owned());
+        let job = Some((&job).into());
+        let mut listed = ListedJob::try_from(wire::JobListing {
+            job,
+            from_hostname,
+            to_hostname,
+            ..Default::default()
+        })
+        .unwrap();
+        listed.job.volumes[0].at = Some(start);
+        listed
     }
 
     #[test]

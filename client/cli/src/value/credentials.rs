@@ -2,10 +2,11 @@
 
 use anyhow::{Context, ensure};
 use std::io::{self, IsTerminal, Read};
+use std::path::Path;
 use weft_client::text_file;
 use weft_proto::convert::read_credentials;
 use weft_proto::object::Credentials;
-use weft_proto::wire;
+use weft_proto::{SecretText, wire};
 use zeroize::Zeroizing;
 
 /// Reads credentials from standard input; none unless they are `wanted`.
@@ -20,6 +21,17 @@ pub(crate) fn from_stdin(wanted: bool) -> anyhow::Result<Credentials> {
     let mut bytes = Zeroizing::new(Vec::new());
     io::stdin().read_to_end(&mut bytes).context(failed)?;
     parse(&bytes).context(failed)
+}
+
+/// Reads the recovery key of a backup target from a file.
+pub(crate) fn recovery_key(path: &Path) -> anyhow::Result<SecretText> {
+    let text = text_file::read(path).with_context(|| format!("cannot read {}", path.display()))?;
+    ensure!(
+        !text.trim().is_empty(),
+        "{} is empty: expected the key that \"weft backup target add\" printed",
+        path.display()
+    );
+    Ok(text.trim().into())
 }
 
 /// Errors name a line by its number only, since it may be a secret.

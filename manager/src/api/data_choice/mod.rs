@@ -15,7 +15,7 @@ use crate::propose::retry::Decision;
 use crate::request_context::Scope;
 use crate::store::State;
 use crate::volume_jobs;
-use crate::volumes::highest_epoch;
+use crate::volumes::{end_wait, highest_epoch};
 use std::collections::BTreeSet;
 use weft_proto::command::{Change, Precondition};
 use weft_proto::object::{Content, DataChoice, Feature, Node, ObjectKey, Replica, Task};
@@ -53,8 +53,9 @@ pub(super) fn choose(
         key: ObjectKey::Node(copy.node.id),
         expect: Precondition::Version(copy.node.meta.version),
     });
+    let given_up = end_wait(state, &[source.as_str()], |replica| replicas.contains(replica));
     Ok(Decision {
-        changes: others.chain([Change::update(changed)]).collect(),
+        changes: others.chain([Change::update(changed)]).chain(given_up).collect(),
         outcome: wire::UseVolumeResponse {
             node_id: node.id.to_string(),
             hostname,

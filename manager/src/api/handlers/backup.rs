@@ -7,7 +7,8 @@ use crate::api::idempotency::RequestId;
 use crate::propose::retry::Consistency;
 use crate::request_context::{self, Scope};
 use crate::store::State;
-use crate::volume_jobs::Planner;
+use crate::volume_jobs::{self, Planner};
+use std::time::Duration;
 use tonic::{Request, Response, Status};
 use weft_proto::command::{Change, Precondition};
 use weft_proto::object::ObjectKey;
@@ -28,11 +29,24 @@ pub(in crate::api) async fn add_target(
     aws_lc_rs::rand::fill(&mut *random).map_err(|_| Status::internal("no random numbers"))?;
     let key = SecretText::from(format!("{KEY_PREFIX}{}", Hex(&*random)));
     request_context::set_summary(format!("added backup target {}", request.name));
+    wait_for_manager(api).await?;
     let add = |state: &State| {
         backup_target::add(Planner { state, id, now: api.now() }, (target, &key), &request)
     };
     let recovery_key = api.transact(add).await?.outcome.expose().to_owned();
     Ok(Response::new(wire::AddBackupTargetResponse { job_id: id.to_string(), recovery_key }))
+}
+
+/// Gives the agent of a new cluster's manager a moment to connect, for scripts that add a target at once.
+async fn wait_for_manager(api: &ControlService) -> Result<(), ApiError> {
+    const INTERVAL: Duration = Duration::from_millis(100);
+    for _ in 0..80 {
+        if volume_jobs::has_ready_manager(&*api.view().await?) {
+            break;
+        }
+        tokio::time::sleep(INTERVAL).await;
+    }
+    Ok(())
 }
 
 /// Changes a target.
@@ -42,7 +56,15 @@ pub(in crate::api) async fn update_target(
 ) -> RpcResult<wire::UpdateBackupTargetResponse> {
     let request = request.into_inner();
     let id = RequestId::read(&request.request_id)?.command("update backup target");
-    let update = |state: &State| backup_target::update(state, &request);
+    let name = &request.target;
+    if request.forget_missing {
+        request_context::set_summary(format!(
+            "gave up the missing backups of backup target {name}"
+        ));
+    } else if request.paused == Some(false) {
+        request_context::set_summary(format!("resumed backup target {name}"));
+    }
+    let update = |state: &State| backup_target::update(state, &request, api.now());
     api.transact_idempotent(id, Consistency::Linearizable, update).await?;
     Ok(Response::new(wire::UpdateBackupTargetResponse { name: request.target }))
 }
@@ -92,6 +114,5 @@ pub(in crate::api) async fn list(
     request: Request<wire::ListBackupsRequest>,
 ) -> RpcResult<wire::ListBackupsResponse> {
     let view = api.view().await?;
-    let backups = backup_target::backups(&view, &Scope::current(), &request.get_ref().volume)?;
-    Ok(Response::new(wire::ListBackupsResponse { backups }))
+    Ok(Response::new(backup_target::backups(&view, &Scope::current(), &request.get_ref().volume)?))
 }

@@ -78,10 +78,10 @@ pub(in crate::api) async fn remove(
     let request = request.into_inner();
     let this = api.members.this_node();
     let id = RequestId::read(&request.request_id)?.command("remove node");
-    let mut lost = Vec::new();
+    let mut loss = volumes::Loss::default();
     let remove = |state: &State| {
         let node = node::find(state, &request.target, this)?;
-        lost = volumes::without_node(state, node.id).lost;
+        loss = volumes::without_node(state, node.id);
         let members = api.members.members();
         if request.revoke {
             request_context::set_summary(format!("revoked node {}", node.description.hostname));
@@ -90,8 +90,10 @@ pub(in crate::api) async fn remove(
         node::remove(state, &node, request.force, &members)
     };
     let removed = api.transact_idempotent(id, Consistency::Linearizable, remove).await?;
+    let (lost_volumes, warnings) = node::removal_effects(loss);
     Ok(Response::new(wire::RemoveNodeResponse {
         node_id: removed_id(removed, "node", &request.target),
-        lost_volumes: lost,
+        lost_volumes,
+        warnings,
     }))
 }

@@ -326,6 +326,7 @@ fn warnings(state: &State, scope: &Scope, service: &Service, sent_login: bool) -
     warnings.extend(update_order::warning(state, service));
     warnings.extend(port_validation::warning(&service.spec));
     warnings.extend(mount_changes::ignored_options(state, service));
+    warnings.extend(crate::api::volume::unrestored(state, scope, service));
     // The users of a stack may not probe the labels of all nodes.
     warnings.extend(unknown_zone_label(state, service).filter(|_| scope.only().is_none()));
     warnings

@@ -7,7 +7,7 @@ use crate::api::volume_job;
 use crate::propose::retry::{Consistency, Decision};
 use crate::request_context::{self, Scope};
 use crate::store::State;
-use crate::volume_jobs::{self, Planner};
+use crate::volume_jobs::Planner;
 use crate::volumes::{current_copies, mounts_volume};
 use std::time::Duration;
 use tonic::{Request, Response};
@@ -29,7 +29,7 @@ pub(in crate::api) async fn start(
         let decision = volume_job::start(planner, &scope, api.members.this_node(), &request)?;
         let trial = if request.dry_run { "dry run of the " } else { "" };
         request_context::set_summary(format!("started the {trial}{}", decision.outcome.describe()));
-        let outcome = volume_job::listing(state, &scope, &decision.outcome);
+        let outcome = volume_job::listing(state, &scope, &decision.outcome, planner.now);
         Ok(Decision { changes: decision.changes, outcome })
     };
     let job = Some(api.transact(start).await?.outcome);
@@ -63,13 +63,20 @@ pub(in crate::api) async fn cancel(
     let scope = Scope::current();
     let cancel = |state: &State| -> Result<_, ApiError> {
         let job = volume_job::find(state, &scope, &request.target)?;
-        request_context::set_summary(format!("cancelled the {}", job.describe()));
-        let changes = job.is_active().then(|| volume_jobs::cancel(state, job, api.now()));
-        Ok(Decision { changes: changes.transpose()?.unwrap_or_default(), outcome: job.id })
+        let Decision { changes, outcome: warnings } =
+            volume_job::cancel(state, job, &request.target, api.now())?;
+        request_context::set_summary(match warnings.as_slice() {
+            [] => format!("cancelled the {}", job.describe()),
+            given_up => format!("cancelled a restore: {}", given_up.join("; ")),
+        });
+        Ok(Decision {
+            changes,
+            outcome: wire::CancelVolumeJobResponse { job_id: job.id.to_string(), warnings },
+        })
     };
-    let (id, _) = api.transact_idempotent(id, Consistency::Linearizable, cancel).await?.parts();
-    let job_id = id.map(|id| id.to_string()).unwrap_or_default();
-    Ok(Response::new(wire::CancelVolumeJobResponse { job_id }))
+    let (response, _) =
+        api.transact_idempotent(id, Consistency::Linearizable, cancel).await?.parts();
+    Ok(Response::new(response.unwrap_or_default()))
 }
 
 /// Lists jobs, or returns one.
@@ -79,8 +86,13 @@ pub(in crate::api) async fn list(
 ) -> RpcResult<wire::ListVolumeJobsResponse> {
     let (view, scope) = (api.view().await?, Scope::current());
     let jobs = match request.get_ref().job_id.as_str() {
-        "" => volume_job::list(&view, &scope),
-        id => vec![volume_job::listing(&view, &scope, volume_job::find(&view, &scope, id)?)],
+        "" => volume_job::list(&view, &scope, api.now()),
+        id => vec![volume_job::listing(
+            &view,
+            &scope,
+            volume_job::find(&view, &scope, id)?,
+            api.now(),
+        )],
     };
     Ok(Response::new(wire::ListVolumeJobsResponse { jobs }))
 }

@@ -5,6 +5,7 @@ mod ca;
 mod certificates;
 mod cluster;
 mod data_choice;
+mod data_life;
 mod dry_run;
 mod equivalent_specs;
 mod http_routes;

@@ -70,12 +70,9 @@ fn add_backup(harness: &Harness, n: u128, volume: &str, stack: &str) {
     let at = Timestamp::from_millis(1);
     let target = harness.fake.view().backup_target_named("offsite").unwrap().id;
     harness.fake.write(vec![Change::create(BackupRepository {
-        meta: Meta::default(),
-        id: BackupRepositoryId::from_entropy(n),
-        target,
-        volume: Some(volume.to_owned()),
         stack: Some(stack.to_owned()),
-        backups: vec![BackupRecord { snapshot: "ab".to_owned(), at, bytes: 1, dump: false }],
+        backups: vec![BackupRecord { snapshot: "ab".to_owned(), at, ..BackupRecord::default() }],
+        ..BackupRepository::new(BackupRepositoryId::from_entropy(n), target, Some(volume))
     })]);
 }
 

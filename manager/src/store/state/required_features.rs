@@ -195,7 +195,7 @@ impl State {
                 self.uses_compose_options()
                     || services().any(|spec| spec.labels.contains_key(STANDBY_LABEL))
             }
-            Feature::DataHistory => false,
+            Feature::DataHistory => self.uses_data_history(),
             Feature::AddressConstraints => {
                 services().any(|spec| address_constraint(&spec.task).is_some())
                     || self.tasks().any(|task| address_constraint(&task.spec).is_some())

@@ -3,32 +3,25 @@
 use crate::fixture::{name, node_id};
 use crate::store::State;
 use crate::volume_jobs::tests::rig::{Rig, database};
-use crate::volume_jobs::{
-    History, Replacement, RestoreSource, backup, due, orders, restore, restore_everything,
-};
+use crate::volume_jobs::{History, RestoreSource, backup, due, orders, restore_everything};
 use weft_proto::command::Change;
 use weft_proto::object::{
-    BackupLocation, BackupRecord, BackupRepository, BackupTarget, JobEvent, JobKind, JobPhase,
-    JobVolume, Meta, Volume, VolumeJob,
+    BackupLocation, BackupRepository, BackupTarget, JobEvent, JobKind, JobPhase, JobVolume, Volume,
+    VolumeJob,
 };
-use weft_proto::time::Timestamp;
-use weft_proto::{BackupRepositoryId, BackupTargetId, VolumeJobId};
+use weft_proto::{BackupTargetId, VolumeJobId};
 
 /// A target on n2.
-fn target() -> BackupTarget {
+pub(super) fn target() -> BackupTarget {
+    let (id, location) = (BackupTargetId::from_entropy(1), BackupLocation::Node(node_id(2)));
     BackupTarget {
-        meta: Meta::default(),
-        id: BackupTargetId::from_entropy(1),
-        name: name("offsite"),
-        location: BackupLocation::Node(node_id(2)),
         credentials: [("AWS_SECRET_ACCESS_KEY".to_owned(), "secret".into())].into(),
-        recovery_key: "key".into(),
-        paused: false,
+        ..BackupTarget::new(id, name("offsite"), location, "key".into())
     }
 }
 
 /// The database on n1, with backups to [`target`] and these further labels.
-fn backed_up(labels: &[(&str, &str)]) -> Rig {
+pub(super) fn backed_up(labels: &[(&str, &str)]) -> Rig {
     let mut rig = Rig::new(vec![database()]);
     let mut volume = Volume::clone(rig.view().volume_named("db").unwrap());
     for (key, value) in labels.iter().chain(&[("weft.backup.to", "offsite")]) {
@@ -39,7 +32,7 @@ fn backed_up(labels: &[(&str, &str)]) -> Rig {
 }
 
 /// Starts all jobs that are due, and returns the backup of the volume among them.
-fn due_backup(rig: &mut Rig) -> Option<VolumeJobId> {
+pub(super) fn due_backup(rig: &mut Rig) -> Option<VolumeJobId> {
     let mut found = None;
     loop {
         let view = rig.view();
@@ -50,7 +43,7 @@ fn due_backup(rig: &mut Rig) -> Option<VolumeJobId> {
     }
 }
 
-fn problem(rig: &Rig) -> Option<String> {
+pub(super) fn problem(rig: &Rig) -> Option<String> {
     let view = rig.view();
     let history = History::of(&view);
     history.volume(view.volume_named("db").unwrap(), rig.now).backup_problem
@@ -152,32 +145,6 @@ fn a_volume_is_not_backed_up_into_the_repository_of_another_stack() {
 }
 
 #[test]
-fn volumes_that_are_restored_together_get_an_instant_that_all_have() {
-    let mut rig = backed_up(&[]);
-    for (id, volume, times) in [(1, "a", [10, 40]), (2, "b", [10, 20])] {
-        let record = |at| BackupRecord {
-            snapshot: "ab".to_owned(),
-            at: Timestamp::from_millis(at),
-            bytes: 1,
-            dump: false,
-        };
-        rig.apply(vec![Change::create(BackupRepository {
-            meta: Meta::default(),
-            id: BackupRepositoryId::from_entropy(id),
-            target: target().id,
-            volume: Some(volume.to_owned()),
-            stack: None,
-            backups: times.map(record).into(),
-        })]);
-    }
-    let names = ["a", "b"].map(str::to_owned);
-    let wanted = Replacement { names: &names, ..Replacement::default() };
-    let id = rig.start(|planner| restore(planner, wanted, None)).unwrap();
-    let times: Vec<_> = rig.job(id).volumes.iter().map(|volume| volume.at).collect();
-    assert_eq!(times, [Some(Timestamp::from_millis(10)); 2]);
-}
-
-#[test]
 fn a_paused_target_gets_nothing_and_its_volumes_become_overdue() {
     let mut rig = backed_up(&[]);
     set_paused(&mut rig, true);
@@ -218,7 +185,7 @@ fn only_the_node_that_runs_restic_gets_credentials_and_only_while_it_does() {
 }
 
 #[test]
-fn a_restored_cluster_requires_its_volumes_and_pauses_its_targets() {
+fn a_restored_cluster_requires_its_volumes_and_reaches_its_target_as_it_was_told() {
     let rig = backed_up(&[]);
     let source = RestoreSource {
         location: BackupLocation::Directory("/mnt/copy".to_owned()),
@@ -232,7 +199,7 @@ fn a_restored_cluster_requires_its_volumes_and_pauses_its_targets() {
     let state = State::from_snapshot(snapshot);
     assert!(state.active_job("db").unwrap().holds_tasks());
     let target = state.backup_target(target().id).unwrap();
-    assert!(target.paused && target.location == source.location);
+    assert_eq!(target.location, source.location);
     assert_eq!(state.tasks().count(), 0);
 }
 
@@ -246,7 +213,20 @@ fn a_required_restore_is_retried_and_holds_its_tasks_until_a_user_gives_up() {
         target: Some(target().id),
         ..VolumeJob::new(id, JobKind::Restore, vec![JobVolume::named("db")], rig.now)
     };
-    rig.apply(vec![Change::create(target()), Change::create(job), Change::create(database())]);
+    let backups = BackupRepository {
+        backups: vec![Default::default()],
+        ..BackupRepository::new(
+            weft_proto::BackupRepositoryId::from_entropy(1),
+            target().id,
+            Some("db"),
+        )
+    };
+    rig.apply(vec![
+        Change::create(target()),
+        Change::create(backups),
+        Change::create(job),
+        Change::create(database()),
+    ]);
     rig.advance(id);
     let first = rig.job(id).to.unwrap();
     rig.report(id, first, JobEvent::Failed);

@@ -150,8 +150,13 @@ fn a_move_to_a_node_that_cannot_run_the_service_does_not_start() {
 #[test]
 fn a_standby_is_moved_to_while_the_owner_is_up_and_needs_force_once_that_is_down() {
     let mut rig = Rig::new(vec![database()]);
-    let spare =
-        SpareCopy { volume: "db".to_owned(), role: SpareRole::Standby, at: rig.now, bytes: 1 };
+    let spare = SpareCopy {
+        volume: "db".to_owned(),
+        role: SpareRole::Standby,
+        at: rig.now,
+        bytes: 1,
+        data: None,
+    };
     rig.change_node(2, |node| node.description.data.spares.push(spare));
     let id = rig.start(|planner| promote(planner, "db", true)).unwrap();
     assert_eq!((rig.job(id).kind, rig.job(id).to), (JobKind::Move, Some(node_id(2))));

@@ -3,13 +3,13 @@
 use crate::fixture::{TaskFixture, cluster, node, node_id, service, task_id};
 use crate::leader;
 use crate::store::{Store, View};
-use crate::volume_jobs::{JobError, Planner, Report, advance, cancel, record};
+use crate::volume_jobs::{Answer, JobError, Planner, Report, advance, cancel, record};
 use crate::volumes::current_copies;
 use std::time::Duration;
 use weft_proto::command::{Change, Command};
 use weft_proto::object::{
-    BackupRecord, Content, DataCopy, JobEvent, JobProgress, ManagerStatus, Node, NodeState,
-    Service, Task, VolumeJob,
+    BackupRecord, Content, DataCopy, JobEvent, ManagerStatus, Node, NodeState, Service, Task,
+    VolumeJob,
 };
 use weft_proto::spec::{DataSource, Mount, MountSource, VolumeSource};
 use weft_proto::task_state::{DesiredState, TaskState};
@@ -198,24 +198,42 @@ impl Rig {
         self.apply(changes);
     }
 
-    /// Has a node report an event, with a backup of this moment. Returns whether that had an effect.
+    /// Has a node report an event, with a backup of this moment unless that is a failure. Returns whether
+    /// that had an effect.
     pub(super) fn report(&mut self, id: VolumeJobId, node: NodeId, event: JobEvent) -> bool {
-        let backup =
-            BackupRecord { snapshot: "ab".to_owned(), at: self.now, bytes: 1, dump: false };
-        let report = Report {
-            node,
-            event,
-            progress: JobProgress::default(),
-            token: 7,
-            error: "the disk is full".to_owned(),
-            backups: vec![vec![backup]],
-        };
         let view = self.view();
-        let mut new_id = || BackupRepositoryId::from_entropy(view.revision().into());
-        let changes = record(&view, &self.job(id), &report, self.now, &mut new_id);
-        let has_effect = !changes.is_empty();
+        let known = self.job(id).target.and_then(|id| view.backup_repository(id, Some("db")));
+        let mut backups = known.map(|known| known.backups.clone()).unwrap_or_default();
+        let error = if event == JobEvent::Failed {
+            "the disk is full"
+        } else {
+            backups.push(BackupRecord {
+                snapshot: "ab".to_owned(),
+                at: self.now,
+                ..BackupRecord::default()
+            });
+            ""
+        };
+        let revision = view.revision();
+        self.send(
+            id,
+            &Report {
+                token: 7,
+                error: error.to_owned(),
+                backups: vec![backups],
+                ..Report::of(node, event)
+            },
+        );
+        self.view().revision() != revision
+    }
+
+    pub(super) fn send(&mut self, id: VolumeJobId, report: &Report) -> Answer {
+        let view = self.view();
+        let mut ids = u128::from(view.revision()) << 8..;
+        let mut new_id = || BackupRepositoryId::from_entropy(ids.next().unwrap());
+        let (changes, answer) = record(&view, &self.job(id), report, self.now, &mut new_id);
         self.apply(changes);
-        has_effect
+        answer
     }
 
     /// Has n2 install the copy of a job that switches.

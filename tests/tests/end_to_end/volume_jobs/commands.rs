@@ -11,7 +11,7 @@ use weft_tests::{Cluster, Machines};
 /// Name of the backup target.
 pub(super) const TARGET: &str = "vault";
 /// Timeout of a command. On a busy machine restic is slow, because it yields to other programs.
-const JOB_TIMEOUT: Duration = Duration::from_secs(240);
+pub(super) const JOB_TIMEOUT: Duration = Duration::from_secs(240);
 
 /// Milliseconds since 1970.
 pub(super) fn now() -> i64 {

@@ -33,7 +33,8 @@ Examples:
   weft cluster restore --from s3://backups/prod --key-file recovery.key --credentials-stdin < s3.env
 
 With --from, all former nodes are removed, and each volume is restored from its backup while its tasks wait.
-The schedules of backups stay paused until \"weft backup target update NAME --resume\".";
+Otherwise, tasks whose data was on a removed node wait for \"weft volume restore\". Nothing is written to a backup
+target until \"weft backup target update NAME --resume\".";
 
 /// Options of `weft cluster backup`.
 #[derive(Debug, Args)]
@@ -215,6 +216,7 @@ pub(super) async fn restore(context: &CliContext, args: RestoreArgs) -> anyhow::
         fenced: created.fenced,
         volumes: with_volumes.then_some(created.volumes),
     };
+    output::warnings(&created.warnings);
     if stopped {
         eprintln!("All services are stopped: start them with \"weft service start\".");
     }
@@ -252,7 +254,7 @@ fn next_steps(volumes: &[String]) -> String {
     format!(
         "{restoring}\nA volume that had data but has no backup waits in \"weft volume jobs\" until you \
          run \"weft volume cancel VOLUME\".\nAll former nodes were removed, and must join again: \"weft cluster join-token \
-         worker\" prints the command.\nThe schedules of all backup targets are paused. Once the old \
+         worker\" prints the command.\nAll backup targets are paused. Once the old \
          cluster is gone for good, run \"weft backup target update NAME --resume\"."
     )
 }

@@ -8,12 +8,12 @@ use crate::value::credentials;
 use anyhow::{Context, bail, ensure};
 use clap::Args;
 use std::path::{Path, PathBuf};
-use weft_client::{Client, RequestError, text_file};
+use weft_client::{Client, RequestError};
 use weft_proto::backup::Backup;
 use weft_proto::convert::wire_credentials;
 use weft_proto::object::{BackupLocation, repository_password, repository_path};
 use weft_proto::time::Timestamp;
-use weft_proto::{SecretText, wire};
+use weft_proto::wire;
 use weft_restic::{Repository, STATE_FILE, Snapshot};
 
 /// Where pushed images are, in a snapshot and below the state directory.
@@ -60,7 +60,7 @@ pub(super) async fn fetch(
     let path = repository_path(None);
     let location = location(from, args.endpoint.as_deref().unwrap_or_default())?;
     let repository = location.repository(&path).context("the location is on a node")?;
-    let key = read_key(key_file)?;
+    let key = credentials::recovery_key(key_file)?;
     let credentials = credentials::from_stdin(args.credentials_stdin)?;
     let now = context.now();
     let until = args.at.map(|at| Timestamp::from_millis(at.millis(now)));
@@ -96,16 +96,6 @@ fn location(text: &str, endpoint: &str) -> anyhow::Result<BackupLocation> {
         );
     }
     BackupLocation::of_user(text, endpoint).map_err(anyhow::Error::msg).context("invalid --from")
-}
-
-fn read_key(path: &Path) -> anyhow::Result<SecretText> {
-    let text = text_file::read(path).with_context(|| format!("cannot read {}", path.display()))?;
-    ensure!(
-        !text.trim().is_empty(),
-        "{} is empty: expected the key that \"weft backup target add\" printed",
-        path.display()
-    );
-    Ok(text.trim().into())
 }
 
 fn download(

@@ -308,8 +308,9 @@ async fn rm(
         };
         let response = client.retry(remove).await?;
         for volume in &response.lost_volumes {
-            eprintln!("volume {volume} is lost with {target}; its name is free");
+            eprintln!("volume {volume} is lost with {target}");
         }
+        output::warnings(&response.warnings);
         let id = response.node_id;
         fewer |= managed(&id);
         output::text(&id)

@@ -80,7 +80,13 @@ async fn unused_volumes(requests: Requests<'_>, stack: &Name) -> anyhow::Result<
         Err(error) => return Err(error.into()),
     };
     let mut unused = Vec::new();
-    for listing in listed.into_iter().filter(|listing| listing.users.is_empty()) {
+    // Removing a volume deletes its spare copies, which may be all that is left of it.
+    let has_spares = |listing: &wire::VolumeListing| {
+        listing.protection.as_ref().is_some_and(|it| !it.spares.is_empty())
+    };
+    for listing in
+        listed.into_iter().filter(|listing| listing.users.is_empty() && !has_spares(listing))
+    {
         let Some(volume) = listing.volume.map(Volume::try_from).transpose()? else { continue };
         let labels = &volume.spec.labels;
         if members::is_member(labels, stack) && labels.contains_key(BIND_PATH_LABEL) {

@@ -43,7 +43,7 @@ pub(crate) struct BackupArgs {
     /// Volume names, IDs or unique ID prefixes
     #[arg(required = true, value_name = "VOLUME")]
     volumes: Vec<String>,
-    /// Backup target [default: the volume's label weft.backup.to, or the only target]
+    /// Backup target [default: the volume's label weft.backup.to, the default target, or the only one]
     #[arg(long, value_name = "TARGET")]
     to: Option<String>,
     /// Print the jobs' IDs and exit instead of waiting for them
@@ -62,13 +62,16 @@ pub(crate) struct RestoreArgs {
     /// hours ago [default: the newest]
     #[arg(long, value_name = "TIME")]
     at: Option<BackupTime>,
+    /// Take each volume's newest backup, even if those are from different instants
+    #[arg(long, conflicts_with = "from_node")]
+    newest: bool,
     /// Restore into a new volume with this name
     #[arg(long = "as", value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     new_name: Option<String>,
     /// Node that gets the data [default: the one that has the volume]
     #[arg(long, value_name = "NODE")]
     node: Option<String>,
-    /// Backup target [default: the volume's own, or the one with its newest backup]
+    /// Backup target [default: the one with the volume's newest backup]
     #[arg(long, value_name = "TARGET")]
     from: Option<String>,
     /// Take a spare copy on this node instead of a backup; the tasks go on there
@@ -121,6 +124,7 @@ pub(super) async fn restore(context: &CliContext, args: RestoreArgs) -> anyhow::
         at_ms: args.at.map_or(0, |at| at.millis(context.now())),
         new_name: args.new_name.unwrap_or_default(),
         force: args.force,
+        newest: args.newest,
         ..request(action, args.volumes)
     };
     JobRunner::new(context, &client)?.run(request, args.detach).await.map(drop)

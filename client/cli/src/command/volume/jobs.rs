@@ -36,5 +36,7 @@ pub(super) async fn cancel(context: &CliContext, target: String) -> anyhow::Resu
     let sent = client.send(&request, |mut control, request| async move {
         control.cancel_volume_job(request).await
     });
-    output::lines(&[sent.await?.job_id])
+    let cancelled = sent.await?;
+    output::warnings(&cancelled.warnings);
+    output::lines(&[cancelled.job_id])
 }

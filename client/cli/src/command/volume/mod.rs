@@ -202,7 +202,14 @@ async fn ls(context: &CliContext, LsArgs { all, list }: LsArgs) -> anyhow::Resul
         output::problems(&format!("volume {}", row.name), &row.protection.problems);
     }
     if in_table.is_some() && !others.is_empty() {
-        eprintln!("Not shown: {} more on the nodes; list them with --all.", others.len());
+        let unprotected = match others.iter().filter(|row| row.protection.no_backup).count() {
+            0 => String::new(),
+            count => format!(", {count} of them with data and no backup"),
+        };
+        eprintln!(
+            "Not shown: {} more on the nodes{unprotected}; list them with --all.",
+            others.len()
+        );
     }
     Ok(())
 }

@@ -1,5 +1,16 @@
 # Installs restic, which makes the backups of volumes, unless this machine has it. Runs after packages.sh.
+# Debian 11 and Ubuntu 22.04 have versions that cannot open the repositories.
+check_version() {
+    case $(restic version) in
+    "restic 0."[0-9].* | "restic 0.1"[0-3].*)
+        echo "$(restic version | cut -d' ' -f1,2) is too old: install 0.14 or later from https://restic.net into /usr/local/bin" >&2
+        exit 1
+        ;;
+    esac
+}
+
 if has restic; then
+    check_version
     exit 0
 fi
 if ! has apt-get; then
@@ -17,3 +28,4 @@ if ! install_restic; then
     when_unlocked apt-get update -q || true
     install_restic || fail
 fi
+check_version

@@ -1,0 +1,67 @@
+//! Takes random steps through the whole life of data, on the planners and the API's decisions, with
+//! simulated nodes and targets. `make data-life` does the same on real daemons.
+//!
+//! Tasks append numbered records to their volumes. The checks see only those: on disks, in spare copies
+//! and in snapshots.
+
+mod checks;
+mod jobs;
+mod recovery;
+mod user;
+mod world;
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use user::User;
+
+/// Steps of one seed, which last about half a year.
+const STEPS: usize = 100;
+
+/// What must have happened in a run, lest it pass by doing nothing.
+const EXPECTED: [&str; 11] = [
+    "backup",
+    "restore",
+    "recover",
+    "move",
+    "standby",
+    "expired",
+    "discard",
+    "waited",
+    "rehearsal",
+    "recovery",
+    "asked",
+];
+
+fn run(seeds: Range<u64>) {
+    let mut counts: BTreeMap<String, usize> = BTreeMap::new();
+    for seed in seeds {
+        let mut user = User::new(seed);
+        for _ in 0..STEPS {
+            if let Err(violation) = user.step() {
+                panic!("{}\nseed {seed}: {violation}", user.world.outside.log.join("\n"));
+            }
+        }
+        for (what, count) in user.world.outside.counts {
+            *counts.entry(what).or_default() += count;
+        }
+    }
+    println!("{counts:?}");
+    assert!(EXPECTED.iter().all(|what| counts.contains_key(*what)), "{counts:?}");
+}
+
+#[test]
+fn no_record_is_lost_unless_a_user_gives_it_up() {
+    run(0..10);
+}
+
+#[test]
+#[ignore = "100,000 steps with the next one: make data-life-planners"]
+fn no_record_is_lost_with_seeds_from_10() {
+    run(10..510);
+}
+
+#[test]
+#[ignore = "make data-life-planners"]
+fn no_record_is_lost_with_seeds_from_510() {
+    run(510..1010);
+}

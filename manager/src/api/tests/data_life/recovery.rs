@@ -1,0 +1,130 @@
+//! Recovers the simulated cluster in each of the ways, and rehearses beside it.
+
+use super::user::{TARGETS, User, VOLUMES};
+use super::world::{Machine, World};
+use crate::recovery::{RecoveredCluster, RecoveringNode, take_over, take_over_alone};
+use crate::store::State;
+use crate::volume_jobs::{RestoreSource, from_backup, restore_everything};
+use std::time::Duration;
+use weft_proto::VolumeJobId;
+use weft_proto::command::StoreSnapshot;
+use weft_proto::object::Node;
+
+impl World {
+    fn founder(&mut self, node: &Node) -> RecoveringNode {
+        RecoveringNode {
+            node: node.id,
+            description: node.description.clone(),
+            data_addr: node.data_addr,
+            advertise_addr: (node.data_addr, 2377).into(),
+            at: self.outside.now,
+            id: self.outside.number().into(),
+        }
+    }
+
+    /// Restores a state on a new machine; with `source`, its volumes too, as `weft cluster restore` does.
+    fn restore(&mut self, snapshot: StoreSnapshot, source: Option<&str>) -> RecoveredCluster {
+        let node = self.outside.machine();
+        let (founder, state) = (self.founder(&node), from_backup(snapshot));
+        self.machines.insert(node.id, Machine::default());
+        let Some(target) = source.and_then(|name| state.backup_target_named(name)) else {
+            return take_over(&state, &founder).unwrap();
+        };
+        let (location, recovery_key) = (target.location.clone(), target.recovery_key.clone());
+        let source = RestoreSource { location, credentials: [].into(), recovery_key, at: None };
+        let mut new_id = || VolumeJobId::from_entropy(self.outside.number().into());
+        let (snapshot, _) = restore_everything(&state, &source, founder.at, &mut new_id);
+        take_over_alone(&State::from_snapshot(snapshot), &founder).unwrap()
+    }
+}
+
+impl User {
+    fn newest_state(&self, target: &str) -> Option<StoreSnapshot> {
+        let snapshots = self.world.outside.targets.get(&(target.to_owned(), String::new()))?;
+        snapshots.iter().rfind(|it| !it.is_rehearsals)?.state.clone()
+    }
+
+    /// Loses managers or all machines, and recovers.
+    pub(super) fn recover(&mut self) {
+        let (target, view) = (self.pick(&TARGETS), self.world.view());
+        let Some(state) = self.newest_state(target) else { return };
+        let way = self.pick(&["--force-new-cluster", "--state-only", "with volumes"]);
+        self.say(format!("recover {way}, from {target}"));
+        let taken = if way == "--force-new-cluster" {
+            let founder = self.world.founder(view.managers().next().unwrap());
+            take_over(&view, &founder).unwrap()
+        } else {
+            self.world.restore(state, (way != "--state-only").then_some(target))
+        };
+        self.world.start_from(taken.snapshot);
+        self.world.asked.clear();
+        self.world.replenish();
+        let view = self.world.view();
+        // A removal that the state has from before is still its user's.
+        let is_removed = |id, name: &str| {
+            view.node(id).is_some_and(|it| it.volume_removals.values().any(|it| it == name))
+        };
+        self.promises.give_up(&self.world, |node, name, _| is_removed(node, name));
+        for name in VOLUMES {
+            // What is nowhere else is lost with its machines, or with the part of the state that knew of it.
+            let has_backup = self
+                .world
+                .outside
+                .targets
+                .iter()
+                .any(|((_, own), all)| own == name && !all.is_empty());
+            let is_named =
+                taken.warnings.iter().any(|it| it.starts_with(&format!("volume {name} ")));
+            if !has_backup && (is_named || way != "--force-new-cluster")
+                || view.volume_named(name).is_none()
+            {
+                self.promises.accept_any(name);
+            }
+        }
+        self.world.outside.count("recovery");
+    }
+
+    /// Restores the cluster on a spare machine, and uses it carelessly. Now and then it is even resumed.
+    pub(super) fn rehearse(&mut self) {
+        let target = self.pick(&TARGETS);
+        let Some(state) = self.newest_state(target) else { return };
+        let (source, resumes) = (self.chance(50).then_some(target), self.chance(15));
+        self.say(format!("rehearse from {target}: {source:?}, resumed: {resumes}"));
+        let mut rehearsal = World::default();
+        rehearsal.is_rehearsal = true;
+        rehearsal.outside = std::mem::take(&mut self.world.outside);
+        let taken = rehearsal.restore(state, source);
+        rehearsal.start_from(taken.snapshot);
+        let production = std::mem::replace(&mut self.world, rehearsal);
+        let writes = self.world.outside.writes;
+        self.settle();
+        if resumes {
+            self.resume();
+        }
+        for (node, name) in self.world.running() {
+            let record = self.world.outside.number();
+            self.world
+                .machines
+                .get_mut(&node)
+                .unwrap()
+                .volumes
+                .get_mut(&name)
+                .unwrap()
+                .files
+                .records
+                .insert(record);
+            self.world.report_all();
+            drop(self.start("backup", &[&name], |_| {}));
+        }
+        self.settle();
+        self.pass(Duration::from_secs(2 * 60 * 60));
+        let rehearsal = std::mem::replace(&mut self.world, production);
+        self.world.outside = rehearsal.outside;
+        self.world.violations.extend(rehearsal.violations);
+        if !resumes && self.world.outside.writes != writes {
+            self.world.violations.push("a rehearsal has changed a target".to_owned());
+        }
+        self.say("the rehearsal is over".to_owned());
+        self.world.outside.count("rehearsal");
+    }
+}

@@ -1,0 +1,52 @@
+//! Tells users what a recovery means for their data and their backups. Pure.
+
+use crate::store::State;
+use crate::volumes::{advice, awaited, describe_lost};
+use std::collections::BTreeMap;
+use weft_proto::object::{Node, TargetAccess};
+use weft_proto::spec::DataSource;
+
+/// Names each volume and bind mount of the `removed` nodes that no job restores, and each target that
+/// waits for a confirmation.
+pub(super) fn warnings(before: &State, after: &State, removed: &[Node]) -> Vec<String> {
+    let mut of_data: BTreeMap<DataSource, String> = BTreeMap::new();
+    // Global services do not wait, and nodes of release 0.2.0 report nothing that a task could wait for.
+    for volume in before.volumes().filter(|volume| volume.is_kept_by_node()) {
+        let used = |node: &&Node| {
+            let mut tasks = before.tasks_of_node(node.id).filter(|task| task.is_wanted());
+            tasks.any(|task| {
+                task.uses_volume(&volume.spec.name, (node.id, &node.description.hostname))
+            })
+        };
+        if let Some(node) = removed.iter().find(used) {
+            let (name, host) = (&volume.spec.name, &node.description.hostname);
+            let text = format!(
+                "volume {name} had a copy on node {host}, which was removed; tasks start without that"
+            );
+            of_data.insert(DataSource::Volume(name.clone()), text);
+        }
+    }
+    let is_strict = after.cluster().is_some_and(|cluster| cluster.settings.strict_data);
+    for lost in after.lost_copies().iter().flat_map(|lost| awaited(after, &lost.source)) {
+        let is_named = after.volume_named(lost.source.as_str()).is_some_and(|it| it.slot.is_none());
+        let effect = if lost.was_empty {
+            "it was empty then, and its tasks wait only if it has a backup or a spare copy"
+                .to_owned()
+        } else if lost.replicas.is_empty() || !is_strict && !is_named {
+            format!("tasks may start without it; {}", advice(after, &lost.source, ""))
+        } else {
+            format!("its tasks wait; {}", advice(after, &lost.source, ""))
+        };
+        of_data.insert(lost.source.clone(), format!("{}; {effect}", describe_lost(&lost)));
+    }
+    of_data.retain(|source, _| after.active_job(source.as_str()).is_none_or(|job| !job.required));
+    let targets = after.backup_targets().filter(|it| it.access == TargetAccess::Unconfirmed);
+    let of_targets = targets.map(|target| {
+        let name = &target.name;
+        format!(
+            "nothing is backed up to {name} for now, in case this is a rehearsal; once the former \
+             cluster is gone for good, run `weft backup target update {name} --resume`"
+        )
+    });
+    of_data.into_values().chain(of_targets).collect()
+}

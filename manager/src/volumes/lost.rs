@@ -1,0 +1,110 @@
+//! Keeps track of data that was lost with its node, and tells users how to get it back.
+//!
+//! Nodes report their own copies, so the cluster has to remember those of a node that it removes.
+//! Such a copy counts like one on a node that stays down: its replicas wait, until a copy with as high
+//! an epoch appears or a user gives the data up.
+
+use crate::store::{Claim, State};
+use crate::volumes::VolumeTable;
+use std::cmp::Reverse;
+use weft_proto::NodeId;
+use weft_proto::command::Change;
+use weft_proto::object::{Cluster, LostCopy, Node, Replica, SpareCopy, SpareRole};
+use weft_proto::spec::DataSource;
+
+/// Returns the lost copies of a source that nothing has replaced, with the replicas that still wait.
+pub fn awaited(state: &State, source: &DataSource) -> Vec<LostCopy> {
+    if state.lost_copies().iter().all(|lost| lost.source != *source) {
+        return Vec::new();
+    }
+    VolumeTable::new(state).copies(source).lost
+}
+
+/// Returns the change that leaves the cluster with these lost copies, unless it has them.
+pub fn set_lost(state: &State, lost_copies: Vec<LostCopy>) -> Option<Change> {
+    let cluster = state.cluster().filter(|cluster| cluster.lost_copies != lost_copies)?;
+    Some(Change::update(Cluster { lost_copies, ..Cluster::clone(cluster) }))
+}
+
+/// Returns the change that ends the wait for some sources: for the replicas that have `chosen` other
+/// data, and for those whose service is gone.
+pub fn end_wait(
+    state: &State,
+    sources: &[&str],
+    chosen: impl Fn(&Replica) -> bool,
+) -> Option<Change> {
+    let mut rest = state.lost_copies().to_vec();
+    rest.retain_mut(|lost| {
+        if !sources.contains(&lost.source.as_str()) {
+            return true;
+        }
+        lost.replicas.retain(|replica, _| !chosen(replica) && exists(state, replica));
+        !lost.replicas.is_empty()
+    });
+    set_lost(state, rest)
+}
+
+pub(super) fn exists(state: &State, replica: &Replica) -> bool {
+    state.holder(&Claim::ServiceName(replica.service.folded())).is_some()
+}
+
+/// Lists the spare copies of a volume, other than those that their nodes are to delete.
+pub(super) fn spares<'a>(
+    state: &'a State,
+    name: &'a str,
+) -> impl Iterator<Item = (&'a Node, &'a SpareCopy)> {
+    let keeps = move |node: &&Node| node.volume_removals.values().all(|removed| removed != name);
+    state.nodes().map(|node| &**node).filter(keeps).flat_map(move |node| {
+        let own = node.description.data.spares.iter().filter(move |spare| spare.volume == name);
+        own.map(move |spare| (node, spare))
+    })
+}
+
+/// Lists the commands that bring a source's data back without the nodes that are `gone`: one for each
+/// kind of copy, that with the newest data first.
+pub fn ways_back(state: &State, source: &DataSource, gone: &[NodeId]) -> Vec<String> {
+    let DataSource::Volume(name) = source else { return Vec::new() };
+    let newest = |is_standby: bool| {
+        spares(state, name)
+            .filter(|(node, it)| {
+                !gone.contains(&node.id) && (it.role == SpareRole::Standby) == is_standby
+            })
+            .map(|(node, spare)| (spare.at, spare.role, &node.description.hostname))
+            .max()
+    };
+    let standby = newest(true).map(|(at, _, host)| {
+        (at, format!("`weft volume promote {name}` fails over to its standby on {host}"))
+    });
+    let backups = state.backup_repositories().filter(|one| one.volume.as_ref() == Some(name));
+    let backup = backups.filter_map(|one| Some(one.backups.last()?.at)).max();
+    let backup = backup.map(|at| (at, format!("`weft volume restore {name}` restores its backup")));
+    let mut ways: Vec<_> = standby.into_iter().chain(backup).collect();
+    ways.sort_by_key(|(at, _)| Reverse(*at));
+    // Last, because its time is when it was put aside, and its data may have been replaced for a reason.
+    let other = newest(false).map(|(_, role, host)| {
+        format!("`weft volume restore {name} --from-node {host}` takes its {role} copy")
+    });
+    ways.into_iter().map(|(_, way)| way).chain(other).collect()
+}
+
+/// Says how tasks go on whose data is out of reach. `replica` is empty, or the option that names theirs.
+pub fn advice(state: &State, source: &DataSource, replica: &str) -> String {
+    let mut ways = ways_back(state, source, &[]);
+    if ways.is_empty() {
+        // A cluster that was restored has yet to list what its targets have.
+        let is_sure = matches!(source, DataSource::Bind(_))
+            || state.backup_targets().all(|target| target.is_writable());
+        ways.push(
+            if is_sure { "there is no other copy" } else { "no other copy is known" }.to_owned(),
+        );
+    }
+    format!(
+        "{}; `weft volume use {source} NODE{replica} --empty` starts without the data",
+        ways.join("; ")
+    )
+}
+
+/// Describes a lost copy, as in `volume db was on node n1, which was removed`.
+pub fn describe_lost(lost: &LostCopy) -> String {
+    format!("{} was on node {}, which was removed", lost.source.describe(), lost.hostname)
+}

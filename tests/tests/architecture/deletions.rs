@@ -1,0 +1,46 @@
+//! Lists the places that delete data, spare copies or backups, so that none is added unnoticed. Without
+//! a user's command, only `volume_jobs::last_copy` may decide that.
+
+use crate::tree::{assert_none, product_modules};
+
+/// A crate, the text by which it deletes, and the modules that may have that.
+const DELETIONS: [(&str, &str, &[&str]); 6] = [
+    // The snapshots that the managers name.
+    ("worker", "\"forget\"", &["volume_jobs::forget"]),
+    ("worker", "\"prune\"", &["volume_jobs::forget"]),
+    (
+        "worker",
+        " = Role::Trash",
+        &[
+            // The spare copies of a volume that a user has removed.
+            "volumes::inventory",
+            // Copies that are incomplete, or empty.
+            "volumes::swap",
+            "volume_jobs::restore",
+            // Those that a job names, and work directories.
+            "volume_jobs::switch",
+            "volume_jobs::sweep",
+        ],
+    ),
+    // `weft volume rm`.
+    ("manager", "volume_removals.insert", &["api::volume"]),
+    // `weft volume discard`, and what `last_copy` finds needless.
+    ("manager", "discard(planner", &["api::volume_job", "volume_jobs::schedule"]),
+    // `weft backup rm`, and what `last_copy` finds expired.
+    ("manager", "answer.expired =", &["volume_jobs::report"]),
+];
+
+#[test]
+fn data_is_deleted_only_in_the_known_places() {
+    assert_none(DELETIONS.into_iter().filter_map(|(member, text, allowed)| {
+        let deletes =
+            |source: &str| source.split("#[cfg(test)]\nmod tests {").next().unwrap().contains(text);
+        let modules = product_modules(member).into_iter().filter(|(_, source)| deletes(source));
+        let mut found: Vec<String> = modules.map(|(module, _)| module).collect();
+        let mut allowed = allowed.to_vec();
+        found.sort();
+        allowed.sort_unstable();
+        (found != allowed)
+            .then(|| format!("{member}: `{text}` is in {found:?}, instead of {allowed:?}"))
+    }));
+}

@@ -1,0 +1,167 @@
+//! Backups to targets that lose, refuse or damage files, and what they leave on the node.
+
+use super::commands::{
+    JOB_TIMEOUT, add_directory_target, backups, files, list, run, volume, words,
+};
+use super::rest_server::{CREDENTIALS, RestServer};
+use anyhow::{Context, ensure};
+use serde_json::json;
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+use weft_rig::{Rig, contract};
+use weft_tests::{Cluster, Machines, QuickRestic, weft_binary};
+
+/// Starts a manager with the service and the volume `db`, of which one backup is kept.
+fn start(name: &str) -> anyhow::Result<(Cluster, QuickRestic)> {
+    let restic = QuickRestic::new(&weft_binary()?)?;
+    let cluster =
+        Cluster::start_on_rig(Rig::new(name, restic.weft())?, &Machines::Namespaces, 1, 0, &[])?;
+    run(&cluster, "volume create --label weft.backup.keep=1 db")?;
+    run(&cluster, "service create --name db --mount source=db,target=/data -- sleep infinity")?;
+    Ok((cluster, restic))
+}
+
+fn shell(cluster: &Cluster, script: &str) -> anyhow::Result<String> {
+    cluster.in_task_ok("db.1", &["sh", "-c", script])
+}
+
+/// Runs a command, and returns whether it has succeeded, and its standard error.
+fn attempt(cluster: &Cluster, line: &str) -> anyhow::Result<(bool, String)> {
+    let output = cluster.first_manager().weft(&words(line))?;
+    Ok((output.success(), output.stderr))
+}
+
+/// Returns what the file `file` has in the newest backup of `db`.
+fn restored(cluster: &Cluster, new_name: &str) -> anyhow::Result<String> {
+    run(cluster, &format!("volume restore db --as {new_name}"))?;
+    Ok(fs::read_to_string(files(cluster.first_manager(), new_name).join("file"))?)
+}
+
+#[test]
+fn what_a_server_has_done_is_read_back_and_one_that_deletes_nothing_works() -> anyhow::Result<()> {
+    let (cluster, _restic) = start("vrest")?;
+    let server = RestServer::start(&cluster.client)?;
+    let add = format!("backup target add vault rest:http://{} --credentials-stdin", server.addr);
+    let (node, mut command) = (cluster.first_manager(), Command::new("sh"));
+    command.args(["-c", r#"printf %s "$LOGIN" | "$@""#, "sh"]).env("LOGIN", CREDENTIALS);
+    command.arg(weft_binary()?).args(contract::socket_option(&node.socket())).args(words(&add));
+    let added = node.run_within(JOB_TIMEOUT, command)?;
+    ensure!(added.success(), "{}", added.combined());
+    shell(&cluster, "printf one > /data/file")?;
+    run(&cluster, "volume backup db")?;
+    let first = backups(&cluster, "db")?;
+
+    // The server takes the snapshot, but loses its copy with the tag.
+    server.storage().snapshots_left = Some(1);
+    shell(&cluster, "printf two > /data/file")?;
+    let (is_ok, said) = attempt(&cluster, "volume backup db")?;
+    assert!(!is_ok && said.contains("this backup does not count"), "{said}");
+    assert_eq!(backups(&cluster, "db")?, first);
+
+    server.storage().snapshots_left = None;
+    server.storage().is_append_only = true;
+    let (is_ok, said) = attempt(&cluster, "volume backup db")?;
+    assert!(is_ok && said.contains("weft backup target update vault --append-only"), "{said}");
+    assert_eq!(backups(&cluster, "db")?.len(), 2, "the one that is still there is listed");
+    run(&cluster, "backup target update vault --append-only")?;
+    assert_eq!(attempt(&cluster, "volume backup db")?.1.matches("Warning").count(), 0);
+    assert_eq!(volume(&cluster, "db")?["problems"], json!([]));
+
+    // The refusals have damaged nothing.
+    server.storage().is_append_only = false;
+    run(&cluster, "backup target update vault --append-only=false")?;
+    run(&cluster, "volume backup db")?;
+    run(&cluster, "backup verify db")?;
+    assert_eq!(server.count("/volumes/db/snapshots/"), 1);
+    assert_eq!(restored(&cluster, "copy")?, "two");
+    cluster.down()
+}
+
+/// Returns the kilobytes that the node keeps beside its volumes.
+fn hidden_kilobytes(cluster: &Cluster) -> anyhow::Result<u64> {
+    let spares = cluster.first_manager().state_dir().join("volumes/.spares");
+    let output = Command::new("du").arg("-sk").arg(spares).output()?;
+    Ok(String::from_utf8(output.stdout)?.split_whitespace().next().context("no size")?.parse()?)
+}
+
+#[test]
+fn a_backup_gives_its_room_back_and_leaves_no_lock_however_it_ends() -> anyhow::Result<()> {
+    let (cluster, restic) = start("vroom")?;
+    let (location, _) = add_directory_target(&cluster)?;
+    for (mode, fails) in [("pause", false), ("stop", false), ("live", true)] {
+        run(&cluster, &format!("volume update db --label-add weft.copy={mode}"))?;
+        cluster.wait_running("db", 1)?;
+        shell(&cluster, "head -c 8000000 /dev/urandom > /data/large")?;
+        if fails {
+            restic.refuse_writes(true)?;
+        }
+        assert_eq!(attempt(&cluster, "volume backup db")?.0, !fails);
+        let left = hidden_kilobytes(&cluster)?;
+        assert!(left < 2_000, "a backup with {mode} has left {left} KB");
+    }
+    restic.refuse_writes(false)?;
+
+    let dump = "weft.backup.dump=echo head; sleep infinity";
+    cluster.first_manager().weft_ok(&["volume", "update", "db", "--label-add", dump])?;
+    run(&cluster, "volume backup --detach db")?;
+    let locks = || QuickRestic::files_in(&location.join("volumes/db/locks")).ok();
+    cluster.wait("restic's lock", || locks().filter(|locks| !locks.is_empty()))?;
+    run(&cluster, "volume cancel db")?;
+    cluster.wait("the lock to be removed", || locks().filter(Vec::is_empty))?;
+    cluster.down()
+}
+
+/// Changes a byte in each pack of a repository that is larger than its trees.
+fn damage(repository: &Path) -> anyhow::Result<()> {
+    for file in QuickRestic::files_in(&repository.join("data"))? {
+        let path = repository.join("data").join(file.split(' ').next().unwrap_or_default());
+        let mut bytes = fs::read(&path)?;
+        if let Some(byte) = bytes.get_mut(50_000) {
+            *byte ^= 1;
+            fs::write(path, bytes)?;
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn backups_go_on_beside_a_damaged_one_and_can_be_moved_and_attached_again() -> anyhow::Result<()> {
+    let (cluster, _restic) = start("vattach")?;
+    let (location, key) = add_directory_target(&cluster)?;
+    shell(&cluster, "head -c 100000 /dev/urandom > /data/file")?;
+    run(&cluster, "volume backup db")?;
+    damage(&location.join("volumes/db"))?;
+    shell(&cluster, "printf new > /data/file")?;
+    let (is_ok, said) = attempt(&cluster, "volume backup db")?;
+    assert!(is_ok && said.contains("the new backup is intact, but"), "{said}");
+
+    let moved = location.with_file_name("moved");
+    let relocate = format!("backup target update vault --location dir://{}", moved.display());
+    assert!(!attempt(&cluster, &relocate)?.0);
+    assert_eq!(
+        list(&cluster, "backup target ls")?[0]["location"],
+        format!("dir://{}", location.display())
+    );
+    fs::rename(&location, &moved)?;
+    run(&cluster, &relocate)?;
+    run(&cluster, "cluster backup --to vault")?;
+
+    let (is_ok, said) = attempt(&cluster, "backup target rm vault")?;
+    assert!(is_ok && said.contains("--key-file"), "{said}");
+    let key_file = location.with_file_name("key");
+    let attach = format!(
+        "backup target add old dir://{} --read-only --key-file {}",
+        moved.display(),
+        key_file.display()
+    );
+    fs::write(&key_file, "WEFTBACKUP-1-00")?;
+    assert!(attempt(&cluster, &attach)?.1.contains("another recovery key"));
+    fs::write(&key_file, format!("\u{feff}{key}\r\n"))?;
+    let before = QuickRestic::files_in(&moved)?;
+    run(&cluster, &attach)?;
+    assert_eq!(restored(&cluster, "copy")?, "new");
+    assert!(attempt(&cluster, "volume backup db")?.1.contains("is read-only"));
+    assert_eq!(QuickRestic::files_in(&moved)?, before);
+    cluster.down()
+}
