@@ -231,12 +231,17 @@ keys-soak: ## rotate keys every second for [MINUTES=10] while leaders die and no
 	$(RUN) --example chaos -- keys --minutes $(or $(MINUTES),10) \
 		$(if $(SEED),--seed $(SEED))
 
-.PHONY: data-model postgres-trial data-upgrade
+.PHONY: data-model data-life postgres-trial data-upgrade
 
 data-model: deps ## check containers' data after each of [STEPS=2000] random steps [SEED=..] [ARGS=--keep-going]
 	$(BUILD_WEFT)
 	$(RUN) --example data -- model $(if $(STEPS),--steps $(STEPS)) $(if $(SEED),--seed $(SEED)) \
 		$(if $(SERVICES),--services $(SERVICES)) $(ARGS)
+
+data-life: deps ## check every record after each of [STEPS=200] random backups, losses and recoveries [SEED=..] [WEFT_BINARY=..] [ARGS=--keep-going]
+	$(BUILD_WEFT)
+	$(RUN) --example data -- life $(if $(STEPS),--steps $(STEPS)) $(if $(SEED),--seed $(SEED)) \
+		$(if $(WEFT_BINARY),--weft "$(WEFT_BINARY)") $(ARGS)
 
 postgres-trial: deps ## put PostgreSQL under load through updates and power cuts, and check every row
 	$(BUILD_WEFT)

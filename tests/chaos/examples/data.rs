@@ -1,4 +1,4 @@
-//! Runs the long tests of data in containers: `make data-model`, `make postgres-trial` and
+//! Runs the long tests of data: `make data-model`, `make data-life`, `make postgres-trial` and
 //! `make data-upgrade`.
 #![forbid(unsafe_code)]
 
@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 use weft_chaos::data::{model_test, postgres, upgrade};
+use weft_chaos::data_life;
 use weft_chaos::upgrade::Binaries;
 
 /// Checks that the data of containers is never lost or written twice.
@@ -43,6 +44,18 @@ enum Test {
         #[arg(long)]
         keep_going: bool,
     },
+    /// Take random steps through backups, lost machines and recoveries, and check every record
+    Life {
+        /// Random seed [default: another one each time]
+        #[arg(long)]
+        seed: Option<u64>,
+        /// Number of steps
+        #[arg(long, default_value_t = 200)]
+        steps: usize,
+        /// Report every violation instead of stopping at the first
+        #[arg(long)]
+        keep_going: bool,
+    },
     /// Put PostgreSQL under load through updates and power cuts
     Postgres,
     /// Check that services keep their tasks and their data through an upgrade
@@ -70,19 +83,29 @@ fn main() -> ExitCode {
     }
 }
 
+fn any_seed() -> u64 {
+    RandomState::new().hash_one("seed") >> 32
+}
+
 fn run(arguments: Arguments) -> anyhow::Result<()> {
     let weft = arguments.weft.map_or_else(weft_tests::weft_binary, Ok)?;
     let temporary = || std::env::temp_dir().join(format!("weft-data-{}", std::process::id()));
     let logs = arguments.logs.unwrap_or_else(temporary);
     match arguments.test {
         Test::Model { seed, steps, services, timeout, keep_going } => {
-            let seed = seed.unwrap_or_else(|| RandomState::new().hash_one("seed") >> 32);
+            let seed = seed.unwrap_or_else(any_seed);
             let timeout = Duration::from_secs(timeout);
             let options =
                 model_test::Options { weft, seed, steps, services, timeout, keep_going, logs };
             println!("{}", options.command());
             println!("{} steps violated no promise", model_test::run(&options)?);
             Ok(())
+        }
+        Test::Life { seed, steps, keep_going } => {
+            let seed = seed.unwrap_or_else(any_seed);
+            let options = data_life::Options { weft, seed, steps, keep_going, logs };
+            println!("{}", options.command());
+            data_life::run(&options)
         }
         Test::Postgres => postgres::run(&weft, &logs),
         Test::Upgrade { from, workers_first } => {

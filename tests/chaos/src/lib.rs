@@ -10,6 +10,7 @@
 pub mod checker;
 pub mod cycles;
 pub mod data;
+pub mod data_life;
 pub mod failover;
 pub mod history;
 pub mod keys;

@@ -2,6 +2,7 @@
 
 mod cycles;
 mod data;
+mod data_life;
 mod faults;
 mod keys;
 mod leader;
