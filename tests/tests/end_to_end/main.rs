@@ -13,6 +13,7 @@ mod container_promises;
 mod containers;
 mod convergence;
 mod demo;
+mod disasters;
 mod dispatch;
 mod docker_api;
 mod docker_objects;
