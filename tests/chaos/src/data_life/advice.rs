@@ -17,6 +17,8 @@ const REMEDIES: [&str; 6] = [
 pub(super) fn commands(text: &str) -> Vec<String> {
     let parts = text.split(['`', '"', '\n']).filter_map(|part| part.trim().strip_prefix("weft "));
     let remedies = parts.filter(|part| REMEDIES.iter().any(|remedy| part.starts_with(remedy)));
+    // A restore under another name starts no task.
+    let remedies = remedies.filter(|part| !part.contains("--as "));
     let mut found: Vec<String> = remedies.map(str::to_owned).collect();
     if text.contains("with `--empty`") {
         let chooses = found.iter().find(|command| command.starts_with("volume use "));

@@ -3,7 +3,7 @@
 use crate::data_life::machines::{power_on, tasks_on};
 use crate::data_life::model::Promise;
 use crate::data_life::observation::{
-    Backup, Name, Records, SERVICES, TARGETS, VOLUMES, service_of,
+    Backup, Name, Records, SERVICES, TARGETS, VOLUMES, service_of, volume_named,
 };
 use crate::data_life::session::{Session, check_jobs_rest, list};
 use crate::data_life::step::{Recovery, pick};
@@ -37,14 +37,8 @@ impl Session {
             let remedies =
                 if saving.is_empty() || despairs && !losing.is_empty() { losing } else { saving };
             if let Some(line) = pick(&mut self.rng, &remedies) {
-                // Where a sibling is, or else the task could run nowhere.
-                let mut copies = self.model.seen.copies.iter().filter(|copy| !copy.is_spare);
-                let named = copies.rfind(|copy| {
-                    service_of(copy.volume).0 == service
-                        && self.machines.up().iter().any(|host| host.name() == copy.machine)
-                });
-                let node = named.map_or(self.machines.manager.name(), |copy| &copy.machine);
-                self.insist(&line.replace("NODE", node));
+                let node = self.node_for(&line)?;
+                self.insist(&line.replace("NODE", &node));
             }
             self.settle()?;
             if self.waiting_service() != Some(service) || self.machines.off.is_some() {
@@ -53,6 +47,24 @@ impl Session {
         }
         self.violated(Promise::Liveness, format!("{service} still waits"));
         self.recreate(service)
+    }
+
+    /// Chooses the `NODE` of a command: one with a copy, or for an empty start that of a sibling.
+    fn node_for(&self, line: &str) -> anyhow::Result<String> {
+        let volume = line.split_whitespace().find_map(volume_named).unwrap_or_default();
+        let mut nodes: Vec<String> = Vec::new();
+        if line.contains("--empty") {
+            let mut rows = self.list("volume ls")?;
+            let siblings = service_of(volume).1.iter().filter(|other| **other != volume);
+            rows.retain(|row| siblings.clone().any(|sibling| row["name"] == *sibling));
+            let listed = rows.iter().filter_map(|row| row["nodes"].as_array()).flatten();
+            nodes.extend(listed.filter_map(|node| node["hostname"].as_str()).map(str::to_owned));
+        } else {
+            let copies = self.model.seen.copies_of(volume).filter(|copy| !copy.is_spare);
+            nodes.extend(copies.map(|copy| copy.machine.clone()));
+        }
+        nodes.retain(|node| self.machines.up().iter().any(|host| host.name() == node));
+        Ok(nodes.pop().unwrap_or_else(|| self.machines.manager.name().to_owned()))
     }
 
     pub(super) fn lose_snapshots(&mut self, volume: Name) -> anyhow::Result<()> {

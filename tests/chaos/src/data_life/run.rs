@@ -60,9 +60,14 @@ fn keep(session: &Session, options: &Options) -> anyhow::Result<()> {
 
 fn play(session: &mut Session, options: &Options) -> anyhow::Result<()> {
     session.set_up()?;
-    let mut count = 0;
+    let (mut count, mut volume) = (0, VOLUMES[0]);
     for number in 1..=options.steps {
+        // A fault needs several steps on the same data.
+        if session.rng.percent(40) {
+            volume = VOLUMES[session.rng.index(VOLUMES.len())];
+        }
         let situation = Situation {
+            volume,
             machine_is_off: session.machines.off.is_some(),
             task_waits: session.waiting_service().is_some(),
         };

@@ -1,6 +1,6 @@
 //! Draws the next step.
 
-use crate::data_life::observation::{Name, SERVICES, TARGETS, VOLUMES};
+use crate::data_life::observation::{Name, TARGETS, service_of};
 use crate::rng::SeededRng;
 
 /// Something that the user does, or that happens to the cluster.
@@ -56,6 +56,8 @@ pub(super) enum Recovery {
 /// What decides which steps make sense.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Situation {
+    /// The volume that the step is about, if it is about one.
+    pub(super) volume: Name,
     pub(super) machine_is_off: bool,
     pub(super) task_waits: bool,
 }
@@ -65,12 +67,12 @@ pub(super) fn pick<T: Clone>(rng: &mut SeededRng, items: &[T]) -> Option<T> {
 }
 
 pub(super) fn draw(rng: &mut SeededRng, situation: Situation) -> Step {
-    let volume = VOLUMES[rng.index(VOLUMES.len())];
+    let volume = situation.volume;
     let target = TARGETS[rng.index(TARGETS.len())];
-    let service = SERVICES[rng.index(SERVICES.len())].0;
-    // A fault needs several steps on the same data, so those that build up history come most often.
+    let service = service_of(volume).0;
+    // Those that build up history come most often.
     let mut steps = vec![
-        (16, Step::Write(volume)),
+        (10, Step::Write(volume)),
         (36, Step::Backup(volume)),
         (20, Step::ChangeLabel(volume)),
         (4, Step::Promote(volume)),
@@ -91,7 +93,7 @@ pub(super) fn draw(rng: &mut SeededRng, situation: Situation) -> Step {
     } else {
         steps.extend([
             (4, Step::BackUpState),
-            (12, Step::UpdateStandby(volume)),
+            (16, Step::UpdateStandby(volume)),
             (6, Step::Move(volume)),
             (5, Step::Recreate(service)),
             (1, Step::MakeDefault(target)),
