@@ -139,7 +139,8 @@ async fn node_with_needed_data_is_removed_by_force_only() {
     refused(remove(false).await, Code::FailedPrecondition, &parts);
     let removed = remove(true).await.unwrap().into_inner();
     assert_eq!(removed.lost_volumes, ["db"]);
-    assert_eq!(harness.fake.store().view().volumes().count(), 0);
+    let view = harness.fake.store().view();
+    assert!(view.volume_named("db").unwrap().copies.is_empty(), "its record outlives the node");
 }
 
 #[tokio::test]
