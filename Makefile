@@ -105,6 +105,8 @@ reference: ## regenerate the command reference in docs/ from the help texts
 
 verify: ## read-only checks: format, lints, architecture rules, licenses
 	$(FMT) --check
+	@deploy/install-deps.sh lint
+	deploy/lint-scripts.sh
 	@# CI has already linted the code while building the tests.
 	$(if $(LINTED),,$(CARGO) clippy --workspace --all-targets --locked -- -D warnings)
 	$(if $(LINTED),,$(CARGO) test --locked -q --workspace --test architecture)

@@ -59,6 +59,12 @@ ufw           ufw
 " ;;
 esac
 
+[ "${1:-all}" != lint ] || needs="
+shellcheck    shellcheck
+flake8        flake8
+mypy          mypy
+"
+
 [ "${1:-all}" != browser ] || needs="$needs
 chromium      chromium
 "

@@ -34,8 +34,7 @@ pub(super) fn target_with<'a>(
     });
     // The job itself lists the target that it opens, but another may have a newer backup than is known.
     let is_best = |target: &BackupTarget| best.is_some_and(|best| best.id == target.id);
-    let others =
-        targets.iter().filter(|it| !is_best(it) && (best.is_none() || has_any(it) || is_own(it)));
+    let others = targets.iter().filter(|target| !is_best(target));
     for other in others.clone().filter(|it| is_own(it) || named.is_some() || best.is_none()) {
         if let Some(failed) = listing::failure(history, other, name) {
             refuse!(
@@ -93,8 +92,10 @@ fn newest(volume: &JobVolume, repository: &BackupRepository) -> Result<Timestamp
     let name = &volume.origin;
     let in_time = |backup: &&BackupRecord| volume.at.is_none_or(|until| backup.at <= until);
     let found = repository.backups.iter().rfind(in_time);
+    let command =
+        |it: &BackupRecord| format!("`weft volume restore {name} --at {}`", it.at.rfc3339());
     let instead = |backup: Option<&BackupRecord>| match backup {
-        Some(backup) => format!("--at {} takes the one before", backup.at.rfc3339()),
+        Some(backup) => format!("{} takes the one before", command(backup)),
         None => "it has no earlier one".to_owned(),
     };
     let missing = repository.missing.iter().rfind(in_time);
@@ -112,10 +113,11 @@ fn newest(volume: &JobVolume, repository: &BackupRepository) -> Result<Timestamp
     };
     if found.foreign && volume.at != Some(found.at) {
         let own = repository.backups.iter().filter(in_time).rfind(|backup| !backup.foreign);
-        let (at, instead) = (found.at.rfc3339(), instead(own));
         refuse!(
-            "another cluster has made the newest backup of volume {name}, from {at}; {instead}, and \
-             --at with that time takes the other cluster's"
+            "another cluster has made the newest backup of volume {name}; {}, and {} takes the other \
+             cluster's",
+            instead(own),
+            command(found)
         );
     }
     if found.dump && volume.name == *name {

@@ -9,7 +9,7 @@ use crate::volumes::VolumeTable;
 use std::cmp::Reverse;
 use weft_proto::NodeId;
 use weft_proto::command::Change;
-use weft_proto::object::{Cluster, LostCopy, Node, Replica, SpareCopy, SpareRole};
+use weft_proto::object::{Cluster, LostCopy, Node, NodeState, Replica, SpareCopy, SpareRole};
 use weft_proto::spec::DataSource;
 
 /// Returns the lost copies of a source that nothing has replaced, with the replicas that still wait.
@@ -69,8 +69,8 @@ pub fn ways_back(state: &State, source: &DataSource, gone: &[NodeId]) -> Vec<Str
             .filter(|(node, it)| {
                 !gone.contains(&node.id) && (it.role == SpareRole::Standby) == is_standby
             })
+            .max_by_key(|(node, spare)| (node.status.state != NodeState::Down, spare.at))
             .map(|(node, spare)| (spare.at, spare.role, &node.description.hostname))
-            .max()
     };
     let standby = newest(true).map(|(at, _, host)| {
         (at, format!("`weft volume promote {name}` fails over to its standby on {host}"))

@@ -16,7 +16,7 @@ use weft_tests::{Cluster, Machines, QuickRestic, weft_binary};
 fn start(name: &str) -> anyhow::Result<(Cluster, QuickRestic)> {
     let restic = QuickRestic::new(&weft_binary()?)?;
     let cluster =
-        Cluster::start_on_rig(Rig::new(name, restic.weft())?, &Machines::Namespaces, 1, 0, &[])?;
+        Cluster::start_on_rig(Rig::new(name, &restic.weft())?, &Machines::Namespaces, 1, 0, &[])?;
     run(&cluster, "volume create --label weft.backup.keep=1 db")?;
     run(&cluster, "service create --name db --mount source=db,target=/data -- sleep infinity")?;
     Ok((cluster, restic))

@@ -9,6 +9,7 @@ use anyhow::Context;
 use clap::{ArgGroup, Args};
 use weft_client::Client;
 use weft_proto::convert::wire_credentials;
+use weft_proto::object::TargetAccess;
 use weft_proto::wire::{StartVolumeJobRequest, UpdateBackupTargetRequest};
 
 /// Options of `weft backup target update`.
@@ -62,6 +63,8 @@ pub(super) async fn update(
     }
     let credentials = wire_credentials(&credentials::from_stdin(args.credentials_stdin)?);
     let is_moved = args.location.is_some();
+    let access = before.as_ref().and_then(|target| target.access);
+    let is_confirmed = args.resume && access.is_some_and(|it| it != TargetAccess::Writable);
     if let Some(location) = args.location {
         let endpoint = args.endpoint.unwrap_or_default();
         let moved = UpdateBackupTargetRequest {
@@ -90,6 +93,13 @@ pub(super) async fn update(
         try_target(context, client, &name, "cluster-backup").await.context(
             "the new credentials are stored, but a backup with them has failed: replace them again",
         )?;
+    }
+    // A later restore from an older state would take this cluster's new backups for another's.
+    if is_confirmed
+        && !args.credentials_stdin
+        && let Err(error) = try_target(context, client, &name, "cluster-backup").await
+    {
+        output::warnings(&[format!("backup target {name} is resumed, but {error:#}")]);
     }
     output::lines(&[name])
 }

@@ -18,6 +18,11 @@ impl Promises {
         self.at_least.remove(volume);
     }
 
+    /// Expects no more of a volume than the records that `is_known`.
+    pub(super) fn expect_only(&mut self, volume: &str, is_known: impl Fn(&u64) -> bool) {
+        self.at_least.get_mut(volume).into_iter().flatten().for_each(|set| set.retain(&is_known));
+    }
+
     /// Gives up the records that are only on the machines or in the volume that `is_gone`.
     pub(super) fn give_up(
         &mut self,
@@ -60,7 +65,10 @@ impl Promises {
 }
 
 /// Returns the records on all machines, without those in a volume or a spare copy that `is_gone`.
-fn on_nodes(world: &World, is_gone: impl Fn(weft_proto::NodeId, &str, bool) -> bool) -> Records {
+pub(super) fn on_nodes(
+    world: &World,
+    is_gone: impl Fn(weft_proto::NodeId, &str, bool) -> bool,
+) -> Records {
     let mut records = Records::new();
     for (node, machine) in &world.machines {
         let volumes = machine.volumes.iter().map(|(name, disk)| (name, false, &disk.files));

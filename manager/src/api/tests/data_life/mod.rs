@@ -34,17 +34,18 @@ const EXPECTED: [&str; 11] = [
 
 fn run(seeds: Range<u64>) {
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();
+    let mut violations = Vec::new();
     for seed in seeds {
         let mut user = User::new(seed);
-        for _ in 0..STEPS {
-            if let Err(violation) = user.step() {
-                panic!("{}\nseed {seed}: {violation}", user.world.outside.log.join("\n"));
-            }
+        if let Err(violation) = (0..STEPS).try_for_each(|_| user.step()) {
+            println!("{}\nseed {seed}: {violation}", user.world.outside.log.join("\n"));
+            violations.push((seed, violation));
         }
         for (what, count) in user.world.outside.counts {
             *counts.entry(what).or_default() += count;
         }
     }
+    assert!(violations.is_empty(), "{violations:#?}");
     println!("{counts:?}");
     assert!(EXPECTED.iter().all(|what| counts.contains_key(*what)), "{counts:?}");
 }

@@ -1,5 +1,6 @@
 //! Recovers the simulated cluster in each of the ways, and rehearses beside it.
 
+use super::checks::on_nodes;
 use super::user::{TARGETS, User, VOLUMES};
 use super::world::{Machine, World};
 use crate::recovery::{RecoveredCluster, RecoveringNode, take_over, take_over_alone};
@@ -39,15 +40,17 @@ impl World {
 }
 
 impl User {
-    fn newest_state(&self, target: &str) -> Option<StoreSnapshot> {
+    /// Returns the newest state in a target, and the number that the next record had then.
+    fn newest_state(&self, target: &str) -> Option<(StoreSnapshot, u64)> {
         let snapshots = self.world.outside.targets.get(&(target.to_owned(), String::new()))?;
-        snapshots.iter().rfind(|it| !it.is_rehearsals)?.state.clone()
+        let newest = snapshots.iter().rfind(|it| !it.is_rehearsals)?;
+        newest.state.clone().zip(u64::from_str_radix(&newest.backup.snapshot, 16).ok())
     }
 
     /// Loses managers or all machines, and recovers.
     pub(super) fn recover(&mut self) {
         let (target, view) = (self.pick(&TARGETS), self.world.view());
-        let Some(state) = self.newest_state(target) else { return };
+        let Some((state, saved)) = self.newest_state(target) else { return };
         let way = self.pick(&["--force-new-cluster", "--state-only", "with volumes"]);
         self.say(format!("recover {way}, from {target}"));
         let taken = if way == "--force-new-cluster" {
@@ -56,6 +59,7 @@ impl User {
         } else {
             self.world.restore(state, (way != "--state-only").then_some(target))
         };
+        taken.warnings.into_iter().for_each(|warning| self.say(format!("    {warning}")));
         self.world.start_from(taken.snapshot);
         self.world.asked.clear();
         self.world.replenish();
@@ -65,19 +69,15 @@ impl User {
             view.node(id).is_some_and(|it| it.volume_removals.values().any(|it| it == name))
         };
         self.promises.give_up(&self.world, |node, name, _| is_removed(node, name));
+        let mut left = on_nodes(&self.world, |_, _, _| false);
+        let snapshots = self.world.outside.targets.values().flatten();
+        left.extend(snapshots.flat_map(|snapshot| &snapshot.records));
         for name in VOLUMES {
-            // What is nowhere else is lost with its machines, or with the part of the state that knew of it.
-            let has_backup = self
-                .world
-                .outside
-                .targets
-                .iter()
-                .any(|((_, own), all)| own == name && !all.is_empty());
-            let is_named =
-                taken.warnings.iter().any(|it| it.starts_with(&format!("volume {name} ")));
-            if !has_backup && (is_named || way != "--force-new-cluster")
-                || view.volume_named(name).is_none()
-            {
+            // Nobody can wait for records that are nowhere, and that the state knows nothing of.
+            let is_saved = |record: &u64| way == "--force-new-cluster" || *record < saved;
+            self.promises.expect_only(name, |record| left.contains(record) || is_saved(record));
+            // Nor for those of a volume that the state lacks, or takes for removed.
+            if view.volume_named(name).is_none() {
                 self.promises.accept_any(name);
             }
         }
@@ -87,7 +87,7 @@ impl User {
     /// Restores the cluster on a spare machine, and uses it carelessly. Now and then it is even resumed.
     pub(super) fn rehearse(&mut self) {
         let target = self.pick(&TARGETS);
-        let Some(state) = self.newest_state(target) else { return };
+        let Some((state, _)) = self.newest_state(target) else { return };
         let (source, resumes) = (self.chance(50).then_some(target), self.chance(15));
         self.say(format!("rehearse from {target}: {source:?}, resumed: {resumes}"));
         let mut rehearsal = World::default();
