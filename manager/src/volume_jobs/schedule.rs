@@ -1,6 +1,7 @@
 //! Starts the jobs that are due, and deletes the records of old ones.
 
 use crate::volume_jobs::last_copy::needless_spares;
+use crate::volume_jobs::settings::names_target;
 use crate::volume_jobs::start::{backup_with, standby};
 use crate::volume_jobs::status::STATE_INTERVAL;
 use crate::volume_jobs::{History, Planner, Settings, cluster_backup, discard, group, listing};
@@ -9,7 +10,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use weft_proto::VolumeJobId;
 use weft_proto::command::Change;
-use weft_proto::object::{BackupTarget, JobKind, JobPhase, LostCopy, Volume, VolumeJob};
+use weft_proto::object::{BackupTarget, CopyMode, JobKind, JobPhase, LostCopy, Volume, VolumeJob};
+use weft_proto::spec::Retention;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 
@@ -90,8 +92,16 @@ fn due_backup(
     // A dump is of another instant anyway, and may fail or hang.
     let joins = |other: &str| {
         Settings::of(history.state, other).is_ok_and(|its| {
-            let is_due =
-                due_since(other, &its).is_some() || its.schedule == settings.schedule && !is_retry;
+            // Without a schedule or a retention of its own, it relies on that of the others.
+            let follows = its.schedule.is_none()
+                && its.keep == Retention::default()
+                && its.mode != CopyMode::Stop
+                && history
+                    .state
+                    .volume_named(other)
+                    .is_some_and(|it| names_target(&it.spec.labels));
+            let is_due = due_since(other, &its).is_some()
+                || (follows || its.schedule == settings.schedule) && !is_retry;
             is_due && its.dump.is_none() && settings.dump.is_none()
         })
     };

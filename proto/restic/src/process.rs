@@ -9,6 +9,7 @@ use std::ffi::OsString;
 use std::io::{self, Read, Write};
 use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -120,7 +121,10 @@ impl<'a> Call<'a> {
         });
         let status = match ending? {
             Ending::Exited(status) => status,
-            Ending::Cancelled => return Err(ResticError::Cancelled),
+            Ending::Cancelled => {
+                self.unlock();
+                return Err(ResticError::Cancelled);
+            }
             Ending::Timeout => return Err(ResticError::Timeout { after: self.timeout, said }),
             Ending::Stalled => return Err(ResticError::Stalled { after: STALL_TIMEOUT, said }),
             Ending::RefusedDeletion => return Err(ResticError::Failed(said)),
@@ -133,6 +137,16 @@ impl<'a> Call<'a> {
             }
             Ok(()) | Err(_) if !status.success() => Err(classify(status, is_backup, said)),
             Ok(()) | Err(_) => Ok(read.unwrap_or_else(panicked)?),
+        }
+    }
+
+    /// Removes the lock that it leaves if it is interrupted while taking that. Only this machine can
+    /// tell that the lock is stale. If that fails, it expires.
+    fn unlock(&self) {
+        if self.args.iter().all(|arg| arg != "--no-lock") {
+            let repository =
+                Repository { is_cancelled: Arc::new(|| false), ..self.repository.clone() };
+            drop(repository.call(&["unlock"]).timeout(INTERRUPT_TIMEOUT).run());
         }
     }
 

@@ -17,7 +17,8 @@ for word; do
             echo "Fatal: unable to create lock in backend: permission denied" >&2
             exit 1
         fi
-        if [ "$word" = init ] && [ ! -e "$RESTIC_REPOSITORY/config" ]; then
+        if [ "$word" = init ] && [ "${RESTIC_REPOSITORY#/}" != "$RESTIC_REPOSITORY" ] &&
+            [ ! -e "$RESTIC_REPOSITORY/config" ]; then
             exec python3 -I "$here/init.py"
         fi
         ;;

@@ -12,7 +12,19 @@ const LINUX_ONLY: &str = "#[cfg(target_os = \"linux\")]";
 /// Crates that wrap system calls, with the parts of them that macOS has too. Check its
 /// documentation before you add one.
 const SYSTEM_CALLS: [(&str, &[&str]); 3] = [
-    ("nix", &["Result", "sys::stat::Mode", "sys::stat::umask", "sys::termios", "unistd::sync"]),
+    (
+        "nix",
+        &[
+            "Result",
+            "sys::signal::Signal",
+            "sys::signal::kill",
+            "unistd::Pid",
+            "sys::stat::Mode",
+            "sys::stat::umask",
+            "sys::termios",
+            "unistd::sync",
+        ],
+    ),
     (
         "rustix",
         &["net::AddressFamily", "net::SocketType", "net::ipproto", "net::socket", "termios"],
@@ -24,7 +36,7 @@ const LINUX_CODE: [&str; 4] = ["os::linux", "procfs::", "netlink", "bind_device"
 const LINUX_FILES: [&str; 2] = ["\"/proc/", "\"/sys/"];
 
 /// Modules that read such files only for information, and do without them.
-const OPTIONAL_READERS: [&str; 1] = ["client/docker: system::machine"];
+const OPTIONAL_READERS: [&str; 2] = ["client/docker: system::machine", "proto/restic: stall"];
 
 fn is_within(path: &str, part: &str) -> bool {
     path.strip_prefix(part).is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))

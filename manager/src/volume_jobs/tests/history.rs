@@ -234,7 +234,8 @@ fn a_scheduled_backup_takes_along_only_the_volumes_whose_own_schedule_asks_for_i
     for (labels, together) in [
         (&[("weft.backup.schedule", "@hourly")][..], true),
         (&[("weft.backup.schedule", "@weekly")], false),
-        (&[("weft.backup.schedule", "manual")], false),
+        (&[("weft.backup.schedule", "manual")], true),
+        (&[("weft.backup.schedule", "manual"), ("weft.backup.keep", "2")], false),
         (&[("weft.backup.schedule", "@hourly"), ("weft.backup.dump", "dump")], false),
     ] {
         let mut rig = backed_up(&[("weft.backup.schedule", "@hourly")]);

@@ -105,7 +105,11 @@ fn a_backup_gives_its_room_back_and_leaves_no_lock_however_it_ends() -> anyhow::
     let dump = "weft.backup.dump=echo head; sleep infinity";
     cluster.first_manager().weft_ok(&["volume", "update", "db", "--label-add", dump])?;
     run(&cluster, "volume backup --detach db")?;
-    let locks = || QuickRestic::files_in(&location.join("volumes/db/locks")).ok();
+    let locks = || {
+        let mut files = QuickRestic::files_in(&location.join("volumes/db/locks")).ok()?;
+        files.retain(|file| !file.contains("-tmp-"));
+        Some(files)
+    };
     cluster.wait("restic's lock", || locks().filter(|locks| !locks.is_empty()))?;
     run(&cluster, "volume cancel db")?;
     cluster.wait("the lock to be removed", || locks().filter(Vec::is_empty))?;
