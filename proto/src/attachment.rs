@@ -4,6 +4,7 @@
 //! managers send the networks to its node. See [`Task::standalone`](crate::object::Task).
 
 use crate::id::{NetworkId, TaskId};
+use crate::label::KnownLabel;
 use crate::name::{DnsName, Name};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
@@ -23,7 +24,7 @@ pub const SOCKET_VARIABLE: &str = "WEFT_ATTACH_SOCKET";
 /// Path of the request on that socket which returns when the container is connected.
 pub const START_PATH: &str = "/weft/attach";
 /// Label of such containers, which need Weft's OCI runtime.
-pub const CONTAINER_LABEL: &str = "weft.standalone";
+pub const CONTAINER_LABEL: &str = KnownLabel::Standalone.key();
 
 /// What to do about a container that keeps a network from being removed.
 pub const REMOVAL_REMEDY: &str = "stop that container, or disconnect it";

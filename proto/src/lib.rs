@@ -23,6 +23,7 @@ mod id;
 pub mod ingress_pool;
 pub mod ipv6;
 pub mod key;
+pub mod label;
 pub mod log_order;
 pub mod login;
 pub mod metrics;

@@ -4,7 +4,10 @@
 use crate::allocator::{Shortage, service_demand, shortage};
 use crate::api::error::ApiError;
 use crate::store::State;
-use weft_proto::spec::{Constraint, NODE_ACCESS_LABEL, Resources, ServiceSpec};
+use weft_proto::label::KnownLabel;
+use weft_proto::spec::{
+    Constraint, IGNORE_DATA_LABEL, NODE_ACCESS_LABEL, Resources, ServiceSpec, keeps_engine_socket,
+};
 
 /// Minimum memory of a task, as in Docker: no program starts with less.
 const MIN_MEMORY: u64 = 4 << 20;
@@ -48,6 +51,13 @@ pub(super) enum InfeasibleError {
     NodeAccessOfService,
     #[error("invalid value {0:?} of the label {NODE_ACCESS_LABEL}: expected true or false")]
     NodeAccessValue(String),
+    #[error("{0}")]
+    DockerSocket(String),
+    #[error(
+        "invalid entry {0:?} in the container label {IGNORE_DATA_LABEL}: expected the absolute \
+         paths of mounts, separated by commas"
+    )]
+    IgnoredTarget(String),
     #[error(
         "network {} has {} addresses, and the service needs {} for its tasks and its virtual IP: \
          {}",
@@ -69,6 +79,7 @@ pub(super) fn check(
 ) -> Result<(), ApiError> {
     check_host_network(spec)?;
     check_node_access_label(spec)?;
+    check_container_labels(old, spec)?;
     let resources = |spec: &ServiceSpec| {
         let (limit, reservation) = (spec.task.limits, spec.task.reservations);
         [("limit", limit), ("reservation", reservation)]
@@ -117,6 +128,26 @@ fn check_host_network(spec: &ServiceSpec) -> Result<(), InfeasibleError> {
         return Err(InfeasibleError::HostAndPorts("the labels with HTTP routes"));
     }
     Ok(())
+}
+
+/// Rejects unreadable values that the service does not have yet. Only nodes can read templates.
+fn check_container_labels(
+    old: Option<&ServiceSpec>,
+    spec: &ServiceSpec,
+) -> Result<(), InfeasibleError> {
+    let labels = &spec.task.options.labels;
+    let is_new = |key: &str| {
+        labels.get(key).is_some_and(|value| !value.contains("{{"))
+            && old.is_none_or(|old| old.task.options.labels.get(key) != labels.get(key))
+    };
+    if is_new(KnownLabel::DockerSocket.key()) {
+        keeps_engine_socket(labels).map_err(InfeasibleError::DockerSocket)?;
+    }
+    let is_relative = |target: &&str| !target.is_empty() && !target.starts_with('/');
+    match spec.task.ignored_targets().find(is_relative).filter(|_| is_new(IGNORE_DATA_LABEL)) {
+        Some(target) => Err(InfeasibleError::IgnoredTarget(target.chars().take(80).collect())),
+        None => Ok(()),
+    }
 }
 
 /// Rejects a label that asks for access to nodes in vain.

@@ -2,11 +2,12 @@
 
 use crate::store::State;
 use std::collections::BTreeSet;
+use weft_proto::label::KnownLabel;
 use weft_proto::object::Feature;
 use weft_proto::{NodeId, ServiceId};
 
 /// Label of nodes that serve the routes of one service cluster, and no others.
-pub const NODE_LABEL: &str = "http.cluster";
+pub const NODE_LABEL: &str = KnownLabel::RouterCluster.key();
 
 /// Name of a service cluster; `None`: the nodes, and the routes, without one.
 pub type ServiceCluster = Option<String>;

@@ -9,6 +9,7 @@ mod scope;
 pub use credentials::{Credentials, HelperName, ParseHelperNameError};
 pub use scope::{LoginScope, ParseLoginScopeError};
 
+use crate::label::KnownLabel;
 use crate::object::{Data, SecretOrConfig};
 use crate::spec::{ImageRef, LOGIN_LABEL, LOGIN_PREFIX, SecretOrConfigKind, SecretOrConfigName};
 use crate::{Hex, ServiceId};
@@ -16,9 +17,9 @@ use aws_lc_rs::digest::{SHA256, digest};
 use std::fmt;
 
 /// Label of a service's login, with the ID of the service.
-pub const SERVICE_LABEL: &str = "weft.registry.service";
+pub const SERVICE_LABEL: &str = KnownLabel::LoginService.key();
 /// Label of a login that names a credential helper, with that name.
-pub const HELPER_LABEL: &str = "weft.registry.helper";
+pub const HELPER_LABEL: &str = KnownLabel::LoginHelper.key();
 
 /// Whom a login belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]

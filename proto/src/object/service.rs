@@ -2,6 +2,7 @@
 //! rolling update.
 
 use crate::id::{NetworkId, ServiceId};
+use crate::label::KnownLabel;
 use crate::object::{Meta, Task};
 use crate::spec::{Digest, Port, RestartCondition, ServiceSpec};
 use crate::task_state::{DesiredState, TaskState};
@@ -13,11 +14,11 @@ use std::net::IpAddr;
 
 /// Label of a service whose tasks run while its ports stay with the program that has them. Any value
 /// but `false` sets it.
-pub const STANDBY_LABEL: &str = "weft.standby";
+pub const STANDBY_LABEL: &str = KnownLabel::ServiceStandby.key();
 
 /// Label of a service that is updated when the tag of its image moves. Its value is the interval
 /// between checks, such as `5m`.
-pub const FOLLOW_TAG_LABEL: &str = "weft.follow-tag";
+pub const FOLLOW_TAG_LABEL: &str = KnownLabel::FollowTag.key();
 
 /// A service.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,6 +1,7 @@
 //! Finds the templates and links of a spec, and what of it needs
 //! [`Feature::ComposeOptions`](crate::object::Feature::ComposeOptions).
 
+use crate::label::KnownLabel;
 use crate::spec::{Labels, MountSource, ServiceSpec, TaskSpec};
 use crate::template::{Template, TemplateContext};
 use std::collections::BTreeSet;
@@ -8,7 +9,7 @@ use std::fmt;
 
 /// Prefix of the container labels `weft.link.ALIAS=NAME`. For these tasks alone, the alias resolves
 /// like the name.
-pub const LINK_LABEL_PREFIX: &str = "weft.link.";
+pub const LINK_LABEL_PREFIX: &str = KnownLabel::Links.key();
 
 /// The setting that has a template.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

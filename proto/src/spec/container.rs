@@ -1,12 +1,28 @@
 //! Defines the container options of a task, which match Docker's.
 
+use crate::label::KnownLabel;
 use crate::spec::{HostAddress, Labels, NodeAccess};
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
 
 /// Label of one-off runs, set on the service and on its container. Volumes that the image declares
 /// are removed with the container.
-pub const RUN_LABEL: &str = "weft.run";
+pub const RUN_LABEL: &str = KnownLabel::Run.key();
+
+/// Checks whether container labels keep the plain engine on a mount of its socket.
+///
+/// # Errors
+/// The label has an unknown value. Guessing could give the task more than its author meant.
+pub fn keeps_engine_socket(labels: &Labels) -> Result<bool, String> {
+    let key = KnownLabel::DockerSocket.key();
+    match labels.get(key).map(String::as_str) {
+        None | Some("cluster") => Ok(false),
+        Some("engine") => Ok(true),
+        Some(other) => {
+            Err(format!("invalid container label {key}={other:?}: expected cluster or engine"))
+        }
+    }
+}
 
 /// Name of the network that a task shares with its node, as in Docker.
 pub const HOST_NETWORK: &str = "host";

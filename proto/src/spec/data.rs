@@ -1,5 +1,6 @@
 //! Names the places where tasks keep data, and decides which mounts count as data.
 
+use crate::label::KnownLabel;
 use crate::spec::{Labels, TaskSpec, is_plugin_volume_name, is_volume_name};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -8,7 +9,7 @@ use std::str::FromStr;
 
 /// Container label that lists mount targets, separated by commas, whose content is not the
 /// replica's data: a cache, or a directory that many tasks are meant to write.
-pub const IGNORE_DATA_LABEL: &str = "weft.data.ignore";
+pub const IGNORE_DATA_LABEL: &str = KnownLabel::IgnoreData.key();
 
 /// Directories that programs do not expect to outlive them. Images often declare them as volumes.
 pub const TEMPORARY_DIRS: [&str; 5] = ["/tmp", "/var/tmp", "/run", "/var/run", "/var/log"];

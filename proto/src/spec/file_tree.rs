@@ -3,6 +3,7 @@
 //! Such a *file tree* is an archive in a secret or config. A task gets it unpacked and read-only,
 //! unless it mounts a volume at the same target: then the files are put into that volume.
 
+use crate::label::KnownLabel;
 use crate::spec::{
     DataSource, FileRef, Mount, MountSource, TaskSpec, VolumeSource, is_plugin_volume_name,
 };
@@ -13,10 +14,10 @@ pub const TREE_MODE: u32 = 0o40_000;
 
 /// Label of a secret, config or volume that stands for a relative bind mount, with its source as in
 /// `./data`.
-pub const BIND_PATH_LABEL: &str = "weft.bind.path";
+pub const BIND_PATH_LABEL: &str = KnownLabel::BindPath.key();
 
 /// Label of the mount of such a volume if its source had content. Tasks rarely write to those.
-pub const BIND_FILES_LABEL: &str = "weft.bind.files";
+pub const BIND_FILES_LABEL: &str = KnownLabel::BindFiles.key();
 
 impl FileRef {
     /// Checks whether its data is a file tree.

@@ -1,5 +1,6 @@
 //! Defines the container image of a task, and parses image references as Docker does.
 
+use crate::label::KnownLabel;
 use crate::spec::{ParseSecretOrConfigNameError, SecretOrConfigName, runs_images_for};
 use crate::{Hex, ImageId};
 use aws_lc_rs::digest::{Context, SHA256, digest};
@@ -238,7 +239,7 @@ impl FromStr for ImageRef {
 /// Name prefix of the secrets that hold registry credentials.
 pub const LOGIN_PREFIX: &str = "registry.";
 /// Label of such a secret, with the registry or repository that it is for.
-pub const LOGIN_LABEL: &str = "weft.registry";
+pub const LOGIN_LABEL: &str = KnownLabel::Login.key();
 
 /// Name of the secret with the cluster's credentials for a registry: `registry.example_5000` for
 /// `example:5000`. It holds a JSON object with `username` and `password`.

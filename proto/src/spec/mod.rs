@@ -30,6 +30,7 @@ pub use architecture::{WRONG_ARCHITECTURE, image_architecture, runs_images_for};
 pub use compose_options::{LINK_LABEL_PREFIX, TemplatePlace};
 pub use container::{
     ContainerOptions, Device, DnsOptions, ExtraHost, HOST_NETWORK, LogDriver, RUN_LABEL, Ulimit,
+    keeps_engine_socket,
 };
 pub use cron::{ParseScheduleError, Schedule};
 pub use data::{

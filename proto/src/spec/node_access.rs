@@ -1,5 +1,6 @@
 //! Defines how a task asks for connections to the programs that run on nodes.
 
+use crate::label::KnownLabel;
 use crate::spec::ContainerOptions;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -10,7 +11,7 @@ use std::str::FromStr;
 pub const HOST_GATEWAY: &str = "host-gateway";
 
 /// Container label: `true` asks for access to all nodes, and `false` declines the cluster's setting.
-pub const NODE_ACCESS_LABEL: &str = "weft.node-access";
+pub const NODE_ACCESS_LABEL: &str = KnownLabel::NodeAccess.key();
 
 /// The nodes on which a task reaches more than published ports and HTTP routes. Each includes the
 /// ones before it.
@@ -82,6 +83,11 @@ impl ContainerOptions {
     /// The value of [`NODE_ACCESS_LABEL`], if it has a valid one.
     pub fn node_access_label(&self) -> Option<bool> {
         self.labels.get(NODE_ACCESS_LABEL)?.parse().ok()
+    }
+
+    /// Whether it declines the cluster's setting. An unreadable value may have been meant to.
+    pub fn declines_node_access(&self) -> bool {
+        self.labels.contains_key(NODE_ACCESS_LABEL) && self.node_access_label() != Some(true)
     }
 
     /// The access that these options ask for.

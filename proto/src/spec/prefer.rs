@@ -1,5 +1,6 @@
 //! Defines which tasks of a service a node prefers for new connections.
 
+use crate::label::KnownLabel;
 use crate::spec::Labels;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -7,7 +8,7 @@ use std::str::FromStr;
 
 /// Service label that sets [`Prefer`] where there is no field for it, as in stack files. It is not
 /// stored as a label.
-pub const PREFER_LABEL: &str = "weft.prefer";
+pub const PREFER_LABEL: &str = KnownLabel::Prefer.key();
 
 /// The tasks that are near to a node. While one of them is ready, the node sends no new connections
 /// to the others.

@@ -1,13 +1,14 @@
 //! Finds an object's stack from its labels, either Weft's or Docker's.
 
+use crate::label::KnownLabel;
 use crate::spec::Labels;
 
 /// Label with the name of an object's stack.
-pub const STACK_LABEL: &str = "weft.stack";
+pub const STACK_LABEL: &str = KnownLabel::Stack.key();
 /// Docker's equivalent of [`STACK_LABEL`].
-pub const DOCKER_STACK_LABEL: &str = "com.docker.stack.namespace";
+pub const DOCKER_STACK_LABEL: &str = KnownLabel::DockerStack.key();
 /// Label with the `container_name` of a service in its stack file, by which routes may call it.
-pub const CONTAINER_NAME_LABEL: &str = "weft.container-name";
+pub const CONTAINER_NAME_LABEL: &str = KnownLabel::ContainerName.key();
 
 /// Name of the stack that an object belongs to; `None` if it has neither label.
 pub fn stack_of(labels: &Labels) -> Option<&str> {

@@ -2,6 +2,7 @@
 
 mod fields;
 mod kinds;
+mod labels;
 mod node_access;
 
 use crate::admission::{self, Refusal};

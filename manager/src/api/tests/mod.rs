@@ -12,6 +12,7 @@ mod http_routes;
 mod idempotency;
 mod image;
 mod keys;
+mod labels;
 mod logs;
 mod mode;
 mod network;

@@ -15,7 +15,7 @@ impl State {
     /// Returns the access that a task asks for, itself or through the cluster's setting.
     pub fn wanted_node_access(&self, task: &Task) -> NodeAccess {
         let options = &task.spec.options;
-        if self.opens_nodes() && options.node_access_label() != Some(false) {
+        if self.opens_nodes() && !options.declines_node_access() {
             return NodeAccess::All;
         }
         options.requested_node_access()

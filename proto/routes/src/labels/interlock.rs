@@ -11,7 +11,7 @@ use crate::route::{
 
 pub(crate) const PREFIX: &str = "com.docker.lb.";
 
-const KEYS: &[&str] = &[
+pub(super) const KEYS: &[&str] = &[
     "hosts",
     "port",
     // Ignored: the router reaches tasks without a shared network.

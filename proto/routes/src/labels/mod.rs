@@ -11,6 +11,7 @@ mod overlaps;
 mod refusals;
 mod route_builder;
 mod routing_mesh;
+mod switch;
 mod tls_domains;
 mod traefik;
 mod values;
@@ -20,7 +21,7 @@ pub(crate) use address::Address;
 pub use extended_units::label_with_extended_units;
 pub use traefik::check_middlewares;
 
-pub(crate) use values::flag;
+pub(crate) use traefik::is_enabled as is_traefik_enabled;
 pub use weft::new_guards::label_with_new_guards;
 
 use crate::context::Context;
@@ -118,3 +119,5 @@ pub fn ports(reading: &Reading) -> BTreeSet<u16> {
 
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod unreadable_tests;

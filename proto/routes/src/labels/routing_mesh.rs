@@ -13,7 +13,7 @@ use crate::route::{
 pub(crate) const ONLY: &str = "com.docker.ucp.mesh.http";
 pub(crate) const PREFIX: &str = "com.docker.ucp.mesh.http.";
 
-const KEYS: &[&str] =
+pub(super) const KEYS: &[&str] =
     &["external_route", "internal_port", "sticky_sessions", "redirect", "include_forwarded_for"];
 
 pub(crate) fn read(labels: &Labels, ports: &[u16], reading: &mut Reading) {

@@ -141,8 +141,7 @@ pub(super) fn host_and_port(address: &str) -> Option<(String, u16)> {
 fn traefik_labels(labels: &Labels) -> impl Iterator<Item = (&str, &str)> {
     let all = labels.iter().map(|(key, value)| (key.as_str(), value.as_str()));
     let own = all.filter(|(key, _)| key.starts_with("traefik."));
-    let enable = own.clone().find(|(key, _)| key.eq_ignore_ascii_case("traefik.enable"));
-    let on = enable.is_none_or(|(_, value)| crate::labels::flag(value.trim()) == Ok(true));
+    let on = crate::labels::is_traefik_enabled(labels) == Ok(true);
     own.filter(move |_| on)
 }
 

@@ -10,10 +10,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use weft_proto::defaults::DOCKER_SOCKET_NAME;
-use weft_proto::spec::MountSource;
-
-/// Container label that chooses what answers on a mount of the engine's socket.
-const LABEL: &str = "weft.docker.socket";
+use weft_proto::spec::{MountSource, keeps_engine_socket};
 
 /// Where Docker listens by default. These count even if nothing is there, as on a node with Podman.
 const DOCKER_SOCKETS: [&str; 2] = ["/run/docker.sock", "/var/run/docker.sock"];
@@ -21,7 +18,7 @@ const DOCKER_SOCKETS: [&str; 2] = ["/run/docker.sock", "/var/run/docker.sock"];
 /// Returns the container with `api` as the source of each mount of the engine's socket.
 ///
 /// # Errors
-/// The label has an unknown value. Guessing could give the task more than its author meant.
+/// The label has an unknown value.
 pub(super) fn redirect(
     container: &ImageLaunch,
     kind: EngineKind,
@@ -29,14 +26,8 @@ pub(super) fn redirect(
     api: &Path,
 ) -> Result<ImageLaunch, String> {
     let mut container = container.clone();
-    match container.options.labels.get(LABEL).map(String::as_str) {
-        None | Some("cluster") => {}
-        Some("engine") => return Ok(container),
-        Some(other) => {
-            return Err(format!(
-                "invalid container label {LABEL}={other:?}: expected cluster or engine"
-            ));
-        }
+    if keeps_engine_socket(&container.options.labels)? {
+        return Ok(container);
     }
     for mount in &mut container.mounts {
         if let MountSource::Bind(bind) = &mut mount.source
@@ -131,7 +122,7 @@ mod tests {
         let engine = Path::new("/run/docker.sock");
         let labeled = |value: &str| {
             let mut container = mounting(engine, "/s");
-            container.options.labels.insert(LABEL.to_owned(), value.to_owned());
+            container.options.labels.insert("weft.docker.socket".to_owned(), value.to_owned());
             container
         };
         assert!(is_redirected(&labeled("cluster"), EngineKind::Docker, engine));

@@ -13,14 +13,15 @@ use bollard::models::{
 };
 use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
+use weft_proto::label::KnownLabel;
 use weft_proto::spec::{
     Device, Labels, Mount, MountSource, Propagation, RUN_LABEL, VolumeSource, is_kept_image_volume,
 };
 
 /// Label with the task's ID, by which its container is found.
-pub(super) const TASK_LABEL: &str = "weft.task";
+pub(super) const TASK_LABEL: &str = KnownLabel::TaskId.key();
 /// Label with the ID of the node: several nodes may share an engine.
-pub(super) const NODE_LABEL: &str = "weft.node";
+pub(super) const NODE_LABEL: &str = KnownLabel::NodeId.key();
 /// Label of a volume with the slot that it belongs to.
 const SLOT_LABEL: &str = "weft.slot";
 

@@ -10,10 +10,11 @@ use axum::http::StatusCode;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use tonic::Code;
+use weft_proto::label::KnownLabel;
 use weft_proto::{Name, wire};
 
 /// Label of stand-ins.
-const LABEL: &str = "weft.stand-in";
+const LABEL: &str = KnownLabel::StandIn.key();
 /// Values of `NetworkMode` that name no network of the user.
 const MODES: [&str; 5] = ["default", "bridge", "host", "none", "private"];
 

@@ -16,6 +16,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
+use weft_proto::label::KnownLabel;
 
 /// Interval of comparisons of all containers, for changes that the engine cannot report: the cluster
 /// drops the attachments of a node that was down for a day.
@@ -23,7 +24,7 @@ const RESYNC: Duration = Duration::from_secs(30);
 /// Delay before the next attempt, while the engine or the managers are not available.
 const RETRY: Duration = Duration::from_secs(2);
 /// Label of the containers of tasks.
-const TASK_LABEL: &str = "weft.task";
+const TASK_LABEL: &str = KnownLabel::TaskId.key();
 
 /// Attaches and detaches the containers of the node's engine until `stop`.
 pub async fn follow_containers(cluster: Cluster, stop: CancellationToken) {

@@ -5,14 +5,14 @@ mod guards;
 mod matches;
 
 use super::keys::{Keys, Label, Report};
-use super::{Labels, Reading, values};
+use super::{Labels, Reading, switch, values};
 use crate::context::Owner;
 use crate::route::{Action, Balance, Dialect, Passthrough, Route, Scheme, Timeouts, Tls};
 use std::collections::BTreeMap;
 
 pub(crate) const PREFIX: &str = "com.df.";
 
-const KEYS: &[&str] = &[
+pub(super) const KEYS: &[&str] = &[
     "notify",
     "servicePath",
     "servicePathExclude",
@@ -93,10 +93,20 @@ const ROUTE_KEYS: &[&str] =
     &["port", "servicePath", "serviceDomain", "isDefaultBackend", "reqMode"];
 
 pub(crate) fn read(labels: &Labels, ports: &[u16], reading: &mut Reading) {
-    let notify = labels.get("com.df.notify").map(|value| values::flag(value.trim()));
-    if notify != Some(Ok(true)) {
-        return;
+    // Without a route, the switch is for other Docker Flow components.
+    let names_route = |key: &str| {
+        let key = key.strip_prefix(PREFIX).and_then(|rest| rest.split('.').next());
+        key.is_some_and(|key| ROUTE_KEYS.iter().any(|known| known.eq_ignore_ascii_case(key)))
+    };
+    if labels.keys().any(|key| names_route(key)) {
+        let notify = switch::position(labels, "com.df.notify").map(Option::unwrap_or_default);
+        switch::read(notify, Dialect::DockerFlow, reading, |reading| {
+            read_routes(labels, ports, reading);
+        });
     }
+}
+
+fn read_routes(labels: &Labels, ports: &[u16], reading: &mut Reading) {
     for (index, labels) in destinations(labels) {
         let there = |key: &&str| labels.iter().any(|(name, _)| name.eq_ignore_ascii_case(key));
         if !ROUTE_KEYS.iter().any(there) {

@@ -19,7 +19,7 @@ use crate::route::{Dialect, Forward};
 use crate::substitution::Expressions;
 use std::collections::{BTreeMap, BTreeSet};
 
-const KEYS: &[&str] = &[
+pub(super) const KEYS: &[&str] = &[
     "stripprefix.prefixes",
     "stripprefix.forceslash",
     "stripprefixregex.regex",

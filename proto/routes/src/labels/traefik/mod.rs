@@ -18,7 +18,7 @@ mod version1;
 pub use middlewares::check_middlewares;
 
 use super::keys::{Label, Report, nearest};
-use super::{Labels, Reading, values};
+use super::{Labels, Problem, Reading, switch, values};
 use crate::context::Context;
 use crate::route::Dialect;
 use crate::substitution::Expressions;
@@ -51,23 +51,27 @@ struct Definitions<'a> {
     transports: Option<transports::Transports<'a>>,
 }
 
+/// Checks whether the labels of a service apply.
+///
+/// # Errors
+/// The label that says so cannot be read.
+pub(crate) fn is_enabled(labels: &Labels) -> Result<bool, Problem> {
+    Ok(switch::position(labels, "traefik.enable")?.unwrap_or(true))
+}
+
 pub(crate) fn read(labels: &Labels, context: &Context, reading: &mut Reading) {
+    switch::read(is_enabled(labels), Dialect::Traefik, reading, |reading| {
+        read_routes(labels, context, reading);
+    });
+}
+
+fn read_routes(labels: &Labels, context: &Context, reading: &mut Reading) {
     let ports = &context.ports;
     let own: Vec<(&str, Label<'_>)> = labels
         .iter()
         .filter_map(|(name, value)| Some((name.strip_prefix(PREFIX)?, Label { name, value })))
         .collect();
-    let enabled =
-        own.iter().find(|(key, _)| key.eq_ignore_ascii_case("enable")).is_none_or(|(_, label)| {
-            // Traefik also treats any other value as false.
-            values::flag(label.value.trim()).unwrap_or_else(|expected| {
-                let message = format!("{expected}; the service's other Traefik labels are ignored");
-                let label = label.name.to_owned();
-                reading.problems.push(crate::labels::Problem { label, message, fatal: false });
-                false
-            })
-        });
-    if own.is_empty() || !enabled {
+    if own.is_empty() {
         return;
     }
     // Labels of version 1 often stay beside newer ones, which replace them.
@@ -118,7 +122,10 @@ fn definitions<'a>(
     for (key, label) in own {
         let lower = key.to_ascii_lowercase();
         if lower == "docker.lbswarm" || lower == "swarm.lbswarm" {
-            found.per_service = values::flag(label.value.trim()) == Ok(true);
+            match values::flag(label.value.trim()) {
+                Ok(per_service) => found.per_service = per_service,
+                Err(expected) => report.reject(label.name, expected),
+            }
         }
         if let Some((name, tail)) = misspelled_router(key) {
             if family == "http." {
@@ -184,6 +191,11 @@ fn local(name: &str) -> Option<&str> {
         Some(_) => None,
     }
 }
+
+/// The keys of routers, services, middlewares, TCP routers and version 1.
+#[cfg(test)]
+pub(super) const ALL_KEYS: [&[&str]; 5] =
+    [routers::KEYS, services::KEYS, middlewares::KEYS, tcp::KEYS, version1::KEYS];
 
 #[cfg(test)]
 mod rule_tests;

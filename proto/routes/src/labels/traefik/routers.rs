@@ -11,7 +11,7 @@ use crate::labels::{Reading, values};
 use crate::rank::Guard;
 use crate::route::{Certificate, Dialect, Forward, HostPattern, Matches, Route, Scheme, Tls};
 
-const KEYS: &[&str] = &[
+pub(super) const KEYS: &[&str] = &[
     "rule",
     "rulesyntax",
     "entrypoints",

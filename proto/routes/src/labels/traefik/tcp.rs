@@ -9,7 +9,7 @@ use crate::route::{
     Timeouts, Tls,
 };
 
-const KEYS: &[&str] = &[
+pub(super) const KEYS: &[&str] = &[
     "rule",
     "rulesyntax",
     "entrypoints",

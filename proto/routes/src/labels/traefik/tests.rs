@@ -302,10 +302,3 @@ proptest! {
         }
     }
 }
-
-#[test]
-fn an_unreadable_enable_label_disables_the_routes_with_a_warning() {
-    let reading = read(&[HOST, PORT, ("traefik.enable", "ture")]);
-    assert_eq!(reading.routes, []);
-    assert_eq!(reading.problems[0].label, "traefik.enable");
-}

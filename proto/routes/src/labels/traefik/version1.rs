@@ -23,7 +23,7 @@ use crate::substitution::Expressions;
 use http::StatusCode;
 use std::collections::BTreeMap;
 
-const KEYS: &[&str] = &[
+pub(super) const KEYS: &[&str] = &[
     "frontend.rule",
     "frontend.entrypoints",
     "frontend.priority",

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 
 pub(crate) const PREFIX: &str = "weft.http.";
 
-const KEYS: &[&str] = &[
+pub(super) const KEYS: &[&str] = &[
     "host",
     "path",
     "port",
