@@ -38,3 +38,25 @@ weft service ps paused --format json >tasks && ! grep '"desired_state": "running
 weft service start paused
 test "$(weft service ps paused --format json | grep -c '"state": "running"')" = 2
 weft service stop paused
+
+# The files of a stack, which are stored as a config.
+eventually test "$(weft exec wiki_app -- cat /pages/help/index.html)" = 'released page'
+
+# Strict access keeps the user of a stack from running programs of the node.
+weft user renew carol --out carol.weft && weft context import carol.weft && weft context use local
+weft --context carol service inspect wiki_app
+! weft --context carol service inspect web
+weft --context carol service create --name wiki_x --label weft.stack=wiki -- true 2>&1 | grep 'no-image'
+
+# The password opens the console.
+eventually curl -sS --fail --max-time 5 --connect-to ::$NODE: --cacert "$RELEASE/site.crt" \
+    -H 'origin: https://ops.example.com' -H 'content-type: application/json' \
+    -d "{\"user\": \"alice\", \"password\": \"$(cat "$RELEASE/alice.password")\"}" \
+    https://ops.example.com/api/sign-in/password
+
+# The receiver has its URL: the server knows no other path.
+mkdir -p hook/cgi-bin && printf '#!/bin/sh\ncat >/dev/null; printf "Content-Type: text/plain\\r\\n\\r\\n"\n' \
+    >hook/cgi-bin/released-token && chmod +x hook/cgi-bin/released-token
+eventually busybox httpd -f -p 127.0.0.1:9099 -h hook >/dev/null 2>&1 & \
+    weft notify test ops; sent=$?; kill $!; exit $sent
+! weft secret ls | grep notify

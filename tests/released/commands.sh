@@ -118,6 +118,30 @@ weft stack ps nothing
 weft stack rm blog
 weft stack rm blog
 
+weft image ls --format json
+weft image push --input nothing.tar app:1
+weft image rm nothing
+weft backup target ls --format json
+weft backup target key nothing
+weft backup target add other nowhere
+weft backup ls --format json
+weft volume update ledger --label-add weft.copy=live
+weft volume update ledger --label-add weft.copy=nothing
+weft volume jobs --format json
+weft volume backup nothing
+weft volume restore nothing
+weft volume promote nothing
+weft volume move nothing n1
+weft notify add pager http://127.0.0.1:9/
+weft notify add other 'not a URL'
+weft notify ls --format json
+weft notify rm pager
+weft notify test nothing
+weft user sessions --format json
+weft user sign-out alice
+weft user password nobody
+weft stats --nodes --format json
+
 weft user create bob --role viewer --out bob.weft
 weft user ls --format json
 weft user inspect bob

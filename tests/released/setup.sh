@@ -45,7 +45,8 @@ weft exec site -- sh -c 'echo data of a container >/uploads/note && echo data of
 
 # One route with a certificate from a secret, valid for 30 years, and one with a certificate from ACME.
 openssl req -x509 -newkey rsa:3072 -nodes -days 10950 -subj /CN=example.com \
-    -addext subjectAltName=DNS:site.example.com,DNS:shop.example.com -keyout site.key -out "$RELEASE/site.crt"
+    -addext subjectAltName=DNS:site.example.com,DNS:shop.example.com,DNS:ops.example.com \
+    -keyout site.key -out "$RELEASE/site.crt"
 cat "$RELEASE/site.crt" site.key | weft secret create site-tls -
 weft route create site --host site.example.com --port 80 --tls site-tls --opt https-only=true \
     --opt response-set-header.X-Release=stored
@@ -54,3 +55,40 @@ eventually weft route ls | grep -q 'certificate valid until'
 
 SHOP_TOKEN='released token' weft stack deploy -c "$RELEASE/compose.yaml" shop
 weft exec shop_db -- sh -c 'echo data of a stack >/data/note'
+
+# A stack with files and a step, and an operator who is limited to it. New clusters have strict access.
+sh "$RELEASE/wiki.sh" && weft stack deploy -c wiki/compose.yaml wiki
+weft exec wiki_app -- sh -c 'echo data beside files >/uploads/note'
+weft user create carol --role operator --stack wiki --allow 'host=*.wiki.example.com' --out carol.weft
+
+# An image that only the managers have.
+weft image push --input ../tool.tar tool:1
+weft service create --name tool --image tool:1 --init --restart-delay 100ms --update-monitor 1s \
+    --mount type=bind,source=/bin/busybox,target=/bin/busybox,readonly
+
+weft user password alice >"$RELEASE/alice.password"
+weft console enable ops.example.com --tls site-tls
+weft notify add ops http://127.0.0.1:9099/cgi-bin/released-token
+
+# Two standbys on n1: of a volume on the worker, and of one on the manager that the tests lose.
+weft service create --name journal --constraint node.hostname==n3 --restart-delay 100ms --update-monitor 1s \
+    --mount source=journal,target=/data -- weft whoami
+weft service create --name orders --constraint node.hostname==n2 --restart-delay 100ms --update-monitor 1s \
+    --mount source=orders,target=/data -- weft whoami
+weft exec journal -- sh -c 'echo data of a standby >/data/note'
+weft exec orders -- sh -c 'echo data of a lost manager >/data/note'
+weft service update --constraint-rm node.hostname==n3 journal
+weft service update --constraint-rm node.hostname==n2 orders
+weft volume update journal --label-add weft.standby=24h --label-add weft.standby.node=n1
+weft volume update orders --label-add weft.standby=24h --label-add weft.standby.node=n1
+eventually test "$(weft volume inspect journal orders | grep -c '"role": "standby"')" = 2
+
+# A backup target in the state directory of n1. The volume then gets data that its backup lacks.
+weft service create --name ledger --constraint node.labels.disk==hdd --restart-delay 100ms --update-monitor 1s \
+    --mount source=ledger,target=/data -- weft whoami
+weft exec ledger -- sh -c 'echo data of a backup >/data/note'
+weft backup target add vault node://n1 >"$RELEASE/recovery.key"
+weft volume update ledger --label-add weft.backup.to=vault --label-add weft.backup.schedule=manual
+weft volume backup ledger
+weft exec ledger -- sh -c 'echo data after the backup >/data/later'
+weft cluster backup --to vault

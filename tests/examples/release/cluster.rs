@@ -30,6 +30,7 @@ pub(crate) fn store(release: &Release, weft: &Path) -> anyhow::Result<()> {
     let vxlan_port = worker.netns().run(|| UdpSocket::bind("0.0.0.0:4789"))??;
     let containers = Containers::start(&rig, &manager)?;
     containers.store_image(release)?;
+    containers.save_image()?;
     let cluster = Cluster::start_on_rig(rig, &Machines::Namespaces, 2, 2, &[])?;
     let root = certificates::rotate_to_known_root(&manager)?;
     cluster.node("n4")?.kill_all()?;
@@ -48,14 +49,14 @@ pub(crate) fn store(release: &Release, weft: &Path) -> anyhow::Result<()> {
     shell.run_all(WAITING_TASK)?;
     worker.stop_daemon()?;
     worker.kill_all()?;
-    release.pack("worker.tar.gz", &worker.state_dir())?;
+    release.pack_state("worker", &worker)?;
     drop(vxlan_port);
 
     manager.weft_ok(&["cluster", "update", "--cert-ttl", "24h"])?;
     for host in &cluster.managers {
         host.kill_all()?;
     }
-    release.pack("manager.tar.gz", &manager.state_dir())?;
+    release.pack_state("manager", &manager)?;
     cluster.down()
 }
 

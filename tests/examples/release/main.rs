@@ -1,5 +1,5 @@
 //! Records a release for the compatibility tests. Run it as root, on the release's commit:
-//! `cargo run -p weft-tests --example release -- WEFT tests/released/v3`.
+//! `cargo run -p weft-tests --example release -- WEFT tests/released/v4`.
 //!
 //! `tests/released/README.md` describes the files.
 #![forbid(unsafe_code)]
@@ -16,8 +16,14 @@ use weft_rig::Rig;
 use weft_tests::released::{Containers, Release, Script, Shell, releases_dir};
 
 /// Inputs that are copied into the release, so that later edits do not affect it.
-const COPIED_INPUTS: [&str; 4] =
-    ["compose.yaml", "checks.sh", "manager-checks.sh", "worker-checks.sh"];
+const COPIED_INPUTS: [&str; 6] = [
+    "compose.yaml",
+    "wiki.sh",
+    "target-checks.sh",
+    "checks.sh",
+    "manager-checks.sh",
+    "worker-checks.sh",
+];
 
 fn main() -> anyhow::Result<()> {
     let args: Vec<String> = std::env::args().skip(1).collect();

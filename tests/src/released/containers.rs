@@ -6,7 +6,7 @@ use crate::{Docker, ImageRegistry};
 use anyhow::Context;
 use std::collections::BTreeMap;
 use std::fs;
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::PathBuf;
 use weft_rig::{ContainerTasks, Host, Rig};
 
@@ -61,25 +61,8 @@ impl Containers {
     /// # Errors
     /// The image cannot be built, pushed or stored.
     pub fn store_image(&self, release: &Release) -> anyhow::Result<()> {
-        let root = self.host.dir().join("site");
-        fs::create_dir_all(root.join("bin"))?;
-        for program in ["sh", "cat", "httpd", "stat", "touch", "true"] {
-            symlink("busybox", root.join("bin").join(program))?;
-        }
-        fs::create_dir_all(root.join("www"))?;
-        fs::write(root.join("www/index.html"), "released image\n")?;
-        let archive = self.host.dir().join("site.tar.gz");
-        pack(&archive, &root)?;
-
         let image = format!("{}/team/site:1", ImageRegistry::ADDR);
-        self.docker.run(&[
-            "import",
-            "--change=ENV PATH=/bin",
-            "--change=VOLUME /state",
-            r#"--change=CMD ["httpd", "-f", "-p", "80", "-h", "/www"]"#,
-            &archive.display().to_string(),
-            &image,
-        ])?;
+        self.import(&image, "released image\n")?;
         self.docker.run(&[
             "login",
             "--username",
@@ -91,6 +74,40 @@ impl Containers {
         self.docker.run(&["push", &image])?;
         self.docker.run(&["rmi", &image])?;
         release.pack(REGISTRY, &registry_storage(&self.host))
+    }
+
+    /// Writes another such image to `tool.tar` in the host's directory, for `weft image push`.
+    ///
+    /// # Errors
+    /// The image cannot be built or saved.
+    pub fn save_image(&self) -> anyhow::Result<()> {
+        self.import("tool:1", "stored image\n")?;
+        let archive = self.host.dir().join("tool.tar").display().to_string();
+        self.docker.run(&["save", "--output", &archive, "tool:1"])?;
+        self.docker.run(&["rmi", "tool:1"]).map(drop)
+    }
+
+    fn import(&self, image: &str, page: &str) -> anyhow::Result<()> {
+        let root = tempfile::tempdir()?;
+        let root = root.path();
+        fs::set_permissions(root, fs::Permissions::from_mode(0o755))?;
+        fs::create_dir_all(root.join("bin"))?;
+        for program in ["sh", "cat", "httpd", "stat", "touch", "true"] {
+            symlink("busybox", root.join("bin").join(program))?;
+        }
+        fs::create_dir_all(root.join("www"))?;
+        fs::write(root.join("www/index.html"), page)?;
+        let archive = self.host.dir().join("image.tar.gz");
+        pack(&archive, root)?;
+        self.docker.run(&[
+            "import",
+            "--change=ENV PATH=/bin",
+            "--change=VOLUME /state",
+            r#"--change=CMD ["httpd", "-f", "-p", "80", "-h", "/www"]"#,
+            &archive.display().to_string(),
+            image,
+        ])?;
+        Ok(())
     }
 
     /// Stores the name, labels and files of each of Docker's volumes in the release.

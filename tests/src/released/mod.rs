@@ -89,6 +89,32 @@ impl Release {
         run(tar(dir).arg("-xpzf").arg(self.file(name)))
     }
 
+    /// Stores the state directory of a host as `NAME.tar.gz`, and its path as `NAME.path`.
+    ///
+    /// # Errors
+    /// A file cannot be written.
+    pub fn pack_state(&self, name: &str, host: &Host) -> anyhow::Result<()> {
+        let dir = host.state_dir();
+        fs::write(self.file(&format!("{name}.path")), format!("{}\n", dir.display()))?;
+        self.pack(&format!("{name}.tar.gz"), &dir)
+    }
+
+    /// Gives a host a stored state directory. Its record of spare copies has absolute paths, which
+    /// stay the same in an upgrade, but not from one rig to the next.
+    ///
+    /// # Errors
+    /// A file cannot be read or written.
+    pub fn unpack_state(&self, name: &str, host: &Host) -> anyhow::Result<()> {
+        let (dir, recorded) = (host.state_dir(), format!("{name}.path"));
+        self.unpack(&format!("{name}.tar.gz"), &dir)?;
+        if self.has(&recorded) {
+            let (ledger, old) = (dir.join("data.json"), self.read(&recorded)?);
+            let text = fs::read_to_string(&ledger).context("cannot read the record of data")?;
+            fs::write(ledger, text.replace(old.trim(), &dir.display().to_string()))?;
+        }
+        Ok(())
+    }
+
     /// Starts the daemon of a new host, and restores the release's backup there.
     ///
     /// # Errors
@@ -113,10 +139,18 @@ fn pack(archive: &Path, dir: &Path) -> anyhow::Result<()> {
     run(tar(dir).arg("-czf").arg(archive).arg("."))
 }
 
-/// Segments of the Raft log end in a megabyte of zeros, hence `--sparse`.
+/// Segments of the Raft log end in a megabyte of zeros, hence `--sparse`. An extended attribute tells
+/// a volume's directory from a later one of the same name.
 fn tar(dir: &Path) -> Command {
     let mut tar = Command::new("tar");
-    tar.args(["--sparse", "--numeric-owner", "--directory"]).arg(dir);
+    tar.args([
+        "--sparse",
+        "--numeric-owner",
+        "--xattrs",
+        "--xattrs-include=trusted.weft.*",
+        "--directory",
+    ])
+    .arg(dir);
     tar
 }
 

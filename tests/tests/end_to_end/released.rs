@@ -12,8 +12,14 @@ use weft_tests::{TIMEOUT, weft_binary};
 const SECRET: &str = "released secret\n";
 
 /// Files that are only checked if a release has them.
-const OPTIONAL_FILES: [&str; 5] =
-    ["checks.sh", "manager-checks.sh", "worker-checks.sh", "engine-api.txt", "registry.tar.gz"];
+const OPTIONAL_FILES: [&str; 6] = [
+    "checks.sh",
+    "manager-checks.sh",
+    "worker-checks.sh",
+    "target-checks.sh",
+    "engine-api.txt",
+    "registry.tar.gz",
+];
 
 /// Runs a test on a new rig for each release.
 fn for_each_release(
@@ -127,7 +133,7 @@ fn a_released_manager_starts_alone_at_another_address_and_keeps_its_data() -> an
         if let Some(containers) = &containers {
             containers.restore_volumes(release)?;
         }
-        release.unpack("manager.tar.gz", &manager.state_dir())?;
+        release.unpack_state("manager", &manager)?;
         let stored = task_ids(&manager);
         start(&manager, &["--advertise-addr", &manager.addr().to_string()])?;
         manager.weft_ok(&["cluster", "init", "--force-new-cluster"])?;
@@ -141,13 +147,28 @@ fn a_released_manager_starts_alone_at_another_address_and_keeps_its_data() -> an
 }
 
 #[test]
+fn a_cluster_is_restored_from_a_released_backup_target() -> anyhow::Result<()> {
+    for release in Release::all()?.iter().filter(|release| release.has("target-checks.sh")) {
+        let rig = Rig::new("target", &weft_binary()?)?;
+        let manager = rig.host("n1")?;
+        let containers = Containers::start_for(release, &rig, &manager)?;
+        start(&manager, &[])?;
+        let shell = Shell::new(&manager, &weft_binary()?, release)?;
+        shell.run_checks("target-checks.sh").with_context(|| release.to_string())?;
+        drop(containers);
+        rig.down()?;
+    }
+    Ok(())
+}
+
+#[test]
 fn a_released_worker_runs_its_tasks_without_a_manager() -> anyhow::Result<()> {
     for_each_release("worker", |rig, release| {
         for name in ["n1", "n2"] {
             rig.host(name)?;
         }
         let worker = rig.host("n3")?;
-        release.unpack("worker.tar.gz", &worker.state_dir())?;
+        release.unpack_state("worker", &worker)?;
         let stored = task_ids(&worker);
         start(&worker, &[])?;
         let curl = ["curl", "-sS", "--fail", "http://127.0.0.1:8000/"];
