@@ -46,7 +46,7 @@ impl Site {
         self.cluster.first_manager()
     }
 
-    /// Types lines into a shell. Each must succeed.
+    /// Types lines into a shell, and returns all that they print. Each must succeed.
     pub(super) fn run_on(&self, host: &Host, lines: &str) -> anyhow::Result<String> {
         let mut shell = Command::new("bash");
         shell
@@ -59,7 +59,7 @@ impl Site {
         let shown = format!("{}# {}\n{}", host.name(), lines.trim(), output.combined());
         ensure!(output.success(), "{shown}");
         println!("{shown}");
-        Ok(output.stdout)
+        Ok(output.combined())
     }
 
     pub(super) fn run(&self, lines: &str) -> anyhow::Result<String> {
