@@ -140,6 +140,12 @@ impl Model {
     pub(super) fn write_off(&mut self, now: Observation) {
         let disks = on_disks(&now);
         self.given_up.retain(|record| disks.contains(record.as_str()));
+        // Retention may have ended for a backup whose records a newer one has.
+        self.vanished.retain(|old| {
+            let mut newer =
+                now.backups.iter().filter(|it| it.target == old.target && it.at > old.at);
+            !newer.any(|backup| backup.records.starts_with(&old.records))
+        });
         self.seen = now;
     }
 }
