@@ -125,7 +125,12 @@ impl<'a> Copies<'a> {
         self.all
             .iter()
             .map(listing)
-            .chain(awaited(self.state, self.source).into_iter().map(lost))
+            .chain(
+                awaited(self.state, self.source)
+                    .into_iter()
+                    .filter(|it| !it.hostname.is_empty())
+                    .map(lost),
+            )
             .collect()
     }
 

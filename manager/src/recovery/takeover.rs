@@ -120,6 +120,10 @@ fn take_over_without(
     // Nobody has given the data of these nodes up, so its tasks wait.
     let (lost, records) = volumes::lost_with(state, &Vec::from_iter(fenced.iter().map(|it| it.id)));
     cluster.lost_copies.extend(lost);
+    // A new machine has its state from a backup.
+    if state.node(recovering.node).is_none() {
+        cluster.lost_copies.extend(volumes::possibly_lost(state, &cluster.lost_copies));
+    }
     changes.extend(records);
     // The cluster that had this state may still be running, and this one a rehearsal.
     changes.extend(state.backup_targets().map(|target| Change::update(target.unconfirmed())));

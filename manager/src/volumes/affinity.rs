@@ -73,7 +73,9 @@ impl<'a> Question<'a> {
         }
         let own = self.own_copy()?;
         let affinity = self.by_copies(own)?;
-        if affinity.required.is_some() || missed.is_none() && own.is_some_and(Copy::is_chosen) {
+        // A choice ends the wait of its replicas, and any that is for none in particular.
+        let is_open = missed.is_some() || self.copies.lost.iter().any(|it| it.replicas.is_empty());
+        if affinity.required.is_some() || !is_open && own.is_some_and(Copy::is_chosen) {
             return Ok(affinity);
         }
         // It would start on nothing. That is right for a new replica beside others that have their own.

@@ -5,8 +5,9 @@
 //! an epoch appears or a user gives the data up.
 
 use crate::store::{Claim, State};
-use crate::volumes::VolumeTable;
+use crate::volumes::{VolumeTable, current_copies};
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use weft_proto::NodeId;
 use weft_proto::command::Change;
 use weft_proto::object::{Cluster, LostCopy, Node, NodeState, Replica, SpareCopy, SpareRole};
@@ -18,6 +19,23 @@ pub fn awaited(state: &State, source: &DataSource) -> Vec<LostCopy> {
         return Vec::new();
     }
     VolumeTable::new(state).copies(source).lost
+}
+
+/// Returns a record for each volume that was empty when a cluster's state was backed up, other than
+/// those that are `lost`. It may have got data and a backup since, which only its targets can tell.
+pub fn possibly_lost(state: &State, lost: &[LostCopy]) -> Vec<LostCopy> {
+    let names = state.volumes().filter(|it| it.is_kept_by_node()).map(|volume| &volume.spec.name);
+    let is_empty = |name: &&String| {
+        lost.iter().all(|lost| lost.source.as_str() != *name)
+            && current_copies(state, name).is_empty()
+    };
+    let record = |name: &String| LostCopy {
+        source: DataSource::Volume(name.clone()),
+        hostname: String::new(),
+        replicas: BTreeMap::new(),
+        was_empty: true,
+    };
+    names.filter(is_empty).map(record).collect()
 }
 
 /// Returns the change that leaves the cluster with these lost copies, unless it has them.
@@ -106,5 +124,10 @@ pub fn advice(state: &State, source: &DataSource, replica: &str) -> String {
 
 /// Describes a lost copy, as in `volume db was on node n1, which was removed`.
 pub fn describe_lost(lost: &LostCopy) -> String {
-    format!("{} was on node {}, which was removed", lost.source.describe(), lost.hostname)
+    match (lost.source.describe(), lost.hostname.as_str()) {
+        (data, "") => {
+            format!("{data} may have had data that the cluster's restored state does not know of")
+        }
+        (data, host) => format!("{data} was on node {host}, which was removed"),
+    }
 }

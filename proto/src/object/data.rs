@@ -117,11 +117,11 @@ pub struct SpareCopy {
 pub struct LostCopy {
     /// Where the data was.
     pub source: DataSource,
-    /// Host name of the node.
+    /// Host name of the node; empty if the state is from a backup, and knows of no copy.
     pub hostname: String,
     /// The replicas whose copy it was, with their epochs.
     pub replicas: BTreeMap<Replica, DataEpoch>,
-    /// A task used it, but the node had reported no data yet.
+    /// No data had been reported yet, so tasks wait only if it has a backup or a spare copy.
     pub was_empty: bool,
 }
 

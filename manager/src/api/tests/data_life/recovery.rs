@@ -6,10 +6,12 @@ use super::world::{Machine, World};
 use crate::recovery::{RecoveredCluster, RecoveringNode, take_over, take_over_alone};
 use crate::store::State;
 use crate::volume_jobs::{RestoreSource, from_backup, restore_everything};
+use crate::volumes::{awaited, current_copies};
 use std::time::Duration;
 use weft_proto::VolumeJobId;
 use weft_proto::command::StoreSnapshot;
 use weft_proto::object::Node;
+use weft_proto::spec::DataSource;
 
 impl World {
     fn founder(&mut self, node: &Node) -> RecoveringNode {
@@ -53,6 +55,12 @@ impl User {
         let Some((state, saved)) = self.newest_state(target) else { return };
         let way = self.pick(&["--force-new-cluster", "--state-only", "with volumes"]);
         self.say(format!("recover {way}, from {target}"));
+        // The state may be from when the user had chosen to start without the data.
+        let before = State::from_snapshot(state.clone());
+        let given_up = VOLUMES.into_iter().filter(|name| current_copies(&before, name).is_empty());
+        let given_up: Vec<&str> = given_up
+            .filter(|name| awaited(&before, &DataSource::Volume((*name).to_owned())).is_empty())
+            .collect();
         let taken = if way == "--force-new-cluster" {
             let founder = self.world.founder(view.managers().next().unwrap());
             take_over(&view, &founder).unwrap()
@@ -74,7 +82,9 @@ impl User {
         left.extend(snapshots.flat_map(|snapshot| &snapshot.records));
         for name in VOLUMES {
             // Nobody can wait for records that are nowhere, and that the state knows nothing of.
-            let is_saved = |record: &u64| way == "--force-new-cluster" || *record < saved;
+            let is_saved = |record: &u64| {
+                way == "--force-new-cluster" || *record < saved && !given_up.contains(&name)
+            };
             self.promises.expect_only(name, |record| left.contains(record) || is_saved(record));
             // Nor for those of a volume that the state lacks, or takes for removed.
             if view.volume_named(name).is_none() {
