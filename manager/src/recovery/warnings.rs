@@ -27,8 +27,11 @@ pub(super) fn warnings(before: &State, after: &State, removed: &[Node]) -> Vec<S
         }
     }
     let is_strict = after.cluster().is_some_and(|cluster| cluster.settings.strict_data);
-    let known = after.lost_copies().iter().filter(|lost| !lost.hostname.is_empty());
-    for lost in known.flat_map(|lost| awaited(after, &lost.source)) {
+    for lost in after.lost_copies().iter().flat_map(|lost| awaited(after, &lost.source)) {
+        // Every volume that was empty has such a record.
+        if lost.hostname.is_empty() && !of_data.contains_key(&lost.source) {
+            continue;
+        }
         let is_named = after.volume_named(lost.source.as_str()).is_some_and(|it| it.slot.is_none());
         let effect = if lost.was_empty {
             "it was empty then, and its tasks wait only if it has a backup or a spare copy"
