@@ -215,6 +215,12 @@ large-image: deps ## push 2 GB to three managers, and check that none holds an e
 	$(BUILD_WEFT)
 	$(CARGO) test --locked --workspace --test end_to_end stored_images::breaks::a_push_of_two -- --ignored --nocapture
 
+.PHONY: large-run
+
+large-run: deps ## pass 1 GB through weft run in both directions, and check hashes and memory
+	$(BUILD_WEFT)
+	$(CARGO) test --locked --workspace --test end_to_end run::a_gigabyte -- --ignored --nocapture
+
 .PHONY: full-node
 
 full-node: ## run [TASKS=1000] on one node with default settings, and reach every one

@@ -479,6 +479,7 @@ fn a_command_runs_once_with_its_output_and_exit_code_and_leaves_nothing() {
     let run = weft(&fake.socket(), &words("run --like web -- true"));
     assert_eq!((run.code, run.out.as_str()), (0, "hello\n"), "{run:?}");
     assert!(run.err.contains("oh no"), "{run:?}");
+    assert!(run.err.contains("is older than 0.4.0"), "{run:?}");
     let failed = weft(&fake.socket(), &words("run --like web -e A=1 fail -x"));
     assert_eq!(failed.code, 3, "{failed:?}");
     assert_eq!(fake.state.lock().unwrap().services.len(), 1);

@@ -18,11 +18,16 @@ pub const FRAMES: usize = 2 * WINDOW as usize;
 /// Number of chunks for which credit is granted at a time.
 const GRANT: u32 = WINDOW / 4;
 
+/// Exit code of a command that could not be run to its end, as in `docker run` and `podman exec`.
+pub const NOT_RUN: u8 = 125;
+
 /// An operation that a user requests on a running task.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AccessOperation {
     /// Run a command.
     Exec(ExecSpec),
+    /// Start a task that waits for its client, and carry its [`AttachedStreams`].
+    Attach,
     /// Allow connections to these ports for as long as the stream is open.
     Forward(Vec<u16>),
     /// Connect to a port.
@@ -89,6 +94,16 @@ impl fmt::Debug for ExecSpec {
             .field("terminal", &self.terminal)
             .finish()
     }
+}
+
+/// The standard streams of a task that belongs to a client. The task starts once the client has
+/// attached, and is stopped when it leaves. Its output is not logged.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct AttachedStreams {
+    /// Standard input comes from the client; otherwise it is empty.
+    pub input: bool,
+    /// Allocate a terminal of this size.
+    pub terminal: Option<TerminalSize>,
 }
 
 /// Size of a terminal, in characters.

@@ -186,6 +186,10 @@ features! {
     DataHistory = "data-history", V0_4, Managers,
         "the history of data in backups, default and read-only backup targets, and volumes that \
          wait for data that was lost with a node";
+    /// Tasks whose standard streams belong to a client.
+    AttachedRuns = "attached-runs", V0_4, ManagersAndItsNodes,
+        "exact input and output of one-off tasks",
+        harmless: "such a task ends with its connection";
 }
 
 impl Feature {

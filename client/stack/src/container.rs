@@ -54,6 +54,7 @@ pub(crate) fn read(fields: &mut Fields<'_>, scope: &Scope<'_>) -> wire::Containe
         init,
         tty,
         open_stdin,
+        attached: None,
         host_pid: fields.get("pid").is_some_and(is_of_node),
         host_ipc: fields.get("ipc").is_some_and(is_of_node),
         read_only,

@@ -10,6 +10,7 @@
 //! taken.
 
 mod access;
+mod attached_run;
 mod applied_endpoints;
 mod audit;
 mod autolock;

@@ -98,6 +98,11 @@ pub(super) enum NodeEligibility {
     Exclude(String),
 }
 
+/// Checks whether a task could be placed on a node, now or once that is ready.
+pub fn may_run_on(node: &Node, spec: &TaskSpec) -> bool {
+    !matches!(node_eligibility(node, spec), NodeEligibility::Exclude(_))
+}
+
 pub(super) fn node_eligibility(node: &Node, spec: &TaskSpec) -> NodeEligibility {
     let reason = match node.spec.availability {
         Availability::Drain => Some("its node is drained".to_owned()),

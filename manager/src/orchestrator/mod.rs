@@ -20,6 +20,7 @@
 //! `Dirty::everything()` if they are unknown), adds `timers.due(now)`, and keeps a `Dirty` until its
 //! plan was committed as a whole. [`Orchestrator`] combines these four. `plan` plans for all services.
 
+mod abandoned_run;
 mod cron;
 mod eligible;
 mod global;
@@ -47,7 +48,7 @@ mod work_queue;
 #[cfg(test)]
 mod tests;
 
-pub use eligible::lost_with;
+pub use eligible::{lost_with, may_run_on};
 pub use incremental::Orchestrator;
 pub use pending_reason::{PendingReason, pending_reasons};
 pub use replacement_order::exclusive_data_of_service;
@@ -119,6 +120,7 @@ fn plan_service(builder: &mut PlanBuilder<'_>, id: ServiceId) {
     let state = builder.state;
     if let Some(service) = state.service(id) {
         match service.spec.mode {
+            _ if abandoned_run::is_due(builder, service) => return builder.remove_service(service),
             _ if service.stopped => stopped::plan(builder, service),
             Mode::Replicated { replicas } => replicated::plan(builder, service, replicas),
             Mode::Global => global::plan(builder, service),

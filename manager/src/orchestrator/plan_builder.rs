@@ -34,7 +34,7 @@ pub(super) struct PlanBuilder<'a> {
     pub(super) state: &'a State,
     pub(super) now: Timestamp,
     new_id: &'a mut dyn FnMut() -> TaskId,
-    service: Option<Service>,
+    service: Option<Change>,
     edits: BTreeMap<TaskId, Edit>,
     created: Vec<Task>,
     wake: Option<Timestamp>,
@@ -78,7 +78,12 @@ impl<'a> PlanBuilder<'a> {
 
     /// Updates the service.
     pub(super) fn service(&mut self, service: Service) {
-        self.service = Some(service);
+        self.service = Some(Change::update(service));
+    }
+
+    /// Removes the service. The next round stops its tasks.
+    pub(super) fn remove_service(&mut self, service: &Service) {
+        self.service = Some(Change::remove(service.clone()));
     }
 
     /// Updates a task.
@@ -151,7 +156,7 @@ impl<'a> PlanBuilder<'a> {
     /// Adds all changes to the plan: the service first, so that it precedes its dependents; stops
     /// before starts.
     pub(super) fn finish(self, id: ServiceId, plan: &mut Plan) {
-        plan.changes.extend(self.service.map(Change::update));
+        plan.changes.extend(self.service);
         plan.changes.extend(self.edits.into_values().map(|edit| match edit {
             Edit::Put(task) => Change::update(*task),
             Edit::Remove(task) => Change::remove(Task::clone(&task)),

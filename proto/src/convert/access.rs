@@ -1,6 +1,8 @@
 //! Converts and validates operations on running tasks: exec, port forwarding and file copies.
 
-use crate::access::{AccessOperation, CopySource, ExecSpec, SourceKind, TerminalSize};
+use crate::access::{
+    AccessOperation, AttachedStreams, CopySource, ExecSpec, SourceKind, TerminalSize,
+};
 use crate::convert::{ConvertError, field, try_from_wire};
 use crate::wire;
 use crate::wire::access_start::Kind;
@@ -77,6 +79,7 @@ fn source(wire: wire::CopySource) -> Result<CopySource, ConvertError> {
 fn order(wire: wire::AccessStart) -> Result<AccessOperation, ConvertError> {
     Ok(match field::required("kind", wire.kind)? {
         Kind::Exec(wire) => AccessOperation::Exec(exec(wire)?),
+        Kind::Attach(wire::AttachStart {}) => AccessOperation::Attach,
         Kind::Forward(wire) => {
             if wire.ports.is_empty() || wire.ports.len() > MAX_PORTS {
                 let problem = format!("expected 1 to {MAX_PORTS} ports");
@@ -116,6 +119,18 @@ impl From<TerminalSize> for wire::TerminalSize {
     }
 }
 
+impl From<wire::AttachedStreams> for AttachedStreams {
+    fn from(wire: wire::AttachedStreams) -> Self {
+        AttachedStreams { input: wire.input, terminal: wire.terminal.map(size) }
+    }
+}
+
+impl From<AttachedStreams> for wire::AttachedStreams {
+    fn from(streams: AttachedStreams) -> Self {
+        wire::AttachedStreams { input: streams.input, terminal: streams.terminal.map(Into::into) }
+    }
+}
+
 impl From<&CopySource> for wire::CopySource {
     fn from(source: &CopySource) -> Self {
         let kind = match source.kind {
@@ -138,6 +153,7 @@ impl From<&AccessOperation> for Kind {
                 input: exec.input,
                 terminal: exec.terminal.map(Into::into),
             }),
+            AccessOperation::Attach => Kind::Attach(wire::AttachStart {}),
             AccessOperation::Forward(ports) => Kind::Forward(wire::ForwardStart {
                 ports: ports.iter().copied().map(u32::from).collect(),
             }),

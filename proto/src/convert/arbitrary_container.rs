@@ -104,6 +104,10 @@ fn some_options() -> impl Strategy<Value = ContainerOptions> {
             init,
             tty,
             open_stdin,
+            attached: open_stdin.then(|| crate::access::AttachedStreams {
+                input: read_only,
+                terminal: tty.then_some(crate::access::TerminalSize { rows: 24, columns: 80 }),
+            }),
             host_pid: tty && privileged,
             host_ipc: tty && read_only,
             read_only,

@@ -1,5 +1,6 @@
 //! Defines the container options of a task, which match Docker's.
 
+use crate::access::AttachedStreams;
 use crate::spec::{HostAddress, Labels, NodeAccess};
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
@@ -24,6 +25,9 @@ pub struct ContainerOptions {
     /// Keeps its standard input open, for shells.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub open_stdin: bool,
+    /// Its standard streams belong to a client, in place of `tty`, `open_stdin` and `log_driver`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub attached: Option<AttachedStreams>,
     /// Uses the node's PID namespace, and so sees and can signal the node's processes.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub host_pid: bool,

@@ -88,11 +88,14 @@ fn data_passes_unchanged(workstation: &Workstation, target: &str) -> anyhow::Res
 }
 
 /// A shell in a terminal whose size changes.
-fn a_terminal_follows_its_size(workstation: &Workstation, target: &str) -> anyhow::Result<()> {
+pub(crate) fn a_terminal_follows_its_size(
+    workstation: &Workstation,
+    shell: &[&str],
+) -> anyhow::Result<()> {
     let size =
         |rows, columns| Winsize { ws_row: rows, ws_col: columns, ws_xpixel: 0, ws_ypixel: 0 };
     let terminal = openpty(&size(40, 100), None)?;
-    let mut command = workstation.command("ada", &["exec", "-it", target, "--", "sh"])?;
+    let mut command = workstation.command("ada", shell)?;
     let inside = || terminal.slave.try_clone().map(Stdio::from);
     command.stdin(inside()?).stdout(inside()?).stderr(inside()?);
     let mut child = workstation.spawn(command)?;
@@ -359,7 +362,7 @@ fn remote_users_exec_into_tasks_on_any_node() -> anyhow::Result<()> {
         files_are_copied(&workstation, target)?;
         a_command_stops_when_its_user_is_gone(&cluster, &workstation, target, numbers)?;
     }
-    a_terminal_follows_its_size(&workstation, "web.1")?;
+    a_terminal_follows_its_size(&workstation, &["exec", "-it", "web.1", "--", "sh"])?;
     ports_are_forwarded(&cluster, &workstation)?;
     permissions_are_enforced_and_audited(&cluster, &workstation)?;
     cluster.first_manager().weft_ok(&["service", "rm", "box"])?;

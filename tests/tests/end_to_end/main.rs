@@ -52,6 +52,7 @@ mod prepared_updates;
 mod recovery;
 mod registries;
 mod released;
+mod run;
 mod secrets;
 mod services;
 mod ssh;

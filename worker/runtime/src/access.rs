@@ -21,6 +21,17 @@ pub trait TaskAccess: Send + Sync {
     /// when the returned program is dropped.
     async fn exec(&self, task: TaskId, order: &ExecSpec) -> Result<OpenProgram, AccessError>;
 
+    /// Becomes the client of a prepared task that waits for one, and returns its standard streams
+    /// once it has started. The task is abandoned when the returned program is dropped.
+    async fn attach(&self, _task: TaskId) -> Result<OpenProgram, AccessError> {
+        Err(AccessError::new("the runtime of this task cannot attach to it"))
+    }
+
+    /// Checks whether a task was launched for a client, and has none.
+    fn is_abandoned(&self, _task: TaskId) -> bool {
+        false
+    }
+
     /// Reads or writes files in a task as a tar archive. Needs no binary inside the task.
     async fn files(&self, task: TaskId, order: &FilesRequest) -> Result<OpenProgram, AccessError>;
 

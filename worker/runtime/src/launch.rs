@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 use weft_proto::TaskId;
+use weft_proto::access::AttachedStreams;
 
 /// Maximum length of a host name in Linux (`__NEW_UTS_LEN`).
 const HOSTNAME_MAX: usize = 64;
@@ -78,6 +79,9 @@ pub struct TaskLaunch {
     /// Less common options.
     #[serde(default)]
     pub options: LaunchOptions,
+    /// Its standard streams belong to a client, for which its start waits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub attached: Option<AttachedStreams>,
     /// Secrets and configs. They are in memory only, not in the launch record, so they must be
     /// passed again whenever the task is prepared again.
     #[serde(skip)]
@@ -108,6 +112,7 @@ impl TaskLaunch {
             hidden_dirs: Vec::new(),
             engine_dirs: Vec::new(),
             mounts: Vec::new(),
+            attached: None,
             options: LaunchOptions::default(),
             files: Vec::new(),
             preflight: false,

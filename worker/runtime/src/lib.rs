@@ -22,6 +22,7 @@
 
 pub mod access;
 mod async_fd;
+mod attached;
 mod byte_source;
 pub mod cgroup;
 pub mod companion;

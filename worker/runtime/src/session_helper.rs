@@ -160,7 +160,7 @@ fn open(child: Child, started: StartedHelper, input: bool) -> io::Result<OpenPro
 }
 
 /// Keeps reads and writes from blocking the threads of the daemon.
-fn non_blocking(fd: OwnedFd) -> io::Result<OwnedFd> {
+pub(crate) fn non_blocking(fd: OwnedFd) -> io::Result<OwnedFd> {
     rustix::io::ioctl_fionbio(&fd, true)?;
     Ok(fd)
 }

@@ -1,15 +1,19 @@
 //! Tracks the tasks of a runtime with their observed states, and notifies waiters of changes.
 
+use crate::attached::Clients;
 use crate::{RuntimeError, TaskObservation};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use tokio::sync::watch;
 use weft_proto::TaskId;
+use weft_proto::access::AttachedStreams;
 
 /// A runtime's record of one task.
 pub(crate) trait TaskEntry {
     fn observation(&self) -> &TaskObservation;
     fn set_observation(&mut self, observation: TaskObservation);
+    /// Returns the streams of a task that was launched for a client.
+    fn attached(&self) -> Option<AttachedStreams>;
 }
 
 /// The tasks of one runtime, by ID.
@@ -17,11 +21,13 @@ pub(crate) trait TaskEntry {
 pub(crate) struct TaskTable<E> {
     entries: Mutex<BTreeMap<TaskId, E>>,
     changes: watch::Sender<u64>,
+    pub(crate) clients: Clients,
 }
 
 impl<E: TaskEntry> TaskTable<E> {
     pub(crate) fn new() -> Self {
-        Self { entries: Mutex::default(), changes: watch::Sender::default() }
+        let changes = watch::Sender::default();
+        Self { entries: Mutex::default(), clients: Clients::new(changes.clone()), changes }
     }
 
     pub(crate) fn insert(&self, task: TaskId, entry: E) {
@@ -31,6 +37,7 @@ impl<E: TaskEntry> TaskTable<E> {
 
     pub(crate) fn remove(&self, task: TaskId) {
         if self.entries.lock().remove(&task).is_some() {
+            self.clients.forget(task);
             self.notify();
         }
     }
@@ -66,6 +73,9 @@ impl<E: TaskEntry> TaskTable<E> {
             let changed = condition(entry.observation()) && *entry.observation() != next;
             if changed {
                 entry.set_observation(next);
+                if let Some(exit) = entry.observation().exit() {
+                    self.clients.exited(task, exit);
+                }
             }
             changed
         })?;

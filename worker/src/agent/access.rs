@@ -1,4 +1,4 @@
-//! Serves user access to this node's tasks (`weft exec`, `weft forward`, `weft cp`).
+//! Serves user access to this node's tasks (`weft exec`, `weft run`, `weft forward`, `weft cp`).
 //!
 //! A manager requests a stream over the agent's session. The agent opens it on a separate
 //! connection, which never blocks the session and survives when the session moves to another
@@ -102,10 +102,19 @@ async fn serve(
                 format!("the task's node has {MAX_OPEN} open commands and connections already");
             Some(AccessError::new(full).0)
         }
-        Ok(_place) => match open(runtime, start).await {
-            Ok(program) => relay(program, &mut down, &up).await,
-            Err(AccessError(ending)) => Some(ending),
-        },
+        Ok(_place) => {
+            // A task may take long to start, and must not do so for a client that has left. Clients
+            // send nothing until it has.
+            let waits = matches!(start.kind, Some(wire::access_start::Kind::Attach(_)));
+            let opened = tokio::select! {
+                opened = open(runtime, start) => opened,
+                _ = down.message(), if waits => return Ok(()),
+            };
+            match opened {
+                Ok(program) => relay(program, &mut down, &up).await,
+                Err(AccessError(ending)) => Some(ending),
+            }
+        }
     };
     let Some(Ending { code, message }) = ending else {
         return Ok(());
@@ -154,6 +163,7 @@ async fn open(runtime: &dyn Runtime, start: wire::AccessStart) -> Result<OpenPro
     let order = AccessOperation::try_from(start).map_err(AccessError::new)?;
     let files = match order {
         AccessOperation::Exec(order) => return access_of(runtime, task)?.exec(task, &order).await,
+        AccessOperation::Attach => return access_of(runtime, task)?.attach(task).await,
         AccessOperation::Connect { port, .. } => return connect_to_port(runtime, task, port).await,
         AccessOperation::Forward(_) => {
             return Err(AccessError::new("agents do not handle this forwarding request"));

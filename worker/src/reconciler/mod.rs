@@ -394,6 +394,12 @@ impl<N: Network> Reconciler<N> {
                 slow_reported: record.slow_reported,
                 busy: self.controller.is_busy(task.id),
                 pulls: self.config.runtime.progress(task.id).is_some(),
+                abandoned: task.spec.options.attached.is_some()
+                    && self
+                        .config
+                        .runtime
+                        .access(task.id)
+                        .is_some_and(|it| it.is_abandoned(task.id)),
                 failure: self.controller.start_failure(task.id),
                 now: self.config.clock.timestamp(),
             });

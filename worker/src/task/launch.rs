@@ -84,6 +84,7 @@ pub fn launch(
         hidden_dirs: node.hidden_dirs.clone(),
         mounts,
         options,
+        attached: spec.options.attached,
         hostname,
         preflight: task.replaces.is_some(),
         ..TaskLaunch::new(task.id, Vec::new())

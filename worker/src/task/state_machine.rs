@@ -31,6 +31,8 @@ pub struct TaskView<'a> {
     pub busy: bool,
     /// True while that job pulls the task's image, which can be interrupted.
     pub pulls: bool,
+    /// True if it was launched for a client, and has none.
+    pub abandoned: bool,
     /// Why it failed to start, if it did.
     pub failure: Option<&'a JobFailure>,
     /// The current time.
@@ -101,6 +103,7 @@ fn towards_running(view: &TaskView<'_>) -> TaskStep {
     match view.seen {
         // Somebody started its container by hand, beside the task that it replaces.
         Some(TaskObservation::Running { .. }) if waits => TaskStep::Stop,
+        Some(TaskObservation::Running { .. }) if view.abandoned => TaskStep::Stop,
         Some(TaskObservation::Exited(_)) if waits => {
             TaskStep::Report(final_status::lost_while_waiting(view.now))
         }

@@ -13,7 +13,7 @@ use tokio::io::AsyncRead;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
 use weft_client::task_stream::{StreamError, TaskStream};
-use weft_proto::access::{AccessOperation, ExecSpec};
+use weft_proto::access::{AccessOperation, ExecSpec, NOT_RUN};
 use weft_proto::wire::AccessEnded;
 use weft_proto::wire::access_frame::Kind;
 
@@ -28,9 +28,6 @@ Examples:
 
 The exit code is the command's, or 125 if weft itself failed, 126 if the command cannot be run, and 127 if it
 was not found.";
-
-/// Exit code if the command could not be run, as in `docker run` and `podman exec`.
-const EXIT_NOT_RUN: u8 = 125;
 
 /// Number of interrupts after which the client exits, even if the command is still running.
 const MAX_INTERRUPTS: u32 = 3;
@@ -71,14 +68,25 @@ pub(crate) struct ExecArgs {
 /// Runs the command, and returns its exit code.
 pub(super) async fn run(context: &CliContext, args: ExecArgs) -> ExitCode {
     match exec(context, args).await {
-        Ok(AccessEnded { code, message }) => {
-            if !message.is_empty() {
-                eprintln!("weft: {message}");
-            }
-            ExitCode::from(u8::try_from(code).unwrap_or(u8::MAX))
-        }
+        Ok(ended) => exited(&ended),
         Err(error) => failed(&error),
     }
+}
+
+/// Prints what the task's node says about the end of a command, and returns its exit code.
+pub(super) fn exited(ended: &AccessEnded) -> ExitCode {
+    if !ended.message.is_empty() {
+        eprintln!("weft: {}", ended.message);
+    }
+    ExitCode::from(u8::try_from(ended.code).unwrap_or(u8::MAX))
+}
+
+/// Refuses a terminal with input that does not come from one.
+pub(super) fn check_terminal(interactive: bool, tty: bool) -> anyhow::Result<()> {
+    if interactive && tty && !io::stdin().is_terminal() {
+        anyhow::bail!("standard input is not a terminal: omit --tty (-t)");
+    }
+    Ok(())
 }
 
 /// Prints why the command has no exit code, and returns the exit code reserved for that case.
@@ -86,14 +94,11 @@ pub(super) fn failed(error: &anyhow::Error) -> ExitCode {
     let code = report(error);
     let pipe = |error: &io::Error| error.kind() == io::ErrorKind::BrokenPipe;
     let left = error.downcast_ref::<io::Error>().is_some_and(pipe) || error.is::<Interrupted>();
-    if left { code } else { ExitCode::from(EXIT_NOT_RUN) }
+    if left { code } else { ExitCode::from(NOT_RUN) }
 }
 
 async fn exec(context: &CliContext, args: ExecArgs) -> anyhow::Result<AccessEnded> {
-    let shown = args.tty && args.interactive;
-    if shown && !io::stdin().is_terminal() {
-        anyhow::bail!("standard input is not a terminal: omit --tty (-t)");
-    }
+    check_terminal(args.interactive, args.tty)?;
     let lookup = |name: &str| environment::variable(name);
     let environment = env::merge(&args.env, &lookup).map_err(anyhow::Error::msg)?;
     let order = AccessOperation::Exec(ExecSpec {
@@ -111,17 +116,25 @@ async fn exec(context: &CliContext, args: ExecArgs) -> anyhow::Result<AccessEnde
         Err(StreamError::Refused(ended)) => return Ok(ended),
         Err(error) => return Err(unwrap_io_error(error)),
     };
-    let raw = shown.then(RawTerminal::enter).transpose()?;
     let (events, queue) = mpsc::channel(1);
-    let input: Box<dyn AsyncRead + Unpin> =
-        if args.interactive { Box::new(tokio::io::stdin()) } else { Box::new(tokio::io::empty()) };
-    let passed = stream.pass_on(input, tokio::io::stdout(), tokio::io::stderr(), queue);
-    let ended = tokio::select! {
-        ended = passed => ended.map_err(unwrap_io_error),
+    tokio::select! {
+        ended = pass_on(stream, args.interactive, args.tty, queue) => ended,
         left = forward_signals(args.tty, events) => Err(left?.into()),
-    };
-    drop(raw);
-    ended
+    }
+}
+
+/// Connects the standard streams of this process to a command, until that has ended.
+pub(super) async fn pass_on(
+    stream: TaskStream,
+    input: bool,
+    tty: bool,
+    events: mpsc::Receiver<Kind>,
+) -> anyhow::Result<AccessEnded> {
+    let _raw = (input && tty).then(RawTerminal::enter).transpose()?;
+    let input: Box<dyn AsyncRead + Unpin> =
+        if input { Box::new(tokio::io::stdin()) } else { Box::new(tokio::io::empty()) };
+    let passed = stream.pass_on(input, tokio::io::stdout(), tokio::io::stderr(), events);
+    passed.await.map_err(unwrap_io_error)
 }
 
 /// Unwraps local I/O errors, so that a broken pipe is recognized.

@@ -19,6 +19,7 @@ mod notify;
 mod registry;
 mod route;
 mod run;
+mod run_output;
 mod secret_or_config;
 mod service;
 mod stack;

@@ -3,24 +3,26 @@
 
 use crate::cli_context::CliContext;
 use crate::command::exec;
-use crate::command::service::logs;
-use crate::convergence::progress_reporter::ProgressReporter;
-use crate::error::{Interrupted, is_transient};
-use crate::value::env;
+use crate::command::run_output::follow;
+use crate::error::Interrupted;
 use crate::value::env::Lookup;
-use crate::{environment, fetch, output};
-use anyhow::bail;
+use crate::value::{entrypoint, env};
+use crate::{environment, fetch, output, terminal};
+use anyhow::{Context, bail};
 use clap::Args;
+use rustix::fs::FileType;
+use std::io;
 use std::pin::pin;
 use std::process::ExitCode;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 use weft_client::{Client, Control};
-use weft_proto::object::{Service, Task};
+use weft_proto::access::AttachedStreams;
+use weft_proto::object::Service;
 use weft_proto::spec::{DOCKER_STACK_LABEL, HealthCheck, RUN_LABEL, STACK_LABEL};
-use weft_proto::task_state::{DesiredState, TaskState};
-use weft_proto::{Name, TaskId, wire};
+use weft_proto::wire::AccessEnded;
+use weft_proto::{Name, wire};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -30,18 +32,24 @@ Examples:
   # Dump the database with a password from one of the service's secrets
   weft run --like shop -e PGHOST=db -- sh -c 'PGPASSWORD=$(cat /run/secrets/pw) pg_dump shop' > shop.sql
 
-  # Start a long-running task and open a shell in it
-  weft run --like shop --name debug --detach -- sleep 1h; weft exec -it debug -- sh; weft service rm debug
+  # Load it again
+  weft run --like shop -e PGHOST=db -- sh -c 'PGPASSWORD=$(cat /run/secrets/pw) psql shop' < shop.sql
+
+  # Open a shell in place of the image's entrypoint
+  weft run --like shop -it --entrypoint sh
 
 The command runs in a separate task, which receives none of the service's traffic and has no health check. If the
-image has an entrypoint, the command becomes its arguments. If the task's node fails, it restarts on another node.
+image has an entrypoint, the command becomes its arguments. Input and output pass through unchanged. The task is
+stopped if the connection to it is lost; with --detach it needs none, and restarts on another node if its own fails.
 
-The exit code is the command's, or 125 if weft itself failed or the command could not be started.";
+The exit code is the command's, or 125 if weft itself failed, the command could not be started or its output is
+incomplete, and 141 if the reader of the output has closed it.";
 
-/// Polling interval.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// If the command has not started after this long, the reason is printed.
-const SLOW_START: Duration = Duration::from_secs(1);
+/// What a user is told if the cluster cannot attach to the task.
+const OLDER_RELEASE: &str =
+    "a manager, or a node that could run the command, is older than 0.4.0 (see \"weft node ls\")";
+/// Exit code that shells use for SIGPIPE.
+const BROKEN_PIPE: u8 = 141;
 /// Extra time to collect the final output of a command that is being stopped.
 const FINAL_OUTPUT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum length of a service name.
@@ -64,12 +72,21 @@ pub(crate) struct RunArgs {
     name: Option<Name>,
     /// Run in the background and print the job name; use "weft service logs" to see the output and
     /// "weft service rm" to stop and remove the job
-    #[arg(short, long)]
+    #[arg(short, long, conflicts_with_all = ["interactive", "tty"])]
     detach: bool,
+    /// Forward standard input to the command [default: if it is a pipe or a file, and without --tty]
+    #[arg(short, long)]
+    interactive: bool,
+    /// Allocate a pseudo-TTY
+    #[arg(short, long)]
+    tty: bool,
+    /// Replace the image's entrypoint; "" for none
+    #[arg(long, value_name = "COMMAND")]
+    entrypoint: Option<String>,
     /// Command and its arguments
     #[arg(
         value_name = "COMMAND",
-        required = true,
+        required_unless_present = "entrypoint",
         trailing_var_arg = true,
         allow_hyphen_values = true
     )]
@@ -79,33 +96,61 @@ pub(crate) struct RunArgs {
 /// Runs the command, and returns its exit code.
 pub(super) async fn run(context: &CliContext, args: RunArgs) -> ExitCode {
     match execute(context, &args).await {
-        Ok(code) => ExitCode::from(u8::try_from(code).unwrap_or(u8::MAX)),
+        Ok(ended) => exec::exited(&ended),
+        // The command was stopped, so this is no success as it is for a listing.
+        Err(error) if error.downcast_ref().is_some_and(is_broken_pipe) => BROKEN_PIPE.into(),
         Err(error) => exec::failed(&error),
     }
 }
 
-async fn execute(context: &CliContext, args: &RunArgs) -> anyhow::Result<i32> {
+fn is_broken_pipe(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::BrokenPipe
+}
+
+/// Checks whether standard input is a pipe or a file. Some programs use sockets for pipes.
+fn input_is_redirected() -> bool {
+    let kinds = [FileType::Fifo, FileType::RegularFile, FileType::Socket];
+    let stat = rustix::fs::fstat(io::stdin());
+    stat.is_ok_and(|stat| kinds.contains(&FileType::from_raw_mode(stat.st_mode)))
+}
+
+async fn execute(context: &CliContext, args: &RunArgs) -> anyhow::Result<AccessEnded> {
+    exec::check_terminal(args.interactive, args.tty)?;
+    let streams = (!args.detach).then(|| AttachedStreams {
+        input: args.interactive || !args.tty && input_is_redirected(),
+        terminal: args.tty.then(terminal::size),
+    });
     // Handle signals before creating the job, so that it is always cleaned up.
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
     let mut hangup = signal(SignalKind::hangup())?;
     let client = context.connect().await?;
     let (like, _) = fetch::service(&client, &args.like).await?;
-    let spec = spec(&like, args, &environment::variable, rand::random::<u32>())?;
-    let request = wire::CreateServiceRequest { spec: Some(spec), request_id: context.request_id() };
-    let create = |mut control: Control| {
-        let request = request.clone();
-        async move { control.create_service(request).await }
-    };
-    let response = client.retry(create).await?;
-    output::warnings(&response.warnings);
-    let created = Service::try_from(response.service.unwrap_or_default())?;
+    let spec = spec(&like, args, streams, &environment::variable, rand::random::<u32>())?;
+    // Only the response tells whether the cluster can attach, and these flags make no sense if not.
+    let must_attach = args.interactive || args.tty;
+    let created = create(context, &client, spec, must_attach).await?;
     let name = &created.spec.name;
-    if args.detach {
+    let Some(streams) = streams else {
         output::text(name.as_str())?;
-        return Ok(0);
-    }
-    let mut followed = pin!(follow(context, &client, &created));
+        return Ok(AccessEnded::default());
+    };
+    let attached = created.spec.task.options.attached.is_some();
+    let command = async {
+        if must_attach && !attached {
+            bail!("--interactive and --tty cannot be used: {OLDER_RELEASE}: upgrade it");
+        } else if must_attach {
+            start(context, &client, &created).await?;
+        } else if !attached {
+            let input = if streams.input { "the command gets no input, and " } else { "" };
+            output::warnings(&[format!(
+                "{OLDER_RELEASE}, so {input}the output is read from the task's log: it may be \
+                 incomplete, and binary data is altered; \"weft exec\" is exact"
+            )]);
+        }
+        follow(context, &client, &created).await
+    };
+    let mut followed = pin!(command);
     let ended = tokio::select! {
         ended = &mut followed => Some(ended),
         _ = interrupt.recv() => None,
@@ -130,6 +175,40 @@ async fn execute(context: &CliContext, args: &RunArgs) -> anyhow::Result<i32> {
     ended
 }
 
+async fn create(
+    context: &CliContext,
+    client: &Client,
+    spec: wire::ServiceSpec,
+    stopped: bool,
+) -> anyhow::Result<Service> {
+    let request = wire::CreateServiceRequest { spec: Some(spec), request_id: context.request_id() };
+    let create = |mut control: Control| {
+        let request = request.clone();
+        async move {
+            match stopped {
+                true => control.create_stopped_service(request).await,
+                false => control.create_service(request).await,
+            }
+        }
+    };
+    let response = client.retry(create).await?;
+    output::warnings(&response.warnings);
+    Ok(Service::try_from(response.service.unwrap_or_default())?)
+}
+
+async fn start(context: &CliContext, client: &Client, service: &Service) -> anyhow::Result<()> {
+    let request = wire::StartServiceRequest {
+        target: service.id.to_string(),
+        request_id: context.request_id(),
+    };
+    let start = |mut control: Control| {
+        let request = request.clone();
+        async move { control.start_service(request).await }
+    };
+    client.retry(start).await?;
+    Ok(())
+}
+
 async fn remove(context: &CliContext, client: &Client, service: &Service) -> anyhow::Result<()> {
     let request = wire::RemoveServiceRequest {
         target: service.id.to_string(),
@@ -143,82 +222,11 @@ async fn remove(context: &CliContext, client: &Client, service: &Service) -> any
     Ok(())
 }
 
-/// Prints the command's output and returns its exit code.
-async fn follow(context: &CliContext, client: &Client, service: &Service) -> anyhow::Result<i32> {
-    let name = service.spec.name.as_str();
-    let mut progress = ProgressReporter::new(name, true, context.terminal.as_ref());
-    let started = Instant::now();
-    let mut logs_read: Option<TaskId> = None;
-    let (mut listened, mut passed) = (None, 0);
-    loop {
-        let tasks = match fetch::tasks(client, service.id.as_str()).await {
-            Ok((tasks, _)) => tasks,
-            Err(error) if is_transient(&error) => Vec::new(),
-            Err(error) => return Err(error),
-        };
-        let newest = tasks.iter().max_by_key(|task| (task.meta.created_at, task.id));
-        match newest.map(|task| (task, step(task, logs_read))) {
-            Some((task, Step::ReadLogs)) => {
-                progress.clear();
-                if listened != Some(task.id) {
-                    (listened, passed) = (Some(task.id), 0);
-                }
-                match logs::print_output(client, task.id, &mut passed).await {
-                    // The exit is reported shortly after the last line.
-                    Ok(()) => logs_read = Some(task.id),
-                    // The command keeps running through an election or a manager restart.
-                    Err(error) if is_transient(&error) => {}
-                    Err(error) => return Err(error),
-                }
-            }
-            Some((_, Step::Exited(code))) => return Ok(code),
-            Some((task, Step::Failed)) => {
-                progress.clear();
-                let status = &task.status;
-                let reason = [status.error.as_str(), status.message.as_str()];
-                let reason = reason.into_iter().find(|reason| !reason.is_empty());
-                bail!("the command did not run: {}", reason.unwrap_or("unknown reason"));
-            }
-            Some((task, Step::Wait)) if logs_read.is_none() && started.elapsed() >= SLOW_START => {
-                progress.show_error(&task.status.message);
-            }
-            Some((_, Step::Wait)) | None => {}
-        }
-        sleep(POLL_INTERVAL).await;
-    }
-}
-
-/// Next action for the newest task of the job.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Step {
-    /// The task has not started, or is being replaced.
-    Wait,
-    /// The task's output has not been read yet.
-    ReadLogs,
-    /// The command exited with this code.
-    Exited(i32),
-    /// The command never started, or its exit status is unknown.
-    Failed,
-}
-
-fn step(task: &Task, logs_read: Option<TaskId>) -> Step {
-    let state = task.status.state;
-    let started =
-        task.node.is_some() && state >= TaskState::Starting && state != TaskState::Rejected;
-    match (state.is_terminal(), task.status.exit_code) {
-        _ if started && logs_read != Some(task.id) => Step::ReadLogs,
-        (false, _) => Step::Wait,
-        // Its node is down or drained: another task replaces it.
-        (true, _) if task.desired != DesiredState::Running => Step::Wait,
-        (true, Some(code)) => Step::Exited(code),
-        (true, None) => Step::Failed,
-    }
-}
-
 /// Builds the job; `number` makes its name unique.
 fn spec(
     like: &Service,
     args: &RunArgs,
+    streams: Option<AttachedStreams>,
     lookup: Lookup<'_>,
     number: u32,
 ) -> anyhow::Result<wire::ServiceSpec> {
@@ -230,6 +238,13 @@ fn spec(
         }
     }
     task.command.clone_from(&args.command);
+    if let Some(text) = &args.entrypoint {
+        let image = task.image.as_mut().with_context(|| {
+            format!("--entrypoint is for images, and service {} has none", like.spec.name)
+        })?;
+        image.entrypoint = Some(entrypoint::words(text));
+    }
+    set_streams(task.options.get_or_insert_default(), streams);
     // Clear what clients use to find the service, and what applies only to multiple tasks.
     task.hostname.clear();
     task.host_ports.clear();
@@ -291,6 +306,14 @@ fn spec(
         endpoint_mode: wire::EndpointMode::Dnsrr.into(),
         ..wire::ServiceSpec::default()
     })
+}
+
+fn set_streams(options: &mut wire::ContainerOptions, streams: Option<AttachedStreams>) {
+    options.attached = streams.map(Into::into);
+    // In an older cluster, the service's terminal would mix the errors into the output.
+    if streams.is_some() {
+        (options.tty, options.open_stdin) = (false, false);
+    }
 }
 
 /// Returns a name like `shop-run-1a2b3c4d`.

@@ -25,7 +25,7 @@ fn a_run_has_the_settings_of_the_service_and_none_of_its_traffic() {
     let labels = [(STACK_LABEL, "shop"), ("traefik.enable", "true")];
     like.spec.labels = labels.map(|(k, v)| (k.to_owned(), v.to_owned())).into();
     let args = args("weft run --like web -e A=2 -e B=3 -- rails db:migrate --trace");
-    let spec = spec(&like, &args, &|_| None, 0x1a2b).unwrap();
+    let spec = spec(&like, &args, None, &|_| None, 0x1a2b).unwrap();
     assert_eq!(spec.name, "web-run-00001a2b");
     let labels: Vec<&str> = spec.labels.iter().map(|label| label.key.as_str()).collect();
     assert_eq!(labels, [STACK_LABEL, RUN_LABEL]);
@@ -57,7 +57,7 @@ fn a_run_does_not_mount_per_task_volumes() {
         let mut settings = wire::ServiceSpec::from(&like.spec);
         settings.task.as_mut().unwrap().mounts = vec![volume(""), volume("shared")];
         like.spec = settings.try_into().unwrap();
-        let spec = spec(&like, &args("weft run --like web true"), &|_| None, 1).unwrap();
+        let spec = spec(&like, &args("weft run --like web true"), None, &|_| None, 1).unwrap();
         let mounts = spec.task.unwrap().mounts;
         mounts.iter().map(|mount| (mount.kind(), mount.target.clone())).collect::<Vec<_>>()
     };
@@ -75,23 +75,15 @@ fn a_long_name_leaves_room_for_the_number() {
 }
 
 #[test]
-fn the_output_comes_first_and_then_the_exit_code() {
-    let service = test_objects::service(1);
-    let task = |state, code| {
-        let mut task = test_objects::task(&service, 1, 1, state);
-        task.node = Some(weft_proto::NodeId::from_entropy(1));
-        task.status.exit_code = code;
-        task
-    };
-    let id = task(TaskState::Running, None).id;
-    assert_eq!(step(&task(TaskState::Pending, None), None), Step::Wait);
-    assert_eq!(step(&task(TaskState::Running, None), None), Step::ReadLogs);
-    assert_eq!(step(&task(TaskState::Running, None), Some(id)), Step::Wait);
-    let failed = task(TaskState::Failed, Some(3));
-    assert_eq!(step(&failed, None), Step::ReadLogs);
-    assert_eq!(step(&failed, Some(id)), Step::Exited(3));
-    assert_eq!(step(&task(TaskState::Rejected, None), None), Step::Failed);
-    let mut lost = task(TaskState::Shutdown, None);
-    lost.desired = DesiredState::Shutdown;
-    assert_eq!(step(&lost, Some(id)), Step::Wait, "another one comes");
+fn a_run_has_its_own_streams_and_entrypoint() {
+    let mut like = with_image(test_objects::service(1));
+    like.spec.task.options.tty = true;
+    let (args, streams) = (args("weft run --like web --entrypoint sh"), AttachedStreams::default());
+    let task = spec(&like, &args, Some(streams), &|_| None, 1).unwrap().task.unwrap();
+    let options = task.options.unwrap();
+    assert_eq!((options.tty, options.attached), (false, Some(streams.into())));
+    assert_eq!(task.image.unwrap().entrypoint.unwrap().words, ["sh"]);
+    assert!(task.command.is_empty());
+    let refused = spec(&test_objects::service(1), &args, None, &|_| None, 1).unwrap_err();
+    assert!(refused.to_string().contains("is for images"), "{refused}");
 }

@@ -5,6 +5,7 @@ pub(crate) mod aux_address;
 pub(crate) mod availability;
 pub(crate) mod backup_time;
 pub(crate) mod credentials;
+pub(crate) mod entrypoint;
 pub(crate) mod env;
 pub(crate) mod file;
 pub mod generic_resource;

@@ -163,6 +163,7 @@ fn of_containers() -> Vec<(&'static str, Decision)> {
             init: Own,
             tty: Own,
             open_stdin: Own,
+            attached: Own,
             host_pid: Refused(|spec| spec.task.options.host_pid = true),
             host_ipc: Refused(|spec| spec.task.options.host_ipc = true),
             read_only: Own,

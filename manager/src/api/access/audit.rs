@@ -13,6 +13,7 @@ use tokio::time::sleep;
 use weft_proto::access::{AccessOperation, ExecSpec};
 use weft_proto::command::{Change, Precondition};
 use weft_proto::object::{ObjectKey, Task};
+use weft_proto::spec::TaskSpec;
 use weft_proto::wire::AccessEnded;
 use weft_proto::{CommandId, TaskId};
 
@@ -39,7 +40,7 @@ impl AccessRecord {
         task: &Task,
         order: &AccessOperation,
     ) -> Result<Self, ApiError> {
-        let words = AccessSummary::of(order, &task.name());
+        let words = AccessSummary::of(order, &task.name(), &task.spec);
         request_context::set_summary(words.begun());
         control.proposer.propose(no_change(task.id)).await?;
         Ok(AccessRecord {
@@ -87,12 +88,19 @@ struct AccessSummary {
 }
 
 impl AccessSummary {
-    fn of(order: &AccessOperation, task: &str) -> Self {
+    fn of(order: &AccessOperation, task: &str, spec: &TaskSpec) -> Self {
         let words =
             |what: String, details: String| AccessSummary { what, details, has_code: false };
         match order {
             AccessOperation::Exec(order) => {
                 AccessSummary { has_code: true, ..words(format!("exec in {task}"), command(order)) }
+            }
+            AccessOperation::Attach => {
+                let entrypoint =
+                    spec.image.iter().flat_map(|image| image.entrypoint.iter().flatten());
+                let line: Vec<_> =
+                    entrypoint.chain(&spec.command).map(|word| quoted(word)).collect();
+                AccessSummary { has_code: true, ..words(format!("run of {task}"), line.join(" ")) }
             }
             AccessOperation::Forward(ports) => {
                 let ports: Vec<String> = ports.iter().map(ToString::to_string).collect();
@@ -172,7 +180,7 @@ mod tests {
             user: Some("postgres".to_owned()),
             ..ExecSpec::default()
         });
-        let words = AccessSummary::of(&order, "db.1");
+        let words = AccessSummary::of(&order, "db.1", &TaskSpec::of(["true"]));
         let typed = r#"-u postgres -e PGPASSWORD sh -c "echo hi\u{1b}[2J""#;
         assert_eq!(words.begun(), format!("exec in db.1 began: {typed}"));
         assert_eq!(
@@ -187,11 +195,15 @@ mod tests {
 
     #[test]
     fn ports_and_files_are_recorded() {
-        let forward = AccessSummary::of(&AccessOperation::Forward(vec![80, 443]), "web.1");
+        let forward = AccessSummary::of(
+            &AccessOperation::Forward(vec![80, 443]),
+            "web.1",
+            &TaskSpec::of(["true"]),
+        );
         assert_eq!(forward.begun(), "forward to web.1 began: port 80, 443");
         let read =
             AccessOperation::ReadFiles { path: "/etc/my file".to_owned(), prefix: String::new() };
-        let read = AccessSummary::of(&read, "web.1");
+        let read = AccessSummary::of(&read, "web.1", &TaskSpec::of(["true"]));
         let minute = Duration::from_secs(61);
         let text = |code| read.ended(minute, Some(&ended(code)));
         assert_eq!(text(0), r#"cp from web.1 ended after 1m1s: "/etc/my file""#);

@@ -1,5 +1,5 @@
-//! Serves `weft exec`, `weft cp` and `weft forward`: finds the task, writes the audit record, and
-//! connects the client to the task's agent.
+//! Serves `weft exec`, `weft run`, `weft cp` and `weft forward`: finds the task, writes the audit
+//! record, and connects the client to the task's agent.
 
 mod audit;
 mod revocation;
@@ -16,7 +16,7 @@ use futures::StreamExt;
 use revocation::CallerPermissions;
 use std::sync::Arc;
 use std::time::Duration;
-use target::{check_node, running_task};
+use target::{check_node, running_task, waiting_task};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 use tokio_stream::wrappers::ReceiverStream;
@@ -70,10 +70,14 @@ impl ControlService {
                 self.connect(client, &order, *port, ticket).await
             }
             AccessOperation::Exec(_)
+            | AccessOperation::Attach
             | AccessOperation::ReadFiles { .. }
             | AccessOperation::WriteFiles { .. } => {
                 let view = self.view().await?;
-                let (task, node) = find(&view, &target)?;
+                let (task, node) = match order == AccessOperation::Attach {
+                    true => waiting_task(&view, &Scope::current(), &target)?,
+                    false => find(&view, &target)?,
+                };
                 admission::check_access(&view, &Scope::current(), &task.spec)
                     .map_err(ApiError::Refused)?;
                 let link = self.link(&view, &task, node).await?;

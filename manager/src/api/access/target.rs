@@ -2,7 +2,7 @@
 
 use crate::api::error::ApiError;
 use crate::api::logs::{better_error, find_task};
-use crate::api::{feature_gate, lookup, task};
+use crate::api::{attached_run, feature_gate, lookup, task};
 use crate::request_context::Scope;
 use crate::store::State;
 use std::sync::Arc;
@@ -62,6 +62,29 @@ fn single_task(
         return Err(ApiError::NotRunning(reason));
     }
     Ok(Arc::clone(task))
+}
+
+/// Finds a task that was created for a client, and its node. Only the node knows whether the task
+/// still waits for one.
+pub(super) fn waiting_task(
+    state: &State,
+    scope: &Scope,
+    target: &str,
+) -> Result<(Arc<Task>, NodeId), ApiError> {
+    let id = find_task(state, scope, target)?;
+    let task = state.task(id).ok_or(ApiError::CreatedButRemoved("task"))?;
+    let node = task.node.and_then(|node| state.node(node));
+    let Some(node) = node.filter(|_| task.spec.options.attached.is_some()) else {
+        return Err(ApiError::NotRunning(format!("{} is not waiting for a client", task.name())));
+    };
+    if !attached_run::is_supported_by(node) {
+        return Err(ApiError::NotRunning(format!(
+            "{} runs without its input and output: its node {} runs an older release: upgrade it",
+            task.name(),
+            node.description.hostname
+        )));
+    }
+    Ok((Arc::clone(task), node.id))
 }
 
 /// Returns a task's node, if its release supports access.

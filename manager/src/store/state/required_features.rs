@@ -129,7 +129,7 @@ impl State {
                     || nodes.any(|node| !node.volume_removals.is_empty())
             }
             // Nothing is stored, or nothing that an older manager must keep.
-            Feature::Access | Feature::SpecVersions | Feature::Stats => false,
+            Feature::Access | Feature::AttachedRuns | Feature::SpecVersions | Feature::Stats => false,
             Feature::RouteGuards => {
                 self.cluster().is_some_and(|cluster| !cluster.settings.routes.is_empty())
                     || self.uses_new_guards()

@@ -8,7 +8,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Child;
 use weft_rig::{DaemonState, Host};
-use weft_tests::{Cluster, Docker, Workstation};
+use weft_tests::{Cluster, Docker, Workstation, peak_megabytes};
 
 /// Writes the archive of an image with BusyBox and this much random data, in one compressed layer.
 pub(super) fn write_archive(station: &Workstation<'_>, megabytes: u32) -> anyhow::Result<()> {
@@ -169,14 +169,6 @@ fn a_manager_with_the_only_copy_of_an_image_is_not_demoted_and_a_push_mends_a_lo
     cluster.wait("a worker without images", || blobs(first).is_empty().then_some(()))?;
     assert_eq!(blobs(second).len(), 3);
     cluster.down()
-}
-
-/// Peak resident memory of a process in megabytes, since this was last called for it.
-fn peak_megabytes(pid: i32) -> anyhow::Result<u64> {
-    let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).context("no peak")?;
-    fs::write(format!("/proc/{pid}/clear_refs"), "5")?;
-    Ok(line.trim().trim_end_matches(" kB").parse::<u64>()? / 1000)
 }
 
 #[test]

@@ -2,9 +2,9 @@
 //! helper process.
 
 use crate::access::{Ending, NOT_EXECUTABLE, NOT_FOUND};
-use crate::byte_source::ByteSource;
-use crate::engine::attach::{Multiplexed, attach};
+use crate::engine::attach::attach;
 use crate::engine::client::EngineError;
+use crate::engine::output::EngineOutput;
 use crate::engine::watch::runs_in;
 use crate::engine::{EngineRuntime, client};
 use crate::pidfd::start_ticks;
@@ -21,7 +21,6 @@ use bytes::Bytes;
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
 use std::time::Duration;
-use tokio::net::unix::OwnedReadHalf;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -48,10 +47,8 @@ impl TaskAccess for EngineRuntime {
             attach(&engine.socket, &exec, terminal).await.map_err(AccessError::new)?.into_split();
         let mut program = ContainerProgram {
             docker: engine.docker.clone(),
+            output: EngineOutput::read(read, terminal, pid(engine.docker.clone(), exec.clone())),
             exec,
-            source: ByteSource::new(read),
-            received: Bytes::new(),
-            streams: (!terminal).then(Multiplexed::default),
             last: Bytes::new(),
             ended: false,
             sizing: JoinSet::new(),
@@ -64,6 +61,14 @@ impl TaskAccess for EngineRuntime {
             program: Box::new(program),
             source: None,
         })
+    }
+
+    async fn attach(&self, task: TaskId) -> Result<OpenProgram, AccessError> {
+        self.shared.tasks.attach(task).await
+    }
+
+    fn is_abandoned(&self, task: TaskId) -> bool {
+        self.shared.tasks.is_abandoned(task)
     }
 
     async fn files(
@@ -109,15 +114,24 @@ fn create(request: &ExecSpec) -> CreateExecOptions<String> {
     }
 }
 
+/// Returns the process ID of a command once it has started; `None` if it has exited.
+async fn pid(docker: Docker, exec: String) -> Option<u32> {
+    for _ in 0..ATTEMPTS {
+        let seen = docker.inspect_exec(&exec).await.ok()?;
+        let pid = seen.pid.and_then(|pid| u32::try_from(pid).ok()).filter(|pid| *pid > 0);
+        if pid.is_some() {
+            return pid.filter(|_| seen.running == Some(true));
+        }
+        sleep(RETRY_INTERVAL).await;
+    }
+    None
+}
+
 /// A command in a container.
 struct ContainerProgram {
     docker: Docker,
     exec: String,
-    source: ByteSource<OwnedReadHalf>,
-    /// Bytes that were received and not returned yet.
-    received: Bytes,
-    /// `None` with a terminal, whose output is one stream.
-    streams: Option<Multiplexed>,
+    output: EngineOutput,
     /// The end of its output, where older engines report why they could not run it.
     last: Bytes,
     ended: bool,
@@ -188,28 +202,15 @@ async fn send(docker: &Docker, exec: &str, signal: Signal) {
 #[async_trait]
 impl Program for ContainerProgram {
     async fn next(&mut self) -> ProgramEvent {
-        loop {
-            let event = match &mut self.streams {
-                None if !self.received.is_empty() => {
-                    Some(ProgramEvent::Output(std::mem::take(&mut self.received)))
-                }
-                None => None,
-                Some(streams) => streams.next(&mut self.received),
-            };
-            if let Some(event) = event {
-                if let ProgramEvent::Output(data) | ProgramEvent::Errors(data) = &event {
-                    self.last = data.clone();
-                }
-                return event;
+        if let Some(event) = self.output.next().await {
+            if let ProgramEvent::Output(data) | ProgramEvent::Errors(data) = &event {
+                self.last = data.clone();
             }
-            if let Ok(Some(received)) = self.source.read().await {
-                self.received = received;
-                continue;
-            }
-            let ending = self.ending().await;
-            self.ended = true;
-            return ProgramEvent::Ended(ending);
+            return event;
         }
+        let ending = self.ending().await;
+        self.ended = true;
+        ProgramEvent::Ended(ending)
     }
 
     async fn resize(&mut self, size: TerminalSize) {

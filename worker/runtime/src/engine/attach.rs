@@ -1,5 +1,5 @@
-//! Attaches to a command in a container. bollard is unsuitable here: it mistakes some terminal
-//! output for a frame header.
+//! Attaches to a container, or to a command in one. bollard is unsuitable here: it mistakes some
+//! terminal output for a frame header.
 
 use crate::ProgramEvent;
 use bytes::{Buf, Bytes};
@@ -24,10 +24,15 @@ const STDERR: u8 = 2;
 /// Starts a created exec instance and returns its stream. Writes go to the command's stdin. The
 /// output is raw with a terminal, and otherwise [`Multiplexed`].
 pub(super) async fn attach(socket: &Path, exec: &str, terminal: bool) -> io::Result<UnixStream> {
-    let mut stream = UnixStream::connect(socket).await?;
     let body = format!(r#"{{"Detach":false,"Tty":{terminal}}}"#);
+    upgrade(socket, &format!("/exec/{exec}/start"), &body).await
+}
+
+/// Sends a request whose connection then carries the streams of a process.
+pub(super) async fn upgrade(socket: &Path, path: &str, body: &str) -> io::Result<UnixStream> {
+    let mut stream = UnixStream::connect(socket).await?;
     let request = format!(
-        "POST /exec/{exec}/start HTTP/1.1\r\nHost: engine\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\
+        "POST {path} HTTP/1.1\r\nHost: engine\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\
          Content-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
         body.len()
     );
@@ -87,6 +92,11 @@ pub(super) struct Multiplexed {
 }
 
 impl Multiplexed {
+    /// Checks whether a frame has arrived only in part.
+    pub(super) fn is_in_frame(&self) -> bool {
+        self.left > 0 || !self.head.is_empty()
+    }
+
     /// Consumes the next output from the received bytes; `None` if more are needed. Pure.
     pub(super) fn next(&mut self, received: &mut Bytes) -> Option<ProgramEvent> {
         while self.left == 0 {

@@ -1,11 +1,13 @@
 //! Starts, stops and removes single containers.
 
+use crate::attached::WaitingClient;
 use crate::engine::client::{Engine, EngineError, status};
-use crate::engine::{Shared, client, oom, state, watch};
+use crate::engine::{Shared, attached, client, oom, state, watch};
 use crate::{ExitReason, StopPolicy, TaskObservation};
 use bollard::errors::Error;
 use bollard::models::ContainerInspectResponse;
 use bollard::query_parameters::{KillContainerOptionsBuilder, RemoveContainerOptionsBuilder};
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::time::sleep;
 use tracing::info;
@@ -73,11 +75,13 @@ pub(super) async fn observe(found: &ContainerInspectResponse) -> TaskObservation
 }
 
 /// Starts a container. If it cannot be started, it is reported as exited, which is not an error.
+/// A `waiting` client is taken when it gets the container's streams.
 pub(super) async fn start_container(
     shared: &Shared,
     engine: &Engine,
     task: TaskId,
     container: &str,
+    waiting: &Mutex<Option<WaitingClient>>,
 ) -> Result<TaskObservation, EngineError> {
     let removed = || shared.not_started("its container was removed before it started".to_owned());
     let trees = shared.files.trees(task);
@@ -87,8 +91,27 @@ pub(super) async fn start_container(
     if let Err(error) = shared.files.permit_start(task) {
         return Ok(shared.not_started(format!("its files cannot be written: {error}")));
     }
+    // Podman sets a container up when something attaches to it, so this needs the permit too.
+    let streams = waiting.lock().as_ref().map(|client| client.streams);
+    let connection = match streams {
+        Some(streams) => attached::connect(engine, container, streams).await.map(Some),
+        None => Ok(None),
+    };
+    let connection = match connection {
+        Ok(connection) => connection,
+        Err(error) => {
+            shared.files.forbid_start(task);
+            return Ok(shared.not_started(format!("cannot attach to its container: {error}")));
+        }
+    };
     let started = engine.docker.start_container(container, None).await;
     shared.files.forbid_start(task);
+    if let Some(connection) = connection.filter(|_| !started.as_ref().is_err_and(is_response))
+        && let Some(client) = waiting.lock().take()
+    {
+        let open = attached::open(engine, container, client.streams, connection);
+        client.serve(Ok(open));
+    }
     let unanswered = match started {
         Ok(()) => {
             trees.started();

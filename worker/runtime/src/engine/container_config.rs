@@ -67,8 +67,10 @@ pub(super) fn create_body(
     ContainerCreateBody {
         hostname: Some(launch.hostname.clone()),
         user: launch.user.clone(),
-        tty: Some(options.tty),
-        open_stdin: Some(options.open_stdin),
+        tty: Some(launch.attached.map_or(options.tty, |streams| streams.terminal.is_some())),
+        open_stdin: Some(launch.attached.map_or(options.open_stdin, |streams| streams.input)),
+        // Otherwise the end of the client's input would not reach the command.
+        stdin_once: launch.attached.map(|streams| streams.input),
         env: Some(launch.env.iter().map(|(name, value)| format!("{name}={value}")).collect()),
         cmd: Some(launch.command.clone()).filter(|command| !command.is_empty()),
         // To Docker, an empty list means the image's entrypoint, and a single empty string means

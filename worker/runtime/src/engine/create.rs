@@ -120,7 +120,9 @@ impl Shared {
         let mut body =
             container_config::create_body(launch, &mounted, kind, guard, node, facts, &files);
         container_config::add_ulimits(&mut body, &engine.limits);
-        let log_driver = container.options.log_driver.as_ref();
+        // A client's bytes are no log: they may be a dump of any size.
+        let no_log = launch.attached.map(|_| log_limits::no_log());
+        let log_driver = no_log.as_ref().or(container.options.log_driver.as_ref());
         body.host_config.get_or_insert_default().log_config =
             Some(log_limits::config(log_driver, &engine.info, &engine.log_options));
         if let Some(drivers) = volume_drivers(container) {

@@ -29,6 +29,11 @@ pub(super) fn configured(kind: EngineKind, socket: &Path) -> BTreeSet<String> {
     }
 }
 
+/// Returns the driver that discards the output.
+pub(super) fn no_log() -> LogDriver {
+    LogDriver { name: "none".to_owned(), options: [].into() }
+}
+
 /// Returns the log configuration of a container. `configured` are the engine's default options.
 pub(super) fn config(
     requested: Option<&LogDriver>,

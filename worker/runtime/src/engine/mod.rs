@@ -12,6 +12,7 @@
 mod access;
 mod api_mounts;
 mod attach;
+mod attached;
 mod client;
 mod cluster_images;
 mod container;
@@ -41,6 +42,7 @@ mod new_sources;
 mod new_volumes;
 pub mod oci;
 mod oom;
+mod output;
 mod preflight;
 mod pulled_images;
 pub mod registry;
@@ -74,7 +76,7 @@ use crate::engine::registry::{Failure, RegistryConfig};
 use crate::engine::task_entry::Entry;
 use crate::process::open_ports;
 use crate::shim::Clock;
-use crate::task_table::TaskTable;
+use crate::task_table::{TaskEntry, TaskTable};
 use crate::{
     Exit, ExitReason, LogLines, LogQuery, Port, Runtime, RuntimeError, StopPolicy, TaskAccess,
     TaskLaunch, TaskObservation, VolumeStorage,
@@ -345,12 +347,13 @@ impl Runtime for EngineRuntime {
 
     async fn start(&self, task: TaskId) -> Result<TaskObservation, RuntimeError> {
         let shared = &self.shared;
+        let client = Mutex::new(shared.tasks.wait_for_client(task).await?);
         if shared.tasks.begin_start(task)? {
             let container = shared.tasks.get(task)?.container;
             let seen = match self.engine(task).await {
                 Ok(engine) => {
                     let cancel = CancellationToken::new();
-                    let start = || start_container(shared, &engine, task, &container);
+                    let start = || start_container(shared, &engine, task, &container, &client);
                     shared
                         .retry_while_disk_full(task, &engine, &cancel, start)
                         .await
@@ -376,6 +379,7 @@ impl Runtime for EngineRuntime {
         policy: StopPolicy,
     ) -> Result<TaskObservation, RuntimeError> {
         let shared = &self.shared;
+        shared.tasks.clients.stopping(task);
         if let Some(preparation) = shared.preparing.lock().remove(&task) {
             preparation.cancel.cancel();
             return Ok(shared.not_started("it was stopped before it started".to_owned()));
@@ -528,8 +532,12 @@ impl Runtime for EngineRuntime {
     }
 
     async fn logs(&self, task: TaskId, query: LogQuery) -> Result<LogLines, RuntimeError> {
-        let container = self.shared.tasks.get(task)?.container;
+        let entry = self.shared.tasks.get(task)?;
+        // An engine refuses to read the log of a container that has none.
+        if entry.attached().is_some() {
+            return Ok(Box::pin(futures::stream::empty()));
+        }
         let engine = self.engine(task).await?;
-        Ok(logs::stream(engine, &container, task, query))
+        Ok(logs::stream(engine, &entry.container, task, query))
     }
 }

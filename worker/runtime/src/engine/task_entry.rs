@@ -6,6 +6,7 @@ use crate::task_table::{TaskEntry, TaskTable};
 use crate::{Exit, RuntimeError, TaskLaunch, TaskObservation};
 use std::sync::Arc;
 use weft_proto::TaskId;
+use weft_proto::access::AttachedStreams;
 use weft_proto::spec::HealthCheck;
 
 /// The record of a task's container.
@@ -28,6 +29,10 @@ pub(super) struct Entry {
 impl TaskEntry for Entry {
     fn observation(&self) -> &TaskObservation {
         &self.observation
+    }
+
+    fn attached(&self) -> Option<AttachedStreams> {
+        self.launch.as_ref()?.attached
     }
 
     fn set_observation(&mut self, observation: TaskObservation) {

@@ -18,6 +18,14 @@ impl TaskAccess for ProcessRuntime {
         session_helper::start(&self.shared.config.shim_program, request).await
     }
 
+    async fn attach(&self, task: TaskId) -> Result<OpenProgram, AccessError> {
+        self.shared.tasks.attach(task).await
+    }
+
+    fn is_abandoned(&self, task: TaskId) -> bool {
+        self.shared.tasks.is_abandoned(task)
+    }
+
     async fn files(
         &self,
         task: TaskId,

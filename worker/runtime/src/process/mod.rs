@@ -2,6 +2,7 @@
 
 mod access;
 mod adopt;
+mod attached;
 mod health_check;
 mod idle;
 mod ports;
@@ -141,12 +142,13 @@ impl Runtime for ProcessRuntime {
     async fn start(&self, task: TaskId) -> Result<TaskObservation, RuntimeError> {
         let tasks = &self.shared.tasks;
         let started = |seen: &TaskObservation| *seen != TaskObservation::Starting;
+        let client = tasks.wait_for_client(task).await?;
         let permit = self.starts.next().await;
         if tasks.begin_start(task)? {
             let (shared, watchers) = (Arc::clone(&self.shared), Arc::clone(&self.watchers));
             // All of this runs on the blocking thread, which finishes even if this future is
             // dropped. An unwatched supervisor would leave the task starting forever.
-            blocking(move || match supervise::spawn(&shared, task) {
+            blocking(move || match supervise::spawn(&shared, task, client) {
                 Ok(shim) => {
                     info!(%task, "task supervised");
                     watchers.add(supervise::watch(shared, task, Some(shim)));
@@ -171,6 +173,7 @@ impl Runtime for ProcessRuntime {
         task: TaskId,
         policy: StopPolicy,
     ) -> Result<TaskObservation, RuntimeError> {
+        self.shared.tasks.clients.stopping(task);
         self.shared.stop(task, policy).await
     }
 

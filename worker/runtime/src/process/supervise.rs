@@ -1,7 +1,8 @@
 //! Spawns task supervisors and watches them by pidfd.
 
-use super::Shared;
 use super::adopt::supervisor_running;
+use super::{Shared, attached};
+use crate::attached::WaitingClient;
 use crate::dir_watch::DirWatch;
 use crate::pidfd::Process;
 use crate::shim::SHIM;
@@ -27,7 +28,11 @@ const IDENTITY_INTERVAL: Duration = Duration::from_millis(50);
 const RETRY: Duration = Duration::from_secs(1);
 
 /// Spawns the supervisor of a task.
-pub(super) fn spawn(shared: &Shared, task: TaskId) -> Result<Process, RuntimeError> {
+pub(super) fn spawn(
+    shared: &Shared,
+    task: TaskId,
+    client: Option<WaitingClient>,
+) -> Result<Process, RuntimeError> {
     let program = &shared.config.shim_program;
     let dir = shared.tasks.dir(task)?;
     let files = shared.tasks.take_files(task);
@@ -35,6 +40,7 @@ pub(super) fn spawn(shared: &Shared, task: TaskId) -> Result<Process, RuntimeErr
         let stderr =
             OpenOptions::new().create(true).append(true).mode(0o600).open(dir.shim_stderr())?;
         let stdin = if files.is_empty() { Stdio::null() } else { Stdio::piped() };
+        let stdout = client.map_or_else(|| Ok(Stdio::null()), attached::await_streams)?;
         let mut child = Command::new(program)
             .arg0("weft")
             .arg(SHIM)
@@ -42,7 +48,7 @@ pub(super) fn spawn(shared: &Shared, task: TaskId) -> Result<Process, RuntimeErr
             .env_clear()
             .current_dir("/")
             .stdin(stdin)
-            .stdout(Stdio::null())
+            .stdout(stdout)
             .stderr(stderr)
             .spawn()?;
         let handed = send_files(&mut child, &files);

@@ -5,6 +5,7 @@ use crate::task_table::{TaskEntry, TaskTable};
 use crate::{RuntimeError, TaskFile, TaskLaunch, TaskObservation};
 use std::sync::Arc;
 use weft_proto::TaskId;
+use weft_proto::access::AttachedStreams;
 
 /// The record of a process task.
 #[derive(Debug)]
@@ -25,6 +26,10 @@ impl Entry {
 impl TaskEntry for Entry {
     fn observation(&self) -> &TaskObservation {
         &self.observation
+    }
+
+    fn attached(&self) -> Option<AttachedStreams> {
+        self.launch.attached
     }
 
     fn set_observation(&mut self, observation: TaskObservation) {

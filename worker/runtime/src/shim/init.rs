@@ -5,7 +5,7 @@ use super::reaper::Reaper;
 use super::rootfs::Root;
 use super::setup_error::{SetupError, step};
 use super::stderr::log_error;
-use super::{capabilities, command, priority, privileges, reaper, rootfs};
+use super::{TASK_REAPER, attached, capabilities, command, priority, privileges, reaper, rootfs};
 use crate::cgroup::Group;
 use crate::shim::{rlimits, secret_mounts, user_and_groups};
 use crate::task_dir::TaskDir;
@@ -75,6 +75,9 @@ fn execute(dir: &TaskDir, files: Vec<TaskFile>) -> Result<Infallible, SetupError
     nix::unistd::sethostname(&launch.hostname).map_err(step("cannot set the host name"))?;
     rlimits::set(&launch.options)?;
     let capabilities = capabilities::of(&launch.options)?;
+    if let Some(streams) = launch.attached {
+        attached::connect(streams, uid, gid)?;
+    }
     for pipe in [io::stdout().as_fd(), io::stderr().as_fd()] {
         // Lets a task that is not root open /dev/stdout.
         nix::unistd::fchown(pipe, Some(uid), Some(gid))
@@ -98,18 +101,28 @@ fn run_command(
     let name = launch.command.first().map_or("", String::as_str);
     let path = env.get("PATH").map_or("", String::as_str);
     let program = command::find(name, path)?;
+    // The kernel would keep the Ctrl-C of a terminal from an init process.
+    let terminal = launch.attached.is_some_and(|streams| streams.terminal.is_some());
+    let needs_reaper = launch.options.init || terminal;
     // Stays open until the reaper is executed.
-    let reaper = reaper.filter(|_| launch.options.init);
+    let reaper = reaper.filter(|_| needs_reaper);
     let mut command = match &reaper {
         Some(reaper) => {
-            let mut command = reaper.command(reaper::INIT);
+            let role = if launch.attached.is_some() { reaper::ATTACHED_INIT } else { reaper::INIT };
+            let mut command = reaper.command(role);
+            if terminal {
+                command.args([reaper::PROGRAM, "weft", TASK_REAPER, reaper::TERMINAL]);
+            }
             command.arg(&program).arg(name);
             command
         }
-        None if launch.options.init => return Err(SetupError::NoReaper),
+        None if needs_reaper => return Err(SetupError::NoReaper),
         None => {
             let mut command = Command::new(&program);
-            command.arg0(name).stdin(Stdio::null());
+            command.arg0(name);
+            if launch.attached.is_none() {
+                command.stdin(Stdio::null());
+            }
             command
         }
     };

@@ -8,6 +8,7 @@
     reason = "it panics if stderr cannot be written: use `log_error` instead"
 )]
 
+mod attached;
 mod capabilities;
 mod command;
 mod copy_files;

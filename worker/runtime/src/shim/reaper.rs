@@ -34,6 +34,9 @@ pub(super) const PROGRAM: &str = "/dev/weft-init";
 /// The role argument for a task's init process.
 pub(super) const INIT: &str = "init";
 
+/// The role argument for the init process of a task with a client, whose input the command inherits.
+pub(super) const ATTACHED_INIT: &str = "attached-init";
+
 /// The role argument that makes a command the leader of a new session, with stdin as its
 /// controlling terminal.
 pub(super) const TERMINAL: &str = "terminal";
@@ -74,8 +77,8 @@ impl Reaper {
     }
 }
 
-/// Runs `role program name args...`. The role is [`INIT`], [`TERMINAL`], or the timeout of a check
-/// in milliseconds.
+/// Runs `role program name args...`. The role is [`INIT`], [`ATTACHED_INIT`], [`TERMINAL`], or the
+/// timeout of a check in milliseconds.
 pub(super) fn run(args: &[OsString]) -> ExitCode {
     let [role, program, argv @ ..] = args else {
         log_error("usage: task-reaper ROLE PROGRAM NAME [ARGS...]");
@@ -83,6 +86,8 @@ pub(super) fn run(args: &[OsString]) -> ExitCode {
     };
     let done = match role.to_str() {
         Some(TERMINAL) => Err(lead_session(program, argv)),
+        Some(ATTACHED_INIT) => start(program, argv, Stdio::inherit())
+            .and_then(|child| forward_signals(child, &catch_signals()?)),
         role => match role.and_then(|role| role.parse().ok()) {
             Some(millis) => check(program, argv, Duration::from_millis(millis)),
             None => run_as_init(program, argv),
@@ -119,7 +124,8 @@ fn run_as_init(program: &OsStr, argv: &[OsString]) -> Result<u8, SetupError> {
     let mut status = File::from(status.map_err(step(failed))?);
     let (nothing, _) = io::pipe().map_err(step(failed))?;
     nix::unistd::dup2_stdin(nothing).map_err(step(failed))?;
-    let started = start(program, argv).and_then(|child| Ok((child, catch_signals()?)));
+    let started =
+        start(program, argv, Stdio::null()).and_then(|child| Ok((child, catch_signals()?)));
     let (child, signals) = match started {
         Ok(started) => started,
         Err(error) => {
@@ -129,8 +135,13 @@ fn run_as_init(program: &OsStr, argv: &[OsString]) -> Result<u8, SetupError> {
     };
     // Stop signals are only sent to running tasks, so none can have arrived before this.
     drop(status);
+    forward_signals(child, &signals)
+}
+
+/// Forwards signals to the command, and returns its exit code.
+fn forward_signals(child: Pid, signals: &SignalFd) -> Result<u8, SetupError> {
     loop {
-        match next(child, &signals, None).map_err(step("cannot wait for the command"))? {
+        match next(child, signals, None).map_err(step("cannot wait for the command"))? {
             Event::Ended(code) => return Ok(code),
             // It may have just exited.
             Event::Signal(signal) => _ = kill(child, signal),
@@ -146,7 +157,7 @@ fn check(program: &OsStr, argv: &[OsString], timeout: Duration) -> Result<u8, Se
         .and_then(|()| nix::sys::prctl::set_child_subreaper(true))
         .map_err(step("cannot become the parent of the command"))?;
     let until = Instant::now() + timeout;
-    let child = start(program, argv)?;
+    let child = start(program, argv, Stdio::null())?;
     let signals = catch_signals()?;
     let code = loop {
         match next(child, &signals, Some(until)).map_err(step("cannot wait for the command"))? {
@@ -162,12 +173,12 @@ fn check(program: &OsStr, argv: &[OsString], timeout: Duration) -> Result<u8, Se
     Ok(code)
 }
 
-fn start(program: &OsStr, argv: &[OsString]) -> Result<Pid, SetupError> {
+fn start(program: &OsStr, argv: &[OsString], stdin: Stdio) -> Result<Pid, SetupError> {
     let name = argv.first().map_or(program, OsString::as_os_str);
     let child = Command::new(program)
         .arg0(name)
         .args(argv.iter().skip(1))
-        .stdin(Stdio::null())
+        .stdin(stdin)
         .spawn()
         .map_err(command::cannot_execute(name, program))?;
     Ok(Pid::from_raw(i32::try_from(child.id()).unwrap_or(i32::MAX)))

@@ -113,6 +113,16 @@ fn with_streams(program: &Path, name: &str, streams: Vec<OwnedFd>) -> Result<Com
     Ok(command)
 }
 
+/// Opens a terminal, and returns its master and its slave side.
+pub(super) fn open_terminal(size: TerminalSize) -> io::Result<(OwnedFd, OwnedFd)> {
+    let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
+    let outside = rustix::pty::openpt(flags)?;
+    rustix::pty::unlockpt(&outside)?;
+    rustix::termios::tcsetwinsize(&outside, window(size))?;
+    let inside = rustix::pty::ioctl_tiocgptpeer(&outside, flags)?;
+    Ok((outside, inside))
+}
+
 /// A new terminal in the task.
 struct Terminal {
     /// The master side, for the user.
@@ -125,15 +135,8 @@ struct Terminal {
 
 impl Terminal {
     fn open(size: TerminalSize) -> Result<Self, SetupError> {
-        let open = || {
-            let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
-            let outside = rustix::pty::openpt(flags)?;
-            rustix::pty::unlockpt(&outside)?;
-            rustix::termios::tcsetwinsize(&outside, window(size))?;
-            let inside = rustix::pty::ioctl_tiocgptpeer(&outside, flags)?;
-            Ok::<_, Errno>((outside, inside))
-        };
-        let (outside, inside) = open().map_err(step("cannot open a terminal in the task"))?;
+        let (outside, inside) =
+            open_terminal(size).map_err(step("cannot open a terminal in the task"))?;
         Ok(Self { outside, inside, reaper: Reaper::open().ok_or(SetupError::NoTerminal)? })
     }
 

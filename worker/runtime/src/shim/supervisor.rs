@@ -18,7 +18,7 @@ use std::net::Shutdown;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
-use std::process::{Child, Command, ExitCode, ExitStatus};
+use std::process::{Child, Command, ExitCode, ExitStatus, Stdio};
 use std::{fs, io, thread};
 use zeroize::Zeroizing;
 
@@ -203,6 +203,8 @@ fn launch(
     // Blocked signals are inherited; the task must get all of them.
     SigSet::empty().thread_set_mask().map_err(step("cannot unblock signals"))?;
     let (status, [stdout, stderr]) = ends;
+    // For a task with a client, stdout is a socket through which init sends its streams to the daemon.
+    let stdout = if launch.attached.is_some() { Stdio::inherit() } else { stdout.into() };
     // `/proc/self/exe` is this same binary, even after an upgrade replaced the file. The status
     // socket is passed as stdin, the only way without unsafe code.
     Command::new("/proc/self/exe")

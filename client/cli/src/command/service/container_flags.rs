@@ -2,7 +2,7 @@
 
 use crate::command::service::list_changes::{Warnings, keep_order};
 use crate::value::label::Label;
-use crate::value::mount;
+use crate::value::{entrypoint, mount};
 use anyhow::bail;
 use clap::{Args, ValueEnum};
 use std::net::IpAddr;
@@ -88,8 +88,7 @@ impl ContainerFlags {
         match &mut task.image {
             Some(image) => {
                 if let Some(text) = self.entrypoint {
-                    let words = text.split_whitespace().map(str::to_owned).collect();
-                    image.entrypoint = Some(wire::Words { words });
+                    image.entrypoint = Some(entrypoint::words(&text));
                 }
                 if let Some(pull) = self.pull {
                     image.set_pull(match pull {
